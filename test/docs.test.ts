@@ -10,10 +10,12 @@ import { stepsOf } from "./tools/docs/steps.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), "utf8");
+
 const filesBelow = (directory: string, ending: string): string[] =>
   readdirSync(join(root, directory), { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(ending))
     .map((file) => join(directory, file));
+
 const pages = ["README.md", ...filesBelow("docs", ".md")];
 
 test("every rule that the code cites stands on its page", () => {
@@ -67,6 +69,7 @@ test("every page that the code, the templates and the units name exists", () => 
   const files = ["src", "templates", "units", "test"]
     .flatMap((folder) => filesBelow(folder, ""))
     .filter((file) => /\.(ts|mjs|sh|njk|toml|yml|service|mount|md)$/.test(file));
+
   const named = files.flatMap((file) => read(file).match(/\bdocs\/[\w/-]+\.md/g) ?? []);
   assert.ok(named.length > 10);
   assert.equal(
@@ -85,8 +88,9 @@ test("the table of contents lists every page", () => {
 });
 
 test("the generated references are current", async () => {
-  for (const [file, text] of Object.entries(await referencePages()))
+  for (const [file, text] of Object.entries(await referencePages())) {
     assert.ok(read(`docs/reference/${file}`) === text, `${file} is stale: run npx just docs`);
+  }
 });
 
 test("every flotillactl command in the docs exists, with its options", async () => {
@@ -99,14 +103,17 @@ test("every flotillactl command in the docs exists, with its options", async () 
     ])
     .filter((line) => /^\s*flotillactl (?!ssh )[a-z]/.test(line));
   assert.ok(lines.length > 100);
+
   const isValid = (line: string) => {
     const [, verb, word] = line.trim().split(/\s+/);
     const command = program.commands.find((each) => each.name() === verb);
     const leaf =
       word && command?.commands.length ? command.commands.find((each) => each.name() === word) : command;
+
     const known = [...program.options, ...(leaf?.options ?? [])].map(({ long }) => long);
     return leaf && (line.match(/(?<= )--[a-z-]+/g) ?? []).every((flag) => known.includes(flag));
   };
+
   assert.equal(
     lines.filter((line) => !isValid(line)),
     [],
@@ -129,6 +136,7 @@ up
    # Append to a.toml
    \`\`\`
 `;
+
   const [command, power, file, ...others] = stepsOf("a.md", markdown);
   assert.equal(command, { at: "a.md:3", action: "run", text: "echo \\\n  up", on: "m1", until: "up" });
   assert.equal(power, { at: "a.md:8", action: "power-on", text: "" });

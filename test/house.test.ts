@@ -46,6 +46,7 @@ test("the core imports no feature, and the utilities import nothing else", () =>
     file.startsWith("core/")
       ? !/^(core|util)\//.test(target)
       : file.startsWith("util/") && !target.startsWith("util/");
+
   assert.equal(wrongImports(importsOf, isWrong), []);
 });
 
@@ -56,6 +57,7 @@ const roleOf = (file: string): string => /^features\/[^/]+\/([a-z]+)/.exec(file)
 test("every feature is listed, and has the same file names", () => {
   const names = readdirSync(join(src, "features")).filter((name) => name !== "list.ts");
   assert.equal(features.map(({ name }) => name).sort(), [...names, "compat"].sort());
+
   const others = names.flatMap((name) =>
     readdirSync(join(src, "features", name))
       .filter((entry) => entry !== "feature.ts" && !roles.includes(entry.replace(/\.ts$/, "")))
@@ -82,6 +84,7 @@ test("a feature imports values only from the features before it, also on demand"
       resolved(file, path),
     );
   };
+
   assert.equal(
     wrongImports(loadedBy, (file, target) => layerOf(file) >= 0 && layerOf(target) > layerOf(file)),
     [],
@@ -119,8 +122,10 @@ test("the order lists each controller once, and only options that exist", () => 
 test("the client loads no code of the API's server", () => {
   const isClient = (file: string): boolean =>
     /^(api\/client|bootstrap|cli|compat\/commands)[/.]/.test(file) || roleOf(file) === "commands";
+
   const isServer = (file: string): boolean =>
     /^api\/(?!contract\/|client\/)/.test(file) || roleOf(file) === "controller";
+
   assert.equal(
     wrongImports(valuesOf, (file, target) => isClient(file) && isServer(target)),
     [],
@@ -131,12 +136,15 @@ test("no cycle of imports exists, except of types", () => {
   const graph = new Map(files.map((file) => [file, valuesOf(file)]));
   const done = new Set<string>();
   const cycles: string[] = [];
+
   const visit = (file: string, path: readonly string[]): void => {
     if (path.includes(file)) cycles.push([...path.slice(path.indexOf(file)), file].join(" > "));
     if (done.has(file) || path.includes(file)) return;
+
     for (const target of graph.get(file) ?? []) visit(target, [...path, file]);
     done.add(file);
   };
+
   for (const file of files) visit(file, []);
   assert.equal(cycles, []);
 });
@@ -144,6 +152,7 @@ test("no cycle of imports exists, except of types", () => {
 test("what decides reads no clock, no disk and no network", () => {
   const pure =
     /^(core\/(unit|cluster|schedule|leader\/decisions)|features\/[^/]+\/(options|state|decisions))[/.]/;
+
   const impure =
     /\b(Date\.now|Math\.random|performance\.now|setTimeout|process\.\w)|(?<!\{ isIP\w* \} )from "node:(fs|net|http|child_process|timers)/;
   const wrong = files.filter((file) => pure.test(file) && impure.test(readFileSync(join(src, file), "utf8")));
@@ -171,12 +180,14 @@ async function scriptsIn(source: string): Promise<string[]> {
       .join("")
       .split("\\n")
       .filter((line) => line !== "" && !/^[A-Z][a-z]\w*=/.test(line));
+
     return lines.length > 2 && lines.some((line) => shellSyntax.test(line)) ? lines.slice(0, 1) : [];
   });
 }
 
 test("shell scripts of more than two lines are in .sh files", async () => {
   assert.equal(await scriptsIn(`run(\`cd \${directory}\nrm -f "$1"\nsync\`);`), ["cd "]);
+
   const found = files.map(async (file) =>
     (await scriptsIn(readFileSync(join(src, file), "utf8"))).map((line) => `${file}: ${line}`),
   );

@@ -10,6 +10,7 @@ test.after(() => rmSync(directory, { recursive: true }));
 
 /** The variables of a surrounding `npm test` would change how npm behaves. Servers often set NODE_ENV, which does so too. */
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("npm_")));
+
 const run = (cwd: string, program: string, ...args: string[]): string =>
   execFileSync(program, args, {
     cwd,
@@ -22,6 +23,7 @@ const run = (cwd: string, program: string, ...args: string[]): string =>
 function commitWorkingTree(): string {
   const repository = `${directory}/flotilla.git`;
   run(directory, "git", "init", "--bare", repository);
+
   const git = (...args: string[]) => run(".", "git", `--git-dir=${repository}`, "--work-tree=.", ...args);
   git("add", "--all");
   git("-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "--no-gpg-sign", "-m", "Test");

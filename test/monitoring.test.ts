@@ -16,9 +16,11 @@ test("the alert rules and the dashboard ask for metrics that members have", asyn
   const cluster = await served(["m1"]);
   const { text } = await cluster.ask("GET", "/metrics");
   await cluster.end();
+
   const known = new Set([...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name));
   const dashboard = JSON.parse(read("grafana.json"));
   const expressions = dashboard.panels.flatMap(({ targets }) => targets.map(({ expr }) => expr)).join("\n");
+
   for (const asked of [namesIn(read("alerts.yml")), namesIn(expressions)]) {
     assert.ok(asked.size > 5);
     assert.equal(

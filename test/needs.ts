@@ -5,6 +5,7 @@ import { type Test, test } from "uvu";
 /** Whether a program is on the PATH, or an absolute path exists. */
 function isInstalled(program: string): boolean {
   if (program.startsWith("/")) return existsSync(program);
+
   return (process.env["PATH"] ?? "").split(":").some((directory) => {
     try {
       accessSync(`${directory}/${program}`, constants.X_OK);

@@ -3,6 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 
 const root = new URL("..", import.meta.url);
+
 const filesWith = (pattern) =>
   ["src", "templates"]
     .flatMap((folder) =>

@@ -55,13 +55,16 @@ const selected = selectJobs(jobsOf(stages));
 const tree = workingTree();
 if (selected.length === 0) refuse(`the shard ${options.shard} has no jobs`);
 if (options["any-tree"] && !options.resume) refuse("--any-tree needs --resume");
-if (options.resume && !options["any-tree"] && tree === undefined)
+
+if (options.resume && !options["any-tree"] && tree === undefined) {
   refuse("git cannot tell whether files have changed; add --any-tree to resume regardless");
+}
 
 const results: Result[] = [];
 const pending = new Set(selected);
 
 let isInterrupted = false;
+
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   process.on(signal, () => {
     isInterrupted = true;
@@ -74,9 +77,11 @@ function resume(): void {
   for (const job of selected) {
     const result = latest.get(job.name);
     if (!result || !hasPassed(result) || (result.tree !== tree && !options["any-tree"])) continue;
+
     results.push(result);
     pending.delete(job);
   }
+
   console.log(`Resuming: ${results.length} of ${selected.length} jobs have already passed.`);
 }
 
@@ -84,8 +89,10 @@ async function run(job: Job): Promise<void> {
   const startMs = performance.now();
   const { output, ending, journals } = await runJob(job);
   if (isInterrupted) return;
+
   const outcome = job.kind === "tests" ? readOutcome(output, ending) : programOutcome(ending);
   const seconds = Math.round(performance.now() - startMs) / 1000;
+
   // The many compiled jobs run a copy of the source, and are too short to ask git after each.
   const isUnchanged = job.isCompiled || workingTree() === tree;
   const result = recordResult(
@@ -97,9 +104,11 @@ async function run(job: Job): Promise<void> {
     },
     output + journals,
   );
+
   results.push(result);
   pending.delete(job);
   console.log(lineOf(result));
+
   const figures = job.kind === "program" ? output.trimEnd().split("\n").at(-1) : undefined;
   const shown = result.failed > 0 ? output : figures;
   if (shown) console.log(shown.replace(/^/gm, "    | "));
@@ -107,36 +116,46 @@ async function run(job: Job): Promise<void> {
 
 async function runStage({ jobs, atOnce, background = [] }: Stage): Promise<void> {
   const waiting = [...jobs];
+
   const work = async (queue: Job[]) => {
-    for (let job = queue.shift(); job !== undefined && !isInterrupted; job = queue.shift())
+    for (let job = queue.shift(); job !== undefined && !isInterrupted; job = queue.shift()) {
       if (pending.has(job)) await run(job);
+    }
   };
+
   const deferred = [...background];
   const foreground = Promise.all(Array.from({ length: atOnce }, () => work(waiting)));
+
   // On a slow host the rigs leave little time, and the rest would then use a single core.
   await Promise.all([work(deferred), foreground.then(() => work(deferred))]);
 }
 
 function notRun(): string[] {
-  if (isInterrupted)
+  if (isInterrupted) {
     return [`${pending.size} of ${selected.length} jobs, after an interrupt: continue with --resume`];
+  }
+
   if (tier !== tiers["plain"]) return [];
+
   return [
     `${filesOf.ci.length} files, the demo and conformance: npx just ci (needs root)`,
     `${filesOf.all.length} files, stories, attacks, chaos, mutants and fresh seeds: npx just test-all (needs root)`,
   ];
 }
 
-if (options.list) printJobs(selected, readResults(), tree);
-else {
+if (options.list) {
+  printJobs(selected, readResults(), tree);
+} else {
   console.log(`Node ${process.version}, tree ${tree?.slice(0, 12) ?? "unknown"}`);
   if (options.resume) resume();
+
   try {
     if ([...pending].some((job) => job.isCompiled)) await compileSources();
   } catch (error) {
     // Ctrl-C also ends esbuild's process.
     if (!isInterrupted) throw error;
   }
+
   if (tier.setup && pending.size > 0 && !isInterrupted) await run(tier.setup);
   for (const stage of stages) await runStage(stage);
   printSummary(results, notRun(), tier.budgetMinutes);

@@ -28,6 +28,7 @@ export function openApi(routes: readonly Route[]) {
     const path = route.path.replaceAll(/:([A-Za-z]+)/g, "{$1}");
     paths[path] = { ...paths[path], [route.method.toLowerCase()]: operation(route) };
   }
+
   return {
     openapi: "3.1.0",
     info: {
@@ -84,15 +85,18 @@ const jsonContent = (schema: object) => ({ "application/json": { schema } });
 const mediaTypes = { text: "text/plain", "event-stream": "text/event-stream", html: "text/html" } as const;
 
 function success({ answer, message, method, progress }: Route) {
-  if (answer === "none")
+  if (answer === "none") {
     return {
       ...(method === "PUT" ? { 201: { description: "Created, or definition replaced" } } : {}),
       204: { description: "Done" },
     };
+  }
+
   const content =
     typeof answer === "string"
       ? { [mediaTypes[answer]]: { schema: { type: "string" }, ...messageOf(message) } }
       : jsonContent(jsonSchema(answer, "output"));
+
   return {
     200: { description: "Success", content },
     ...(progress && {
@@ -129,6 +133,7 @@ function queryParameters({ query }: Route) {
 
 function keyParameter(route: Route) {
   if (!isKeyed(route)) return [];
+
   const description =
     "a unique key for each change; a retry with the same key is applied only once; a different request with the same key is rejected (422)";
   const schema = { type: "string", format: "uuid" };
@@ -150,9 +155,11 @@ export function docsPage(routes: readonly Route[]): string {
     const name = `/${route.path.split("/").slice(1, 3).join("/")}`;
     groups.set(name, [...(groups.get(name) ?? []), route]);
   }
+
   const body = [...groups].map(
     ([name, group]) => `<h2>${escapeHtml(name)}</h2>\n${group.map(describeRoute).join("\n")}`,
   );
+
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><title>Flotilla API</title><style>${style}</style></head><body>
 <h1>Flotilla API</h1>
@@ -179,6 +186,7 @@ function describeRoute(route: Route): string {
     message ? `<p>Each message</p><pre>${escapeHtml(shapeOf(jsonSchema(message, "output")))}</pre>` : "",
     isKeyed(route) ? "<p>Requires an <code>Idempotency-Key</code>.</p>" : "",
   ];
+
   return `<details><summary><span class="method">${method}</span> <code>${escapeHtml(path)}</code>
 ${escapeHtml(summary)} <span class="role">${role}</span></summary>${parts.join("")}</details>`;
 }
@@ -199,10 +207,12 @@ function shapeOf(schema: JsonSchema, indent = ""): string {
   if (type === "array") return `[${shapeOf((items ?? {}) as JsonSchema, indent)}]`;
   if (type !== "object") return String(type ?? "any");
   if (!properties) return `{ ...: ${shapeOf((schema["additionalProperties"] ?? {}) as JsonSchema, indent)} }`;
+
   const inner = `${indent}  `;
   const lines = Object.entries(properties).map(([name, each]) => {
     const comment = each["description"] === undefined ? "" : `   // ${String(each["description"])}`;
     return `${inner}${name}${required.includes(name) ? "" : "?"}: ${shapeOf(each, inner)}${comment}`;
   });
+
   return lines.length === 0 ? "{}" : `{\n${lines.join("\n")}\n${indent}}`;
 }

@@ -51,10 +51,12 @@ function createSharedView(clock: Pick<Clock, "wall">): SharedView {
 
   const write = (event: string, pieces: readonly string[]): string =>
     `event: ${event}\ndata: {"at":${[clock.wall(), ...pieces].join(",")}}\n\n`;
+
   const writeWhole = (): Buffer => {
     const lists = parts.map((part) => `"${part}":[${[...textsOf(part).values()].join(",")}]`);
     return Buffer.from(write("whole", [`"leader":${JSON.stringify(leader)}`, ...lists]));
   };
+
   const keep = (text: string): void => {
     changes.push({ revision: ++revision, text });
     let chars = 0;
@@ -68,21 +70,26 @@ function createSharedView(clock: Pick<Clock, "wall">): SharedView {
       const isNewLeader = message.leader !== undefined && message.leader !== leader;
       if (message.leader !== undefined) leader = message.leader;
       if (revision === 0 && !isWhole) return;
+
       const pieces = isNewLeader ? [`"leader":${JSON.stringify(leader)}`] : [];
       const gone: string[] = [];
       for (const part of parts) {
         const texts = textsOf(part);
         const given = new Map((message[part] ?? []).map((item) => [idIn(part, item), JSON.stringify(item)]));
         const changed = [...given].filter(([id, text]) => texts.get(id) !== text);
+
         const left = [...(isWhole ? texts.keys() : (message.gone?.[part] ?? []))].filter(
           (id) => texts.has(id) && !given.has(id),
         );
+
         for (const [id, text] of changed) texts.set(id, text);
         for (const id of left) texts.delete(id);
         if (changed.length > 0) pieces.push(`"${part}":[${changed.map(([, text]) => text).join(",")}]`);
         if (left.length > 0) gone.push(`"${part}":${JSON.stringify(left)}`);
       }
+
       if (gone.length > 0) pieces.push(`"gone":{${gone.join(",")}}`);
+
       // The first state counts even if it is empty, because viewers wait for it.
       if (pieces.length > 0 || revision === 0) keep(write("change", pieces));
     },
@@ -92,6 +99,7 @@ function createSharedView(clock: Pick<Clock, "wall">): SharedView {
     since: (from) => {
       const missed = changes.filter((change) => change.revision > from);
       if (from > 0 && missed.length === revision - from) return missed.map(({ text }) => text);
+
       if (whole?.revision !== revision) whole = { revision, text: writeWhole() };
       return [whole.text];
     },
@@ -113,6 +121,7 @@ const idIn = <Name extends Part>(part: Name, item: Watched[Name]): string => idO
 
 /** Time slice before yielding to the event loop, in milliseconds: leases go first. */
 const TURN_MS = 10;
+
 /**
  * How long a new leader waits for a machine before it reports its units as unknown. Until then viewers keep the state from
  * the previous leader; otherwise each change of leader would change every unit twice.
@@ -141,24 +150,30 @@ function createObserver(leading: Pick<Leading, "leader" | "consensus">, clock: P
   const { state, catalog } = leader.view;
   const lastMachines = new Map<string, string | undefined>();
   const mountOf = new Map<string, string>();
+
   const observeVolume = (name: string, observation: Observation): void => {
     const mount = state.units.has(name) ? catalog.get(name) : undefined;
     if (!mount) observation.gone.volumes.push(name);
     if (!mount?.volume || mount.isTemplate) return;
+
     if (mount.volume.driver) mountOf.set(attachUnitName(mount.volume.driver.volume), name);
     const view = viewVolume(leader, mount);
     observation.volumes.push(view);
     if (view.copies?.each.some(({ left }) => left !== null)) observation.again.add(name);
   };
+
   const observeUnit = (name: string, observation: Observation): void => {
     const view = cachedUnitView(leader, name);
     if (view) observation.units.push(view);
     else observation.gone.units.push(name);
+
     if (view?.pending || view?.movingTo) observation.again.add(name);
     observeVolume(name, observation);
+
     const mount = mountOf.get(name);
     if (mount !== undefined) observeVolume(mount, observation);
   };
+
   const observeMachine = (
     id: string,
     view: (id: string) => MachineView | undefined,
@@ -166,9 +181,11 @@ function createObserver(leading: Pick<Leading, "leader" | "consensus">, clock: P
   ): void => {
     const machine = view(id);
     if (!machine) return void observation.gone.machines.push(id);
+
     observation.machines.push(machine);
-    if (machine.takeoverInMs !== null || machine.drain || machine.isRebooting)
+    if (machine.takeoverInMs !== null || machine.drain || machine.isRebooting) {
       observation.again.add(nameOfMachine(id));
+    }
   };
 
   return async (names: Iterable<string>): Promise<Observation> => {
@@ -181,10 +198,13 @@ function createObserver(leading: Pick<Leading, "leader" | "consensus">, clock: P
       again: new Set(),
       isEarly: false,
     };
+
     const early = connectingMachines(leader, clock.now());
+
     const isEarly = (name: string): boolean =>
       early.size > 0 &&
       (catalog.globals.has(name) || early.has(state.placements.get(name)?.machine ?? machineIn(name) ?? ""));
+
     const machines = new Set<string>();
     let beganMs = clock.now();
     for (const name of names) {
@@ -192,22 +212,27 @@ function createObserver(leading: Pick<Leading, "leader" | "consensus">, clock: P
         await new Promise(setImmediate);
         beganMs = clock.now();
       }
+
       if (isEarly(name)) {
         observation.again.add(name);
         observation.isEarly = true;
         continue;
       }
+
       const machineId = machineIn(name) ?? state.placements.get(name)?.machine;
       for (const id of [machineId, lastMachines.get(name)]) if (id !== undefined) machines.add(id);
       if (machineIn(name) !== undefined) continue;
+
       lastMachines.set(name, machineId);
       observeUnit(name, observation);
     }
+
     const viewMachine = machineViewer(leading);
     for (const id of machines) {
       const machine = state.machines.get(id);
       if (!early.has(id)) observeMachine(id, () => machine && viewMachine(machine), observation);
     }
+
     return observation;
   };
 }
@@ -224,6 +249,7 @@ const connectingMachines = ({ controllers }: Leader, nowMs: number): ReadonlySet
 
 /** Changes within this time are sent together, in milliseconds. */
 const BATCH_MS = 100;
+
 /** The interval at which remaining times and the progress of members are refreshed. */
 const CLOCK_MS = 1_000;
 
@@ -238,10 +264,12 @@ async function followLeader(
   signal: AbortSignal,
 ): Promise<void> {
   const { leader, consensus } = leading;
+
   const everything = () => [
     ...[...unitNames(leader), ...shared.ids("units")],
     ...[...leader.view.state.machines.keys(), ...shared.ids("machines")].map(nameOfMachine),
   ];
+
   let due = new Set(everything());
   let isOver = false;
   const wake = createWake((listener) => {
@@ -249,6 +277,7 @@ async function followLeader(
       for (const name of names) due.add(name);
       listener();
     };
+
     const stops = [
       consensus.onMembers(() => note([...leader.view.state.machines.keys()].map(nameOfMachine))),
       leader.watchers.follow((touched) => {
@@ -256,10 +285,12 @@ async function followLeader(
         note(touched);
       }),
     ];
+
     return () => {
       for (const stop of stops) stop();
     };
   }, signal);
+
   const observe = createObserver(leading, clock);
   try {
     while (!signal.aborted && !isOver) {
@@ -267,8 +298,10 @@ async function followLeader(
       const names = isFirst ? everything() : due;
       due = new Set();
       await Promise.race([dateUnits(leader, names), sleep(clock, DATING_MS)]);
+
       const { again, isEarly, ...observation } = await observe(names);
       if (signal.aborted) return;
+
       for (const name of again) due.add(name);
       const members = viewMembers(leading).map(({ lag: _, ...member }) => member);
       if (!isFirst || !isEarly) shared.take({ leader: consensus.id, members, ...observation }, isFirst);
@@ -282,9 +315,11 @@ async function followLeader(
 
 /** Longest time between two heartbeats, in milliseconds. */
 const HEARTBEAT_MS = 10_000;
+
 /** How long a new viewer waits for a leader, in milliseconds: longer than an election. */
 const LEADER_WAIT_MS = 3_000;
 const RETRY_MS = 100;
+
 /** A long answer is sent in pieces, so that little waits for a client that reads slowly. */
 const PIECE_BYTES = 64 * 1024;
 
@@ -313,22 +348,27 @@ export function createWatch({ clock, leading, watchLeader, agreed }: WatchOption
     while (!signal.aborted) {
       const here = leading();
       const reader = createEventReader();
+
       const read = (chunk: string): void => {
         if (signal.aborted) return;
         for (const { event, data } of reader.read(chunk)) shared.take(JSON.parse(data), event === "whole");
       };
+
       // After any error, viewers see that there is no leader, and the next attempt finds the new one.
       await (here ? followLeader(here, shared, clock, signal) : watchLeader(read, signal)).catch(() => {});
       if (signal.aborted) return;
+
       shared.take({ leader: null });
       await sleep(clock, RETRY_MS);
     }
   };
+
   const enter = (): void => {
     if (viewers++ > 0) return;
     over = new AbortController();
     void follow(over.signal);
   };
+
   const leave = (): void => {
     if (--viewers > 0) return;
     over.abort();
@@ -339,6 +379,7 @@ export function createWatch({ clock, leading, watchLeader, agreed }: WatchOption
     stream: async function* (isDirect, signal) {
       const isHere = () => !isDirect || leading() !== undefined;
       if (!isHere()) throw notLeader("");
+
       enter();
       const wake = createWake(shared.onChange, signal);
       try {
@@ -347,12 +388,14 @@ export function createWatch({ clock, leading, watchLeader, agreed }: WatchOption
           if (clock.now() < untilMs) await wake.next(clock, untilMs - clock.now());
           else shared.take({ leader: null, ...agreed() }, true);
         }
+
         for (let seen = 0, beatMs = clock.now(); !signal.aborted && isHere(); ) {
           const messages = shared.since(seen);
           seen = shared.revision();
           for (const message of messages) yield* inPieces(message);
           await wake.next(clock, HEARTBEAT_MS - (clock.now() - beatMs));
           if (clock.now() - beatMs < HEARTBEAT_MS) continue;
+
           beatMs = clock.now();
           yield ": heartbeat\n\n";
         }

@@ -37,12 +37,14 @@ export interface Subject {
 }
 
 const certificateDays = 10 * 365;
+
 /** A certificate is renewed once less than a third of its life is left. */
 const renewedBelow = 1 / 3;
 
 /** The cluster's CA: `old` while it is valid for long enough, then a new certificate for the same key; without `old`, a new CA. */
 export async function ensureAuthority(cluster: string, old: Issued | undefined, now: Date): Promise<Issued> {
   if (old && !isNearExpiry(new x509.X509Certificate(old.cert), now)) return old;
+
   // Certificates that it signed stay valid, because the key is the same. So the members can get the new one in turn.
   return createAuthority(`Flotilla ${cluster}`, 0, now, old && (await readKeys(old)));
 }
@@ -55,11 +57,14 @@ export async function ensureCertificate(
   now: Date,
 ): Promise<Issued> {
   if (old && (await isUsable(old.cert, authority, subject, now))) return old;
+
   const issuer = new x509.X509Certificate(authority.cert);
   const keys = await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
   const { privateKey: signingKey } = await readKeys(authority);
   const usages = [x509.ExtendedKeyUsage.clientAuth];
+
   if (subject.address !== undefined) usages.push(x509.ExtendedKeyUsage.serverAuth);
+
   const certificate = await x509.X509CertificateGenerator.create({
     subject: [{ CN: [subject.name] }],
     issuer: issuer.subjectName,
@@ -78,6 +83,7 @@ export async function ensureCertificate(
         : [new x509.SubjectAlternativeNameExtension(addressesOf(subject).map(alternativeName))]),
     ],
   });
+
   return { cert: certificate.toString("pem"), key: writeKey(keys.privateKey) };
 }
 
@@ -91,6 +97,7 @@ async function isUsable(cert: string, authority: Issued, subject: Subject, now: 
   const certificate = new x509.X509Certificate(cert);
   const names = certificate.getExtension(x509.SubjectAlternativeNameExtension)?.names.items ?? [];
   const publicKey = await new x509.X509Certificate(authority.cert).publicKey.export();
+
   return (
     !isNearExpiry(certificate, now) &&
     certificate.subjectName.getField("CN")[0] === subject.name &&
@@ -141,6 +148,7 @@ export async function beginCaReplacement(
   now: Date,
 ): Promise<void> {
   for (const file of [stageFile, "ca.key"]) state.remove(file);
+
   // The members differ if the directory was lost during a rotation.
   state.write("ca.crt", [...new Set(trusted.flatMap(certificatesIn))].join("\n"));
   await beginCaRotation(state, cluster, now);
@@ -152,11 +160,13 @@ async function ensureTrust(state: StateDirectory, cluster: string, now: Date): P
   const known = state.read("ca.crt");
   const nextCa = readIssued(state, next);
   const stage = state.read(stageFile);
+
   if (stage === undefined || known === undefined || !nextCa) {
     const authority = await ensureAuthority(cluster, old, now);
     if (authority !== old) writeIssued(state, "ca", authority);
     return { issuing: authority, trusted: authority.cert };
   }
+
   const outgoing = certificatesIn(known).filter((cert) => cert !== nextCa.cert.trim());
   const trusted = [...outgoing, nextCa.cert].join("\n");
   if (trusted !== known) state.write("ca.crt", trusted);
@@ -167,8 +177,9 @@ export const isCaRotating = (state: StateDirectory): boolean => state.read(stage
 
 /** Begins the next pass. Every member must have the files of the present one. */
 export function advanceCaRotation(state: StateDirectory): void {
-  if (state.read(stageFile) === "trust") state.write(stageFile, "issue");
-  else {
+  if (state.read(stageFile) === "trust") {
+    state.write(stageFile, "issue");
+  } else {
     const nextCa = readIssued(state, next);
     if (nextCa) writeIssued(state, "ca", nextCa);
     for (const file of [stageFile, `${next}.crt`, `${next}.key`]) state.remove(file);
@@ -209,10 +220,11 @@ export async function ensureCredentials(
 ): Promise<ClusterCredentials> {
   if (rotated.has("ca")) await beginCaRotation(state, file.name, now);
   const { issuing, trusted } = await ensureTrust(state, file.name, now);
+
   const issue = async (as: string, subject: Subject): Promise<Credentials> => {
     const known = rotated.has("certificates") || blank.has(subject.name) ? undefined : readIssued(state, as);
     const issued = issuing ? await ensureCertificate(issuing, subject, known, now) : readIssued(state, as);
-    if (!issued)
+    if (!issued) {
       throw new FlotillaError(
         "recovery-incomplete",
         `cannot issue a certificate for ${subject.name} until the recovery is complete`,
@@ -220,13 +232,18 @@ export async function ensureCredentials(
           hint: "run bootstrap without that member first",
         },
       );
+    }
+
     if (issuing && issued !== known) writeIssued(state, as, issued);
     return { ca: trusted, ...issued };
   };
+
   const operator = await issue("operator", { name: operatorName, address: undefined });
   const members = new Map<string, Credentials>();
-  for (const machine of file.machines)
+  for (const machine of file.machines) {
     if (machine.isMember) members.set(machine.name, await issue(`member-${machine.name}`, machine));
+  }
+
   return { operator, members };
 }
 
@@ -240,10 +257,12 @@ export function clientOf(
 ): Client {
   const port = file.memberPort + 1;
   const endpointAt = (host: string): Endpoint => ({ kind: "https", host, port, tls });
+
   // A member listens on a public address only after the restart with which it gets that address.
   const inner = [member, ...others]
     .filter(({ publicAddress }) => publicAddress && file.mesh === undefined)
     .map(({ address }) => address);
+
   return createClient({
     endpoint: endpointAt(operatorAddress(member)),
     others: [...others.map(operatorAddress), ...inner].map(endpointAt),

@@ -65,8 +65,10 @@ async function bringUpAndRotate(
   const inspect = (): Promise<readonly Site[]> => inspectMachines(run, logins);
   const inspected = await inspect();
   await expectSameMesh(run, inspected);
+
   const sites = await resetReturned(run, inspected, inspect);
   if (run.isRecovering) await recoverState(run, sites);
+
   let machines = await (isRescue(run) ? rescue(run, sites, logins) : restoreOrBringUp(run, sites));
   while (!run.isDry && isCaRotating(run.state)) {
     const waiting = listedMembers(run).filter(({ name }) => run.report.hasFailed(name));
@@ -74,6 +76,7 @@ async function bringUpAndRotate(
       run.report.warn("cluster", unfinished(names(waiting)));
       break;
     }
+
     advanceCaRotation(run.state);
     machines = await bringUp(
       { ...run, restore: undefined, rotated: new Set() },
@@ -81,6 +84,7 @@ async function bringUpAndRotate(
       false,
     );
   }
+
   return machines;
 }
 
@@ -124,46 +128,60 @@ async function bringUp(
     const ours = sites.filter((site) => !refuseForeign(run, site) && !refuseRenamed(run, site));
     const blank = new Set(names(ours.filter(({ survey }) => isBlank(survey)).map(({ machine }) => machine)));
     await expectCurrentAuthority(run, ours);
+
     const credentials = await ensureCredentials(run.state, run.file, { ...run, blank }, new Date());
     const admitted = await refuseRemoved(run, await renewExpired(run, ours, credentials), credentials);
     const absent = listedMembers(run).filter((machine) => !sites.some((site) => site.machine === machine));
     warnOfMembers(run, membersAmong(admitted));
+
     const foreign = sites.filter((site) => site.machine.isMember && !ours.includes(site)).map(seen);
+
     const quorumOf = (able: readonly Site[]): Quorum => {
       const failed = membersAmong(admitted)
         .map(({ machine }) => machine)
         .filter((machine) => !able.some((site) => site.machine === machine));
       return grantedQuorum(run, [...able.map(seen), ...foreign], names([...absent, ...failed]));
     };
+
     const quorum = quorumOf(membersAmong(admitted));
+
     // A restored cluster has the lease of its snapshot.
     const shortLease = quorum.kind === "found" && !run.restore && judgeLease(run.file.lease);
     if (shortLease) run.report.warn("cluster", shortLease);
+
     const clientOfOutdated = (among: readonly Site[]): Client | undefined => {
       const [first, ...others] = among
         .filter(({ survey }) => survey.isActive && survey.release !== release.name)
         .map(({ machine }) => machine);
       return first && clientOf(run, credentials, first, others);
     };
+
     const nodes = createNodeInstaller(run);
     const supplied = await forEachMachine(run, admitted, (site) => nodes.check(site).then(() => site));
+
     // A new cluster needs all of its members.
     const isBlocked = (left: readonly Site[]): boolean =>
       quorum.kind === "found" && left.length < admitted.length;
+
     if (isBlocked(supplied)) return undefined;
+
     const upgraded = clientOfOutdated(membersAmong(supplied));
     if (isFirstPass && upgraded) await warnIfUnstable(run, upgraded);
     if (isFirstPass && upgraded) await warnOfChainedCommands(run, upgraded);
     if (isFirstPass && upgraded) suggestEarlyoom(run);
+
     const meshed = isFirstPass
       ? await prepareMesh(run, supplied, credentials, quorum.kind === "found")
       : supplied;
     if (isBlocked(meshed)) return undefined;
+
     if (isFirstPass) await checkConnections(run, meshed);
     await installPackages(run, meshed);
     if (isFirstPass) await checkContainers(run, withoutFailed(run, meshed));
+
     const own = await nodes.plan(meshed);
     if (isBlocked(own)) return undefined;
+
     const members = membersAmong(own);
     const files = filesOf(run, members, credentials);
     const steps = planMachines(
@@ -171,25 +189,31 @@ async function bringUp(
       { release: release.name, isRotatingSshKeys: run.rotated.has("ssh-keys") },
       own.map(({ machine: { name }, survey, node }) => ({ name, survey, node, files: files.get(name) })),
     );
+
     await preparePools(run, own);
     await prepareSyncVolumes(run, own);
     await prepareGuestAgents(run, own);
     await prepareEarlyoom(run, own);
+
     if (run.isDry) {
       for (const step of steps) run.report.changed(step.on, step.what);
       return await dryRunCluster(run, { members, quorum, credentials, steps, files }, own);
     }
+
     await prepareMachines(run, own, { steps, files }, release, nodes);
     const able = withoutFailed(run, members);
     const assembling = { members: able, quorum: quorumOf(able), credentials, steps, files };
     const outdated = clientOfOutdated(able);
     const before = outdated && (await askReady(run, outdated));
     const client = await assembleMembers(run, assembling);
+
     await completeRescue(run, client);
     await enrolMachines(run, client, withoutFailed(run, own));
     await retireMembers(run, client, withoutFailed(run, own));
+
     const machines = await awaitReady(run, client, own);
     await expectNames(run, own, machines);
+
     await retireSshKeys(run, client, own, machines, steps);
     if (before) await reportLostProtection(run, client, before);
     return machines;
@@ -213,16 +237,19 @@ function grantedQuorum(
 ): Quorum {
   const quorum = planQuorum(state.cluster, state.founding(), members, absent);
   if (quorum.kind === "refused") throw new FlotillaError("no-quorum", quorum.message, { hint: quorum.hint });
-  if (restore && quorum.kind === "exists")
+  if (restore && quorum.kind === "exists") {
     throw new FlotillaError("cluster-exists", "cannot restore a snapshot into an existing cluster", {
       hint: "use a different --state-dir to create a new cluster; if the snapshot is already restored, run bootstrap without --restore",
     });
+  }
+
   return quorum;
 }
 
 /** Refuses members of another cluster. A machine that only runs units may have been a member before. */
 function refuseForeign({ report, state }: Run, site: Site): boolean {
   if (!site.machine.isMember || !isForeign(seen(site), state.cluster)) return false;
+
   report.fail(site.machine.name, {
     message: `the machine is a member of another cluster (${site.survey.identity?.cluster})`,
     hint: foreignClusterHint,
@@ -234,6 +261,7 @@ function refuseForeign({ report, state }: Run, site: Site): boolean {
 function refuseRenamed({ report }: Run, { machine, survey: { identity } }: Site): boolean {
   const name = identity && nameOf(identity.id);
   if (!machine.isMember || name === undefined || name === machine.name) return false;
+
   report.fail(machine.name, {
     message: `the machine is member ${name}, and members cannot be renamed`,
     hint: `set its name to ${name} in cluster.toml; only workers can be renamed`,
@@ -253,12 +281,14 @@ function filesOf(
   credentials: ClusterCredentials,
 ): Map<string, readonly MachineFile[]> {
   for (const { machine, facts } of members) run.state.noteClock(machine.name, clockPpmOf(machine, facts));
+
   // Any member may lead, so the worst clock counts.
   const clockPpm = Math.max(...listedMembers(run).map(({ name }) => run.state.clockPpm(name)));
   return new Map(
     members.flatMap(({ machine, survey }) => {
       const own = credentials.members.get(machine.name);
       if (!own) return [];
+
       const { cluster } = run.state;
       const node = survey.node ?? "node";
       return [[machine.name, memberFiles(machine, run.file, { cluster, credentials: own, clockPpm, node })]];

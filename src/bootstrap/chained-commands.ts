@@ -35,6 +35,7 @@ export async function warnOfChainedCommands(run: Run, client: Client): Promise<v
 function warningsOf(unit: UnitView): string[] {
   const { name, text, attachments, outsiders, setup } = parseKnown(unit);
   const { lines } = parseWithDropIns(name, text, name, attachments);
+
   const isChained = ({ line }: { readonly line: number }): boolean =>
     splitCommands(lines.get(line)?.value ?? "").length > 1;
 

@@ -90,11 +90,13 @@ export function readDevice(listed: FenceDevice, directory: string): FenceDevice 
       return [key, readSettings(path).replace(/\r?\n$/, "")];
     } catch (cause) {
       if (cause instanceof FlotillaError) throw cause;
+
       throw new FlotillaError("file-unreadable", `cannot read the secret file: ${describeError(cause)}`, {
         at: path,
       });
     }
   };
+
   return { ...listed, secrets: Object.fromEntries(Object.entries(listed.secrets).map(read)) };
 }
 
@@ -106,6 +108,7 @@ export function isOtherFence(listed: FenceDevice, known: FenceView | null | unde
     new Set(secrets),
     delayMs,
   ];
+
   const shown = { ...listed, secrets: Object.keys(listed.secrets) };
   return !known || !isDeepStrictEqual(keyOf(shown), keyOf(known));
 }
@@ -116,12 +119,15 @@ const machinesMax = 200;
 
 const port = z.int().min(1).max(65_535);
 const user = z.string().regex(/^[a-z_][a-z0-9_.-]*\$?$/i, "is not a valid user name");
+
 const memberName = z
   .string()
   .regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/, "must be up to 63 letters, digits, '.', '_' and '-'");
+
 const packages = z
   .array(z.string().regex(/^[a-zA-Z0-9][\w.+-]*$/, "is not a valid package name"))
   .default([]);
+
 const hostKey = z
   .string()
   .refine(
@@ -218,6 +224,7 @@ function withMeshAddress<Machine extends { readonly address: string; readonly pu
   if (subnet === undefined || publicAddress !== undefined || contains(subnet, address)) {
     return machine;
   }
+
   return { ...machine, address: deriveAddress(subnet, address), publicAddress: address };
 }
 
@@ -302,6 +309,7 @@ const schema = z
 
 /** The contents of cluster.toml. Paths in it are relative to its `directory`. */
 export type ClusterFile = Readonly<z.infer<typeof schema>> & { readonly directory: string };
+
 /** One machine as the operator describes it. */
 export type ListedMachine = Readonly<ClusterFile["machines"][number]>;
 
@@ -311,11 +319,13 @@ export const operatorAddress = ({ address, publicAddress }: ListedMachine): stri
 
 /** Reads cluster.toml. Throws "cluster-file-unreadable" or "cluster-file-invalid", which name the file and the key. */
 export function readClusterFile(path: string): ClusterFile {
-  if (!existsSync(path))
+  if (!existsSync(path)) {
     throw new FlotillaError("cluster-file-unreadable", "file not found", {
       at: path,
       hint: "run flotillactl init HOST... to write one, or flotillactl bootstrap --example to print an example",
     });
+  }
+
   let text: string;
   let written: unknown;
   try {
@@ -325,22 +335,27 @@ export function readClusterFile(path: string): ClusterFile {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("cluster-file-unreadable", describeError(cause).trim(), { at: path });
   }
+
   return parseClusterFile(written, path, text);
 }
 
 /** Checks the parsed file. With `text`, each fault names its line. Throws "cluster-file-invalid". */
 export function parseClusterFile(written: unknown, path: string, text?: string): ClusterFile {
   const parsed = schema.safeParse(written);
+
   const lineOf = (key: readonly PropertyKey[]) =>
     text === undefined ? "" : `line ${lineOfKey(text, key)}: `;
+
   if (!parsed.success) {
     throw invalid(
       parsed.error.issues.map((fault) => `${lineOf(fault.path)}${describeFault(fault)}`),
       path,
     );
   }
+
   const faults = faultsAmong(parsed.data.machines);
   if (faults.length > 0) throw invalid(faults, path);
+
   const meshFaults = faultsInMesh(parsed.data.mesh, parsed.data.machines);
   if (meshFaults.length > 0) {
     throw invalid(
@@ -349,11 +364,12 @@ export function parseClusterFile(written: unknown, path: string, text?: string):
       "with a mesh, address is the machine's address in it, and public_address the one at which the other machines and this host reach it; see docs/guides/mesh.md",
     );
   }
+
   // On the machine itself its own name often means 127.0.1.1, and on this host it may mean the public address.
   const named = parsed.data.machines.flatMap(({ isMember, address }, index) =>
     isMember && isIP(address) === 0 ? [{ address, line: lineOf(["machine", index, "address"]) }] : [],
   );
-  if (named[0])
+  if (named[0]) {
     throw invalid(
       named.map(
         ({ address, line }) =>
@@ -362,6 +378,8 @@ export function parseClusterFile(written: unknown, path: string, text?: string):
       path,
       `write address = "IP", with the address at which the other machines reach the member (\`hostname -I\` lists its addresses); to connect to it by name from this host, add public_address = "${named[0].address}"`,
     );
+  }
+
   const directory = dirname(resolve(path));
   const { identityFile } = parsed.data;
   return { ...parsed.data, directory, identityFile: identityFile && findIdentity(directory, identityFile) };
@@ -379,11 +397,13 @@ function faultsAmong(machines: readonly ListedMachine[]): string[] {
     members.length >= 1 && members.length <= membersMax
       ? []
       : [`machine: 1 to ${membersMax} machines must have "member = true", found ${members.length}`];
+
   const twice = (what: string, of: (machine: ListedMachine) => string): string[] => {
     const all = machines.map(of);
     const repeated = new Set(all.filter((value, i) => all.indexOf(value) !== i));
     return [...repeated].map((value) => `machine.${what}: ${value} is listed more than once`);
   };
+
   return [
     ...count,
     ...(machines.every(({ isWitness }) => isWitness)
@@ -407,15 +427,19 @@ function faultsInMesh(
     if (!contains(subnet, address) || [0, 65_535].some((number) => address === addressIn(subnet, number))) {
       return `address: ${address} is not a host's address in the mesh ${subnet}`;
     }
+
     if (publicAddress === undefined || contains(subnet, publicAddress)) {
       return `public_address: must be set, and lie outside the mesh ${subnet}`;
     }
+
     if (earlier.some((other) => other.address === address)) {
       return `address: ${address} is listed more than once`;
     }
+
     if (earlier.some((other) => other.publicAddress === publicAddress)) {
       return `public_address: ${publicAddress} is listed more than once, but each machine of a mesh needs its own`;
     }
+
     return undefined;
   };
 

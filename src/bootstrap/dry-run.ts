@@ -46,9 +46,11 @@ export async function dryRunCluster(
   const { report, file } = run;
   const { quorum } = assembling;
   await expectNames(run, sites);
+
   const prepared = preparedMembers(run, assembling);
   for (const step of planStarts(quorum, prepared)) report.changed(step.on, step.what);
   if (run.restore) report.changed("cluster", describeRestore(run.restore));
+
   const view = quorum.kind === "exists" ? await askCluster(run, assembling) : nothing;
   if (!view) {
     const message =
@@ -56,33 +58,52 @@ export async function dryRunCluster(
     report.warn("cluster", { message });
     return undefined;
   }
+
   for (const step of planMembers(quorum, prepared, view.members)) {
     if (step.kind === "expelled") report.fail(step.on, removedMemberProblem(step.id));
     else report.changed(step.on, step.what);
   }
+
   const lease = planLease(file, view.lease);
   if (lease) report.changed("cluster", describeLease(lease));
-  for (const { machine, because } of planEnrolment(sites, view.machines))
+
+  for (const { machine, because } of planEnrolment(sites, view.machines)) {
     report.changed(machine.name, describeEnrolment(because));
-  for (const { machine } of formerMembers(sites, run.state.cluster, view.members))
+  }
+
+  for (const { machine } of formerMembers(sites, run.state.cluster, view.members)) {
     report.changed(machine.name, describeRetirement);
+  }
+
   await forEachMachine(run, sites, async ({ machine, facts }) => {
     // A secret file that cannot be read would fail the real run.
     if (machine.fence) readDevice(machine.fence, file.directory);
     const known = view.machines.find(({ id }) => id === facts.machineId)?.fence;
-    if (machine.fence && isOtherFence(machine.fence, known))
+    if (machine.fence && isOtherFence(machine.fence, known)) {
       report.changed(machine.name, describeFence(machine.fence));
+    }
   });
-  if (file.pull_policy && file.pull_policy !== (view.pullPolicy ?? DEFAULT_PULL_POLICY))
+
+  if (file.pull_policy && file.pull_policy !== (view.pullPolicy ?? DEFAULT_PULL_POLICY)) {
     report.changed("cluster", describeDefault("pull_policy", file.pull_policy));
-  if (file.storage && file.storage !== (view.storage ?? "snapshots"))
+  }
+
+  if (file.storage && file.storage !== (view.storage ?? "snapshots")) {
     report.changed("cluster", describeDefault("storage", file.storage));
-  if (file.pool_interval && file.pool_interval !== view.poolInterval)
+  }
+
+  if (file.pool_interval && file.pool_interval !== view.poolInterval) {
     report.changed("cluster", describeDefault("pool_interval", file.pool_interval));
-  if (file.memory_reserve && file.memory_reserve !== view.memoryReserve)
+  }
+
+  if (file.memory_reserve && file.memory_reserve !== view.memoryReserve) {
     report.changed("cluster", describeDefault("memory_reserve", file.memory_reserve));
-  if (file.transfer_rate && file.transfer_rate !== (view.transferRate ?? "unlimited"))
+  }
+
+  if (file.transfer_rate && file.transfer_rate !== (view.transferRate ?? "unlimited")) {
     report.changed("cluster", describeDefault("transfer_rate", file.transfer_rate));
+  }
+
   warnOfMembership(run, view, sites);
   return view.machines;
 }
@@ -91,6 +112,7 @@ export async function dryRunCluster(
 async function askCluster(run: Run, { members, credentials }: Assembling): Promise<ClusterView | undefined> {
   for (const { machine, survey } of members) {
     if (!survey.isActive) continue;
+
     const client = clientOf(run, credentials, machine);
     try {
       const [known, { machines }, lease] = await Promise.all([
@@ -98,6 +120,7 @@ async function askCluster(run: Run, { members, credentials }: Assembling): Promi
         client.machines(),
         client.call("GET /v1/lease"),
       ]);
+
       return {
         members: known.members,
         machines,
@@ -112,5 +135,6 @@ async function askCluster(run: Run, { members, credentials }: Assembling): Promi
       run.signal.throwIfAborted();
     }
   }
+
   return undefined;
 }

@@ -14,6 +14,7 @@ export const EARLYOOM_DROP_IN = "/etc/systemd/system/earlyoom.service.d/flotilla
 /** earlyoom acts at the lower of the two, and since 1.8 somewhat below them. What counts as available includes the code of the running programs. */
 const AVAILABLE_PERCENT = 12;
 const AVAILABLE_KILOBYTES = 128 * 1024;
+
 /** Swap is there to absorb peaks, so nothing is killed while it has room. */
 const SWAP_PERCENT = 10;
 

@@ -54,6 +54,7 @@ function differences(
 ): string[] {
   const differs = (what: string, is: string, wanted: string) =>
     is === wanted ? [] : [`${what} changes from ${is || "(none)"} to ${wanted || "(none)"}`];
+
   return [
     ...differs("address", `${view.address}:${view.port}`, `${machine.address}:${machine.port}`),
     ...differs("user", view.user, machine.user),
@@ -87,6 +88,7 @@ const pollMs = 250;
 
 export const describeEnrolment = (because: readonly string[]): string =>
   `enroll the machine (${because.join(", ")})`;
+
 export const describeLease = (lease: object): string =>
   `update the lease settings: ${Object.entries(lease)
     .map(([key, value]) => `${key} ${value}`)
@@ -100,9 +102,11 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
     await client.call("POST /v1/lease", { body: lease });
     report.changed("cluster", describeLease(lease));
   }
+
   const { machines } = await client.machines();
   const isNamed = await knowsNames(client);
   const todo = planEnrolment(sites, machines);
+
   const enrolled = await forEachMachine(run, todo, async ({ machine, hostKey, facts, because }) => {
     const { address, port, user, metadata, clockPpm, name } = machine;
     const wasWitness = machines.some(({ id, isWitness }) => id === facts.machineId && isWitness);
@@ -119,9 +123,11 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
         isWitness: machine.isWitness ?? (wasWitness ? false : undefined),
       },
     });
+
     report.changed(name, describeEnrolment(because));
     return { machine, id: facts.machineId };
   });
+
   const added = enrolled.filter(({ id }) => !machines.some((known) => known.id === id));
   await reportRecords(
     run,
@@ -129,28 +135,34 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
     "add",
     added.map(({ machine }) => machine),
   );
+
   await setFences(run, client, sites);
   await setDefault(run, "pull_policy", run.file.pull_policy, {
     read: () => readPullPolicy(client),
     write: (policy) => client.call("POST /v1/pull-policy", { body: { policy } }),
   });
+
   await setDefault(run, "storage", run.file.storage, {
     read: () => readDefaultStorage(client),
     write: (storage) => client.call("POST /v1/default-storage", { body: { storage } }),
   });
+
   await setDefault(run, "pool_interval", run.file.pool_interval, {
     read: () => readPoolInterval(client),
     write: (seconds) =>
       client.call("POST /v1/pool-interval", { body: { intervalMs: Number.parseInt(seconds, 10) * 1000 } }),
   });
+
   await setDefault(run, "memory_reserve", run.file.memory_reserve, {
     read: () => readMemoryReserve(client),
     write: (size) => writeMemoryReserve(client, size),
   });
+
   await setDefault(run, "transfer_rate", run.file.transfer_rate, {
     read: () => readTransferRate(client),
     write: (rate) => writeTransferRate(client, rate),
   });
+
   const { members } = await client.call("GET /v1/members");
   warnOfMembership(run, { members, machines: (await client.machines()).machines }, sites);
 }
@@ -164,19 +176,24 @@ async function setDefault<T extends string>(
   { read, write }: { read(): Promise<T | undefined>; write(value: T): Promise<unknown> },
 ): Promise<void> {
   if (value === undefined) return;
+
   let present = await read();
+
   // The members raise the storage format shortly after the last one has started.
   for (const endMs = clock.now() + readyLimitMs; present === undefined && clock.now() < endMs; ) {
     signal.throwIfAborted();
     await sleep(clock, pollMs);
     present = await read();
   }
+
   if (present === value) return;
-  if (present === undefined)
+  if (present === undefined) {
     return report.warn("cluster", {
       message: `${key} is not set yet`,
       hint: "run bootstrap again when every member has been upgraded",
     });
+  }
+
   await write(value);
   report.changed("cluster", describeDefault(key, value));
 }
@@ -189,11 +206,13 @@ async function setFences(run: Run, client: Client, sites: readonly Site[]): Prom
   const able = withoutFailed(run, sites);
   await forEachMachine(run, able, async ({ machine, facts }) => {
     if (!machine.fence) return;
+
     const device = readDevice(machine.fence, run.file.directory);
     const { isChange } = await client.call("POST /v1/machines/:id/fence", {
       path: { id: facts.machineId },
       body: { device },
     });
+
     if (isChange) run.report.changed(machine.name, describeFence(device));
   });
 }
@@ -207,20 +226,24 @@ export async function awaitReady(
   const enrolled = withoutFailed(run, sites);
   const limitMs = scaleTimeout(readyLimitMs, run);
   const giveUpAtMs = run.clock.now() + limitMs;
+
   for (;;) {
     const { machines } = await client.machines();
     const viewOf = ({ facts }: Site) => machines.find(({ id }) => id === facts.machineId);
     const late = enrolled.filter((site) => !["ready", "waiting"].includes(viewOf(site)?.status ?? ""));
+
     if (late.length === 0) {
       const waiting = machines.filter(({ status }) => status === "waiting").length;
       if (waiting > 0) run.report.warn("cluster", notAdopted(waiting));
       return machines;
     }
+
     run.progress(`waiting for ${late.map(({ machine }) => machine.name).join(", ")} to be ready`);
     if (run.clock.now() >= giveUpAtMs) {
       for (const site of late) run.report.fail(site.machine.name, notReady(viewOf(site), limitMs));
       return machines;
     }
+
     run.signal.throwIfAborted();
     await sleep(run.clock, pollMs);
   }

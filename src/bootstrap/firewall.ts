@@ -23,8 +23,10 @@ export const portsOf = ({ firstPort, port }: Traffic): string =>
 
 export function parseFirewall(output: string) {
   const lines = output.split("\n").map((line) => line.trim().split(/ +/));
+
   const all = (wanted: string): string[][] =>
     lines.flatMap(([key, ...words]) => (key === wanted ? [words] : []));
+
   const mapOf = (key: string) => new Map(all(key).map(([name = "", value = ""]) => [name, value]));
   return {
     /** `ufw`, `firewalld`, `nftables` or `iptables`; undefined: none that is known. */
@@ -50,9 +52,11 @@ export function parseFirewall(output: string) {
 export function contains(network: string, address: string): boolean {
   const [base = "", length] = network.split("/");
   if (isIP(base) === 0 || isIP(base) !== isIP(address)) return false;
+
   const [family, bits] = isIPv6(base) ? (["ipv6", 128] as const) : (["ipv4", 32] as const);
   const prefix = Number(length ?? bits);
   if (!Number.isInteger(prefix) || prefix < 0 || prefix > bits) return false;
+
   const list = new BlockList();
   list.addSubnet(base, prefix, family);
   return list.check(address, family);
@@ -64,6 +68,7 @@ export const canBan = ({ fail2ban, fail2banIgnores }: Firewall, source: string):
 /** Whether the first rule of ufw that matches is a `limit`. */
 export function isRateLimited({ ufwRules, interfaces }: Firewall, traffic: Traffic): boolean {
   const { protocol, source, destination, port } = traffic;
+
   const matches = ([
     action = "",
     ruleProtocol,
@@ -78,17 +83,20 @@ export function isRateLimited({ ufwRules, interfaces }: Firewall, traffic: Traff
       const [first = 0, last = first] = range.split(":").map(Number);
       return range === "any" || (first <= port && port <= last);
     });
+
     // A host name may stand for any address of the machine.
     const isInbound =
       isIP(destination) === 0
         ? direction?.startsWith("in")
         : contains(to, destination) &&
           (direction === "in" || direction === `in_${interfaces.get(destination)}`);
+
     const isProtocol = ruleProtocol === protocol || ruleProtocol === "any";
     return (
       !action.startsWith("route:") && isProtocol && hasPort && contains(from, source) && isInbound === true
     );
   };
+
   return ufwRules.find(matches)?.[0]?.startsWith("limit") ?? false;
 }
 
@@ -97,8 +105,10 @@ export function commandsToAllow(firewall: Firewall, traffic: readonly Traffic[])
   const commands = traffic.flatMap((one) => {
     const isSame = ({ source, protocol, destination }: Traffic) =>
       source === one.source && protocol === one.protocol && destination === one.destination;
+
     return rulesFor(firewall, one, [...new Set(traffic.filter(isSame).map(portsOf))]);
   });
+
   return [...new Set(commands)];
 }
 
@@ -106,6 +116,7 @@ export function commandsToAllow(firewall: Firewall, traffic: readonly Traffic[])
 export function commandsToTrust({ kind, nftChains }: Firewall, name: string): string[] {
   if (kind === "ufw") return [`ufw prepend allow in on ${name}`];
   if (kind === "iptables") return [`iptables -I INPUT -i ${name} -j ACCEPT`];
+
   const rule = `firewall-cmd --zone=trusted --add-interface=${name}`;
   if (kind === "firewalld") return [rule, `${rule} --permanent`];
   return nftChains.map((chain) => `nft 'insert rule ${chain} iifname "${name.replace("+", "*")}" accept'`);
@@ -135,6 +146,7 @@ function rulesFor(
         (port) =>
           `firewall-cmd${zone ? ` --zone=${zone}` : ""} --add-rich-rule='rule family="ipv${isV6 ? 6 : 4}" source address="${source}" port port="${port}" protocol="${protocol}" accept'`,
       );
+
       // A reload would drop the rules of running containers, and any that are not permanent.
       return rules.flatMap((rule) => [rule, `${rule} --permanent`]);
     }

@@ -53,11 +53,14 @@ export async function refuseRemoved(
   const answers = await Promise.all(
     members.map(async (by) => ({ by, answer: await askMember(run, by, credentials) })),
   );
+
   return sites.filter((site) => {
     const { machine, survey } = site;
+
     // A removed member may be compromised, so its own answer does not count.
     const isRemoved = answers.some(({ by, answer }) => by !== site && answer && wasRemoved(survey, answer));
     if (!machine.isMember || !isRemoved) return true;
+
     run.report.fail(machine.name, removedMemberProblem(survey.identity?.id ?? machine.name));
     return false;
   });
@@ -77,6 +80,7 @@ async function askMember(
   credentials: ClusterCredentials,
 ): Promise<MembersAnswer | undefined> {
   if (!survey.isActive) return undefined;
+
   const client = clientOf(run, credentials, machine);
   try {
     // This answers at once without a leader. The other request would wait for one.

@@ -17,12 +17,14 @@ import { clockPpmOf } from "./verdict.ts";
 export async function withFormerWorkers(run: Run, backup: Backup, sites: readonly Site[]): Promise<Backup> {
   const { state } = backup;
   const known = [...state.machines.values()];
+
   const hasAddressOf = ({ address, port }: Site["machine"]): boolean =>
     known.some((record) => record.address === address && record.port === port);
 
   const unseen = run.file.machines.filter(
     (machine) => !hasAddressOf(machine) && !sites.some((site) => site.machine === machine),
   );
+
   if (unseen.length > 0) {
     const names = unseen.map(({ name }) => name).join(", ");
     throw new FlotillaError(

@@ -16,12 +16,14 @@ export async function prepareGuestAgents(run: Run, sites: readonly Site[]): Prom
     const step = runStep(site.connection, script, [run.isDry ? "plan" : "apply", pool?.kind ?? "", hook]);
     const output = (await orWarn(run, site, "cannot add a freeze hook to qemu-guest-agent", step)) ?? "";
     if (/^changed$/m.test(output)) run.report.changed(name, "add a freeze hook to qemu-guest-agent");
+
     const [, foreign, own] = /^foreign (.+) (\S+)$/m.exec(output) ?? [];
-    if (foreign)
+    if (foreign) {
       run.report.warn(name, {
         message:
           "a hypervisor's backup can hang this machine, because qemu-guest-agent has another freeze hook",
         hint: `end ${foreign} with the command ${own} "$1", or upgrade the agent to 10.0`,
       });
+    }
   });
 }

@@ -19,8 +19,10 @@ export interface RunningCluster {
 
 const QUORUM_LIMIT_MS = 15_000;
 const READY_LIMIT_MS = 30_000;
+
 /** Leaders of earlier releases take part in an upgrade, and they give their reasons only as text. */
 const SLOWNESS = /timed out|respon[sd]|ready|expired|hangs|was closed/;
+
 const SLOW_HINT =
   "run flotillactl list-machines to see the reason; if they are slow, raise lease.ttl_ms in cluster.toml or --ssh-timeout, and run bootstrap again";
 
@@ -38,13 +40,16 @@ export async function untilQuorum(
     message: "cannot restart the member: too few other members are up, so the cluster would lose quorum",
     hint: "check `flotillactl member list`, start or remove the members that are down, then run bootstrap again",
   };
+
   const others = await waitFor(run, limit, async () => {
     const { members } = await client.call("GET /v1/members");
     const voters = members.filter(({ id, isVoter }) => isVoter && id !== own);
     return areEnough(voters, []) ? voters : undefined;
   });
+
   const failed = others.map(({ id }) => nameOf(id)).filter(run.report.hasFailed);
   if (areEnough(others, failed)) return others;
+
   throw new FlotillaError(
     "restart-failed",
     `flotillad was not restarted, because the quorum would depend on ${failed.join(", ")}, where bootstrap has failed`,
@@ -69,6 +74,7 @@ export async function untilReady(
     message: `some machines did not become ready again ${when}`,
     hint: SLOW_HINT,
   };
+
   await waitFor(run, limit, async () => {
     const { machines } = await client.machines();
     const missing = machines.filter(({ id, status }) => ready.has(id) && status !== "ready");
@@ -91,6 +97,7 @@ export async function handOver(
   const endMaintenance = await maintenanceForOlderLeader(run, cluster, own);
   const successor = await transfer(client, own, others);
   if (successor === undefined) return endMaintenance?.();
+
   let refusedSinceMs = new Map<string, number>();
   let isRefused = false;
   try {
@@ -104,6 +111,7 @@ export async function handOver(
     if (isRefused) await client.call("POST /v1/members/:id/lead", { path: { id: own } });
     throw error;
   }
+
   await endMaintenance?.();
 }
 
@@ -124,8 +132,10 @@ async function maintenanceForOlderLeader(
   const leader = members.find(({ id, role }) => id === own && role === "leader");
   if (!leader?.format || leader.format >= LONG_HANDOVER_FORMAT || members.length === 1) return undefined;
   if (members.some(({ format }) => format && format < introducedIn["failover-delay"])) return undefined;
+
   const { ttlMs } = await client.call("GET /v1/lease");
   if (3 * ttlMs <= SHORT_HANDOVER_MS || (await client.call("GET /v1/maintenance")).isOn) return undefined;
+
   // The fourth TTL is for the machines' confirmations.
   const { until } = await client.call("POST /v1/maintenance", { body: { durationMs: 4 * ttlMs } });
   const limit = {
@@ -133,6 +143,7 @@ async function maintenanceForOlderLeader(
     message: "some machines did not extend their leases for the handover",
     hint: SLOW_HINT,
   };
+
   await waitFor({ ...run, patienceMs: 0 }, limit, async () => {
     const { machines } = await client.machines();
     return (
@@ -140,10 +151,12 @@ async function maintenanceForOlderLeader(
       undefined
     );
   });
+
   return async () => {
     // An operator may have begun a maintenance meanwhile.
-    if ((await client.call("GET /v1/maintenance")).until === until)
+    if ((await client.call("GET /v1/maintenance")).until === until) {
       await client.call("DELETE /v1/maintenance");
+    }
   };
 }
 
@@ -155,7 +168,9 @@ async function transfer(
 ): Promise<string | undefined> {
   const findLeader = async (): Promise<string | undefined> =>
     (await client.call("GET /v1/members")).members.find(({ role }) => role === "leader")?.id;
+
   if ((await findLeader()) !== own) return undefined;
+
   const failures = ({ loginFailures = {} }: MemberView): number => Object.keys(loginFailures).length;
   const candidates = others.filter(({ status }) => status === "up").sort((a, b) => failures(a) - failures(b));
   for (const { id } of candidates) {
@@ -164,11 +179,13 @@ async function transfer(
       return id;
     } catch (error) {
       if (!hasCode(error, "transfer-failed")) throw error;
+
       // The election may have ended after the request gave up.
       const leader = await findLeader();
       if (leader !== own) return leader ?? id;
       if (id === candidates.at(-1)?.id) throw error;
     }
   }
+
   return undefined;
 }

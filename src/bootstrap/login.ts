@@ -28,6 +28,7 @@ import { forEachMachine, type Run } from "./run.ts";
 
 /** The key files of the command line and of the cluster file. */
 export type NamedKeys = Readonly<Record<"given" | "listed", string | undefined>>;
+
 const namedPaths = ({ given, listed }: NamedKeys): string[] =>
   [given, listed].flatMap((file) => file?.replace(/^~(?=\/)/, homedir()) ?? []);
 
@@ -48,19 +49,23 @@ export function operatorIdentities(
   const socket = env["SSH_AUTH_SOCK"];
   const agent: Identity[] = socket ? [{ kind: "agent", socket }] : [];
   const encrypted: string[] = [];
+
   const read = (path: string): Identity[] => {
     const identity = readIdentityFile(path);
     if (!hasPassphrase(identity.privateKey)) return [identity];
+
     encrypted.push(path);
     return agent;
   };
+
   const named = namedPaths({ given, listed }).flatMap(read);
   const [first, ...others] = new Set(
     listed === undefined ? [...named, ...agent, ...defaultKeyPaths().flatMap(read)] : named,
   );
   if (first) return [first, ...others];
+
   const [at] = encrypted;
-  if (at !== undefined)
+  if (at !== undefined) {
     throw new FlotillaError(
       "identity-missing",
       "the SSH key is protected by a passphrase, but no SSH agent is running",
@@ -69,6 +74,8 @@ export function operatorIdentities(
         hint: `eval "$(ssh-agent)"; ssh-add ${at}`,
       },
     );
+  }
+
   throw new FlotillaError("identity-missing", "no SSH key found", {
     hint: `add your key to ssh-agent, or name the private key with --ssh-identity-file or with identity under [ssh]; only ${defaultKeyFiles.map((name) => `~/${name}`).join(", ")} are tried by default`,
   });
@@ -116,6 +123,7 @@ async function trustHostKey(
   const shown = `${hostKey.split(" ")[0]} ${fingerprint}`;
   const at = formatAddress({ host: operatorAddress(machine), port: machine.port });
   const question = `${machine.name} (${at}) presents host key ${shown}. Trust this key`;
+
   // A dry run does not ask, because it changes nothing, and the real run would ask again.
   if (!isExpected && !run.isDry && !(await run.confirm(question))) {
     report.fail(machine.name, {
@@ -124,6 +132,7 @@ async function trustHostKey(
     });
     return false;
   }
+
   if (!isExpected) report.changed(machine.name, `trust host key ${shown}`);
   state.pinHostKey(placeOf(machine), hostKey);
   return true;
@@ -135,12 +144,14 @@ const placeOf = ({ address, port }: ListedMachine): string => `${address}:${port
 async function knownHostKeys(machine: ListedMachine, file: string, alias?: string): Promise<string[]> {
   const [address, port] = [operatorAddress(machine), machine.port];
   const host = alias ?? (port === 22 ? address : `[${address}]:${port}`);
+
   // ssh-keygen fails if there is no key. It may also be missing.
   const found = await promisify(execFile)("ssh-keygen", ["-F", host, "-f", file]).catch(() => undefined);
   const lines = (found?.stdout ?? "").split("\n").filter((line) => /^[^#@\s]\S* \S+ \S+/.test(line));
   const keys = lines.map((line) => line.split(" ").slice(1, 3).join(" "));
   const order: readonly string[] = [...hostKeyPreference(undefined), "ssh-rsa"];
   const rank = (key: string) => order.indexOf(key.split(" ")[0] ?? "");
+
   return keys.filter((key) => rank(key) >= 0).sort((a, b) => rank(a) - rank(b));
 }
 
@@ -175,9 +186,11 @@ export async function withLogins<Result>(
         expected === undefined
           ? await logInUnpinned(run, machine)
           : { ...(await logInExpecting(run, machine, expected)), isExpected: true };
+
       opened.push(login.connection);
       return { ...login, machine };
     });
+
     const trusted: Login[] = [];
     for (const login of logins) if (await trustHostKey(run, login)) trusted.push(login);
     return await work(trusted);
@@ -203,17 +216,21 @@ async function logInUnpinned(
   const { files, alias } = run.configuredKnownHosts(target);
   const keysByFile = await Promise.all(files.map((file) => knownHostKeys(machine, file, alias)));
   const keys = keysByFile.flat();
+
   const login = await logIn(run, { ...target, hostKey: keys[0] }).catch((error: unknown) => {
     if (!hasCode(error, "host-key-changed")) throw error;
     return logIn(run, target);
   });
+
   const isExpected = keys.includes(login.hostKey);
   const file = files.find((_file, index) => keysByFile[index]?.length);
-  if (!isExpected && file !== undefined)
+  if (!isExpected && file !== undefined) {
     run.report.warn(machine.name, {
       message: `host key ${parseHostKey(login.hostKey).fingerprint} differs from the key of ${alias ?? target.address} in ${file}`,
       hint: "if the machine was reinstalled, correct that file; otherwise another host may be impersonating it",
     });
+  }
+
   return { ...login, isExpected };
 }
 
@@ -230,11 +247,13 @@ async function logInExpecting(
     const isChanged = hasCode(error, "host-key-changed");
     const pinned = isChanged && machine.hostKey === undefined && (await clusterHostKey(run, machine));
     if (!pinned || pinned === hostKey) throw error;
+
     const login = await logIn(run, { ...target, hostKey: pinned });
     run.report.changed(
       machine.name,
       `trust host key ${parseHostKey(pinned).fingerprint}, which the cluster has accepted`,
     );
+
     return login;
   }
 }
@@ -244,6 +263,7 @@ async function clusterHostKey(run: Run, { address, port }: ListedMachine): Promi
   const [ca, operator] = [run.state.read("ca.crt"), readIssued(run.state, "operator")];
   const [member, ...others] = run.file.machines.filter(({ isMember }) => isMember);
   if (ca === undefined || !operator || !member) return undefined;
+
   const client = clientOf(run, { operator: { ca, ...operator } }, member, others);
   const answer = await client.machines().catch(() => undefined);
   return answer?.machines.find((one) => one.address === address && one.port === port)?.hostKey;
@@ -267,6 +287,7 @@ function* systemLogins(
   const named = namedPaths(keys);
   const choices = [...(named.length > 0 ? [named] : []), ...(keys.listed === undefined ? [[]] : [])];
   for (const keyFiles of choices) yield { target, keyFiles, isConfigured: true };
+
   // ssh2, which otherwise stands in for an unsuitable configuration, cannot use a certificate.
   if (hasCertificate(keys)) for (const keyFiles of choices) yield { target, keyFiles, isConfigured: false };
 }
@@ -285,19 +306,24 @@ async function logIn(run: Run, target: SystemLogin["target"]): Promise<Omit<Logi
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       if (error.code === "ssh-missing") break;
-      if (!["machine-auth-failed", "identity-missing", "machine-ssh-failed"].includes(error.code))
+      if (!["machine-auth-failed", "identity-missing", "machine-ssh-failed"].includes(error.code)) {
         throw withHint(run, error, target);
+      }
+
       refusal ??= error;
     }
   }
+
   try {
     return await logInWithSsh2(run, target, rejectedKeys);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
+
     // ssh2 may lack the keys that ssh has, or a way to a machine that ssh has reached.
     const hasNoKey = error.code === "identity-missing";
     if (hasNoKey && refusal?.code === "machine-ssh-failed") throw refusal;
     if (error.code === "host-key-refused") throw error;
+
     const isRejected =
       refusal?.code === "machine-auth-failed" || (refusal?.code === "identity-missing" && !hasNoKey);
     throw withHint(run, isRejected ? rejection(target, refusal) : error, target, refusal);
@@ -323,16 +349,20 @@ async function logInWithSsh2(
   let refusal: unknown;
   const { refuseRevoked } = run.configuredKnownHosts(target);
   const identities = operatorIdentities(keys, process.env).filter((one) => !isAmong(rejectedKeys, one));
+
   for (const identity of identities) {
     let hostKey = target.hostKey;
+
     const accept = (key: HostKey): FlotillaError | undefined => {
       hostKey ??= key.line;
       return refuseRevoked(key) ?? pinnedHostKey({ ...target, hostKey })(key);
     };
+
     try {
       const stream = await jump?.dial({ kind: "http", host: target.address, port: target.port });
       const connection = await connectSsh({ target, identity, stream, clock, signal, patienceMs }, accept);
       if (hostKey === undefined) throw new FlotillaError("internal", "the machine presented no host key");
+
       return { hostKey, connection, identity };
     } catch (error) {
       if (hasCode(error, "identity-invalid")) refusal = error;
@@ -340,6 +370,7 @@ async function logInWithSsh2(
       else throw error;
     }
   }
+
   throw rejection(target, refusal);
 }
 
@@ -367,10 +398,12 @@ function withHint(
   const unreachable = file.jump
     ? `check that ${file.jump} reaches port ${port} of ${address}, and that its sshd allows TCP forwarding`
     : "check address and port in cluster.toml; if this host reaches the machine only at another address or through a jump host, set public_address, or jump under [ssh]; after many connections, a rate limit or fail2ban may block this host for a while";
+
   const hints: Readonly<Record<string, string>> = {
     "host-key-changed": `if the machine was reinstalled, set host_key in cluster.toml to the key that \`ssh-keyscan -p ${port} ${address}\` prints; otherwise another host may be impersonating it`,
     "machine-unreachable": unreachable,
     "machine-silent": `${unreachable}; if the machine is slow, raise --ssh-timeout`,
   };
+
   return new FlotillaError(code, message, { at, hint: hints[code] ?? error.hint, cause });
 }

@@ -27,12 +27,15 @@ export function authorize(text: string, keys: readonly AuthorizedKey[]): string 
     const found = [...missing].find(
       ({ comment, key }) => isOf(line, comment) && ` ${line}`.includes(` ${key} `),
     );
+
     // The whole line is kept, because it may begin with options that a person added: from=, no-pty.
     if (found || !keys.some(({ comment }) => isOf(line, comment))) kept.push(line);
     if (found) missing.delete(found);
   }
+
   const added = [...missing].map(({ comment, key }) => `${key} ${comment}`);
   if (added.length === 0) return kept.join("\n");
+
   const rest = kept.join("\n");
   return `${rest}${rest === "" || rest.endsWith("\n") ? "" : "\n"}${added.join("\n")}\n`;
 }
@@ -44,8 +47,10 @@ export const releases = "/opt/flotilla";
 export const configuration = "/etc/flotilla";
 export const sshKeyFile = `${configuration}/ssh_key`;
 export const memberCertificateFile = `${configuration}/member.crt`;
+
 /** The Node that bootstrap installs if the machine has none, or an old one. It is outside PATH, so that other programs do not use it. */
 export const ownNodeIn = (prefix: string): string => `${prefix}/libexec/flotilla/node`;
+
 /** Shell that sets $prefix, the place for commands and Node: /opt if /usr is read-only, as on Flatcar. */
 export const findPrefix = "prefix=/usr/local; [ -w $prefix/bin ] || prefix=/opt";
 export const dataDirectory = "/var/lib/flotilla";
@@ -84,6 +89,7 @@ export function memberFiles(
       key: `${configuration}/member.key`,
     },
   };
+
   return [
     {
       path: `${configuration}/flotillad.toml`,

@@ -72,8 +72,10 @@ export function planStarts(quorum: Quorum, members: readonly PreparedMember[]): 
   return members.flatMap((member): StartStep[] => {
     const { name: on, survey } = member;
     const start: StartStep = { kind: "start", on, what: "start flotillad" };
-    if (quorum.kind === "found" && quorum.on === on)
+    if (quorum.kind === "found" && quorum.on === on) {
       return [{ kind: "found", on, what: "create the cluster with this machine as its first member" }, start];
+    }
+
     return hasData(member, quorum) && !survey.isActive ? [start] : [];
   });
 }
@@ -89,19 +91,23 @@ export function planMembers(
 ): MemberStep[] {
   const leads = ({ survey }: PreparedMember) =>
     known.some(({ id, role }) => id === survey.identity?.id && role === "leader");
+
   // The leader comes last, to avoid needless changes of the leader.
   const present = members
     .filter((member) => hasData(member, quorum))
     .sort((a, b) => Number(leads(a)) - Number(leads(b)));
+
   const blank = members.filter((member) => !hasData(member, quorum));
   const plans = present.map((member) => planPresent(member, known));
   const isRepair = (steps: readonly MemberStep[]): boolean => steps.some(({ kind }) => kind !== "restart");
+
   const joins = blank.map(({ name: on, survey }) => {
     const former = known.filter(({ id }) => nameOf(id) === on && id !== survey.identity?.id);
     const instead = former.map(({ id }) => id);
     const lost = instead.length === 0 ? "" : `, replacing ${instead.join(", ")}, whose data was lost`;
     return { kind: "join", on, instead, what: `join as a new member${lost}` } as const;
   });
+
   return [
     ...plans.filter(isRepair).flat(),
     ...joins.filter(({ instead }) => instead.length > 0),
@@ -113,13 +119,17 @@ export function planMembers(
 function planPresent(member: PreparedMember, known: readonly MemberView[]): MemberStep[] {
   const { name: on, address: to, survey, isChanged } = member;
   const id = survey.identity?.id;
+
   const restart: MemberStep[] =
     isChanged && survey.isActive ? [{ kind: "restart", on, what: "restart flotillad" }] : [];
+
   // The cluster does not know the id of a member that was just founded.
   if (id === undefined || survey.logBytes === 0) return restart;
+
   const from = known.find((view) => view.id === id)?.address;
   if (from === undefined) return [{ kind: "expelled", on, id, what: removedMemberProblem(id).message }];
   if (from === to) return restart;
+
   return [{ kind: "move", on, id, to, what: `change the member address from ${from} to ${to}` }, ...restart];
 }
 
@@ -151,6 +161,7 @@ async function restartMember(
   const others = await untilQuorum(run, restarts, site.survey.identity?.id);
   if (site.survey.identity) await handOver(run, restarts, site.survey.identity.id, others);
   await changeOver(connection, change);
+
   try {
     await controlService(connection, "restart");
     await untilBack(run, site, restarts);
@@ -158,6 +169,7 @@ async function restartMember(
     run.signal.throwIfAborted();
     throw await rollBack(run, site, restarts, cause);
   }
+
   await settleChangeover(connection);
   await untilReady(run, restarts, `after the restart of ${site.machine.name}`);
 }
@@ -172,11 +184,13 @@ async function untilBack(
   const own = clientOf(run, credentials, machine);
   const leaderless = { ms: backLimitMs, message: "flotillad restarted but cannot find a leader", hint };
   await waitFor(run, leaderless, async () => (await own.call("GET /v1/version")).leader);
+
   const behind = {
     ms: caughtUpLimitMs,
     message: "flotillad restarted but did not catch up with the leader",
     hint,
   };
+
   await waitFor(run, behind, async () => {
     const { members } = await client.call("GET /v1/members");
     return members.find(
@@ -194,9 +208,11 @@ async function rollBack(
   const { name } = site.machine;
   const why = describeError(cause).trim().replace(/\.$/, "");
   const hint = `check \`journalctl -u flotillad\` on ${name}, fix the cause, then run bootstrap again`;
+
   try {
     const before = await changeBack(site.connection);
     if (before === undefined) return new FlotillaError("restart-failed", why, { hint });
+
     await controlService(site.connection, "restart");
     await untilBack(run, site, restarts);
     return new FlotillaError("restart-failed", `${why}. Rolled back to ${before}`, { hint });
@@ -218,6 +234,7 @@ export interface Assembling {
 
 const leaderLimitMs = 15_000;
 const joinLimitMs = 60_000;
+
 /** Members that have just started, on busy machines, may elect more than once. */
 const retryForMs = 30_000;
 
@@ -243,23 +260,30 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
   const prepared = preparedMembers(run, assembling);
   for (const step of planStarts(quorum, prepared)) await attempt(run, step, assembling, startMember);
   run.progress("waiting for a leader");
+
   const voters = prepared.filter((member) => hasData(member, quorum)).map(({ name }) => name);
   const asked = assembling.members.filter(({ machine }) => voters.includes(machine.name));
   const client = await reachCluster(run, { ...assembling, members: asked });
   run.state.setFounding("done");
+
   const steps = planMembers(quorum, prepared, (await client.call("GET /v1/members")).members);
+
   // One step after another, because Raft changes one member at a time, and two restarts at once could lose the quorum.
   const restarts = { client, credentials: assembling.credentials, ready: await readyMachines(client) };
   if (steps.length > 0) await raiseTtl(run, restarts);
+
   let failedMember: string | undefined;
   for (const step of steps) {
     // After a failed restart no other member is restarted. The cause, such as a broken release, could stop them all.
-    if (step.kind === "restart" && failedMember !== undefined)
+    if (step.kind === "restart" && failedMember !== undefined) {
       run.report.fail(step.on, notRestarted(failedMember));
-    else
+    } else {
       await attempt(run, step, assembling, (one, site) => changeMember(run, one, site, assembling, restarts));
+    }
+
     if (step.kind === "restart" && run.report.hasFailed(step.on)) failedMember ??= step.on;
   }
+
   return client;
 }
 
@@ -267,6 +291,7 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
 async function raiseTtl(run: Run, cluster: RunningCluster): Promise<void> {
   const { ttlMs } = run.file.lease;
   if (ttlMs === undefined || ttlMs <= (await cluster.client.call("GET /v1/lease")).ttlMs) return;
+
   await cluster.client.call("POST /v1/lease", { body: { ttlMs } });
   run.report.changed("cluster", describeLease({ ttlMs }));
   await untilReady(run, cluster, "after the change of the TTL");
@@ -287,6 +312,7 @@ async function attempt<Step extends StartStep | MemberStep>(
   run.signal.throwIfAborted();
   const site = members.find(({ machine }) => machine.name === step.on);
   if (!site || run.report.hasFailed(step.on)) return;
+
   run.progress(`${step.on}: ${step.what}`);
   try {
     await work(step, site, run);
@@ -301,12 +327,17 @@ async function attempt<Step extends StartStep | MemberStep>(
 async function startMember(step: StartStep, { connection, survey }: Site, run: Run): Promise<void> {
   const { state, restore, report } = run;
   if (step.kind === "start") return controlService(connection, "start");
+
   state.setFounding("begun");
   if (survey.isActive) await controlService(connection, "stop");
+
   if (restore) {
     await foundFrom(connection, survey.node, encodeBackup(restore));
     report.changed("cluster", describeRestore(restore));
-  } else await runFlotillad(connection, survey.node, "found");
+  } else {
+    await runFlotillad(connection, survey.node, "found");
+  }
+
   state.setFounding("done");
 }
 
@@ -357,13 +388,17 @@ async function reachCluster(run: Run, { members, credentials }: Assembling): Pro
     message: `cannot reach a member that has quorum (tried ${members.map(({ machine }) => machine.name).join(", ")})`,
     hint: `a majority of the members must be up, and TCP ports ${ports} must be reachable between members and from this host. No new cluster was created; if the majority is powered off, even temporarily, use --rescue`,
   };
+
   let turn = 0;
   return waitFor(run, limit, async () => {
     const site = members[turn++ % members.length];
     if (!site) return undefined;
+
     const client = clientOf(run, credentials, site.machine);
+
     // `version` answers at once without a leader. Other requests would wait for one.
     if ((await client.call("GET /v1/version")).leader === undefined) return undefined;
+
     await client.call("GET /v1/members");
     const others = members.filter((other) => other !== site).map(({ machine }) => machine);
     return clientOf(run, credentials, site.machine, others, { retryForMs });
@@ -386,6 +421,7 @@ async function expectReplacedAbsent(
     (machine) =>
       replaced.includes(machine.member ?? "") && machine.id !== facts.machineId && isOutOfContact(machine),
   );
+
   await refuseIfAnswering(run.workstation, missing, "its member may only be cut off, and is not replaced");
 }
 
@@ -399,17 +435,22 @@ async function join(
 ): Promise<void> {
   const { connection, survey } = site;
   await expectReplacedAbsent(run, client, instead, site);
+
   const id = await runFlotillad(connection, survey.node, "identify");
-  for (const former of instead)
+  for (const former of instead) {
     if (former !== id) await client.call("DELETE /v1/members/:id", { path: { id: former } });
+  }
+
   // This changes nothing if the member is already a learner from an interrupted run.
   await client.call("POST /v1/members", { body: { id, address: raftAddress(run, site) } });
   await controlService(connection, isChanged(site, assembling) ? "restart" : "start");
+
   const limit = {
     ms: joinLimitMs,
     message: `${id} did not catch up with the leader`,
     hint: `check that the members can reach each other on TCP port ${run.file.memberPort}, also with full-sized packets (MTU), and check \`journalctl -u flotillad\` on the machine`,
   };
+
   await waitFor(run, limit, async () => {
     const member = (await client.call("GET /v1/members")).members.find((each) => each.id === id);
     return member?.isVoter ? member : undefined;

@@ -37,22 +37,28 @@ export async function expectNames(
 ): Promise<void> {
   const isReady = ({ facts }: Site) =>
     machines?.some(({ id, status }) => id === facts.machineId && status === "ready") ?? true;
+
   const ready = sites.filter(isReady);
   const [named] = ready.filter(({ machine }) => isIP(machine.address) !== 0);
   if (!dns || !named) return;
+
   const zone = dns.zone ?? defaultZone;
   progress(`checking DNS resolution of ${zone}`);
+
   const args = [`${named.facts.machineId}.machines.${zone}`];
   const lookup: Script = { shell: "sh", text: machines ? repeatedLookup : singleLookup, args, asUser: true };
   const members = listed.filter(({ isMember }) => isMember).map(({ address }) => address);
+
   const servers = members.map((address) =>
     plainServer(`${isIPv6(address) ? `[${address}]` : address}:${dns.port}`),
   );
+
   const judge = async ({ connection }: Site): Promise<string | undefined> => {
     if (await succeeds(runScript(connection, lookup))) return undefined;
     const why = await reasonOn(connection, servers);
     return why ?? (machines ? lookupFailed : undefined);
   };
+
   const reasons = await Promise.all(ready.map(judge));
   const at = `${members[0]}${dns.port === 53 ? "" : `#${dns.port}`}`;
   for (const reason of new Set(reasons)) {
@@ -71,6 +77,7 @@ const succeeds = (running: Promise<CommandResult>): Promise<boolean> =>
 const resolverInactive = "systemd-resolved is not running";
 const silent = "resolvectl is not responding";
 const lookupFailed = "the lookup through systemd-resolved failed";
+
 const remedies: Readonly<Record<string, string>> = {
   [lookupFailed]:
     "check `resolvectl status` and /etc/resolv.conf on these machines, and the members' firewalls",
@@ -81,8 +88,10 @@ const remedies: Readonly<Record<string, string>> = {
 
 /** Why systemd-resolved on a machine cannot be configured to ask the members; undefined: it can. */
 async function reasonOn(connection: Connection, servers: readonly string[]): Promise<string | undefined> {
-  if (!(await succeeds(runCommand(connection, ["systemctl", "-q", "is-active", resolverUnit]))))
+  if (!(await succeeds(runCommand(connection, ["systemctl", "-q", "is-active", resolverUnit])))) {
     return resolverInactive;
+  }
+
   try {
     const route = chooseRoute(await askResolver(connection), servers);
     return route.kind === "none" ? `systemd-resolved was not reconfigured: ${route.reason}` : undefined;

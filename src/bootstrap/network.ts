@@ -56,8 +56,10 @@ export function requiredPaths({ memberPort, dns }: ClusterFile, machines: readon
       port: number,
       protocol: Path["protocol"] = "tcp",
     ): Path[] => sources.map((from) => ({ from, to, service, protocol, host: to.address, port }));
+
     const ssh = paths(members, "SSH", to.port);
     if (!to.isMember) return ssh;
+
     const peers = members.filter((member) => member !== to);
     return [
       ...ssh,
@@ -103,11 +105,13 @@ export function judgeLimits(paths: readonly Path[], firewall: Firewall): Machine
   const watched = paths.filter((path) => isWatched(path, firewall));
   const untested = ", so these connections were not tested";
   const ignored = [...firewall.fail2banIgnores, ...watched.map((path) => trafficOf(path).source)];
+
   const ofUfw: MachineProblem = {
     message: `ufw limits the rate of SSH connections from ${sourcesOf(limited)}${untested}`,
     hint: "the limit can delay a failover and the return of this machine; to exempt the members, run as root on it:",
     commands: commandsToAllow(firewall, limited.map(trafficOf)),
   };
+
   const ofFail2ban: MachineProblem = {
     message: `fail2ban can ban SSH connections from ${sourcesOf(watched)}${firewall.fail2ban === "strict" ? untested : ""}`,
     hint: `to exempt the members, set \`ignoreip = ${ignored.join(" ")}\` under [sshd] in /etc/fail2ban/jail.local, and run \`fail2ban-client reload\``,
@@ -132,11 +136,14 @@ export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): M
     ([first, same]) =>
       `${portOf(first)} (${first.service}) from ${sourcesOf(same)}: ${first.error.toLowerCase()}`,
   );
+
   const filtered = blocked.filter((path) => !isUnsent(path));
   const commands = commandsToAllow(firewall, filtered);
+
   const plain = groupBy(filtered, portOf).map(
     ([first, same]) => `${portOf(first)} from ${same.map(({ source }) => source).join(", ")}`,
   );
+
   const hints = [
     blocked.some(isUnsent) &&
       `check that ${sourcesOf(blocked.filter(isUnsent))} can resolve and route the machine's address in cluster.toml`,
@@ -147,6 +154,7 @@ export function judgeBlocked(blocked: readonly Blocked[], firewall: Firewall): M
         ? `allow the connections in your provider's firewall, if there is one; ${howToRun(firewall)}`
         : `in the firewall of the machine or of your provider, allow ${plain.join("; ")}`),
   ];
+
   return {
     message: `cannot connect to ${failures.join("; ")}`,
     hint: hints.filter(Boolean).join("; "),
@@ -187,6 +195,7 @@ export async function listenOn(connection: Connection, addresses: readonly strin
   const stderr = tailOf(channel.stderr);
   let output = "";
   const closed = new Promise<string>((resolve) => channel.once("close", () => resolve(output)));
+
   const ready = new Promise<string[]>((resolve, reject) => {
     channel.on("data", (chunk: Buffer) => {
       output += chunk;
@@ -194,8 +203,10 @@ export async function listenOn(connection: Connection, addresses: readonly strin
     });
     void closed.then(() => reject(new FlotillaError("step-failed", `cannot listen: ${stderr()}`, { at })));
   });
+
   const inTime = <T>(work: Promise<T>): Promise<T> =>
     withDeadline(life.during(work), { clock, limitMs: LISTEN_LIMIT_MS, what: "the test of the ports", at });
+
   return {
     states: await inTime(ready),
     close: () => {
@@ -212,26 +223,32 @@ export async function connectFrom(
 ): Promise<[Path, Attempt][]> {
   const keyOf = ({ service, protocol, host, port }: Path): string =>
     `${service === "SSH" ? "ssh" : protocol}/${host}/${port}`;
+
   const { stdout, stderr } = await runScript(connection, {
     shell: "bash",
     text: shellScript("bootstrap/scripts/connect.sh", { LIMIT_S: CONNECT_LIMIT_S }),
     args: paths.map(keyOf),
     asUser: true,
   });
+
   const lines = stdout.split("\n").map((line) => line.split(" "));
   const lineOf = (path: Path): string[] => lines.find(([key]) => key === keyOf(path)) ?? [];
   const isRefused = (path: Path): boolean => /refused/i.test(lineOf(path).slice(2).join(" "));
+
   return paths.map((path) => {
     const [, source, ...words] = lineOf(path);
-    if (source === undefined)
+    if (source === undefined) {
       throw new FlotillaError("step-failed", `no result for ${keyOf(path)}: ${stderr}`, {
         at: connection.at,
       });
+    }
+
     // Nothing listens on UDP yet, so a query that arrives is refused. A firewall that rejects it also rejects TCP.
     const hasArrived = path.protocol === "udp" && isRefused(path) && !isRefused({ ...path, protocol: "tcp" });
     const isOpen = words[0] === "open";
     const [roundTripMs, lostBytes] = isOpen ? words.slice(1).map(Number) : [];
     const error = isOpen || hasArrived ? undefined : words.join(" ");
+
     return [path, { error, source: source === "-" ? undefined : source, roundTripMs, lostBytes }];
   });
 }
@@ -239,11 +256,12 @@ export async function connectFrom(
 /** Connections open across such a network, and hang at their first large message. */
 export function warnOfLostPackets({ report }: Run, attempts: readonly [Path, Attempt][]): void {
   const lost = attempts.flatMap(([path, { lostBytes }]) => (lostBytes ? { ...path, lostBytes } : []));
-  for (const { to, lostBytes } of lost)
+  for (const { to, lostBytes } of lost) {
     report.warn(to.name, {
       message: `packets of ${lostBytes} bytes from ${sourcesOf(lost.filter((path) => path.to === to))} do not arrive, although small ones do`,
       hint: "the cluster cannot work over this link; lower the MTU of the machines' interfaces to that of the network, or allow ICMP between them",
     });
+  }
 }
 
 /** Tries a path from the operator's host or the jump host. `login` leads the same way, so it shows the addresses. */
@@ -258,9 +276,11 @@ async function connectFromOperator(
       "close",
       clock.after(CONNECT_LIMIT_S * 1000, () => resolve("timed out")),
     );
+
     stream.on("error", (cause: NodeJS.ErrnoException) =>
       resolve(cause.code === "ECONNREFUSED" ? "connection refused" : describeError(cause)),
     );
+
     // A tunnel does not report the connection, but its end: every listener closes a connection that has sent nothing.
     stream
       .once(jump ? "end" : "connect", () => resolve(undefined))
@@ -268,6 +288,7 @@ async function connectFromOperator(
       .end();
   }).finally(() => stream.destroy());
   if (error === undefined) return { error };
+
   const { stdout } = await runCommand(login, ["printenv", "SSH_CONNECTION"]);
   const [source, , destination] = stdout.trim().split(" ");
   return { error, source: source || undefined, destination };
@@ -291,28 +312,35 @@ export async function checkConnections(run: Run, sites: readonly Site[]): Promis
   run.progress("testing the connections between the machines");
   const machines = sites.map(({ machine }) => machine);
   const pending = sites.filter(({ isMeshPending }) => isMeshPending).map(({ machine }) => machine);
+
   const paths = requiredPaths(run.file, machines).filter(
     ({ from, to }) => from === undefined || !(pending.includes(from) || pending.includes(to)),
   );
+
   const opened: { machine: ListedMachine; listeners: Listeners }[] = [];
   let destinations: Destination[];
   let blocked: Blocked[];
+
   try {
     destinations = await forEachMachine(run, sites, async (site) => {
       const { machine, connection, facts } = site;
       const firewall =
         (await orWarn(run, site, "cannot read the firewall's rules", readFirewall(connection))) ??
         parseFirewall("");
+
       const wanted =
         machine.isMember && facts.bash ? listenAddresses(run, machine) : new Map<number, string>();
+
       const listeners = wanted.size > 0 ? await listenOn(connection, [...wanted.values()]) : undefined;
       if (listeners) opened.push({ machine, listeners });
+
       return {
         ...site,
         firewall,
         ports: new Map([...wanted.keys()].map((port, index) => [port, listeners?.states[index] ?? ""])),
       };
     });
+
     blocked = await findBlocked(run, destinations, paths);
   } finally {
     await Promise.all(
@@ -321,25 +349,32 @@ export async function checkConnections(run: Run, sites: readonly Site[]): Promis
       ),
     );
   }
+
   const isNew = (machine: ListedMachine | undefined): boolean =>
     sites.some((site) => site.machine === machine && machine.isMember && site.survey.logBytes === 0);
+
   let isRefused = false;
   for (const destination of destinations) {
     const { machine, firewall } = destination;
+
     const report = (problem: MachineProblem, isFatal: boolean): void => {
       run.report[isFatal ? "fail" : "warn"](machine.name, problem);
       isRefused ||= isFatal;
     };
+
     const isIncoming = ({ to }: Path): boolean => to === machine;
     for (const advice of judgeLimits(paths.filter(isIncoming), firewall)) report(advice, false);
+
     const unusable = judgePorts(run, destination);
     const own = blocked.filter(isIncoming);
+
     // Silence on UDP proves little, because a network may drop the ICMP message that refuses the query.
     const isFatal = own.some(({ from, to, protocol }) => protocol === "tcp" && (isNew(from) || isNew(to)));
     if (unusable) report(unusable, isNew(machine));
     else if (own.length > 0) report(judgeBlocked(own, firewall), isFatal);
   }
-  if (isRefused)
+
+  if (isRefused) {
     throw new FlotillaError(
       "connections-missing",
       `the machines were not changed${run.file.mesh === undefined ? "" : " beyond the mesh"}, because connections that the cluster needs do not work`,
@@ -350,6 +385,7 @@ export async function checkConnections(run: Run, sites: readonly Site[]): Promis
         ),
       },
     );
+  }
 }
 
 /** A test that cannot run is no reason to refuse a machine. */
@@ -384,18 +420,24 @@ async function findBlocked(
   paths: readonly Path[],
 ): Promise<Blocked[]> {
   const byMachine = new Map(destinations.map((destination) => [destination.machine, destination]));
+
   const isTestable = (path: Path): boolean => {
     const to = byMachine.get(path.to);
     if (!to) return false;
     if (path.service === "SSH") return !isRisky(path, to.firewall);
+
     const state = to.ports.get(path.port) ?? "bash is missing";
     if (state === "listening" || state === IN_USE) return true;
-    if (state !== NO_ADDRESS)
+
+    if (state !== NO_ADDRESS) {
       run.report.warn(path.to.name, {
         message: `connections to port ${path.port} were not tested: ${state}`,
       });
+    }
+
     return false;
   };
+
   const testable = paths.filter(isTestable);
   const attempts = await forEachMachine(run, destinations, async (site): Promise<[Path, Attempt][]> => {
     const outgoing = testable.filter(({ from }) => from === site.machine);
@@ -406,8 +448,10 @@ async function findBlocked(
         : [],
       api && connectFromOperator(run, api, site.connection),
     ]);
+
     return api && operator ? [...(own ?? []), [api, operator]] : (own ?? []);
   });
+
   warnOfLostPackets(run, attempts.flat());
   return attempts
     .flat()
@@ -423,13 +467,16 @@ function judgePorts(
   { file: { memberPort } }: Run,
   { machine, survey, ports, isMeshPending }: Destination,
 ): MachineProblem | undefined {
-  if (ports.get(memberPort) === NO_ADDRESS && !isMeshPending)
+  if (ports.get(memberPort) === NO_ADDRESS && !isMeshPending) {
     return {
       message: `the member cannot listen on ${machine.address}, because none of its interfaces has that address`,
       hint: `in cluster.toml, set address to one that \`hostname -I\` lists on the machine, and add public_address = "${machine.publicAddress ?? machine.address}"`,
     };
+  }
+
   const taken = [memberPort, memberPort + 1].find((port) => ports.get(port) === IN_USE);
   if (taken === undefined || survey.isActive || survey.logBytes > 0) return undefined;
+
   return {
     message: `another program listens on port ${taken}`,
     hint: "stop that program (`ss -ltnp` names it), or set member_port in cluster.toml",

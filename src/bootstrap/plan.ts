@@ -36,16 +36,20 @@ export function planMachines(
 ): Preparation[] {
   const getsNext = ({ survey }: Planned) =>
     isRotatingSshKeys && survey.sshKey !== undefined && survey.nextSshKey === undefined;
+
   return machines.flatMap(({ name: on, survey, files, node }): Preparation[] => {
     const steps: Preparation[] = [];
     const members = machines
       .filter(({ files }) => files !== undefined)
       .filter((member) => getsNext(member) || !isAuthorized(cluster, member, survey))
       .map((member) => member.name);
+
     if (files) {
       const isNext = getsNext({ name: on, survey, files });
-      if (survey.sshKey === undefined || isNext)
+      if (survey.sshKey === undefined || isNext) {
         steps.push({ kind: "make-ssh-key", on, isNext, what: `generate ${isNext ? "a new" : "an"} SSH key` });
+      }
+
       if (node) steps.push({ kind: "install-node", on, node, what: describeNodeChoice(node) });
       if (survey.release !== release) {
         const instead = survey.release === undefined ? "" : `, replacing ${survey.release}`;
@@ -54,16 +58,23 @@ export function planMachines(
         // The commands name their Node, so a lost one damages them too.
         steps.push({ kind: "install", on, release, what: `repair the installation of Flotilla ${release}` });
       }
+
       const paths = files
         .filter(({ path, text }) => survey.hashes.get(path) !== hashOfText(text))
         .map(({ path }) => path);
       if (paths.length > 0) steps.push({ kind: "write", on, paths, what: `write ${paths.join(", ")}` });
-      if (isNext || survey.nextSshKey !== undefined)
+
+      if (isNext || survey.nextSshKey !== undefined) {
         steps.push({ kind: "take-ssh-key", on, what: "switch to the new SSH key" });
+      }
+
       if (!survey.isEnabled) steps.push({ kind: "enable", on, what: "enable flotillad at boot" });
     }
-    if (members.length > 0)
+
+    if (members.length > 0) {
       steps.push({ kind: "authorize", on, members, what: `authorize the SSH key of ${members.join(", ")}` });
+    }
+
     return steps;
   });
 }
@@ -117,21 +128,27 @@ export function planQuorum(
   const foreign = seen.filter((member) => isForeign(member, cluster)).map(({ name }) => name);
   const alive = own.filter(({ survey }) => survey.logBytes > 0).map(({ name }) => name);
   if (alive.length > 0) return { kind: "exists", members: alive };
-  if (founding === "done")
+  if (founding === "done") {
     return refuse(
       `the cluster already exists, but no reachable member has its data (unreachable: ${list(absent)})`,
       "start a member that has the data; if all data is lost, move the state directory aside to create a new cluster, with --restore if you have a snapshot (docs/guides/disaster-recovery.md)",
     );
-  if (absent.length > 0)
+  }
+
+  if (absent.length > 0) {
     return refuse(
       `cannot create the cluster: ${list(absent)} could not be inspected and may belong to an existing cluster`,
       "every listed member must be reachable for the first run; start the missing members, or remove them from cluster.toml and add them later",
     );
-  if (foreign.length > 0)
+  }
+
+  if (foreign.length > 0) {
     return refuse(
       `cannot create the cluster: another cluster already uses ${list(foreign)}`,
       foreignClusterHint,
     );
+  }
+
   const [first] = own;
   return first
     ? { kind: "found", on: first.name }

@@ -41,12 +41,15 @@ export async function installPackages(run: Run, sites: readonly Site[]): Promise
   const users = await forEachMachine(run, sites, async (site) => {
     const before = await readUserIds(site.connection);
     await installMissing(run, site, [...new Set([...run.file.packages, ...site.machine.packages])]);
+
     for (const [command, judge] of Object.entries(versionChecks)) {
       const outdated = judge((await runAsRoot(site.connection, ["sh", "-c", command])).stdout);
       if (outdated) run.report.warn(site.machine.name, outdated);
     }
+
     return { name: site.machine.name, before, after: await readUserIds(site.connection) };
   });
+
   warnOfDifferingUids(run.report, users);
 }
 
@@ -57,11 +60,13 @@ export async function installMissing(
   wanted: readonly string[],
 ): Promise<void> {
   if (wanted.length === 0) return;
+
   const script = shellScript("bootstrap/scripts/packages.sh", {
     POLICY_FILE: "/usr/sbin/policy-rc.d",
     PENDING_FILE: "/var/lib/flotilla-installing",
     LOCK_WAIT_S: 300,
   });
+
   const call = async (verb: string, packages: readonly string[]): Promise<string[]> => {
     const output = await runStep(connection, script, [verb, ...packages], { limitMs: INSTALL_MS }).catch(
       (cause) => {
@@ -70,15 +75,20 @@ export async function installMissing(
           : /(find a match|match for argument):.* restic/.test(describeError(cause))
             ? epelHint
             : "check the names under packages in cluster.toml, and the machine's package sources";
+
         throw new FlotillaError("packages-failed", `cannot install ${packages.join(", ")}`, { cause, hint });
       },
     );
+
     return output.split("\n").filter(Boolean);
   };
+
   const missing = await call("missing", wanted);
   if (missing.length === 0) return;
+
   const what = `install the packages ${missing.join(", ")}`;
   run.progress(`${machine.name}: ${what}`);
+
   const disabled = run.isDry ? [] : await call("install", missing);
   run.report.changed(
     machine.name,
@@ -99,10 +109,12 @@ export async function preparePools(run: Run, sites: readonly Site[]): Promise<vo
     const { name, pool = run.file.pool } = site.machine;
     let output = await runPoolScript(site, "plan", pool);
     await installMissing(run, site, output("lacks"));
+
     if (!run.isDry && output("change").length + output("lacks").length > 0) {
       run.progress(`${name}: prepare the pool`);
       output = await runPoolScript(site, "apply", pool);
     }
+
     for (const what of output("change")) report.changed(name, what);
     for (const message of output("warning")) report.warn(name, { message, hint: output("hint")[0] });
   });
@@ -118,17 +130,21 @@ async function runPoolScript(
     POOL_DIRECTORY: poolDirectory,
     SIZE_MIN: POOL_BYTES_MIN,
   });
+
   const setting = pool ? [pool.kind, pool.kind === "file" ? String(pool.bytes) : pool.path] : [];
   const words = ["bash", "-c", script, "flotilla-pool", verb, ...setting];
+
   // A machine without a pool needs no bash.
   const launch = pool ? 'exec "$@"' : '! command -v bash >/dev/null || exec "$@"';
   const text = await runStep(connection, launch, words, { limitMs: POOL_LIMIT_MS }).catch((cause) => {
     const hint = "correct the cause and run bootstrap again, which continues where it stopped";
     throw new FlotillaError("pool-failed", "cannot prepare the pool", { cause, hint });
   });
+
   const output: Output = (key) => valuesOfKey(text, key);
   const [refusal] = output("refused");
   if (refusal) throw new FlotillaError("pool-refused", refusal, { hint: output("hint")[0] });
+
   return output;
 }
 
@@ -145,8 +161,10 @@ export async function prepareMachines(
 ): Promise<void> {
   const { file, report } = run;
   const keys = new Map(sites.map(({ machine, survey }) => [machine.name, sshKeysOf(survey)]));
+
   const stepsOf = (site: Site, isWanted: (step: Preparation) => boolean): Preparation[] =>
     steps.filter((step) => step.on === site.machine.name && isWanted(step));
+
   const doSteps = async (isWanted: (step: Preparation) => boolean): Promise<void> => {
     const able = withoutFailed(run, sites);
     await forEachMachine(run, able, async (site) => {
@@ -157,6 +175,7 @@ export async function prepareMachines(
       }
     });
   };
+
   const doStep = async (site: Site, step: Preparation): Promise<void> => {
     const { connection, machine, survey } = site;
     switch (step.kind) {
@@ -188,6 +207,7 @@ export async function prepareMachines(
         throw new FlotillaError("internal", `unknown step ${JSON.stringify(step satisfies never)}`);
     }
   };
+
   await doSteps(({ kind }) => kind === "make-ssh-key");
   await doSteps(({ kind }) => kind !== "make-ssh-key");
 }
@@ -204,13 +224,17 @@ export async function retireSshKeys(
   steps: readonly Preparation[],
 ): Promise<void> {
   const { file, report } = run;
+
   const took = ({ machine }: Site) =>
     steps.some(({ on, kind }) => on === machine.name && kind === "take-ssh-key");
+
   const withFormerKey = sites.filter((site) => site.survey.formerSshKey !== undefined || took(site));
   if (withFormerKey.length === 0) return;
+
   const refusing = await machinesRefusing(client, sites, machines);
   const failed = file.machines.map(({ name }) => name).filter((name) => report.hasFailed(name));
   const waiting = [...new Set([...failed, ...refusing])];
+
   if (waiting.length > 0) {
     report.warn("cluster", {
       message: `the old SSH keys remain valid, because ${waiting.join(", ")} may not accept the new keys yet`,
@@ -218,6 +242,7 @@ export async function retireSshKeys(
     });
     return;
   }
+
   const keys = await forEachMachine(run, withFormerKey, async ({ connection, machine }) => ({
     key: await dropFormerSshKey(connection),
     comment: keyComment(file.name, machine.name),
@@ -239,5 +264,6 @@ async function machinesRefusing(
       .catch(() => undefined);
     return site && answer?.machineId === id ? [] : [site?.machine.name ?? address];
   });
+
   return (await Promise.all(refusals)).flat();
 }

@@ -24,6 +24,7 @@ export async function askReady(run: Run, client: Client): Promise<ReadyAnswer | 
       message: `cannot check whether the upgrade affects failover: ${describeError(error)}`,
       hint: "run flotillactl ready after the upgrade",
     });
+
     return undefined;
   }
 }
@@ -33,15 +34,18 @@ export async function reportLostProtection(run: Run, client: Client, before: Rea
     const after = await askReady(run, client);
     return after ? describeLostProtection(before, after) : [];
   };
+
   const settledAtMs = run.clock.now() + SETTLING_MS;
   let losses = await findLosses();
   while (losses.length > 0 && run.clock.now() < settledAtMs) {
     await sleep(run.clock, POLL_MS);
     losses = await findLosses();
   }
-  for (const loss of losses)
+
+  for (const loss of losses) {
     run.report.warn("cluster", {
       message: `after the upgrade, ${loss}`,
       hint: "run flotillactl ready to see whether this lasts, and read the changelog for the new rules",
     });
+  }
 }

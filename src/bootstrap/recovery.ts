@@ -28,10 +28,12 @@ export interface SurveyedMember extends Pick<Site, "machine" | "survey"> {
 export async function recoverState(run: Run, sites: readonly Site[]): Promise<void> {
   const { state, file, report } = run;
   if (state.founding() !== "none") return;
+
   const members = sites.filter(({ machine, survey }) => machine.isMember && survey.logBytes > 0);
   const surveyed = await Promise.all(members.map(readMember));
   const { cluster, lender } = identifyCluster(file, surveyed);
   const others = surveyed.filter((member) => member !== lender).map(({ machine }) => machine);
+
   const answer = await clientOf(run, { operator: lender.credentials }, lender.machine, others)
     .call("GET /v1/members")
     .catch((error) => {
@@ -42,19 +44,27 @@ export async function recoverState(run: Run, sites: readonly Site[]): Promise<vo
       );
     });
   expectSameMembers(surveyed, answer.members);
+
   const what = `cluster ${file.name} (${cluster})`;
-  if (!run.isDry && !(await run.confirm(`Recover ${what}, and invalidate every copy of its state directory`)))
+  if (
+    !run.isDry &&
+    !(await run.confirm(`Recover ${what}, and invalidate every copy of its state directory`))
+  ) {
     throw new FlotillaError("not-confirmed", "nothing was changed", {
       hint: "confirm at the prompt, or use --yes",
     });
+  }
+
   for (const { machine, credentials } of surveyed) writeIssued(state, `member-${machine.name}`, credentials);
   writeIssued(state, "operator", lender.credentials);
+
   await beginCaReplacement(
     state,
     file.name,
     surveyed.map(({ credentials }) => credentials.ca),
     new Date(),
   );
+
   state.adopt(cluster);
   report.changed("cluster", `recover the state directory of ${what}, and replace its CA`);
 }
@@ -74,23 +84,29 @@ export function identifyCluster(
   const missing = file.machines.filter(
     ({ isMember, name }) => isMember && !surveyed.some(({ machine }) => machine.name === name),
   );
-  if (missing.length > 0)
+  if (missing.length > 0) {
     throw refused(
       `${missing.map(({ name }) => name).join(", ")} could not be inspected, or has no data of a cluster`,
       `every listed member must take part; ${REMOVAL}, and delete it from cluster.toml`,
     );
+  }
+
   const [cluster, ...more] = new Set(surveyed.map(({ survey }) => survey.identity?.cluster));
-  if (cluster === undefined || more.length > 0)
+  if (cluster === undefined || more.length > 0) {
     throw refused("the listed members do not belong to one cluster", "check the addresses in cluster.toml");
+  }
+
   for (const { machine, survey, sshPublicKey } of surveyed) {
     const comment = sshPublicKey.trim().split(" ").slice(2).join(" ");
     const name = nameOf(survey.identity?.id ?? "");
-    if (name !== machine.name || comment !== keyComment(file.name, name))
+    if (name !== machine.name || comment !== keyComment(file.name, name)) {
       throw refused(
         `${machine.address} is member ${name} of cluster ${comment.split(" ")[1] ?? "(unknown)"}, not member ${machine.name} of ${file.name}`,
         "check the addresses and the names in cluster.toml",
       );
+    }
   }
+
   const lender = surveyed.find(({ survey }) => survey.isActive);
   if (!lender) throw refused("no member is running", "run `systemctl start flotillad` on the members");
   return { cluster, lender };
@@ -104,6 +120,7 @@ export function expectSameMembers(
   const listed = surveyed.map(({ survey, machine }) => `${survey.identity?.id} ${machine.address}`);
   const actual = members.map((member) => `${member.id} ${hostOf(member)}`);
   if (listed.sort().join() === actual.sort().join()) return;
+
   throw refused(
     `the cluster's members are ${members.map((member) => `${nameOf(member.id)} at ${hostOf(member)}`).join(", ")}, but cluster.toml lists others`,
     `list exactly these members; ${REMOVAL}`,

@@ -20,6 +20,7 @@ export interface Release {
 const journald = ["package.json", "index.js", "log.js", "LICENSE", "build/Release/journal_send.node"].map(
   (file) => `node_modules/systemd-journald/${file}`,
 );
+
 const parts = [
   "package.json",
   "bin",
@@ -32,6 +33,7 @@ const parts = [
   "README.md",
   ...journald,
 ];
+
 const needed = ["package.json", "bin/flotillad", "dist/flotillad.js", "dist/flotillactl.js"];
 const hashDigits = 12;
 
@@ -39,7 +41,7 @@ const hashDigits = 12;
 export function findRelease(): Release {
   const root = findRoot();
   const missing = needed.filter((file) => !existsSync(join(root, file)));
-  if (missing.length > 0)
+  if (missing.length > 0) {
     throw new FlotillaError(
       "release-missing",
       `cannot install Flotilla: the build is missing ${missing.join(", ")}`,
@@ -48,6 +50,8 @@ export function findRelease(): Release {
         hint: "run `npx just build`",
       },
     );
+  }
+
   const { version }: { version: string } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const present = parts.filter((part) => existsSync(join(root, part)));
   return {
@@ -58,9 +62,12 @@ export function findRelease(): Release {
 
 function findRoot(): string {
   const start = dirname(fileURLToPath(import.meta.url));
-  for (let directory = start; directory !== dirname(directory); directory = dirname(directory))
-    if (existsSync(join(directory, "package.json")) && existsSync(join(directory, "bin/flotillad")))
+  for (let directory = start; directory !== dirname(directory); directory = dirname(directory)) {
+    if (existsSync(join(directory, "package.json")) && existsSync(join(directory, "bin/flotillad"))) {
       return directory;
+    }
+  }
+
   throw new FlotillaError("release-missing", "cannot find Flotilla's installation directory", {
     at: start,
   });
@@ -69,13 +76,16 @@ function findRoot(): string {
 /** damage.sh computes the same hash of an installed release, which thus shows any damage by differing from its name. */
 function hashOf(root: string, parts: readonly string[]): string {
   const sha256 = (content: Buffer | string): string => createHash("sha256").update(content).digest("hex");
+
   const below = (part: string) =>
     readdirSync(join(root, part), { recursive: true, encoding: "utf8" }).map((file) => `${part}/${file}`);
+
   const isFile = (path: string) => statSync(join(root, path)).isFile();
   const lines = parts
     .flatMap((part) => (isFile(part) ? [part] : below(part)))
     .filter(isFile)
     // sha256sum escapes backslashes, so both sides leave them out.
     .map((file) => `${sha256(readFileSync(join(root, file)))}  ./${file.replaceAll("\\", "")}\n`);
+
   return sha256(lines.sort().join("")).slice(0, hashDigits);
 }

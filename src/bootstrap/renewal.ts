@@ -53,15 +53,19 @@ const askLocally = <T>(
 /** @throws FlotillaError `state-outdated` if the members have replaced the CA of this state directory */
 export async function expectCurrentAuthority({ state }: Run, sites: readonly Site[]): Promise<void> {
   const [pem, members] = [state.read("ca.crt"), sites.filter(isRunningMember)];
-  if (pem === undefined || members.some(({ survey }) => survey.hashes.get(trustedFile) === hashOfText(pem)))
+  if (pem === undefined || members.some(({ survey }) => survey.hashes.get(trustedFile) === hashOfText(pem))) {
     return;
+  }
+
   const own = parseCertificates(pem);
   const trusted = (await Promise.all(members.map((site) => readCertificates(site, trustedFile)))).flat();
   if (
     trusted.length === 0 ||
     trusted.some((one) => own.some(({ publicKey }) => publicKey.equals(one.publicKey)))
-  )
+  ) {
     return;
+  }
+
   throw new FlotillaError(
     "state-outdated",
     "the cluster's CA was replaced after this state directory was copied",
@@ -77,11 +81,13 @@ async function hasExpired({ clock }: Run, site: Site, credentials: ClusterCreden
     ({ path, text }) => survey.hashes.get(path) === hashOfText(text),
   );
   if (isCurrent && !survey.isStale) return false;
+
   const isOver = (end: string): boolean => Date.parse(end) < clock.wall() + MARGIN_MS;
   for (const path of [memberCertificateFile, trustedFile]) {
     const certificates = await readCertificates(site, path);
     if (certificates.length > 0 && certificates.every(({ validTo }) => isOver(validTo))) return true;
   }
+
   // An interrupted run may have written the files without restarting the member.
   const running =
     survey.isStale && (await askLocally(site, z.object({ certificateEnds: z.string() }), "version"));
@@ -103,25 +109,32 @@ export async function renewExpired(
   const members = sites.filter(isRunningMember);
   const verdicts = await Promise.all(members.map((site) => hasExpired(run, site, credentials)));
   if (!verdicts.includes(true)) return sites;
+
   const listing = z.array(z.object({ member: z.string() }));
   const lists = await Promise.all(members.map((site) => askLocally(site, listing, "member", "list")));
+
   // A removed member must not get a valid certificate again.
   const isRemoved = ({ survey }: Site): boolean =>
     lists.some((list) => list?.every(({ member }) => member !== survey.identity?.id));
+
   const expired = members.filter((site, index) => verdicts[index] && !isRemoved(site));
   if (expired.length === 0) return sites;
+
   const what = "renew the expired certificate, and restart flotillad";
   if (run.isDry) {
     for (const { machine } of expired) run.report.changed(machine.name, what);
     return sites;
   }
+
   run.progress("renewing the certificates");
+
   const renew = () =>
     forEachMachine(run, expired, async ({ machine, connection }) => {
       await sudoFiles(connection).write(filesOf(machine.name, credentials));
       await controlService(connection, "restart");
       run.report.changed(machine.name, what);
     });
+
   // Without a quorum, no lease is left to protect.
   const withQuorum = members.find((_, index) => lists[index]);
   await (withQuorum ? inMaintenance(run, withQuorum, renew) : renew());
@@ -131,16 +144,20 @@ export async function renewExpired(
 /** Keeps exclusive units running while the cluster has no leader. After an interruption, the maintenance ends by itself. */
 async function inMaintenance(run: Run, site: Site, work: () => Promise<unknown>): Promise<unknown> {
   if ((await askLocally(site, z.object({ isOn: z.boolean() }), "maintenance", "status"))?.isOn) return work();
+
   await runLocally(site, "maintenance", "on", "--for=10min").catch((error) =>
     run.report.warn("cluster", {
       message: `exclusive units may restart, because not every machine has confirmed maintenance mode: ${describeError(error)}`,
     }),
   );
+
   await work();
+
   const limit = {
     ms: LEADER_LIMIT_MS,
     message: "the members have no leader after the renewal of their certificates",
     hint: "check `journalctl -u flotillad` on the members, then run bootstrap again; maintenance mode ends within 10 minutes",
   };
+
   return waitFor(run, limit, () => runLocally(site, "maintenance", "off"));
 }

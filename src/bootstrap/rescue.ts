@@ -21,9 +21,11 @@ import type { Site } from "./survey.ts";
 
 /** In the state directory, from the operator's consent to the end of the rescue. Any run of bootstrap continues from it. */
 const RECORD = "rescue.json";
+
 /** In the state directory: the IDs of the clusters that completed rescues have replaced, one on each line. */
 const FORMER_CLUSTERS = "former-clusters";
 const EVIDENCE_LASTS_MS = 2_000;
+
 const recordSchema = z.object({
   snapshot: z.string(),
   lost: z.array(z.string()),
@@ -42,11 +44,12 @@ export const isRescue = (run: Run): boolean => run.isRescuing || run.state.read(
 export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Backup | undefined> {
   const { state, report, file } = run;
   const absent = file.machines.filter((machine) => !sites.some((site) => site.machine === machine));
-  if (absent.length > 0)
+  if (absent.length > 0) {
     throw refused(
       `${listNames(absent)} could not be inspected`,
       "delete the lost machines from cluster.toml; all others must be reachable",
     );
+  }
 
   const interrupted = readRecord(run);
   if (interrupted) {
@@ -62,6 +65,7 @@ export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Bac
         hint: `the rescue has begun, and cannot be undone: power off ${listNames(lost)}, and run bootstrap again without them in cluster.toml; they can rejoin afterwards`,
       });
     });
+
     report.changed("cluster", "continue the interrupted rescue");
   } else {
     await recordRescue(run, sites);
@@ -69,22 +73,28 @@ export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Bac
 
   const record = readRecord(run);
   if (!record || run.isDry) return undefined;
+
   const backup = decodeBackup(record.snapshot, RECORD);
   const former = backup.state.cluster;
   if (state.cluster === former) state.renewClusterId();
-  for (const site of sites)
+
+  for (const site of sites) {
     if (site.survey.identity?.cluster === former) await setLogAside(run, site, former);
+  }
+
   return membersWithData(run, sites).length > 0 ? undefined : backup;
 }
 
 async function setLogAside({ report }: Run, { connection, machine }: Site, former: string): Promise<void> {
   const aside = `${dataDirectory}.rescued-${former.slice(0, 8)}`;
   await controlService(connection, "stop");
+
   await runStep(
     connection,
     shellScript("bootstrap/scripts/set-data-aside.sh", { DATA_DIRECTORY: dataDirectory }),
     [aside],
   );
+
   report.changed(machine.name, `move the old cluster's log to ${aside}`);
 }
 
@@ -100,6 +110,7 @@ export async function resetReturned(
     return former && formerClusters.includes(former) ? [{ ...site, former }] : [];
   });
   if (returned.length === 0) return sites;
+
   await forEachMachine(run, returned, async (site) => {
     const { connection, machine, former } = site;
     if (!run.isDry) {
@@ -110,14 +121,17 @@ export async function resetReturned(
         limitMs: 120_000,
         failure: { code: "step-failed" },
       });
+
       await forgetMemberKeys(connection);
       await setLogAside(run, site, former);
     }
+
     run.report.changed(
       machine.name,
       "retire the member that the rescue removed, so that the machine can rejoin",
     );
   });
+
   if (run.isDry) return sites.filter(({ machine }) => !returned.some((site) => site.machine === machine));
   return withoutFailed(run, await inspect());
 }
@@ -128,11 +142,13 @@ export const membersWithData = ({ state }: Run, sites: readonly Site[]): Site[] 
 /** Checks that a rescue is needed and safe. Nothing is changed before the operator has agreed. */
 async function recordRescue(run: Run, sites: readonly Site[]): Promise<void> {
   const survivors = membersWithData(run, sites);
-  if (survivors.length === 0)
+  if (survivors.length === 0) {
     throw refused(
       "no listed machine has the log of this cluster",
       "check cluster.toml and --state-dir; if all members are lost, see docs/guides/disaster-recovery.md",
     );
+  }
+
   await expectNoLeader(run, survivors);
   const newest = await readNewestState(survivors);
   expectUnusedAddresses(run, sites, newest);
@@ -140,33 +156,43 @@ async function recordRescue(run: Run, sites: readonly Site[]): Promise<void> {
   const { machines } = newest.state;
   const lost = [...machines.values()].filter(({ id }) => !sites.some(({ facts }) => facts.machineId === id));
   await expectSilence(run, sites, lost);
+
   const plan = `rescue the cluster from ${listNames(survivors.map(({ machine }) => machine))}; lost for good: ${listNames(lost) || "no machine"}`;
   if (!run.isDry) {
-    if (lost.length > 0)
+    if (lost.length > 0) {
       run.report.warn("cluster", {
         message: `${listNames(lost)} must be powered off, not only unreachable; otherwise exclusive units may run twice`,
         hint: "a member that returns retires only if it reaches a survivor; to take it back, list it in cluster.toml again and run bootstrap",
       });
+    }
+
     const askedAtMs = run.clock.now();
-    if (!(await run.confirm(`R${plan.slice(1)}`)))
+    if (!(await run.confirm(`R${plan.slice(1)}`))) {
       throw new FlotillaError("not-confirmed", "nothing was changed", {
         hint: "confirm at the prompt, or use --yes",
       });
+    }
+
     // The quorum, or a lost machine, may have returned during the prompt.
     await expectNoLeader(run, survivors);
+
     if (run.clock.now() - askedAtMs > EVIDENCE_LASTS_MS) {
       await expectSilence(run, sites, lost);
     }
+
     for (const { connection } of survivors) await controlService(connection, "stop");
+
     const backup = revokeLostKeys(
       await readNewestState(survivors),
       sites.flatMap(({ survey }) => sshKeysOf(survey)),
     );
+
     run.state.write(
       RECORD,
       JSON.stringify({ snapshot: encodeBackup(backup), lost: lost.map(({ id }) => id) }),
     );
   }
+
   run.report.changed("cluster", plan);
 }
 
@@ -177,6 +203,7 @@ async function expectNoLeader(run: Run, survivors: readonly Site[]): Promise<voi
     { rotated: new Set(), blank: new Set() },
     new Date(),
   );
+
   for (const { machine } of survivors.filter(({ survey }) => survey.isActive)) {
     const { leader } = await clientOf(run, credentials, machine)
       .call("GET /v1/version")
@@ -187,8 +214,9 @@ async function expectNoLeader(run: Run, survivors: readonly Site[]): Promise<voi
           `if the quorum is certainly lost, run \`systemctl stop flotillad\` on ${machine.name}`,
         );
       });
-    if (leader !== undefined)
+    if (leader !== undefined) {
       throw refused(`it has a quorum, and ${leader} is its leader`, "run bootstrap without --rescue");
+    }
   }
 }
 
@@ -203,8 +231,10 @@ export async function readNewestState(survivors: readonly Site[]): Promise<Backu
       outputBytesMax: 2 ** 28,
       failure: { code: "step-failed", message: (stderr) => `cannot read the member's log: ${stderr}` },
     });
+
     return decodeBackup(stdout, machine.name);
   };
+
   return (await Promise.all(survivors.map(read))).reduce((a, b) =>
     (b.term - a.term || b.index - a.index) > 0 ? b : a,
   );
@@ -221,6 +251,7 @@ async function expectSilence(
   }
 
   run.progress(`looking for ${listNames(lost)}`);
+
   const [answers] = await Promise.all([
     Promise.all(sites.map((site) => findAnswering(site, lost))),
     refuseIfAnswering(
@@ -250,6 +281,7 @@ async function findAnswering({ connection }: Site, lost: readonly SoughtMachine[
     args: lost.map(targetOf),
     failure: { code: "step-failed" },
   });
+
   const answered = stdout.split("\n").filter((line) => / (open|Connection refused)$/.test(line));
   return lost.filter((machine) => answered.some((line) => line.startsWith(`${targetOf(machine)} `)));
 }
@@ -260,6 +292,7 @@ function revokeLostKeys(backup: Backup, survivingSshKeys: readonly string[]): Ba
   const lost = [...memberKeys].filter(
     ([, keys]) => !keys.some(({ sshKey }) => survivingSshKeys.includes(sshKey ?? "")),
   );
+
   return {
     ...backup,
     state: { ...backup.state, memberKeys: new Map(), revokedKeys: new Map([...revokedKeys, ...lost]) },
@@ -270,6 +303,7 @@ function revokeLostKeys(backup: Backup, survivingSshKeys: readonly string[]): Ba
 export async function completeRescue(run: Run, client: Client): Promise<void> {
   const record = readRecord(run);
   if (!record) return;
+
   const { lost, snapshot } = record;
   const { cluster: former, machines } = decodeBackup(snapshot, RECORD).state;
   const removed = lost.flatMap((id) => machines.get(id) ?? []);
@@ -279,8 +313,10 @@ export async function completeRescue(run: Run, client: Client): Promise<void> {
   for (const { id, name, address, bootId, status } of (await client.machines()).machines) {
     const path = { id };
     if (lost.includes(id)) {
-      if (status === "waiting")
+      if (status === "waiting") {
         await client.call("POST /v1/machines/:id/confirm-dead", { path, body: { bootId, operator } });
+      }
+
       if (status !== "removing") await client.call("DELETE /v1/machines/:id", { path });
       run.report.changed("cluster", `remove the lost machine ${name ?? address}, and revoke its keys`);
     } else if (status === "waiting") {
@@ -288,19 +324,24 @@ export async function completeRescue(run: Run, client: Client): Promise<void> {
       run.report.changed(name ?? address, "adopt the machine");
     }
   }
+
   run.state.write(RECORD, JSON.stringify({ ...record, isConfirmed: true }));
   run.progress("waiting for the adoption of the surviving machines");
+
   const limit = {
     ms: 120_000,
     message: "the rescue is incomplete",
     hint: "check `flotillactl list-machines`, then run bootstrap again",
   };
+
   await waitFor(run, limit, async () => {
     const { machines } = await client.machines();
     return machines.every(({ id, status }) => status !== "waiting" && !lost.includes(id)) || undefined;
   });
+
   run.state.write(FORMER_CLUSTERS, `${run.state.read(FORMER_CLUSTERS) ?? ""}${former}\n`);
   run.state.remove(RECORD);
+
   run.report.warn("cluster", {
     message:
       "services of the lost machines start from their last copies; those that would exceed MaxDataLoss= wait for your consent",

@@ -23,6 +23,7 @@ import type { Release } from "./release.ts";
 /** Enough for a release over a slow connection. */
 const installLimitMs = 300_000;
 const serviceLimitMs = 100_000;
+
 /** The largest authorized_keys, in base64. */
 const keysBytesMax = 2 ** 21;
 
@@ -90,9 +91,12 @@ export async function authorizeKeys(connection: Connection, keys: readonly Autho
       outputBytesMax: keysBytesMax,
       failure: { code: "step-failed", message: (stderr) => `cannot update authorized_keys: ${stderr}` },
     });
+
     return stdout;
   };
+
   const encoded = await asUser("if [ -e ~/.ssh/authorized_keys ]; then base64 ~/.ssh/authorized_keys; fi");
+
   // latin1 maps each byte to one letter, because comments may have any encoding.
   const before = Buffer.from(encoded, "base64").toString("latin1");
   const after = authorize(before, keys);
@@ -144,6 +148,7 @@ export async function foundFrom(
 ): Promise<void> {
   const path = `${configuration}/restore.snapshot`;
   await sudoFiles(connection).write([{ path, text: snapshot, mode: 0o600 }]);
+
   try {
     await runFlotillad(connection, node, "found", "--restore", path);
   } finally {
@@ -190,6 +195,7 @@ export async function switchRelease(connection: Connection, release: string): Pr
     FIND_PREFIX: findPrefix,
     OWN_NODE: ownNodeIn("$prefix"),
   }).trimEnd();
+
   await runStep(connection, script, [release]);
 }
 

@@ -36,12 +36,15 @@ export function createReport(say: (line: string) => void, width: number): Report
   const warnings: ({ about: About } & MachineProblem)[] = [];
   const failures: ({ about: About } & MachineProblem)[] = [];
   const tell = (about: About, text: string) => say(`${about.padEnd(width)}  ${text}`);
+
   const explain = (about: About, label: string, { message, hint, commands = [] }: MachineProblem): void => {
     tell(about, `${label} ${message}`);
     if (hint) tell(about, `${" ".repeat(label.length)} ${hint}`);
+
     // Without the machine's name, so that they can be pasted.
     for (const command of commands) say(`    ${command}`);
   };
+
   return {
     changes,
     warnings,
@@ -149,6 +152,7 @@ export async function forEachMachine<Item extends { readonly machine: { readonly
       }
     }),
   );
+
   return (await Promise.all(results)).flat();
 }
 
@@ -186,9 +190,12 @@ export async function waitFor<Answer>(
     } catch (error) {
       cause = error;
     }
+
     run.signal.throwIfAborted();
-    if (run.clock.now() >= giveUpAtMs)
+    if (run.clock.now() >= giveUpAtMs) {
       throw new FlotillaError("timed-out", limit.message, { hint: limit.hint, cause });
+    }
+
     await sleep(run.clock, pollMs);
   }
 }

@@ -34,8 +34,10 @@ function matchesAddress(pattern: string, address: string): boolean {
 function matchesUser(pattern: string, user: string, address: string, usesDns: boolean): boolean | undefined {
   const [, name = pattern, list = "*"] = /^(.*)@(.*)$/.exec(pattern) ?? [];
   if (!matchesWildcard(name, user)) return false;
+
   const hosts = list.split(",");
   if (usesDns && hosts.some((host) => /[a-z-]/i.test(host) && !host.includes(":"))) return undefined;
+
   const matching = hosts.filter((host) => matchesAddress(host.replace(/^!/, ""), address));
   return matching.length > 0 && !matching.some((host) => host.startsWith("!"));
 }
@@ -50,8 +52,10 @@ export function excludingSetting(
   const groups = valuesOf(settings, "group");
   const isUser = (pattern: string) => matchesUser(pattern, user, address, usesDns);
   const isGroup = (pattern: string) => groups.some((group) => matchesWildcard(pattern, group));
+
   const admitsKey = (lists: string) =>
     lists.split(" ").some((list) => list === "any" || list === "publickey");
+
   const rules: [keyword: string, excludes: (value: string) => boolean, change: string][] = [
     [
       "DenyUsers",
@@ -73,6 +77,7 @@ export function excludingSetting(
       "set `PermitRootLogin prohibit-password`",
     ],
   ];
+
   const rule = rules.find(([keyword, excludes]) => {
     const values = valuesOf(settings, keyword);
     return keyword.startsWith("Deny") ? values.some(excludes) : values.length > 0 && values.every(excludes);
@@ -97,40 +102,51 @@ export async function checkMemberLogins(
   const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
   const [operator = "", , reachedAt] = session.stdout.split(" ");
   const sources = [operator, ...members.map(({ address }) => address)];
+
   const { stdout } = await runScript(connection, {
     shell: "sh",
     text: shellScript("bootstrap/scripts/sshd-access.sh"),
     args: [user, ...sources.map((from) => loginFrom(from, machine))],
   });
+
   const [common = "", ...settings] = stdout.split(/^next\n/m);
   const [ofOperator, ...ofMembers] = sources.map((from, index) =>
     excludingSetting(common + (settings[index] ?? ""), user, from),
   );
+
   // Settings that reject the operator's working login are not those of the running sshd.
   const isEffective = operator !== "" && !ofOperator && valuesOf(common, "uncertain").length === 0;
   const found: Record<"faults" | "warnings", MachineProblem[]> = { faults: [], warnings: [] };
+
   // The members may use another address than the operator, and a machine's own connections bypass Tailscale.
   if (valuesOf(common, "server").includes("tailscaled")) {
     const isSameWay =
       (!machine.publicAddress && isIP(machine.address) === 0) || machine.address === reachedAt;
+
     const isCertain =
       members.some((member) => member !== machine) || valuesOf(common, "has-sshd").length === 0;
-    if (isSameWay)
+
+    if (isSameWay) {
       found[isCertain ? "faults" : "warnings"].push({
         message: `Tailscale SSH answers on port ${machine.port}, but other machines must log in to OpenSSH's sshd`,
         hint: "authorize your key for sshd; then run `tailscale set --ssh=false` on the machine, or give sshd another port and use that",
       });
+    }
   }
+
   for (const [index, member] of members.entries()) {
     const setting = ofMembers[index];
     if (!setting) continue;
+
     const login = logins.find((other) => other.machine === member);
     const isCertain = isEffective && (hasMesh || (login !== undefined && (await isDirect(login, machine))));
     const lines = valuesOf(common, `at-${setting.keyword}`).join(" ");
+
     found[isCertain ? "faults" : "warnings"].push({
       message: `${setting.keyword} in sshd_config ${isCertain ? "excludes" : "may exclude"} user ${user} from ${member.name} (${member.address})`,
       hint: `${setting.change}${lines && ` (see ${lines})`}, and reload sshd`,
     });
   }
+
   return found;
 }

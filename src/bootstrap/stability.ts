@@ -18,6 +18,7 @@ const RISKS: ReadonlySet<ProblemKind> = new Set([
   "primary-missing",
   "writes-blocked",
 ]);
+
 const RECENT_MS = 600_000;
 
 /** It does not refuse, because the upgrade may be the remedy. */
@@ -27,6 +28,7 @@ export async function warnIfUnstable(run: Run, client: Client): Promise<void> {
     return [`its status is unknown (${describeError(error)})`];
   });
   if (signs.length === 0) return;
+
   run.report.warn("cluster", {
     message: `the cluster is unstable, so the upgrade may interrupt services: ${signs.join("; ")}`,
     hint: "consider stopping with Ctrl-C until flotillactl cluster status is clear; if machines are slow, raise lease.ttl_ms in cluster.toml",
@@ -40,10 +42,12 @@ async function findInstability(client: Client, nowMs: number): Promise<string[]>
     client.units(),
     client.call("GET /v1/events"),
   ]);
+
   const leader = members.find(({ role }) => role === "leader")?.id ?? null;
   const problems = findProblems({ leader, members, machines, units, volumes: [] }, nowMs);
   const losses = events.filter(({ kind, at }) => kind === "suspect" && nowMs - at < RECENT_MS).length;
   const times = losses === 1 ? "once" : `${losses} times`;
+
   return [
     ...problems.filter(({ kind }) => RISKS.has(kind)).map(describeProblem),
     ...(losses > 0 ? [`the leader lost contact with a machine ${times} in the last 10 minutes`] : []),

@@ -48,6 +48,7 @@ const schema = z.object({
   /** Written by version 0.1.0: whether each member had a good clock. */
   boundedClocks: z.record(z.string(), z.boolean()),
 });
+
 const stateName = "state.json";
 const lockName = "lock";
 const ignoreName = ".gitignore";
@@ -66,25 +67,32 @@ export function openStateDirectory(given: string, name: string, isDry: boolean):
   const state = readState(path, name) ?? newState(name);
   const files = new Map<string, string | undefined>();
   let isLocked = false;
+
   const lock = () => {
     if (isDry || isLocked) return;
+
     if (mkdirSync(path, { recursive: true, mode: 0o700 })) syncPath(dirname(path));
+
     // Keeps the keys out of git if cluster.toml is in a repository.
     if (!existsSync(join(path, ignoreName))) writeDurably(join(path, ignoreName), "*\n");
     takeLock(path);
     isLocked = true;
   };
+
   const write = (file: string, text: string) => {
     files.set(file, text);
     if (isDry) return;
+
     lock();
     writeDurably(join(path, file), text);
   };
+
   const set = <Key extends string, Value>(part: Record<Key, Value>, key: Key, value: Value) => {
     if (part[key] === value) return;
     part[key] = value;
     write(stateName, `${JSON.stringify(state, null, 2)}\n`);
   };
+
   if (existsSync(path)) lock();
   return {
     path,
@@ -112,6 +120,7 @@ export function openStateDirectory(given: string, name: string, isDry: boolean):
     remove: (file) => {
       files.set(file, undefined);
       if (isDry || !existsSync(join(path, file))) return;
+
       rmSync(join(path, file));
       syncPath(path);
     },
@@ -136,12 +145,14 @@ function readState(path: string, name: string): z.infer<typeof schema> | undefin
   const at = join(path, stateName);
   const text = readIfThere(at);
   if (text === undefined) return undefined;
+
   try {
     const state = schema.parse(JSON.parse(text));
     if (state.name === name) return state;
   } catch (cause) {
     throw new FlotillaError("state-invalid", "cannot read the bootstrap state", { at, cause });
   }
+
   throw new FlotillaError("state-invalid", `${basename(path)} does not belong to cluster ${name}`, {
     at,
     hint: "a cluster cannot be renamed; use a separate --state-dir for each cluster",
@@ -152,14 +163,17 @@ function readState(path: string, name: string): z.infer<typeof schema> | undefin
 function takeLock(path: string): void {
   const at = join(path, lockName);
   const holder = Number(readIfThere(at) ?? 0);
-  if (holder > 0 && holder !== process.pid && isAlive(holder))
+  if (holder > 0 && holder !== process.pid && isAlive(holder)) {
     throw new FlotillaError("state-locked", `process ${holder} is already bootstrapping this cluster`, {
       at,
       hint: "wait for that process to finish",
     });
+  }
+
   // A lock is empty for an instant while it is taken, and for good if the power failed at that instant.
   const ageMs = Date.now() - (statSync(at, { throwIfNoEntry: false })?.mtimeMs ?? Date.now());
   if (holder > 0 || ageMs > 5_000) rmSync(at, { force: true });
+
   try {
     writeFileSync(at, `${process.pid}\n`, { flag: "wx", mode: 0o600, flush: true });
   } catch (cause) {
@@ -188,6 +202,7 @@ function readIfThere(path: string): string | undefined {
 /** Wraps a state directory so that its private keys are encrypted on the disk, including the present ones. */
 export function withPassphrase(state: StateDirectory, passphrase: string | undefined): StateDirectory {
   if (passphrase === undefined) return state;
+
   const sealed: StateDirectory = {
     ...state,
     get cluster() {
@@ -201,10 +216,12 @@ export function withPassphrase(state: StateDirectory, passphrase: string | undef
     },
     write: (name, text) => state.write(name, isKey(name) ? sealKey(text, passphrase) : text),
   };
+
   for (const name of keysIn(state)) {
     const key = state.read(name) ?? "";
     if (!isSealed(key)) sealed.write(name, key);
   }
+
   return sealed;
 }
 

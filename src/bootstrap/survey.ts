@@ -59,6 +59,7 @@ async function surveyMachine(connection: Connection): Promise<Survey> {
   const before = nowS();
   const { stdout, stderr } = await runScript(connection, { shell: "sh", text: surveyScript });
   const marginS = (nowS() - before) / 2;
+
   const authorized = await runScript(connection, {
     shell: "sh",
     text: shellScript("bootstrap/scripts/lasting-keys.sh"),
@@ -66,6 +67,7 @@ async function surveyMachine(connection: Connection): Promise<Survey> {
     outputBytesMax: authorizedKeysBytesMax,
     failure: { code: "machine-survey-failed", message: (why) => `cannot read authorized_keys: ${why}` },
   });
+
   return parseSurvey(stdout, {
     stderr,
     at,
@@ -89,8 +91,10 @@ export function parseSurvey(
 ) {
   const lines = output.split("\n").map((line) => /^(\S+)(?: (.+))?$/.exec(line) ?? []);
   const facts = new Map(lines.map(([, key = "", value = ""]) => [key, value]));
-  if (!facts.has("end"))
+  if (!facts.has("end")) {
     throw new FlotillaError("machine-survey-failed", `cannot inspect the machine: ${stderr}`, { at });
+  }
+
   const hashes = lines.filter(([, key]) => key === "hash").map(([, , value = ""]) => value.split(/ [ *]/));
   return {
     /** The difference of its clock from ours, in seconds. */
@@ -132,6 +136,7 @@ export function parseSurvey(
 
 function parseIdentity(text: string | undefined, at: string): z.infer<typeof identitySchema> | undefined {
   if (text === undefined) return undefined;
+
   try {
     return identitySchema.parse(JSON.parse(text));
   } catch (cause) {
@@ -170,22 +175,27 @@ export async function inspectMachines(run: Run, logins: readonly Login[]): Promi
   const sites = await forEachMachine(run, logins, async (login): Promise<Site> => {
     const { machine, connection } = login;
     const facts = await retryOnTimeout(run, () => checkMachine(connection, memberLogin(run, machine)));
+
     const access = await retryOnTimeout(run, () =>
       checkMemberLogins(login, members, logins, run.file.mesh !== undefined),
     );
+
     const verdicts = [judgeMachine(machine, facts), access];
     const faults = verdicts.flatMap(({ faults }) => faults);
     for (const warning of verdicts.flatMap(({ warnings }) => warnings)) report.warn(machine.name, warning);
+
     if (faults.length > 0) {
       const advice = faults.flatMap(({ hint }) => hint ?? []).join("; ");
       throw new FlotillaError("machine-unfit", faults.map(({ message }) => message).join("; "), {
         hint: access.faults.length > 0 ? orWithoutMesh(run, advice) : advice || undefined,
       });
     }
+
     const survey = await retryOnTimeout(run, () => surveyMachine(connection));
     const node = !machine.isMember || isNodeEnough(facts.node) ? survey.node : ownNodeIn(survey.prefix);
     return { ...login, facts, survey: { ...survey, node } };
   });
+
   const twins = judgeTwins(sites.map(({ machine, facts }) => ({ name: machine.name, ...facts })));
   for (const [name, problem] of twins) report.fail(name, problem);
   return sites.filter(({ machine }) => !twins.has(machine.name));

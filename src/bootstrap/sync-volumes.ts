@@ -23,6 +23,7 @@ import type { Site } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
 const privateNetworkFile = `${configuration}/private-network`;
+
 /** Volumes take their ports from the start of the range, so the test uses its end. */
 const ports = { firstPort: FIRST_PORT, port: FIRST_PORT + VOLUMES_MAX - 1 };
 const INTERFACE_PREFIX = "flsync";
@@ -30,9 +31,11 @@ const INTERFACE_PREFIX = "flsync";
 export async function prepareSyncVolumes(run: Run, sites: readonly Site[]): Promise<void> {
   const able = withoutFailed(run, sites).filter(({ machine }) => !machine.isWitness);
   await forEachMachine(run, able, (site) => declareNetwork(run, site));
+
   const found = await forEachMachine(run, able, (site) =>
     orWarn(run, site, "cannot check what DataStandby=sync needs", checkMachine(run, site)),
   );
+
   await checkPorts(
     run,
     found.filter((site) => site !== undefined).filter(({ isMeshPending }) => !isMeshPending),
@@ -45,10 +48,13 @@ async function declareNetwork(
 ): Promise<void> {
   const isPrivate = file.private_network === true;
   if (survey.hashes.has(privateNetworkFile) === isPrivate) return;
+
   const change = isPrivate ? 'mkdir -pm 755 "$1"; touch -d @0 "$2"' : 'rm "$2"';
+
   // The next bootstrap would restart a member whose configuration is newer than its start.
   const script = `${change}; touch -d @0 "$1"; sync -d "$1"`;
   if (!isDry) await runStep(connection, script, [configuration, privateNetworkFile]);
+
   report.changed(
     machine.name,
     `${isPrivate ? "do not encrypt" : "encrypt"} the traffic of synchronous volumes`,
@@ -67,15 +73,20 @@ async function checkMachine(run: Run, site: Site): Promise<Candidate | undefined
     "-c",
     "PATH=$PATH:/usr/sbin:/sbin; command -v drbdsetup",
   ]);
-  if (lookup.exitCode !== 0 && ![...run.file.packages, ...machine.packages].includes("drbd-utils"))
+  if (lookup.exitCode !== 0 && ![...run.file.packages, ...machine.packages].includes("drbd-utils")) {
     return undefined;
+  }
+
   const isPrivate = run.file.private_network === true;
   const firewall = await readFirewall(connection);
+
   // A dry run would report what its own changes are going to correct.
   const isPending = run.isDry && run.report.changes.some(({ about }) => about === machine.name);
   const lacking = isPending ? [] : judgeSurvey(await runEngine(site, "survey"));
-  for (const problem of [...lacking, ...(isPrivate ? [] : judgeTunnels(firewall))])
+  for (const problem of [...lacking, ...(isPrivate ? [] : judgeTunnels(firewall))]) {
     run.report.warn(machine.name, problem);
+  }
+
   return { ...site, firewall };
 }
 
@@ -85,6 +96,7 @@ export function judgeSurvey(output: string): MachineProblem[] {
     message: `/var/lib has ${formatSize(freeBytes)} free, but a synchronous volume takes ${formatSize(DEFAULT_VOLUME_BYTES)} by default`,
     hint: `free some space, or mount another disk at ${copiesDirectory}`,
   };
+
   return [
     ...missing.map(({ what, remedy }) => ({ message: `DataStandby=sync needs ${what}: ${remedy}` })),
     ...warnings.map((message) => ({ message })),
@@ -95,6 +107,7 @@ export function judgeSurvey(output: string): MachineProblem[] {
 /** No tunnel exists before the first volume, so this relies on the firewall's rules instead of a test. */
 function judgeTunnels(firewall: Firewall): MachineProblem[] {
   if (firewall.kind === undefined || firewall.hasTunnelRule) return [];
+
   return [
     {
       message: `${firewall.kind} has no rule for the WireGuard interfaces of DataStandby=sync`,
@@ -106,13 +119,16 @@ function judgeTunnels(firewall: Firewall): MachineProblem[] {
 
 async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> {
   if (sites.length < 2) return;
+
   run.progress("testing the ports of synchronous volumes");
   const protocol = run.file.private_network ? "tcp" : "udp";
   const untested = "the ports of synchronous volumes were not tested";
+
   const listeners = await forEachMachine(run, protocol === "tcp" ? sites : [], async (site) => ({
     ...site,
     listener: await orWarn(run, site, untested, listenOn(site.connection, [`${ports.port}`])),
   }));
+
   const attempts = await forEachMachine(run, sites, async (site) => {
     const paths = sites
       .filter((other) => other !== site)
@@ -126,14 +142,17 @@ async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> 
           ...ports,
         }),
       );
+
     return (await orWarn(run, site, untested, connectFrom(site.connection, paths))) ?? [];
   });
+
   await forEachMachine(
     run,
     listeners,
     async (site) =>
       site.listener && orWarn(run, site, "cannot end the test of its ports", site.listener.close()),
   );
+
   for (const { machine, firewall } of sites) {
     const blocked = attempts
       .flat()
@@ -142,6 +161,7 @@ async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> 
           ? [{ ...path, error, source, destination: path.host }]
           : [],
       );
+
     if (blocked.length > 0) run.report.warn(machine.name, judgeBlocked(blocked, firewall));
   }
 }

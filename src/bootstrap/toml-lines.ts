@@ -6,21 +6,30 @@ export function lineOfKey(text: string, path: readonly PropertyKey[]): number {
   const counts = new Map<string, number>();
   let table: readonly string[] = [];
   let best = { line: 1, depth: 0 };
+
   for (const [at, content] of text.split("\n").entries()) {
     const [, list, single, key] =
       /^\s*(?:\[\[\s*([^\]]+?)\s*\]\]|\[\s*([^\]]+?)\s*\]|([\w"'.-]+)\s*=)/.exec(content) ?? [];
+
     if (list !== undefined) {
       const number = counts.get(list) ?? 0;
       counts.set(list, number + 1);
       table = [...partsOf(list), String(number)];
-    } else if (single !== undefined) table = partsOf(single);
-    else if (key === undefined) continue;
+    } else if (single !== undefined) {
+      table = partsOf(single);
+    } else if (key === undefined) {
+      continue;
+    }
+
     const here = key === undefined ? table : [...table, ...partsOf(key)];
     const isAbove = here.every((part, depth) => part === wanted[depth]);
+
     // A key of the lease may be repeated.
-    if (isAbove && (here.length > best.depth || here.length === wanted.length))
+    if (isAbove && (here.length > best.depth || here.length === wanted.length)) {
       best = { line: at + 1, depth: here.length };
+    }
   }
+
   return best.line;
 }
 

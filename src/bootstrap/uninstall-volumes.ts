@@ -23,12 +23,15 @@ export function judgeCopies(copies: readonly StoredCopy[]): Image[] {
     const { machine, name, id } = copy;
     const all = copies.filter((other) => other.name === name);
     const [record] = all.flatMap((one) => one.record ?? []).sort((one, other) => other.epoch - one.epoch);
+
     const [primary, secondary] = [
       record?.primary,
       record?.phase === "mirrored" ? record.secondary : undefined,
     ].map((wanted) => all.find((one) => one.machine === wanted?.machine && one.id === wanted.id));
+
     const withDisk = (disk: StoredCopy["disk"]): StoredCopy | undefined =>
       [primary, secondary].find((one) => one?.disk === disk);
+
     // An absent partner may have a later record.
     const isLatest = primary && (secondary || record?.phase !== "mirrored");
     const current =
@@ -49,16 +52,18 @@ export const imagesOn = ({ facts }: Site, images: readonly Image[]): Image[] =>
   images.filter(({ machine }) => machine === facts.machineId);
 
 export function reportImages({ report, state }: Run, sites: readonly Site[], images: readonly Image[]): void {
-  for (const site of sites)
+  for (const site of sites) {
     for (const { name, id, isCurrent } of imagesOn(site, images)) {
       const path = quote(
         `${copiesDirectory}/uninstalled-${state.cluster.slice(0, 8)}/${name}.${id}/data.img`,
       );
+
       const what = isCurrent
         ? `keep the current data of ${name}; \`mount ${path} /mnt\` shows them below /mnt/data`
         : `keep a copy of ${name} that may be out of date: ${path}`;
       report.changed(site.machine.name, what);
     }
+  }
 }
 
 /** A primary can unmount cleanly only while its secondary is up. */
@@ -74,6 +79,7 @@ export async function stopPrimaries(
         message: `cannot take the volume ${name} down`,
         hint: "see the kernel's log on the machine",
       };
+
       run.progress(`${site.machine.name}: unmounting the volume ${name}`);
       await waitFor(run, limit, async () => {
         const problem = /^problem (.*)/m.exec(await runEngine(site, "down", name, `${LAST_EPOCH}`))?.[1];

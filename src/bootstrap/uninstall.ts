@@ -33,7 +33,7 @@ export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;
 function keptUnits(all: readonly UnitView[]): Record<string, KeptUnit[]> {
   const units = all.filter(({ name, isDestroyed }) => !isDestroyed && !isDerived(name));
   const obstacles = units.flatMap((unit) => obstacleOf(unit) ?? []);
-  if (obstacles.length > 0)
+  if (obstacles.length > 0) {
     throw new FlotillaError(
       "uninstall-refused",
       `the services cannot be kept: ${[...new Set(obstacles)].join("; ")}`,
@@ -41,12 +41,15 @@ function keptUnits(all: readonly UnitView[]): Record<string, KeptUnit[]> {
         hint: "nothing was changed; wait until they run, or unload them",
       },
     );
+  }
+
   const kept: Record<string, KeptUnit[]> = {};
   for (const { name, desired, replication, runsOnce, observed } of units) {
     if (replication && replication.role !== "primary") continue;
     const mode = replication ? "primary" : desired === "launched" && !runsOnce ? "launched" : "loaded";
     for (const { machine } of observed) (kept[machine.id] ??= []).push(`${mode}:${name}`);
   }
+
   // A socket may start instances of a template.
   const templates = units
     .filter(({ isTemplate }) => isTemplate)
@@ -57,10 +60,13 @@ function keptUnits(all: readonly UnitView[]): Record<string, KeptUnit[]> {
 function obstacleOf(unit: UnitView): string | undefined {
   const { name, replication, text = "" } = unit;
   if (unit.desired !== "launched") return undefined;
-  if (replication && !/^PrimaryHook=postgresql$/m.test(text))
+  if (replication && !/^PrimaryHook=postgresql$/m.test(text)) {
     return `${replication.template} cannot run without its PrimaryHook=`;
+  }
+
   if (replication?.noPrimary) return `${replication.template} has no primary`;
   if (unit.movingTo || unit.trial) return `${name} is changing`;
+
   const isPlaced = unit.isGlobal || unit.observed.some(({ active }) => active !== "unknown");
   return isPlaced ? undefined : `${name} is not on any reachable machine`;
 }
@@ -69,8 +75,10 @@ type Kept = Readonly<Record<string, readonly KeptUnit[]>>;
 
 /** In the state directory. A second run reads it, because by then no member is left to ask. */
 const keptFile = "kept-units.json";
+
 /** Likewise, because by then some machines have set their copies aside. */
 const imagesFile = "kept-images.json";
+
 /** Long enough for every service to stop in order after the members have gone. */
 const MAINTENANCE_MS = 3_600_000;
 
@@ -94,16 +102,19 @@ const script = (): string =>
  */
 export async function uninstall(run: Run, isKeeping: boolean): Promise<boolean> {
   const { state } = run;
-  if (state.founding() === "none")
+  if (state.founding() === "none") {
     throw new FlotillaError("state-invalid", "the directory has no cluster", {
       at: state.path,
       hint: "pass the cluster's --state-dir; if the directory is lost, first run flotillactl bootstrap --recover",
     });
+  }
+
   return withLogins(run, async (logins) => uninstallFrom(run, await inspectMachines(run, logins), isKeeping));
 }
 
 async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolean): Promise<boolean> {
   const { state, report, file } = run;
+
   const step = async (
     verb: string,
     argumentsOf: (site: Site) => readonly string[] = () => [],
@@ -114,50 +125,71 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
     });
     return report.failures.length === 0;
   };
-  for (const { machine, survey } of sites)
-    if (isForeign({ name: machine.name, survey }, state.cluster))
+
+  for (const { machine, survey } of sites) {
+    if (isForeign({ name: machine.name, survey }, state.cluster)) {
       report.fail(machine.name, { message: "the machine is a member of another cluster" });
+    }
+  }
+
   if (!(await step("check"))) throw refused("every machine must be reachable, and belong to this cluster");
+
   const client = await findCluster(run, sites);
   if (!client) {
     await expectUnlistedAbsent(run, sites);
   }
+
   const kept = await planKept(run, client, isKeeping);
-  for (const site of sites)
+  for (const site of sites) {
     report.changed(site.machine.name, describe(site, kept[site.facts.machineId] ?? []));
+  }
+
   reportKeptMesh(run);
+
   const readImages = async (): Promise<Image[]> => {
     const saved = !client && state.read(imagesFile);
     return saved ? JSON.parse(saved) : findImages(run, sites);
   };
+
   if (run.isDry) {
     reportImages(run, sites, await readImages());
     return false;
   }
-  if (!(await run.confirm(`Uninstall the cluster ${file.name}`)))
+
+  if (!(await run.confirm(`Uninstall the cluster ${file.name}`))) {
     throw new FlotillaError("not-confirmed", "nothing was changed", {
       hint: "confirm at the prompt, or use --yes",
     });
+  }
+
   state.write(keptFile, JSON.stringify(kept));
   if (client) {
     state.write(imagesFile, "");
     await suspendFailover(run, client);
   }
+
   run.progress("stopping the members");
   if (!(await step("stop-member"))) return false;
+
   const images = await readImages();
   if (report.failures.length > 0) return false;
+
   state.write(imagesFile, JSON.stringify(images));
   reportImages(run, sites, images);
+
   const stagedOn = (site: Site): string[] => [
     ...imagesOn(site, images).flatMap(({ name, id, isCurrent }) => (isCurrent ? `image:${name}.${id}` : [])),
     ...(kept[site.facts.machineId] ?? []),
   ];
+
   if (Object.keys(kept).length > 0 && !(await step("stage", stagedOn))) return false;
+
   if (images.length > 0 && (await step("stop-units"))) await stopPrimaries(run, sites, images);
   if (report.failures.length > 0) return false;
+
   run.progress("removing Flotilla");
   if (!(await step("remove"))) return false;
+
   await forEachMachine(run, sites, async ({ connection }) => {
     const text = withDurableWrites(shellScript("bootstrap/scripts/remove-keys.sh"));
     const { exitCode, stderr } = await runScript(connection, {
@@ -168,6 +200,7 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
     });
     if (exitCode !== 0) throw new FlotillaError("step-failed", `cannot update authorized_keys: ${stderr}`);
   });
+
   return report.failures.length === 0;
 }
 
@@ -178,20 +211,24 @@ const refused = (why: string, hint?: string): FlotillaError =>
 async function findCluster(run: Run, sites: readonly Site[]): Promise<Client | undefined> {
   const [first, ...others] = sites.filter(({ survey }) => survey.isActive).map(({ machine }) => machine);
   if (!first) return undefined;
+
   const credentials = await ensureCredentials(
     run.state,
     run.file,
     { rotated: new Set(), blank: new Set() },
     new Date(),
   );
+
   const client = clientOf(run, credentials, first, others);
   const machines = await client.machines().catch((error) => {
     run.signal.throwIfAborted();
     run.report.warn("cluster", { message: `the cluster does not answer: ${describeError(error)}` });
   });
   if (!machines) return undefined;
+
   const unlisted = machines.machines.filter(({ id }) => !sites.some(({ facts }) => facts.machineId === id));
   if (unlisted.length === 0) return client;
+
   throw refused(
     `the cluster file does not list ${unlisted.map(({ name, address }) => name ?? address).join(", ")}`,
     "add these machines to the file, or remove them with flotillactl machine remove",
@@ -201,6 +238,7 @@ async function findCluster(run: Run, sites: readonly Site[]): Promise<Client | u
 /** Without a quorum, only the members' logs know the machines that the file omits. Their services may run without end. */
 async function expectUnlistedAbsent(run: Run, sites: readonly Site[]): Promise<void> {
   const members = membersWithData(run, sites);
+
   // An earlier run has passed this check, and may have removed the program that reads the log.
   if (members.length === 0 || run.state.read(keptFile) !== undefined) {
     return;
@@ -211,6 +249,7 @@ async function expectUnlistedAbsent(run: Run, sites: readonly Site[]): Promise<v
     const message = `cannot check whether the cluster file lists every machine: ${describeError(error)}`;
     run.report.warn("cluster", { message });
   });
+
   const unlisted = [...(backup?.state.machines.values() ?? [])].filter(
     ({ id }) => !sites.some(({ facts }) => facts.machineId === id),
   );
@@ -234,37 +273,51 @@ async function planKept(
   const saved = state.read(keptFile);
   if (!client && saved !== undefined) return JSON.parse(saved);
   if (!isKeeping) return {};
-  if (!client)
+  if (!client) {
     throw refused("--keep-services requires a running cluster", "start it with flotillactl bootstrap");
-  if ((await client.call("GET /v1/version")).formats.inForce < formats.max)
+  }
+
+  if ((await client.call("GET /v1/version")).formats.inForce < formats.max) {
     throw refused(
       "--keep-services requires this version on every member",
       "upgrade the cluster with flotillactl bootstrap",
     );
+  }
+
   const rollout = (await client.call("GET /v1/rollouts")).rollouts.find(({ status }) =>
     isUnderWay({ phase: status }),
   );
-  if (rollout)
+  if (rollout) {
     throw refused(
       `the rollout of ${rollout.name} is in progress`,
       "wait with flotillactl rollout status --wait",
     );
+  }
+
   const { units } = await client.units({ text: true });
-  for (const { name, text = "", desired, replication } of units)
-    if (desired === "launched" && !replication && /^Data(Backup|Standby)=/m.test(text))
+  for (const { name, text = "", desired, replication } of units) {
+    if (desired === "launched" && !replication && /^Data(Backup|Standby)=/m.test(text)) {
       report.warn("cluster", {
         message: `${name} will no longer be backed up or replicated`,
         hint: /archive_mode=on/.test(text)
           ? "turn archive_mode off in its unit file, because nothing removes archived WAL"
           : undefined,
       });
-  for (const { replication } of units)
-    if (replication)
+    }
+  }
+
+  for (const { replication } of units) {
+    if (replication) {
       report.warn("cluster", {
         message: `${replication.template} will run as a single server, without backups`,
       });
-  if (file.dns)
+    }
+  }
+
+  if (file.dns) {
     report.warn("cluster", { message: "the names of the cluster's DNS zone will no longer resolve" });
+  }
+
   return keptUnits(units);
 }
 
@@ -277,11 +330,13 @@ function describe({ survey }: Site, kept: readonly KeptUnit[]): string {
 /** Without this, the end of the members would fence the exclusive services instead of stopping them in order. */
 async function suspendFailover(run: Run, client: Client): Promise<void> {
   await client.call("POST /v1/maintenance", { body: { durationMs: MAINTENANCE_MS } });
+
   const limit = {
     ms: 30_000,
     message: "not every machine has confirmed maintenance mode",
     hint: "see flotillactl maintenance status",
   };
+
   await waitFor(
     run,
     limit,

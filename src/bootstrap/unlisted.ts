@@ -39,6 +39,7 @@ export function judgeMembership(
     ...machines.map((machine) => describeMachine(file, machine)),
     ...members.map(({ id, address }) => `member ${id} at ${address} is not listed in cluster.toml`),
   ];
+
   const problems: MachineProblem[] = notes.map((message) => ({ message }));
 
   if (notes.length > 0) {
@@ -74,6 +75,7 @@ function describeMachine(file: ClusterFile, { id, address, name }: MachineView):
 function removalCommands(cluster: Enrolled, unlisted: Enrolled): string[] {
   const argumentFor = ({ id, name }: MachineView): string =>
     name && cluster.machines.filter((each) => each.name === name).length === 1 ? name : id;
+
   const members = unlisted.members.toSorted(
     (a, b) => Number(b.status === "down") - Number(a.status === "down"),
   );

@@ -22,17 +22,20 @@ export async function readUserIds(connection: Connection): Promise<UserIds> {
 /** A package gives its user the next free uid, which depends on what was installed before. */
 export function warnOfDifferingUids(report: Run["report"], machines: readonly MachineUsers[]): void {
   const reported = new Set<string>();
-  for (const { name, before, after } of machines)
+  for (const { name, before, after } of machines) {
     for (const [user, uid] of after) {
       if (before.has(user) || reported.has(user)) continue;
+
       const others = machines
         .filter((other) => (other.after.get(user) ?? uid) !== uid)
         .map((other) => `${other.after.get(user)} on ${other.name}`);
       if (others.length === 0) continue;
+
       reported.add(user);
       report.warn(name, {
         message: `the new user ${user} has uid ${uid}, but ${others.join(", ")}`,
         hint: "the files of a service's User= get each machine's uid with Data=, but not on shared storage; flotillactl ready checks this",
       });
     }
+  }
 }

@@ -13,6 +13,7 @@ export async function bundlePage() {
     target: "es2022",
     logLevel: "warning",
   });
+
   const style = readFileSync("src/page/page.css", "utf8");
   return {
     html: readFileSync("src/page/page.html", "utf8"),

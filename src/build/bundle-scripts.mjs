@@ -9,6 +9,7 @@ export const embedScripts = {
       .filter((path) => /\/.*\.sh$/.test(path) && !path.startsWith("build/"))
       .sort()
       .map((path) => [path, readFileSync(new URL(path, src), "utf8")]);
+
     const FLOTILLA_SCRIPTS = JSON.stringify(Object.fromEntries(scripts));
     initialOptions.define = { ...initialOptions.define, FLOTILLA_SCRIPTS };
   },

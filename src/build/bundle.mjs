@@ -17,6 +17,7 @@ const engineAlone = {
     }));
   },
 };
+
 /** ssh2's native accelerators are optional and never built here. */
 const noNativeCode = {
   name: "no-native-code",
@@ -33,11 +34,13 @@ const httpOnDemand = {
     b.onResolve({ filter: /^node:http$/ }, ({ kind, path }) =>
       kind === "import-statement" ? { path, namespace: "required" } : undefined,
     );
+
     b.onLoad({ filter: /.*/, namespace: "required" }, ({ path }) => ({
       contents: `module.exports = require(${JSON.stringify(path)});`,
     }));
   },
 };
+
 /** zod's translations are a third of its size, and English does not come from this index. */
 const noTranslations = {
   name: "no-translations",
@@ -47,6 +50,7 @@ const noTranslations = {
 };
 
 const common = ["session", "../features/list", "commands/listings"];
+
 const commonImports = common
   .map((name) => `import ${JSON.stringify(resolve(`src/cli/${name}.ts`))};\n`)
   .join("");
@@ -72,10 +76,12 @@ const optionsTogether = {
       ["options.ts", "options/hooks.ts"]
         .map((file) => resolve("src/features", feature, file))
         .find(existsSync);
+
     const features = readdirSync("src/features").filter(
       (feature) =>
         hooksIn(feature) && /^ *options:/m.test(readFileSync(`src/features/${feature}/feature.ts`, "utf8")),
     );
+
     b.onLoad({ filter: /features\/[\w-]+\/feature\.ts$/ }, ({ path }) => ({
       contents: readFileSync(path, "utf8").replace(
         /import\("\.\/options(\/hooks)?\.ts"\)/,
@@ -83,6 +89,7 @@ const optionsTogether = {
       ),
       loader: "ts",
     }));
+
     b.onResolve({ filter: /^all-options$/ }, () => ({ path: "options", namespace: "generated" }));
     b.onLoad({ filter: /^options$/, namespace: "generated" }, () => ({
       contents: [
@@ -99,6 +106,7 @@ const optionsTogether = {
 
 const { inputs: pageInputs, ...page } = await bundlePage();
 const { version } = JSON.parse(readFileSync("package.json", "utf8"));
+
 const bundle = (plugins, isWritten) =>
   build({
     entryPoints: { flotillactl: "src/cli/main.ts", flotillad: "src/daemon/main.ts" },
@@ -133,6 +141,7 @@ const bundle = (plugins, isWritten) =>
     ],
     logLevel: "warning",
   });
+
 const { metafile: apart } = await bundle([], false);
 const entries = Object.values(apart.outputs).flatMap(({ entryPoint }) => entryPoint ?? []);
 const { metafile } = await bundle([together(new Set(entries.map((path) => resolve(path))))], true);
@@ -149,6 +158,7 @@ function licences(inputs) {
     ].join("\n\n");
   });
 }
+
 writeFileSync(
   "dist.new/LICENSES.txt",
   licences([...Object.keys(metafile.inputs), ...pageInputs]).join(`\n\n${"-".repeat(80)}\n\n`),
@@ -161,6 +171,7 @@ const {
   entryPoints: ["src/features/datasets/scripts/program.ts"],
   ...{ bundle: true, write: false, format: "esm", platform: "node", plugins: [embedScripts] },
 });
+
 const { btrfsScript } = await import(`data:text/javascript,${encodeURIComponent(program.text)}`);
 writeFileSync("dist.new/btrfs-copy.sh", btrfsScript());
 await rename("dist.new/btrfs-copy.sh", "templates/btrfs-copy.sh");

@@ -64,8 +64,8 @@ const ofFeatures = () => enabledFeatures().flatMap(({ commands = [] }) => comman
 /** All commands, in the order of the overview. */
 export function declaredCommands(): CommandDeclaration[] {
   const all = [...coreCommands];
-  for (const one of ofFeatures())
-    if ("name" in one)
+  for (const one of ofFeatures()) {
+    if ("name" in one) {
       all.splice(
         indexOrEnd(
           all.map(({ name }) => name),
@@ -74,6 +74,9 @@ export function declaredCommands(): CommandDeclaration[] {
         0,
         one,
       );
+    }
+  }
+
   return Object.keys(commandGroups).flatMap((group) => all.filter((one) => one.group === group));
 }
 
@@ -90,6 +93,7 @@ export async function addCommand(program: Command, declaration: CommandDeclarati
   const parts = [declaration, ...extensions];
   const roles = parts.flatMap((part) => part.roles ?? []);
   const command = listCommand(program, declaration).hook("preAction", () => loadRoles(...roles));
+
   // Commander has no other way to order subcommands.
   const children = command.commands as Command[];
   for (const { load, before } of parts) {
@@ -98,6 +102,7 @@ export async function addCommand(program: Command, declaration: CommandDeclarati
     (typeof define === "function" ? define : define[declaration.name])?.(command);
     children.splice(indexOrEnd(known, before), 0, ...children.splice(known.length));
   }
+
   distributeExamples(
     command,
     parts.flatMap(({ examples }) => examples),
@@ -113,6 +118,7 @@ function distributeExamples(command: Command, examples: readonly string[]): void
     addExamples(child, own);
     return own.slice(0, 1);
   });
+
   addExamples(command, command.commands.length > 0 ? firstOfEach : examples.map(lineOf));
 }
 

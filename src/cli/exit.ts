@@ -72,6 +72,7 @@ export async function tellOnInterrupt<T>(asked: string, work: Promise<T>): Promi
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== "interrupted") throw error;
     if (error instanceof ExplainedInterruption) throw error;
+
     throw new FlotillaError("interrupted", `interrupted: ${asked}`, {
       hint: "run flotillactl list-unit-files to check the state of the units",
     });
@@ -85,8 +86,10 @@ export const tellIfUnfinished = <T>(asked: string, work: Promise<T>): Promise<T>
       exitCodeOf(error) === exitCodes.failed ||
       !(error instanceof FlotillaError) ||
       error.code === "interrupted"
-    )
+    ) {
       throw error;
+    }
+
     const { code, message, at, cause } = error;
     throw new FlotillaError(code, message, { at, cause, hint: `${asked}; see flotillactl cluster status` });
   });

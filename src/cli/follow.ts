@@ -35,6 +35,7 @@ export async function follow<Result>(
     for (; ; await sleep(clock, pauseMs)) {
       const state = await poll();
       if ("result" in state) return state.result;
+
       if (state.stage !== stage) [stage, deadlineMs] = [state.stage, clock.now() + timeoutMs];
       if (state.onTimeout && clock.now() >= deadlineMs) return state.onTimeout();
       showProgress(state.progress);
@@ -59,8 +60,10 @@ export async function keepFollowing(
       const isLasting = error instanceof FlotillaError && !/^(endpoint-|no-leader)/.test(error.code);
       if (signal.aborted) return;
       if (isLasting) throw error;
+
       onLost?.(error);
     }
+
     await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
   }
 }
@@ -79,6 +82,7 @@ export function followEvents(
 ): Promise<void> {
   let after = from;
   let isConnected = true;
+
   const follow = (): Promise<void> => {
     const reader = createEventReader();
     return client.stream(
@@ -88,12 +92,14 @@ export function followEvents(
         for (const message of reader.read(chunk)) {
           if (message.event === "gap") onGap();
           else show(JSON.parse(message.data));
+
           after = message.id ?? after;
         }
       },
       { query: { after } },
     );
   };
+
   return keepFollowing(signal, follow, (error) => {
     if (isConnected) onLost?.(error);
     isConnected = false;

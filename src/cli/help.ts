@@ -30,11 +30,13 @@ export const everydayCommands: readonly string[] = [
 
 const shortFooter = `
 Run flotillactl help COMMAND for details, or flotillactl help --all for more.`;
+
 const fullFooter = `
 Run flotillactl help COMMAND for the options and examples of a command.
 A command can be abbreviated to any unambiguous prefix. The options above can
 also be set in the environment as FLOTILLACTL_<OPTION> or FLEETCTL_<OPTION>,
 for example FLOTILLACTL_CA_FILE.`;
+
 const firstSteps = ["flotillactl bootstrap cluster.toml", "flotillactl apply units.d", "flotillactl ready"];
 
 /** Formats the help of a command as commander does, but with some of its methods replaced. */
@@ -47,6 +49,7 @@ function setOverview(program: Command, overview: (format: Format) => string): Co
         const help = Object.assign(new Help(), { helpWidth }, overrides);
         return help.formatHelp(command, help);
       };
+
       return command === program ? overview(format) : format({});
     },
   });

@@ -29,9 +29,11 @@ function createProgram(): Command {
     .hook("preAction", (_, command) => {
       setDebugging(command.optsWithGlobals<GlobalOptions>().debug ?? false);
       endsWithOutput = chosen?.isEndless ?? false;
+
       const { isLocal = [] } = chosen ?? {};
       if (isLocal !== true && !isLocal.includes(command.name())) applyContext(program);
     });
+
   return addGlobalOptions(program, process.env);
 }
 
@@ -41,6 +43,7 @@ function formatUsageError(text: string): string {
     .replace(/^error: /, "Error: ")
     .replace(/missing required argument '(.*)'/, "no $1 given")
     .replace(/\n\(Did you mean (.*)\?\)/, "\nHint: did you mean $1?");
+
   const isLost = ours.startsWith("Error: unknown command") && !ours.includes("Hint:");
   return isLost ? `${ours}Hint: flotillactl help --all lists the commands.\n` : ours;
 }
@@ -63,16 +66,21 @@ async function prepare(program: Command, given: readonly string[]): Promise<stri
   const valued = valuedOf(program);
   const index = commandIndex(given, valued);
   if (index !== undefined) refuseForeignCommand(given.slice(index));
+
   const declared = declaredCommands();
   const verb = index === undefined ? undefined : commandName(given[index] ?? "", declared);
-  if (index !== undefined && verb === "help")
+  if (index !== undefined && verb === "help") {
     return prepare(program, [...given.slice(0, index), ...given.slice(index + 1), "--help"]);
+  }
+
   chosen = declared.find(({ name }) => name === verb);
   if (index === undefined || chosen === undefined) return overview(program, declared, fromGo(given));
+
   const own = await addCommand(program, chosen);
   const behind = given.slice(index + 1);
   const all = new Set([...valued, ...valuedOf(own)]);
   const ours = chosen.guard?.(behind, all) ?? behind;
+
   return fromGo([...given.slice(0, index), chosen.name, ...ours]);
 }
 
@@ -87,11 +95,14 @@ async function overview(
     if (chosen) await addCommand(program, chosen);
     return [...args.filter((arg) => arg !== "--version" && arg !== "-v"), "version"];
   }
+
   for (const one of declared) if (!one.isHidden) listCommand(program, one);
   const lastGroup = program.commands.at(-1)?.helpGroup() ?? "";
   program.command("help").argument("[command]").description("show help for a command").helpGroup(lastGroup);
+
   if (args.includes("--all")) useFullOverview(program);
   else useShortOverview(program);
+
   // As with fleetctl, no arguments are no error.
   return args.length === 0 ? ["--help"] : args;
 }
@@ -121,11 +132,14 @@ async function run(given: string[]): Promise<number> {
 
 /** Whether the command ends when its output is closed. */
 let endsWithOutput = false;
+
 // `flotillactl start a b | head -1` closes the pipe early. That is no error, and b must still start.
-for (const stream of [process.stdout, process.stderr])
+for (const stream of [process.stdout, process.stderr]) {
   stream.on("error", (error: NodeJS.ErrnoException) => {
     if (error.code !== "EPIPE") process.exit(exitCodes.failed);
     if (endsWithOutput) process.exit(exitCodes.ok);
   });
+}
+
 enableFeatures(features, order);
 process.exitCode = await run(process.argv.slice(2));

@@ -34,9 +34,12 @@ export async function openSession(command: Command): Promise<Session> {
   const [keys, token] = [await readKeys(options, signal), read(options.tokenFile)];
   const [endpoint, ...others] = options.endpoint.split(",").map((url) => parseEndpoint(url.trim(), keys));
   if (endpoint === undefined) throw usageError("no endpoint given", "use unix:///PATH or https://HOST:PORT");
+
   if (endpoint.kind === "https") await warnOfEnd(endpoint.tls.cert);
-  if (options.stale && !command.name().startsWith("list-"))
+  if (options.stale && !command.name().startsWith("list-")) {
     throw usageError("--stale applies only to list-units, list-unit-files and list-machines");
+  }
+
   const dial = options.tunnel === undefined ? undefined : await dialBy(options.tunnel, options, signal);
   const connection: ClientOptions = {
     endpoint,
@@ -50,6 +53,7 @@ export async function openSession(command: Command): Promise<Session> {
     limitMs: options.requestTimeout && options.requestTimeout * 1000,
     resumeForMs: (options.requestTimeout || 60) * 1000,
   };
+
   return {
     client: createClient(connection),
     clock: systemClock,
@@ -85,8 +89,10 @@ async function dialBy(host: string, options: GlobalOptions, signal: AbortSignal)
  */
 export function createInterruption(onInterrupt?: () => Error): AbortController {
   const controller = new AbortController();
-  for (const name of ["SIGINT", "SIGTERM"] as const)
+  for (const name of ["SIGINT", "SIGTERM"] as const) {
     process.once(name, () => controller.abort(onInterrupt?.()));
+  }
+
   // Every open request adds a listener, and there may be one for each unit or machine.
   setMaxListeners(0, controller.signal);
   return controller;
@@ -105,6 +111,7 @@ async function decryptKey(pem: string, options: GlobalOptions, signal: AbortSign
     import("./connection/passphrase.ts"),
     import("../util/private-key.ts"),
   ]);
+
   const at = options.keyFile ?? "";
   const passphrase = await findPassphrase({ pem, at }, options.passphraseFile, signal);
   return unsealKey(pem, passphrase ?? "", at);
@@ -113,6 +120,7 @@ async function decryptKey(pem: string, options: GlobalOptions, signal: AbortSign
 /** Warns if the certificate ends soon. An unreadable certificate is left to TLS, which reports it. */
 async function warnOfEnd(cert: string | undefined): Promise<void> {
   if (cert === undefined) return;
+
   const { X509Certificate } = await import("node:crypto");
   let endsMs: number | null = null;
   try {
@@ -120,6 +128,7 @@ async function warnOfEnd(cert: string | undefined): Promise<void> {
   } catch {
     return;
   }
+
   const warning = expiryWarning("your certificate", endsMs, systemClock.wall());
   if (warning !== undefined) tell(`Warning: ${warning}`);
 }

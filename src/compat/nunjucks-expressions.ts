@@ -21,6 +21,7 @@ export function renderAsReleased(
     throwOnUndefined: true,
     ...whitespaceOptions,
   });
+
   const join = environment.getFilter("join");
   const all = {
     ...filters,
@@ -28,8 +29,10 @@ export function renderAsReleased(
     // `--set name=` gave an empty list as "".
     join: (list: unknown, ...args: unknown[]) => join(list === "" ? [] : list, ...args),
   };
+
   for (const [name, filter] of Object.entries(all)) environment.addFilter(name, filter);
   for (const [name, value] of standardFunctions(environment)) environment.addGlobal(name, value);
+
   try {
     return bounded(
       withTimeLimit(() => compileRestricted(text, environment, source).render(withoutNulls(values))),

@@ -22,11 +22,14 @@ export const readRelease = async (commit: string): Promise<ReleasedFiles | undef
 async function readArchives(): Promise<[string, ReleasedFiles][]> {
   const shipped = await findShippedDirectory();
   if (shipped === undefined) return [];
+
   const directory = join(shipped, "released");
+
   const read = async (name: string): Promise<[string, ReleasedFiles]> => [
     name,
     JSON.parse(gunzipSync(await readFile(join(directory, name))).toString()),
   ];
+
   return Promise.all(
     (await readdir(directory))
       .filter((name) => name.endsWith(".json.gz"))

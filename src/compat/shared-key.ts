@@ -8,6 +8,7 @@ const resticKey = /(?<= -i '\$BACKUP_FILES\/)[^']+(?=' -o BatchMode=yes -o HostK
 /** The name of that key, if a shipped template rendered the unit and the cluster can manage a key for it instead. */
 export function sharedKeyOf(unitText: string): string | undefined {
   if (/^ReplicationKey=/m.test(unitText) || !/^Secret=/m.test(unitText)) return undefined;
+
   // A managed key is confined to a repository, whose path the cluster must therefore know.
   const hasPath = /^Environment="?RESTIC_REPOSITORY=\//m.test(unitText);
   return (btrfsKey.exec(unitText) ?? (hasPath ? resticKey.exec(unitText) : null))?.[0];
@@ -16,6 +17,7 @@ export function sharedKeyOf(unitText: string): string | undefined {
 export function sharedKeyWarnings(unitText: string): string[] {
   const key = sharedKeyOf(unitText);
   if (key === undefined) return [];
+
   return [
     `${key} lets root on any one machine log in as root on all machines; for a restricted key, set follow=cluster in both the backup and the restore unit`,
   ];
@@ -27,6 +29,7 @@ export function withManagedKey(unitText: string, key: string): string {
     const others = secrets.split(" ").filter((name) => name !== key);
     return others.length > 0 ? `Secret=${others.join(" ")}\n` : "";
   };
+
   return unitText
     .replace(btrfsKey, "replication.key")
     .replace(resticKey, "replication.key")

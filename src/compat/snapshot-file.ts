@@ -11,6 +11,7 @@ const OLD_CLIENT_FORMAT_MAX = 6;
 export function encodeForAnyClient(backup: Backup): string {
   const text = encodeBackup(backup);
   if (backup.state.format <= OLD_CLIENT_FORMAT_MAX) return text;
+
   const [head = "", state = ""] = text.split("\n");
   const saved = JSON.parse(state);
   const actual = { format: saved.format, events: saved.events };

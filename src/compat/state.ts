@@ -84,16 +84,20 @@ const beforeFormat8: Partial<Wording> = {
   volume: (event) => {
     const { volume, machine, problem } = event;
     if (event.step === "unit") return volumeWording.volume(event);
-    if (event.step === "detaching")
+    if (event.step === "detaching") {
       return `volume ${volume}: nothing needs it, and machine ${event.by} detaches it from ${machine}`;
+    }
+
     if (problem !== null) return `volume ${volume}: it is not detached: ${problem.code}: ${problem.message}`;
     return `volume ${volume}: it is detached from machine ${machine}, by machine ${event.by}`;
   },
   "volume-released": ({ volume, owner, operator }) =>
     `${operator} said that ${owner}, which has volume ${volume}, is dead`,
   copies: (event) => {
-    if ("problem" in event)
+    if ("problem" in event) {
       return `volume ${event.volume}: its copies are not known: ${event.problem.code}: ${event.problem.message}`;
+    }
+
     const change = event.replica ? `${describeReplica(event.replica)}: ` : "";
     return `volume ${event.volume}: ${change}${event.inSync} of ${event.total} copies are whole`;
   },
@@ -128,9 +132,12 @@ function describeReplica(replica: ReplicaChange): string {
 
 function describeStorage(problem: StorageProblem): string {
   const { path, host } = problem;
-  if (problem.code === "differs")
+  if (problem.code === "differs") {
     return `${path} is not the same directory on ${problem.other} and ${host}: mount the shared one on both`;
+  }
+
   if (problem.code !== "changed") return describeStorageProblem(problem);
+
   const override =
     problem.mark === null ? "" : `; if it is right all the same, touch ${path}/${problem.mark} there`;
   return `${path} on ${host} is not the storage that it was: mount that${override}`;

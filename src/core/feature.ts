@@ -61,12 +61,14 @@ export function enabledFeatures(): readonly Feature[] {
 export async function loadRoles(...roles: readonly Role[]): Promise<void> {
   const load = async (role: Role): Promise<void> => {
     const modules = await Promise.all(enabledFeatures().map((feature: Loaders) => feature[role]?.()));
-    if (!loaded.has(role))
+    if (!loaded.has(role)) {
       loaded.set(
         role,
         modules.flatMap((module) => module?.hooks ?? []),
       );
+    }
   };
+
   await Promise.all(roles.map(load));
 }
 

@@ -111,6 +111,7 @@ export const releasedFormat = 3;
 export function expectFormat(format: number, what: string, understood: Formats = formats): void {
   const { min, max } = understood;
   if (format >= min && format <= max) return;
+
   const which = format > max ? "a newer" : "an older";
   throw new FlotillaError(
     "format-unknown",

@@ -57,6 +57,7 @@ export function createProgram(): Command {
       await found(configured(), backup);
       if (backup) process.stdout.write(`${describeRestore(backup)}\n`);
     });
+
   program
     .command("rescue")
     .argument("<file>", "snapshot file to write")
@@ -64,12 +65,14 @@ export function createProgram(): Command {
     .action(async (file: string) => {
       process.stdout.write(`${await rescue(configured(), file)}\n`);
     });
+
   program
     .command("identify")
     .description("print this member's Raft ID, for flotillactl member add")
     .action(async () => {
       process.stdout.write(`${(await identify(configured())).id}\n`);
     });
+
   for (const command of [program, ...program.commands]) addExamples(command, examples[command.name()] ?? []);
   return program;
 }
@@ -88,13 +91,16 @@ export async function rescue(config: Config, file: string): Promise<string> {
   const identity = await readIdentity(disk);
   const replica = createReplica(systemClock);
   const last = identity && (await replayLog(disk, replica));
-  if (!last)
+  if (!last) {
     throw new FlotillaError("nothing-to-rescue", "the data directory contains no cluster state", {
       at: config.data_dir,
     });
+  }
+
   const { index, term, uncommitted } = last;
   const backup = { state: replica.state, index, term, savedAt: systemClock.wall(), version };
   await writeBackup(file, encodeBackup(backup));
+
   const doubt = uncommitted > 0 ? `; ${uncommitted} of the entries may never have been committed` : "";
   return `saved the state of cluster ${identity.cluster} from member ${identity.id}, up to log entry ${index}${doubt}`;
 }

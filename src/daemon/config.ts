@@ -148,16 +148,20 @@ export function readConfig(
   const from = file ?? (existsSync(defaultConfigPath) ? defaultConfigPath : undefined);
   const given = Object.fromEntries(Object.entries(overrides).filter(([, value]) => value !== undefined));
   const result = configSchema.safeParse({ ...(from === undefined ? {} : readToml(from)), ...given });
-  if (!result.success)
+  if (!result.success) {
     throw new FlotillaError("config-invalid", faultsIn(result.error).join("; "), {
       at: from ?? "command line",
     });
+  }
+
   const { cluster, listen, tls } = result.data;
-  if (listen && (!tls || cluster === undefined))
+  if (listen && (!tls || cluster === undefined)) {
     throw new FlotillaError("config-invalid", "`[listen]` requires `cluster` and `[tls]`", {
       at: from ?? "command line",
       hint: "flotillactl bootstrap generates both",
     });
+  }
+
   return result.data;
 }
 

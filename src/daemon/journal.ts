@@ -15,6 +15,7 @@ interface JournalRecord {
   readonly message: string;
   readonly fields: Readonly<Record<string, string>>;
 }
+
 export type Writer = (record: JournalRecord) => void;
 
 const plainLine = ({ priority, message }: JournalRecord): string => `<${priority}>${message}`;
@@ -27,6 +28,7 @@ async function openNativeWriter(): Promise<Writer | undefined> {
   const name = "systemd-journald";
   const loaded = await import(name).catch(() => undefined);
   if (loaded === undefined) return undefined;
+
   const methods = ["emerg", "alert", "crit", "err", "warning", "notice", "info", "debug"];
   return ({ priority, message, fields }) => loaded.default[methods[priority] ?? "info"](message, fields);
 }
@@ -39,20 +41,26 @@ const BACKLOG_RECORDS_MAX = 10_000;
  */
 export function openLoggerWriter(socket = "/run/systemd/journal/socket"): Writer {
   const script = shellScript("daemon/journal-writer.sh");
+
   // The shell must not inherit the high priority of flotillad.
   const shell = spawn("nice", ["-n", "18", "bash", "--norc", "-c", script, "journal-writer", socket], {
     stdio: ["pipe", process.stderr, "ignore"],
   });
+
   const warn = ({ message }: Error): void =>
     writeToStderr({ priority: 4, message: `logging without journal fields: ${message}`, fields: {} });
+
   shell.on("error", warn).unref();
   (shell.stdin as Socket).on("error", warn).unref();
+
   const backlog = new Set<JournalRecord>();
   process.once("exit", () => {
     for (const record of backlog) writeToStderr(record);
   });
+
   return (record) => {
     if (!shell.stdin.writable || backlog.size >= BACKLOG_RECORDS_MAX) return writeToStderr(record);
+
     const fields = Object.entries({
       ...record.fields,
       MESSAGE: record.message,
@@ -61,11 +69,13 @@ export function openLoggerWriter(socket = "/run/systemd/journal/socket"): Writer
       // logger may exit before journald looks up its unit. `journalctl -u` also matches the unit of this process.
       OBJECT_PID: process.pid,
     });
+
     const line = [plainLine(record), ...fields.map((field) => field.join("="))].join("\x1f");
     shell.stdin.write(`${line}\n`, (error) => {
       backlog.delete(record);
       if (error) writeToStderr(record);
     });
+
     if (shell.stdin.writableLength > 0) backlog.add(record);
   };
 }

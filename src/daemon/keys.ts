@@ -19,10 +19,14 @@ import type { Config } from "./config.ts";
 /** The SSH key of this member for machines. Without a configured key it makes one. */
 export function readSshIdentity(config: Config): Identity {
   if (config.ssh_agent !== undefined) return { kind: "agent", socket: config.ssh_agent };
+
   const file = config.ssh_key ?? join(config.data_dir, "ssh_key");
+
   // Up to 0.6.0, a power cut could leave the file empty.
-  if (config.ssh_key === undefined && !statSync(file, { throwIfNoEntry: false })?.size)
+  if (config.ssh_key === undefined && !statSync(file, { throwIfNoEntry: false })?.size) {
     makeSshKey(file, config.name);
+  }
+
   const passphrase = config.ssh_passphrase && read(config.ssh_passphrase, readSettings).trimEnd();
   const before = existsSync(`${file}.before`) ? { before: read(`${file}.before`) } : {};
   return { kind: "key", privateKey: read(file), ...(passphrase ? { passphrase } : {}), ...before };

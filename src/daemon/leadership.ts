@@ -50,26 +50,34 @@ export function followLeadership(
   let leading: Leading | undefined;
   let wanted: number | undefined;
   const listeners = new Set<() => void>();
+
   const notifyListeners = (): void => {
     for (const listener of listeners) listener();
   };
+
   const resign = (): void => {
     leading?.leader.end();
     leading = undefined;
   };
+
   const begin = async (epoch: number): Promise<void> => {
     const heardMs = consensus.ledAtMs();
     const renewedUntil = consensus.confirmedUntil(epoch) ?? null;
+
     // After this an entry of this term is committed, and all entries before it are applied here.
     const { term } = await consensus.confirmLeadership();
     if (wanted !== epoch || term !== epoch) return;
+
     try {
       const leader = lead({ ...options, epoch, leaderlessSince: lastLedAt(options, heardMs) });
+
       // This precedes every `machine-up` of the term. It is not retried, because it would then undo them.
-      if (heardMs === undefined || isOutage(options.replica.state, options.clock.now() - heardMs))
+      if (heardMs === undefined || isOutage(options.replica.state, options.clock.now() - heardMs)) {
         leader
           .propose({ kind: "cluster-returned", renewedUntil })
           .catch((error) => log("info", `could not record the outage: ${describeError(error)}`));
+      }
+
       const requests = createRequests(leader, (bytes) =>
         refuseIfFull(consensus.status().voters, reports, bytes),
       );
@@ -77,21 +85,28 @@ export function followLeadership(
     } catch (cause) {
       return end(new FlotillaError("leader-failed", `could not start as leader of term ${epoch}`, { cause }));
     }
+
     notifyListeners();
   };
+
   consensus.onRole(({ role, term }) => {
     const epoch = role === "leader" ? term : undefined;
     if (epoch === wanted) return notifyListeners();
+
     wanted = epoch;
     resign();
     notifyListeners();
-    if (epoch !== undefined)
+
+    if (epoch !== undefined) {
       begin(epoch).catch((error) => log("info", `could not start as leader: ${describeError(error)}`));
+    }
   });
+
   const onChange = (listener: () => void) => {
     listeners.add(listener);
     return () => void listeners.delete(listener);
   };
+
   return { leading: () => leading, onChange, end: resign };
 }
 
@@ -112,8 +127,10 @@ export function refuseIfFull(
     const disk = reports.get(member)?.disk;
     return disk ? [{ member, ...disk }] : [];
   });
+
   const full = disks.filter(({ freeBytes }) => freeBytes < Math.max(FREE_BYTES_MIN, bytes));
   if (full.length === 0 || disks.length - full.length > voters.length / 2) return;
+
   const places = full.map(({ member, path }) => `${path} on member ${member}`).join(", ");
   throw new FlotillaError("disk-full", `cannot store unit definitions: no space left in ${places}`, {
     hint: "free some space there and try again in 10 s; until then a reserve keeps leases and failovers working",
@@ -135,6 +152,7 @@ export function createLeaderCall(
     const { leader } = consensus.status();
     const call = findMember(leader);
     if (!call) return undefined;
+
     const isDeposed = () => consensus.status().leader !== leader;
     void until(isDeposed, leadership, over.signal).then(() => over.abort());
     return call;
@@ -148,6 +166,7 @@ export const watchLeaderBy =
     const over = new AbortController();
     const abort = () => over.abort();
     signal.addEventListener("abort", abort);
+
     try {
       const call = callLeader(over);
       if (call) await streamMember({ ...call, path: "/v1/watch?direct=1" }, write, over.signal);
@@ -162,10 +181,12 @@ export function until(condition: () => boolean, leadership: Leadership, signal: 
   return new Promise((resolve) => {
     const check = () => {
       if (!condition() && !signal.aborted) return;
+
       forget();
       signal.removeEventListener("abort", check);
       resolve();
     };
+
     const forget = leadership.onChange(check);
     signal.addEventListener("abort", check);
     check();

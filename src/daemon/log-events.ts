@@ -17,19 +17,25 @@ const TURN_EVENTS = 25;
 export function logEvents(replica: Pick<Replica, "state" | "onChange">, log: Log, startedAt: number): void {
   let loggedIndex = 0;
   const waiting: ClusterEvent[] = [];
+
   const write = (): void => {
-    for (const { kind, message, unit, machine } of waiting.splice(0, TURN_EVENTS).map(worded))
+    for (const { kind, message, unit, machine } of waiting.splice(0, TURN_EVENTS).map(worded)) {
       log("info", message, { event: kind, unit, machine });
+    }
+
     if (waiting.length > 0) setImmediate(write);
   };
+
   replica.onChange(() => {
     const isWriting = waiting.length > 0;
     const { events } = replica.state;
     const added = events.slice(events.findLastIndex(({ index }) => index <= loggedIndex) + 1);
+
     for (const event of added) {
       loggedIndex = event.index;
       if (event.at >= startedAt) waiting.push(event);
     }
+
     if (!isWriting) write();
   });
 }

@@ -7,8 +7,10 @@ import { exitStatusOf } from "./exit.ts";
 
 enableFeatures(features, order);
 await loadRoles("options", "state", "decisions", "scripts", "requests", "controller", "routes");
+
 // V8 otherwise lets garbage grow to several times the live heap. On the command line, a Node without this flag would not start.
 setFlagsFromString("--optimize-for-size");
+
 createProgram()
   .parseAsync()
   .catch((error: unknown) => {

@@ -22,12 +22,15 @@ export function createMemberReports(
       // The budget is not told of fresh probes: they are so frequent that no paced login would ever be due.
       isFresh ? undefined : budget,
     );
+
   const ask: LeaderOptions["reach"] = async (member, machines, limitMs, isFresh) => {
     const call = findMember(member);
     if (!call) throw new FlotillaError("member-unknown", "no such member", { at: member });
+
     const path = `/v1/reach?machines=${machines.join(",")}&limit=${limitMs}&fresh=${Number(isFresh)}`;
     return (await askMember({ ...call, path }, 2 * limitMs)) as ReachReport;
   };
+
   return {
     reach: (member, ...asked) => (member === consensus.id ? probe(...asked) : ask(member, ...asked)),
     route: route("GET /v1/reach", "admin", {

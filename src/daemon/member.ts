@@ -49,10 +49,12 @@ const CURRENT_STATE_MS = 3_600_000;
 /** Makes this member the first one of a new cluster, with the state in `backup`. Throws "data-directory-used". */
 export async function found(config: Config, backup?: Backup): Promise<void> {
   const { cluster, id } = await identify(config);
-  if (backup?.state.cluster === cluster)
+  if (backup?.state.cluster === cluster) {
     throw new FlotillaError("restore-same-cluster", `cluster ${cluster} cannot be restored into itself`, {
       hint: "machines identify a cluster by its ID, so the restored cluster needs a new ID and a new --state-dir",
     });
+  }
+
   const when = { savedAt: backup?.savedAt ?? 0, at: Date.now() };
   const state = backup ? restoreState(backup.state, cluster, when) : { ...emptyState(defaultLease), cluster };
   if (backup && when.at - when.savedAt < CURRENT_STATE_MS) {
@@ -80,16 +82,20 @@ export async function join(
   const disk = openDisk(config.data_dir);
   const { cluster, id } = await identify(config);
   await expectNotRemoved(disk, id);
+
   if (!config.listen && (await isBlank(disk))) await found(config);
   const replica = createReplica(systemClock);
   const credentials = config.tls && readCredentials(config.tls);
+
   const announced = announce({
     ...(credentials ? certificateOf(credentials.cert) : {}),
     sshKey: publicKeyOf(readSshIdentity(config)),
   });
+
   const slowdown = (): number => electionSlowdown(replica.state.lease);
   const own = { id, announced, slowdown, clock: systemClock, random: Math.random, log };
   const returned = trackReturnedMembers(replica, systemClock, log);
+
   const transport =
     config.listen && credentials
       ? createTlsTransport({
@@ -103,9 +109,11 @@ export async function join(
           onSuperseded: () => retire(cluster, systemClock, log, end),
         })
       : loneTransport;
+
   // Before format 15, the member may return to a release that would ignore the limit.
   const needsLimit = (): boolean =>
     supports(replica.state, "return-order") && replica.state.newestData.size > 0;
+
   const consensus = await openMember({
     ...own,
     ...(await openConfirmationLimit(disk, systemClock, log, needsLimit)),
@@ -115,5 +123,6 @@ export async function join(
     onFatal: end,
     onRemoved: () => void recordRemoval(disk, id).then(end),
   });
+
   return { consensus, replica, cluster, returned };
 }

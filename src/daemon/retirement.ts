@@ -19,15 +19,21 @@ export interface ReturnedMembers {
 
 export function trackReturnedMembers(replica: Replica, clock: Clock, log: Log): ReturnedMembers {
   const heardAtMs = new Map<string, number>();
+
   const list = (): string[] =>
     [...heardAtMs].filter(([, atMs]) => clock.now() - atMs < REPORTED_MS).map(([member]) => member);
+
   return {
     list,
     recognize: (member, certificate) => {
-      if (!replica.state.revokedKeys.get(member)?.some((keys) => keys.certificate === certificate))
+      if (!replica.state.revokedKeys.get(member)?.some((keys) => keys.certificate === certificate)) {
         return false;
-      if (!list().includes(member))
+      }
+
+      if (!list().includes(member)) {
         log("warning", `removed member ${member} has returned; telling it to retire`);
+      }
+
       heardAtMs.set(member, clock.now());
       return true;
     },
@@ -37,6 +43,7 @@ export function trackReturnedMembers(replica: Replica, clock: Clock, log: Log): 
 /** Fences this machine, and then ends the daemon. Until that succeeds, the rescued cluster hears this member and reports it. */
 export function retire(cluster: string, clock: Clock, log: Log, end: (reason: FlotillaError) => void): void {
   log("warning", "the cluster was rescued without this member; stopping the exclusive units of this machine");
+
   // A transient unit is outside the daemon's sandbox. systemd would expand a single dollar sign.
   const command = ["bash", "-c", retireScript().split("$").join("$$"), "flotilla-retire", cluster];
   const options = [
@@ -45,14 +52,17 @@ export function retire(cluster: string, clock: Clock, log: Log, end: (reason: Fl
     "--wait",
     "--collect",
   ];
+
   execFile("systemd-run", [...options, ...command], (error, _, stderr) => {
-    if (!error)
+    if (!error) {
       return end(
         new FlotillaError(
           "member-removed",
           "this member has retired after a rescue (to rejoin, list it in cluster.toml and run flotillactl bootstrap)",
         ),
       );
+    }
+
     log("error", `could not retire; see journalctl -u flotilla-retire: ${stderr.trim() || error.code}`);
     clock.after(RETRY_MS, () => retire(cluster, clock, log, end));
   });

@@ -57,11 +57,13 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
     plainLog("error", `${describeError(reason)}, exiting`, { code: reason.code, at: reason.at });
     process.exit(exitStatusOf(reason));
   };
+
   await lockDataDirectory(config.data_dir);
   const lastRunAt = await lastProbeAt(config.data_dir);
   const identity = readSshIdentity(config);
   const { consensus, replica, cluster, returned } = await join(config, plainLog, end);
   const log = withNames(plainLog, replica.state);
+
   logEvents(replica, log, systemClock.wall());
   const findMember = createMemberFinder(consensus, config.tls && readCredentials(config.tls));
   const budget = createBudget(systemClock);
@@ -71,6 +73,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const hasLeader = () => consensus.status().leader !== undefined;
   const ttlMs = (): number => replica.state.lease.ttlMs;
   const logins = keepLogins({ identity, budget, log, hasLeader, ttlMs }, replica);
+
   const monitor = createMonitor(config, findMember, logins, returned, {
     consensus,
     replica,
@@ -78,6 +81,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
     log,
     leading,
   });
+
   const machineRequests = createMachineRequests(identity, budget, ttlMs);
   const leadership: Leadership = followLeadership(
     {
@@ -99,6 +103,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
         const login = logins.take(machine);
         const common = { target: machine, givenUp: machine.adoptedFrom, identity, clock: systemClock, log };
         const connect = () => connectMachine({ ...common, login, ...as });
+
         return login ? connect() : budget.attempt(machine, connect, as.epoch);
       },
     },
@@ -106,53 +111,65 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
     end,
     monitor.reports,
   );
+
   const names = createNames({ consensus, replica, leading, findMember });
   const callLeader = createLeaderCall(consensus, leadership, findMember);
   const watchLeader = watchLeaderBy(callLeader);
   const local = { consensus, replica, cluster, clock: systemClock, leading, metrics, watchLeader };
   const all = [...leaderRoutes(), reachRoute, names.route, monitor.route];
+
   const handle = createRequestHandler(
     apiMemberOf(config, { consensus, replica, leadership, metrics, callLeader }, log),
     [...all, ...localRoutes(local, all)],
     staleRoutes(local),
   );
+
   const { connections, http_port } = config.api;
   await serveSocket(config.socket, connections, handle);
+
   if (config.listen && config.tls) {
     const { host, port, public_api } = config.listen;
     const at = { host: public_api ? undefined : host, port: port + 1 };
     const isGone = (certificate: string) => isRevoked(replica.state, certificate);
     await serveTls(at, readCredentials(config.tls), connections, handle, isGone);
   }
+
   if (http_port !== undefined) await serveLoopback(http_port, connections, handle);
   if (config.dns) keepDns(config.dns, names, { log, answered: metrics.dnsAnswered });
   await monitor.start();
   watchCertificate(certificateExpiry(consensus), systemClock, log);
   notify(log, "--ready");
   log("notice", `flotillad ${version} started as member ${consensus.id} of cluster ${cluster}`);
-  for (const signal of ["SIGTERM", "SIGINT"] as const)
+
+  for (const signal of ["SIGTERM", "SIGINT"] as const) {
     process.once(signal, () => {
       log("notice", `received ${signal}, stopping`);
       const { maintenance, machines } = replica.state;
       if (!maintenance && machines.size > 1) log("notice", PLANNED_STOP_ADVICE);
       void stop(consensus, leadership, log, config.pause_s * 1000);
     });
+  }
 }
 
 /** First hands over leadership, so that the others need no election. A single member first grants long leases. */
 async function stop(consensus: Consensus, leadership: Leadership, log: Log, pauseMs: number): Promise<void> {
   notify(log, "STOPPING=1");
+
   const orderly = async () => {
     const { voters } = consensus.status();
     const leader = leadership.leading()?.leader;
     if (leader && voters.length === 1 && pauseMs > 0) await pause(leader, pauseMs, log);
-    if (leader && voters.length > 1)
+
+    if (leader && voters.length > 1) {
       await leader
         .handOver()
         .catch((error) => log("info", `could not transfer leadership: ${describeError(error)}`));
+    }
+
     leadership.end();
     await consensus.close();
   };
+
   await Promise.race([orderly(), sleep(systemClock, STOP_MS_MAX)]);
   process.exit(0);
 }
@@ -160,11 +177,12 @@ async function stop(consensus: Consensus, leadership: Leadership, log: Log, paus
 async function pause(leader: Leader, termMs: number, log: Log): Promise<void> {
   try {
     const count = await leader.pause(termMs);
-    if (count > 0)
+    if (count > 0) {
       log(
         "notice",
         `extended the leases of ${count} machines: their exclusive units keep running for ${termMs / 1000} s`,
       );
+    }
   } catch (error) {
     log(
       "warning",
@@ -202,10 +220,12 @@ function apiMemberOf(
       const over = new AbortController();
       const call = callLeader(over);
       if (!call) return false;
+
       response.on("close", () => over.abort(answered));
       const forwarding = { ...call, request, body, response, role, signal: over.signal };
       const isAnswered = await forwardRequest(forwarding);
       if (!isAnswered) over.abort();
+
       return isAnswered;
     },
     untilLeader: (limitMs) => {
@@ -213,6 +233,7 @@ function apiMemberOf(
         const { leader } = consensus.status();
         return leadership.leading() !== undefined || (leader !== undefined && leader !== consensus.id);
       };
+
       return until(isSettled, leadership, AbortSignal.timeout(limitMs));
     },
   };
@@ -227,6 +248,7 @@ const certificateExpiry = (consensus: Consensus): number | null =>
  */
 export function notify(log: Log, ...states: readonly string[]): void {
   if (process.env["NOTIFY_SOCKET"] === undefined) return;
+
   execFile("systemd-notify", states, (error) => {
     if (error) log("warning", `systemd-notify: ${error.message}`);
   });

@@ -23,13 +23,16 @@ type Handle = (request: IncomingMessage, response: ServerResponse, entrance: Ent
 /** Serves the API on a unix socket, for its owner and group only. */
 export async function serveSocket(path: string, connectionsMax: number, handle: Handle): Promise<Server> {
   mkdirSync(dirname(path), { recursive: true });
-  if (await isServed(path))
+  if (await isServed(path)) {
     throw new FlotillaError("socket-taken", "the socket is in use by another flotillad", { at: path });
+  }
+
   rmSync(path, { force: true });
   const server = createServer(serverLimits);
   limit(server, "connection", connectionsMax, (...request) => handle(...request, "socket"));
   await once(server.listen(path), "listening");
   chmodSync(path, 0o660);
+
   return server;
 }
 
@@ -56,20 +59,25 @@ export async function serveTls(
     handshakeTimeout: HANDSHAKE_MS_MAX,
     minVersion: "TLSv1.3" as const,
   };
+
   const server = https.createServer({ ...options, ...serverLimits });
   const certificates = new WeakMap<object, string>();
+
   const isTrusted = (socket: Duplex): boolean => {
     const certificate = certificateIn(socket as TLSSocket);
     if (certificate === undefined || isRevoked(certificate)) return false;
+
     certificates.set(socket, certificate);
     return true;
   };
+
   // Checked for each request, because connections last long.
   const answer = (request: IncomingMessage, response: ServerResponse) => {
     const certificate = certificates.get(request.socket);
     const isGood = certificate !== undefined && !isRevoked(certificate);
     handle(request, response, isGood ? "certificate" : "anybody");
   };
+
   limit(server, "secureConnection", connectionsMax, answer, isTrusted);
   await once(server.listen(at.port, at.host), "listening");
   return server;
@@ -86,16 +94,19 @@ function isServed(path: string): Promise<boolean> {
       socket.destroy();
       resolve(true);
     });
+
     socket.on("error", () => resolve(false));
   });
 }
 
 /** The longest request head, in bytes. A list of names fits in. */
 const HEAD_BYTES_MAX = 64 * 1024;
+
 /** The time limits for a request's head and for the whole request, in milliseconds. */
 const HEAD_MS_MAX = 10_000;
 const REQUEST_MS_MAX = 60_000;
 const CHECK_MS = 2_000;
+
 /** One address gets at most this share of the connections. */
 const SHARE_OF_ADDRESS = 1 / 4;
 
@@ -123,20 +134,24 @@ export function limit(
   const served = new Map<Duplex, string | undefined>();
   const trusted = new WeakSet<Duplex>();
   const strangerLimit = createStrangerLimit();
+
   const hasRoomFor = (address: string | undefined): boolean => {
     if (served.size >= connectionsMax) return false;
     const ofAddress = [...served.values()].filter((other) => other === address).length;
     return address === undefined || ofAddress < Math.ceil(connectionsMax * SHARE_OF_ADDRESS);
   };
+
   server.on("connection", (socket: Socket) => socket.remoteAddress && strangerLimit.add(socket));
   server.on(opened, (socket: Socket) => {
     const { remoteAddress } = socket;
     if (isTrusted(socket)) trusted.add(socket);
     else if (hasRoomFor(remoteAddress)) served.set(socket, remoteAddress);
     else return;
+
     strangerLimit.markIdentified(socket);
     socket.once("close", () => served.delete(socket));
   });
+
   server.on("request", (request, response) => {
     if (served.has(request.socket) || trusted.has(request.socket)) handle(request, response);
     else void turnAway(response, connectionsMax);
@@ -153,6 +168,7 @@ function turnAway(response: ServerResponse, connectionsMax: number): Promise<voi
 /** Without a request there is no response object to write to. */
 function refuseRaw(code: string | undefined, socket: Duplex): void {
   if (code === "ECONNRESET" || !socket.writable) return void socket.destroy();
+
   const [status, ours, message] =
     code === "HPE_HEADER_OVERFLOW"
       ? [
@@ -163,6 +179,7 @@ function refuseRaw(code: string | undefined, socket: Duplex): void {
       : code === "ERR_HTTP_REQUEST_TIMEOUT"
         ? ["408 Request Timeout", "request-timeout", "timed out waiting for the request"]
         : ["400 Bad Request", "request-malformed", "malformed HTTP request"];
+
   const body = `${JSON.stringify({ error: { code: ours, message } })}\n`;
   const head = `Content-Type: application/json\r\nContent-Length: ${body.length}\r\nConnection: close`;
   socket.end(`HTTP/1.1 ${status}\r\n${head}\r\n\r\n${body}`);

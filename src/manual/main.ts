@@ -11,5 +11,7 @@ await loadRoles("options");
 const directory = process.argv[2] ?? "dist/man";
 const { version } = JSON.parse(readFileSync("package.json", "utf8")) as { version: string };
 mkdirSync(directory, { recursive: true });
-for (const page of [await flotillactlPage(), flotilladPage(), await unitPage()])
+
+for (const page of [await flotillactlPage(), flotilladPage(), await unitPage()]) {
   writeFileSync(`${directory}/${page.name}.${page.section}`, render(page, version));
+}

@@ -41,12 +41,17 @@ const describeTerms = (terms: readonly Term[]): string[] => terms.flatMap((term)
 function commonTermsOf(program: Command): Map<string, string> {
   const commands = program.commands.flatMap((command) => [command, ...subcommandsOf(command)]);
   const terms = [...commands.flatMap(argumentsOf), ...commands.flatMap(optionsOf)];
+
   const uses = (name: string, meaning?: string): number =>
     terms.filter((term) => term[0] === name && term[1] === meaning).length;
+
   const common = new Map<string, string>();
-  for (const [name, meaning] of terms)
-    if (uses(name, meaning) >= Math.max(COMMON_OPTION_USES, uses(name, common.get(name))))
+  for (const [name, meaning] of terms) {
+    if (uses(name, meaning) >= Math.max(COMMON_OPTION_USES, uses(name, common.get(name)))) {
       common.set(name, meaning);
+    }
+  }
+
   return common;
 }
 
@@ -61,6 +66,7 @@ function describeCommand(
   const flags = optionsOf(command)
     .filter(isCommon)
     .map(([name]) => name.replace(/^-\w, | .*/g, ""));
+
   const summary = command.description().replace(/^./, (letter) => letter.toUpperCase());
   return [
     subheading(`${path.join(" ")} ${command.usage()}`.trim()),
@@ -76,6 +82,7 @@ function helpFooter(command: Command): string[] {
   let shown = "";
   command.configureOutput({ writeOut: (part) => (shown += part) });
   command.outputHelp();
+
   const parts = shown.slice(command.helpInformation().length).trim().split("\n\n").filter(Boolean);
   return parts.flatMap((part) => (/^ /m.test(part) ? literal(part.split("\n")) : paragraph(part)));
 }
@@ -96,6 +103,7 @@ export async function flotillactlPage(): Promise<Page> {
   const program = await wholeProgram();
   const common = commonTermsOf(program);
   const codes = Object.entries(exitCodes) as [keyof typeof exitCodes, number][];
+
   return {
     name: "flotillactl",
     section: 1,
@@ -200,6 +208,7 @@ function describeRepeat({ repeat }: FlotillaOption): string {
 export async function unitPage(): Promise<Page> {
   enableFeatures(features, order);
   await loadRoles("options");
+
   return {
     name: "flotilla.unit",
     section: 5,

@@ -8,6 +8,7 @@ import { flotillactlPage, flotilladPage, unitPage } from "./pages.ts";
 import type { Page } from "./roff.ts";
 
 const escapes: Readonly<Record<string, string>> = { "-": "-", e: "\\", "(dq": '"' };
+
 const unescaped = (roff: string): string =>
   roff.replace(/\\(f[BR]|&|-|e|\(dq)/g, (_, code: string) => escapes[code] ?? "");
 
@@ -20,11 +21,15 @@ function convert(block: string): string {
   const [macro = "", ...lines] = unescaped(block).split("\n");
   if (macro === ".TP") return `- \`${lines[0]}\`: ${prose(lines.slice(1).join(" "))}`;
   if (lines[0] === ".RS 4") return `\n\`\`\`text\n${lines.slice(2, -2).join("\n")}\n\`\`\`\n`;
+
   const paragraph = `\n${prose(lines.join(" "))}\n`;
   if (macro === ".PP") return paragraph;
+
   const title = macro.slice(4).replace(/^"|"$/g, "");
-  if (macro.startsWith(".SH"))
+  if (macro.startsWith(".SH")) {
     return `\n## ${title.toLowerCase().replace(/(?<=^\[?|x-)[a-z]/g, (letter) => letter.toUpperCase())}\n${paragraph}`;
+  }
+
   // The heading of a command is only its name, so that its anchor is stable.
   const name = title.replace(/ [[<].*/, "");
   const usage = title.replace(/ \[(options|command)\]/g, "");
@@ -67,10 +72,15 @@ function describeTemplates(templates: readonly Template[]): string[] {
       if (first === undefined) {
         describedAt.set(item, name);
         items.push(item);
-      } else shared.set(first, [...(shared.get(first) ?? []), `\`${key}\``]);
+      } else {
+        shared.set(first, [...(shared.get(first) ?? []), `\`${key}\``]);
+      }
     }
-    for (const [first, keys] of shared)
+
+    for (const [first, keys] of shared) {
       items.push(`- ${keys.join(", ")}: as in [${first}](#${first.replace(/[.@]/g, "")})`);
+    }
+
     const requires = needs === undefined ? "" : ` Requires ${prose(needs)}.`;
     const renders = unit.replace(/{{ (\w+) }}/g, (_, key: string) => key.toUpperCase());
     return `## ${name}\n\n${prose(summary)}. Renders \`${renders}\`.${requires}\n\n${items.join("\n")}`;

@@ -22,8 +22,10 @@ export const bold = (plain: string): string => `\\fB${text(plain)}\\fR`;
 export const heading = (plain: string): string => `.SH ${plain.toUpperCase()}`;
 export const subheading = (plain: string): string => `.SS "${text(plain).replaceAll('"', "\\(dq")}"`;
 export const paragraph = (plain: string): string[] => [".PP", text(plain)];
+
 /** A term, with its meaning indented below. */
 export const entry = (term: string, meaning: string): string[] => [".TP", bold(term), text(meaning)];
+
 /** Lines that roff does not reflow. */
 export const literal = (lines: readonly string[]): string[] => [
   ".PP\n.RS 4\n.nf",

@@ -7,5 +7,7 @@ import { referencePages } from "./reference.ts";
 
 enableFeatures(features, order);
 await loadRoles("options");
-for (const [file, text] of Object.entries(await referencePages()))
+
+for (const [file, text] of Object.entries(await referencePages())) {
   writeFileSync(`docs/reference/${file}`, text);
+}

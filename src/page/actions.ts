@@ -31,6 +31,7 @@ const buttons = (context: ViewContext, questions: readonly (Question | false)[])
         { class: "actions", key: "actions" },
         questions.map((question) => {
           if (!question) return null;
+
           const label = question.button;
           return h(
             "button",
@@ -44,11 +45,14 @@ const buttons = (context: ViewContext, questions: readonly (Question | false)[])
 export function unitActions(context: ViewContext, unit: UnitView): VNode | null {
   const { name, machine, desired, isTemplate, isGlobal, isDestroyed } = unit;
   if (isTemplate || isDestroyed) return null;
+
   const where = machine ? `on ${callMachine(machine)}` : isGlobal ? "on every eligible machine" : "";
+
   const desire = async (to: UnitView["desired"], words: string): Promise<string> => {
     await change("/v1/desired", { names: [name], desired: to, stop: to === "loaded" });
     return words;
   };
+
   return buttons(context, [
     desired !== "launched" && {
       title: `Start ${name}?`,
@@ -85,6 +89,7 @@ function moveQuestion(
   const others = sortMachines(context.live.cluster.machines.values()).filter(
     ({ id, status }) => id !== from.id && status === "ready",
   );
+
   return {
     title: `Move ${name}?`,
     what: () => [
@@ -125,6 +130,7 @@ function companions(context: ViewContext, name: string): Children {
     name,
   );
   if (answer.kind !== "here") return null;
+
   const others =
     answer.value.groups.find(({ units }) => units.includes(name))?.units.filter((one) => one !== name) ?? [];
   return others.length === 0 ? null : `${others.join(", ")} will move with it.`;
@@ -132,10 +138,12 @@ function companions(context: ViewContext, name: string): Children {
 
 export function machineActions(context: ViewContext, machine: MachineView): VNode | null {
   const called = callMachine(machine);
+
   const set = (isDrained: boolean, words: string) => async (): Promise<string> => {
     await change(`/v1/machines/${encodeURIComponent(machine.id)}/drain`, { isDrained });
     return words;
   };
+
   return buttons(context, [
     machine.drain === null
       ? {

@@ -27,6 +27,7 @@ interface Asked {
 
 let asked: Asked | undefined;
 let redraw = (): void => {};
+
 /** The message about the latest change. */
 let done = "";
 
@@ -63,6 +64,7 @@ async function run(question: Question): Promise<void> {
 
 export function dialog(): VNode | null {
   if (!asked) return null;
+
   const { question, isRunning, problem } = asked;
   return h(
     "dialog",
@@ -108,14 +110,17 @@ const answers = new Map<string, { readonly stamp: string; readonly answer: Fetch
 export function fetched<T>(context: ViewContext, path: string, stamp: string): Fetched<T> {
   const known = answers.get(path);
   if (known?.stamp === stamp) return known.answer;
+
   const again = () => {
     answers.delete(path);
     context.redraw();
   };
+
   const keep = (answer: Fetched<unknown>): void => {
     answers.set(path, { stamp, answer: answer as Fetched<never> });
     for (const oldest of answers.keys()) if (answers.size > ANSWERS_MAX) answers.delete(oldest);
   };
+
   keep(known?.answer.kind === "here" ? known.answer : { kind: "waiting", again });
   send(path)
     .then((response) =>
@@ -126,6 +131,7 @@ export function fetched<T>(context: ViewContext, path: string, stamp: string): F
     .then((value) => keep({ kind: "here", value, again }))
     .catch((error: Error) => keep({ kind: "failed", problem: error.message, again }))
     .finally(context.redraw);
+
   return answers.get(path)?.answer ?? { kind: "waiting", again };
 }
 

@@ -9,14 +9,18 @@ export function eventsView({ live, address, nowMs, redraw }: ViewContext): reado
   const text = address.query["q"] ?? "";
   const words = text.toLowerCase().split(/\s+/);
   const isFound = (line: string) => words.every((word) => line.toLowerCase().includes(word));
+
   const found = live.events
     .filter((event) => isFound(`${event.kind} ${event.text ?? event.message}`))
     .reverse();
+
   const { rows, more } = rowsOf(`events ${text}`, found, redraw);
+
   const search = ({ target }: Event) => {
     history.replaceState(null, "", formatAddress("events", "", { q: (target as HTMLInputElement).value }));
     dispatchEvent(new HashChangeEvent("hashchange"));
   };
+
   return [
     h("h1", { tabindex: -1, key: "title" }, "Events"),
     h(

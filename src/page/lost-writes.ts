@@ -24,6 +24,7 @@ export function lossCard({ live, nowMs }: ViewContext, loss: Loss): VNode {
   const isReachable = live.cluster.machines.get(machine.id)?.status === "ready";
   const command = readCommand(unit.name, loss);
   const invitation = command === undefined ? "" : ` To read them${isReachable ? "" : " when it is back"}:`;
+
   return h(
     "section",
     { class: "outage loss", key: `loss ${unit.name} ${at}` },

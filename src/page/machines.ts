@@ -16,6 +16,7 @@ const EVENTS = 20;
 
 export function machinesView({ live: { cluster } }: ViewContext): readonly VNode[] {
   const columns = ["Machine", "State", "Units"];
+
   const row = (machine: MachineView): VNode =>
     h(
       "tr",
@@ -26,6 +27,7 @@ export function machinesView({ live: { cluster } }: ViewContext): readonly VNode
       h("td", { class: "wide" }, reservation(machine)),
       h("td", { class: "wide" }, roleOf(machine)),
     );
+
   return [
     h("h1", { tabindex: -1 }, "Machines"),
     h(
@@ -52,6 +54,7 @@ const roleOf = ({ role }: MachineView): string => role ?? "";
 /** The share of the machine's memory that its units reserve, if known. */
 function reservation({ capacity, reserved }: MachineView): Children {
   if (!capacity || reserved.memoryBytes === 0) return null;
+
   const share = Math.min(100, (100 * reserved.memoryBytes) / capacity.memoryBytes);
   return [
     `${(reserved.memoryBytes / GIB).toFixed(1)} of ${(capacity.memoryBytes / GIB).toFixed(1)} GiB `,
@@ -66,16 +69,19 @@ function reservation({ capacity, reserved }: MachineView): Children {
 export function machineView(context: ViewContext): readonly VNode[] {
   const { live, address, nowMs, redraw } = context;
   const machine = live.cluster.machines.get(address.name);
-  if (!machine)
+  if (!machine) {
     return [
       h("h1", { tabindex: -1 }, "Unknown machine"),
       h("p", {}, "This machine is not in the cluster. It may have been removed."),
     ];
+  }
+
   const here = usersUnits(live.cluster.units.values()).filter((unit) => unit.machine?.id === machine.id);
   const units = selectUnits(here, { text: "", order: "state" });
   const { rows, more } = rowsOf(`machine ${machine.id}`, units, redraw);
   const events = live.events.filter((event) => event.machine === machine.id);
   const { drain, metadata, capacity, fence } = machine;
+
   return [
     h("h1", { tabindex: -1, key: "title" }, callMachine(machine)),
     h(

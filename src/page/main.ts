@@ -15,6 +15,7 @@ import { volumesView } from "./volumes.ts";
 
 /** The page is redrawn at this interval even without changes, to update ages and remaining times. */
 const CLOCK_MS = 1_000;
+
 /** More rows are loaded when the end of a list is this close to the viewport. */
 const AHEAD_PX = 800;
 
@@ -27,6 +28,7 @@ const views: Readonly<Record<Place, (context: ViewContext) => readonly (VNode | 
   unit: unitView,
   machine: machineView,
 };
+
 const menu: readonly (readonly [Place, string, Place?])[] = [
   ["overview", "Overview"],
   ["units", "Units", "unit"],
@@ -42,6 +44,7 @@ let live: Live = connect(redraw);
 
 function redraw(): void {
   if (isDue) return;
+
   isDue = true;
   requestAnimationFrame(() => {
     isDue = false;
@@ -52,6 +55,7 @@ function redraw(): void {
 function drawPage(): void {
   const context: ViewContext = { live, address, nowMs: live.nowMs(), redraw };
   document.title = titleOf(context);
+
   draw(
     document.body,
     header(context),
@@ -65,6 +69,7 @@ function drawPage(): void {
     h("p", { key: "done", class: "done", role: "status" }, lastChange()),
     dialog(),
   );
+
   const question = document.querySelector("dialog");
   if (question && !question.open) question.showModal();
 }
@@ -79,6 +84,7 @@ function titleOf(context: ViewContext): string {
 function header({ live: { state, problem } }: ViewContext): VNode {
   const words = { first: "connecting", live: "live", lost: "connection lost", refused: "signed out" }[state];
   const condition = { first: "changing", live: "well", lost: "trouble", refused: "resting" } as const;
+
   const link = ([place, label, within]: (typeof menu)[number]): VNode => {
     const isHere = address.place === place || address.place === within;
     return h(
@@ -87,6 +93,7 @@ function header({ live: { state, problem } }: ViewContext): VNode {
       label,
     );
   };
+
   return h(
     "header",
     { key: "header" },
@@ -119,11 +126,13 @@ function signIn(problem: string): VNode {
     event.preventDefault();
     const token = new FormData(event.target as HTMLFormElement).get("token");
     if (typeof token !== "string" || token.trim() === "") return;
+
     keepToken(token.trim());
     live.end();
     live = connect(redraw);
     redraw();
   };
+
   const why = knownToken() === undefined ? "" : problem;
   return h(
     "form",
@@ -155,10 +164,12 @@ addEventListener("hashchange", () => {
   address = parseAddress(location.hash);
   drawPage();
   if (before.place === address.place && before.name === address.name) return;
+
   // Behave like a page load: scroll to the top, and focus the title.
   scrollTo(0, 0);
   document.querySelector<HTMLElement>("h1")?.focus();
 });
+
 addEventListener(
   "scroll",
   () => {
@@ -167,5 +178,6 @@ addEventListener(
   },
   { passive: true },
 );
+
 setInterval(() => document.hidden || redraw(), CLOCK_MS);
 redraw();

@@ -21,13 +21,16 @@ export function movesIn(units: ReadonlyMap<string, UnitView>): readonly Move[] {
   const hasHealthyReplica = ({ replicaOf }: UnitView): boolean =>
     replicaOf !== undefined &&
     [...units.values()].some((one) => one.replicaOf === replicaOf && isHealthy(one));
+
   const moves = new Map<string, Move>();
   for (const unit of units.values()) {
     if (!unit.move || unit.type !== "service" || unit.partOf !== undefined || !isLaunched(unit)) continue;
+
     const subject = projectOf(unit) ?? unit.name;
     const isOutage = unit.movingTo !== null && !isHealthy(unit) && !hasHealthyReplica(unit);
     if (!moves.get(subject)?.isOutage) moves.set(subject, { ...unit.move, unit, isOutage });
   }
+
   return [...moves.values()].sort((a, b) => Number(b.isOutage) - Number(a.isOutage));
 }
 
@@ -35,8 +38,10 @@ export function moveCard({ live, nowMs }: ViewContext, { unit, to, step, isOutag
   const project = projectOf(unit);
   const sinceMs = live.events.findLast((event) => event.kind === "moving" && event.unit === unit.name)?.at;
   const duration = sinceMs === undefined ? "" : ` for ${spanWords(Math.max(0, nowMs - sinceMs))}`;
+
   const subject =
     project === undefined ? unitLink(unit.name) : ["Project ", unitLink(`${project}.service`, project)];
+
   return h(
     "section",
     { class: isOutage ? "outage" : "", key: `move ${project ?? unit.name}` },

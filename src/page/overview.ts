@@ -49,14 +49,17 @@ function outageCard(context: ViewContext, outage: Outage): VNode {
   const place = live.cluster.machines.get(machine) ?? { id: machine, address: "" };
   const isOver = overMs !== undefined;
   const took = spanWords((overMs ?? nowMs) - sinceMs);
+
   const losses = lossesIn(live.cluster.units).filter(
     (loss) => loss.machine.id === machine && Date.parse(loss.at) >= sinceMs,
   );
+
   const verdict = losses.some(({ changes }) => changes) ? "with lost writes" : "perhaps with lost writes";
   const end =
     losses.length > 0
       ? state("resting", `ended after ${took}, ${verdict}`)
       : state("well", `resolved after ${took}`);
+
   return h(
     "section",
     { class: `outage ${isOver ? "over" : ""}`, key: `outage ${machine} ${sinceMs}` },
@@ -82,10 +85,12 @@ function laterSteps(context: ViewContext, outage: Outage, name: string): Childre
   const { lostMs, backMs, overMs = Infinity, proof = "proof not recorded" } = outage;
   const steps: [atMs: number, line: Children][] = [];
   if (backMs !== undefined) steps.push([backMs, step(backMs, nowMs, [name, " is reachable again."])]);
+
   if (lostMs !== undefined) {
     steps.push([lostMs, step(lostMs, nowMs, [`Safe to fail over: ${proof}.`])]);
     steps.push([overMs, arrivals(context, outage)]);
   }
+
   return steps.sort(([a], [b]) => a - b).map(([, line]) => line);
 }
 
@@ -98,7 +103,9 @@ function leaseCountdown({ live, nowMs }: ViewContext, { machine, sinceMs }: Outa
   const bound = [...live.cluster.units.values()].filter(
     (unit: UnitView) => unit.machine?.id === machine && unit.isExclusive && unit.partOf === undefined,
   );
+
   if (deadlineMs === undefined) return null;
+
   const leftMs = Math.max(0, deadlineMs - nowMs);
   const share = Math.min(100, (100 * (nowMs - sinceMs)) / Math.max(1, deadlineMs - sinceMs));
   return h(
@@ -123,13 +130,16 @@ function arrivalState({ to, runsMs, stoppedMs, awaitsFailover }: AffectedUnit, s
   if (runsMs !== undefined) return state("well", `after ${spanWords(Math.max(0, runsMs - sinceMs))}`);
   if (stoppedMs !== undefined) return state("resting", "stopped before it was ready");
   if (to !== undefined) return state("changing", "not ready yet");
+
   return state("trouble", awaitsFailover ? "waiting to fail over" : "no machine yet");
 }
 
 function arrivals({ live, nowMs }: ViewContext, { units, sinceMs, overMs }: Outage): Children {
   if (units.length === 0) return null;
+
   const running = units.filter(({ runsMs }) => runsMs !== undefined).length;
   const left = units.length - UNITS_PER_CARD;
+
   const arrival = (affected: AffectedUnit): VNode => {
     const { unit, to } = affected;
     const place = live.cluster.machines.get(to ?? "");
@@ -142,6 +152,7 @@ function arrivals({ live, nowMs }: ViewContext, { units, sinceMs, overMs }: Outa
       arrivalState(affected, sinceMs),
     );
   };
+
   const words = `${running} of ${plural(units.length, "unit")} recovered.`;
   return h(
     "li",
@@ -159,10 +170,12 @@ function arrivals({ live, nowMs }: ViewContext, { units, sinceMs, overMs }: Outa
 
 /** How long an outage is shown after its end. */
 const OUTAGE_MS = 30 * 60_000;
+
 /** How many outages are shown in detail. */
 const OUTAGES = 3;
 const EVENTS = 8;
 const UNITS_PER_NOTICE = 3;
+
 /** How many services a machine's tile names. */
 const SERVICES = 6;
 
@@ -173,8 +186,10 @@ let cached:
 
 function noticesOf({ live }: ViewContext): readonly Notice[] {
   const { version, cluster, events } = live;
-  if (cached?.live !== live || cached.version !== version)
+  if (cached?.live !== live || cached.version !== version) {
     cached = { live, version, notices: noticesIn(cluster, events) };
+  }
+
   return cached.notices;
 }
 
@@ -193,8 +208,10 @@ export function verdictOf(context: ViewContext): { readonly condition: Condition
   const { cluster } = context.live;
   if (movesIn(cluster.units)[0]?.isOutage) return { condition: "trouble", words: "Outage during a move" };
   if (outagesOf(context).some(isOngoing)) return { condition: "trouble", words: "Outage in progress" };
+
   const count = noticesOf(context).length + lossesIn(cluster.units).length;
   if (count === 0) return { condition: "well", words: "Cluster is healthy" };
+
   return {
     condition: "trouble",
     words: `${plural(count, "problem needs", "problems need")} attention`,
@@ -208,6 +225,7 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
   const outages = outagesOf(context);
   const moves = movesIn(cluster.units);
   const { condition, words } = verdictOf(context);
+
   return [
     h(
       "div",
@@ -248,6 +266,7 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
 /** Where a switch or a site is lost, there is an outage for each machine. */
 function otherOutages({ live }: ViewContext, outages: readonly Outage[]): VNode | null {
   if (outages.length === 0) return null;
+
   const machines = outages.flatMap(({ machine }) => live.cluster.machines.get(machine) ?? []);
   const links = sortMachines(machines).flatMap((machine, at) => [at > 0 ? ", " : "", machineLink(machine)]);
   return h(
@@ -265,6 +284,7 @@ function summary({ live: { cluster } }: ViewContext): Children {
   const { machines } = cluster;
   const units = usersUnits(cluster.units.values());
   const running = countConditions(units).get("well") ?? 0;
+
   return [
     `${plural(machines.size, "machine")}, ${plural(units.length, "unit")} (${running.toLocaleString("en")} running), `,
     membersWords(cluster),
@@ -306,6 +326,7 @@ function machinesSection({ live: { cluster } }: ViewContext): VNode {
     const machine = unit.machine ?? unit.movingTo;
     if (machine) byMachine.set(machine.id, [...(byMachine.get(machine.id) ?? []), unit]);
   }
+
   const machines = sortMachines(cluster.machines.values());
   return section(
     "Machines",
@@ -326,6 +347,7 @@ function tile(machine: MachineView, units: readonly UnitView[]): VNode {
   const condition = conditionOfMachine(machine);
   const parts = conditions.filter((one) => counts.has(one));
   const words = parts.map((one) => `${counts.get(one)} ${conditionLabels[one].toLowerCase()}`).join(", ");
+
   return h(
     "li",
     { key: machine.id },
@@ -365,6 +387,7 @@ function services(units: readonly UnitView[]): VNode {
         Number(b.unit.isExclusive) - Number(a.unit.isExclusive) ||
         compareNames(a.unit.name, b.unit.name),
     );
+
   return h(
     "span",
     { class: "services" },

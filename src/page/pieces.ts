@@ -93,6 +93,7 @@ export const latestEvents = (events: readonly EventView[], count: number, nowMs:
 
 /** The number of rows that a list shows at first, and adds each time the user scrolls to its end. */
 const ROWS = 100;
+
 /** The list that is shown, and how many rows of it. */
 let shown = { list: "", count: ROWS };
 
@@ -105,10 +106,12 @@ export function rowsOf<T>(
   if (shown.list !== list) shown = { list, count: ROWS };
   const left = all.length - shown.count;
   if (left <= 0) return { rows: all, more: null };
+
   const grow = () => {
     shown = { list, count: shown.count + ROWS };
     redraw();
   };
+
   const more = h("button", { class: "more", type: "button", onclick: grow }, `Show more (${left} remaining)`);
   return { rows: all.slice(0, shown.count), more };
 }

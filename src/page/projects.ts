@@ -13,6 +13,7 @@ export function projectsSection({ live: { cluster }, nowMs }: ViewContext): VNod
   const all = [...cluster.units.values()];
   const projects = projectsAmong(all.filter(({ compose, isTemplate }) => compose && !isTemplate));
   if (projects.length === 0) return null;
+
   const backedUp = new Set(all.map(({ backupOf }) => backupOf));
   return section(
     "Projects",
@@ -24,9 +25,11 @@ export function projectsSection({ live: { cluster }, nowMs }: ViewContext): VNod
 function project({ name, services, units }: ProjectUnits<UnitView>, hasData: boolean, nowMs: number): VNode {
   const { machine, move, backup, archive } = units.find((unit) => unit.name === `${name}.service`) ?? {};
   const endpoints = [...new Set(units.flatMap(({ endpoints = [] }) => endpoints))];
+
   const containers = services.flatMap((service) =>
     units.filter((unit) => membershipOf(unit)?.service === service),
   );
+
   const target = move && move.to.id !== machine?.id ? [" → ", machineLink(move.to)] : null;
   return h(
     "div",

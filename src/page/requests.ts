@@ -14,6 +14,7 @@ const TOKEN_KEY = "flotilla-token";
 export function takeTokenFromAddress(): void {
   const token = /^#token=([\w~.-]+)$/.exec(location.hash)?.[1];
   if (token === undefined) return;
+
   sessionStorage.setItem(TOKEN_KEY, token);
   history.replaceState(null, "", location.pathname);
 }
@@ -44,6 +45,7 @@ export async function send(path: string, options: RequestInit = {}): Promise<Res
     headers: { ...options.headers, ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }) },
   });
   if (response.ok) return response;
+
   const answer: Partial<ErrorAnswer> = await response.json().catch(() => ({}));
   throw new Refused(response.status, answer.error?.message ?? response.statusText, answer.error?.hint);
 }
@@ -63,11 +65,13 @@ async function readStream(
   const over = new AbortController();
   const stop = () => over.abort();
   signal.addEventListener("abort", stop);
+
   let silence = setTimeout(stop, silenceMs);
   try {
     const response = await send(path, { signal: over.signal });
     const decoder = new TextDecoder();
     const reader = response.body?.getReader();
+
     for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) {
       clearTimeout(silence);
       silence = setTimeout(stop, silenceMs);
@@ -82,6 +86,7 @@ async function readStream(
 /** Members send a heartbeat every ten seconds, so a connection that is silent for this long is dead. */
 const SILENCE_MS = 15_000;
 const RETRY_MS = 1_000;
+
 /** How many events the page keeps: as many as the cluster. */
 const EVENTS_MAX = 1_000;
 
@@ -109,6 +114,7 @@ export function connect(onChange: () => void): Live {
   const cluster = emptyCluster();
   const deadlines = new Map<string, number>();
   let aheadMs = 0;
+
   const live = {
     ...{ cluster, deadlines, events: [] as EventView[], state: "first" as Live["state"], problem: "" },
     role: "read" as Role,
@@ -116,6 +122,7 @@ export function connect(onChange: () => void): Live {
     nowMs: () => Date.now() + aheadMs,
     end: () => over.abort(),
   };
+
   const update = (change: Partial<typeof live> = {}): void => {
     Object.assign(live, change);
     live.version++;
@@ -126,15 +133,18 @@ export function connect(onChange: () => void): Live {
     const before = new Map(cluster.machines);
     takeMessage(cluster, message);
     aheadMs = cluster.atMs - Date.now();
+
     for (const [id, machine] of cluster.machines) {
       if (machine.takeoverInMs === null) deadlines.delete(id);
       else if (before.get(id) !== machine) deadlines.set(id, cluster.atMs + machine.takeoverInMs);
     }
   };
+
   const takeEvent = ({ event, data }: StreamMessage): void => {
     if (event === "gap") live.events = [];
     else live.events = [...live.events, JSON.parse(data) as EventView].slice(-EVENTS_MAX);
   };
+
   const follow = async (
     path: () => string,
     take: (message: StreamMessage) => void,
@@ -151,16 +161,20 @@ export function connect(onChange: () => void): Live {
         });
       } catch (error) {
         if (error instanceof Refused) problem = error.message;
-        if (error instanceof Refused && (error.status === 401 || error.status === 403))
+        if (error instanceof Refused && (error.status === 401 || error.status === 403)) {
           return update({ state: "refused", problem });
+        }
       }
+
       if (over.signal.aborted) return;
       update({ state: live.state === "first" ? "first" : "lost", problem });
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
   };
+
   const isRole = (text: string | null): text is Role =>
     text === "operate" || text === "admin" || text === "read";
+
   void follow(
     () => "/v1/watch",
     takeChange,
@@ -169,11 +183,13 @@ export function connect(onChange: () => void): Live {
       update({ state: "live", problem: "", ...(isRole(given) ? { role: given } : {}) });
     },
   );
+
   const lastId = () => live.events.findLast(({ id }) => id !== undefined)?.id ?? "0.0";
   void follow(
     () => `/v1/events/stream?after=${lastId()}`,
     takeEvent,
     () => update(),
   );
+
   return live;
 }

@@ -57,8 +57,11 @@ export function unitsView(context: ViewContext): readonly VNode[] {
   const filter = filterOf(address);
   const key = JSON.stringify(filter);
   const all = live.cluster.units;
-  if (selected?.version !== live.version || selected.key !== key)
+
+  if (selected?.version !== live.version || selected.key !== key) {
     selected = { version: live.version, key, units: selectUnits(usersUnits(all.values()), filter) };
+  }
+
   const { units } = selected;
   const { rows, more } = rowsOf(key, units, redraw);
   return [
@@ -81,6 +84,7 @@ function applyFilter(filter: Filter, change: Partial<Filter>): void {
 function filters({ live }: ViewContext, filter: Filter): VNode {
   const units = usersUnits(live.cluster.units.values());
   const counts = countConditions(units);
+
   const choice = (condition: Condition | undefined, label: string, count: number): VNode =>
     h(
       "button",
@@ -95,6 +99,7 @@ function filters({ live }: ViewContext, filter: Filter): VNode {
       " ",
       h("span", { class: "soft" }, count.toLocaleString("en")),
     );
+
   return h(
     "search",
     { class: "filters", key: "filters" },
@@ -137,6 +142,7 @@ export function unitTable(
       },
       sort ? h("button", { type: "button", onclick: () => sort(one) }, headings[one]) : headings[one],
     );
+
   return h(
     "table",
     { key: "units", class: "units" },
@@ -163,6 +169,7 @@ const rows = new WeakMap<UnitView, VNode>();
 function row(unit: UnitView): VNode {
   const known = rows.get(unit);
   if (known) return known;
+
   const fresh = h(
     "tr",
     { key: unit.name },
@@ -178,6 +185,7 @@ function row(unit: UnitView): VNode {
     h("td", { class: "wide" }, unit.health?.status ?? ""),
     h("td", { class: "wide" }, backupWords(unit)),
   );
+
   rows.set(unit, fresh);
   return fresh;
 }
@@ -188,6 +196,7 @@ function backupWords({ backup }: UnitView): string {
   if (!backup) return "";
   if (backup.problem || backup.failingSince) return "failed";
   if (backup.isLate) return "overdue";
+
   return backup.at === null ? "none yet" : "up to date";
 }
 
@@ -197,11 +206,13 @@ const JOURNAL_LINES = 200;
 export function unitView(context: ViewContext): readonly VNode[] {
   const { live, address, nowMs } = context;
   const unit = live.cluster.units.get(address.name);
-  if (!unit)
+  if (!unit) {
     return [
       h("h1", { tabindex: -1 }, address.name),
       h("p", {}, "This unit is not in the cluster. It may have been destroyed."),
     ];
+  }
+
   const events = live.events.filter((event) => event.unit === unit.name);
   const derived = derivedUnits(live.cluster.units.values(), unit);
   return [
@@ -233,6 +244,7 @@ function why(unit: UnitView): VNode | null {
     ...(undone ? [`The new revision was rolled back: ${undone.reason}`] : []),
     ...reasons.map(describeReason),
   ];
+
   return lines.length === 0
     ? null
     : h(
@@ -253,6 +265,7 @@ function details(unit: UnitView, nowMs: number): VNode {
       since ? [" since ", time(Date.parse(since), nowMs)] : null,
     ),
   );
+
   return facts({
     "Part of": unit.partOf && unitLink(unit.partOf),
     "Desired state": { inactive: "stopped and unloaded", loaded: "loaded, not running", launched: "running" }[
@@ -282,6 +295,7 @@ function placementHistory(context: ViewContext, { name, machine }: UnitView): VN
   const path = `/v1/units/${encodeURIComponent(name)}/history`;
   const answer = fetched<HistoryAnswer>(context, path, machine?.id ?? "");
   if (answer.kind !== "here" || answer.value.stays.length === 0) return null;
+
   const entry = (one: HistoryEntryView): VNode =>
     h(
       "li",
@@ -308,6 +322,7 @@ function placementHistory(context: ViewContext, { name, machine }: UnitView): VN
             ),
       ),
     );
+
   return section(
     "Placement history",
     null,
@@ -318,13 +333,17 @@ function placementHistory(context: ViewContext, { name, machine }: UnitView): VN
 /** A section that is collapsed at first, because showing it costs a request. */
 const openable = (context: ViewContext, title: string, make: () => Children): VNode => {
   const isOpen = opened.has(title);
+
   const toggle = ({ target }: Event) => {
     const { open } = target as HTMLDetailsElement;
     if (open === opened.has(title)) return;
+
     if (open) opened.add(title);
     else opened.delete(title);
+
     context.redraw();
   };
+
   return h(
     "details",
     { key: title, open: isOpen, ontoggle: toggle },
@@ -332,6 +351,7 @@ const openable = (context: ViewContext, title: string, make: () => Children): VN
     isOpen ? make() : null,
   );
 };
+
 const opened = new Set<string>();
 
 const unitFile = (context: ViewContext, { name, hash }: UnitView): VNode =>
@@ -339,17 +359,20 @@ const unitFile = (context: ViewContext, { name, hash }: UnitView): VNode =>
     const path = `/v1/units?text=1&names=${encodeURIComponent(name)}`;
     const answer = fetched<{ readonly units: readonly UnitView[] }>(context, path, hash);
     if (answer.kind !== "here") return waitingWords(answer);
+
     const [unit] = answer.value.units;
     const files = unit?.files?.map((file) => [
       h("h3", {}, file.name),
       h("pre", { tabindex: 0 }, file.text ?? "(secret, not shown)"),
     ]);
+
     return [h("pre", { tabindex: 0 }, unit?.text ?? ""), files];
   });
 
 function journal(context: ViewContext, { name, machine, observed }: UnitView): VNode | null {
   const on = machine ?? observed[0]?.machine;
   if (!may(context, "operate") || !on) return null;
+
   return openable(context, "Journal", () => {
     const query = new URLSearchParams({ unit: name, machine: on.id, lines: String(JOURNAL_LINES) });
     const answer = fetched<string>(context, `/v1/journal?${query}`, "");

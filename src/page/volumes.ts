@@ -13,6 +13,7 @@ export function volumesView({ live: { cluster }, redraw }: ViewContext): readonl
   const { rows, more } = rowsOf("volumes", all, redraw);
   const title = h("h1", { tabindex: -1 }, "Volumes");
   if (all.length === 0) return [title, h("p", {}, "The cluster has no volumes.")];
+
   return [
     title,
     h(
@@ -64,6 +65,7 @@ const row = (volume: VolumeView): VNode =>
   );
 
 const OWNERS = 3;
+
 const owners = ({ owners: all }: VolumeView): Children => [
   all.slice(0, OWNERS).flatMap((one, at) => [at > 0 ? ", " : "", machineLink(one)]),
   all.length > OWNERS ? ` and ${plural(all.length - OWNERS, "other")}` : "",
@@ -73,6 +75,7 @@ const replicaLabels: Readonly<Record<string, string>> = { whole: "in sync", away
 
 function copies({ copies: known }: VolumeView): Children {
   if (!known) return null;
+
   return known.each.map((copy) =>
     h(
       "span",

@@ -29,19 +29,24 @@ function tryParsing(text: string): Syntax | undefined {
 export function parseValue({ text }: TaggedText): Node | undefined {
   // Jinja2 would read Docker's {{json .Config}} as a key of the variable json.
   if (/\{\{-? *\w+ +\.[A-Z]/.test(text)) return undefined;
+
   const body = text.replace(/\n$/, "");
+
   // In a value, a backslash in a string between {{ and }} stands for itself.
   const tokens = tryParsing(body)?.tokens ?? [];
   let isInOutput = false;
   let escaped = "";
   let copied = 0;
+
   for (const [index, { type, start }] of tokens.entries()) {
     if (type.endsWith("-start")) isInOutput = type === "variable-start";
     if (type !== "string" || !isInOutput) continue;
+
     const end = tokens[index + 1]?.start ?? body.length;
     escaped += body.slice(copied, start) + body.slice(start, end).replaceAll("\\", "\\\\");
     copied = end;
   }
+
   return (tryParsing(escaped + body.slice(copied)) ?? tryParsing(body))?.root;
 }
 
@@ -53,9 +58,12 @@ export const hasOnlyComments = ({ text }: TaggedText): boolean =>
 export const withReferences = (names: readonly string[], settings: Settings): string[] =>
   withTimeLimit(() => {
     const found = new Set(names);
-    for (const name of found)
-      for (const root of taggedTextsIn(own(settings, name)).flatMap((one) => parseValue(one) ?? []))
+    for (const name of found) {
+      for (const root of taggedTextsIn(own(settings, name)).flatMap((one) => parseValue(one) ?? [])) {
         for (const other of findVariables(root).keys()) found.add(other);
+      }
+    }
+
     return [...found];
   });
 
@@ -106,12 +114,16 @@ class ValueRuntime extends Runtime {
   evaluate(root: Node): unknown {
     const output = bounded(compile(root)(this)({ names: new Map() }));
     if (!/^[[{]|^(True|False)$/.test(output)) return output;
+
     const whole = this.last?.text === output ? this.last.value : undefined;
     if (Array.isArray(whole) || isTable(whole) || this.serialized.has(whole)) return whole;
+
     const literal = tryParsing(`{{ (${output}) }}`);
+
     // Python has no integers with a leading zero.
     const isPadded = literal?.tokens.some(({ type, value }) => type === "int" && /^0+[1-9]/.test(value));
     if (!literal || isPadded || !isLiteral(literal.root)) return output;
+
     this.capture({ names: new Map() }, compile(literal.root)(this));
     return this.last?.value;
   }
@@ -133,24 +145,32 @@ class Expander {
 
   resolve(name: string): unknown {
     if (this.results.has(name)) return this.results.get(name);
-    if (this.pending.has(name))
+
+    if (this.pending.has(name)) {
       refuse(`${name} refers to itself: ${[...this.pending, name].join(" -> ")}`, "use another variable");
+    }
+
     this.pending.add(name);
+
     const value = mapLeaves(own(this.settings, name), (leaf) => {
       if (leaf instanceof FlotillaError) return this.failure(name, leaf.at, leaf);
       if (!(leaf instanceof TaggedText)) return leaf;
+
       try {
         return this.expand(name, leaf);
       } catch (error) {
         const cause = error as FlotillaError;
-        if (!this.options.keepsForeignTags || !this.isForeign(leaf, cause))
+        if (!this.options.keepsForeignTags || !this.isForeign(leaf, cause)) {
           return this.failure(name, leaf.at, cause);
+        }
+
         this.options.warn(
           `in ${name} (${leaf.at}): ${cause.message}, so the tags stay text; write !unsafe before the value if that is intended`,
         );
         return leaf.text;
       }
     });
+
     this.pending.delete(name);
     this.results.set(name, value);
     return value;
@@ -159,6 +179,7 @@ class Expander {
   /** Whether a value failed because it names nothing known, as Consul's {{ GetPrivateIP }} does. */
   private isForeign(tagged: TaggedText, error: FlotillaError): boolean {
     if (error.code !== "template-variable-undefined" || ansibleNames.test(tagged.text)) return false;
+
     const root = parseValue(tagged);
     return (
       root !== undefined &&
@@ -170,6 +191,7 @@ class Expander {
     const { text, at } = tagged;
     const root = parseValue(tagged);
     if (!root) return text;
+
     const warn = (message: string): void => this.options.warn(`in ${name} (${at}): ${message}`);
     if (hasOnlyComments(tagged) && !this.options.cutsComments) {
       warn(
@@ -185,6 +207,7 @@ class Expander {
     // Only a direct reference keeps the type of a number or of none.
     const referred = own(this.settings, /^\{\{\s*(\w+)\s*\}\}\n?$/.exec(text)?.[1] ?? "");
     if (referred === null || isNumber(referred)) return referred;
+
     const runtime = new ValueRuntime({
       values: this.valuesFor(root, text, warn),
       isOptional: () => false,
@@ -195,9 +218,11 @@ class Expander {
       onOutput: () => {},
       warn,
     });
+
     runtime.serialized = this.serialized;
     const result = runtime.evaluate(root);
     if (typeof result !== "string") return result;
+
     const finalBreaks = (one: string): number => /\n*$/.exec(one)?.[0].length ?? 0;
     return result + "\n".repeat(Math.max(0, finalBreaks(text) - finalBreaks(result)));
   }
@@ -205,15 +230,18 @@ class Expander {
   /** Each variable is expanded when it is first read, and copied, because methods such as append change it. */
   private valuesFor(root: Node, text: string, warn: Options["warn"]): Settings {
     const { set } = this.options;
+
     const read = (name: string): unknown =>
       Object.hasOwn(set, name)
         ? inferValues(parseTemplate(SOURCE, text), { [name]: this.resolve(name) }, { typed: [], warn })[name]
         : copyOf(this.resolve(name));
+
     const values = {};
     for (const name of findVariables(root).keys()) {
       let value: unknown;
       Object.defineProperty(values, name, { get: () => (value ??= read(name)) });
     }
+
     return values;
   }
 
@@ -224,6 +252,7 @@ class Expander {
       ? cause
       : new FlotillaError(code, `in ${name} (${at}): ${message}`, { hint });
     this.located.add(error);
+
     const isUndefined = hasCode(cause, "template-variable-undefined", "template-key-undefined");
     return isUndefined ? new Missing(() => error) : new Failed(() => error);
   }

@@ -55,6 +55,7 @@ export function quoteExec(text: string): string {
 /** For a parameter that names an attached file only with some settings, so that its type cannot be `file`. */
 function fileName(text: string): string {
   if (text === "" || isFileName(text)) return text;
+
   throw new FlotillaError(
     "template-filter",
     `${JSON.stringify(text)} is not the name of a file in the unit file's directory: use only letters, digits and _ . @ + -`,
@@ -63,6 +64,7 @@ function fileName(text: string): string {
 
 function assignment(text: string): string {
   if (/^[a-zA-Z_][a-zA-Z0-9_]*=/.test(text)) return quote(text);
+
   throw new FlotillaError(
     "template-environment",
     `invalid environment assignment ${JSON.stringify(text)}: expected NAME=value`,
@@ -74,8 +76,10 @@ function listOf(input: unknown): string[] {
 }
 
 function textOf(input: unknown): string {
-  if (typeof input === "string" || typeof input === "number" || typeof input === "boolean")
+  if (typeof input === "string" || typeof input === "number" || typeof input === "boolean") {
     return String(input);
+  }
+
   throw new FlotillaError(
     "template-filter",
     "systemd filters accept only a string, a number or a list of these",

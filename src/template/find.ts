@@ -16,11 +16,13 @@ import { parseTemplate, type Template } from "./template.ts";
 export async function findTemplate(argument: string): Promise<Template> {
   const ownFile = await readIfThere(argument);
   if (ownFile !== undefined && isTemplateFile(argument)) return parseTemplate(argument, ownFile);
+
   const directory = await shippedDirectory();
   const name = argument.replace(/\.njk$/, "");
   const file = join(directory, `${name}.njk`);
   const shipped = /[/\\]/.test(argument) ? undefined : await readIfThere(file);
   if (shipped !== undefined) return parseTemplate(file, shipped);
+
   const names = (await shippedFiles(directory)).map((one) => one.replace(/\.njk$/, ""));
   throw new FlotillaError("template-not-found", `no such template: ${argument}`, {
     hint: `specify the path of a .njk or .j2 file, or a built-in template: ${names.join(", ")}`,
@@ -67,12 +69,14 @@ export async function findShippedDirectory(): Promise<string | undefined> {
     );
     if (isThere) return candidate;
   }
+
   return undefined;
 }
 
 async function shippedDirectory(): Promise<string> {
   const directory = await findShippedDirectory();
   if (directory !== undefined) return directory;
+
   throw new FlotillaError("templates-missing", "Flotilla's templates/ directory is missing", {
     hint: "specify the template by path, or reinstall Flotilla",
   });
@@ -83,8 +87,10 @@ async function readIfThere(file: string): Promise<string | undefined> {
     return readSettings(file);
   } catch (error) {
     if (error instanceof FlotillaError) throw error;
-    if (error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "EISDIR"))
+    if (error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "EISDIR")) {
       return undefined;
+    }
+
     throw new FlotillaError("template-unreadable", `cannot read ${file}`, { cause: error });
   }
 }

@@ -7,10 +7,13 @@ import type { Syntax } from "./language/parser.ts";
 
 // No value can contain the markers. The first two are white space, so that `trim` removes them.
 const BREAK = "\f";
+
 /** A line break between an opening tag and a value, which is probably an item of the current setting. */
 const ITEM = "\v";
+
 /** Stands for a comment that is alone on its line. */
 const COMMENT = "\x01";
+
 /** Stands for the indentation of a tag, which Jinja2 would print. */
 const INDENTATION = "\x02";
 const markers = new RegExp(`([${BREAK}${ITEM}${COMMENT}${INDENTATION}]+)`, "g");
@@ -27,6 +30,7 @@ export function renderKeepingLines(
   const outsideCaptures = withMarkers(text, syntax, false, isRelease8);
   const output = render(outsideCaptures);
   if (everywhere === outsideCaptures) return resolveMarkers(output, warn, isRelease8);
+
   // A template can quote, measure or compare the text of a macro, and markers must not change the result.
   const complete = render(everywhere);
   return resolveMarkers(
@@ -39,16 +43,20 @@ export function renderKeepingLines(
 /** Renders a .j2 file, whose tags join lines as in Ansible. `warn` is called if they join two settings. */
 export const renderJoiningLines: typeof renderKeepingLines = (text, syntax, render, warn) => {
   const output = render(text);
+
   const linesOf = (unit: string): string[] =>
     unit
       .replace(/\\\r?\n/g, "\\")
       .split("\n")
       .map((line) => line.replace(/\s/g, ""));
+
   const joined = new Set(linesOf(output));
+
   // Jinja2 removes the line break after a comment too, so a comment needs no marker.
   const tokens = syntax.tokens.filter(({ type }) => type !== "comment");
   const separate = resolveMarkers(render(withMarkers(text, { ...syntax, tokens }, false)), () => {});
   const setting = linesOf(separate).find((line) => !joined.has(line) && keyOf(line));
+
   if (setting) {
     const [start = ""] = setting.split("\\");
     const line = output.split("\n").findIndex((one) => one.replace(/\s/g, "").includes(start)) + 1;
@@ -56,6 +64,7 @@ export const renderJoiningLines: typeof renderKeepingLines = (text, syntax, rend
       `line ${line} of the unit: a tag joins ${keyOf(setting)}= with another line, as in Ansible; put an empty line between them`,
     );
   }
+
   return text.endsWith("\n") ? output.replace(/\n?$/, "\n") : output;
 };
 
@@ -65,35 +74,45 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean, is
   let copied = 0;
   let captures = 0;
   let opening = 0;
+
   const insert = (offset: number, addition: string): void => {
     if (captures > 0 && !isInCaptures) return;
     result += text.slice(copied, offset) + addition;
     copied = offset;
   };
+
   for (const [index, { type, value, start }] of tokens.entries()) {
     if (type === "comment" || type.endsWith("-start")) {
       opening = index;
       const before = tokens[index - 1];
+
       // Whether the tag prints a value first, perhaps after a space.
       const isItem = /^(\{%[^%]*%\} *)?\{\{/.test(text.slice(start));
-      if (value[2] === "-" && before?.type === "data" && /\n[ \t]*$/.test(before.value))
+      if (value[2] === "-" && before?.type === "data" && /\n[ \t]*$/.test(before.value)) {
         insert(start, `{{- "${isItem ? ITEM : BREAK}" }}`);
+      }
+
       const isIndented = value === "{%" && /[^-]%\}\r?\n[ \t]+$/.test(text.slice(0, start));
       if (isIndented && captures === 0) insert(start, `{% if true %}${INDENTATION}{% endif %}`);
     }
+
     if (type !== "comment" && !type.endsWith("-end")) continue;
+
     const words = type === "block-end" ? tokens.slice(opening + 1, index).map((token) => token.value) : [];
     const [tag = ""] = words;
     const isCapture = /^(macro|call|filter)$/.test(tag) || (tag === "set" && !words.includes("="));
     if (isCapture) captures++;
     if (/^end(macro|call|filter|set)$/.test(tag)) captures--;
+
     const end = start + value.length;
     const rest = text.slice(end);
     const isItem = isCapture || (/^(for|if|elif|else)$/.test(tag) && /^\s*\{\{/.test(rest));
+
     // The first line of a block that follows a backslash is meant to continue the setting.
     const isContinued = /^(for|if)$/.test(tag) && /\\\r?\n[ \t]*$/.test(tokens[opening - 1]?.value ?? "");
     const marker = isItem || (isContinued && !isRelease8) ? ITEM : BREAK;
     if (tag === "switch" || value === "+%}") continue;
+
     if (tag === "raw" || tag === "verbatim") {
       if (/^\r?\n/.test(rest)) insert(end + rest.indexOf("\n") + 1, marker);
     } else if (value.at(-3) === "-") {
@@ -104,6 +123,7 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean, is
       if (type === "comment") insert(end, `{{ "${COMMENT}" }}`);
     }
   }
+
   return result + text.slice(copied);
 }
 
@@ -115,10 +135,12 @@ function resolveMarkers(output: string, warn: (message: string) => void, isRelea
   let result = "";
   let position: Position = { continued: "", line: "" };
   let skipped = 0;
+
   const append = (text: string): void => {
     result += text;
     position = advance(position, text);
   };
+
   for (const [index, piece] of pieces.entries()) {
     if (index % 2 === 0) {
       append(piece.slice(skipped));
@@ -126,25 +148,32 @@ function resolveMarkers(output: string, warn: (message: string) => void, isRelea
       skipped = 0;
       continue;
     }
+
     if (piece.includes(BREAK) || piece.includes(ITEM)) {
       // After a backslash, it takes a second line break to end the setting.
       while (needsBreak(position, rest, !piece.includes(BREAK), endsCommand)) append(newline);
+
       // `User=nobody` can also be an environment variable, or an argument of ssh.
-      if (needsBreak(position, rest, false, endsCommand))
+      if (needsBreak(position, rest, false, endsCommand)) {
         warn(
           `line ${result.split("\n").length} continues with a value that looks like a line of its own; put an empty line before the tag to separate them, or the value on the tag's line to join them`,
         );
+      }
     }
-    if (piece.includes(INDENTATION) && /[^\s=,:]$/.test(position.line) && /^[^\s,:]/.test(rest))
+
+    if (piece.includes(INDENTATION) && /[^\s=,:]$/.test(position.line) && /^[^\s,:]/.test(rest)) {
       warn(
         `line ${result.split("\n").length} joins two words, because the indentation of a tag is removed, unlike in Jinja2; put a space after the tag, or write {%- to join them`,
       );
+    }
+
     if (piece.includes(COMMENT) && position.continued !== "" && position.line.trim() === "") {
       // An empty line in place of the comment would cut the setting short.
       const { length } = /^\r?\n(?=[ \t]*\S)/.exec(rest)?.[0] ?? "";
       if (!needsBreak(position, rest.slice(length), false, endsCommand)) skipped = length;
     }
   }
+
   return result;
 }
 
@@ -185,6 +214,7 @@ const serviceOptions = `X-.* Accept Backlog Delegate Environment(File)? Group Ni
   Mount(APIVFS|Flags) NoNewPrivileges NonBlocking NotifyAccess OpenFile PAMName PIDFile PermissionsStartOnly ProcSubset RebootArgument
   RemainAfterExit RemoveIPC SecureBits SendSIG\\w+ Socket(Bind\\w+|User|Group|Mode) SuccessExitStatus SupplementaryGroups TemporaryFileSystem
   BindIPv6Only BindToDevice DirectoryMode FreeBind Pass(Credentials|Security|PacketInfo) RemoveOnStop ReusePort Symlinks What Where`;
+
 const serviceOption = new RegExp(`^(${serviceOptions.split(/\s+/).join("|")})$`);
 
 /** Arguments and environment variables can be in CamelCase too, so only one of systemd's options ends their continuation. */
@@ -204,30 +234,40 @@ function needsBreak(
   endsCommand: typeof isOption,
 ): boolean {
   const blank = /^[ \t]*(\r?\n|$)/.exec(rest)?.[0];
+
   // An empty line ends a setting after a backslash, but not if it takes the place of the removed line break.
-  if (blank !== undefined)
+  if (blank !== undefined) {
     return (
       continues(line) &&
       needsBreak(advance({ continued, line }, "\n"), rest.slice(blank.length), isItem, endsCommand)
     );
+  }
+
   if (continues(line) || isSection(line)) return true;
+
   const key = keyOf(rest);
-  if (isComment(line))
+  if (isComment(line)) {
     return continued !== "" || isSection(rest) || isComment(rest) || (isOption(key) && !isItem);
+  }
+
   const setting = continued + line;
   if (setting.trim() === "") return false;
+
   const ownKey = keyOf(setting) ?? "";
   const isInQuotes = /^(Exec|Environment$)/.test(ownKey) && splitWords(setting, "drop") === undefined;
   if (isInQuotes) return false;
+
   if (line.trim() === "") {
     const next = rest.replace(/^([ \t]*[#;].*\r?\n)+/, "");
     const isIndented = (line + next).search(/\S/) > continued.search(/\S/);
     const isNextOption = /^(Exec|Environment$)/.test(ownKey) ? endsCommand : isOption;
     return isSection(next) || (isNextOption(keyOf(next)) && !isIndented && !isItem);
   }
+
   if (isSection(rest) || isComment(rest)) return !isItem;
   if (key === undefined) return false;
   if (isOption(key) && takesNoAssignments(ownKey)) return true;
+
   const isSeparated = /[\s=,:-]$/.test(line) || /^\s/.test(rest);
   return !isSeparated || (!isItem && (isOption(key) || !isOption(ownKey)));
 }

@@ -17,6 +17,7 @@ export function inexactKeys(path: string, value: unknown, quoted: unknown): stri
   if (typeof value === "number") return typeof quoted === "string" ? [path] : [];
   if (value instanceof Number) return quoted === `${value}.0` ? [] : [path];
   if (typeof value !== "object" || value === null) return [];
+
   return Object.entries(value).flatMap(([key, item]) =>
     inexactKeys(`${path}.${key}`, item, Object(quoted)[key]),
   );
@@ -24,10 +25,13 @@ export function inexactKeys(path: string, value: unknown, quoted: unknown): stri
 
 /** Marks numbers such as 2.0 as floats, which a .j2 file prints with their fraction. */
 export function withWholeFloats(value: unknown, quoted: unknown): unknown {
-  if (typeof value === "number")
+  if (typeof value === "number") {
     return Number.isInteger(value) && String(quoted).includes(".") ? Object(value) : value;
+  }
+
   if (Array.isArray(value)) return value.map((item, index) => withWholeFloats(item, Object(quoted)[index]));
   if (!isTable(value)) return value;
+
   return Object.fromEntries(
     Object.entries(value).map(([key, item]) => [key, withWholeFloats(item, Object(quoted)[key])]),
   );

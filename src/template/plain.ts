@@ -42,25 +42,33 @@ export function inferValues(template: Template, settings: Settings, options: Opt
   const { text, source } = template;
   const variables = variablesOf(template);
   const unused = Object.keys(settings).filter((name) => !variables.has(name));
+
   // Release 0.7.0 accepted any word that occurs in a tag.
   const words = parseSyntax(text, source).tokens.filter(({ type }) => type === "symbol" || type === "string");
   const unknown = unused.filter((name) => !words.some(({ value }) => value.split(/\W+/).includes(name)));
-  if (unknown.length > 0)
+  if (unknown.length > 0) {
     throw new FlotillaError("template-parameter-unknown", `unknown parameter: ${unknown.join(", ")}`, {
       at: source,
       hint: "the template uses no variable of that name",
     });
-  for (const name of unused)
+  }
+
+  for (const name of unused) {
     options.warn(`${name} has no effect: the template reads no parameter of that name`);
+  }
+
   const given = new Map<Variable | undefined, unknown>();
-  for (const [name, variable] of variables)
+  for (const [name, variable] of variables) {
     given.set(variable, settings[name]).set(variable.item, [settings[name]].flat()[0]);
+  }
+
   const values = Object.entries(settings).map(([name, input]) => {
     const isAsInAnsible = isJinjaFile(source) && options.typed.includes(name);
     const value = readUntyped(name, input, source, isAsInAnsible);
     const isFinal = value === null || isAsInAnsible;
     return [name, isFinal ? value : convert(value, variables.get(name), { ...options, name, source, given })];
   });
+
   return Object.fromEntries(values);
 }
 
@@ -77,73 +85,99 @@ const conflict = (context: Context, type: string, use: Use, other: Use, remedy: 
 
 function convert(value: unknown, variable: Variable | undefined, context: Context): unknown {
   if (variable === undefined) return value;
+
   const [table] = usesAs(variable, "table");
   const [list] = usesAs(variable, "list");
   const isExamined = usesAs(variable, "typeTest").length > 0;
   const isEmpty = !value && usesAs(variable, "flag", "test", "optional").length > 0;
-  if (table && !isExamined && !isEmpty && [value].flat().some((item) => typeof item !== "object"))
+  if (table && !isExamined && !isEmpty && [value].flat().some((item) => typeof item !== "object")) {
     throw invalid(context, table, " is used as a table", `define [${context.name}] in a file for --values`);
+  }
+
   if (Array.isArray(value)) return value.map((item) => convert(item, variable.item, context));
+
   const [test] = usesAs(variable, "flag", "test");
-  if (test && isTable(value) && Object.keys(value).length === 0)
+  if (test && isTable(value) && Object.keys(value).length === 0) {
     context.warn(
       `an empty table in ${context.name} counts as false on line ${test.line}; write | length if that is intended, or else is defined`,
     );
+  }
+
   if (typeof value === "object") return value;
+
   const text = usesAs(variable, "text").find(({ operator }) => operator === "");
   if (list && !(isExamined && (text || list.guards.includes(variable)))) {
-    if (text)
+    if (text) {
       throw conflict(context, "a list", list, text, `write ${context.name} | join(" ") where text is meant`);
+    }
+
     // `--set name=` is the only way to give an empty list.
     if (isEmpty) return context.isRelease8 || usesAs(variable, "text").length > 0 ? "" : [];
-    if (context.typed.includes(context.name))
+
+    if (context.typed.includes(context.name)) {
       context.warn(
         `line ${list.line} treats ${context.name} as a list of one item; put its value in brackets`,
       );
+    }
+
     return [convert(value, variable.item, context)];
   }
+
   if (typeof value !== "string") return value;
   if (context.typed.includes(context.name)) return asQuoted(value, variable, context);
+
   const [sequence] = usesAs(variable, "sequence");
-  if (sequence && value !== "" && usesAs(variable, "print", "text").length === 0)
+  if (sequence && value !== "" && usesAs(variable, "print", "text").length === 0) {
     context.warn(
       `line ${sequence.line} treats ${context.name} as text, not as a list of one item; add the filter default([]) for a list, or string for text`,
     );
+  }
+
   return asNumber(value, variable, context) ?? asCondition(value, variable, context) ?? value;
 }
 
 /** Quoted text stays text, unless it is a flag by the rules of --set, or is added to a number. */
 function asQuoted(value: string, variable: Variable, context: Context): unknown {
   const { name, given, warn } = context;
+
   const report = ({ line }: Use, type: string): void =>
     warn(
       `${name} is quoted, and counts as ${type} on line ${line}; remove the quotes, or add the filter bool, int or string`,
     );
+
   const [test] = usesAs(variable, "flag", "test");
   const truth = value === "" ? undefined : parseBoolean(value);
   if (test && truth !== undefined) {
     const isConvertible = context.isRelease9
       ? variable.uses.every(({ kind }) => kind === "flag")
       : usesAs(variable, "typeTest", "arithmetic").length === 0;
+
     const flag = isConvertible ? asCondition(value, variable, { ...context, warn: () => {} }) : undefined;
     if (flag === undefined && test.others.includes("boolean")) report(test, "text");
     else if (!truth) report(test, String(flag === undefined));
+
     if (flag !== undefined) return flag;
   }
+
   const uses = isDecimal(value) ? usesAs(variable, "number", "arithmetic") : [];
+
   const isNumber = (one: Origin): boolean =>
     isVariable(one) ? typeof given.get(one) === "number" : one === "number";
+
   const sum = uses.find((use) =>
     use.kind === "arithmetic" ? needsNumber(use) : use.operator === "+" && use.others.some(isNumber),
   );
+
   if (sum && isCanonical(value) && usesAsText(variable).length === 0) {
     report(sum, "a number");
     return Number(value);
   }
+
   const relation = uses.find(
     (use) => needsNumber(use) || (/[<>]/.test(use.operator) && !use.others.some(isNumber)),
   );
   if (relation) report(relation, "text");
+
   return value;
 }
 
@@ -161,8 +195,10 @@ function presenceTest(variable: Variable, { isRelease8 }: Context): Use | undefi
   if (
     test &&
     outputs.some(({ kind, guards }) => guards.includes(variable) || (kind === "print" && !isRelease8))
-  )
+  ) {
     return test;
+  }
+
   return test && outputs.length === 0
     ? undefined
     : usesAs(variable, "selected", "alternative").find(
@@ -177,53 +213,71 @@ const needsNumber = ({ operator }: Use): boolean =>
 function asNumber(value: string, variable: Variable, context: Context): number | string | undefined {
   const isNumber = (origin: Origin): boolean =>
     isVariable(origin) ? isDecimal(String(context.given.get(origin) ?? 0)) : origin === "number";
+
   const arithmetic = usesAs(variable, "arithmetic");
   const related = usesAs(variable, "number").filter(({ others }) => others.every(isNumber));
   const [use] = [...arithmetic, ...related];
   if (!use) return undefined;
+
   // A strict comparison converts nothing, so if one side remains text, the other must too.
   const remainsText = (one: Variable): boolean =>
     typeof context.given.get(one) === "string" && usesAsText(one).length > 0;
+
   const text =
     usesAsText(variable)[0] ??
     related.find(({ operator, others }) => isStrict(operator) && others.filter(isVariable).some(remainsText));
+
   if (!isDecimal(value)) {
     const certain = arithmetic.find(({ guards }) => guards.length === 0);
-    if (certain && Number.isNaN(Number(value)))
+    if (certain && Number.isNaN(Number(value))) {
       throw invalid(context, certain, `=${JSON.stringify(value)} is not a number`, "specify a number");
+    }
+
     const isExpected = usesAs(variable, "flag", "test", "text").length > 0;
-    if (!isExpected && (use.kind === "arithmetic" || use.others.includes("number")))
+    if (!isExpected && (use.kind === "arithmetic" || use.others.includes("number"))) {
       context.warn(`${context.name} is not a number, so line ${use.line} treats it as text`);
+    }
+
     return undefined;
   }
+
   // As a number, 0 would count as absent.
   const presence = Number(value) === 0 ? presenceTest(variable, context) : undefined;
+
   // A .j2 file does not compute with text.
   if (presence && !isJinjaFile(context.source) && ![...arithmetic, ...related].some(needsNumber)) {
     warnOfTruth(value, presence, context);
     return value;
   }
+
   // As numbers, 0755 and 1.10 would be printed differently, and would equal 755 and 1.1.
   const spelt = variable.uses.find(({ kind, operator }) => kind === "print" || isEquality(operator));
   const other = text ?? (isCanonical(value) ? undefined : spelt);
+
   const isBesideSpelling = related.some(
     ({ operator, others }) =>
       isEquality(operator) &&
       others.filter(isVariable).some((one) => !isCanonical(String(context.given.get(one) ?? 0))),
   );
-  if (presence && !other && !isBesideSpelling)
+
+  if (presence && !other && !isBesideSpelling) {
     context.warn(
       `${context.name}=${value} counts as false on line ${presence.line}, because it is a number; write ${context.name} !== "" to test for a value`,
     );
+  }
+
   if (!other) return isBesideSpelling ? undefined : Number(value);
+
   // All other operators convert text themselves.
   const sum = related.find(({ operator, others }) => operator === "+" && others.length > 0);
-  if (sum?.others.every(isVariable))
+  if (sum?.others.every(isVariable)) {
     context.warn(
       `line ${sum.line} joins ${context.name} as text; write (${context.name} | float) to add, or ~ to join`,
     );
-  else if (sum)
+  } else if (sum) {
     throw conflict(context, "a number", sum, other, `write (${context.name} | float) to add, or ~ to join`);
+  }
+
   return undefined;
 }
 
@@ -236,32 +290,43 @@ function asCondition(value: string, variable: Variable, context: Context): boole
   const { name, warn } = context;
   const [test] = usesAs(variable, "flag", "test");
   if (!test || value === "") return undefined;
+
   const truth = parseBoolean(value);
   const texts = usesAs(variable, "print", "text", "sequence", "number");
   if (texts.length === 0) {
     if (truth !== undefined) return truth;
-    if (variable.uses.every(({ kind }) => kind === "flag"))
+    if (variable.uses.every(({ kind }) => kind === "flag")) {
       throw invalid(context, test, `=${JSON.stringify(value)} is not of type boolean`, "specify yes or no");
+    }
+
     warn(`${name} is neither yes nor no, and counts as true on line ${test.line}`);
   }
+
   const isOnlyPrinted = texts.every(({ kind }) => kind === "print");
   const isCompared = test.others.includes("boolean");
   if (truth === undefined || (truth && !isCompared)) return undefined;
+
   // `{% if restart %}Restart={{ restart }}{% endif %}` asks whether there is a value, and so does a test beside `== "no"`.
   const other = texts.find(
     ({ guards, others }) => isCompared || (!guards.includes(variable) && !others.length),
   );
+
   if (!other || usesAs(variable, "selected").length > 0) {
     if (isOnlyPrinted) warnOfTruth(value, test, context);
     return undefined;
   }
+
   // These spellings are printed unchanged. In a mere test, 0 may well be a value, such as the number of a database.
   const spellings = isCompared || context.isRelease8 ? /^(true|false|0|1)$/ : /^false$/;
   if (isOnlyPrinted && spellings.test(value)) return JSON.parse(value);
-  if (isCompared)
+
+  if (isCompared) {
     warn(
       `${name} is text on line ${test.line}, because line ${other.line} uses it as text; write ${name} | bool`,
     );
-  else warnOfTruth(value, test, context);
+  } else {
+    warnOfTruth(value, test, context);
+  }
+
   return undefined;
 }

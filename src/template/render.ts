@@ -61,20 +61,25 @@ export function renderTemplate(
   const values = template.isPlain
     ? inferValues(template, settings, { typed, warn, isRelease9 })
     : resolveParameters(parameters, release ? withEarlierCommands(parameters, settings) : settings, source);
+
   const render = (text: string): string =>
     release
       ? renderAsReleased(text, values, source, release)
       : renderText(text, values, template, warn, onOutput);
+
   const renderLines = isJinjaFile(source) ? renderJoiningLines : renderKeepingLines;
   const declared = render(template.unit);
-  if (declared.endsWith(".conf"))
+  if (declared.endsWith(".conf")) {
     throw new FlotillaError("template-render", "drop-ins cannot be rendered", {
       at: source,
       hint: "put these settings in the unit's template, or in a plain file in UNIT.d/",
     });
+  }
+
   const text = release
     ? render(template.text)
     : renderLines(template.text, parseSyntax(template.text, source), render, warn);
+
   const name = template.unit === template.name ? nameAfterPath(declared, text, source) : declared;
   parseUnit(name, text, `${name} (from ${source})`);
   return { name, text };
@@ -87,6 +92,7 @@ export function renderAsRelease8(template: Template, settings: Settings, release
   const values = template.isPlain
     ? inferValues(template, settings, { typed: [], warn, isRelease8: true })
     : resolveParameters(parameters, settings, source);
+
   const render = (text: string): string => renderAsReleased(text, values, source, release);
   const text = renderKeepingLines(template.text, parseSyntax(template.text, source), render, warn, true);
   parseUnitFile(text, source);
@@ -97,10 +103,12 @@ export function renderAsRelease8(template: Template, settings: Settings, release
 function nameAfterPath(name: string, text: string, source: string): string {
   const type = /\.((?:auto)?mount)$/.exec(name)?.[1];
   if (type === undefined) return name;
+
   const where =
     parseUnitFile(text, `${name} (from ${source})`)
       .entries.filter((entry) => entry.kind === "assignment")
       .findLast(({ section, key }) => section.toLowerCase() === type && key === "Where")?.value ?? "";
+
   const hasSpecifier = where.replaceAll("%%", "").includes("%");
   const path = hasSpecifier ? undefined : normalizePath(where.replaceAll("%%", "%"));
   return path === undefined ? name : `${escapePath(path)}.${type}`;
@@ -117,6 +125,7 @@ export function renderText(
   const { source } = template;
   const { root, warnings } = parseSyntax(text, source);
   for (const warning of warnings) warn(warning);
+
   const optional = template.isPlain && !isJinjaFile(source) ? namesUsedAs(template, "optional") : [];
   const host = {
     isOptional: (name: string) => optional.includes(name),
@@ -124,13 +133,16 @@ export function renderText(
     onOutput: (output: string, line: number) => {
       refuseContinuation(output, values);
       onOutput?.(output, line);
-      if (printsLineBreak(output, values))
+
+      if (printsLineBreak(output, values)) {
         warn(
           `line ${line}: a value is printed with its line break, which ends the setting; for a single line, write >- in YAML`,
         );
+      }
     },
     warn,
   };
+
   let runtime: Runtime | undefined;
   try {
     return withTimeLimit(() => {
@@ -156,6 +168,7 @@ function undefinedError(name: string, template: Template, values: Settings): Flo
   const others = [...findVariables(parseSyntax(text, source).root)]
     .filter(([other, variable]) => other !== name && !Object.hasOwn(values, other) && !isOptional(variable))
     .map(([other]) => other);
+
   const more = others.length > 0 ? `; also without a value: ${others.join(", ")}` : "";
   const message = isPlain ? `${name} has no value` : `${name} is not a parameter of the template`;
   return new FlotillaError("template-variable-undefined", message, {
@@ -175,6 +188,7 @@ const printsLineBreak = (output: string, values: Settings): boolean =>
 function refuseContinuation(output: unknown, values: Settings): void {
   const continues = (value: unknown): boolean => /(?<!\\)(\\\\)*\\\s*$/.test(String(value));
   if (!continues(output)) return;
+
   const name = Object.keys(values).find((one) => textsIn(values[one]).some(continues));
   if (name !== undefined) throw new Error(`parameter ${name} must not end in a backslash`);
 }

@@ -8,6 +8,7 @@ import { FlotillaError } from "../util/error.ts";
 
 /** In characters, for the output and for each intermediate value. No unit file may be larger. */
 const SIZE_MAX = 256 * 1024;
+
 /** For all loops of a template together. */
 const ITERATIONS_MAX = 100_000;
 const CPU_MS_MAX = 3_000;
@@ -34,6 +35,7 @@ export function expectSize(size: number): void {
 export function sizeOf(value: unknown): number {
   if (typeof value === "string" || value instanceof String) return value.length;
   if (typeof value !== "object" || value === null) return 1;
+
   const items: readonly unknown[] = Array.isArray(value) ? value : Object.entries(value).flat();
   return items.reduce((sum: number, item) => sum + (sizeOf(item) || 1), 0);
 }
@@ -72,12 +74,14 @@ function growthOf(name: string, [input, first, second]: readonly unknown[]): num
 /** The functions that nunjucks gives to every template, within the limits. */
 export function standardFunctions(environment: nunjucks.Environment): ReadonlyMap<string, Callable> {
   const [range, cycler, joiner] = ["range", "cycler", "joiner"].map((name) => environment.getGlobal(name));
+
   const boundedRange: Callable = (...args) => {
     const numbers = args.map(Number);
     const [start = 0, stop = 0, step] = numbers;
     expectIterations(Math.abs((stop - start) / (step || 1)));
     return range(...numbers);
   };
+
   return new Map(Object.entries({ range: boundedRange, cycler, joiner }));
 }
 
@@ -97,16 +101,19 @@ export function withTimeLimit<Result>(work: () => Result): Result {
       return script.runInContext(Object.assign(context, { work }), { timeout: Math.ceil(timeout) });
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw error;
+
       const { user, system } = process.cpuUsage(before);
       const usedMs = (user + system) / 1000;
       remainingMs -= usedMs;
       timeout *= Math.min(4, remainingMs / usedMs);
     }
   }
+
   throw exceeded(`${CPU_MS_MAX / 1000} s of CPU time`);
 }
 
 export type Callable = (...args: unknown[]) => unknown;
+
 /** The functions that compiled templates call. The type declarations of nunjucks omit them. */
 type Runtime = Record<"callWrap" | "contextOrFrameLookup" | "fromIterator" | "suppressValue", Callable>;
 
@@ -120,10 +127,13 @@ const compiledTemplates = new Map<string, nunjucks.Template>();
 /** Returns an own property, or a standard method of a plain value. `constructor` would lead to arbitrary JavaScript. */
 export function lookUp(target: unknown, key: unknown): unknown {
   if (target === null || target === undefined || typeof target === "function") return undefined;
+
   const name = String(key);
   const holder = Object(target);
-  if (Object.hasOwn(holder, name))
+  if (Object.hasOwn(holder, name)) {
     return typeof holder[name] === "function" ? holder[name].bind(holder) : holder[name];
+  }
+
   const isStandard = name === "hasOwnProperty" || prototypes.some((one) => Object.hasOwn(one, name));
   return isStandard && name !== "constructor" && typeof holder[name] === "function"
     ? (...args: unknown[]) => boundedCall(name, [target, ...args], () => holder[name](...args))
@@ -142,6 +152,7 @@ export function compileRestricted(
   const standard = nunjucks.runtime as unknown as Runtime;
   let iterations = 0;
   let printed = 0;
+
   const runtime = {
     ...standard,
     memberLookup: lookUp,
@@ -162,16 +173,20 @@ export function compileRestricted(
       return standard.suppressValue(value, isEscaped);
     },
   };
+
   const getFilter = environment.getFilter.bind(environment);
   environment.getFilter = (name) =>
     function (this: unknown, ...args: unknown[]) {
       return boundedCall(name, args, () => getFilter(name).apply(this, args));
     };
+
   const shared = compiledTemplates.get(text) ?? new nunjucks.Template(text, environment, source, true);
   compiledTemplates.set(text, shared);
+
   const template: nunjucks.Template = Object.assign(Object.create(shared), { env: environment });
   const compiled = template as unknown as { rootRenderFunc: Callable };
   const render = compiled.rootRenderFunc;
+
   compiled.rootRenderFunc = (_environment, context, frame, _runtime, done) =>
     render(environment, context, frame, runtime, done);
   return template;

@@ -53,8 +53,10 @@ export async function renderArgument(
   const isShipped = await isShippedFile(`templates/${template.name}.njk`, template.text);
   const files = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
+
   const render = (expansion: Expansion): Rendering =>
     renderLayers(template, files, set, isShipped, expansion);
+
   if (!isJinjaFile(template.source)) {
     return render("none");
   }
@@ -89,6 +91,7 @@ function renderExpanded(render: Render, { cutsComments }: Pick<ExpansionRules, "
     return render({ cutsComments, keepsForeignTags: false });
   } catch (error) {
     if (!hasCode(error, "template-variable-undefined")) throw error;
+
     // Ansible refuses tags that are meant for another program, but 0.9.0 printed them.
     return render({ cutsComments, keepsForeignTags: true });
   }
@@ -116,31 +119,38 @@ function renderLayers(
   const isJinja = isJinjaFile(template.source);
   const direct = template.isPlain ? [...variablesOf(template).keys()] : Object.keys(template.parameters);
   const used = expansion === "none" ? direct : withReferences(direct, all);
+
   // A file may serve several templates, so keys that this one lacks are left out. A hook is for one template only.
   const layers = files.map((one) =>
     one.hook ? one : { ...one, values: pick(one.values, (name) => direct.includes(name)) },
   );
+
   const given = pick(mergeLayers(layers, set), (name) => direct.includes(name) || !used.includes(name));
   const ofTemplate = new Set<string>();
   const warn = (message: string): void => void ofTemplate.add(message);
+
   const settings =
     expansion === "none"
       ? withoutExpansion(given)
       : expandValues(Object.keys(given), { ...defaultsOf(template), ...all }, { set, warn, ...expansion });
+
   // The type of a declared parameter is checked even if the template does not read it.
   if (!template.isPlain) Object.values(settings).flat().forEach(required);
   const typed = Object.keys(settings).filter((name) => !Object.hasOwn(set, name));
   const printed = new Map<string, number>();
+
   const rendered = renderTemplate(template, settings, undefined, {
     typed,
     warn,
     onOutput: (text, line) => printed.set(text, line),
   });
+
   const asRelease9 = (): string =>
     renderTemplate(template, withoutExpansion(mergeLayers(layers, set)), undefined, {
       typed,
       isRelease9: true,
     }).text;
+
   return {
     ...rendered,
     shipped: isShipped ? template : undefined,
@@ -195,6 +205,7 @@ async function readLayer(template: Template, file: string): Promise<Layer> {
   const values = isJinjaFile(template.source)
     ? (withWholeFloats(given, quoted) as Settings)
     : await valuesFor(template, file, given);
+
   const hook = `templates/hooks/${basename(file)}`;
   const isHook = await isShippedFile(hook, (await readShipped(file)) ?? readSettings(file));
   return { file, values, quoted, ...(isHook && { hook }) };
@@ -210,31 +221,41 @@ function fileWarnings(
   const unset = known.filter((name) => !Object.hasOwn(values, name));
   const used = Object.entries(values).filter(([name]) => known.includes(name));
   const unused = Object.keys(values).filter((name) => !known.includes(name));
+
   const warnings = unused.flatMap((name) => {
     const meant = mostSimilar(name.toLowerCase(), unset);
     return meant ? `the template does not use ${name} from ${file}; did you mean ${meant}?` : [];
   });
-  if (used.length === 0 && unused.length > 0)
+
+  if (used.length === 0 && unused.length > 0) {
     return [warnings[0] ?? `the template uses nothing from ${file}`];
-  for (const key of used.flatMap(([name, value]) => inexactKeys(name, value, quoted[name])))
+  }
+
+  for (const key of used.flatMap(([name, value]) => inexactKeys(name, value, quoted[name]))) {
     warnings.push(
       `the number ${key} in ${file} is not printed as it is written; put it in quotes to keep its digits`,
     );
+  }
+
   const hasTag = (text: string): boolean => /\{\{\s*[\w("'[]|\{%/.test(text);
   for (const [name, value] of used) {
     const tagged = taggedTextsIn(value).filter(
       (one) => hasTag(one.text) && taggedTextsIn(all[name]).includes(one),
     );
-    if (isJinja ? !isYaml(file) && textsIn(value).some(hasTag) : tagged.length > 0)
+
+    if (isJinja ? !isYaml(file) && textsIn(value).some(hasTag) : tagged.length > 0) {
       warnings.push(
         `the tags in ${name} from ${file} are not expanded; that needs a YAML file and a .j2 template`,
       );
-    else
-      for (const { at } of tagged.filter((one) => !parseValue(one)))
+    } else {
+      for (const { at } of tagged.filter((one) => !parseValue(one))) {
         warnings.push(
           `${name} (${at}) is no valid template, so it stays text; write !unsafe before it if that is intended`,
         );
+      }
+    }
   }
+
   return warnings;
 }
 
@@ -260,6 +281,7 @@ async function renderEarlier(
   return (await readReleases()).flatMap((release) => {
     const text = isShipped ? release[`templates/${template.name}.njk`] : template.text;
     if (text === undefined || layers.some(({ hook }) => hook && release[hook] === undefined)) return [];
+
     const earlier = parseTemplate(template.source, text);
     const values = layers.map(({ hook, values }) => (hook ? parseToml(release[hook] ?? "") : values));
     return unlessRefused(() => {
@@ -275,13 +297,16 @@ export function parseSets(sets: readonly string[]): Settings {
   const settings = new Map<string, string | string[]>();
   for (const set of sets) {
     const [, name, value = ""] = /^([^=]+)=([\s\S]*)$/.exec(set) ?? [];
-    if (name === undefined)
+    if (name === undefined) {
       throw new FlotillaError("template-set-invalid", `invalid --set ${set}: expected NAME=VALUE`, {
         hint: "for example --set port=6380",
       });
+    }
+
     const before = settings.get(name);
     settings.set(name, before === undefined ? value : [before, value].flat());
   }
+
   return Object.fromEntries(settings);
 }
 
@@ -289,6 +314,7 @@ export function parseSets(sets: readonly string[]): Settings {
 async function valuesFor({ parameters }: Template, file: string, values: Settings): Promise<Settings> {
   const fits = (settings: Settings): boolean => Object.keys(settings).every((name) => name in parameters);
   if (fits(values) || (await readShipped(file)) === undefined) return values;
+
   const hooks = (await readReleases()).flatMap((release) => release[`templates/${file}`] ?? []);
   return hooks.map((text) => parseToml(text)).find(fits) ?? values;
 }
@@ -314,6 +340,7 @@ async function readValues(file: string): Promise<{ values: Settings; quoted: Set
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("template-values-unreadable", `cannot read values from ${file}`, { cause });
   }
+
   throw new FlotillaError(
     "template-values-unreadable",
     `${file} does not contain a table of names and values`,

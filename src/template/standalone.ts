@@ -23,8 +23,10 @@ function bootOf({ name, text }: RenderedUnit): { readonly target?: string; reado
   const ctx = contextOf(unit);
   if (unit.runsOnce) return { reason: "runs once, unless a timer repeats it" };
   if (isSet(ctx, "Unit", "StopWhenUnneeded")) return { reason: "starts with the unit that requires it" };
-  if (lastOf(ctx, "X-Flotilla", "Access")?.text === "exclusive")
+  if (lastOf(ctx, "X-Flotilla", "Access")?.text === "exclusive") {
     return { reason: "not at boot, because another machine may have the volume by then" };
+  }
+
   return { target: /^(timer|socket|path)$/.test(unit.type) ? `${unit.type}s.target` : "multi-user.target" };
 }
 
@@ -55,25 +57,32 @@ function withUnitLines(text: string, lines: readonly string[]): string {
   const { entries } = parseUnitFile(text, "unit");
   const texts = entries.map((entry) => entry.text);
   const added = lines.filter((line) => !texts.includes(line)).join("");
+
   const last = entries.findLastIndex((entry) =>
     entry.kind === "assignment"
       ? entry.section === "Unit" && !entry.raw.endsWith("\\")
       : entry.text.trim() === "[Unit]",
   );
-  if (last >= 0) texts.splice(last + 1, 0, added);
-  else
+
+  if (last >= 0) {
+    texts.splice(last + 1, 0, added);
+  } else {
     texts.splice(
       entries.findIndex(({ kind }) => kind === "section"),
       0,
       `[Unit]\n${added}\n`,
     );
+  }
+
   return texts.join("");
 }
 
 /** Adds what a unit needs to start at boot, unless it has an [Install] section. */
 export function withBootSettings(unit: RenderedUnit, directory = ""): string {
   if (hasInstall(unit.text)) return unit.text;
+
   const { needsNetwork, install } = bootSettingsOf(unit, directory);
+
   // A local mount whose source is on a network file system would cause an ordering cycle at boot.
   const text = unit.text.replace(/\n?$/, "\n").replace(/^Options=bind$/m, "$&,_netdev");
   return (needsNetwork ? withUnitLines(text, NETWORK) : text) + install;
@@ -82,6 +91,7 @@ export function withBootSettings(unit: RenderedUnit, directory = ""): string {
 /** The same settings in sections of their own, as release 0.8.0 wrote them. */
 export function withAppendedBootSettings(unit: RenderedUnit, directory = ""): string {
   if (hasInstall(unit.text)) return unit.text;
+
   const { needsNetwork, install } = bootSettingsOf(unit, directory);
   return [
     unit.text.replace(/\n?$/, "\n"),
@@ -97,13 +107,17 @@ export function standaloneWarnings(unit: RenderedUnit, shipped: Template | undef
     assignmentsOf(text).flatMap(({ section, key }) =>
       /^X-(Fleet|Flotilla)$/.test(section) ? `${key}=` : [],
     );
+
   // The user has not asked for the options that even the example for plain systemd has.
   const example =
     shipped && !needsCluster(shipped) ? renderTemplate(shipped, exampleSettings(shipped)).text : "";
+
   const usual = clusterOptions(example);
   const ignored = [...new Set(clusterOptions(unit.text))].filter((option) => !usual.includes(option));
+
   const mentions = (pattern: RegExp): boolean =>
     assignmentsOf(unit.text).some(({ key, value }) => key !== "StandardInputText" && pattern.test(value));
+
   return [
     ignored.length > 0 && `only a cluster acts on ${ignored.join(", ")}; plain systemd ignores such settings`,
     ignored.some((option) => /^Data(Backup|Standby)=/.test(option)) &&
@@ -123,9 +137,11 @@ export function exampleCommands(template: Template, argument = template.name): r
   const sets = Object.entries(settings)
     .filter(([name, value]) => value !== template.parameters[name]?.default)
     .flatMap(([name, value]) => [value].flat().map((one) => `--set ${quote(`${name}=${String(one)}`)}`));
+
   const unit = renderTemplate(template, settings);
   const reason = hasInstall(unit.text) ? undefined : bootOf(unit).reason;
   const name = quote(exampleUnit(template));
+
   return [
     ["flotillactl render", quote(argument), ...sets, "--standalone --verify -o /etc/systemd/system"].join(
       " ",

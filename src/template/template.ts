@@ -14,6 +14,7 @@ import { parseToml } from "../util/toml.ts";
 import { withoutTemplateSuffix } from "./file-name.ts";
 
 type Scalar = string | number | boolean;
+
 /** Given settings: text from a command line, or any value of a values file. */
 export type Settings = Readonly<Record<string, unknown>>;
 
@@ -70,6 +71,7 @@ const parameterSchema = z.strictObject({
   example: z.union([z.string(), z.array(z.string())]).optional(),
   meaning: z.string(),
 });
+
 type Parameter = z.infer<typeof parameterSchema>;
 export type Parameters = Readonly<Record<string, Parameter>>;
 
@@ -80,16 +82,19 @@ export type Parameters = Readonly<Record<string, Parameter>>;
 export function resolveParameters(parameters: Parameters, given: Settings, at: string): Settings {
   const names = Object.keys(parameters);
   const unknown = Object.keys(given).filter((name) => !names.includes(name));
-  if (unknown.length > 0)
+  if (unknown.length > 0) {
     throw new FlotillaError("template-parameter-unknown", `unknown parameter: ${unknown.join(", ")}`, {
       at,
       hint: names.length === 0 ? "the template has no parameters" : `valid parameters: ${names.join(", ")}`,
     });
+  }
+
   const inputs = names.map(
     (name) => [name, (Object.hasOwn(given, name) ? given[name] : null) ?? parameters[name]?.default] as const,
   );
+
   const missing = inputs.filter(([, input]) => input === undefined).map(([name]) => name);
-  if (missing.length > 0)
+  if (missing.length > 0) {
     throw new FlotillaError(
       "template-parameter-missing",
       `missing required parameter: ${missing.join(", ")}`,
@@ -98,6 +103,8 @@ export function resolveParameters(parameters: Parameters, given: Settings, at: s
         hint: missing.map((name) => `--set ${name}=... (${parameters[name]?.meaning})`).join(", "),
       },
     );
+  }
+
   return Object.fromEntries(
     inputs.map(([name, input]) => {
       const { type = "", default: usual } = parameters[name] ?? {};
@@ -148,6 +155,7 @@ export function withoutNulls(table: Settings): Settings {
   const copy = Object.fromEntries(
     entries.map(([key, value]) => [key, isTable(value) ? withoutNulls(value) : structuredClone(value)]),
   );
+
   nullKeys.set(
     copy,
     Object.keys(table).filter((key) => table[key] === null),
@@ -173,6 +181,7 @@ export function readUntyped(name: string, input: unknown, at: string, isMultilin
   if (input instanceof Date) return input.toISOString();
   if (Array.isArray(input)) return input.map((item) => readUntyped(name, item, at, isMultiline));
   if (!isTable(input)) return input;
+
   return Object.fromEntries(
     Object.entries(input).map(([key, item]) => [
       readUntyped(name, key, at),
@@ -183,7 +192,7 @@ export function readUntyped(name: string, input: unknown, at: string, isMultilin
 
 function readValue(name: string, type: string, input: unknown, at: string): unknown {
   if (type === TABLE && isTable(input)) return readUntyped(name, input, at);
-  if (!textsIn(input).every(isLine))
+  if (!textsIn(input).every(isLine)) {
     throw new FlotillaError(
       "template-parameter-invalid",
       `${name} contains a line break or another control character`,
@@ -192,19 +201,24 @@ function readValue(name: string, type: string, input: unknown, at: string): unkn
         hint: "specify a single line; for several lines, use a list and a loop; in YAML, >- joins lines",
       },
     );
+  }
+
   if (type === COMMAND) {
     const words = isLine(input) ? splitCommand(input) : input;
     return readValue(name, "string[]", words ?? null, at);
   }
+
   const isList = type.endsWith("[]");
   const read = readers[isList ? type.slice(0, -2) : type];
   const inputs: unknown[] = isList && Array.isArray(input) ? input : [input];
   const values = inputs.flatMap((one) => read?.(one) ?? []);
   const [first] = values;
+
   if (values.length === inputs.length) {
     if (isList) return values;
     if (first !== undefined) return first;
   }
+
   throw new FlotillaError(
     "template-parameter-invalid",
     `${name}=${JSON.stringify(input)} is not of type ${type}`,
@@ -268,6 +282,7 @@ export interface Template {
 
 /** TOML inside a nunjucks comment, so that the file stays a plain template. */
 const frontMatter = /^\{#---[ \t]*\r?\n([\s\S]*?)---#\}/;
+
 const schema = z.strictObject({
   summary: z.string(),
   unit: z.string().optional(),
@@ -284,8 +299,9 @@ const schema = z.strictObject({
 export function parseTemplate(source: string, text: string): Template {
   const found = frontMatter.exec(text);
   const name = withoutTemplateSuffix(basename(source));
+
   // Misplaced front matter would otherwise be skipped as a comment.
-  if (found === null && !/^[ \t]*\{#---[ \t]*\r?$/m.test(text))
+  if (found === null && !/^[ \t]*\{#---[ \t]*\r?$/m.test(text)) {
     return {
       name,
       source,
@@ -297,11 +313,15 @@ export function parseTemplate(source: string, text: string): Template {
       parameters: {},
       isPlain: true,
     };
-  if (found === null)
+  }
+
+  if (found === null) {
     throw new FlotillaError("template-front-matter", "the front matter is misplaced or incomplete", {
       at: `${source}:1`,
       hint: 'begin the file with a line {#---, then summary = "..." and [parameters.NAME] tables in TOML, then a line ---#}',
     });
+  }
+
   const { summary, unit = name, needs, files, parameters } = parseFrontMatter(source, found[1] ?? "");
   return { name, source, text, summary, unit, needs, files, parameters };
 }
@@ -317,8 +337,10 @@ function parseFrontMatter(source: string, toml: string): z.infer<typeof schema> 
       cause: new Error(String(cause).split("\n")[0]),
     });
   }
+
   const result = schema.safeParse(content);
   if (result.success) return result.data;
+
   const [issue] = result.error.issues;
   throw new FlotillaError(
     "template-front-matter",

@@ -46,15 +46,19 @@ interface Scope {
 }
 
 const words = (text: string): ReadonlySet<string> => new Set(text.split(" "));
+
 /** Filters and methods. Those that suit both text and lists, such as `length`, prove nothing. */
 const onLists = words(
   "join sort sum batch groupby select reject selectattr rejectattr push pop shift unshift append extend map unique min max flatten union intersect difference",
 );
+
 const onSequences = words("length count first last reverse slice concat includes indexOf at random list");
 const onNumbers = words("abs round toFixed toPrecision");
+
 const onAnything = words(
   "quote quoteExec percent environment string toString dump int float bool tojson to_json",
 );
+
 const givingNumbers = words("length count int float sum indexOf");
 
 export const isVariable = (origin: Origin): origin is Variable => typeof origin !== "string";
@@ -105,10 +109,12 @@ class Finder {
 
   visit(node: Node | null | undefined, scope: Scope): readonly Origin[] {
     if (!node) return [];
+
     const useAll = (kind: UseKind, result: Origin): Origin[] => {
       for (const child of childrenOf(node)) this.use(child, kind, scope);
       return [result];
     };
+
     switch (node.typename) {
       case "Sign":
         return useAll("arithmetic", "number");
@@ -146,6 +152,7 @@ class Finder {
           node.operator === "%" && node.left.typename === "Literal" && typeof node.left.value === "string";
         if (node.operator === "~" || isFormat) return useAll("print", "string");
         if (node.operator !== "+") return useAll("arithmetic", "number");
+
         const origins = this.relate(node.left, node.right, "+", scope);
         if (origins.includes("string")) return ["string"];
         return origins.includes("number") ? ["number"] : origins;
@@ -165,18 +172,24 @@ class Finder {
         if (node.val.value === "length" || !key.includes("string")) record(targets, "sequence", node, scope);
         if (node.val.value === "length" || node.target.value === "loop") return ["number"];
         if (!key.includes("string")) return itemsOf(targets);
+
         return [];
       }
       case "Filter":
         return this.operate(String(node.name.value), node.args.children, scope);
       case "FunCall": {
         const { name, args } = node;
-        if (name.typename === "LookupVal")
+        if (name.typename === "LookupVal") {
           return this.operate(String(name.val.value), [name.target, ...args.children], scope);
+        }
+
         const macro = this.macros.get(name.value);
         if (macro) return this.expand(macro, args, scope);
-        for (const one of args.children)
+
+        for (const one of args.children) {
           this.use(one, name.value === "range" ? "arithmetic" : "print", scope);
+        }
+
         return [];
       }
       default:
@@ -218,16 +231,19 @@ class Finder {
     const operand = cond.typename === "Not" ? cond.target : cond;
     const isFlag =
       typename === "If" && operand.typename === "Symbol" && !scope.names.has(String(operand.value));
+
     const inner = this.guardedBy(operand, isFlag ? "flag" : "test", scope);
     const own = operand.typename === "Symbol" ? this.visit(operand, scope) : [];
     const before = new Map(scope.names);
     const origins = this.branch([body, else_], inner);
+
     // `{% if not name %}{% set name = "default" %}{% endif %}` selects too.
     const assigned = [...scope.names].flatMap(([name, now]) => (now === before.get(name) ? [] : now));
     const tested = inner.guards.filter(
       (one) => origins.includes(one) || (own.includes(one) && assigned.includes(one)),
     );
     record(tested, "selected", cond, scope);
+
     return origins;
   }
 
@@ -235,12 +251,16 @@ class Finder {
   private branch(alternatives: readonly Node[], scope: Scope): readonly Origin[] {
     const scopes = alternatives.map((node) => ({ ...scope, node, names: new Map(scope.names) }));
     const origins = scopes.flatMap((one) => this.visit(one.node, one));
-    for (const name of new Set(scopes.flatMap(({ names }) => [...names.keys()])))
-      if (scopes.some(({ names }) => names.get(name) !== scope.names.get(name)))
+
+    for (const name of new Set(scopes.flatMap(({ names }) => [...names.keys()]))) {
+      if (scopes.some(({ names }) => names.get(name) !== scope.names.get(name))) {
         scope.names.set(
           name,
           this.bind(scope, () => scopes.flatMap((one) => this.lookUp(name, one))),
         );
+      }
+    }
+
     return origins;
   }
 
@@ -249,11 +269,13 @@ class Finder {
     const lists = this.use(node.arr, isPairs ? "table" : "list", scope);
     const items = node.arr.name?.value === "range" ? (["number"] as const) : itemsOf(lists);
     const names = new Map(scope.names).set("loop", ["number"]);
+
     for (const name of namesIn(node.target)) names.set(name, isPairs ? [] : items);
     this.visit(
       node.body,
       node.cond ? this.guardedBy(node.cond, "test", { ...scope, names }) : { ...scope, names },
     );
+
     return this.visit(node.else_, scope);
   }
 
@@ -268,6 +290,7 @@ class Finder {
   private lookUp(name: string, { names }: Scope): readonly Origin[] {
     const variable = this.variables.get(name) ?? { uses: [] };
     if (!names.has(name)) this.variables.set(name, variable);
+
     const origins = names.get(name) ?? [variable];
     this.read.push(...origins.filter(isVariable), ...(this.inputs.get(origins) ?? []));
     return origins;
@@ -286,11 +309,13 @@ class Finder {
   /** Each operand of `+` or of a comparison takes its type from the other. Returns the origins of both. */
   private relate(left: Node, right: Node, operator: string, scope: Scope): readonly Origin[] {
     const [first, second] = [this.visit(left, scope), this.visit(right, scope)];
+
     const kindBeside = (others: readonly Origin[]): UseKind => {
       if (others.includes("string")) return operator === "+" ? "print" : "text";
       if (others.includes("list") && operator === "+") return "list";
       return others.includes("boolean") ? "test" : "number";
     };
+
     return [
       ...record(first, kindBeside(second), left, scope, second, operator),
       ...record(second, kindBeside(first), right, scope, first, operator),
@@ -299,16 +324,20 @@ class Finder {
 
   /** `left in right` */
   private search(node: Node, scope: Scope): readonly Origin[] {
-    if (/^(Array|Tuple|Group)$/.test(node.right.typename) && node.right.children.length > 0)
+    if (/^(Array|Tuple|Group)$/.test(node.right.typename) && node.right.children.length > 0) {
       for (const item of node.right.children) this.relate(node.left, item, "===", scope);
-    else {
+    } else {
       this.use(node.left, "print", scope);
       const items = itemsOf(this.use(node.right, "sequence", scope));
       const sought = this.visit(node.left, scope);
-      if (items.length > 0)
+
+      if (items.length > 0) {
         record(sought, items.includes("string") ? "text" : "number", node, scope, items, "in");
+      }
+
       record(items, "number", node, scope, sought, "in");
     }
+
     return ["boolean"];
   }
 
@@ -317,14 +346,23 @@ class Finder {
     const { target: left, args } = node;
     const name = String(node.name.value);
     const [argument] = args.children;
-    if (/^(version|version_compare|match|search|regex|contains)$/.test(name))
+
+    if (/^(version|version_compare|match|search|regex|contains)$/.test(name)) {
       for (const one of [left, ...args.children]) this.use(one, "text", scope);
-    else if (argument && name === "in") this.search({ ...node, left, right: argument }, scope);
-    else if (argument) this.relate(left, argument, name, scope);
-    else if (/^(un)?defined$/.test(name)) this.useOptionally(left, scope);
-    else if (/^(truthy|falsy|true|false)$/.test(name)) this.use(left, "test", scope);
-    else if (/^(odd|even)$/.test(name)) this.use(left, "arithmetic", scope);
-    else this.use(left, "typeTest", scope);
+    } else if (argument && name === "in") {
+      this.search({ ...node, left, right: argument }, scope);
+    } else if (argument) {
+      this.relate(left, argument, name, scope);
+    } else if (/^(un)?defined$/.test(name)) {
+      this.useOptionally(left, scope);
+    } else if (/^(truthy|falsy|true|false)$/.test(name)) {
+      this.use(left, "test", scope);
+    } else if (/^(odd|even)$/.test(name)) {
+      this.use(left, "arithmetic", scope);
+    } else {
+      this.use(left, "typeTest", scope);
+    }
+
     return ["boolean"];
   }
 
@@ -339,34 +377,44 @@ class Finder {
   /** A filter or a method. */
   private operate(name: string, [input, ...args]: readonly Node[], scope: Scope): readonly Origin[] {
     if (!input) return [];
+
     if (name === "default" || name === "d") {
       const origins = this.useOptionally(input, scope);
       if (args.length > 1) record(origins, "alternative", input, scope, [], "default");
+
       const [fallback = []] = args.map((one) => this.visit(one, scope));
       if (fallback.includes("list")) record(origins, "list", input, scope);
       return [...origins, ...fallback];
     }
+
     const isSeparator = name === "join" && input.typename === "Literal";
     for (const one of args) this.use(one, isSeparator ? "list" : "print", scope);
+
     const origins = this.visit(input, scope);
     const items = (): Origin[] => itemsOf(origins);
     const use = (kind: UseKind, used = origins): readonly Origin[] => record(used, kind, input, scope);
     if (name === "safe") return use("safe");
     if (name === "mandatory") return origins;
+
     if (onNumbers.has(name)) record(origins, "arithmetic", input, scope, [], name);
     else if (onLists.has(name)) use("list");
     else if (name === "ternary") use("test");
     else if (name === "dictsort") use("table");
     else if (onAnything.has(name)) use("print");
     else use(onSequences.has(name) ? "sequence" : "text");
+
     if (name === "sum" && args.length === 0) record(items(), "arithmetic", input, scope, [], name);
-    if (name === "min" || name === "max")
+    if (name === "min" || name === "max") {
       use("number", [...items(), ...(input.children ?? []).flatMap((one) => this.visit(one, scope))]);
+    }
+
     if (/^(min|max|get|ternary)$/.test(name)) return [];
     if (name === "split") return ["strings"];
+
     if (name === "join") use("print", items());
     if (/^(sort|reverse|select|reject|slice|concat|unique)$/.test(name)) return origins;
     if (/^(first|last|at)$/.test(name)) return items();
+
     return [onNumbers.has(name) || givingNumbers.has(name) ? "number" : "string"];
   }
 
@@ -377,17 +425,24 @@ class Finder {
       ...positionalOf(macro.args).map(({ value }) => String(value)),
       ...defaults.map(([name]) => name),
     ];
+
     const names = new Map(scope.names);
     for (const name of parameters) names.set(name, []);
-    for (const [name, value] of [...defaults, ...(args ? pairsOf(args) : [])])
+
+    for (const [name, value] of [...defaults, ...(args ? pairsOf(args) : [])]) {
       names.set(name, this.visit(value, scope));
-    for (const [index, value] of (args ? positionalOf(args) : []).entries())
+    }
+
+    for (const [index, value] of (args ? positionalOf(args) : []).entries()) {
       names.set(parameters[index] ?? "", this.visit(value, scope));
+    }
+
     if (!this.running.has(macro)) {
       this.running.add(macro);
       this.visit(macro.body, { ...scope, names });
       this.running.delete(macro);
     }
+
     return ["string"];
   }
 }
@@ -400,7 +455,9 @@ function record(
   others: readonly Origin[] = [],
   operator = "",
 ): readonly Origin[] {
-  for (const { uses } of origins.filter(isVariable))
+  for (const { uses } of origins.filter(isVariable)) {
     uses.push({ kind, line: lineno + 1, guards, others, operator });
+  }
+
   return origins;
 }

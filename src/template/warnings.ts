@@ -26,8 +26,10 @@ export function escapingWarnings(template: Template, settings: Settings, text: s
           const at = `line ${assignment.line} of the unit`;
           if (
             [quote(given), quoteExec(given)].some((one) => /^".*\s/.test(one) && isInQuotes(one, assignment))
-          )
+          ) {
             return `${at}: the value of ${name} is quoted twice, so systemd will split it; remove the quotes around it`;
+          }
+
           // Ansible's quote changes only the apostrophes.
           const parts = assignment.value.includes(quoteForShell(given)) ? given.split("'") : [given];
           const [effect] = parts.flatMap((part) => reinterpretation(part, assignment) ?? []);
@@ -37,6 +39,7 @@ export function escapingWarnings(template: Template, settings: Settings, text: s
         }),
       ),
     );
+
   return [...new Set(warnings)];
 }
 
@@ -51,22 +54,27 @@ export function computedTextWarnings(
   const assignments = assignmentsOf(text);
   const literals = tokens.filter(({ type }) => type === "string").map(({ value }) => value);
   const intended = [...literals, ...namesUsedAs(template, "safe").flatMap((name) => textsIn(settings[name]))];
+
   const unchanged = [
     ...textsIn([settings, template.parameters]).flatMap((given) => [given, quoteForShell(given)]),
     ...tokens.filter(({ type }) => type === "data").map(({ value }) => value.trim()),
   ];
+
   const warnings = [...printed].flatMap(([output, line]) => {
     const signs = output.replace(/%%|\$\$/g, " ").match(/%[a-zA-Z\d]|\$\{/g);
     if (!signs || tokens.some(({ value, lineno }) => value === "safe" && lineno + 1 === line)) return [];
+
     const sources = [...intended, ...unchanged.filter((one) => output.includes(one))];
     const unexplained = signs.filter((sign) => !sources.some((one) => one.includes(sign)));
     return assignments.flatMap(({ key, value }) => {
       const sign = unexplained.find((one) => one !== "${" || isCommand(key))?.[0];
       if (!sign || !value.includes(output.trim())) return [];
+
       const filter = sign === "%" ? "percent" : "quoteExec";
       return `line ${line}: systemd will expand the ${sign} that an expression prints in ${key}=; add the filter ${filter}, or safe if that is intended`;
     });
   });
+
   return [...new Set(warnings)];
 }
 
@@ -89,10 +97,13 @@ const isInQuotes = (text: string, { key, value }: Assignment): boolean =>
 
 function remedyFor(given: string, assignment: Assignment, template: Template): string {
   const { key, value } = assignment;
-  if (isCommand(key) && value === given && /\s/.test(given))
+  if (isCommand(key) && value === given && /\s/.test(given)) {
     return "use the filter safe if that is intended, or else quoteExec on a list of the words";
+  }
+
   const use = (filter: string): string => `use the filter ${filter}, or safe if that is intended`;
   if (!isInQuotes(given, assignment)) return use(filterFor(key, template));
+
   return use(
     /["'\\$]/.test(given) ? `${filterFor(key, template)} in place of the quotes around it` : "percent",
   );
@@ -106,17 +117,22 @@ function filterFor(key: string, { source }: Template): string {
 
 function reinterpretation(given: string, { key, value }: Assignment): string | undefined {
   if (!value.includes(given)) return undefined;
+
   const isUnescaped = (sign: string): boolean =>
     value.replaceAll(given.split(sign).join(sign + sign), "").includes(given);
+
   if (/%[a-zA-Z\d%]/.test(given) && isUnescaped("%")) return "expand the %";
   if (isCommand(key) && /\$[{$]|(^|\s)\$\w/.test(given) && isUnescaped("$")) return "expand the $";
   if (!isCommand(key) && key !== "Environment") return undefined;
+
   const words = splitWords(value, "drop");
   if (words?.some((word) => word.includes(given))) return undefined;
+
   // A value that stands alone may be meant as several words.
   if (words && /\s/.test(given) && ` ${value} `.includes(` ${given} `)) return undefined;
   if (given.includes("\\")) return "interpret the backslash";
   if (/["']/.test(given)) return "interpret the quotes";
+
   return /\S\s+\S/.test(given) ? "split at the spaces" : undefined;
 }
 
@@ -126,6 +142,7 @@ export const literalWarnings = (text: string): string[] =>
     const hasShell = /sh -\w*c /.test(value);
     const hasVariable = key === "ExecStart" && !hasShell && /\$\$[{a-zA-Z_]/.test(value);
     if (!hasVariable && !/%%[a-zA-Z]/.test(value)) return [];
+
     return key === "Environment"
       ? "specifiers such as %i are not expanded in environment; to use the instance name, begin the command with /usr/bin/env NAME=%i"
       : "variables, and specifiers other than %i, are not expanded in command; to expand variables, use /bin/sh -c '...'";

@@ -29,15 +29,20 @@ export function parseYaml(text: string, quotesInexact: boolean, file: string): u
       { tag: "!unsafe", collection: "map" },
     ],
   });
+
   const placeOf = ({ range }: Node): string => `${file}:${lineCounter.linePos(range?.[0] ?? 0).line}`;
+
   const unusable = (node: Node, message: string, hint: string): Scalar => {
     const error = new FlotillaError("template-values-unreadable", message, { at: placeOf(node), hint });
     return Object.assign(new Scalar(error), node.anchor ? { anchor: node.anchor } : {});
   };
+
   const errorAt = (offset: number | undefined, message: string): Error =>
     new Error(`line ${text.slice(0, offset).split("\n").length}: ${message}`);
+
   const [problem] = [...document.errors, ...document.warnings];
   if (problem) throw errorAt(problem.pos[0], problem.message);
+
   visit(document, {
     Value(_, { tag = "", range }) {
       if (/:(binary|omap|pairs|set)$/.test(tag)) throw errorAt(range?.[0], `${tag} is not supported`);
@@ -47,30 +52,40 @@ export function parseYaml(text: string, quotesInexact: boolean, file: string): u
       if (target && ancestors.includes(target)) throw errorAt(node.range?.[0], "a value contains itself");
     },
   });
+
   visit(document, {
     Map(_, node) {
       const { items, flow } = node;
-      if (flow && items.some(({ key }) => isMap(key)))
+      if (flow && items.some(({ key }) => isMap(key))) {
         return unusable(node, "a value that begins with {{ needs quotes", 'write "{{ NAME }}"');
+      }
+
       // Merged keys come first.
       items.sort((one, other) => Number(isMerge(other)) - Number(isMerge(one)));
       return undefined;
     },
     Scalar(role, node, ancestors) {
-      if (node.tag === "!vault")
+      if (node.tag === "!vault") {
         return unusable(
           node,
           "a !vault value cannot be decrypted",
           "override it in a later file, or with --set",
         );
+      }
+
       const { value, source = "" } = node;
       const isInexact = typeof value === "number" && String(value) !== source;
-      if (value instanceof Date || isTextInAnsible(source) || (quotesInexact && isInexact))
+      if (value instanceof Date || isTextInAnsible(source) || (quotesInexact && isInexact)) {
         node.value = source;
-      if (role !== "key" && /\{[{%#]/.test(source) && ![...ancestors, node].some(isUnsafe))
+      }
+
+      if (role !== "key" && /\{[{%#]/.test(source) && ![...ancestors, node].some(isUnsafe)) {
         node.value = new TaggedText(source, placeOf(node));
+      }
+
       return undefined;
     },
   });
+
   return document.toJS() ?? {};
 }

@@ -35,6 +35,7 @@ export async function createAuthority(
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
+
   return { cert: certificate.toString("pem"), key: writeKey(keys.privateKey) };
 }
 

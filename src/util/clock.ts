@@ -31,12 +31,14 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
 /** Calls `run` every `periodMs`. The returned function cancels that. */
 export function every(clock: Clock, periodMs: number, run: () => void): () => void {
   let cancel: (() => void) | undefined;
+
   const wait = () => {
     cancel = clock.after(periodMs, () => {
       run();
       if (cancel) wait();
     });
   };
+
   wait();
   return () => {
     cancel?.();

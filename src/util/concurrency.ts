@@ -5,6 +5,7 @@ export function limitConcurrency(max: number): <T>(work: () => Promise<T>) => Pr
   return async (work) => {
     if (running >= max) await new Promise<void>((resolve) => waiting.push(resolve));
     else running++;
+
     try {
       return await work();
     } finally {
@@ -20,6 +21,7 @@ export function limitConcurrency(max: number): <T>(work: () => Promise<T>) => Pr
 export function limitPerTurn(max: number): () => Promise<void> {
   const waiting: (() => void)[] = [];
   let passed = 0;
+
   // One callback admits them all, so that their writes leave in one system call.
   const nextTurn = (): void => {
     const batch = waiting.splice(0, max);
@@ -27,6 +29,7 @@ export function limitPerTurn(max: number): () => Promise<void> {
     if (passed > 0) setImmediate(nextTurn);
     for (const goOn of batch) goOn();
   };
+
   return async () => {
     if (passed === max) return new Promise((goOn) => waiting.push(goOn));
     if (passed++ === 0) setImmediate(nextTurn);

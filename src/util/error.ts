@@ -33,7 +33,9 @@ export const hasCode = <Code extends string>(
 /** The message of a thrown value, followed by the messages of its causes. */
 export function describeError(error: unknown): string {
   if (!(error instanceof Error)) return maskUrlCredentials(String(error));
+
   const at = error instanceof FlotillaError ? error.at : undefined;
+
   // Many messages already begin with the name of the unit.
   const place = at && !error.message.startsWith(`${at} `) ? `${at}: ` : "";
   const cause = error.cause === undefined ? "" : `: ${describeError(error.cause)}`;

@@ -8,6 +8,7 @@ export const faultsIn = ({ issues }: Pick<ZodError, "issues">): string[] => issu
 /** Describes one fault. The schema's own messages for missing keys, unknown keys and wrong types are for programmers. */
 export function describeFault({ path, message }: ZodError["issues"][number]): string {
   if (message.endsWith("received undefined")) return `${nameKey(path)} is missing`;
+
   const plain = message
     .replace("Unrecognized key:", "unknown key")
     .replace(/^Invalid input: expected (\w+), received (\w+)$/, "expected type $1, but found $2");

@@ -19,7 +19,7 @@ export function expectDistinctFiles(directory: string, names: readonly string[])
   const seen = new Map<string, string>();
   for (const name of new Set(names)) {
     const key = `${identityOf(join(directory, name)) ?? name} ${name.toLowerCase()}`;
-    if (seen.has(key))
+    if (seen.has(key)) {
       throw new FlotillaError(
         "file-names-collide",
         `${name} has overwritten ${seen.get(key)}, because the disk ignores case`,
@@ -28,6 +28,8 @@ export function expectDistinctFiles(directory: string, names: readonly string[])
           hint: "rename one of them, or use a case-sensitive volume",
         },
       );
+    }
+
     seen.set(key, name);
   }
 }

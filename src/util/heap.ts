@@ -12,8 +12,10 @@ let timer: NodeJS.Timeout | undefined;
  */
 export function expectManyBuffers(): void {
   if (timer) return void timer.refresh();
+
   const percent = Math.ceil((100 * HEADROOM_BYTES) / getHeapStatistics().used_heap_size);
   setFlagsFromString(`--heap-growing-percent=${percent}`);
+
   timer = setTimeout(() => {
     timer = undefined;
     setFlagsFromString("--heap-growing-percent=0");

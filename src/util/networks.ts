@@ -11,6 +11,7 @@ function listOf(networks: readonly string[]): BlockList {
     const [base = "", length] = network.split("/");
     list.addSubnet(base, Number(length), familyOf(base));
   }
+
   return list;
 }
 

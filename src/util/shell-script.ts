@@ -15,6 +15,7 @@ function textOf(path: ScriptPath): string {
   const known = texts.get(path);
   if (known !== undefined) return known;
   if (typeof FLOTILLA_SCRIPTS !== "undefined") throw new Error(`src/${path} is not in the bundle`);
+
   const text = readFileSync(new URL(`../${path}`, import.meta.url), "utf8");
   texts.set(path, text);
   return text;

@@ -7,11 +7,14 @@ export function mostSimilar(given: string, known: Iterable<string>): string | un
   let found: string | undefined;
   for (const word of known) {
     if (Math.abs(word.length - given.length) >= least) continue;
+
     const distance = editDistance(given, word);
     if (distance >= least) continue;
+
     least = distance;
     found = word;
   }
+
   return found;
 }
 
@@ -28,8 +31,10 @@ export function editDistance(a: string, b: string): number {
       if (isSwap) choices.push((beforeLast[j - 2] ?? 0) + 1);
       row.push(Math.min(...choices));
     }
+
     beforeLast = last;
     last = row;
   }
+
   return last[b.length] ?? 0;
 }

@@ -15,6 +15,7 @@ const CHUNK_BYTES = 16 * 1024;
 /** Throws "file-too-large" if `bytes` exceeds the limit. */
 function expectSize(path: string, bytes: number, bytesMax: number): void {
   if (bytes <= bytesMax) return;
+
   const limit = bytesMax < 2 ** 20 ? `${bytesMax / 1024} KiB` : `${bytesMax / 2 ** 20} MiB`;
   throw new FlotillaError("file-too-large", `${path} is larger than the limit of ${limit}`, {
     hint: "check the path; keep large files on the machines, or on the storage that the unit mounts",
@@ -28,12 +29,14 @@ export function readBytes(path: string, bytesMax: number): Buffer {
     const stats = fstatSync(file);
     const size = stats.isFile() ? stats.size : 0;
     expectSize(path, size, bytesMax);
+
     // Pipes and devices report no size, so the limit also applies while reading.
     const chunks: Buffer[] = [];
     for (let total = 0; ; ) {
       const chunk = Buffer.allocUnsafe(Math.max(size - total, CHUNK_BYTES));
       const count = readSync(file, chunk);
       if (count === 0) return Buffer.concat(chunks);
+
       total += count;
       expectSize(path, total, bytesMax);
       chunks.push(chunk.subarray(0, count));
@@ -50,6 +53,7 @@ export function readBytes(path: string, bytesMax: number): Buffer {
 export function decodeText(bytes: Uint8Array, path: string): string {
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+
     // English in UTF-16 is valid UTF-8, full of zeros.
     if (!isUtf16(bytes)) return text;
     throw new TypeError("every other byte is zero");
@@ -59,6 +63,7 @@ export function decodeText(bytes: Uint8Array, path: string): string {
       encoding === undefined
         ? "the file is binary; encode it, for example as base64, and decode it in ExecStartPre="
         : `save it as UTF-8, for example with iconv -f ${encoding} -t UTF-8 ${path === STDIN ? "-" : path}`;
+
     const looks = encoding === undefined ? "" : ` (it looks like ${encoding})`;
     throw new FlotillaError("file-not-text", `${path} is not UTF-8 text${looks}`, { hint });
   }
@@ -86,6 +91,7 @@ export async function readStdin(): Promise<string> {
     expectSize(STDIN, total, SETTINGS_BYTES_MAX);
     chunks.push(chunk);
   }
+
   return decodeSettings(Buffer.concat(chunks), STDIN);
 }
 
@@ -118,13 +124,16 @@ function guessEncoding(bytes: Uint8Array): string | undefined {
   const [first, second] = bytes;
   if (first === 0xff && second === 0xfe) return "UTF-16LE";
   if (first === 0xfe && second === 0xff) return "UTF-16BE";
+
   const start = bytes.subarray(0, 4_096);
   const zerosAt = (parity: number) => start.filter((byte, at) => byte === 0 && at % 2 === parity).length;
   const [even, odd] = [zerosAt(0), zerosAt(1)];
+
   if (even + odd > 0) {
     if (odd > start.length / 4 && even === 0) return "UTF-16LE";
     return even > start.length / 4 && odd === 0 ? "UTF-16BE" : undefined;
   }
+
   const isControl = (byte: number) => byte < 0x20 && ![0x09, 0x0a, 0x0c, 0x0d, 0x1b].includes(byte);
   if (start.some(isControl)) return undefined;
   return bytes.some((byte) => byte >= 0x80 && byte < 0xa0) ? "WINDOWS-1252" : "ISO-8859-1";

@@ -18,9 +18,11 @@ export function parseToml(text: string): Record<string, unknown> {
     return parse(text);
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
+
     error.message = error.message.replace(headersTable.test(text) ? anyValue : secretValue, "$1 ***");
     const [found] = lookalike.exec(text.split("\n")[error.line - 1]?.slice(error.column - 1) ?? "") ?? [];
     if (found === undefined) throw error;
+
     error.message = `${describeLookalike(found)}. ${error.message}`;
     throw error;
   }

@@ -30,6 +30,7 @@ export function parseYamlDocument(text: string, options: Options): Parsed {
 
 function parseStrictly(text: string, options: Options): Parsed {
   const lineCounter = new LineCounter();
+
   // The library would quote the source in its errors, and takes quadratic time to find duplicate keys.
   const document = parseDocument(text, { ...options, lineCounter, prettyErrors: false, uniqueKeys: false });
   return { document, lineCounter };
@@ -41,11 +42,13 @@ function leadingValue(text: string): string {
   for (const token of new Lexer().lex(text)) {
     // The lexer also emits markers that are not in the text.
     if (!text.startsWith(token, length)) continue;
+
     length += token.length;
     if (token === "[" || token === "{") depth++;
     if (token === "]" || token === "}") depth--;
     if (depth === 0) return text.slice(0, length);
   }
+
   return "";
 }
 
@@ -63,6 +66,7 @@ function parseLeniently(
   const { document, lineCounter } = parsed;
   const [error] = document.errors;
   if (!error) return parsed;
+
   let start = text.length;
   visit(document, {
     Value: (_, node) => {
@@ -71,10 +75,12 @@ function parseLeniently(
       return visit.SKIP;
     },
   });
+
   const lines = start > done ? leadingValue(text.slice(start)).split("\n") : [];
   const { col } = lineCounter.linePos(start);
   const left = room - text.length - lines.length * col;
   if (lines.length < 2 || left < 0) return undefined;
+
   const next =
     text.slice(0, start) + lines.join(`\n${" ".repeat(col)}`) + text.slice(start + lines.join("\n").length);
   return parseLeniently(next, options, parseStrictly(next, options), start, left);

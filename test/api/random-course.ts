@@ -2,6 +2,7 @@ import type { Leading } from "../core/leader/leading.ts";
 import { createRandom } from "../tools/sim/clock.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
+
 const texts: Readonly<Record<string, string>> = {
   "plain.service": service,
   "redis.service": "[Unit]\nRequiresMountsFor=/srv/d\n[Service]\nExecStart=/bin/redis\n",
@@ -32,6 +33,7 @@ export function createRandomCourse({ requests, machines }: Leading, seed: number
   const random = (below: number) => Math.floor(chance() * below);
   const pick = <T>(from: readonly T[]): T => from[random(from.length)] as T;
   let key = 0;
+
   const steps: Record<string, () => unknown> = {
     submit: () => {
       const name = pick(units);
@@ -50,11 +52,13 @@ export function createRandomCourse({ requests, machines }: Leading, seed: number
     drain: () => requests.setDrained(pick(["m1", "m2"]), random(2) === 0, `k${++key}`),
     lose: () => (key > 30 && random(6) === 0 ? machines["m3"]?.link.close() : undefined),
   };
+
   return {
     units,
     random,
     next: () => {
       const what = pick(Object.keys(steps));
+
       // Much of it is refused, as it should be: what a person asks for is not always possible.
       void Promise.resolve(steps[what]?.()).catch(() => {});
       return what;

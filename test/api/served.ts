@@ -24,6 +24,7 @@ export interface Answer {
   // biome-ignore lint/suspicious/noExplicitAny: tests look into answers of every shape
   readonly json: any;
 }
+
 export interface Asked {
   readonly body?: unknown;
   /** Sent as it is, instead of `body`. */
@@ -59,13 +60,16 @@ export async function served(
 ): Promise<ServedCluster> {
   const cluster = await leading(...machines);
   const logged: string[] = [];
+
   const log: Log = (severity, message, fields) =>
     void logged.push(`${severity} ${message} ${JSON.stringify(fields ?? {})}`);
+
   const { leader, requests, consensus } = cluster;
   const machineRequests = { backup, transfer } as MachineRequests;
   const { replica } = cluster;
   const leadingNow = () => ({ leader, requests, consensus, machineRequests });
   const metrics = createMetrics({ consensus, replica, leading: leadingNow });
+
   const local = {
     consensus,
     replica,
@@ -76,6 +80,7 @@ export async function served(
     watchLeader: () => Promise.reject(new Error("no other member")),
     ...(page ? { page } : {}),
   };
+
   const all: readonly Route[] = [...routes, ...localRoutes(local, routes)];
   const handle = createRequestHandler(
     {
@@ -93,10 +98,12 @@ export async function served(
     all,
     staleRoutes(local),
   );
+
   const server = http.createServer((request, response) => handle(request, response, "socket"));
   const directory = mkdtempSync(join(tmpdir(), "flotilla-api-"));
   const socket = join(directory, "api.sock");
   await once(server.listen(socket), "listening");
+
   return {
     ...cluster,
     socket,
@@ -132,17 +139,20 @@ export function ask(
         ...headers,
       },
     });
+
     request.on("error", reject);
     request.on("response", (response) => {
       let text = "";
       response.setEncoding("utf8").on("data", (chunk) => (text += chunk));
       response.on("error", reject);
+
       response.on("end", () => {
         const { statusCode: status = 0, headers } = response;
         const isJson = headers["content-type"]?.startsWith("application/json") && text !== "";
         resolve({ status, headers, text, json: isJson ? JSON.parse(text) : undefined });
       });
     });
+
     request.end(raw);
   });
 }

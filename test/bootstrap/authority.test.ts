@@ -20,8 +20,10 @@ async function shake(ca: Issued, serverSide: Issued, clientSide: Issued): Promis
     socket.on("error", () => {});
     socket.end(`${socket.authorized} ${socket.getPeerCertificate().subject.CN}`);
   });
+
   server.on("tlsClientError", () => {});
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   const { port } = server.address() as AddressInfo;
   const client = connect({ ...trust, ...clientSide, port, host: "127.0.0.1" });
   try {
@@ -42,9 +44,11 @@ test("node:tls takes them, both ways, by address", async () => {
     await ensureCertificate(authority, member, undefined, new Date()),
     await ensureCertificate(authority, operator, undefined, new Date()),
   ];
+
   const ca = await ensureAuthority("harbour", undefined, new Date());
   assert.is(await shake(authority, server, client), "m1: true the operator");
   assert.is(await shake(authority, server, server), "m1: true m1");
+
   const elsewhere = await ensureCertificate(
     authority,
     { ...member, address: "192.0.2.1" },
@@ -52,7 +56,9 @@ test("node:tls takes them, both ways, by address", async () => {
     new Date(),
   );
   assert.is(await shake(authority, elsewhere, client), "ERR_TLS_CERT_ALTNAME_INVALID");
+
   const stranger = await ensureCertificate(ca, operator, undefined, new Date());
+
   // In TLS 1.3 the client learns of it only after its own handshake.
   assert.match(await shake(authority, server, stranger), /ERR_SSL|ECONNRESET|^m1: $/);
 });
@@ -64,8 +70,10 @@ test("a client's certificate serves nobody", async () => {
 
 test("a good one is kept; another name or address, another CA, or an end in sight make a new one", async () => {
   const issued = await ensureCertificate(authority, member, undefined, now);
+
   const again = (subject: typeof member, ca = authority, at = now) =>
     ensureCertificate(ca, subject, issued, at);
+
   assert.is(await again(member), issued);
   assert.is(await again(member, authority, later(6)), issued);
   assert.is.not(await again(member, authority, later(7)), issued);
@@ -89,6 +97,7 @@ test("a member's certificate also names its public address", async () => {
 test("a renewed CA keeps its key, so what it signed before stays good", async () => {
   const issued = await ensureCertificate(authority, member, undefined, now);
   assert.is(await ensureAuthority("harbour", authority, later(13)), authority);
+
   const renewed = await ensureAuthority("harbour", authority, later(14));
   assert.is.not(renewed.cert, authority.cert);
   assert.ok(new X509Certificate(issued.cert).verify(new X509Certificate(renewed.cert).publicKey));

@@ -5,12 +5,14 @@ import { type AuthorizedKey, authorize, keyComment } from "../../src/bootstrap/m
 
 const keyText = fc.stringMatching(/^[A-Za-z0-9+/]{8,20}$/).map((base64) => `ssh-ed25519 AAAA${base64}`);
 const member = fc.stringMatching(/^[a-z][a-z0-9.-]{0,6}$/);
+
 const keys: fc.Arbitrary<AuthorizedKey[]> = fc
   .uniqueArray(fc.record({ key: keyText, comment: member.map((name) => keyComment("harbour", name)) }), {
     selector: ({ comment }) => comment,
     maxLength: 5,
   })
   .map((list) => [...list]);
+
 const foreignLine = fc.oneof(
   fc.constant(""),
   fc.constant("# flotilla harbour m1"),
@@ -18,6 +20,7 @@ const foreignLine = fc.oneof(
   keyText.map((key) => `from="10.0.0.0/8",command="echo flotilla" ${key} backup`),
   keyText.map((key) => `${key} flotilla otherharbour m1`),
 );
+
 const foreignText = fc
   .tuple(fc.array(foreignLine, { maxLength: 6 }), fc.boolean())
   .map(([lines, isEnded]) => lines.join("\n") + (isEnded && lines.length > 0 ? "\n" : ""));
@@ -26,8 +29,10 @@ test("every key is there once, and once more changes nothing", () => {
   void fc.assert(
     fc.property(foreignText, keys, (text, wanted) => {
       const once = authorize(text, wanted);
-      for (const { key, comment } of wanted)
+      for (const { key, comment } of wanted) {
         assert.is(once.split("\n").filter((line) => line === `${key} ${comment}`).length, 1);
+      }
+
       assert.is(authorize(once, wanted), once);
     }),
   );

@@ -13,6 +13,7 @@ async function warningsFor(listUnits: () => object[]): Promise<string> {
 const service =
   (line: string, more = {}) =>
   () => [{ name: "a.service", isExclusive: true, text: `[Service]\nExecStart=/bin/a\n${line}\n`, ...more }];
+
 const chained = "ExecStartPre=/bin/true ; -/usr/bin/podman run --rm localhost/none";
 
 test("an upgrade warns of a container or a stop command after a semicolon", async () => {
@@ -38,6 +39,7 @@ test("a cluster that does not answer is reported, and can still be upgraded", as
   const fail = () => {
     throw new Error("no leader");
   };
+
   assert.match(await warningsFor(fail), /^cannot check .*no leader/);
 });
 

@@ -17,14 +17,17 @@ import { standardLease } from "../../src/core/lease/tolerance.ts";
 import { describeError } from "../../src/util/error.ts";
 
 const read = (text: string) => parseClusterFile(parseWithLease(text), "cluster.toml");
+
 const fault = (text: string): string => {
   try {
     read(text);
   } catch (error) {
     return describeError(error);
   }
+
   throw new Error("it was accepted");
 };
+
 const one = '[[machine]]\naddress = "192.0.2.1"\nmember = true\n';
 
 test("defaults", () => {
@@ -69,8 +72,10 @@ test("a fault has its line: a key that is missing, where it belongs", () => {
     } catch (error) {
       return describeError(error);
     }
+
     throw new Error("it was accepted");
   };
+
   assert.is(faultIn(one), "cluster.toml: line 1: name is missing");
   assert.is(
     faultIn(`name = "h"\n${one}\n[[machine]]\nname = "w1"\n\n[[machine]]\naddress = "b"\nport = 0\n`),
@@ -82,6 +87,7 @@ test("a fault has its line: a key that is missing, where it belongs", () => {
 test("an IPv6 address is the same however it is written", () => {
   const addressOf = (address: string) =>
     read(`name = "h"\n${one.replace("192.0.2.1", address)}`).machines[0]?.address;
+
   assert.is(addressOf("2001:0DB8:0:0::1"), "2001:db8::1");
   assert.is(addressOf("2001:db8::1"), "2001:db8::1");
 });
@@ -113,14 +119,17 @@ test("a lease that a script adds to a generated file overrides the generated one
       file.replace("[ssh]", "lease.ttl_ms = 5000\n[ssh]"),
       file.replace("[ssh]", "[lease]\nttl_ms = 5000\n[ssh]"),
       file.replace("ttl_ms = 9000", "ttl_ms = 5000"),
-    ])
+    ]) {
       assert.equal(read(text).lease, { ttlMs: 5000, graceMs: 1500 }, text);
+    }
+
     const delayed = read(`${file}[lease]\nfailover_delay = "5s"\n`);
     assert.equal(delayed.lease, { ttlMs: 9000, graceMs: 1500, failoverDelayMs: 5000 });
     assert.match(fault(`${file}[lease]\n[lease]\n`), "redefine");
     assert.match(fault(`lease = 5\n${file}`), "lease");
     assert.match(fault(`${file}lease.ttl_ms = 1\n[lease]\n`), 'unknown key "lease"');
   }
+
   const wrong = `${fromInit}[lease]\nttl_ms = "x"`;
   assert.throws(() => parseClusterFile(parseWithLease(wrong), "f", wrong), /line 14: lease.ttl_ms/);
 });
@@ -134,6 +143,7 @@ test("with every key of the example switched on it is accepted, but for the samp
     fault(all),
     "cluster.toml: machine[3].host_key: must be an SSH public key, such as ssh-ed25519 AAAA...",
   );
+
   const { lease, api } = read(all.replace(/^host_key.*$/m, ""));
   assert.equal(lease, { ttlMs: 2400, graceMs: 500, failoverDelayMs: 30_000 });
   assert.equal(api, { rate: 500, connections: 1000, http_port: 7402 });
@@ -149,6 +159,7 @@ test("a fencing device is an agent or a command, with its secrets in files", () 
     kind: "command",
     line: "pdu $1 7",
   });
+
   const faultOf = (fence: string) => fault(`name = "h"\n${one}fence = ${fence}\n`);
   assert.match(faultOf("{}"), "machine[0].fence: must set exactly one of agent and command");
   assert.match(faultOf('{ agent = "rm" }'), "machine[0].fence.run.name: must be the name of a fence agent");
@@ -158,6 +169,7 @@ test("a fencing device is an agent or a command, with its secrets in files", () 
 test("the secrets of a device are read from beside cluster.toml", () => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-fence-"));
   writeFileSync(join(directory, "password"), "tide\n");
+
   const run = { kind: "agent", name: "fence_x" } as const;
   const listed = { run, settings: {}, secrets: { password: "@password" }, delayMs: 0 };
   assert.equal(readDevice(listed, directory).secrets, { password: "tide" });
@@ -165,6 +177,7 @@ test("the secrets of a device are read from beside cluster.toml", () => {
     () => readDevice({ ...listed, secrets: { password: "@no" } }, directory),
     /cannot read the secret file/,
   );
+
   rmSync(directory, { recursive: true });
   assert.is(isOtherFence(listed, { ...listed, secrets: ["password"] }), false);
   assert.is(isOtherFence(listed, { ...listed, secrets: ["password"], delayMs: 1 }), true);
@@ -175,11 +188,16 @@ test("a pool is a file of some size or a device, for all machines or for one", (
   const file = read(`name = "h"\npool = { size = "1.5G" }\n${one}pool = { device = "/dev/sdb" }\n`);
   assert.equal(file.pool, { kind: "file", bytes: 1536 * 2 ** 20 });
   assert.equal(file.machines[0]?.pool, { kind: "device", path: "/dev/sdb" });
+
   const faultOf = (pool: string) => fault(`name = "h"\npool = ${pool}\n${one}`);
-  for (const pool of ["{}", '{ size = "1G", device = "/dev/sdb" }'])
+  for (const pool of ["{}", '{ size = "1G", device = "/dev/sdb" }']) {
     assert.match(faultOf(pool), "pool: must set exactly one of size and device");
-  for (const size of ['"20"', '"20GB"', '"-1G"', '"511M"', "20"])
+  }
+
+  for (const size of ['"20"', '"20GB"', '"-1G"', '"511M"', "20"]) {
     assert.match(faultOf(`{ size = ${size} }`), 'pool.size: must be a size of at least 512M, such as "20G"');
+  }
+
   assert.match(faultOf('{ device = "sdb" }'), "pool.device: must be the path of a block device");
 });
 
@@ -207,6 +225,7 @@ test("errors name the file and the key", () => {
       'machine.address: a member requires an IP address, but "db.example" is a host name',
     ],
   ];
+
   for (const [text, message] of cases) assert.is(fault(text), `cluster.toml: ${message}`);
 });
 
@@ -223,19 +242,23 @@ test("the operator may reach a machine at another address, and through a jump ho
   const file = read(`name = "h"\n[ssh]\njump = "ops@gate:2222"\n${one}public_address = "m1.example"\n`);
   assert.equal([file.jump, file.machines.map(operatorAddress)], ["ops@gate:2222", ["m1.example"]]);
   assert.is(read(`name = "h"\n${one}public_address = "192.0.2.1"\n`).machines[0].publicAddress, undefined);
-  for (const jump of ["a,b", "-oProxyCommand=x", ""])
+
+  for (const jump of ["a,b", "-oProxyCommand=x", ""]) {
     assert.match(fault(`name = "h"\n[ssh]\njump = "${jump}"\n${one}`), "ssh.jump: must be one host");
+  }
 });
 
 test("the SSH key is relative to the file, and absolute afterwards", () => {
   const keyOf = (identity) =>
     parseClusterFile(parse(`name = "h"\n[ssh]\nidentity = "${identity}"\n${one}`), "/site/cluster.toml")
       .identityFile;
+
   assert.equal(["keys/id", "/keys/id", "~/id"].map(keyOf), [
     "/site/keys/id",
     "/keys/id",
     join(homedir(), "id"),
   ]);
+
   // As in release 0.5.0, a file that only the current directory has is found.
   assert.is(keyOf("package.json"), join(process.cwd(), "package.json"));
 });

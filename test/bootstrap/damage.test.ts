@@ -10,6 +10,7 @@ const cwd = mkdtempSync(`${tmpdir()}/flotilla-damage-`);
 test.after(() => rmSync(cwd, { recursive: true }));
 
 const script = (name: string, values = {}) => shellScript(`bootstrap/scripts/${name}.sh`, values);
+
 function succeeds(text: string, input?: Buffer): boolean {
   const program = withDurableWrites(`export LC_ALL=C\n${script("damage")}\n${text}`);
   return spawnSync("sh", ["-ec", program], { cwd, input }).status === 0;
@@ -27,6 +28,7 @@ test("a changed Node or command is damaged even if it still runs", () => {
   const install = `set -- ./node "$(sha256sum </bin/true | cut -c1-64)"; gzip </bin/true | (${script("install-node")})`;
   const link = script("switch-release", { RELEASES: cwd, FIND_PREFIX: "prefix=.", OWN_NODE: "./node" });
   assert.ok(succeeds(`${install}; set -- .; ${link}`));
+
   for (const [file, check] of [
     ["node", "is_node_intact ./node"],
     ["bin/flotillactl", `is_command_intact bin/flotillactl '${cwd}/current' ./node`],

@@ -23,6 +23,7 @@ function obstacleOf({
     "systemd-detect-virt": `#!/bin/sh\n${isContainer}`,
     systemctl: `#!/bin/sh\n${isActive}`,
   };
+
   for (const [name, text] of Object.entries(files)) {
     writeFileSync(`${root}/${name}`, `${text}\n`, { mode: 0o755 });
   }
@@ -31,6 +32,7 @@ function obstacleOf({
     .replace(EARLYOOM_DROP_IN, `${root}/drop-in`)
     .replace("/sys/module/zfs", `${root}/zfs`);
   const env = { PATH: `${root}:${process.env["PATH"]}`, FLOTILLA_PROC_ROOT: root };
+
   return execFileSync("sh", ["-c", script], { env, encoding: "utf8" }).trim();
 }
 

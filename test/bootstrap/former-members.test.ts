@@ -4,18 +4,22 @@ import { formerMembers } from "../../src/bootstrap/former-members.ts";
 import type { Site } from "../../src/bootstrap/survey.ts";
 
 const cluster = "c1";
+
 const site = (isMember: boolean, survey: Partial<Site["survey"]>): Site =>
   ({ machine: { isMember }, survey: { isActive: false, isEnabled: false, ...survey } }) as Site;
+
 const isRetired = (one: Site) => formerMembers([one], cluster, [{ id: "w1.1" }]).length === 1;
 
 test("a flotillad that is no member any more is retired where only units are to run", () => {
   const identity = { cluster, id: "w2.2" };
+
   // As it is between two starts.
   assert.ok(isRetired(site(false, { identity, isEnabled: true })));
   assert.ok(isRetired(site(false, { identity, isActive: true })));
   assert.ok(isRetired(site(false, { isEnabled: true })), "it never became one");
   assert.not(isRetired(site(false, { identity })), "it is stopped already");
   assert.not(isRetired(site(true, { identity, isEnabled: true })), "it is listed as one");
+
   const others = [
     { cluster, id: "w1.1" },
     { cluster: "c2", id: "w2.2" },

@@ -21,12 +21,15 @@ function scene({
 } = {}) {
   let [nowMs, leader] = [0, "a"];
   const transfers: string[] = [];
+
   const after = (ms, run) => {
     nowMs += ms;
     run();
   };
+
   const clock = { now: () => nowMs, wall: Date.now, after };
   const run = { clock, patienceMs, signal: new AbortController().signal, report: createReport(() => {}, 0) };
+
   const members = () =>
     [{ id: "a" }, { id: "b", ...b }, { id: "c" }].map((one) => ({
       status: "up",
@@ -36,6 +39,7 @@ function scene({
       role: one.id === leader ? "leader" : "follower",
       ...one,
     }));
+
   const client = {
     units: async () => ({ units: [] }),
     machines: async () => ({
@@ -48,13 +52,16 @@ function scene({
         if (!route.startsWith("GET")) transfers.push(request ? `hold ${request.body.durationMs}` : "end");
         return { isOn: isInMaintenance };
       }
+
       if (route.startsWith("GET")) return { members: members(), events, ttlMs };
+
       const { id } = request.path;
       transfers.push(id);
       if (!failing.includes(id) || isLate) leader = id;
       if (failing.includes(id)) throw new FlotillaError("transfer-failed", "too slow");
     },
   };
+
   return {
     handOver: () =>
       handOver(run, { client, ready: new Set(["m1"]) }, "a", members().slice(1)).then(
@@ -71,8 +78,10 @@ test("a slow handover causes no second one, and gets more time with a long lease
     "not ready after 8 s",
     "no response for 800 ms",
     "opening exec: timed out after 5000 ms",
-  ])
+  ]) {
     assert.is(await scene({ readyS: 50, statusReason }).handOver(), "b timed-out");
+  }
+
   assert.is(await scene({ readyS: 50, patienceMs: 20_000 }).handOver(), "b");
   assert.is(await scene({ failing: "b", isLate: true }).handOver(), "b");
 });
@@ -94,6 +103,7 @@ test("a leader before 0.8.0 hands over in maintenance mode, unless the leases ar
   assert.is(await scene({ format: 12 }).handOver(), "hold 32000,b,end");
   assert.is(await scene({ format: 12, ttlMs: 2_400 }).handOver(), "b");
   assert.is(await scene({ format: 12, isInMaintenance: true }).handOver(), "b");
+
   const machine = { maintenance: { isConfirmed: false } };
   assert.is(await scene({ format: 12, machine }).handOver(), "hold 32000 timed-out");
 });
@@ -102,12 +112,14 @@ test("a member is not restarted if the quorum would depend on members that have 
   const restart = (names: string, failed: string) => {
     const run = { clock: { now: () => 0 }, report: createReport(() => {}, 0) };
     for (const name of failed) run.report.fail(name, { message: "timed out" });
+
     const members = [...names].map((name) => ({ id: `${name}.1`, isVoter: true, status: "up" }));
     return untilQuorum(run, { client: { call: async () => ({ members }) } }, "a.1").then(
       () => "allowed",
       ({ message }) => message,
     );
   };
+
   assert.match(await restart("abc", "bc"), "would depend on b, c");
   assert.match(await restart("abc", "c"), "would depend on c");
   assert.is(await restart("abc", "w"), "allowed");
@@ -119,6 +131,7 @@ test("an upgrade warns of present and recent instability", async () => {
   assert.is(await scene(suspected(60)).warning(), undefined);
   assert.match(await scene(suspected(3)).warning(), "lost contact with a machine once");
   assert.match(await scene({ b: { status: "down" } }).warning(), "member b is down");
+
   const lateRenewal = { afterMs: 1_900, ttlMs: 2_400, suggestedTtlMs: 6_000 };
   assert.match(
     await scene({ machine: { lateRenewal } }).warning(),

@@ -13,11 +13,13 @@ test("the key of the command line comes first, then that of the cluster file, el
       writeFileSync(join(directory, name), name);
       return join(directory, name);
     };
+
     const [given, listed] = [fileOf("given"), fileOf("listed")];
     const env = { SSH_AUTH_SOCK: "/agent" };
     const keyOf = (privateKey: string) => ({ kind: "key", privateKey });
     assert.equal(operatorIdentities({ given, listed }, env), [keyOf("given"), keyOf("listed")]);
     assert.equal(operatorIdentities({ given: undefined, listed }, env), [keyOf("listed")]);
+
     const agent = { kind: "agent", socket: "/agent" };
     assert.equal(operatorIdentities({ given, listed: undefined }, env).slice(0, 2), [keyOf("given"), agent]);
   } finally {
@@ -31,6 +33,7 @@ test("a key with a passphrase is left to the agent; without one the error says h
     const sealing = { passphrase: "secret", cipher: "aes256-ctr", rounds: 4 };
     const listed = join(directory, "sealed");
     writeFileSync(listed, ssh2.utils.generateKeyPairSync("ed25519", sealing).private);
+
     const keys = { given: undefined, listed };
     assert.equal(operatorIdentities(keys, { SSH_AUTH_SOCK: "/agent" }), [
       { kind: "agent", socket: "/agent" },

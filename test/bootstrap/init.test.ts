@@ -75,8 +75,10 @@ test("the cluster uses a network that the machines share, and a private one if t
     ["forwarded ports", "192.168.56.2", "reached-at 10.0.2.15", "address 192.168.56.#/24 eth1"],
     ["loopback", "10.0.0.2", "reached-at 127.0.1.#", "address 10.0.0.#/24 eth0"],
     ["IPv6", "2001:db8::2", "reached-at 2001:db8::#"],
-  ] as const)
+  ] as const) {
     assert.is(draftMachines(machinesOf(3, "host#", ...lines))[1]?.address, second, why);
+  }
+
   assert.throws(() => draftMachines(machinesOf(2, "host#", "reached-at 10.0.2.15")), /distinct IP address/);
 });
 
@@ -87,8 +89,11 @@ test("a private network counts if each machine has a /32 and a route to the othe
   *default) echo 'default via 172.31.1.1 dev eth0' ;;
   *"match 10.0.0.$N dev eth1") echo '10.0.0.0/16 via 10.0.0.1 proto dhcp' ;;
   esac`;
-  for (const [name, text] of Object.entries({ ip, podman: "", systemctl: "exit 3" }))
+
+  for (const [name, text] of Object.entries({ ip, podman: "", systemctl: "exit 3" })) {
     writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  }
+
   const machines = ["2", "3"].map((N) => {
     const env = { N, PATH: `${bin}:/usr/bin:/bin`, SSH_CONNECTION: `198.51.100.1 50000 192.0.2.${N} 22` };
     const script = shellScript("bootstrap/scripts/describe.sh");
@@ -103,6 +108,7 @@ test("a private network counts if each machine has a /32 and a route to the othe
 
 testUnless(missing("ssh-keygen"))("a failed login names what the operator can change", async () => {
   const server = await sshServer();
+
   const hintOf = async (key: string, jump?: Run["jump"]) => {
     const machine = [{ address: "127.0.0.1", port: server.port, member: true, host_key: server.hostKey }];
     const report = createReport(() => {}, 0);
@@ -117,10 +123,13 @@ testUnless(missing("ssh-keygen"))("a failed login names what the operator can ch
     assert.is(await inspectForDraft(run as Run, composeApplication), undefined);
     return report.failures[0]?.hint ?? "";
   };
+
   try {
     assert.match(await hintOf("host"), /USER@HOST.*--ssh-identity-file.*ssh-agent.*AllowUsers/);
+
     // Like root on a cloud image, the server admits the key and runs no command.
     assert.match(await hintOf("id_ed25519"), "USER@HOST");
+
     const dial = async () =>
       new Duplex({
         read() {
@@ -128,6 +137,7 @@ testUnless(missing("ssh-keygen"))("a failed login names what the operator can ch
         },
         write: () => {},
       });
+
     assert.match(await hintOf("id_ed25519", { dial, proxyCommand: "" }), "check that gate reaches port");
   } finally {
     server.end();
@@ -150,10 +160,13 @@ test("the example admits clients from every network that init takes for private"
 test("up to three machines are members, and names are distinct", () => {
   const membersOf = (count: number) => draftMachines(onLan(count)).filter(({ isMember }) => isMember).length;
   assert.equal([1, 2, 3, 4, 9].map(membersOf), [1, 2, 3, 3, 3]);
+
   const namesOf = (hostName: string) =>
     draftMachines(onLan(2, `host-name ${hostName}`)).map(({ name }) => name);
+
   assert.equal(namesOf("web#.example.org"), ["web1", "web2"]);
   for (const useless of ["debian", "10.0.0.#", "a+#"]) assert.equal(namesOf(useless), ["m1", "m2"]);
+
   assert.equal(["harbour", "_my shop.v2", "港", ""].map(clusterNameOf), [
     "harbour",
     "my-shop-v2",
@@ -186,6 +199,7 @@ test("bootstrap reads from the cluster file what init has found", () => {
     pool: { size: "8G", reason: null },
     packagesOf: (machine) => packagesOn(exampleApplication(), machine),
   });
+
   const file = parseClusterFile(parseToml(text), "cluster.toml");
   assert.equal(file.pool, { kind: "file", bytes: 8 * 2 ** 30 });
   assert.equal([file.memory_reserve, file.earlyoom], ["320M", true]);
@@ -212,6 +226,7 @@ test("bootstrap reads from the cluster file what init has found", () => {
 
 const disk = (sizeGib: number, freeGib: number, type = "ext4"): string =>
   `disk ${type} ${sizeGib * 2 ** 30} ${freeGib * 2 ** 30}`;
+
 const poolOf = (...outputs: string[]) =>
   choosePool(outputs.map((output, index) => ({ ...parseDescription(output), name: `m${index + 1}` })));
 
@@ -227,19 +242,23 @@ test("one small disk among three or more makes a witness", () => {
     const found = freeGib.map((free, index) => onLan(index + 1, disk(free + 2, free))[index]);
     const machines = draftMachines(found);
     const text = formatClusterFile({ name: "a", machines, pool: { size: "8G" }, packagesOf: () => [] });
+
     return parseClusterFile(parseToml(text), "cluster.toml")
       .machines.map(({ isWitness, isMember }) => (isWitness ? "witness" : isMember ? "member" : "worker"))
       .join(" ");
   };
+
   assert.is(rolesOf(5, 75, 75), "witness member member");
   assert.is(rolesOf(75, 75, 75, 5), "member member worker witness");
+
   for (const free of [
     [75, 5],
     [75, 5, 5],
     [8, 8, 6],
     [75, 75, 20],
-  ])
+  ]) {
     assert.not.match(rolesOf(...free), "witness");
+  }
 });
 
 test("a witness is a member without a pool, and needs other machines", () => {
@@ -274,6 +293,7 @@ test("if one machine cannot have a pool, none gets one, and the cluster file say
     assert.match(text, reason);
     assert.is(parseClusterFile(parseToml(text), "cluster.toml").pool, undefined);
   }
+
   assert.is(poolOf(disk(80, 75, "btrfs")).reason, "/var/lib is on btrfs already");
 });
 
@@ -282,6 +302,7 @@ test("a machine that cannot run the application draws a warning", () => {
     warningsOn(composeApplication, parseDescription(lines.join("\n")))
       .map(({ message }) => message)
       .join();
+
   const apt = "package-manager apt-get";
   assert.is(warningsOf(apt, "system debian 13", "podman 5.4.2+ds1-2"), "");
   assert.is(warningsOf(apt, "system debian 13", "podman (none)"), "");
@@ -297,18 +318,22 @@ test("a machine that cannot run the application draws a warning", () => {
 test("Podman 4 gets the packages for its networks", () => {
   const on = (system: string) =>
     packagesOn(composeApplication, parseDescription(`package-manager apt-get\nsystem ${system}`));
+
   assert.equal(on("ubuntu 24.04"), [...on("debian 13"), "netavark", "iptables"]);
 });
 
 testUnless(missing("git"))("the password is new, private, and ignored by git", () => {
   const [directory, other] = [newDirectory(), newDirectory()];
   for (const one of [directory, other]) createFiles(one, exampleApplication().files);
+
   const secretIn = (one: string) => readFileSync(join(one, "app/store.env"), "utf8");
   assert.match(secretIn(directory), /^REDISCLI_AUTH=\w{48}\n$/);
   assert.is.not(secretIn(directory), secretIn(other));
   assert.is(statSync(join(directory, "app/store.env")).mode & 0o777, 0o600);
+
   const git = (...args: string[]) =>
     execFileSync("git", args, { cwd: directory, encoding: "utf8", stdio: "pipe" });
+
   git("init");
   assert.is(git("ls-files", "--others", "--exclude-standard"), "app/.gitignore\napp/store.service\n");
 });
@@ -322,10 +347,12 @@ test("Compose files count one level down, unless the directory has its own", () 
     "a/b/compose.yaml",
     "c",
   ];
+
   createFiles(
     directory,
     paths.map((path) => ({ path, text: "" })),
   );
+
   assert.equal(findComposeFiles(directory), ["shop/compose.yaml", "wiki/docker-compose.yml"]);
   writeFileSync(join(directory, "compose.yaml"), "");
   assert.equal(findComposeFiles(directory), ["compose.yaml"]);
@@ -335,11 +362,13 @@ test("Compose files count one level down, unless the directory has its own", () 
 function choiceFor(files: Readonly<Record<string, string>>) {
   const before = process.cwd();
   process.chdir(newDirectory());
+
   try {
     createFiles(
       ".",
       Object.entries(files).map(([path, text]) => ({ path, text })),
     );
+
     const proxy = planProxy(".", findComposeFiles("."));
     const { files: created, packages, directories } = chooseApplication(findComposeFiles("."), proxy, false);
     return { ...proxy, directories, created: created.map(({ path }) => path), packages: packages["apt-get"] };
@@ -355,14 +384,19 @@ test("a project with routes gets a proxy, unless there is one", () => {
     "compose.yaml": `${plainProject}    x-flotilla: { routes: [$SITE, $SITE/api, "http://b.test"], port: 80 }\n`,
     ".env": "SITE=A.test\n",
   };
+
   const { hosts, created, packages } = choiceFor(project);
   assert.equal([hosts, created, packages.at(-1)], [["a.test", "b.test"], ["flotilla.toml"], "caddy"]);
+
   const own = choiceFor({ ...project, "proxy/flotilla.toml": '[[render]]\ntemplate = "caddy.service"\n' });
   assert.equal([own.created, own.notes], [[], []]);
+
   const taken = choiceFor({ ...project, "flotilla.toml": "" });
   assert.equal([taken.created, taken.notes.length], [[], 1]);
-  for (const text of [plainProject, "services: [", ""])
+
+  for (const text of [plainProject, "services: [", ""]) {
     assert.not.ok(choiceFor({ "compose.yaml": text }).packages.includes("caddy"));
+  }
 });
 
 test("beside a project in a subdirectory, the example is written if its name is free", () => {
@@ -375,6 +409,7 @@ test("beside a project in a subdirectory, the example is written if its name is 
 test("DNS records have the addresses that visitors can reach", () => {
   const printed = (host: string, ...lines: string[]) =>
     explainRecords(dnsRecords(["a.test", "192.0.2.9"], machinesOf(1, host, ...lines))).slice(2);
+
   assert.equal(printed("192.0.2.#", "reached-at 10.0.0.#"), ["  a.test. 60 IN A 192.0.2.1"]);
   assert.equal(printed("10.0.0.#", "address 192.0.2.#/24 eth0", "address 2001:db8::#/64 eth0"), [
     "  a.test. 60 IN A 192.0.2.1",
@@ -386,6 +421,7 @@ test("DNS records have the addresses that visitors can reach", () => {
 test("the updater's entry is ready for use when its comment signs are removed", async () => {
   const file = { path: "flotilla.toml", text: proxySettings };
   const plan = { hosts: ["a.test", "192.0.2.9"], files: [file], notes: [] };
+
   const settingsFor = (host: string, address: string) => {
     const machines = machinesOf(1, host).map((machine) => ({ ...machine, address }));
     const { text } = withUpdater(file, plan, machines);
@@ -406,6 +442,7 @@ test("Alma and Rocky get packages that they have", () => {
   const [nine, ten] = ["rocky 9.4", "almalinux 10.0"].map((system) =>
     parseDescription(`package-manager dnf\nsystem ${system}`),
   );
+
   const example = exampleApplication();
   assert.equal([packagesOn(example, nine)[0], packagesOn(example, ten)[0]], ["redis", "valkey"]);
   assert.match(
@@ -425,6 +462,7 @@ test("the lease grows with a round trip beyond 200 ms", () => {
 test("if one file exists, it is kept and no other is left", () => {
   const directory = newDirectory();
   writeFileSync(join(directory, "last"), "mine");
+
   const files = ["first", "app/second", "last"].map((path) => ({ path, text: "new" }));
   assert.throws(() => createFiles(directory, files), /cannot create the file/);
   assert.equal(readdirSync(directory), ["last"]);
@@ -434,6 +472,7 @@ test("if one file exists, it is kept and no other is left", () => {
 test("the lists of files that builds ignore keep their lines, and get each name once", () => {
   const directory = newDirectory();
   assert.equal(excludeFromImages(directory, ["a.flotilla"]), [".dockerignore"]);
+
   writeFileSync(join(directory, ".containerignore"), "node_modules");
   assert.equal(excludeFromImages(directory, ["a.flotilla"]), [".containerignore"]);
   assert.match(
@@ -445,9 +484,11 @@ test("the lists of files that builds ignore keep their lines, and get each name 
 test("synchronous volumes need the modules and the room on every machine", () => {
   const obstacles = (...lines) =>
     syncObstacles(draftMachines(onLan(2, ...lines, "disk ext4 9000000000 9000000000")));
+
   assert.match(explainSync(false, obstacles("drbd 8.4.11")), "could use init --storage sync");
   const ubuntu = obstacles("absent-module drbd", "system ubuntu 24.04", "kernel 6.8.0-1-generic");
   assert.match(ubuntu[1], "m2 is missing the kernel module drbd (install linux-image-extra-virtual");
+
   const hwe = obstacles(
     "absent-module drbd",
     "system ubuntu 24.04",
@@ -468,6 +509,7 @@ test("--storage sync writes the packages and the default, and no pool", () => {
     isSync: true,
     packagesOf: (one) => packagesOn(application, one),
   });
+
   const file = parseClusterFile(parseToml(text, "cluster.toml"), "cluster.toml");
   assert.equal(
     [file.storage, file.packages.includes("drbd-utils"), /^pool/m.test(text)],

@@ -17,10 +17,12 @@ export function localConnection(
       write: (chunk, _encoding, done) => void child.stdin.write(chunk, done),
       final: (done) => void child.stdin.end(done),
     });
+
     child.stdout.on("data", (chunk) => channel.push(chunk));
     child.on("close", (exitCode) => channel.emit("close", exitCode));
     opened(undefined, Object.assign(channel, { stderr: child.stderr }));
   };
+
   const client = { exec } as unknown as Connection["client"];
   return { client, user, at: "m1", clock: systemClock, life: createLifetime(), limitSilence() {} };
 }

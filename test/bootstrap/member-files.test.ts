@@ -16,18 +16,21 @@ const file = parseClusterFile(
   { name: "harbour", member_port: 7500, machine: [{ address: "192.0.2.1", name: "m1", member: true }] },
   "cluster.toml",
 );
+
 const files = memberFiles(file.machines[0]!, file, {
   cluster: "C",
   credentials: { ca: "CA", cert: "CERT", key: "KEY" },
   clockPpm: 1_500,
   node: "/usr/local/bin/node",
 });
+
 const text = (name: string) => files.find(({ path }) => path.endsWith(name))?.text ?? "";
 
 test("flotillad takes its configuration", () => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
   const path = join(directory, "flotillad.toml");
   writeFileSync(path, text("flotillad.toml"));
+
   const config = readConfig(path);
   rmSync(directory, { recursive: true });
   assert.equal(config.listen, { host: "192.0.2.1", port: 7500 });
@@ -41,14 +44,17 @@ test("members answer DNS where the cluster file says so, each on its own address
       { name: "harbour", machine: [{ address, name: "m1", member: true }], ...(dns ? { dns } : {}) },
       "cluster.toml",
     );
+
     const own = { cluster: "C", credentials: { ca: "", cert: "", key: "" }, clockPpm: 1_500, node: "node" };
     const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
     const path = join(directory, "flotillad.toml");
     writeFileSync(path, memberFiles(written.machines[0]!, written, own)[0]?.text ?? "");
+
     const config = readConfig(path);
     rmSync(directory, { recursive: true });
     return config.dns;
   };
+
   assert.is(dnsOf(undefined), undefined);
   assert.equal(dnsOf({}), { listen: "192.0.2.1:53", zone: "flotilla", rate: 1_000, resolved: true });
   assert.is(dnsOf({ port: 5353, zone: "Prod.example.org" }, "2001:db8::1")?.listen, "[2001:db8::1]:5353");
@@ -84,6 +90,7 @@ test("the survey of a blank machine, and of a member", () => {
     [blank.clockOffsetS, blank.identity, blank.logBytes, blank.isActive],
     [3, undefined, 0, false],
   );
+
   const member = parseSurvey(
     [
       'now-s 1000\nnode /usr/bin/node\nidentity {"format":1,"cluster":"C","id":"m1.2"}\nlog-bytes 77\nrelease 1.0-a',

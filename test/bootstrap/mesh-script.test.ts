@@ -20,6 +20,7 @@ esac
 
 test("a recent handshake is no session if nothing arrives from the peer any more", () => {
   writeFileSync(`${directory}/wg`, wg, { mode: 0o755 });
+
   const script = shellScript("bootstrap/scripts/mesh.sh", {
     INTERFACE: "flmesh",
     CONFIG_FILE: `${directory}/flmesh.conf`,

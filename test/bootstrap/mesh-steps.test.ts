@@ -20,9 +20,11 @@ const machine = [1, 2].map((n) => ({
   address: `10.77.0.${n}`,
   public_address: `192.0.2.${n}`,
 }));
+
 const file = parseClusterFile({ name: "a", mesh: "10.77.0.0/16", machine }, "cluster.toml");
 
 const cleanups: (() => void)[] = [];
+
 test.after.each(() => {
   for (const cleanup of cleanups.splice(0)) {
     cleanup();
@@ -44,6 +46,7 @@ async function siteOf(index: number, cluster: string, portState: string) {
 
     channel.write("<flotilla-output>");
     channel.stderr.write("<flotilla-output>");
+
     if (command.includes("udp:7400")) {
       channel.write(`${portState}\nready\n`);
       channel.resume().on("end", () => finish("<10.77.0.1><10.77.0.2>"));
@@ -51,6 +54,7 @@ async function siteOf(index: number, cluster: string, portState: string) {
       finish(/survey\W*$/.test(command) ? survey : "obeys a\n");
     }
   });
+
   const stream = connect(server.port, "127.0.0.1");
   cleanups.push(() => stream.destroy(), server.end);
 
@@ -76,6 +80,7 @@ async function prepare(sites): Promise<string[]> {
     warn: () => {},
     changed: () => {},
   };
+
   const state = { founding: () => "done", read: () => undefined, remove: () => {} };
   const { signal } = new AbortController();
 
@@ -85,6 +90,7 @@ async function prepare(sites): Promise<string[]> {
     {},
     false,
   );
+
   return [...failures.values()];
 }
 

@@ -36,6 +36,7 @@ const fileOf = (machines: readonly object[], mesh: unknown = SUBNET) =>
     { name: "a", mesh, machine: machines.map((one) => ({ member: true, ...one })) },
     "cluster.toml",
   );
+
 const file = fileOf(
   [1, 2, 3].map((n) => ({ name: `m${n}`, address: `10.77.0.${n}`, public_address: `192.0.2.${n}` })),
 );
@@ -51,9 +52,11 @@ const draft = (...machines: string[][]) =>
         "default-route eth0",
         "package-manager apt-get",
       ];
+
       return { ...parseDescription([...lines, ...common].join("\n")), host, user: "root", port: 22, hostKey };
     }),
   );
+
 const able = "wireguard kernel";
 
 test("init writes a mesh for machines that have only public addresses in common", () => {
@@ -62,6 +65,7 @@ test("init writes a mesh for machines that have only public addresses in common"
     [],
     [],
   );
+
   const pool = { size: "1G" };
   const how = { name: "a", identity: undefined, jump: undefined, pool, isSync: false, packagesOf: () => [] };
   const written = parseClusterFile(
@@ -162,6 +166,7 @@ function nodeOf(n: number, peers: readonly Peer[], changes: Partial<MeshSurvey> 
     ...[able, `saved-key key${n}`, "boot enabled", `public-key key${n}`, "listen-port 7400"],
     ...peers.map(({ publicKey, address }) => `allowed-ips ${publicKey}\t${address}/32`),
   ];
+
   return { ...peer(n), mesh: { ...parseMeshSurvey(survey.join("\n")), ...changes } };
 }
 
@@ -189,6 +194,7 @@ test("a replacement takes the place of the former key", () => {
 test("an interface that does not follow its files is a change", () => {
   const peers = [{ ...peer(2), endpoint: "2001:db8::2" }];
   const { running } = nodeOf(1, peers).mesh;
+
   assert.equal(parseConfig(formatConfig(file, "10.77.0.1", peers)), {
     cluster: "a",
     address: "10.77.0.1",
@@ -223,6 +229,7 @@ test("a machine is refused if joining would cut it or another off", () => {
       judgeCandidate(file, candidate, { machines, addresses: [], leftBehind: [] })?.message ?? "admitted"
     );
   };
+
   const blank = parseMeshSurvey(able);
   const holder = { id: "other", name: "old", address: "10.77.0.1" };
 
@@ -250,6 +257,7 @@ test("an absent machine's address goes to no other machine while it is a peer", 
 
 test("a new machine cannot have the address of a machine in the snapshot", () => {
   const known = [1, 2, 3, 4].map((n) => ({ id: `old${n}`, address: `10.77.0.${n}` }));
+
   const sitesOf = (...ids: string[]) =>
     ids.map((machineId, index) => ({ machine: file.machines[index], facts: { machineId } }));
 
@@ -284,6 +292,7 @@ test("init writes no mesh if sshd admits the members only at their public addres
     const connection = mockLogin((command) =>
       command.includes("printenv") ? "echo 192.0.2.200 5000 192.0.2.1 22" : settings,
     );
+
     const drafted = draft([able], [able]);
     const logins = drafted.map((machine) => ({ machine, connection }));
     return chooseMesh(await withMeshRejections(runOf(), logins, drafted, [], []), [], []).mesh;
@@ -307,6 +316,7 @@ test("a rotation neither begins nor continues without all sessions", async () =>
           keyed.push(machine.name);
           return `echo next${index}`;
         }
+
         return ending.includes("await") ? awaiting : `printf 'config [Interface]\\n'`;
       }),
     }));
@@ -325,6 +335,7 @@ test("a rotation neither begins nor continues without all sessions", async () =>
 test("the workstation does not try a member's address in the mesh", async () => {
   const hostsTried = async (mesh: string | undefined): Promise<string[]> => {
     const hosts = new Set<string>();
+
     const dial = async ({ host }): Promise<never> => {
       hosts.add(host);
       throw new FlotillaError("endpoint-unreachable", "no answer");

@@ -21,6 +21,7 @@ machine = [
 ]`),
   "cluster.toml",
 );
+
 const paths = requiredPaths(file, file.machines);
 const pathsTo = (name) => paths.filter(({ to }) => to.name === name);
 
@@ -29,6 +30,7 @@ test("members connect to every sshd and to each other, machines to DNS, and the 
     pathsTo(name).map(
       ({ from, protocol, host, port }) => `${from?.name ?? "operator"} ${protocol} ${host}:${port}`,
     );
+
   assert.equal(inWords("w"), ["m1 tcp w.example:2222", "m2 tcp w.example:2222"]);
   assert.equal(inWords("m1"), [
     ...["m1 tcp 192.0.2.1:22", "m2 tcp 192.0.2.1:22", "m2 tcp 192.0.2.1:7400", "m2 tcp 192.0.2.1:7401"],
@@ -66,6 +68,7 @@ test("the missing rules are written for the firewall that the machine has", () =
       ),
     ),
   );
+
   const nftables = "firewall nftables\nnft-chain ip four in\nnft-chain inet both in";
   assert.equal(judge(nftables, { source: "2001:db8::2" }).commands, [
     "nft 'insert rule inet both in ip6 saddr 2001:db8::2 tcp dport { 7400, 7401 } accept'",
@@ -87,6 +90,7 @@ test("a name that does not resolve is not blamed on the firewall", () => {
 
 test("the first rule of ufw that matches decides whether SSH is limited", () => {
   const limit = "limit tcp 22 0.0.0.0/0 any 0.0.0.0/0 OpenSSH - in";
+
   const isLimited = (...rules) =>
     isRateLimited(
       parseFirewall(`interface 192.0.2.1 eth1\n${rules.map((rule) => `ufw-rule ${rule}\n`).join("")}`),
@@ -94,20 +98,24 @@ test("the first rule of ufw that matches decides whether SSH is limited", () => 
         ...{ protocol: "tcp", source: "192.0.2.2", destination: "192.0.2.1", port: 22 },
       },
     );
+
   for (const rule of [
     "allow tcp 22,7400 0.0.0.0/0 any 192.0.2.2 in",
     "allow any any 0.0.0.0/0 any 192.0.2.0/24 in comment=6c616e",
     "allow any 20:30 0.0.0.0/0 any 0.0.0.0/0 in_eth1",
-  ])
+  ]) {
     assert.equal([isLimited(rule, limit), isLimited(limit, rule)], [false, true], rule);
+  }
+
   for (const rule of [
     "allow any any 0.0.0.0/0 any 0.0.0.0/0 in_eth0",
     "allow tcp 22 0.0.0.0/0 any 0.0.0.0/0 out",
     "allow tcp 22 ::/0 any ::/0 in",
     "allow udp 22 0.0.0.0/0 any 0.0.0.0/0 in",
     "route:allow any any 0.0.0.0/0 any 0.0.0.0/0 in",
-  ])
+  ]) {
     assert.equal([isLimited(rule, limit), isLimited(rule)], [true, false], rule);
+  }
 });
 
 test("connections that count towards a lockout are not tried, and the exemption is advised", () => {
@@ -115,6 +123,7 @@ test("connections that count towards a lockout are not tried, and the exemption 
     pathsTo("m1")
       .filter((path) => isRisky(path, parseFirewall(text)))
       .map(({ from, port }) => `${from.name} ${port}`);
+
   const advice = (text) => judgeLimits(pathsTo("m1"), parseFirewall(text));
   const ufw = "firewall ufw\nufw-rule limit tcp 22 0.0.0.0/0 any 0.0.0.0/0 in";
   assert.equal(risky(ufw), ["m2 22"]);
@@ -124,6 +133,7 @@ test("connections that count towards a lockout are not tried, and the exemption 
     advice("fail2ban normal\nfail2ban-ignores ::1")[0].hint,
     "`ignoreip = ::1 192.0.2.1 192.0.2.2`",
   );
+
   const exempt = "fail2ban strict\nfail2ban-ignores 192.0.2.0/24";
   assert.equal([risky(exempt), advice(exempt)], [[], []]);
 });
@@ -133,14 +143,18 @@ testUnless(missing("systemd-socket-activate"))(
   async () => {
     const [taken, probe] = [createServer(), createServer()];
     for (const server of [taken, probe]) await once(server.listen(0, "127.0.0.1"), "listening");
+
     const [takenPort, port] = [taken.address().port, probe.address().port];
     await once(probe.close(), "close");
+
     const addresses = [`127.0.0.1:${port}`, `127.0.0.1:${takenPort}`];
     const listener = spawn("bash", ["-c", shellScript("bootstrap/scripts/listen.sh"), "bash", ...addresses]);
+
     const connect = async () => {
       const script = shellScript("bootstrap/scripts/connect.sh", { LIMIT_S: 30 });
       return (await promisify(execFile)("bash", ["-c", script, "bash", `tcp/127.0.0.1/${port}`])).stdout;
     };
+
     try {
       let output = "";
       listener.stdout.on("data", (chunk) => (output += chunk));
@@ -152,6 +166,7 @@ testUnless(missing("systemd-socket-activate"))(
       listener.stdin.end();
       await once(listener, "close");
     }
+
     assert.match(await connect(), / Connection refused\n$/);
   },
 );
@@ -159,12 +174,14 @@ testUnless(missing("systemd-socket-activate"))(
 testUnless(missing("ss"))("the test of SSH sends a whole message, and measures the round trip", async () => {
   const server = createServer();
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   const script = shellScript("bootstrap/scripts/connect.sh", { LIMIT_S: 30 });
   const [chunks, { stdout }] = await Promise.all([
     once(server, "connection").then(([socket]) => socket.toArray()),
     promisify(execFile)("bash", ["-c", script, "bash", `ssh/127.0.0.1/${server.address().port}`]),
   ]).finally(() => server.close());
   assert.match(stdout, / open [\d.]+\n$/);
+
   const sent = Buffer.concat(chunks);
   const packet = sent.subarray(sent.indexOf("\n") + 1);
   assert.equal([packet.length, packet.readUInt32BE(0)], [20_008, 20_004]);

@@ -24,22 +24,29 @@ printf 'Unpacking %s (1) ...\\r\\n' app-helper:amd64 app`,
     sync: "",
     dpkg: "rm journal",
   };
+
   try {
-    for (const [name, body] of Object.entries(programs))
+    for (const [name, body] of Object.entries(programs)) {
       writeFileSync(`${directory}/${name}`, `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+    }
+
     writeFileSync(`${directory}/enabled`, "ssh.service enabled\n");
+
     const script = shellScript("bootstrap/scripts/packages.sh", {
       POLICY_FILE: `${directory}/policy`,
       PENDING_FILE: `${directory}/pending`,
       LOCK_WAIT_S: lockWaitS,
     });
+
     const env = { TMPDIR: directory, PATH: `${directory}:/usr/bin:/bin` };
+
     const run = () =>
       spawnSync("sh", ["-c", withDurableWrites(script), "sh", "install", "app"], {
         cwd: directory,
         env,
         encoding: "utf8",
       });
+
     if (isCut) assert.is(run().signal, "SIGKILL");
     const result = run();
     for (const name of ["policy", "pending"]) assert.not(existsSync(`${directory}/${name}`));
@@ -48,6 +55,7 @@ printf 'Unpacking %s (1) ...\\r\\n' app-helper:amd64 app`,
     rmSync(directory, { recursive: true });
   }
 }
+
 const locked = "echo 'E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7'; exit 100";
 
 test("the services of another installer are neither disabled nor kept from starting", () => {
@@ -77,8 +85,10 @@ test("only a restic before 0.14 draws a warning", () => {
     judgeRestic("restic 0.12.1 compiled with go1.18.1 on linux/amd64")?.message ?? "",
     "has 0.12.1",
   );
-  for (const output of ["", "restic 0.14.0 compiled", "restic 1.2.0 compiled"])
+
+  for (const output of ["", "restic 0.14.0 compiled", "restic 1.2.0 compiled"]) {
     assert.is(judgeRestic(output), undefined);
+  }
 });
 
 test.run();

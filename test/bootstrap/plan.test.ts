@@ -14,6 +14,7 @@ import type { MachineFile } from "../../src/core/lease/machine-files.ts";
 import { parseHostKey } from "../../src/core/machine/ssh/host-key.ts";
 
 const platform = "Linux x86_64";
+
 const nothing: Survey = {
   prefix: "/usr/local",
   platform,
@@ -31,10 +32,12 @@ const nothing: Survey = {
   isStale: false,
   authorizedKeys: "",
 };
+
 const files: readonly MachineFile[] = [
   { path: "/etc/flotilla/flotillad.toml", text: "name", mode: 0o644 },
   { path: "/etc/flotilla/member.key", text: "key", mode: 0o600 },
 ];
+
 const done: Survey = {
   ...nothing,
   release: "1.0-a",
@@ -44,7 +47,9 @@ const done: Survey = {
   hashes: new Map(files.map(({ path, text }) => [path, hashOfText(text)])),
   authorizedKeys: "ssh-ed25519 M1 flotilla harbour m1\n",
 };
+
 const prepare = (...machines: Planned[]): string[] => prepareWith(false, machines);
+
 const prepareWith = (isRotatingSshKeys: boolean, machines: readonly Planned[]): string[] =>
   planMachines("harbour", { release: "1.0-a", isRotatingSshKeys }, machines).map(
     (step) => `${step.on}: ${step.what}`,
@@ -71,6 +76,7 @@ test("nothing differs", () => {
 test("damage or a lost Node causes a repair, but an upgrade of Node does not", () => {
   const isRepaired = (change: Partial<Planned>) =>
     prepare({ name: "m1", survey: done, files, ...change }).some((step) => step.includes("repair"));
+
   assert.ok(isRepaired({ survey: { ...done, isDamaged: true } }));
   assert.ok(isRepaired({ node: { sources: [], replaces: undefined } }));
   assert.not(isRepaired({ node: { sources: [], replaces: "v22.0.0" } }));
@@ -98,12 +104,14 @@ test("SSH keys are rotated: every machine accepts the next one before it is take
     "m1: authorize the SSH key of m1",
     "w: authorize the SSH key of m1",
   ]);
+
   const interrupted = { ...done, nextSshKey: "ssh-ed25519 M1NEXT" };
   assert.equal(prepare({ ...m1, survey: interrupted }, w), [
     "m1: switch to the new SSH key",
     "m1: authorize the SSH key of m1",
     "w: authorize the SSH key of m1",
   ]);
+
   const both = "ssh-ed25519 M1 flotilla harbour m1\nssh-ed25519 M1NEXT flotilla harbour m1\n";
   const taken = {
     ...done,
@@ -124,11 +132,14 @@ const member = (
   address: `${name}:7400`,
   survey: { identity: undefined, logBytes: 0, isActive: false, ...more },
 });
+
 const has = (name: string) => ({ identity: { cluster: "C", id: `${name}.1` }, logBytes: 9 });
+
 const view = (id: string, address = `${id.slice(0, 2)}:7400`): MemberView => ({
   ...{ id, address, role: "follower", isVoter: true, status: "up", lag: 0 },
   ...{ version: "1.0", format: 2, certificateEnds: null },
 });
+
 const assemble = (quorum: Quorum, members: PreparedMember[], known: MemberView[]): string[] =>
   [...planStarts(quorum, members), ...planMembers(quorum, members, known)].map(
     (step) => `${step.on}: ${step.what}`,
@@ -150,6 +161,7 @@ test("members that changed are restarted, stopped ones started", () => {
     member("m2", has("m2"), true),
     member("m3", { ...has("m3"), isActive: true }),
   ];
+
   const known = [view("m1.1"), view("m2.1"), view("m3.1")];
   assert.equal(assemble({ kind: "exists", members: ["m1", "m2", "m3"] }, members, known), [
     "m2: start flotillad",
@@ -193,6 +205,7 @@ test("lost data, another address, an expelled member, a half-way joined one", ()
     member("m4", { ...has("m4"), isActive: true }),
     member("m5", { identity: { cluster: "C", id: "m5.1" }, isActive: true }),
   ];
+
   const known = [view("m1.1"), view("m2.1"), view("m3.1", "old:7400"), view("m5.1")];
   assert.equal(assemble({ kind: "exists", members: ["m1", "m3", "m4"] }, members, known), [
     "m3: change the member address from old:7400 to m3:7400",
@@ -203,6 +216,7 @@ test("lost data, another address, an expelled member, a half-way joined one", ()
 });
 
 const hostKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAII/u8zIOqLSWNW0X4ojjw0BbLbV2W3BV/qGKFKEioyTf";
+
 const file = parseClusterFile(
   {
     name: "harbour",
@@ -211,11 +225,14 @@ const file = parseClusterFile(
   },
   "cluster.toml",
 );
+
 const machine = file.machines[0]!;
 const able = { machineId: "id1", bash: "/bin/bash", flock: "/usr/bin/flock", cgroupKill: "/sys/fs/cgroup" };
 const wanted = { machine, hostKey, facts: { ...able, time: { name: "ntpd", slewPpmMax: 500 } } };
+
 const differencesOf = (site: typeof wanted, known: readonly MachineView[]) =>
   planEnrolment([site] as never, known).map(({ because }) => because);
+
 const known: MachineView = {
   ...{ id: "id1", address: "192.0.2.1", port: 22, user: "root", metadata: { a: "b", disk: "ssd" } },
   ...{
@@ -234,6 +251,7 @@ const known: MachineView = {
 test("machines are enrolled when the cluster does not know them as they are", () => {
   assert.equal(differencesOf(wanted, []), [["new machine"]]);
   assert.equal(differencesOf(wanted, [known]), []);
+
   const differs = { ...known, port: 2222, metadata: {}, clockRatePpm: 100_000, fingerprint: "SHA256:old" };
   assert.equal(differencesOf(wanted, [differs]), [
     [
@@ -250,9 +268,12 @@ test("a machine is enrolled again for another name, not for none", () => {
     { name: "harbour", machine: [{ address: "fd00::1", member: true }] },
     "cluster.toml",
   ).machines[0]!;
+
   const at = { ...known, address: "fd00::1" };
+
   const because = (machine: typeof nameless, name: string | null) =>
     differencesOf({ ...wanted, machine }, [{ ...at, name }]).flat();
+
   const plain = { ...nameless, metadata: machine.metadata };
   assert.equal(because(plain, null), []);
   assert.equal(because(plain, "w1"), ["name changes from w1 to fd00--1"]);
@@ -268,6 +289,7 @@ test("what is not listed is left alone, and named with the commands that remove 
   const other = { ...known, id: "id9", name: "m9", address: "192.0.2.9" };
   const replaced = { ...known, id: "id8" };
   const seen = [{ id: "id1", address: "192.0.2.1" }];
+
   const judge = (members, machines, inspected = seen) =>
     judgeMembership(file, { members, machines }, inspected).flatMap((one) => one.commands ?? one.message);
 

@@ -13,10 +13,12 @@ async function warningsOf(whileWaiting) {
   const cluster = await served(["m1", "m2"]);
   try {
     let nowMs = 0;
+
     const after = (_, wake) => {
       nowMs += 20_000;
       whileWaiting(cluster).then(wake);
     };
+
     const { signal } = new AbortController();
     const run = {
       signal,
@@ -24,16 +26,19 @@ async function warningsOf(whileWaiting) {
       report: createReport(() => {}, 0),
       progress: () => {},
     };
+
     const client = createClient({
       endpoint: { kind: "unix", path: cluster.socket },
       clock: systemClock,
       signal,
     });
+
     await cluster.start({
       "a.service": service(),
       "b.service": service(),
       "pinned.service": service("MachineID=m2"),
     });
+
     const before = await askReady(run, client);
     await cluster.start({ "a.service": service(`MachineID=${cluster.home("a.service")}`) });
     await reportLostProtection(run, client, before);

@@ -5,10 +5,12 @@ import { planQuorum, type SeenMember } from "../../src/bootstrap/plan.ts";
 import type { Founding } from "../../src/bootstrap/state-dir.ts";
 
 const blank = (name: string): SeenMember => ({ name, survey: { identity: undefined, logBytes: 0 } });
+
 const named = (name: string, logBytes: number, cluster = "C"): SeenMember => ({
   name,
   survey: { identity: { cluster, id: `${name}.1` }, logBytes },
 });
+
 const inWords = (founding: Founding, seen: readonly SeenMember[], absent: readonly string[]): string => {
   const quorum = planQuorum("C", founding, seen, absent);
   switch (quorum.kind) {
@@ -62,8 +64,10 @@ test("what becomes of the members that are found (lease.md, rule 18)", () => {
       ["m1"],
     ],
   ];
-  for (const [expected, founding, seen, absent] of cases)
+
+  for (const [expected, founding, seen, absent] of cases) {
     assert.is(inWords(founding, seen, absent), expected);
+  }
 });
 
 test("nothing is ever founded beside data, a silent member, or a cluster that was founded before", () => {
@@ -78,8 +82,10 @@ test("nothing is ever founded beside data, a silent member, or a cluster that wa
           const identity = cluster === undefined ? undefined : { cluster, id: `m${i}.1` };
           return { name: `m${i}`, survey: { identity, logBytes: identity ? logBytes : 0 } };
         });
+
         const absent = Array.from({ length: silent }, (_, i) => `s${i}`);
         if (planQuorum("C", founding, seen, absent).kind !== "found") return;
+
         assert.is(silent, 0);
         assert.is.not(founding, "done");
         assert.ok(seen.every(({ survey }) => survey.logBytes === 0 && survey.identity?.cluster !== "D"));

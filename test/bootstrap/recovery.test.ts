@@ -16,6 +16,7 @@ const file = parseClusterFile(
 machine = [{ name = "m1", address = "192.0.2.1", member = true }, { name = "m2", address = "192.0.2.2", member = true }]`),
   "cluster.toml",
 );
+
 const holder = (
   index,
   { cluster = "c", clusterName = "harbour", name = `m${index + 1}`, isActive = true } = {},
@@ -28,13 +29,16 @@ const holder = (
 test("only the cluster that the file describes is recovered", () => {
   const { cluster, lender } = identifyCluster(file, [holder(0, { isActive: false }), holder(1)]);
   assert.equal([cluster, lender.machine.name], ["c", "m2"]);
+
   const refuses = (holders, why) => assert.throws(() => identifyCluster(file, holders), why);
   refuses([], /m1, m2 could not be inspected, or has no data/);
   refuses([holder(0), holder(1, { cluster: "d" })], /do not belong to one cluster/);
+
   refuses(
     [holder(0, { clusterName: "pier" }), holder(1)],
     /192.0.2.1 is member m1 of cluster pier, not member m1 of harbour/,
   );
+
   refuses([holder(0), holder(1, { name: "m3" })], /is member m3 of cluster harbour, not member m2/);
   refuses(
     [0, 1].map((index) => holder(index, { isActive: false })),
@@ -52,8 +56,10 @@ test("a member that the file omits prevents the recovery", () => {
 });
 
 const inMemory = () => openStateDirectory("/nonexistent/harbour.flotilla", "harbour", true);
+
 const credentialsOf = (state, rotated = []) =>
   ensureCredentials(state, file, { rotated: new Set(rotated), blank: new Set() }, new Date());
+
 const countCas = ({ operator }) => operator.ca.split("BEGIN").length - 1;
 
 test("the members keep their certificates until all trust the new CA, also if the loss interrupted a rotation", async () => {
@@ -61,16 +67,19 @@ test("the members keep their certificates until all trust the new CA, also if th
   const first = await credentialsOf(lost);
   const second = await credentialsOf(lost, ["ca"]);
   const state = inMemory();
+
   // A refused bootstrap has left keys of its own.
   await credentialsOf(state);
   for (const [name, credentials] of first.members) writeIssued(state, `member-${name}`, credentials);
   writeIssued(state, "operator", first.members.get("m1"));
   await beginCaReplacement(state, "harbour", [first.operator.ca, second.operator.ca], new Date());
+
   const passes = [];
   for (let pass = 0; pass < 3; pass++) {
     passes.push(await credentialsOf(state));
     advanceCaRotation(state);
   }
+
   assert.equal(passes.map(countCas), [3, 3, 1]);
   const isKept = ({ members }) => members.get("m2").cert === first.members.get("m2").cert;
   assert.equal(passes.map(isKept), [true, false, false]);

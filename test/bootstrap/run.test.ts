@@ -31,6 +31,7 @@ function run(...words: readonly string[]) {
   const child = spawn(process.execPath, args, { env: { ...process.env, HOME: home } });
   let said = "";
   child.stderr.on("data", (chunk) => (said += chunk));
+
   const ended = once(child, "close").then(([exitCode]) => ({ exitCode, said }));
   return { child, ended, said: () => said };
 }
@@ -46,12 +47,14 @@ test("the first Ctrl-C is answered at once", async () => {
   const sockets: Socket[] = [];
   const silent = createServer((socket) => void sockets.push(socket.on("error", () => {})));
   await once(silent.listen(0, "127.0.0.1"), "listening");
+
   const { child, ended, said } = bootstrap((silent.address() as AddressInfo).port, "--yes");
   try {
     await once(silent, "connection");
     child.kill("SIGINT");
     await once(child.stderr, "data");
     assert.match(said(), "Stopping after the current steps; press Ctrl-C again to stop immediately");
+
     for (const socket of sockets) socket.destroy();
     assert.is.not((await ended).exitCode, 0);
   } finally {
@@ -67,6 +70,7 @@ test("many machines at once draw no warning from Node.js", async () => {
     { length: 15 },
     (_, n) => `[[machine]]\naddress = "127.0.0.${n + 1}"\nport = 1\nname = "m${n}"\nmember = ${n === 0}\n`,
   );
+
   writeFileSync(file, `name = "many"\n[ssh]\nidentity = "${join(home, "id")}"\n${machines.join("")}`);
   const { said } = await run("bootstrap", file, "--dry-run").ended;
   assert.is(said.split("cannot reach the machine").length, 16, said);
@@ -78,6 +82,7 @@ test("a host key in --known-hosts-file is the expected one", async () => {
   try {
     const file = join(home, "hosts");
     writeFileSync(file, `[127.0.0.1]:${server.port} ${server.hostKey}\n`);
+
     const options = ["--ssh-identity-file", server.identity, "--known-hosts-file", "~/hosts"];
     const { said } = await bootstrap(server.port, ...options).ended;
     assert.not.match(said, "was not confirmed");
@@ -98,9 +103,11 @@ test("the hint for a rejected key names sshd's other reasons, for the operator a
       },
       () => undefined,
     ).catch((error) => error);
+
     const stateless = ["--dry-run", "--state-dir", join(home, "rejected")];
-    for (const text of [hint, (await bootstrap(server.port, ...stateless).ended).said])
+    for (const text of [hint, (await bootstrap(server.port, ...stateless).ended).said]) {
       assert.match(text, /authorized_keys.*AllowUsers, DenyUsers, AllowGroups.*locked.*journalctl/);
+    }
   } finally {
     server.end();
   }
@@ -112,6 +119,7 @@ test("a safe step is tried three times, but only after timeouts", async () => {
       if (codes.length > 0) throw new FlotillaError(codes.shift(), "failed");
       return "done";
     }).catch(({ code }) => code);
+
   assert.is(await outcomeAfter("timeout", "timeout"), "done");
   assert.is(await outcomeAfter("timeout", "timeout", "timeout"), "timeout");
   assert.is(await outcomeAfter("step-failed"), "step-failed");

@@ -22,6 +22,7 @@ const newKey = () =>
 test("with a passphrase no private key lies open, old ones neither, and all are read as before", () => {
   const plain = openStateDirectory(path, "harbour", false);
   assert.equal(keysIn(plain), []);
+
   const [old, fresh] = [newKey(), newKey()];
   plain.pinHostKey("192.0.2.1:22", "ssh-ed25519 A");
   plain.write("ca.key", old);
@@ -29,10 +30,14 @@ test("with a passphrase no private key lies open, old ones neither, and all are 
 
   const sealed = withPassphrase(plain, "open sesame");
   sealed.write("operator.key", fresh);
-  for (const name of ["ca.key", "operator.key"])
+
+  for (const name of ["ca.key", "operator.key"]) {
     assert.match(readFileSync(join(path, name), "utf8"), /^-----BEGIN ENCRYPTED PRIVATE KEY-----/);
+  }
+
   assert.is(readFileSync(join(path, "ca.crt"), "utf8"), "certificate");
   assert.equal([sealed.read("ca.key"), sealed.read("operator.key")], [old, fresh]);
+
   plain.unlock();
 
   const again = openStateDirectory(path, "harbour", false);
@@ -47,6 +52,7 @@ testUnless(missing("openssl"))("openssl reads an encrypted key", () => {
   plain.pinHostKey("192.0.2.1:22", "ssh-ed25519 A");
   withPassphrase(plain, "open sesame").write("ca.key", key);
   plain.unlock();
+
   const args = ["pkey", "-in", join(home, "other.flotilla/ca.key"), "-passin"];
   const decrypt = (passphrase) => execFileSync("openssl", [...args, `pass:${passphrase}`], { stdio: "pipe" });
   assert.is(decrypt("open sesame").toString(), key);

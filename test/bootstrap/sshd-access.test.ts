@@ -37,10 +37,14 @@ test("the settings that exclude ops at 192.0.2.1, and those that do not or may n
       "authenticationmethods publickey,password publickey",
     ],
   };
+
   const judge = (settings, user = "ops", address = "192.0.2.1") =>
     excludingSetting(`group wheel\ngroup domain users\n${settings}`, user, address)?.keyword ?? "none";
-  for (const [keyword, list] of Object.entries(cases))
+
+  for (const [keyword, list] of Object.entries(cases)) {
     for (const settings of list) assert.is(judge(settings), keyword, settings);
+  }
+
   assert.is(judge("permitrootlogin no", "root"), "PermitRootLogin");
   assert.is(judge("allowusers ops@2001:db8::/32", "ops", "2001:db8::1"), "none");
 });
@@ -53,10 +57,12 @@ test("bootstrap refuses a machine that certainly excludes a member, and otherwis
     grep: 'case "$*" in *AllowUsers*) echo "/etc/ssh/sshd_config:7:AllowUsers" ;; *Match*) echo "$MATCH" ;; esac',
     cat: 'case $1 in /etc/machine-id) printf %032d 1 ;; *) exec /bin/cat "$@" ;; esac',
   };
+
   const machines = [1, 2].map((n) => ({
     ...{ name: `m${n}`, address: `192.0.2.${n}` },
     ...{ port: 22, user: "root", isMember: n === 1 },
   }));
+
   const inspect = async (more, mesh?: string) => {
     const env = {
       PATH: `${bin}:${process.env.PATH}`,
@@ -65,19 +71,25 @@ test("bootstrap refuses a machine that certainly excludes a member, and otherwis
       ROUTE: "dev eth0 src 192.0.2.1",
       ...more,
     };
+
     const report = createReport(() => {}, 0);
     const logins = machines.map((machine) => ({ machine, connection: localLogin({ env }) }));
     const state = { founding: () => "none" };
+
     await inspectMachines(
       { file: { machines, mesh }, state, report, signal: new AbortController().signal },
       logins,
     );
+
     const find = (list) => list.find(({ about, message }) => about === "m2" && /AllowUsers/.test(message));
     return { failure: find(report.failures), warning: find(report.warnings) };
   };
+
   try {
-    for (const [name, text] of Object.entries(programs))
+    for (const [name, text] of Object.entries(programs)) {
       writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+    }
+
     const { failure } = await inspect({});
     assert.match(failure?.message ?? "", "AllowUsers in sshd_config excludes user root from m1 (192.0.2.1)");
     assert.match(failure.hint, "add `root@192.0.2.1` to AllowUsers (see /etc/ssh/sshd_config:7)");
@@ -108,7 +120,9 @@ test("Tailscale SSH is refused where the members would reach it", async () => {
     systemctl: "true",
     cat: 'case $1 in /etc/machine-id) printf %032d 1 ;; *) exec /bin/cat "$@" ;; esac',
   };
+
   const env = { PATH: `${bin}:${process.env.PATH}`, SSH_CONNECTION: "100.64.0.9 5000 100.64.0.1 22" };
+
   const inspect = async (...addresses) => {
     const machines = addresses.map((address) => ({
       name: address,
@@ -117,16 +131,21 @@ test("Tailscale SSH is refused where the members would reach it", async () => {
       user: "root",
       isMember: true,
     }));
+
     const report = createReport(() => {}, 0);
     const login = { machine: machines[0], connection: localLogin({ env, shell: join(bin, "tailscaled") }) };
     await inspectMachines({ file: { machines }, report, signal: new AbortController().signal }, [login]);
+
     return ["failures", "warnings"].filter((kind) =>
       /Tailscale SSH.*--ssh=false/.test(JSON.stringify(report[kind])),
     );
   };
+
   try {
-    for (const [name, text] of Object.entries(programs))
+    for (const [name, text] of Object.entries(programs)) {
       writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+    }
+
     assert.equal(await inspect("100.64.0.1", "100.64.0.2"), ["failures"]);
     assert.equal(await inspect("100.64.0.1"), ["warnings"]);
     assert.equal(await inspect("192.0.2.1", "192.0.2.2"), []);

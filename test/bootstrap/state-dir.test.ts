@@ -26,6 +26,7 @@ test("what was remembered is there the next time, for its owner alone", () => {
   state.write("ca.key", "secret");
   assert.is(statSync(path).mode & 0o777, 0o700);
   assert.is(statSync(join(path, "ca.key")).mode & 0o777, 0o600);
+
   state.unlock();
   const again = openStateDirectory(path, "harbour", false);
   assert.equal(
@@ -39,9 +40,11 @@ test("what was remembered is there the next time, for its owner alone", () => {
 test("what version 0.1.0 remembered of clocks counts as what it may have meant", () => {
   const old = join(home, "old.flotilla");
   mkdirSync(old);
+
   const remembered = { boundedClocks: { m1: true, m2: false }, hostKeys: {}, founding: "done" };
   const cluster = "01234567-89ab-4def-8123-456789abcdef";
   writeFileSync(join(old, "state.json"), JSON.stringify({ format: 1, name: "old", cluster, ...remembered }));
+
   const state = openStateDirectory(old, "old", false);
   assert.equal(["m1", "m2", "m3"].map(state.clockPpm), [51_000, 100_000, 100_000]);
   state.unlock();
@@ -53,6 +56,7 @@ test("two at once are refused, a dead one's lock is not heeded", () => {
     () => openStateDirectory(path, "harbour", false),
     /process 1 is already bootstrapping this cluster/,
   );
+
   writeFileSync(join(path, "lock"), "4194305\n");
   openStateDirectory(path, "harbour", false).unlock();
 });

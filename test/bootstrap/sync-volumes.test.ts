@@ -19,6 +19,7 @@ const [a, b] = [
   { machine: "a", id: "1" },
   { machine: "b", id: "2" },
 ];
+
 const copy = (at: typeof a, disk: StoredCopy["disk"], change: Partial<SyncVolume> = {}): StoredCopy => ({
   ...{ ...at, disk, name: "db.service", isUp: true, bytes: 0 },
   record: {
@@ -30,6 +31,7 @@ const copy = (at: typeof a, disk: StoredCopy["disk"], change: Partial<SyncVolume
     ...change,
   } as SyncVolume,
 });
+
 const currentOf = (...copies: StoredCopy[]): string =>
   judgeCopies(copies)
     .flatMap(({ machine, isCurrent }) => (isCurrent ? machine : []))
@@ -48,6 +50,7 @@ test("uninstall never calls a stale image current", () => {
   assert.is(currentOf(copy(a, "current"), copy(b, "failed", later)), "");
   assert.is(currentOf(copy(a, "current", { contents: "outside" })), "");
   assert.is(currentOf({ ...copy(a, "current"), record: undefined }), "");
+
   // The other machine has been removed, and may have gone on alone.
   assert.is(currentOf(copy(b, "current")), "");
 });

@@ -16,6 +16,7 @@ const machine: ListedMachine = {
   ...{ name: "m1", address: "192.0.2.1", port: 22, user: "ops", isMember: true, metadata: {} },
   ...{ hostKey: undefined, clockPpm: undefined, fence: undefined },
 };
+
 const good: MachineFacts = {
   ...{ machineId: "0".repeat(32), bootId: "b", init: "systemd", kernel: "6.1", systemdVersion: 252 },
   ...{
@@ -27,6 +28,7 @@ const good: MachineFacts = {
   },
   ...{ isRoot: true, sshd: {}, time: { name: "timesyncd", slewPpmMax: 50_000 }, freeKib: {} },
 };
+
 const judge = (more: Partial<MachineFacts>, of: Partial<ListedMachine> = {}) => {
   const { faults, warnings } = judgeMachine({ ...machine, ...of }, { ...good, ...more });
   return [...faults.map(({ message }) => message), ...warnings.map(({ message }) => `warning: ${message}`)];
@@ -70,15 +72,18 @@ test("what keeps a machine out", () => {
   assert.equal(judge({ systemdVersion: 239 }), ["systemd 239 is too old: version 249 or later is required"]);
   assert.equal(judge({ isRoot: false }), ["user ops cannot become root with sudo -n"]);
   assert.equal(judge({ sshd: { allowStreamLocalForwarding: "no" } }), []);
+
   const noBridge = ["cannot connect to systemd: systemd-stdio-bridge is not installed"];
   assert.equal(judge({ bridge: undefined }), noBridge);
   assert.equal(judge({ bridge: undefined }, { user: "root" }), []);
+
   for (const sshd of [
     { allowStreamLocalForwarding: "no" },
     { allowTcpForwarding: "no" },
     { disableForwarding: "yes" },
-  ])
+  ]) {
     assert.equal(judge({ sshd, bridge: undefined }, { user: "root" }), noBridge);
+  }
 });
 
 test("what is only said", () => {
@@ -89,6 +94,7 @@ test("what is only said", () => {
     "warning: only 1 MiB of free space in /run",
     "warning: only 1 MiB of free space in /var/lib",
   ]);
+
   const chrony = { time: { name: "chrony", slewPpmMax: 83_333 } };
   assert.equal(judge(chrony), [
     "warning: the clock may drift by up to 8%, so failover from this machine takes longer",
@@ -118,6 +124,7 @@ test("clocks that disagree", () => {
     name,
     survey: { clockOffsetS, clockMarginS },
   });
+
   assert.is(judgeClocks([at("m1", 0), at("slow", -13, 14)]), undefined);
   assert.match(judgeClocks([at("m1", 0), at("m2", 9), at("slow", -13, 14)]).message, /m2 is 9 s .* m1/);
   assert.is(judgeClocks([at("m1", 0.4), at("m2", -1)]), undefined);
@@ -134,8 +141,10 @@ test("too few sessions are refused with the line to change, and forwarding is no
       "",
       "m1",
     );
+
     return judgeMachine(machine, { ...good, sshd });
   };
+
   assert.equal(verdict("sshd-maxsessions 2\nsshd-maxsessions-at /etc/ssh/sshd_config:7").faults, [
     {
       message: "sshd has MaxSessions 2 for user ops, but the cluster needs 4",
@@ -143,6 +152,7 @@ test("too few sessions are refused with the line to change, and forwarding is no
     },
   ]);
   assert.equal(verdict("sshd-maxsessions 6\nsshd-disableforwarding yes"), { faults: [], warnings: [] });
+
   for (const sessions of [4, 5]) {
     const { faults, warnings } = verdict(`sshd-maxsessions ${sessions}`);
     assert.equal(faults, []);

@@ -16,11 +16,13 @@ const withoutBootstrap: Plugin = {
     bundle.onLoad({ filter: /commands\/bootstrap\.ts$/ }, () => ({
       contents: "export function define() {}",
     }));
+
     bundle.onResolve(
       { filter: /^\.\/(controller|requests|(fleet\/)?routes)(\/hooks)?\.ts$/ },
       ({ importer }) =>
         importer.endsWith("/feature.ts") ? { path: "hooks", namespace: "empty" } : undefined,
     );
+
     bundle.onLoad({ filter: /^/, namespace: "empty" }, () => ({ contents: "export const hooks = {};" }));
   },
 };
@@ -32,6 +34,7 @@ const requiredBuiltins: Plugin = {
     bundle.onResolve({ filter: /^[a-z]/ }, ({ path, kind }) =>
       isBuiltin(path) && kind !== "require-call" ? { path, namespace: "builtin" } : undefined,
     );
+
     bundle.onLoad({ filter: /^/, namespace: "builtin" }, ({ path }) => ({
       contents: `module.exports = require("${path}");`,
     }));

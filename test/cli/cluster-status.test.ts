@@ -8,6 +8,7 @@ const member = (id: string, role: string, status: "up" | "down") => ({
   ...{ id, role, status, address: `${id}:7400`, isVoter: true, lag: 0 },
   ...{ version: "0.1.0", format: 2, certificateEnds: null },
 });
+
 const unit = (name: string, active: string, more: Partial<UnitView> = {}) =>
   ({
     ...{
@@ -56,6 +57,7 @@ test("services are healthy only if all have a health check", () => {
     );
     return formatStatus(statusOf([member("m1", "leader", "up")], [], units), units).slice(2);
   };
+
   const passes = { status: "healthy", reason: null };
   assert.equal(linesOf(passes, passes), [
     "units     2 of 2 healthy",
@@ -71,6 +73,7 @@ test("a member's certificate is a problem from 30 days before its expiry", () =>
       ({ kind }) => kind,
     );
   };
+
   assert.equal([31, 29, -1].map(kindsWith), [[], ["certificate-expiring"], ["certificate-expired"]]);
 });
 

@@ -11,10 +11,12 @@ import { buildClient, runClient } from "./flotillactl.ts";
 
 const home = mkdtempSync(join(tmpdir(), "flotilla-"));
 const before = process.env["XDG_CONFIG_HOME"];
+
 test.before.each(() => {
   rmSync(home, { recursive: true, force: true });
   process.env["XDG_CONFIG_HOME"] = home;
 });
+
 test.after(() => {
   rmSync(home, { recursive: true, force: true });
   if (before === undefined) delete process.env["XDG_CONFIG_HOME"];
@@ -30,14 +32,17 @@ const contextOf = (cluster: string, endpoint = `https://${cluster}:7401`) => ({
     keyFile: `${cluster}/o.key`,
   },
 });
+
 /** The endpoint and the key that a command line goes by. */
 const reached = (given: readonly string[], environment: NodeJS.ProcessEnv = {}) => {
   const program = addGlobalOptions(new Command(), environment);
   program.parse([...given], { from: "user" });
   applyContext(program);
+
   const { endpoint, keyFile } = program.opts<GlobalOptions>();
   return [endpoint, keyFile];
 };
+
 const socket = "unix:///run/flotillad/api.sock";
 
 test("the cluster that was made first is meant until another one is named", () => {
@@ -48,6 +53,7 @@ test("the cluster that was made first is meant until another one is named", () =
   assert.equal(reached([]), ["https://bbbb:7401", "bbbb/o.key"]);
   assert.equal(reached(["--cluster", "harbour"]), ["https://aaaa:7401", "aaaa/o.key"]);
   assert.throws(() => reached(["--cluster", "quay"]), /cluster quay is not configured on this host/);
+
   // Bootstrap of a known one does not turn to it; another one of the same name gets its own.
   assert.is(noteContext("harbour", contextOf("aaaa", "https://new:7401")), "harbour");
   assert.is(readContexts().current, "pier");
@@ -92,6 +98,7 @@ test("cluster status and machine add use the current cluster, and cluster list n
       keyFile: "",
       hasMesh: true,
     });
+
     const added = await run("machine", "add", "192.0.2.77", "--yes");
     assert.is(added.exitCode, 1);
     assert.match(added.stderr, /cannot add 192.0.2.77.*mesh.*flotillactl bootstrap/s);

@@ -12,11 +12,13 @@ testUnless(missing("patch"))("patch(1) makes one text of the other", () => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-diff-"));
   const file = join(directory, "file");
   const text = fc.array(fc.constantFrom("a", "b", "c", "d=1", ""), { maxLength: 25 }).map(toText);
+
   try {
     void fc.assert(
       fc.property(text, text, (before, after) => {
         const diff = unifiedDiff(before, after, "a/file", "b/file");
         if (before === after) return assert.equal(diff, []);
+
         writeFileSync(file, before);
         const args = ["--silent", "--output=-", file];
         assert.is(execFileSync("patch", args, { input: toText(diff), encoding: "utf8" }), after);

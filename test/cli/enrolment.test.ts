@@ -9,12 +9,14 @@ test("user, host and port, IPv6 too", () => {
   assert.equal(parseSshAddress("core@m1.example:2222"), { user: "core", address: "m1.example", port: 2222 });
   assert.equal(parseSshAddress("fd00::1"), { ...root, address: "fd00::1" });
   assert.equal(parseSshAddress("[fd00::1]:2222"), { ...root, address: "fd00::1", port: 2222 });
-  for (const wrong of ["", "@host", "host:99999", "host:"])
+
+  for (const wrong of ["", "@host", "host:99999", "host:"]) {
     assert.throws(
       () => parseSshAddress(wrong),
       (error: Error) => error instanceof FlotillaError,
       wrong,
     );
+  }
 });
 
 test("a machine of the cluster recognises the mesh by its own address", () => {

@@ -7,12 +7,14 @@ import { createProgram } from "../../src/daemon/command-line.ts";
 
 const [flotillactl, flotillad] = [await wholeProgram(), createProgram()];
 const treeOf = (command: Command): Command[] => [command, ...command.commands.flatMap(treeOf)];
+
 const pathOf = (command: Command): string =>
   command.parent ? `${pathOf(command.parent)} ${command.name()}` : command.name();
 
 function examplesIn(command: Command): string[] {
   let help = "";
   command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
+
   const [, section = "", ...others] = help.split("\nExamples:\n");
   assert.equal(others, [], `${pathOf(command)} has several lists of examples`);
   return section.match(/(?<=^ {2}).+/gm) ?? [];
@@ -24,15 +26,19 @@ async function parse(line: string) {
   const [name, ...args] = words.map((word) => word.replaceAll("'", ""));
   const program = name === "flotillad" ? flotillad : flotillactl;
   let chosen: Command | undefined;
+
   for (const command of treeOf(program)) {
     command.exitOverride().configureOutput({ writeErr: () => {} });
-    if (command.commands.length === 0 || command.name() === "flotillad")
+    if (command.commands.length === 0 || command.name() === "flotillad") {
       command.action(() => void (chosen = command));
+    }
   }
+
   const [verb = "", ...rest] = args;
   const guard = program === flotillactl && declaredCommands().find((one) => one.name === verb)?.guard;
   const guarded = guard ? [verb, ...guard(rest, new Set(["--machine"]))] : args;
   await program.parseAsync(guarded, { from: "user" });
+
   return chosen!;
 }
 
@@ -44,14 +50,17 @@ test("every command and subcommand has an example", () => {
 });
 
 test("every example parses, runs the command that shows it, and names existing columns", async () => {
-  for (const command of commands)
+  for (const command of commands) {
     for (const line of examplesIn(command)) {
       const chosen = await parse(line).catch((error) => assert.unreachable(`${line}: ${error.message}`));
       assert.ok(treeOf(command).map(pathOf).includes(pathOf(chosen!)), line);
+
       const columns = chosen!.options.find(({ long }) => long === "--fields")?.description.split(/[ ,]/);
-      for (const field of chosen!.opts()["fields"]?.split(",") ?? [])
+      for (const field of chosen!.opts()["fields"]?.split(",") ?? []) {
         assert.ok(columns!.includes(field), line);
+      }
     }
+  }
 });
 
 test("an example with an unknown option or a missing argument does not parse", async () => {

@@ -51,6 +51,7 @@ type Unit = { -readonly [Key in keyof UnitView]: UnitView[Key] };
 type Answer = { status: number; body: unknown };
 
 const stepMs = 20;
+
 export const machines: readonly MachineView[] = [1, 2, 3].map((number) => ({
   id: `f1ee${number}000000000000000000000000000`.slice(0, 31) + number,
   address: `172.21.8.1${number}`,
@@ -118,15 +119,18 @@ export class FakeCluster {
   static async start(): Promise<FakeCluster> {
     const cluster = new FakeCluster();
     cluster.#directory = await mkdtemp(join(tmpdir(), "flotilla-api-"));
+
     const path = join(cluster.#directory, "flotilla.sock");
     cluster.endpoint = `unix://${path}`;
     cluster.#server.listen(path);
     await once(cluster.#server, "listening");
+
     return cluster;
   }
 
   async stop(): Promise<void> {
     for (const timer of this.#timers) clearTimeout(timer);
+
     // The timer of an abandoned long poll would keep the process alive.
     for (const wake of this.#wakers) wake();
     this.#server.close();
@@ -149,12 +153,15 @@ export class FakeCluster {
     const url = new URL(request.url ?? "/", "http://flotilla");
     let text = "";
     for await (const chunk of request) text += chunk;
+
     const key = request.headers["idempotency-key"];
     this.requests.push({ method: request.method ?? "", path: url.pathname, key: key?.toString() });
     if (request.method !== "GET") idempotencyKey.parse(key);
+
     const outage = this.outages.shift();
     if (url.pathname === this.isDeafTo) return;
     if (outage === "hang-up") return void request.socket.destroy();
+
     const body: unknown = text === "" ? undefined : JSON.parse(text);
     const answer = outage ?? (await this.#answer(`${request.method} ${url.pathname}`, url, body));
     response.writeHead(answer.status);
@@ -164,9 +171,11 @@ export class FakeCluster {
   async #answer(route: string, url: URL, body: unknown): Promise<Answer> {
     const query = Object.fromEntries(url.searchParams);
     this.calls.push(`${route} ${JSON.stringify(body ?? query)}`);
+
     const own = await this.routes.get(route)?.(query);
     if (own instanceof FlotillaError) return refuse(502, own.code, own.message);
     if (own !== undefined) return { status: 200, body: own };
+
     switch (route) {
       case "GET /v1/units":
         return { status: 200, body: await this.#list(unitsQuery.parse(query)) };
@@ -178,6 +187,7 @@ export class FakeCluster {
           const outcome = !known ? "created" : known.text === text ? "unchanged" : "replaced";
           return { name, outcome };
         });
+
         return { status: 200, body: { revision: this.#revision, units } };
       }
       case "GET /v1/drift": {
@@ -197,6 +207,7 @@ export class FakeCluster {
           const { revisions } = revisionsOf(name, this.units.get(name) ?? {}, this.#revision);
           return { name, text: revisions.find(({ number }) => number === to)?.text ?? "" };
         });
+
         const { revision } = this.#submit({ units: texts, replace: true });
         return { status: 200, body: { revision, units: units.map(({ name }) => ({ name, number: 4 })) } };
       }
@@ -214,6 +225,7 @@ export class FakeCluster {
         const [from, to] = [unit?.machine, this.machines.find(({ id }) => id !== unit?.machine?.id)!];
         const reason = `3 units are on ${from?.address}, and 0 on ${to.address}`;
         const move = { units: [unit?.name], from, to: { id: to.id, address: to.address }, reason };
+
         return { status: 200, body: { revision: this.#revision, moves: unit ? [move] : [] } };
       }
       case "GET /v1/reboots/plan": {
@@ -221,6 +233,7 @@ export class FakeCluster {
         const ids = machines?.split(",") ?? this.machines.map(({ id }) => id);
         const [first, second] = this.machines.map(refer);
         const planned = ids.filter((id) => !needed || id === first?.id);
+
         return {
           status: 200,
           body: {
@@ -238,17 +251,21 @@ export class FakeCluster {
         const named = machines
           .flatMap((id) => this.machines.filter((machine) => machine.id === id))
           .map(refer);
+
         const [first, ...others] = named;
         const round = { startedAt: "2026-12-18T12:00:00.000Z", stopped: null };
         const turn = { machine: first, step: "leaving", isLock: false };
         this.#reboots = { turn, round: { ...round, left: others, done: [], isOn: true }, waitsFor: null };
+
         this.#later(() => {
           const isBad = others.length > 1;
           const reason =
             "after the reboot of machine f1ee1000000000000000000000000001: web.service is failed";
           const end = isBad ? { left: others, done: [first], stopped: reason } : { left: [], done: named };
+
           this.#reboots = { turn: null, round: { ...round, isOn: false, ...end }, waitsFor: null };
         });
+
         return { status: 200, body: { revision: this.change() } };
       }
       case "GET /v1/reboots":
@@ -263,8 +280,10 @@ export class FakeCluster {
         return { status: 200, body: this.#status(statusRequest.parse(body).name) };
       case "GET /v1/journal": {
         const { unit, machine, lines, output } = journalQuery.parse(query);
-        if (!unit.split(",").every((name) => this.units.has(name)))
+        if (!unit.split(",").every((name) => this.units.has(name))) {
           return refuse(404, "unit-not-found", `unit ${unit} does not exist`);
+        }
+
         const host = this.machines.findIndex(({ id }) => id === machine);
         const line = (number: number) => (output === "json" ? entry(host, number, unit) : `line ${number}`);
         return {
@@ -325,15 +344,21 @@ export class FakeCluster {
           },
         };
     }
+
     const unit = /^GET \/v1\/units\/(.+)\/history$/.exec(route)?.[1];
     if (unit !== undefined) return { status: 200, body: pastOf(decodeURIComponent(unit), this.#revision) };
+
     const known = /^GET \/v1\/units\/(.+)\/revisions$/.exec(route)?.[1];
-    if (known !== undefined)
+    if (known !== undefined) {
       return { status: 200, body: revisionsOf(known, this.units.get(known) ?? {}, this.#revision) };
+    }
+
     const [, id = "", verb] = /^POST \/v1\/machines\/(.+)\/([a-z-]+)$/.exec(route) ?? [];
     if (verb !== undefined) return this.#treat(id, verb, body);
+
     const removed = /^DELETE \/v1\/machines\/(.+)$/.exec(route)?.[1];
     if (removed === undefined) return refuse(404, "not-found", `no ${route}`);
+
     this.#later(() => (this.machines = this.machines.filter(({ id }) => id !== removed)));
     return { status: 200, body: { revision: this.change() } };
   }
@@ -359,11 +384,14 @@ export class FakeCluster {
         const stuck = [
           { unit: "db.service", reason: "db.service stays where it is\n  m3: MachineID=: it wants m2" },
         ];
+
         const drain = !isDrained ? null : { left: 1, moving: null, stuck: id === second?.id ? stuck : [] };
+
         const set = (drain: MachineView["drain"]) =>
           (this.machines = this.machines.map((machine) =>
             machine.id === id ? { ...machine, drain } : machine,
           ));
+
         set(drain);
         if (drain && id !== second?.id) this.#later(() => void set({ left: 0, moving: null, stuck: [] }));
         return { status: 200, body: { revision: this.change() } };
@@ -378,16 +406,19 @@ export class FakeCluster {
   }
 
   async #list({ names, text, after, wait }: ReturnType<typeof unitsQuery.parse>): Promise<unknown> {
-    if (after !== undefined && after >= this.#revision)
+    if (after !== undefined && after >= this.#revision) {
       await new Promise<void>((resolve) => {
         const wake = () => {
           clearTimeout(timer);
           this.#wakers.delete(wake);
           resolve();
         };
+
         const timer = setTimeout(wake, (wait ?? 0) * 1000);
         this.#wakers.add(wake);
       });
+    }
+
     const units = [...this.units.values()].filter(({ name }) => names?.includes(name) ?? true);
     return {
       revision: this.#revision,
@@ -404,19 +435,24 @@ export class FakeCluster {
         text,
         given.map(({ kind, name, text = "" }) => ({ kind, name, text })),
       );
+
       if (known?.current === "launched" && known.hash !== unit.hash && replace) {
         const { text: formerText, hash: formerHash } = known;
         Object.assign(known, { text, hash: unit.hash, description: unit.description, trial: true });
         this.#restart(name);
+
         this.#later(() => {
           delete known.trial;
           if (!text.includes("/bin/false")) return;
+
           const reason = `${name} failed on ${known.machine?.address}: systemd reports load=loaded, active=failed, sub=failed`;
           Object.assign(known, { text: formerText, hash: formerHash, undone: { hash: unit.hash, reason } });
           this.#restart(name);
         }, 20);
+
         return { name, outcome: "replaced", warnings: [] } as const;
       }
+
       if (known === undefined || (known.hash !== unit.hash && replace)) {
         this.units.set(name, {
           name,
@@ -439,14 +475,18 @@ export class FakeCluster {
           pending: null,
           isDestroyed: false,
         });
+
         return { name, outcome: known === undefined ? "created" : "replaced", warnings: [] } as const;
       }
+
       if (replace && known.text !== text) {
         known.text = text;
         return { name, outcome: "replaced", warnings: [] } as const;
       }
+
       return { name, outcome: known.hash === unit.hash ? "unchanged" : "differs", warnings: [] } as const;
     });
+
     if (desired !== undefined) for (const { name } of units) this.#desire(name, desired);
     return { revision: this.change(), units: outcomes };
   }
@@ -454,25 +494,31 @@ export class FakeCluster {
   #desire(name: string, desired: DesiredState, isStop = false): void {
     const unit = this.units.get(name);
     if (unit === undefined) return;
+
     delete unit.undone;
     if (unit.desired === desired && unit.current === desired && !isStop) return;
+
     unit.desired = desired;
     const { reasons = [], pending = null, health = null, states } = this.behaviours.get(name) ?? {};
     unit.health = health;
     unit.reasons = desired === "inactive" ? [] : reasons;
     unit.pending = pending;
     if (unit.reasons.length > 0 || pending !== null) return;
+
     this.#later(() => {
       const running = unit.type === "mount" ? "mounted" : "running";
       if (desired === "inactive") {
         Object.assign(unit, { machine: null, observed: [], current: unit.isGlobal ? null : "inactive" });
         return;
       }
+
       const mine = unit.isGlobal ? this.machines : [unit.machine ?? this.#nextMachine()];
       if (!unit.isGlobal) Object.assign(unit, { machine: mine[0], current: desired });
+
       const wanted = desired === "launched" ? (states ?? [["active", running]]) : [["inactive", "dead"]];
-      for (const [index, [active, sub]] of wanted.entries())
+      for (const [index, [active, sub]] of wanted.entries()) {
         this.#later(() => this.#observe(unit, mine, active ?? "", sub ?? ""), index);
+      }
     });
   }
 
@@ -480,10 +526,12 @@ export class FakeCluster {
   #move(name: string, to: string | undefined): Answer {
     const unit = this.units.get(name);
     if (!unit?.machine) return refuse(400, "unit-not-placed", `${name} is on no machine`);
+
     const home = unit.machine;
     const found = this.machines.find(({ id }) => (to ? id === to : id !== home.id)) ?? this.machines[0]!;
     const target = refer(found);
     const isThere = target.id === home.id;
+
     if (!isThere) {
       unit.movingTo = target;
       const end = this.behaviours.has(name) ? home : target;
@@ -491,6 +539,7 @@ export class FakeCluster {
       this.#later(() => Object.assign(unit, { machine: end, movingTo: null }));
       this.#later(() => this.#observe(unit, [end], "active", "running"));
     }
+
     return { status: 200, body: { revision: this.change(), machine: target, units: isThere ? [] : [name] } };
   }
 
@@ -506,16 +555,20 @@ export class FakeCluster {
   #restart(name: string): void {
     const unit = this.units.get(name);
     if (unit === undefined) return;
+
     const before = unit.observed;
     unit.observed = before.map((on) => ({ ...on, start: "due" }));
+
     this.#later(
       () => (unit.observed = before.map((on) => ({ ...on, start: "under-way", active: "deactivating" }))),
       10,
     );
+
     this.#later(() => {
       const { states } = this.behaviours.get(name) ?? {};
       const isBroken = unit.text?.includes("/bin/false") === true;
       const [active, sub] = states?.at(-1) ?? (isBroken ? ["failed", "failed"] : ["active", "running"]);
+
       this.#observe(
         unit,
         before.map(({ machine }) => machine),
@@ -528,6 +581,7 @@ export class FakeCluster {
   #destroy(name: string): void {
     const unit = this.units.get(name);
     if (unit === undefined) return;
+
     unit.isDestroyed = true;
     this.#later(() => this.units.delete(name));
   }
@@ -539,6 +593,7 @@ export class FakeCluster {
       exitCode: active === "active" ? 0 : 3,
       stdout: `${active === "active" ? "●" : "○"} ${name} - ${unit?.description}\n     Active: ${active} (${sub})\n`,
     }));
+
     return { outputs };
   }
 
@@ -548,6 +603,7 @@ export class FakeCluster {
       run();
       this.change();
     }, steps * stepMs);
+
     this.#timers.add(timer);
   }
 }

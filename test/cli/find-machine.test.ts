@@ -4,16 +4,20 @@ import { findMachine, machinesCalled } from "../../src/cli/machines/names.ts";
 import { machines as known } from "./fake-cluster.ts";
 
 const [first, second, third] = known as [(typeof known)[0], (typeof known)[0], (typeof known)[0]];
+
 const [web, twin, db] = [
   { ...first, name: "web" },
   { ...second, name: "web" },
   { ...third, name: "f1ee" },
 ];
+
 const ids = (given: string) => machinesCalled([web, twin, db], given).map(({ id }) => id);
 
 test("a machine is found by its id, its address, its name, its member's name and the beginning of its id", () => {
-  for (const given of [third.id, third.address, "f1ee", "m3", "f1ee3000...", "f1ee3"])
+  for (const given of [third.id, third.address, "f1ee", "m3", "f1ee3000...", "f1ee3"]) {
     assert.equal(ids(given), [third.id], given);
+  }
+
   assert.equal(ids("m9"), []);
 });
 
@@ -21,6 +25,7 @@ test("a name comes after an id or an address, and before the beginnings of ids",
   assert.equal(ids("f1ee"), [third.id]);
   const misnamed = [{ ...first, name: second.address }, second];
   assert.is(findMachine(misnamed, second.address).id, second.id);
+
   const renamed = [
     { ...first, name: "m2" },
     { ...second, name: "old" },

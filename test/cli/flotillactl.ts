@@ -19,6 +19,7 @@ export async function buildClient(): Promise<{ file: string; remove(): Promise<v
   const directory = await mkdtemp(join(tmpdir(), "flotillactl-"));
   const remove = () => rm(directory, { recursive: true });
   const [file, build] = [join(directory, "flotillactl.mjs"), join(directory, "build")];
+
   try {
     await copyFile(new URL("launcher.mjs", import.meta.url), file);
     if (isCompiled) await symlink(sharedClient, build);
@@ -27,6 +28,7 @@ export async function buildClient(): Promise<{ file: string; remove(): Promise<v
     await remove();
     throw error;
   }
+
   return { file, remove };
 }
 
@@ -50,6 +52,7 @@ export function runClient(
       timeout: maxRunMs,
       killSignal: "SIGKILL",
     });
+
     let stdout = "";
     let stderr = "";
     if (options.isUnread) child.stdout.destroy();

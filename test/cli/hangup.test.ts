@@ -10,8 +10,10 @@ test.after(() => rmSync(directory, { recursive: true }));
 test("SIGHUP ends the client and its ssh", () => {
   const ssh = "#!/bin/sh\nread -r _; kill -HUP $PPID; for _ in $(seq 100); do sleep 0.1; done; echo survived";
   writeFileSync(`${directory}/ssh`, ssh, { mode: 0o755 });
+
   const client = `const { startSsh } = await import("./src/cli/connection/system-ssh.ts");
     startSsh([], ["pipe", "inherit", "inherit"], new AbortController().signal).stdin.end();`;
+
   const { signal, stdout } = spawnSync(
     process.execPath,
     ["--import", "tsx", "--input-type=module", "-e", client],

@@ -17,15 +17,20 @@ test("faulty lines of environment files are named, and backups without a passwor
     "d/.env": "A=1\nexport B=hunter2\n",
     "d/notes": "no environment file",
   });
+
   const output = await run(7, "apply d --dry-run");
   assert.equal(output.match(/Warning: \S+/g), ["Warning: d/.env:2:"]);
   assert.not.match(output, "hunter2");
+
   write({
     "d/a.service": service("[X-Flotilla]\nData=/a\nDataBackup=/b"),
     "d/restic.env": "export RESTIC_PASSWORD=hunter2\n",
   });
-  for (const line of ["apply d --dry-run", "start d/a.service"])
+
+  for (const line of ["apply d --dry-run", "start d/a.service"]) {
     assert.match(await run(1, line), /restic.env sets no password.*\nHint: line 1: .*"export"/);
+  }
+
   assert.is(units.size, 0);
 });
 
@@ -36,12 +41,16 @@ test("an artifact that cannot run changes nothing, and the dry run says so", asy
 }) => {
   write({ "d/a.service": service() });
   await run(0, "apply d");
+
   write({
     "d/a.service": `[Service]\nExecStart=\${ARTIFACT}\n[X-Flotilla]\nArtifact=app\n`,
     "d/app": "#!/bin/sh\r\n",
   });
-  for (const line of ["apply d --dry-run", "apply d", "start --replace d/a.service"])
+
+  for (const line of ["apply d --dry-run", "apply d", "start --replace d/a.service"]) {
     assert.match(await run(1, line), "CRLF");
+  }
+
   assert.is(units.get("a.service").text, service());
 });
 
@@ -51,14 +60,18 @@ test("the dry run checks a download, and prints no password", async ({ write, ru
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
   write({ "d/a.service": service() });
   await run(0, "apply d");
+
   const url = `http://ci:hunter2@127.0.0.1:${server.address().port}/app`;
   const hash = createHash("sha256").update(program).digest("hex");
   write({
     "d/a.service": `[Service]\nExecStart=\${ARTIFACT}\n[X-Flotilla]\nArtifact=${url} sha256:${hash}\n`,
   });
+
   const output = await run(1, "apply d --dry-run --json");
-  for (const expected of ["+Artifact=http://***@", "can read the credentials", "CRLF"])
+  for (const expected of ["+Artifact=http://***@", "can read the credentials", "CRLF"]) {
     assert.match(output, expected);
+  }
+
   assert.not.match(output, "hunter2");
 });
 
@@ -71,11 +84,13 @@ test("a range keeps its zeros, but an instance of an earlier release keeps its n
   write({ "d/w@.service": service(), "d/flotilla.toml": range("{1..1}") });
   await run(0, "apply d");
   write({ "d/flotilla.toml": range("{01..02}") });
+
   assert.match(
     await run(0, "apply d --prune --yes"),
     "flotilla.toml:1: w@01.service is taken as w@1.service",
   );
   assert.equal([...units.keys()].sort(), ["w@.service", "w@02.service", "w@1.service"]);
+
   await run(0, "destroy w@1");
   assert.not.match(await run(0, "apply d"), "Warning");
   assert.equal([...units.keys()].sort(), ["w@.service", "w@01.service", "w@02.service"]);
@@ -85,14 +100,17 @@ test("paths in flotilla.toml are relative to that file", async ({ write, run }) 
   const render = (template, values) => ({
     "d/flotilla.toml": `[[render]]\ntemplate = "${template}"\nvalues = "${values}"\n`,
   });
+
   const template = (name) => `{#---\nsummary = "A test"\nunit = "${name}.service"\n---#}\n${service()}`;
   write({
     "shared/t.njk": template("shared"),
     "d/values.JSON": "{}",
     ...render("../shared/t", "values.JSON"),
   });
+
   assert.match(await run(7, "apply d --dry-run --allow-path shared"), "new      shared.service");
   assert.match(await run(1, "apply d --dry-run"), "outside the directory");
+
   write({ "redis.service.njk": template("stray"), ...render("redis.service", "d/values.JSON") });
   const output = await run(7, "apply d --dry-run");
   assert.not.match(output, "stray");

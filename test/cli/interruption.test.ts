@@ -22,6 +22,7 @@ test("Ctrl-C while waiting ends at once and says what goes on", async () => {
   try {
     cluster.behaviours.set("slow.service", { pending: "failover from m2" });
     cluster.add("slow.service", "[Service]\nExecStart=/bin/sleep infinity\n");
+
     const isWaiting = () => cluster.requests.filter(({ path }) => path === "/v1/units").length > 2;
     const ran = await interrupted(cluster, ["start", "slow.service"], isWaiting);
     assert.equal(ran, {
@@ -42,6 +43,7 @@ test("Ctrl-C while nobody answers a change says that it may have arrived", async
   try {
     cluster.add("a.service", "[Service]\nExecStart=/bin/sleep infinity\n");
     cluster.isDeafTo = "/v1/destroy";
+
     const isAsked = () => cluster.requests.some(({ path }) => path === "/v1/destroy");
     const ran = await interrupted(cluster, ["destroy", "a"], isAsked);
     assert.match(
@@ -60,6 +62,7 @@ test("Ctrl-C is how one stops looking: nothing is said about it", async () => {
     cluster.add("a.service", "[Service]\nExecStart=/bin/sleep infinity\n");
     await runClient(client.file, ["start", "a.service"], { endpoint: cluster.endpoint });
     cluster.isDeafTo = "/v1/journal";
+
     const isAsked = () => cluster.requests.some(({ path }) => path === "/v1/journal");
     const ran = await interrupted(cluster, ["journal", "--follow", "a"], isAsked);
     assert.equal(ran, { stdout: "", stderr: "", exitCode: 130 });

@@ -14,6 +14,7 @@ const entry = (timeUs: number, message: unknown = "hello") => {
 test("entries come in the order of their times, the newest of all machines first asked for", () => {
   const merge = createMerge(3, () => 0, 0);
   for (const time of [5, 1, 9, 3, 7]) merge.add(entry(time));
+
   assert.equal(
     merge.take(0).map(({ timeUs }) => timeUs),
     [5, 7, 9],
@@ -26,16 +27,20 @@ test("whatever comes in whatever order, everything is printed once, and in order
       let now = 0;
       const merge = createMerge(1_000_000, () => now, 10);
       const printed: number[] = [];
+
       for (const batch of batches) {
         for (const time of batch) merge.add(entry(time));
         now += 5;
+
         const due = merge.take(now).map(({ timeUs }) => timeUs);
         assert.equal(
           due,
           [...due].sort((a, b) => a - b),
         );
+
         printed.push(...due);
       }
+
       printed.push(...merge.take(Number.POSITIVE_INFINITY).map(({ timeUs }) => timeUs));
       const all = batches.flat().sort((a, b) => a - b);
       assert.equal(
@@ -53,6 +58,7 @@ test("an entry is held back for an older one that comes later", () => {
   now = 50;
   merge.add(entry(10));
   assert.equal(merge.take(60), []);
+
   now = 100;
   assert.equal(
     merge.take(now).map(({ timeUs }) => timeUs),

@@ -12,10 +12,12 @@ const saying = (text: string): Pick<Session, "client" | "clock"> => ({
     journal: async (_query: unknown, onText: (chunk: string) => void) => onText(text),
   } as unknown as Session["client"],
 });
+
 const shortfall = (kind: "failed" | "waiting"): UnitFailure => {
   const machine = { id: "m1", address: "192.0.2.1", name: "m1" };
   const on = { machine, load: "loaded", active: "activating", sub: "start-pre" };
   const verdict = kind === "failed" ? { kind, afterMs: 0, on } : { kind };
+
   return {
     name: "x.service",
     unit: { name: "x.service", machine, observed: [on] },
@@ -46,6 +48,7 @@ test("Podman's events do not crowd out the last words of a container", async () 
     id,
     "x.service: Killing process 2348 (conmon) with signal SIGKILL.",
   ];
+
   const own = ["column exists", "x.service: Failed with result 'exit-code'."];
   const words = await journalTails(saying([own[0], ...noise, own[1]].join("\n")), [shortfall("failed")]);
   assert.equal(words.get("x.service"), own);
@@ -54,11 +57,13 @@ test("Podman's events do not crowd out the last words of a container", async () 
 test("after a rollback, the lines are those of the revision that failed", async () => {
   const failure = ["unrecognized directive: heder", "x.service: Failed with result 'exit-code'."];
   const session = saying([...failure, ...Array.from({ length: 20 }, (_, n) => `serving ${n}`)].join("\n"));
+
   const linesFor = async (reason) => {
     const { name, unit } = shortfall("failed");
     const undone = { name, unit: { ...unit, undone: { reason } }, verdict: { kind: "undone" } };
     return (await journalTails(session, [undone])).get(name);
   };
+
   assert.equal(await linesFor("x.service failed on 192.0.2.1: systemd reports sub=failed"), failure);
   assert.is(await linesFor("x.service is unhealthy on 192.0.2.1: HTTP 500"), undefined);
 });
@@ -75,14 +80,17 @@ test("systemd's restarts do not crowd out the program's reason", async () => {
     `x.service: Scheduled restart job, restart counter is at ${count}.`,
     "Stopped x.service - Proxy.",
   ]);
+
   const { name, unit } = shortfall("failed");
   const undone = { reason: "x.service failed on 192.0.2.1: systemd reports sub=failed" };
   const rollback = { name, unit: { ...unit, undone }, verdict: { kind: "undone" } };
-  for (const end of [["x.service: Start request repeated too quickly.", failed], [reason]])
+
+  for (const end of [["x.service: Start request repeated too quickly.", failed], [reason]]) {
     for (const failure of [shortfall("failed"), rollback]) {
       const words = await journalTails(saying([...attempts, ...end].join("\n")), [failure]);
       assert.match(words.get(name).join("\n"), reason);
     }
+  }
 });
 
 test.run();

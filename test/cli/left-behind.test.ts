@@ -14,14 +14,17 @@ const volume = "volume v (/var/lib/containers/storage/volumes/v/_data)";
 /** Runs `check` on a cluster of two machines, in which all units run on m1. */
 async function withCluster(units, check) {
   const cluster = await served(["m1", "m2"]);
+
   const ctl = async (...args) => {
     let isDone = false;
     const ran = runClient(client.file, args, { endpoint: `unix://${cluster.socket}` }).finally(
       () => (isDone = true),
     );
+
     while (!isDone) await Promise.all([cluster.pass(100), new Promise((resolve) => setTimeout(resolve, 20))]);
     return ran;
   };
+
   try {
     await cluster.requests.setDrained("m2", true, "drain");
     await cluster.start(units);
@@ -36,21 +39,26 @@ function expectWarnings({ stderr, exitCode }) {
   assert.is(exitCode, 0, stderr);
   for (const what of ["/var/lib/a", volume]) assert.match(stderr, `${what} is left behind on m1/192.0.2.49`);
 }
+
 const directoriesIn = ({ leftBehind }) => leftBehind.map(({ directory, machine }) => [directory, machine.id]);
+
 const both = [
   ["/var/lib/a", "m1"],
   ["/var/lib/containers/storage/volumes/v/_data", "m1"],
 ];
+
 const eventsOf = ({ replica }) => replica.state.events.map(worded).filter(({ kind }) => kind === "data-left");
 
 test("ready and move name every directory, and so does an event", () =>
   withCluster({ "vault.service": vault }, async (ctl, cluster) => {
     const ready = await ctl("ready", "--no-look");
     assert.is(ready.exitCode, 1);
+
     for (const what of ["/var/lib/a", volume]) assert.match(ready.stdout, `would start without ${what},`);
     const moved = await ctl("move", "vault.service", "--json");
     expectWarnings(moved);
     assert.equal(directoriesIn(JSON.parse(moved.stdout)), both);
+
     const [event, another] = eventsOf(cluster);
     assert.match(event.message, `/var/lib/a, ${volume}: that data was left behind on machine m1`);
     assert.is(another, undefined);
@@ -61,6 +69,7 @@ test("a drain, a rebalance and a reboot say what they leave behind", () =>
     const balance = await ctl("rebalance", "--dry-run", "--json");
     expectWarnings(balance);
     assert.equal(directoriesIn(JSON.parse(balance.stdout)[0]), both);
+
     const reboot = await ctl("machine", "reboot", "m1", "--dry-run", "--json");
     expectWarnings(reboot);
     assert.equal(directoriesIn(JSON.parse(reboot.stdout).machines[0].groups[0]), both);
@@ -78,6 +87,7 @@ test("a rollout that adds Data= does not warn of that directory", () =>
   withCluster({ "a.service": "[Service]\nStateDirectory=a b\nExecStart=/bin/x\n" }, async (_, cluster) => {
     const text =
       "[Service]\nStateDirectory=a b\nExecStart=/bin/x\n[X-Flotilla]\nData=/var/lib/a\nDataStandby=btrfs\n";
+
     const { json } = await cluster.ask("POST", "/v1/rollouts", {
       body: { units: [{ name: "a.service", text }] },
     });

@@ -16,6 +16,7 @@ async function within<T>(files: Readonly<Record<string, string>>, run: (director
       mkdirSync(dirname(join(directory, name)), { recursive: true });
       writeFileSync(join(directory, name), text, "latin1");
     }
+
     return await run(directory);
   } finally {
     rmSync(directory, { recursive: true });
@@ -55,6 +56,7 @@ test("files are those that the unit names, also in a drop-in; a missing one, and
           { name: "x.service", template: undefined },
           { text: `${service}[X-Flotilla]\n${more}\n`, source: join(directory, "x.service") },
         );
+
       const local = await read("File=a.env");
       assert.equal(
         local.unit.attachments.map(({ name, isSecret }) => [name, isSecret]),
@@ -65,6 +67,7 @@ test("files are those that the unit names, also in a drop-in; a missing one, and
         ],
       );
       assert.ok(hasSecrets(local));
+
       const codeOf = (error: unknown) => (error instanceof FlotillaError ? error.code : error);
       assert.is(await read("File=b.env").catch(codeOf), "attachment-missing");
       assert.is(await read("File=bin").catch(codeOf), "file-not-text");

@@ -9,14 +9,18 @@ import { buildClient, runClient } from "./flotillactl.ts";
 
 const client = await buildClient();
 const cluster = await FakeCluster.start();
+
 cluster.machines = cluster.machines.map((machine, at) =>
   at === 0 ? machine : { ...machine, name: at === 1 ? "web" : "db" },
 );
+
 test.after(async () => {
   await cluster.stop();
   await client.remove();
 });
+
 const run = (...args: readonly string[]) => runClient(client.file, args, { endpoint: cluster.endpoint });
+
 const rows = async (...args: readonly string[]) =>
   (await run(...args, "--no-legend")).stdout
     .trimEnd()
@@ -27,6 +31,7 @@ test("listings show names where they are asked for, and are as before otherwise"
   cluster.add("a.service", "[Service]\nExecStart=/bin/sleep infinity\n");
   const [, second, third] = cluster.machines;
   assert.is((await run("start", "a.service")).exitCode, 0);
+
   const moved = await run("move", "a.service", "db");
   assert.is(moved.stdout, `Unit a.service moved to db (f1ee3000.../${third?.address})\n`);
   assert.equal(await rows("list-units"), [
@@ -38,6 +43,7 @@ test("listings show names where they are asked for, and are as before otherwise"
     (await rows("list-machines", "--fields", "name")).map(([name]) => name),
     ["-", "web", "db"],
   );
+
   const [{ machineName }] = JSON.parse((await run("list-units", "--json")).stdout);
   assert.is(machineName, "db");
   assert.match(
@@ -51,6 +57,7 @@ test("lines that fleetctl prints, too, have names on a terminal only", async () 
   const plain = `Unit a.service launched on f1ee3000.../${third?.address}`;
   await run("stop", "a.service");
   assert.match((await run("start", "a.service")).stdout, plain);
+
   await run("stop", "a.service");
   const command = `'${process.execPath}' '${client.file}' --endpoint '${cluster.endpoint}' start a.service`;
   const { stdout } = await promisify(execFile)("script", ["-qec", command, "/dev/null"]);

@@ -20,10 +20,12 @@ test("neither .DS_Store nor a secret that is spelled in another case is shipped"
   mkdirSync(`${directory}/site`);
   writeWithAlias("site/app.env", "site/App.env");
   for (const name of ["page", ".DS_Store"]) writeFileSync(`${directory}/site/${name}`, "text");
+
   writeFileSync(
     `${directory}/compose.yaml`,
     'services: { web: { image: a, env_file: site/App.env, volumes: ["./site:/s:ro"] } }',
   );
+
   const { listings } = listArchives(directory, convertIn(directory, "compose.yaml"));
   const files = listings.flatMap(({ entries }) => entries).filter(({ type }) => type === "File");
   assert.equal(
@@ -35,6 +37,7 @@ test("neither .DS_Store nor a secret that is spelled in another case is shipped"
 test("a file that has overwritten another is an error", () => {
   writeWithAlias("a.service", "A.service");
   assert.throws(() => expectDistinctFiles(directory, ["a.service", "A.service"]), /ignores case/);
+
   writeWithAlias("layer", "shared-layer");
   expectDistinctFiles(directory, ["layer", "shared-layer"]);
 });

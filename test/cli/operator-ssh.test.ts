@@ -20,6 +20,7 @@ renameSync(identity, key);
 renameSync(`${identity}.pub`, `${key}.pub`);
 Object.assign(process.env, { HOME: home, TMPDIR: home, SSH_AUTH_SOCK: "" });
 test.after(end);
+
 test.before.each(() => {
   Object.assign(counts, { connections: 0, logins: 0 });
   rmSync(`${home}/.ssh/known_hosts`, { force: true });
@@ -30,6 +31,7 @@ const options = { sshTimeout: 10, strictHostKeyChecking: true };
 /** Returns the warnings, questions and errors, and "logged in" after a success. */
 async function logIn(config: string, listed?: string, settings = {}, given?: string): Promise<string> {
   writeFileSync(`${home}/.ssh/config`, `${config}\n`, { mode: 0o600 });
+
   const machine = {
     name: "m1",
     address: "127.0.0.1",
@@ -39,6 +41,7 @@ async function logIn(config: string, listed?: string, settings = {}, given?: str
     host_key: hostKey,
     ...settings,
   };
+
   const events: string[] = [];
   const record = (_machine, { message }) => events.push(message);
   const run = {
@@ -53,6 +56,7 @@ async function logIn(config: string, listed?: string, settings = {}, given?: str
     logInWithSsh: (...args) => logInWithSsh(options, ...args),
     configuredKnownHosts: (target) => configuredKnownHosts(options, target),
   };
+
   return withLogins(run, async (logins) => [...events, ...logins.map(() => "logged in")].join());
 }
 
@@ -63,8 +67,9 @@ test("the address of the cluster file overrides HostName", async () =>
   assert.is(await logIn(`Host box\nHostName 127.0.0.2\nIdentityFile ${key}`), "logged in"));
 
 test("a configured route that fails gives way to a direct connection", async () => {
-  for (const route of ["ProxyCommand false", "BindInterface absent0"])
+  for (const route of ["ProxyCommand false", "BindInterface absent0"]) {
     assert.is(await logIn(route, key), "logged in");
+  }
 });
 
 test("a configured key that the machine rejects is not called missing", async () => {
@@ -78,8 +83,10 @@ test("a failed proxy is not blamed on the keys", async () =>
 test("a closed port is reported as an unreachable machine", async () => {
   const server = createServer();
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   const closedPort = server.address().port;
   await once(server.close(), "close");
+
   assert.match(
     await logIn(`IdentityFile ${key}`, undefined, { port: closedPort }),
     /cannot reach the machine: .*refused/,
@@ -96,6 +103,7 @@ test("UserKnownHostsFile and HostKeyAlias confirm a host key, or warn of a chang
       writeFileSync(`${home}/${file}`, keys.map((line) => `${name} ${line}\n`).join(""));
       return logIn(`Host box\n${setting}`, key, { host_key: undefined });
     };
+
     assert.is(await logInKnowing(), "asked,logged in");
     assert.is(await logInKnowing(hostKey), "logged in");
     assert.is(await logInKnowing(otherKey, hostKey), "logged in");
@@ -105,6 +113,7 @@ test("UserKnownHostsFile and HostKeyAlias confirm a host key, or warn of a chang
 
 test("a revoked host key is refused before the login, by ssh and by ssh2, even if it is pinned", async () => {
   execFileSync("ssh-keygen", ["-q", "-k", "-f", `${home}/revoked.krl`, `${home}/.ssh/host.pub`]);
+
   const revocations = [
     [`@revoked * ${hostKey}`, ""],
     ["", `RevokedHostKeys ${home}/.ssh/host.pub`],

@@ -37,8 +37,10 @@ test("a command that the overview omits is still suggested", async () => {
 test("help --all lists all commands in groups, one line each, before the options", async () => {
   const [word, long] = await Promise.all([run("help", "--all"), run("--help", "--all")]);
   assert.equal(word, { stdout: long.stdout, stderr: "", exitCode: 0 });
+
   const { stdout } = word;
   assert.equal(stdout.match(/^\S.*:$/gm), [...Object.values(commandGroups), "Options:", "Examples:"]);
+
   const listed = stdout.split("\nOptions:")[0]!.match(/(?<=^ {2})\S*/gm);
   assert.equal(listed, [
     ...declaredCommands().flatMap(({ name, isHidden }) => (isHidden ? [] : name)),
@@ -56,6 +58,7 @@ test("the commands of Compose are answered with ours", async () => {
     "machine list": "list-machines",
     "volume ls": "data list",
   };
+
   for (const [line, ours] of Object.entries(equivalents)) {
     const { stderr, exitCode } = await run(...line.split(" "));
     assert.match(stderr, `flotillactl ${ours}`);

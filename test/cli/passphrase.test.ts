@@ -17,6 +17,7 @@ const { privateKey } = generateKeyPairSync("ed25519", {
   publicKeyEncoding: { type: "spki", format: "pem" },
   privateKeyEncoding: { type: "pkcs8", format: "pem" },
 });
+
 const key = { pem: sealKey(privateKey, "Öffne dich"), at: "operator.key" };
 
 test("a passphrase is the same however an editor saved its file", async () => {
@@ -39,6 +40,7 @@ test("one in another encoding is refused: keys encrypted with it would not open 
     assert.instance(error, FlotillaError);
     return `${error.message}; ${error.hint}`;
   };
+
   assert.match(await refusal(Buffer.from("Öffne dich\n", "latin1")), `iconv -f ISO-8859-1 -t UTF-8 ${file}`);
   assert.match(await refusal(Buffer.from("\uFEFFopen\r\n", "utf16le")), `iconv -f UTF-16LE -t UTF-8 ${file}`);
   assert.match(await refusal(Buffer.from("\n")), "the first line of the passphrase file is empty");

@@ -6,10 +6,12 @@ import type { RevisionsAnswer } from "../../src/features/rollouts/routes/hooks.t
 // What has happened in the fake cluster: always the same, so that the transcript can show it.
 
 const time = (seconds: number) => Date.parse("2026-01-31T12:00:00Z") + seconds * 1000;
+
 const machine = (number: number) => ({
   id: `f1ee${number}00000000000000000000000000${number}`,
   address: `172.21.8.1${number}`,
 });
+
 const [m1, m2] = [machine(1), machine(2)];
 
 export const past: readonly EventView[] = [
@@ -44,6 +46,7 @@ const first: HistoryEntryView = {
   proven: `the lease of ${m1.id} is over for certain: 5.2 s since the last renewal that was sent`,
   awayMs: null,
 };
+
 const second: HistoryEntryView = {
   ...{ machine: m2, since: new Date(time(95)).toISOString(), reason: "least loaded", awayMs: 5_000 },
   ...{ until: null, why: null, proof: null, proven: null },
@@ -59,6 +62,7 @@ export function revisionsOf(unit: string, { text = "", hash = "" }, revision: nu
   const since = (seconds: number) => new Date(time(seconds)).toISOString();
   const reason = `${unit} failed on ${m1.address}: systemd reports load=loaded, active=failed, sub=failed`;
   const key = { ...{ kind: "file", name: "key", mode: 0o600, isSecret: true } } as const;
+
   return {
     ...{ revision, unit, previous: 1 },
     revisions: [

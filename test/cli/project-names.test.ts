@@ -7,9 +7,11 @@ import { crash, m1, startProjects } from "./projects.ts";
 
 const client = await buildClient();
 let cluster: Awaited<ReturnType<typeof startProjects>>;
+
 test.before.each(async () => {
   cluster = await startProjects();
 });
+
 test.after.each(() => cluster.stop());
 test.after(() => client.remove());
 const ctl = (line: string) => runClient(client.file, line.split(" "), { endpoint: cluster.endpoint });
@@ -36,13 +38,14 @@ const forAllContainers = {
   "rollout status": "--json shop",
 };
 
-for (const [command, rest] of Object.entries(forAllContainers))
+for (const [command, rest] of Object.entries(forAllContainers)) {
   test(`${command} takes a project's name for all its containers`, async () => {
     if (command === "load") await ctl("unload shop");
     const { stdout, stderr } = await ctl(`${command} ${rest}`);
     for (const name of ["shop-db", "shop-web@1"]) assert.match(stdout, name, stdout + stderr);
     assert.not.match(stdout, "shop-two");
   });
+}
 
 /** The project's own unit holds its data and its place, so these commands send that unit's name. */
 const forOwnUnit = {
@@ -59,12 +62,13 @@ const forOwnUnit = {
   "data delete": "shop",
 };
 
-for (const [command, rest] of Object.entries(forOwnUnit))
+for (const [command, rest] of Object.entries(forOwnUnit)) {
   test(`${command} takes a project's name for its group and data`, async () => {
     const { stderr } = await ctl(`${command} ${rest}`);
     const changes = cluster.calls.filter((call) => /^(POST|GET \/v1\/datasets)/.test(call));
     assert.match(changes.join("\n"), "shop.service", stderr);
   });
+}
 
 test("rollout cancel ends every rollout of the project", async () => {
   const rollouts = ["shop-web@.service", "shop-db.service", "shop-two-app.service"].map((name) => {
@@ -72,6 +76,7 @@ test("rollout cancel ends every rollout of the project", async () => {
     return { name, units: [], status: "updating" };
   });
   cluster.routes.set("GET /v1/rollouts", () => ({ rollouts }));
+
   const { stdout, stderr } = await ctl("rollout cancel --no-block shop");
   assert.equal(stdout.match(/shop\S+/g), ["shop-web@.service", "shop-db.service"], stderr);
 });
@@ -91,25 +96,28 @@ test("ssh goes to the project's machine", () => {
 
 const forOneContainer = { exec: "shop true", run: "shop true", cp: "shop:/file ." };
 
-for (const [command, rest] of Object.entries(forOneContainer))
+for (const [command, rest] of Object.entries(forOneContainer)) {
   test(`${command} takes a project's name for its only container`, async () => {
     assert.match(
       (await ctl(`${command} ${rest}`)).stderr,
       "specify one of shop-db, shop-migrate, shop-web@1",
     );
+
     await ctl("unload shop-two");
     assert.match((await ctl(`${command} ${rest.replace("shop", "shop-two")}`)).stderr, "shop-two-app");
   });
+}
 
 /** These concern files, templates, replica sets and handwritten backup units. */
 const notForProjects = { submit: "shop", scale: "shop 2", switchover: "shop", "backup upgrade": "shop" };
 
-for (const [command, rest] of Object.entries(notForProjects))
+for (const [command, rest] of Object.entries(notForProjects)) {
   test(`${command} leaves a project as it is`, async () => {
     const before = JSON.stringify([...cluster.units]);
     await ctl(`${command} ${rest}`);
     assert.is(JSON.stringify([...cluster.units]), before);
   });
+}
 
 test("every command that takes a unit is covered", async () => {
   const walk = (command, path) => [
@@ -118,6 +126,7 @@ test("every command that takes a unit is covered", async () => {
       : []),
     ...command.commands.flatMap((child) => walk(child, [...path, child.name()])),
   ];
+
   const covered = [
     ...Object.keys({ ...forAllContainers, ...forOwnUnit, ...forOneContainer, ...notForProjects }),
     ...["rollout cancel", "data list", "ssh"],
@@ -160,14 +169,17 @@ test("a project's equal rows are printed once, unless a column names the unit", 
   assert.equal(await rows("list-units shop-two --fields unit"), ["shop-two.service", "shop-two-app.service"]);
 
   const stays = [{ machine: m1 }, { machine: m1 }];
-  for (const unit of ["shop-two.service", "shop-two-app.service"])
+  for (const unit of ["shop-two.service", "shop-two-app.service"]) {
     cluster.routes.set(`GET /v1/units/${unit}/history`, () => ({ unit, stays }));
+  }
+
   assert.equal(await rows("history shop-two --fields machine-name"), ["m1", "m1"]);
 });
 
 test("a project's own unit comes first in JSON", async () => {
-  for (const command of ["list-units", "list-unit-files", "history"])
+  for (const command of ["list-units", "list-unit-files", "history"]) {
     assert.is(JSON.parse((await ctl(`${command} shop --json`)).stdout)[0].unit, "shop.service");
+  }
 });
 
 test.run();

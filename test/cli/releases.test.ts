@@ -4,10 +4,12 @@ import { workspaceSuite } from "./workspace.ts";
 
 const test = workspaceSuite("releases");
 const web = (version) => `[Service]\nExecStart=/bin/web v${version}\n`;
+
 const directory = (version, count = 2) => ({
   "app/web@.service": web(version),
   "app/flotilla.toml": `start = ["web@{1..${count}}.service"]\n`,
 });
+
 const versionsIn = (units) => [...units.values()].map(({ text }) => /v(\d)/.exec(text)[1]).join("");
 
 test("rollback restores the template, and also instances that are newer than the release", async ({
@@ -32,14 +34,18 @@ test("an instance that ran a failed release is not reported as unchanged", async
 }) => {
   write(directory(1, 3));
   await run(0, "apply app");
+
   for (const { link } of Object.values(cluster.machines)) {
     const { restart } = link;
     link.restart = (unit) => {
-      if (unit === "web@2.service" && cluster.replica.state.units.get(unit).text === web(2))
+      if (unit === "web@2.service" && cluster.replica.state.units.get(unit).text === web(2)) {
         cluster.machines[cluster.home("web@1.service")].become("web@1.service", "failed");
+      }
+
       return restart(unit);
     };
   }
+
   write(directory(2, 3));
   const output = await run(1, "apply app");
   assert.match(output, "Rolled back web@2.service");
@@ -54,14 +60,18 @@ test("apply fails if a service that it has changed fails during a later rollout"
   write({ ...directory(1), "app/worker.service": web(1) });
   write({ "app/flotilla.toml": 'start = ["web@{1..2}.service", "worker.service"]\n' });
   await run(0, "apply app");
+
   for (const { link } of Object.values(cluster.machines)) {
     const { restart } = link;
     link.restart = (unit) => {
-      if (unit === "web@2.service")
+      if (unit === "web@2.service") {
         cluster.machines[cluster.home("worker.service")].become("worker.service", "failed");
+      }
+
       return restart(unit);
     };
   }
+
   write({ "app/web@.service": `${web(2)}[X-Flotilla]\nMinHealthyTime=40s\n`, "app/worker.service": web(2) });
   assert.match(await run(1, "apply app"), /launched.*Updated web@2.service.*worker.service failed/s);
 });
@@ -70,6 +80,7 @@ test("restart and start --replace roll on request", async ({ write, run, units }
   write(directory(1));
   await run(0, "apply app");
   assert.match(await run(0, "restart --rolling web@*"), /Restarted web@2.service \(2 of 2\)/);
+
   write(directory(2));
   await run(0, "start --replace --rolling app/web@1.service app/web@2.service");
   assert.is(versionsIn(units), "122", "as without --rolling, only the named units change");
@@ -89,10 +100,12 @@ test("applying an export changes nothing, and secrets are exported only on reque
     "app/job.env": "TOKEN=secret\n",
     "web@2.service": web(7),
   });
+
   await run(0, "apply app");
   await run(0, "start --replace web@2.service");
   await run(0, "stop job.service");
   assert.match(await run(0, "export plain"), /the secrets job.env were left out/);
+
   await run(0, "export whole --secrets");
   for (const exported of ["plain", "whole"]) await run(0, `apply ${exported} --dry-run --prune`);
   assert.is(readFileSync(place("whole/job-service/job.env"), "utf8"), "TOKEN=secret\n");
@@ -112,6 +125,7 @@ test("a bad Artifact= or Upstream= is refused with its line", async ({ write, ru
     write({ "app.service": `${web(1)}[X-Flotilla]\n${option}\n` });
     assert.match(await run(1, "start app.service"), expected);
   }
+
   assert.is(units.size, 0);
 });
 
@@ -120,6 +134,7 @@ test("a rollback to a numbered revision takes the template along", async ({ writ
     write(directory(version, 1));
     await run(0, "apply app");
   }
+
   assert.not.match(await run(0, "rollback web@1.service 1"), "already");
   assert.is(versionsIn(units), "11");
 });

@@ -18,9 +18,11 @@ import { FlotillaError } from "../../src/util/error.ts";
 import { missing, testUnless } from "../needs.ts";
 
 const test = suite<{ directory: string }>("render");
+
 test.before.each((context) => {
   context.directory = mkdtempSync(join(tmpdir(), "render-"));
 });
+
 test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 
 /** Runs one verb in this process and gives what it printed, its exit status and its error. */
@@ -28,14 +30,18 @@ async function run(
   ...args: string[]
 ): Promise<{ out: string; status: number; error: FlotillaError | undefined }> {
   const program = new Command();
-  for (const one of declaredCommands())
+  for (const one of declaredCommands()) {
     if (["render", "templates"].includes(one.name)) await addCommand(program, one);
+  }
+
   const printed: string[] = [];
   const { stdout, stderr } = process;
   const write = { stdout: stdout.write, stderr: stderr.write };
   const capture = (chunk: string | Uint8Array) => printed.push(String(chunk)) > 0;
+
   stdout.write = capture;
   stderr.write = capture;
+
   let error: FlotillaError | undefined;
   try {
     await program.parseAsync(args, { from: "user" });
@@ -46,6 +52,7 @@ async function run(
     stdout.write = write.stdout;
     stderr.write = write.stderr;
   }
+
   const status = Number(process.exitCode ?? 0);
   process.exitCode = 0;
   return { out: printed.join(""), status, error };
@@ -65,9 +72,11 @@ test("the files of a template are written beside its unit, and compared with it"
     (await run(...args)).out,
     "Note: app-redis-backup.service needs btrfs-copy.sh in the same directory",
   );
+
   await run(...args, "-o", directory);
   assert.equal(readdirSync(directory), ["app-redis-backup.service", "btrfs-copy.sh"]);
   assert.is((await run(...args, "-o", directory, "--diff")).status, 0);
+
   writeFileSync(join(directory, "btrfs-copy.sh"), "older\n");
   assert.is((await run(...args, "-o", directory, "--diff")).status, 1);
 });
@@ -82,6 +91,7 @@ test("a template whose file is missing or elsewhere writes nothing", async ({ di
       template,
       `{#---\nsummary = "s"\nfiles = ["${file}"]\n---#}\n[Service]\nExecStart=/bin/a\n`,
     );
+
     assert.is((await run("render", template, "-o", directory)).error?.code, code);
     assert.equal(readdirSync(directory), ["a.service.njk"]);
   }
@@ -104,8 +114,10 @@ test("--diff shows, writes nothing, and exits with 1 if anything would change", 
   assert.is(first.status, 1);
   assert.match(first.out, `--- /dev/null\n+++ ${file}\n@@ -0,0 +1,`);
   assert.equal(readdirSync(directory), []);
+
   await run(...args);
   assert.equal(await run(...args, "--diff"), { out: "", status: 0, error: undefined });
+
   const changed = await run(...args, "--diff", "--set", "port=6380");
   assert.match(changed.out, /\n-ExecStart=.*--port 6379.*\n\+ExecStart=.*--port 6380/);
   assert.is(changed.status, 1);
@@ -115,12 +127,15 @@ test("--diff shows, writes nothing, and exits with 1 if anything would change", 
 test("-o keeps the mode, reports a mask, and refuses an empty unit", async ({ directory }) => {
   const [template, file] = [join(directory, "a.service.njk"), join(directory, "a.service")];
   writeFileSync(template, "{% if on %}\n[Service]\nExecStart=/bin/a\n{% endif %}\n");
+
   const render = (on) => run("render", template, "--set", `on=${on}`, "-o", directory);
   writeFileSync(file, "old", { mode: 0o640 });
   assert.match((await render("no")).error?.message, "is empty");
   assert.is(readFileSync(file, "utf8"), "old");
+
   await render("yes");
   assert.is(statSync(file).mode & 0o777, 0o640);
+
   rmSync(file);
   symlinkSync("/dev/null", file);
   assert.match((await render("yes")).out, "is masked");
@@ -153,6 +168,7 @@ test("only a unit for plain systemd can be enabled, and it warns of cluster sett
   );
   assert.match((await run("render", "backup.timer", "--standalone")).out, "WantedBy=timers.target");
   assert.match((await run("templates", "drbd.mount")).out, "systemctl start mnt-drbd.mount  # not at boot");
+
   const text = "[Service]\nExecStart=/bin/a\n";
   writeFileSync(join(directory, "a.service.njk"), text);
   assert.match((await run("render", join(directory, "a.service.njk"), "-o", system)).out, "no [Install]");
@@ -165,6 +181,7 @@ test("a new standalone unit has each section once, and the files of earlier rele
   const system = join(directory, "systemd/system");
   const install = "\n[Install]\nWantedBy=multi-user.target\n";
   const hashes = "# Flotilla rendering 0123456789ab supersedes ba9876543210\n";
+
   for (const [name, args, section] of [
     [
       "app-redis.service",
@@ -175,13 +192,16 @@ test("a new standalone unit has each section once, and the files of earlier rele
   ]) {
     const plain = (await run("render", ...args)).out;
     await run("render", ...args, "-o", system);
+
     const fresh = readFileSync(join(system, name), "utf8");
     for (const line of section.trim().split("\n")) assert.is(fresh.split(`${line}\n`).length, 2, line);
     assert.ok(fresh.endsWith(install));
+
     for (const earlier of [`${plain}\n${section}${install}${hashes}`, plain + hashes]) {
       writeFileSync(join(system, name), earlier);
       assert.is((await run("render", ...args, "-o", system, "--diff")).status, 0);
     }
+
     await run("render", ...args, "-o", system, "--standalone");
     assert.is(readFileSync(join(system, name), "utf8"), fresh);
   }
@@ -195,6 +215,7 @@ test("a Compose service with image and build is pulled, and a lost pull policy d
     `${directory}/compose.yaml`,
     "name: p\nservices:\n  a: {image: r.test/t/a:1, build: .}\n  b: {image: r.test/t/b:1, pull_policy: always}\n",
   );
+
   const { out } = await run("render", `${directory}/compose.yaml`);
   assert.match(out, "\nImage=r.test/t/a:1\n");
   assert.match(out, /p-b.service: .*pull_policy: always/);
@@ -203,6 +224,7 @@ test("a Compose service with image and build is pulled, and a lost pull policy d
 test("--values may be repeated", async ({ directory }) => {
   writeFileSync(`${directory}/a.toml`, 'server = "fd00::1"\nexport = "/a"');
   writeFileSync(`${directory}/b.toml`, 'export = "/b"');
+
   const { out } = await run(
     "render",
     "nfs.mount",
@@ -227,14 +249,17 @@ withSystemd("--verify tells a missing program from a fault", async ({ directory 
   const good = join(directory, "good.service.njk");
   const bad = join(directory, "bad.service.njk");
   const head = '{#---\nsummary = "s"\n---#}\n[Service]\n';
+
   writeFileSync(
     good,
     `${head}ExecStart=/nowhere/x\nUser=nobody\n[X-Fleet]\nGlobal=true\n[X-Flotilla]\nExclusive=no\n`,
   );
+
   writeFileSync(bad, `${head}ExecStart=/bin/true\nFoo=1\n`);
   const { out, error } = await run("render", good, "--verify", "-o", join(directory, "out"));
   assert.is(error, undefined);
   assert.match(out, "Note: good.service: Command /nowhere/x is not executable");
+
   const refused = await run("render", bad, "--verify", "-o", join(directory, "out"));
   assert.is(refused.error?.code, "verify-failed");
   assert.is(refused.error?.message, "bad.service:3: Unknown key 'Foo' in section [Service], ignoring.");
@@ -259,8 +284,9 @@ withSystemd("every shipped template passes --verify", async () => {
       "instance@.service",
       ...sets("name=w", "command=/bin/echo", 'command=a "b" $c %% \\', "environment=A=b c"),
     ],
-  ])
+  ]) {
     assert.is((await run("render", ...args, "--verify")).error, undefined, args[0]);
+  }
 });
 
 test("templates lists and explains", async () => {
@@ -274,6 +300,7 @@ test("templates lists and explains", async () => {
     "to install it with plain systemd, without a cluster:\n  flotillactl render bind.mount --set what=/srv/nas/data --standalone --verify -o /etc/systemd/system\n" +
       "  systemctl daemon-reload && systemctl enable --now mnt-data.mount\n",
   );
+
   const [nfs] = JSON.parse((await run("templates", "nfs.mount", "--json")).out);
   assert.equal(nfs.parameters[0], {
     name: "server",

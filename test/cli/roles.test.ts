@@ -22,15 +22,19 @@ async function rolesUsedBy(path: string): Promise<Set<string>> {
     platform: "node",
     packages: "external",
   });
+
   return new Set(outputFiles[0]!.text.match(/(?<=hooksOf\()"\w+"/g));
 }
 
 test("every command declares the roles whose hooks it can reach", async () => {
   assert.ok(declarations.length > 45, String(declarations.length));
   const missing: string[] = [];
+
   // Completion loads all commands, but runs none of them.
-  for (const { path, roles } of declarations.filter((one) => !one.path.includes("__complete")))
+  for (const { path, roles } of declarations.filter((one) => !one.path.includes("__complete"))) {
     for (const role of await rolesUsedBy(path)) if (!roles.includes(role)) missing.push(`${path}: ${role}`);
+  }
+
   assert.equal(missing, []);
 });
 

@@ -5,6 +5,7 @@ import { lossOf, planScale } from "../../src/cli/units/scale-plan.ts";
 
 const unit = (name: string, more: Partial<UnitView> = {}) =>
   ({ name, isDestroyed: false, isExclusive: false, ...more }) as UnitView;
+
 const surplusOf = (count: number, ...units: UnitView[]) =>
   planScale("web@.service", count, units).surplus.map(({ name }) => name);
 

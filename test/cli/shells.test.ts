@@ -12,15 +12,20 @@ import { buildClient, runClient } from "./flotillactl.ts";
 const LIMIT_MS = 120_000;
 const client = await buildClient();
 const cluster = await FakeCluster.start();
-for (const name of ["web@1.service", "web@2.service", "db.service"])
+
+for (const name of ["web@1.service", "web@2.service", "db.service"]) {
   cluster.add(name, "[Service]\nExecStart=/bin/sleep infinity\n");
+}
+
 cluster.machines = cluster.machines.map((machine, at) => (at === 0 ? { ...machine, name: "box" } : machine));
 const directory = mkdtempSync(join(tmpdir(), "flotilla-shells-"));
+
 writeFileSync(
   join(directory, "flotillactl"),
   `#!/bin/sh\nexec '${process.execPath}' '${client.file}' "$@"\n`,
   { mode: 0o755 },
 );
+
 writeFileSync(join(directory, "local.service"), "[Service]\nExecStart=/bin/true\n");
 
 /** Runs a shell's script in an empty home, from when it has said `prompt`. Not synchronously: the cluster lives in this process. */
@@ -38,13 +43,16 @@ function run(shell: string, args: readonly string[], input: string, prompt = "")
       stdio: ["pipe", "pipe", "pipe"],
       timeout: LIMIT_MS,
     });
+
     let output = "";
     const type = () => output.includes(prompt) && !child.stdin.writableEnded && child.stdin.end(input);
-    for (const stream of [child.stdout, child.stderr])
+    for (const stream of [child.stdout, child.stderr]) {
       stream.on("data", (chunk) => {
         output += chunk;
         type();
       });
+    }
+
     child.on("error", reject).on("close", () => resolve(output));
     type();
   });
@@ -58,6 +66,7 @@ const shells: Readonly<Record<string, (line: string, script: string) => Promise<
       join(directory, "completion.bash"),
       `${script}\nPS1='ready> '\nbind 'set show-all-if-ambiguous on'\n`,
     );
+
     const command = "bash --noprofile --rcfile completion.bash -i";
     return run("script", ["-qfec", command, "/dev/null"], `${line}\t\x15exit\r`, "ready> ");
   },
@@ -66,6 +75,7 @@ const shells: Readonly<Record<string, (line: string, script: string) => Promise<
     // Tab reports when it has finished, so that the test need not guess how long that takes.
     const tab = "tab() { zle complete-word; zle -R; zle list-choices; zle -R; print completed }; zle -N tab";
     writeFileSync(join(directory, "completion.zsh"), `${script}\n${tab}\n`);
+
     return run(
       "zsh",
       ["-f"],
@@ -94,26 +104,35 @@ for (const [shell, complete] of Object.entries(shells)) {
     test.run();
     continue;
   }
+
   const completes = async (line: string): Promise<string> => {
     const { stdout } = await runClient(client.file, ["completion", shell], { endpoint: cluster.endpoint });
     return complete(line, stdout);
   };
+
   test("a command, an option, and the names of units, those with @ too", async () => {
     assert.match(await completes("flotillactl list-u"), /list-units/);
     assert.match(await completes("flotillactl start --repl"), /--replace/);
+
     const names = await completes("flotillactl stop web@");
     for (const name of ["1.service", "2.service"]) assert.ok(names.includes(name), names);
     assert.not.match(names, /db\.service/);
     assert.match(await completes("flotillactl stop web@1"), /web@1\.service/);
-    for (const verb of ["ssh", "move db.service", "machine drain"])
+
+    for (const verb of ["ssh", "move db.service", "machine drain"]) {
       assert.match(await completes(`flotillactl ${verb} bo`), /box/, verb);
+    }
   });
+
   test.run();
 }
+
 const last = suite("end");
+
 last("nothing is left", async () => {
   await cluster.stop();
   await client.remove();
   rmSync(directory, { recursive: true });
 });
+
 last.run();

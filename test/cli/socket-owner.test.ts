@@ -7,13 +7,15 @@ import { isOwn } from "../../src/cli/commands/ui.ts";
 
 const hosts = ["127.0.0.1", ...(existsSync("/proc/net/tcp6") ? ["::ffff:127.0.0.1"] : [])];
 
-for (const host of hosts)
+for (const host of hosts) {
   test(`a connection to ${host} is accepted only from this user`, async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await once(server, "listening");
+
     const client = connect(server.address().port, host);
     const [socket] = await once(server, "connection");
     const { getuid } = process;
+
     try {
       assert.ok(isOwn(socket));
       process.getuid = () => getuid() + 1;
@@ -24,6 +26,7 @@ for (const host of hosts)
       server.close();
     }
   });
+}
 
 test("a connection of an unknown owner is refused", () => {
   assert.not.ok(

@@ -29,19 +29,23 @@ export async function sshServer(
 ): Promise<SshServer> {
   const home = mkdtempSync(join(tmpdir(), "flotilla-ssh-"));
   mkdirSync(join(home, ".ssh"));
+
   const makeKey = (name: string) => {
     const file = join(home, ".ssh", name);
     execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", file], { stdio: "pipe" });
     return { file, line: readFileSync(`${file}.pub`, "utf8").split(" ").slice(0, 2).join(" ") };
   };
+
   const [host, own] = [makeKey("host"), makeKey("id_ed25519")];
   const commands: string[] = [];
   const channels: ssh2.ServerChannel[] = [];
   const counts = { connections: 0, logins: 0 };
+
   const server = new ssh2.Server({ hostKeys: [readFileSync(host.file)] }, (client) => {
     counts.connections++;
     client.on("ready", () => counts.logins++);
     client.on("error", () => {});
+
     client.on("authentication", (attempt) => {
       const isOwn =
         attempt.method === "publickey" &&
@@ -49,11 +53,13 @@ export async function sshServer(
       if (isOwn) attempt.accept();
       else attempt.reject(["publickey"]);
     });
+
     client.on("session", (accept) =>
       accept().on("exec", (accept, _reject, { command }) => {
         commands.push(command);
         const channel = accept();
         channels.push(channel);
+
         if (answer) {
           return answer(command, channel);
         }
@@ -64,6 +70,7 @@ export async function sshServer(
       }),
     );
   });
+
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
   return {

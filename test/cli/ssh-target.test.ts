@@ -14,8 +14,10 @@ const unit = (name: string, on: readonly number[], isGlobal = false) => {
     machine: isGlobal ? null : (refs[0] ?? null),
     observed,
   };
+
   return placed as unknown as UnitView;
 };
+
 const units = [
   unit("a.service", [2]),
   unit("g.mount", [1, 3], true),
@@ -23,7 +25,9 @@ const units = [
   unit("idle.service", []),
   unit("m1.service", [2]),
 ];
+
 const choose = (wish: TargetArguments) => chooseTarget(wish, machines, units).metadata["host"];
+
 const refusal = (wish: TargetArguments) => {
   try {
     return choose(wish);
@@ -33,8 +37,10 @@ const refusal = (wish: TargetArguments) => {
 };
 
 test("a machine by the beginning of its id, its address or its member's name", () => {
-  for (const machine of ["f1ee2", "172.21.8.12", "m2", "f1ee2000..."])
+  for (const machine of ["f1ee2", "172.21.8.12", "m2", "f1ee2000..."]) {
     assert.is(refusal({ machine }), "m2", machine);
+  }
+
   assert.is(refusal({ machine: "f1ee" }), "ssh-ambiguous");
   assert.is(refusal({ machine: "a.service" }), "machine-not-found");
 });

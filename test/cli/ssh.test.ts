@@ -10,18 +10,22 @@ import { type SshServer, sshServer } from "./ssh-server.ts";
 const client = await buildClient();
 const cluster = await FakeCluster.start();
 let server: SshServer;
+
 test.before(async () => {
   server = await sshServer();
   const { port, hostKey } = server;
   const { fingerprint } = parseHostKey(hostKey);
   const [machine] = cluster.machines;
+
   cluster.machines = [{ ...machine!, address: "127.0.0.1", port, fingerprint, hostKey }];
 });
+
 test.after(async () => {
   server.end();
   await cluster.stop();
   await client.remove();
 });
+
 const ssh = (args: readonly string[], interrupt?: AbortSignal) =>
   runClient(client.file, ["--ssh-identity-file", server.identity, "ssh", ...args], {
     endpoint: cluster.endpoint,
@@ -46,14 +50,17 @@ test("one Ctrl-C ends it while the command runs", async () => {
 test("whether an unknown host key is good is also taken from a pipe, as by fleetctl", async () => {
   const tunnel = async (answer: string) => {
     const args = ["--ssh-identity-file", server.identity, "--tunnel", `root@127.0.0.1:${server.port}`];
+
     // Without a terminal of its own, ssh would ask whoever runs this test.
     const child = spawn("setsid", ["-w", process.execPath, client.file, ...args, "list-units"], {
       env: { PATH: process.env["PATH"], HOME: server.home },
       stdio: ["pipe", "ignore", "pipe"],
     });
     child.stdin.end(`${answer}\n`);
+
     return text(child.stderr);
   };
+
   assert.match(await tunnel("no"), "Host key verification failed");
   assert.not.match(server.commands.join(), "fd-forward");
   assert.not.match(await tunnel("yes"), "Host key verification failed");

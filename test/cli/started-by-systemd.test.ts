@@ -13,6 +13,7 @@ test("apply and stop reach the service of a socket, and say what they did", asyn
 }) => {
   write({ "d/web.socket": "[Socket]\nListenStream=80\n", "d/web.service": service() });
   await run(0, "apply d");
+
   const machine = machineOf(cluster, "web.service");
   assert.is(await run(0, "stop web"), "No unit was running.\n");
 
@@ -31,6 +32,7 @@ test("apply and stop reach the service of a socket, and say what they did", asyn
     machine.become(unit, "failed");
     return "failed";
   };
+
   write({ "d/web.service": service("Description=3") });
   assert.match(await run(1, "apply d"), "unit web.service failed");
 });
@@ -43,11 +45,13 @@ test("stop fails for a required unit, and reaches it afterwards even if it is on
   write({ "app.service": service("Requires=db.service"), "db.service": service() });
   await run(0, "submit db.service");
   await run(0, "start app.service");
+
   const machine = machineOf(cluster, "db.service");
   machine.become("db.service", "active");
 
   await run(0, "stop app");
   assert.is(machine.active.get("db.service"), "active");
+
   await run(0, "stop db");
   assert.is(machine.active.get("db.service"), "inactive");
 

@@ -11,6 +11,7 @@ test("an ssh that misses the first signal is still ended", async () => {
   const script = "#!/bin/sh\ntrap 'trap - TERM' TERM; echo ready; for _ in $(seq 100); do sleep 0.1; done\n";
   writeFileSync(`${directory}/ssh`, script, { mode: 0o755 });
   process.env["PATH"] = `${directory}:${process.env["PATH"]}`;
+
   try {
     const stop = new AbortController();
     const child = startSsh([], ["ignore", "pipe", "ignore"], stop.signal);

@@ -11,6 +11,7 @@ import { parseDestination, sshArguments } from "../../src/cli/connection/system-
 const before = process.env["HOME"];
 const home = mkdtempSync(join(tmpdir(), "flotilla ssh-"));
 process.env["HOME"] = home;
+
 test.after(() => {
   process.env["HOME"] = before;
   rmSync(home, { recursive: true });
@@ -27,6 +28,7 @@ test("~/.ssh/config counts as ssh reads it: paths with blanks, and variables", (
   UserKnownHostsFile "${home}/Group Containers/known_hosts"\r
 `,
   );
+
   const options = { sshTimeout: 10, strictHostKeyChecking: true } as GlobalOptions;
   const args = sshArguments(options, parseDestination("ops@m1"), {}, home);
   const lines = execFileSync("ssh", ["-G", ...args], { encoding: "utf8" }).split("\n");
@@ -34,6 +36,7 @@ test("~/.ssh/config counts as ssh reads it: paths with blanks, and variables", (
   assert.is(said("hostname"), "192.0.2.11");
   assert.is(said("user"), "ops");
   assert.is(said("serveraliveinterval"), "15");
+
   // ssh fills it in when it opens the file.
   assert.match(said("identityfile") ?? "", /^\$\{HOME\}\/\.ssh\/id$/);
   assert.is(said("identityagent"), `${home}/Group Containers/agent.sock`);
@@ -43,9 +46,11 @@ test("~/.ssh/config counts as ssh reads it: paths with blanks, and variables", (
 test("a login is completed from ~/.ssh/config, and what was typed wins", () => {
   const keyFile = join(home, "work");
   for (const path of [keyFile, `${keyFile}.pub`]) writeFileSync(path, "");
+
   const lines = ["Host db", "HostName 192.0.2.11", "User ops", "Port 2222", "ProxyJump %r@gate"];
   const keys = ["gone", "work.pub", "work"].map((name) => `IdentityFile ~/${name}`);
   writeFileSync(join(home, ".ssh/config"), [...lines, ...keys, ""].join("\n"));
+
   const loginOf = (text) => configuredLogin(parseDestination(text), { sshTimeout: 10 });
   const db = { alias: "db", host: "192.0.2.11", user: "ops", port: 2222, jump: "ops@gate", keyFile };
   assert.equal(loginOf("db"), db);
@@ -57,18 +62,21 @@ test("a login is completed from ~/.ssh/config, and what was typed wins", () => {
     jump: undefined,
     keyFile: undefined,
   });
+
   writeFileSync(join(home, ".ssh/config"), "Nonsense yes\n");
   assert.throws(() => loginOf("db"), /config: line 1/);
 });
 
 test("the default keys are tried after a named one", () => {
   for (const name of ["config", "id_ed25519"]) writeFileSync(join(home, ".ssh", name), "");
+
   const args = sshArguments(
     { sshTimeout: 10, sshIdentityFile: "/named" },
     parseDestination("gate"),
     {},
     home,
   );
+
   const settings = execFileSync("ssh", ["-G", "-T", ...args], { encoding: "utf8" });
   assert.equal(settings.match(/(?<=^identityfile ).*/gm), ["/named", `${home}/.ssh/id_ed25519`]);
 });

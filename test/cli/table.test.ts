@@ -8,6 +8,7 @@ function columnsOf(line: string): number[] {
   const starts: number[] = [];
   let column = 0;
   let isCell = false;
+
   for (const character of line) {
     if (character === "\t") {
       column = (Math.floor(column / 8) + 1) * 8;
@@ -18,6 +19,7 @@ function columnsOf(line: string): number[] {
       column++;
     }
   }
+
   return starts;
 }
 
@@ -28,11 +30,13 @@ test("cells of one column begin below each other, and the last one is not padded
     .chain((width) =>
       fc.array(fc.array(cell, { minLength: width, maxLength: width }), { minLength: 1, maxLength: 8 }),
     );
+
   void fc.assert(
     fc.property(rows, (table) => {
       const lines = formatTable(table);
       const [first = ""] = lines;
       for (const line of lines) assert.equal(columnsOf(line), columnsOf(first));
+
       assert.equal(
         lines.map((line) => line.split(/\t+/)),
         table,

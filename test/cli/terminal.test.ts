@@ -16,11 +16,13 @@ test("a question stays on the terminal until it is answered, whatever goes on me
   const { write, isTTY } = process.stderr;
   const isInputTty = process.stdin.isTTY;
   let shown = "";
+
   Object.assign(process.stderr, {
     isTTY: true,
     columns: 80,
     write: (text: string) => Boolean((shown += text)),
   });
+
   process.stdin.isTTY = true;
   try {
     showProgress("looking at 3 machines");
@@ -29,6 +31,7 @@ test("a question stays on the terminal until it is answered, whatever goes on me
     await new Promise((resolve) => setTimeout(resolve, 1_100));
     showProgress("looking at 2 machines");
     assert.match(shown, /Is that its key: [^\r]*$/);
+
     interruption.abort();
     assert.is(await answer, "interrupted");
     assert.match(shown, /looking at 2 machines$/);

@@ -10,6 +10,7 @@ const unit = (name, more = {}) => {
   const [machine] = machines;
   const { id, address } = machine;
   const observed = [{ machine: { id, address }, load: "loaded", active: "active", sub: "running" }];
+
   return {
     ...{ name, hash: "", description: "", type: "service", isGlobal: false, isTemplate: false },
     ...{
@@ -30,8 +31,10 @@ function clusterOf(units) {
   cluster.atMs = nowMs;
   for (const machine of machines) cluster.machines.set(machine.id, machine);
   for (const one of units) cluster.units.set(one.name, one);
+
   return cluster;
 }
+
 const frame = { width: 80, height: 24, nowMs, ...everything };
 const textOf = (lines) => lines.map(({ text }) => text).join("\n");
 
@@ -39,6 +42,7 @@ test("what needs attention comes first, and every machine and unit has a line", 
   const failed = unit("db.service", {
     observed: [{ ...unit("").observed[0], active: "failed", sub: "failed" }],
   });
+
   const lines = drawCluster(clusterOf([unit("app.service"), failed]), [], frame);
   const text = textOf(lines);
   assert.match(
@@ -58,6 +62,7 @@ test("a small screen is never too long, and says what it leaves out", () => {
   const lines = drawCluster(clusterOf(many), [], { ...frame, height: 16 });
   assert.is(lines.length, 16);
   assert.match(textOf(lines), /app@1\.service.*\nand \d+ more\n/s);
+
   const whole = drawCluster(clusterOf(many), [], { ...frame, height: Number.POSITIVE_INFINITY });
   assert.match(textOf(whole), "app@499.service");
 });
@@ -67,6 +72,7 @@ test("keys search, scroll and leave", () => {
   let choice = [..."/db"].reduce(type, everything);
   assert.is(describeKeys(choice), "Filter: db_   (Enter to apply, Esc to clear)");
   assert.equal(press(choice, "q", { name: "q" }).filter, "dbq");
+
   choice = press(choice, "\r", { name: "return" });
   choice = press(choice, undefined, { name: "down" });
   assert.equal(choice, { filter: "db", isTyping: false, scrolled: 1 });

@@ -64,28 +64,34 @@ const files: Readonly<Record<string, string>> = {
 function behave(cluster: FakeCluster): void {
   const everywhere = (constraint: string, message: string) =>
     machines.map(({ id }) => ({ machine: id, constraint, message }));
+
   cluster.behaviours.set("fail.service", {
     states: [
       ["active", "running"],
       ["failed", "failed"],
     ],
   });
+
   const reason = "it failed 5 times within 12 s, and systemd restarts it";
   cluster.behaviours.set("flap.service", {
     states: [["activating", "auto-restart"]],
     health: { status: "unhealthy", reason, since: "2026-12-18T12:00:00.000Z" },
   });
+
   cluster.behaviours.set("once.service", {
     states: [
       ["activating", "start"],
       ["inactive", "dead"],
     ],
   });
+
   cluster.behaviours.set("homesick.service", {});
   cluster.behaviours.set("slow.service", { pending: "failover from m2: lease expires in 3.2 s" });
+
   cluster.behaviours.set("nomachine.service", {
     reasons: everywhere("MachineMetadata", "host is not nowhere"),
   });
+
   cluster.behaviours.set("app-hellodb@4.service", {
     reasons: machines.map(({ id }, index) => ({
       machine: id,
@@ -104,6 +110,7 @@ function format(command: string, { stdout, stderr, exitCode }: Ran): string {
           .replace(/\n$/, "")
           .split("\n")
           .map((line) => `${name}| ${line}`.trimEnd());
+
   // Progress is reported after some seconds, so it depends on the host's speed.
   const messages = stderr.replace(/^waiting for .* \(\d+ s\)\n/gm, "");
   return [command, ...lines(stdout, "stdout"), ...lines(messages, "stderr"), `rc=${exitCode}`].join("\n");
@@ -113,23 +120,28 @@ test("the transcript", async () => {
   const client = await buildClient();
   const cluster = await FakeCluster.start();
   const cwd = await mkdtemp(join(tmpdir(), "flotilla-units-"));
+
   try {
     behave(cluster);
     for (const [name, text] of Object.entries(files)) {
       await mkdir(dirname(join(cwd, name)), { recursive: true });
       await writeFile(join(cwd, name), text);
     }
+
     const expected = await readFile(transcript, "utf8");
     const blocks: string[] = [];
     for (const block of expected.trimEnd().split("\n\n")) {
       const [command = ""] = block.split("\n");
       const args = /^\$ flotillactl ?(.*)$/.exec(command)?.[1]?.match(/\S+/g);
-      if (!command.startsWith("$")) blocks.push(block);
-      else
+      if (!command.startsWith("$")) {
+        blocks.push(block);
+      } else {
         blocks.push(
           format(command, await runClient(client.file, args ?? [], { endpoint: cluster.endpoint, cwd })),
         );
+      }
     }
+
     const actual = `${blocks.join("\n\n")}\n`;
     if (process.env["FLOTILLA_UPDATE"]) await writeFile(transcript, actual);
     else assert.fixture(actual, expected);

@@ -5,6 +5,7 @@ import { type Goal, judge } from "../../src/cli/units/verdict.ts";
 
 const machine = { id: "m1", address: "10.0.0.1" };
 const other = { id: "m2", address: "10.0.0.2" };
+
 const on = (active: string, sub: string, where = machine, load = "loaded") => ({
   machine: where,
   load,
@@ -31,6 +32,7 @@ const unit: UnitView = {
   pending: null,
   isDestroyed: false,
 };
+
 const reason = { machine: "m1", constraint: "machine", message: "No space left on device" };
 const conflict = { machine: "m1", constraint: "Conflicts", message: "b.service is there" };
 const suspect = { ...conflict, constraint: "status", message: "the machine is suspect" };
@@ -109,16 +111,20 @@ const cases: readonly (readonly [
   ["is gone", undefined, "gone", "reached 0"],
   ["is still being stopped", { isDestroyed: true }, "gone", "waiting"],
 ];
-for (const [what, change, goal, expected] of cases)
+
+for (const [what, change, goal, expected] of cases) {
   test(`a unit that ${what}: ${expected} for ${goal}`, () => {
     const verdict = judge(change && { ...unit, ...change }, goal, []);
     assert.is("afterMs" in verdict ? `${verdict.kind} ${verdict.afterMs}` : verdict.kind, expected);
   });
+}
 
 const mount = { ...unit, isGlobal: true, type: "mount", current: null, machine: null };
+
 test("a global unit is waited for on every ready machine", () => {
   assert.is(judge(mount, "launched", ["m1"]).kind, "reached");
   assert.is(judge(mount, "launched", ["m1", "m2"]).kind, "waiting");
+
   const both = { ...mount, observed: [on("active", "mounted"), on("active", "mounted", other)] };
   assert.is(judge(both, "launched", ["m1", "m2"]).kind, "reached");
 });
@@ -127,6 +133,7 @@ test("a global unit is not waited for where it may not be, and fails where it ca
   const refused = { ...mount, reasons: [{ ...conflict, machine: "m2" }] };
   assert.is(judge(refused, "launched", ["m1", "m2"]).kind, "reached");
   assert.is(judge(refused, "launched", ["m2"]).kind, "unplaced");
+
   const broken = { ...mount, reasons: [{ ...reason, machine: "m2" }] };
   assert.is(judge(broken, "launched", ["m1", "m2"]).kind, "failed");
 });

@@ -18,11 +18,13 @@ const base: UnitView = {
   ...{ isGlobal: false, isTemplate: false, isExclusive: false, isDestroyed: false },
   ...{ machine: null, movingTo: null, observed: [], reasons: [], health: null, rests: null, pending: null },
 };
+
 /** The unit on a machine, in that state. */
 const on = (id: string, active: string, sub: string, more: Partial<UnitView> = {}): UnitView => {
   const machine = { id, address: id };
   return { ...base, machine, observed: [{ machine, load: "loaded", active, sub, start: "done" }], ...more };
 };
+
 const runs = (id: string, more?: Partial<UnitView>) => on(id, "active", "running", more);
 const moves = (id: string) => on(id, "failed", "failed", { pending: "it failed, and moves in 1.0 s" });
 const restarts = (id: string) => on(id, "activating", "auto-restart");
@@ -38,14 +40,17 @@ async function play(
   const client = {
     units: async ({ after, waitSeconds = 0 }: { after?: number; waitSeconds?: number }) => {
       const lateMs = clock.now() + waitSeconds * 1000;
-      while (after === indexAt(clock.now()) && clock.now() < lateMs)
+      while (after === indexAt(clock.now()) && clock.now() < lateMs) {
         await new Promise<void>((resolve) => {
           clock.after(Math.min(history[after + 1]?.[0] ?? lateMs, lateMs) - clock.now(), resolve);
         });
+      }
+
       const index = indexAt(clock.now());
       return { revision: index, units: [history[index]?.[1]] };
     },
   };
+
   let where: string | undefined;
   const waiting = waitForUnits({ client, clock } as unknown as Session, {
     ...{ names: ["a.service"], revised, goal, timeoutMs: 60_000, isPatient: false },
@@ -53,6 +58,7 @@ async function play(
       where = unit?.machine?.id;
     },
   }).then((shortfalls) => ({ end: shortfalls[0]?.verdict.kind ?? `runs on ${where}`, atMs: clock.now() }));
+
   await new Promise(setImmediate); // The first answer comes at once.
   await clock.advance(60_000);
   return waiting;
@@ -136,26 +142,31 @@ test("the units that come after a failed one are not waited for", async () => {
       current: "loaded",
       pending: `after ${other}, which is failed on m1`,
     });
+
   const units = [
     after("c.service", "b.service"),
     after("b.service", "a.service"),
     on("m1", "failed", "failed"),
   ];
+
   const clock = createVirtualClock();
   const client = {
     units: ({ waitSeconds }: { waitSeconds: number }) =>
       new Promise((resolve) => clock.after(waitSeconds * 1000, () => resolve({ revision: 1, units }))),
   };
+
   const wait = {
     names: units.map(({ name }) => name),
     goal: "launched",
     timeoutMs: 60_000,
     isPatient: false,
   } as const;
+
   const waiting = waitForUnits({ client, clock } as unknown as Session, wait).then((failures) => ({
     message: failureError(failures, 60_000).message,
     atMs: clock.now(),
   }));
+
   await clock.advance(70_000);
   const { message, atMs } = await waiting;
   assert.match(message, /a.service failed.*b.service cannot start: after a.service.*c.service cannot start/s);
@@ -167,6 +178,7 @@ test("a start that a release would not survive draws a note", async () => {
     const { write } = process.stderr;
     let printed = "";
     process.stderr.write = (text) => Boolean((printed += text));
+
     await play(
       [
         [0, runs("m1", { health: { status: "starting" } })],
@@ -177,6 +189,7 @@ test("a start that a release would not survive draws a note", async () => {
       [],
       goal,
     ).finally(() => (process.stderr.write = write));
+
     return printed;
   };
 

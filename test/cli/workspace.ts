@@ -12,18 +12,22 @@ export function workspaceSuite(name: string) {
   let client: Awaited<ReturnType<typeof buildClient>>;
   test.before(async () => {
     client = await buildClient();
-    for (const part of ["templates", "units"])
+    for (const part of ["templates", "units"]) {
       symlinkSync(fileURLToPath(new URL(`../../${part}`, import.meta.url)), join(dirname(client.file), part));
+    }
   });
+
   test.after(() => client.remove());
   test.before.each(async (context) => {
     const cluster = await served(["m1", "m2"]);
     const cwd = mkdtempSync(join(tmpdir(), "flotilla-workspace-"));
     const ticking = setInterval(() => void cluster.pass(200), 20);
+
     const place = (path: string) => {
       mkdirSync(dirname(join(cwd, path)), { recursive: true });
       return join(cwd, path);
     };
+
     Object.assign(context, {
       cluster,
       place,
@@ -41,6 +45,7 @@ export function workspaceSuite(name: string) {
           cwd,
         });
         if (exitCode !== status) throw new Error(`${line}: exit status ${exitCode}\n${stdout}${stderr}`);
+
         return stdout + stderr;
       },
       end: async () => {
@@ -50,6 +55,7 @@ export function workspaceSuite(name: string) {
       },
     });
   });
+
   test.after.each(({ end }) => end());
   return test;
 }

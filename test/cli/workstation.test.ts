@@ -15,6 +15,7 @@ import { sshServer } from "./ssh-server.ts";
 skipFileIf(missing("ssh", "ssh-keygen"));
 
 const [server, stranger] = [await sshServer(), await sshServer()];
+
 const machine = {
   id: "1".repeat(32),
   name: "m1",
@@ -23,6 +24,7 @@ const machine = {
   user: "ops",
   hostKey: server.hostKey,
 };
+
 const { HOME, PATH } = process.env;
 const configure = (...lines: string[]) => writeFileSync(join(server.home, ".ssh/config"), lines.join("\n"));
 
@@ -45,6 +47,7 @@ async function verdict(changes = {}, options = {}, dial = undefined): Promise<st
     lookFor: (sought) => lookForMachine(global, sought, new AbortController().signal, dial),
     warn: (message) => warnings.push(message),
   };
+
   return refuseIfAnswering(workstation, [{ ...machine, ...changes }], "it runs").then(
     () => `accepted: ${warnings.join("; ")}`,
     ({ code, message, hint }) => `${code}: ${message}; ${hint}`,
@@ -65,6 +68,7 @@ test("another host at the address draws only a warning", async () => {
 test("so does a closed port, which may be a firewall's", async () => {
   const listener = createServer().listen(0, "127.0.0.1");
   await once(listener, "listening");
+
   const { port } = listener.address();
   await once(listener.close(), "close");
   assert.match(await verdict({ port }), /^accepted: cannot tell .*Connection refused/);
@@ -107,6 +111,7 @@ test("the machine is also found without ssh, or with a configuration that ssh re
 
   const empty = mkdtempSync(join(tmpdir(), "flotilla-path-"));
   process.env["PATH"] = empty;
+
   try {
     assert.match(await verdict(), /^machine-alive/);
     assert.match(await verdict({ port: stranger.port }), /^accepted: .*another host key/);

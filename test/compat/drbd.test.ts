@@ -14,6 +14,7 @@ test("the secret comes from the cluster, or from a file on the machine", async (
   const shipped = await renderArgument("drbd.service.njk", { ...settings, secret: "db.secret" });
   assert.equal(shipped.warnings, []);
   assert.match(shipped.text, /cram-hmac-alg.*%t\/flotilla-files\/%n\/db.secret\n.*\nSecret=db.secret\n/s);
+
   const local = await renderArgument("drbd.service.njk", { ...settings, secret: "/etc/db.secret" });
   assert.match(local.text, "/etc/db.secret");
   assert.not.match(local.text, "Secret=");

@@ -25,14 +25,19 @@ for (const [index, release] of (await readReleases()).entries()) {
     await cluster.start({ [name]: text });
     const placement = cluster.replica.state.placements.get(name);
     const current = await run(0, `render redis.service ${sets}`);
+
     write({
       "d/flotilla.toml": '[[render]]\ntemplate = "redis.service"\nset = { name = "cache", local = true }',
     });
+
     await run(0, `render redis.service ${sets} -o out`);
+
     // A rendering that differs only in its comments needs no note: `apply` installs the comments, and restarts nothing.
     const isOutdated = parseUnit(name, current).hash !== parseUnit(name, text).hash;
-    for (const line of [`start redis.service.njk ${sets}`, `start out/${name}`, "apply d"])
+    for (const line of [`start redis.service.njk ${sets}`, `start out/${name}`, "apply d"]) {
       assert.is((await run(0, line)).includes(note), isOutdated, line);
+    }
+
     assert.is(units.get(name).text, isOutdated ? text : current);
     assert.equal(cluster.replica.state.placements.get(name), placement);
 
@@ -40,11 +45,13 @@ for (const [index, release] of (await readReleases()).entries()) {
       await run(1, `start redis.service.njk ${sets} --set port=1`),
       /the definition of \S+ differs from the version in the cluster/,
     );
+
     appendFileSync(place(`out/${name}`), "[Service]\nNice=1\n");
     assert.match(
       await run(1, `start out/${name}`),
       /the definition of \S+ differs from the version in the cluster/,
     );
+
     await run(0, index === 0 ? `start --replace redis.service.njk ${sets}` : "apply d --rerender");
     assert.is(units.get(name).text, current);
   });
@@ -53,6 +60,7 @@ for (const [index, release] of (await readReleases()).entries()) {
     const paths = Object.keys(release).filter((path) => path.startsWith("units/"));
     write(release);
     await run(0, "submit", ...paths);
+
     const before = structuredClone(units);
     await run(0, "submit", ...paths.map((path) => fileURLToPath(new URL(`../../${path}`, import.meta.url))));
     assert.equal(units, before);
@@ -70,10 +78,12 @@ test("a script that shipped beside a template is kept with its unit, unless the 
   const { name, text } = renderTemplate(template, { name: "db", directory: "/srv/db" });
   write({ [name]: text, "btrfs-copy.sh": release["templates/btrfs-copy.sh"], "copy.key": "key" });
   await run(0, `submit ${name}`);
+
   const before = structuredClone(units);
   const written = await run(0, "render btrfs-backup.service --set name=db --set directory=/srv/db -o .");
   assert.is((await run(0, `submit ${name}`)).includes(note), written.includes("updated"));
   assert.equal(units, before);
+
   appendFileSync(place("btrfs-copy.sh"), "true\n");
   await run(1, `submit ${name}`);
 });
@@ -92,6 +102,7 @@ test("a command whose path may contain a space is not split silently", async ({ 
   const render = (command) => run(0, "render instance@.service --set name=x --set", `command=${command}`);
   assert.match(await render("/opt/my app/run"), 'is split into ["/opt/my","app/run"]');
   assert.not.match(await render("/bin/sh scripts/run"), "Warning");
+
   const quoted = await render('"/opt/my app/run"');
   assert.match(quoted, 'ExecStart="/opt/my app/run"');
   assert.not.match(quoted, "Warning");
@@ -104,6 +115,7 @@ test("a corrected expression restarts nothing, and does not hide later changes",
   write,
 }) => {
   const head = "[Service]\nExecStart=/bin/a\n";
+
   const apply = (account, options = "") => {
     write({
       "d/a.service.njk": `${head}{% if not account == "root" %}\nUser={{ account }}\n{% endif %}\n`,
@@ -111,12 +123,15 @@ test("a corrected expression restarts nothing, and does not hide later changes",
     });
     return run(0, `apply d${options}`);
   };
+
   await cluster.start({ "a.service": head });
   await apply("root");
   assert.match(await apply("web"), note);
   assert.is(units.get("a.service").text, head);
+
   await apply("web", " --rerender");
   assert.match(units.get("a.service").text, "User=web");
+
   await apply("root");
   await apply("db");
   assert.match(units.get("a.service").text, "User=db");
@@ -125,7 +140,7 @@ test("a corrected expression restarts nothing, and does not hide later changes",
 for (const [suffix, stamp, off] of [
   ["njk", "\n# Rendered by Flotilla 0.9 or later\n", "no"],
   ["j2", "", "{{ 1 == 2 }}"],
-])
+]) {
   test(`a unit that 0.9.0 rendered from a .${suffix} file changes only on request`, async ({
     cluster,
     units,
@@ -133,15 +148,18 @@ for (const [suffix, stamp, off] of [
     write,
   }) => {
     const unit = (word) => `[Service]\nExecStart=/bin/a ${word}\n`;
+
     const apply = async (open, options = "") => {
       write({
         [`d/a.service.${suffix}`]: unit('{{ "open" if open else "closed" }}'),
         "d/v.yml": `open: "${open}"`,
         "d/flotilla.toml": `[[render]]\ntemplate = "a.service.${suffix}"\nvalues = "v.yml"`,
       });
+
       await run(0, `apply d${options}`);
       return units.get("a.service").text;
     };
+
     const released = unit("open") + stamp;
     await cluster.start({ "a.service": released });
     assert.equal([await apply("yes"), await apply(off)], [released, released]);
@@ -150,6 +168,7 @@ for (const [suffix, stamp, off] of [
     assert.match(await apply("yes"), "open");
     assert.match(await apply(off), "closed");
   });
+}
 
 const applyValues = ({ run, write }, status: number, values: string, options = "") => {
   write({
@@ -157,6 +176,7 @@ const applyValues = ({ run, write }, status: number, values: string, options = "
     "d/v.yml": values,
     "d/flotilla.toml": '[[render]]\ntemplate = "a.service.j2"\nvalues = "v.yml"',
   });
+
   return run(status, `apply d${options}`);
 };
 
@@ -190,6 +210,7 @@ test("apply renders only the .j2 files that flotilla.toml names", async ({ units
     "d/v.yml": "n: 5",
     "d/flotilla.toml": 'submit = ["a.service"]\n[[render]]\ntemplate = "sub/a.service.j2"\nvalues = "v.yml"',
   });
+
   await run(0, "apply d");
   assert.equal(
     [...units.values()].map(({ text }) => text),
@@ -200,6 +221,7 @@ test("apply renders only the .j2 files that flotilla.toml names", async ({ units
 test("an empty line that cuts a continuation is a change, not a comment", async ({ cluster, run, write }) => {
   const unit = (gap) => `[Service]\nExecStart=/bin/ssh -o \\\n${gap}Compression=yes host\n`;
   await cluster.start({ "a.service": unit("\n") });
+
   const { generation } = cluster.replica.state.units.get("a.service");
   write({ "d/a.service": unit("") });
   assert.not.match(await run(0, "apply d"), "only comments");
@@ -212,9 +234,11 @@ test("a continuation that 0.8.0 cut is repaired only on request", async ({ clust
   write({ "d/a.service.njk": `${head}{% if true %}\nUrls=b\n{% endif %}\n` });
   assert.match(await run(0, "apply d"), note);
   assert.is(units.get("a.service").text, `${head}\nUrls=b\n`);
+
   await run(0, "apply d --rerender");
   const { text } = units.get("a.service");
   assert.match(text, `${head}Urls=b\n`);
+
   // The comment that apply has added is no difference.
   assert.not.match(await run(0, "start d/a.service.njk"), "differ");
   await run(0, "start --replace d/a.service.njk");

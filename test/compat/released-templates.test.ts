@@ -13,11 +13,12 @@ const lines = readFileSync(new URL("released-renderings.jsonl", import.meta.url)
   .trim()
   .split("\n");
 
-for (const [release, hash, ...args] of lines.map((line) => JSON.parse(line)))
+for (const [release, hash, ...args] of lines.map((line) => JSON.parse(line))) {
   test(`the rendering of ${release} is reproduced: ${args.flat().join(" ")}`, async () => {
     const earlier = await (await renderArgument(...args)).earlier();
     assert.ok(earlier.some((text) => createHash("sha1").update(text).digest("hex").startsWith(hash)));
   });
+}
 
 const withoutProgram = (text: string) => text.replace(/^StandardInputText=.*\n/gm, "");
 
@@ -29,6 +30,7 @@ test("a private copy of an earlier backup template still works with the shipped 
     for (const [index, release] of (await readReleases()).entries()) {
       writeFileSync(`${directory}/mine.service.njk`, release["templates/backup.service.njk"]!);
       const mine = await renderArgument(`${directory}/mine.service.njk`, ...args);
+
       // The filter dataProgram embeds today's scripts, and those of each release in the earlier renderings.
       assert.is(withoutProgram(mine.text), withoutProgram(expected[index]!));
       assert.ok((await mine.earlier()).includes(expected[index]!));

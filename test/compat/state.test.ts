@@ -9,8 +9,11 @@ test("entries keep the wording of earlier releases until format 8 is enabled", (
   const state = { ...emptyState(defaultLease), format: 6 };
   const pause = { kind: "pause", termMs: 5_000 } as const;
   const raise = (to: number) => ({ kind: "raise-format", to }) as const;
-  for (const [index, command] of [raise(7), pause, raise(8), pause].entries())
+
+  for (const [index, command] of [raise(7), pause, raise(8), pause].entries()) {
     apply(state, { index, term: 1 }, { epoch: 1, at: 0, command });
+  }
+
   assert.equal(
     state.events.map(({ message }) => message),
     [

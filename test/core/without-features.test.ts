@@ -11,7 +11,7 @@ await loadRoles("options", "state", "decisions", "scripts", "requests", "control
 
 const db = database();
 
-for (const members of [1, 3])
+for (const members of [1, 3]) {
   test(`the core alone fails an exclusive unit over with its mount (members: ${members})`, async () => {
     const hosts: string[] = [];
     const scene = scripted(
@@ -20,9 +20,11 @@ for (const members of [1, 3])
         const failoverFrom = async (lost: { readonly id: string }) => {
           const host = await expect("stuck: no failover", () => hostsOf(db).find(({ id }) => id !== lost.id));
           await expect("the mount did not follow", () => hostsOf(disk).includes(host), 0);
+
           hosts.push(host.id);
           return host;
         };
+
         const first = await serving(db);
         hosts.push(first.id);
 
@@ -44,5 +46,6 @@ for (const members of [1, 3])
     assert.is(hosts.length, 3);
     assert.is(trace.filter((line) => line.includes("machine lost; units released: 2")).length, 2);
   });
+}
 
 test.run();

@@ -22,6 +22,7 @@ const main = fileURLToPath(new URL("../../src/daemon/main.ts", import.meta.url))
 const directory = mkdtempSync(join(tmpdir(), "flotillad-"));
 const dataDirectory = join(directory, "deep", "data");
 const running = new Set<ChildProcess>();
+
 test.after(() => {
   for (const child of running) child.kill("SIGKILL");
   rmSync(directory, { recursive: true });
@@ -37,9 +38,11 @@ function spawned(args: readonly string[]) {
     stdio: [...stdio],
     cwd: fileURLToPath(new URL("../..", import.meta.url)),
   });
+
   running.add(child);
   let stderr = "";
   child.stderr?.on("data", (chunk) => (stderr += chunk));
+
   const exited = once(child, "exit").then(([code]) => {
     running.delete(child);
     return { code: Number(code), stderr };
@@ -56,6 +59,7 @@ async function untilServed(socket: string): Promise<void> {
 
 const clientOf = (socket: string) =>
   createClient({ endpoint: { kind: "unix", path: join(directory, socket) }, clock: systemClock });
+
 const unit = { name: "a.service", text: "[Service]\nExecStart=/bin/true\n" };
 
 test("it makes its data directory and leads itself; another on the same directory is refused", async () => {
@@ -83,11 +87,13 @@ test("killed and started again, it has what it acknowledged", async () => {
 
   const next = flotillad("next.sock");
   await untilServed("next.sock");
+
   const { units } = await clientOf("next.sock").units();
   assert.equal(
     units.map(({ name }) => name),
     ["a.service", "b.service"],
   );
+
   next.child.kill("SIGTERM");
   await next.exited;
 });
@@ -95,9 +101,11 @@ test("killed and started again, it has what it acknowledged", async () => {
 test("of an older version than its data it ends with a status that systemd does not restart", async () => {
   const data = join(directory, "newer");
   mkdirSync(data);
+
   const { id } = await openIdentity(openDisk(data), { cluster: "alone-flotilla", name: "flotilla" });
   const state = saveState({ ...emptyState(defaultLease), format: 99 });
   await foundMember(openDisk(data), { members: [{ id, address: "127.0.0.1:0" }], state });
+
   const { code, stderr } = await flotillad("newer.sock", data).exited;
   assert.is(code, 78);
   assert.match(
@@ -110,15 +118,19 @@ test("what a member knew makes another cluster, and never the same one again", a
   const [saved, rescued, dataDir] = ["saved", "rescued", "other"].map((name) => join(directory, name));
   const fourth = flotillad("fourth.sock");
   await untilServed("fourth.sock");
+
   const { cluster } = await clientOf("fourth.sock").call("GET /v1/version");
   await writeBackup(saved!, await clientOf("fourth.sock").snapshot());
+
   const early = await spawned(["--data-dir", dataDirectory, "rescue", rescued!]).exited;
   assert.match(early.stderr, "the data directory is in use by another flotillad");
+
   fourth.child.kill("SIGKILL");
   await fourth.exited;
 
   assert.is((await spawned(["--data-dir", dataDirectory, "rescue", rescued!]).exited).code, 0);
   assert.is(statSync(rescued!).mode & 0o777, 0o600);
+
   const [one, other] = [readBackup(saved!), readBackup(rescued!)];
   assert.equal(other.state, one.state);
   assert.is(other.index, one.index);
@@ -126,16 +138,20 @@ test("what a member knew makes another cluster, and never the same one again", a
   const restore = (to: string) => spawned(["--data-dir", to, "found", "--restore", rescued!]).exited;
   assert.match((await restore(dataDirectory)).stderr, "cannot be restored into itself");
   assert.is((await restore(dataDir!)).code, 0);
+
   const fifth = flotillad("fifth.sock", dataDir);
   await untilServed("fifth.sock");
+
   const client = clientOf("fifth.sock");
   assert.is.not((await client.call("GET /v1/version")).cluster, cluster);
   assert.equal(
     (await client.units()).units.map(({ name }) => name),
     ["a.service", "b.service"],
   );
+
   const { from, machines } = await client.call("GET /v1/restore");
   assert.equal([from, machines], [cluster, []]);
+
   fifth.child.kill("SIGTERM");
   await fifth.exited;
 });

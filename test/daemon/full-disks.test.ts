@@ -38,13 +38,16 @@ testUnless(missing("fallocate"))(
     const warnings = [];
     const disk = withReserve(openDisk(path), (_, message) => warnings.push(message));
     await disk.replace("log", Buffer.alloc(0));
+
     const file = await disk.append("log");
+
     const untilAllocated = (mib: number) =>
       waitUntil(
         30_000,
         `${mib} MiB`,
         () => warnings.length > 0 || statSync(`${path}/log`).blocks * 512 >= mib << 20,
       );
+
     try {
       await untilAllocated(16);
       file.write(Buffer.alloc(1 << 20, 1));

@@ -20,6 +20,7 @@ function logged(logger: string, code: string, socket = `${directory}/absent`): s
   const daemon = new URL("../../src/daemon/", import.meta.url);
   const program = `import { logTo, openLoggerWriter } from "${daemon}journal.ts";
     const log = logTo(openLoggerWriter("${socket}")); ${code}`;
+
   const env = { ...process.env, PATH: `${directory}:${process.env["PATH"]}` };
   const { status, stderr } = spawnSync(
     process.execPath,
@@ -59,9 +60,12 @@ testUnless(missing("perl"))("with Perl, records reach the socket without a proce
   const socket = `${directory}/socket`;
   const server = `$| = 1; alarm 60; socket(S, AF_UNIX, SOCK_DGRAM, 0); bind(S, pack_sockaddr_un($ARGV[0])) or die; print "ready";
     for (1, 2) { recv(S, $record, 65536, 0); print $record }`;
+
   const { stdout } = spawn("perl", ["-MSocket", "-e", server, socket]);
   await once(stdout, "data");
+
   const received = text(stdout);
+
   // No datagram is as long as the second record.
   const code = `log("info", "né", { unit: "a.service" }); log("info", "x".repeat(500_000)); log("error", "last")`;
   assert.is(logged("echo logger ran", code, socket), `<6>${"x".repeat(500_000)}\n`);
@@ -75,18 +79,24 @@ test("the events of a large entry are logged in order, over several turns of the
   const state = emptyState(defaultLease);
   const messages: string[] = [];
   let applied = () => {};
+
   logEvents(
     { state, onChange: (listener) => (applied = () => listener("all")) },
     (_severity, message) => messages.push(message),
     0,
   );
+
   for (const index of [1, 2]) {
-    for (let n = 0; n < 40; n++)
+    for (let n = 0; n < 40; n++) {
       state.events.push({ index, at: 0, kind: "placed", message: `${index}.${n}` });
+    }
+
     applied();
   }
+
   assert.is(messages.length, 25);
   for (let turn = 0; turn < 3; turn++) await new Promise(setImmediate);
+
   assert.equal(
     messages,
     state.events.map(({ message }) => message),
@@ -97,11 +107,13 @@ test("each event is logged once, and replayed events are not", () => {
   const state = emptyState(defaultLease);
   const units: unknown[] = [];
   let applied = () => {};
+
   logEvents(
     { state, onChange: (listener) => (applied = () => listener("all")) },
     (_severity, _message, fields) => units.push(fields?.["unit"]),
     100,
   );
+
   for (const [index, at, names] of [
     [1, 99, "a"],
     [2, 100, "bc"],
@@ -111,6 +123,7 @@ test("each event is logged once, and replayed events are not", () => {
     for (const unit of names) state.events.push({ index, at, unit, kind: "placed", message: "" });
     applied();
   }
+
   assert.equal(units, ["b", "c", "d"]);
 });
 

@@ -16,12 +16,14 @@ test("a member shows what the leader sends it, and finds it again after a lost c
   const authority = await createAuthority();
   const leader = await served(["m1"]);
   await leader.start({ "a.service": service });
+
   const server = await serveTls(
     { host: "127.0.0.1", port: 0 },
     await authority.issue("m1"),
     10,
     leader.handle,
   );
+
   const to = { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
   const call = { to, credentials: await authority.issue("m2"), agent: createMemberAgent() };
   const watch = createWatch({
@@ -30,19 +32,25 @@ test("a member shows what the leader sends it, and finds it again after a lost c
     watchLeader: watchLeaderBy(() => call),
     agreed: () => ({}),
   });
+
   const over = new AbortController();
   const told: string[] = [];
   const read = readCluster(({ leader, units }) =>
     told.push(`${leader}: ${[...units.keys()].sort().join(" ")}`),
   );
+
   const viewing = (async () => {
     for await (const chunk of watch.stream(false, over.signal)) read(chunk.toString());
   })();
+
   const until = async (wanted: string) => {
-    for (let waited = 0; told.at(-1) !== wanted && waited < 200; waited++)
+    for (let waited = 0; told.at(-1) !== wanted && waited < 200; waited++) {
       await new Promise((resolve) => setTimeout(resolve, 25));
+    }
+
     assert.is(told.at(-1), wanted);
   };
+
   await until("here: a.service");
   await leader.start({ "b.service": service });
   await until("here: a.service b.service");

@@ -18,16 +18,19 @@ test("a leader whose work cannot begin ends, so that another can lead", async ()
     ledAtMs: () => undefined,
     confirmLeadership: async () => ({ term: 3, index: 7 }),
   } as unknown as Consensus;
+
   const replica = {
     get state(): never {
       throw new Error("unit app.service cannot be parsed");
     },
   };
+
   const options = { consensus, replica, log: silentLog } as unknown as Options;
   const reasons: string[] = [];
   const leadership = followLeadership(options, undefined as never, ({ code, cause }) =>
     reasons.push(`${code}: ${cause}`),
   );
+
   become({ role: "leader", term: 3, leader: "m1" });
   await new Promise(setImmediate);
   assert.equal(reasons, ["leader-failed: Error: unit app.service cannot be parsed"]);

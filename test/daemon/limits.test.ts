@@ -7,6 +7,7 @@ import * as assert from "uvu/assert";
 import { limit, serverLimits } from "../../src/daemon/serve.ts";
 
 const servers: Server[] = [];
+
 test.after(() => {
   for (const server of servers) server.close().closeAllConnections();
 });
@@ -16,14 +17,18 @@ async function limited(more: object = {}) {
   servers.push(server);
   limit(server, "connection", 2, (_request, response) => void response.end("served"));
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   const { port } = server.address() as AddressInfo;
+
   const send = async (request: string) => {
     const socket = connect(port, "127.0.0.1");
     socket.write(request);
     return text(socket);
   };
+
   return { port, send };
 }
+
 const get = "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
 
 test("a connection too many is answered, and closed", async () => {
@@ -31,10 +36,12 @@ test("a connection too many is answered, and closed", async () => {
   const idle = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
   await Promise.all(idle.map((socket) => once(socket, "connect")));
   await new Promise(setImmediate);
+
   const refused = await send(get);
   assert.match(refused, /^HTTP\/1\.1 503 /);
   assert.match(refused, /Retry-After: 1\r\n/);
   assert.match(refused, '"code":"too-many-connections"');
+
   for (const socket of idle) socket.destroy();
   for (let tries = 0; ; tries++) {
     if (/served$/.test(await send(get))) break;
@@ -46,6 +53,7 @@ test("headers without end are refused by length and by time, with a code", async
   const { send } = await limited();
   const long = await send(`GET / HTTP/1.1\r\nHost: x\r\nX-Long: ${"x".repeat(70_000)}\r\n\r\n`);
   assert.match(long, /^HTTP\/1\.1 431 .*"code":"head-too-long"/s);
+
   const impatient = await limited({ headersTimeout: 50, connectionsCheckingInterval: 20 });
   const slow = await impatient.send("GET / HTTP/1.1\r\nHost: ");
   assert.match(slow, /^HTTP\/1\.1 408 .*"code":"request-timeout"/s);

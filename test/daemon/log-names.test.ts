@@ -10,9 +10,11 @@ test("a record has the machine's name beside its id", () => {
   const machines = new Map([[id, { ...machine(id), name: "w1" }]]) as unknown as ClusterState["machines"];
   const told: [string, Fields | undefined][] = [];
   const log = withNames((_, message, fields) => void told.push([message, fields]), { machines });
+
   log("info", "ready", { machine: id });
   log("info", `no such step on ${id}`, { unit: "a.service" });
   log("info", "leading");
+
   assert.equal(told, [
     ["ready", { machine: id, machine_name: "w1" }],
     [`no such step on w1 (${id})`, { unit: "a.service" }],

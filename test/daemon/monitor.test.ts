@@ -22,11 +22,15 @@ test("a restore counts as data loss unless it is known to be complete", () => {
       machines: new Map(),
       stays: new Map([["db", [{ since: 1 }, { since: 2, missingMs }]]]),
     };
+
     return alertOfEvent(history, { kind, unit: "db", at: 3, message: "" }, { index: 1, place: 0 })?.kind;
   };
+
   assert.is(kindOf("data-restored", 0), undefined);
-  for (const loss of [["data-restored", 900], ["data-restored"], ["data-stale"], ["data-left"]])
+
+  for (const loss of [["data-restored", 900], ["data-restored"], ["data-stale"], ["data-left"]]) {
     assert.is(kindOf(...loss), "data-loss");
+  }
 });
 
 test("a unit that waits for its machine's planned reboot has not failed over", () => {
@@ -38,8 +42,10 @@ test("a unit that waits for its machine's planned reboot has not failed over", (
         ["db", [{ machine: "m1", since: 1, left: { at: 3, awayFrom: 3, proof } }, { since: 4 }]],
       ]),
     };
+
     return alertOfEvent(history, { kind: "placed", unit: "db", at: 4 }, { index: 1, place: 0 })?.kind;
   };
+
   assert.is(kindAfter("stopped", "reboot-turn", "draining"), undefined);
   assert.is(kindAfter("stopped", "reboot-turn", "reboot-over", "draining"), "failover");
   assert.is(kindAfter("lease-bound", "reboot-turn"), "failover");
@@ -51,6 +57,7 @@ test("[webhook] reaches the members in a file that only root reads, and a bad UR
       { name: "harbour", webhook, machine: [{ address: "192.0.2.1", member: true }] },
       "cluster.toml",
     );
+
   const file = parse(settings);
   const files = memberFiles(file.machines[0], file, {
     cluster: "C",
@@ -58,6 +65,7 @@ test("[webhook] reaches the members in a file that only root reads, and a bad UR
     clockPpm: 1,
     node: "node",
   });
+
   const { text, mode } = files.find(({ path }) => path.endsWith("flotillad.toml"));
   assert.equal(
     [configSchema.parse(parseToml(text)).webhook, mode],
@@ -69,11 +77,14 @@ test("[webhook] reaches the members in a file that only root reads, and a bad UR
 test("a disk is slow after repeated or hanging syncs, but not after one stall", async () => {
   let [nowMs, syncMs] = [0, 800];
   const probe = createDiskProbe(directory, { now: () => nowMs }, async () => syncMs);
+
   const isSlow = () =>
     [...diskProblems("m1", probe.report())].some(({ kind }) => kind === "member-disk-slow");
+
   const results = [];
   for (syncMs of [800, 400, 400, 1, 1, 1]) results.push(await probe.measure().then(isSlow));
   assert.equal(results, [false, false, true, true, true, false]);
+
   syncMs = new Promise(() => {});
   void probe.measure();
   nowMs += 6_000;
@@ -85,6 +96,7 @@ test("low space is a warning, and a disk that is full or cannot be written is cr
     createDiskProbe(path, { now: () => 0, wall: () => 5_000 }),
   );
   await Promise.all([good.measure(), gone.measure()]);
+
   const disks = [
     ...[1e9, 1e8, 1e6].map((freeBytes) => ({ ...good.report(), freeBytes, sizeBytes: 2e9 })),
     gone.report(),
@@ -93,6 +105,7 @@ test("low space is a warning, and a disk that is full or cannot be written is cr
     disks.map((disk) => [...diskProblems("m1", disk)][0]?.severity),
     [undefined, "warning", "critical", "critical"],
   );
+
   const large = { ...good.report(), freeBytes: 1e9, sizeBytes: 3e10 };
   assert.is([...diskProblems("m1", large)][0]?.kind, "member-disk-low");
   assert.ok(good.report().sizeBytes >= good.report().freeBytes);
@@ -101,6 +114,7 @@ test("low space is a warning, and a disk that is full or cannot be written is cr
 test("a member knows after a restart when it last ran", async () => {
   const path = mkdtempSync(join(directory, "member-"));
   assert.is(await lastProbeAt(path), undefined);
+
   await createDiskProbe(path, { now: () => 0, wall: () => 7_000 }).measure();
   assert.is(await lastProbeAt(path), 7_000);
 });
@@ -109,11 +123,13 @@ test("the details of a notification are in time order", () => {
   const events = [3, 1, 2].map((id) => ({ id, kind: "failover", at: new Date(id).toISOString() }));
   const incident = { name: "db", since: 0, events, firing: [], held: [], healthyAt: 4 };
   const occasion = { key: "outage/db", wallMs: 5, isOutage: true, units: [] };
-  for (const [{ details }] of [announce(incident, events, occasion), conclude(incident, occasion)])
+
+  for (const [{ details }] of [announce(incident, events, occasion), conclude(incident, occasion)]) {
     assert.equal(
       details.map(({ id }) => id),
       [1, 2, 3],
     );
+  }
 });
 
 test.run();

@@ -19,14 +19,17 @@ import { leading } from "../core/leader/leading.ts";
 
 const directory = mkdtempSync(`${tmpdir()}/flotilla-`);
 const received: string[] = [];
+
 const server = createServer(async (request, response) => {
   const { notifications } = await json(request);
   received.push(...notifications.map(({ kind, status }) => `${kind} ${status}`));
   response.writeHead(204).end();
 });
+
 await once(server.listen(0, "127.0.0.1"), "listening");
 const webhook = { url: `http://127.0.0.1:${server.address().port}/`, headers: {}, label: "harbour" };
 test.before.each(() => void received.splice(0));
+
 test.after(() => {
   server.close();
   rmSync(directory, { recursive: true });
@@ -65,15 +68,19 @@ test("the cluster's incidents are continued from a recent state, but not from an
   const incidentsAfter = async (ageMs: number) => {
     const config = { data_dir: `${directory}/${ageMs}`, name: "m1", cluster: "rescued" };
     await found(config, { state: old.replica.state, savedAt: Date.now() - ageMs });
+
     const replica = createReplica(old.clock);
     await replayLog(openDisk(config.data_dir), replica);
     return replica.state.incidents;
   };
+
   assert.is((await incidentsAfter(86_400_000)).size, 0);
 
   const rescued = await leading("m1");
-  for (const [key, incident] of await incidentsAfter(60_000))
+  for (const [key, incident] of await incidentsAfter(60_000)) {
     rescued.replica.state.incidents.set(key, incident);
+  }
+
   await notifyFor40Seconds(rescued, `${directory}/new`);
   assert.equal(received, ["machine-unavailable resolved"]);
 });

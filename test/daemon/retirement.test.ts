@@ -20,6 +20,7 @@ const replica = { state: { revokedKeys: new Map([[lost.id, [{ certificate }]]]) 
 async function outcome(caller: Partial<TlsTransportOptions>, callee: Partial<TlsTransportOptions> = {}) {
   const heard = new Set<string>();
   let attempts = 0;
+
   const transportOf = (at: Seat, more: Partial<TlsTransportOptions>) =>
     createTlsTransport({
       ...at,
@@ -31,15 +32,18 @@ async function outcome(caller: Partial<TlsTransportOptions>, callee: Partial<Tls
       log: silentLog,
       ...more,
     });
+
   const isSuperseded = trackReturnedMembers(replica, systemClock, silentLog).recognize;
   const rescued = transportOf(survivor, { cluster: "new", id: "m1.new", isSuperseded, ...callee });
   const onSuperseded = () => heard.add("retire");
   const old = transportOf(lost, { cluster: "old", onSuperseded, log: () => attempts++, ...caller });
+
   try {
     await rescued.open({});
     await old.open({ connected: () => attempts++, removed: () => heard.add("exit") });
     old.setPeers(new Map([[survivor.id, addressOf(survivor)]]));
     await until("three connections", () => attempts >= 3);
+
     return [...heard];
   } finally {
     await Promise.all([old.close(), rescued.close()]);
@@ -54,22 +58,27 @@ test("a member that a rescue removed retires, and one of an earlier release exit
 test("no other member retires, and none on the word of a stranger", async () => {
   assert.equal(await outcome({ id: "m2.other" }), []);
   assert.equal(await outcome({ isRevoked: () => true }), []);
+
   const foreign = { ...(await (await createAuthority()).issue("m1")), ca: lost.credentials.ca };
-  for (const credentials of [foreign, (await seat("m3")).credentials])
+  for (const credentials of [foreign, (await seat("m3")).credentials]) {
     assert.equal(await outcome({}, { credentials }), []);
+  }
 });
 
 test("the return is critical for as long as the member calls", () => {
   let nowMs = 0;
   const returned = trackReturnedMembers(replica, { now: () => nowMs }, silentLog);
+
   const severities = () => {
     const members = [{ id: "m1.new", status: "up", certificateEnds: null, returnedMembers: returned.list() }];
     return findProblems({ leader: "m1.new", members, machines: [], units: [], volumes: [] }).map(
       ({ severity }) => severity,
     );
   };
+
   for (; nowMs < 100_000; nowMs += 10_000) returned.recognize(lost.id, certificate);
   assert.equal(severities(), ["critical"]);
+
   nowMs += 30_000;
   assert.equal(severities(), []);
 });

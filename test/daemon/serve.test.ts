@@ -16,19 +16,23 @@ test("a member that has rebooted is asked over a new connection, not over one th
   const authority = await createAuthority();
   const credentials = await authority.issue("m1");
   const sockets = new Set<Socket>();
+
   const server = createServer({ ...credentials, requestCert: true }, (request, response) => {
     if (sockets.has(request.socket)) return void request.socket.destroy();
     sockets.add(request.socket);
     response.end("{}");
   });
+
   await once(server.listen(0, "127.0.0.1"), "listening");
   const to = { host: "127.0.0.1", port: (server.address() as AddressInfo).port };
   const agent = createMemberAgent();
   const ask = () => askMember({ to, credentials, agent, path: "/" }, 5_000);
+
   await Promise.all([ask(), ask()]);
   await new Promise(setImmediate); // Until both connections are kept.
   assert.equal(await ask(), {});
   assert.is(sockets.size, 3);
+
   agent.destroy();
   server.close();
 });
@@ -39,7 +43,9 @@ test("a request is passed on to the member that leads, and never to this one", a
   const leader = createServer({ ...credentials, requestCert: true }, (request, response) => {
     response.end(`${request.url} as ${request.headers["flotilla-forwarded"]}`);
   });
+
   await once(leader.listen(0, "127.0.0.1"), "listening");
+
   // The API is on the port after Raft's.
   const address = `127.0.0.1:${(leader.address() as AddressInfo).port - 1}`;
   const members = () => ["m1.1", "m2.1"].map((id) => ({ id, address, isVoter: true, announced: undefined }));
@@ -48,15 +54,19 @@ test("a request is passed on to the member that leads, and never to this one", a
     [findMember("m1.1"), findMember("m3.1"), findMember(undefined)],
     [undefined, undefined, undefined],
   );
+
   const front = createPlainServer(async (request, response) => {
     const call = findMember("m2.1");
     const { signal } = new AbortController();
-    if (call)
+    if (call) {
       await forwardRequest({ ...call, request, response, signal, role: "read", body: Buffer.alloc(0) });
+    }
   });
+
   await once(front.listen(0, "127.0.0.1"), "listening");
   const answer = await fetch(`http://127.0.0.1:${(front.address() as AddressInfo).port}/v1/units`);
   assert.is(await answer.text(), "/v1/units as read");
+
   for (const server of [front, leader]) {
     server.close();
     server.closeAllConnections();

@@ -22,18 +22,22 @@ function replay(transcript: string): string {
   const session = createSession();
   const lines = transcript.split("\n");
   const out: string[] = [];
+
   for (let i = 0; i < lines.length; ) {
     const line = lines[i++] ?? "";
     if (line.startsWith("#") || line === "") out.push(line);
     if (!line.startsWith("$ ")) continue;
+
     out.push(line);
     const text: string[] = [];
     if (line.endsWith("<<")) {
       while (i < lines.length && lines[i] !== ">>") text.push(lines[i++] ?? "");
       out.push(...text, lines[i++] ?? ">>");
     }
+
     out.push(...session.run(line.slice(2).replace(/ <<$/, ""), `${text.join("\n")}\n`));
   }
+
   return out.join("\n");
 }
 

@@ -24,15 +24,18 @@ export function createSession(): Session {
   const cluster = testCluster();
   const view = createView(cluster.state, parseUnit);
   const sights = new Map<string, ObservedUnits>();
+
   const sightOf = (id: string): ObservedUnits => {
     const sight = sights.get(id) ?? createObservedUnits(systemClock);
     sights.set(id, sight);
     return sight;
   };
+
   const heldOf = (unit: string) => {
     const { machine, bootId, generation } = cluster.state.placements.get(unit)!;
     return { machine, bootId, units: [{ unit, generation }] };
   };
+
   const note = (command: Command): string[] => {
     const before = cluster.state.events.length;
     const answer = cluster.do(command);
@@ -43,6 +46,7 @@ export function createSession(): Session {
           .map(({ message }) => message)
       : [answer.message];
   };
+
   const verbs: Record<string, (args: string[], text: string) => string[]> = {
     machine: ([name = "", ...pairs]) => {
       const metadata = Object.fromEntries(pairs.map((pair) => pair.split("=") as [string, string]));
@@ -70,6 +74,7 @@ export function createSession(): Session {
         names,
         wereGlobal: names.filter((name) => view.catalog.globals.has(name)),
       });
+
       return [];
     },
     drain: ([name = ""]) => {
@@ -105,6 +110,7 @@ export function createSession(): Session {
           since: "renewal",
           waitedMs: 5200,
         } as const;
+
         cluster.do({ kind: "lose", held, proof });
         return held.units.map(({ unit }) => `${unit} is free`);
       });
@@ -118,6 +124,7 @@ export function createSession(): Session {
       try {
         const move = planMove(view, name, to, away);
         if (move.from.length === 0) return [`${name} is on ${move.to} already`];
+
         const answer = cluster.do({ kind: "move", to: move.to, from: move.from, reason: "asked for" });
         return [
           `${move.units.join(", ") || name} moves to ${move.to}${answer.ok ? "" : `: ${answer.message}`}`,
@@ -147,18 +154,22 @@ export function createSession(): Session {
         sight.note(unit, { gate: undefined });
         sight.noteState({ name: unit, load: "loaded", active: "inactive", sub: "dead" });
       }
+
       return [];
     },
   };
+
   return {
     run: (line, text) => {
       const [verb = "", ...args] = line.split(/\s+/);
       const run = verbs[verb];
       if (!run) throw new Error(`no such command: ${verb}`);
+
       view.update(new Set([...view.state.units.keys(), ...view.state.placements.keys()]));
       const before = [...view.state.units.keys(), ...view.state.placements.keys()];
       const out = run(args, text);
       view.update(new Set([...before, ...view.state.units.keys(), ...view.state.placements.keys()]));
+
       return out;
     },
   };
@@ -169,17 +180,22 @@ function scheduleAll(cluster: TestCluster, view: View): string[] {
   for (const name of [...cluster.state.units.keys()].sort()) {
     const choice = schedule(view, name);
     if (choice.kind === "nothing") continue;
+
     if (choice.kind === "refused") {
       const why = choice.refusals.map((r) => `  ${r.machine ?? "everywhere"}: ${r.constraint} ${r.message}`);
       out.push(`${name}: no machine`, ...why);
       continue;
     }
+
     const { units, machine: on, reason } = choice.decision;
     const answer = cluster.do(choice.decision);
-    for (const { unit, exclusive } of units)
+    for (const { unit, exclusive } of units) {
       out.push(`${unit} -> ${on}${exclusive ? ", exclusive" : ""} (${answer.ok ? reason : answer.message})`);
+    }
+
     view.update(units.map(({ unit }) => unit));
   }
+
   return out;
 }
 
@@ -187,6 +203,7 @@ function scheduleAll(cluster: TestCluster, view: View): string[] {
 function settleAll(cluster: TestCluster, view: View, on: string, sight: ObservedUnits): string[] {
   const out: string[] = [];
   sight.noteState({ name: "flotilla-lease.target", load: "loaded", active: "active", sub: "active" });
+
   for (let isBusy = true; isBusy; ) {
     isBusy = false;
     for (const unit of [
@@ -201,18 +218,22 @@ function settleAll(cluster: TestCluster, view: View, on: string, sight: Observed
       const { steps, waitsFor } = plan(wantedOn(view, on, unit), sight.of(unit), (other) =>
         isPrepared(view, on, sight, other),
       );
+
       const [step] = steps;
       if (!step) continue;
+
       isBusy = true;
       out.push(`${unit}: ${step.do}${waitsFor ? ` (then waits for ${waitsFor})` : ""} -- ${step.reason}`);
       perform(cluster, view, { on, unit, step, sight });
     }
   }
+
   return out;
 }
 
 function isPrepared(view: View, on: string, sight: ObservedUnits, unit: string): boolean {
   if (!view.state.units.has(unit)) return true;
+
   const wanted = wantedOn(view, on, unit);
   const seen = sight.of(unit);
   return (
@@ -231,6 +252,7 @@ function perform(
   const become = (active: string) => sight.noteState({ name: unit, load: "loaded", active, sub: active });
   const { bootId } = cluster.state.machines.get(on)!;
   const held = (generation: number) => ({ machine: on, bootId: bootId ?? "", units: [{ unit, generation }] });
+
   switch (step.do) {
     case "push":
       note({ text: step.text, dropIn: step.dropIn });
@@ -261,10 +283,14 @@ function perform(
     case "restart":
       note({ started: step.generation, ...(step.completion && { request: step.completion }) });
       become("active");
+
       // systemd starts what the unit requires.
-      for (const needed of view.catalog.requirements(unit))
-        if (!isRunning(sight.of(needed)))
+      for (const needed of view.catalog.requirements(unit)) {
+        if (!isRunning(sight.of(needed))) {
           sight.noteState({ name: needed, load: "loaded", active: "active", sub: "mounted" });
+        }
+      }
+
       break;
     case "release":
       note({ started: undefined, request: undefined });
@@ -273,6 +299,7 @@ function perform(
         held: held(step.generation),
         proof: { kind: "stopped", machine: on, bootId: bootId ?? "" },
       });
+
       view.update([unit]);
       break;
     case "renew-generation":

@@ -10,6 +10,7 @@ import { render, text } from "../../src/manual/roff.ts";
 
 const pages = { flotillactl: await flotillactlPage(), flotillad: flotilladPage(), unit: await unitPage() };
 const shown = (page: keyof typeof pages) => render(pages[page], "1.2.3");
+
 const expectIn = (page: keyof typeof pages, words: readonly string[]) =>
   assert.equal(
     words.filter((word) => !shown(page).includes(text(word))),
@@ -24,6 +25,7 @@ test("flotillactl(1) has every command with its options", async () => {
     "flotillactl",
     all.map((command) => `${command.name()} ${command.usage()}`),
   );
+
   const flags = [...options, ...all.flatMap((command) => command.options)];
   expectIn(
     "flotillactl",
@@ -37,17 +39,21 @@ test("flotilla.unit(5) has every option, and flotillad(8) every key with its mea
     [...fleetOptionTable, ...flotillaOptions().values()].map(({ name, value }) => `${name}=${value}`),
   );
   expectIn("flotillad", Object.keys(configSchema.shape));
-  for (const page of ["unit", "flotillad"] as const)
+
+  for (const page of ["unit", "flotillad"] as const) {
     assert.not.match(shown(page), /\.TP\n.*\n(\n|\.)/, `${page}: an entry says nothing`);
+  }
 });
 
 test("no line is taken for a macro that is none, and no backslash for an escape", () => {
   const macro = /^\.(TH|SH|SS|TP|PP|RS|RE|nf|fi)\b/;
-  for (const page of Object.keys(pages) as (keyof typeof pages)[])
+  for (const page of Object.keys(pages) as (keyof typeof pages)[]) {
     for (const line of shown(page).split("\n")) {
       assert.ok(!/^[.']/.test(line) || macro.test(line), line);
       assert.not.match(line.replace(/\\(e|-|&|f[BR]|\(dq)/g, ""), /\\/, line);
     }
+  }
+
   assert.is(text(".d  and \\x\n-y"), "\\&.d and \\ex \\-y");
 });
 

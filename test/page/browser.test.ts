@@ -20,8 +20,10 @@ test.before(async () => {
     "web@1.service": service,
     "web@2.service": service,
   });
+
   await cluster.requests.desire(["nowhere.service"], "inactive", "rest");
 });
+
 test.after(async () => {
   await browser?.close();
   await cluster?.end();
@@ -29,6 +31,7 @@ test.after(async () => {
 
 const h1 = `document.querySelector("h1")?.textContent`;
 const shows = (text: string) => `document.querySelector("main").innerText.includes(${JSON.stringify(text)})`;
+
 const press = (label: string) =>
   browser.until(`(() => {
     const button = [...document.querySelectorAll("button")].findLast((one) => one.textContent.startsWith(${JSON.stringify(label)}));
@@ -41,10 +44,12 @@ test("it says whether all is well, and follows a failure", async () => {
   assert.is(await browser.until(h1), "Cluster is healthy");
   assert.match(await browser.until(`document.querySelector(".fleet").textContent`), "redis");
   assert.not.match(await browser.run<string>("location.href"), /token/);
+
   const home = cluster.machines[cluster.home("web@1.service") ?? ""];
   home?.become("web@1.service", "failed");
   await browser.until(`${h1} !== "Cluster is healthy"`);
   assert.ok(await browser.run(shows("web@1.service failed on w")));
+
   home?.become("web@1.service", "active");
   await browser.until(`${h1} === "Cluster is healthy"`);
 });
@@ -56,6 +61,7 @@ test("it shows an outage from its first moment to its end", async () => {
   await browser.until(shows("left"));
   await browser.until(shows("resolved after"), 20_000);
   assert.ok(await browser.run(shows("redis.service → w")));
+
   back();
   await browser.until(shows(`${from} is reachable again`), 20_000);
 });
@@ -64,20 +70,25 @@ test("an outage that outlasts its machine's return stays in the headline, and in
   await cluster.start({
     "slow.service": `${service}[X-Flotilla]\nHealthCheck=tcp:81\nHealthStartPeriod=1h\n`,
   });
+
   const from = cluster.home("slow.service");
   const back = cluster.cutOff(from);
   const others = Object.values(cluster.machines);
   for (const { sick } of others) sick.set("81", { kind: "bad", reason: "refused" });
+
   const card = `document.querySelector(".outage")`;
   await browser.until(shows("slow.service → w"), 60_000);
   back();
+
   await browser.until(
     `${card}.innerText.includes("is reachable again") && !${shows("Needs attention")}`,
     60_000,
   );
+
   const headline = await browser.run(h1);
   for (const { sick } of others) sick.clear();
   await browser.until(`${card}.innerText.includes("resolved after")`, 60_000);
+
   const times = await browser.run(`[...${card}.querySelectorAll("time")].map((time) => time.dateTime)`);
   assert.is(times.length, 4);
   assert.equal([headline, times], ["Outage in progress", times.toSorted()]);
@@ -87,19 +98,25 @@ test("an outage that outlasts its machine's return stays in the headline, and in
 test("it shows a project with its copy, and its outage during a move", async () => {
   allowCopies(cluster);
   const part = `${service}[Unit]\nX-ComposeProject=shop\n`;
+
   const container = (name: string) =>
     `${part}X-ComposeService=${name}\nRequires=shop.service\n[X-Flotilla]\n`;
+
   await cluster.start({
     "shop.service": `${part}[X-Flotilla]\nData=/var/lib/shop\nDataStandby=btrfs\nFailoverDelay=0\n`,
     "shop-db.service": container("db"),
     "shop-web.service": `${container("web")}Port=http:8080\nRoute=shop.example.org\n`,
   });
+
   const project = `document.querySelector(".project")?.innerText.replace(/\\s+/g, " ")`;
   await browser.until(`${project}?.includes(" ago")`, 60_000);
+
   const from = cluster.home("shop.service") ?? "";
   const to = cluster.replica.state.newestData.get("shop.service")?.copy?.machine ?? "";
+
   const place = (id: string) =>
     `https://shop.example.org http://192.0.2.${id.slice(1)}:8080 Machine ${id} Standby`;
+
   assert.match(
     await browser.run(project),
     new RegExp(`^shop Services db \\w+ web \\w+ Address ${place(from)} ${to} Latest copy .+ ago$`),
@@ -120,16 +137,19 @@ test("it shows lost writes with the command that reads them, also after a reload
   const from = cluster.home("shop.service") ?? "";
   await browser.until(`/Latest copy\\s.+ ago/.test(document.querySelector(".project").innerText)`, 60_000);
   assert.is(backups.get("shop.service")?.machine, from);
+
   for (const { link } of Object.values(cluster.machines)) link.markData = async () => "restored";
   const back = cluster.cutOff(from);
   await browser.until(shows("perhaps with lost writes"), 120_000);
   await browser.open(await cluster.addressFor("read"));
+
   const card = await browser.until(`document.querySelector(".loss")?.innerText`);
   assert.match(card, /^shop may have lost up to \d+ s of writes/);
   assert.match(
     card,
     `flotillactl cp --from ${from}:${newestData.get("shop.service")?.paths?.directory} shop:/ ./shop-lost`,
   );
+
   back().link.authorizeReplication = async () => {};
   await browser.until(shows("To read them:"), 20_000);
 });
@@ -138,9 +158,11 @@ test("the headline counts what is red, which comes before the past outages", asy
   const home = cluster.machines[cluster.home("web@1.service")];
   home.become("web@1.service", "failed");
   await browser.until(shows("web@1.service failed on w"));
+
   const [headline, cards] = await browser.run(
     `[${h1}, [...document.querySelectorAll(".outage, .troubles > li")].map((card) => !card.matches(".over"))]`,
   );
+
   home.become("web@1.service", "active");
   const red = cards.filter(Boolean);
   assert.is(headline, `${red.length} problems need attention`);
@@ -151,6 +173,7 @@ test("who may only read sees no way to change anything, and who may more is aske
   await browser.run(`location.hash = "#/unit/redis.service"`);
   await browser.until(`${h1} === "redis.service"`);
   assert.is(await browser.run(`document.querySelectorAll(".actions").length`), 0);
+
   await browser.open(await cluster.addressFor("operate"));
   await browser.until(h1);
   await browser.run(`location.hash = "#/unit/redis.service"`);
@@ -159,6 +182,7 @@ test("who may only read sees no way to change anything, and who may more is aske
   await browser.press("Escape");
   await browser.until(`!document.querySelector("dialog")`);
   assert.is(cluster.replica.state.units.get("redis.service")?.desired, "launched");
+
   await press("Stop");
   await browser.until(`document.querySelector("dialog[open]") !== null`);
   await press("Stop");
@@ -186,12 +210,14 @@ test("it fits a telephone, and everybody can read it", async () => {
       assert.equal(await namelessIn(browser), [], place);
     }
   }
+
   assert.equal(browser.complaints, []);
 });
 
 test("lost writes are no longer shown when their directory is gone", async () => {
   await browser.run(`location.hash = "#/overview"`);
   await browser.until(shows("shop may have lost"));
+
   const [{ stay }] = cluster.replica.state.newestData.get("shop.service").lostWrites;
   await cluster.leader.propose({ kind: "lost-writes-located", unit: "shop.service", stay, path: null });
   await browser.until(`!${shows("shop may have lost")}`);
@@ -199,10 +225,13 @@ test("lost writes are no longer shown when their directory is gone", async () =>
 
 test("without the key of its address nobody gets anything", async () => {
   const { origin } = new URL(await browser.run<string>("location.href"));
-  for (const path of ["/v1/units", "/v1/watch", "/metrics", "/page.js?x"])
+  for (const path of ["/v1/units", "/v1/watch", "/metrics", "/page.js?x"]) {
     assert.is((await fetch(origin + path)).status, 401, path);
+  }
+
   const page = await fetch(`${origin}/`);
   assert.match(page.headers.get("content-security-policy") ?? "", /default-src 'none'/);
+
   const headers = { "If-None-Match": page.headers.get("etag") ?? "" };
   assert.is((await fetch(`${origin}/`, { headers })).status, 304);
 });
@@ -240,6 +269,7 @@ async function namelessIn({ send }: Browser): Promise<string[]> {
     readonly role?: { readonly value: string };
     readonly name?: { readonly value: string };
   }
+
   const { nodes } = await send<{ nodes: readonly Node[] }>("Accessibility.getFullAXTree");
   const roles = ["button", "link", "textbox", "searchbox", "combobox", "dialog", "navigation"];
   return nodes.flatMap(({ ignored, role, name }) =>

@@ -42,15 +42,18 @@ function talk(chromium: ChildProcess, onEvent: (event: Answer) => void) {
   const [to, from] = [chromium.stdio[3] as Writable, chromium.stdio[4] as Readable];
   const waiting = new Map<number, (answer: Answer) => void>();
   let rest = "";
+
   from.setEncoding("utf8").on("data", (chunk: string) => {
     const messages = (rest + chunk).split("\0");
     rest = messages.pop() ?? "";
+
     for (const message of messages) {
       const answer: Answer = JSON.parse(message);
       if (answer.id === undefined) onEvent(answer);
       else waiting.get(answer.id)?.(answer);
     }
   });
+
   let last = 0;
   return <T>(method: string, params: object = {}, sessionId?: string): Promise<T> =>
     new Promise((resolve, reject) => {
@@ -60,6 +63,7 @@ function talk(chromium: ChildProcess, onEvent: (event: Answer) => void) {
         if (error) reject(new Error(`${method}: ${error.message}`));
         else resolve(result as T);
       });
+
       to.write(`${JSON.stringify({ id, method, params, sessionId })}\0`);
     });
 }
@@ -85,28 +89,35 @@ export async function openBrowser(): Promise<Browser> {
     ],
     { stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"] },
   );
+
   const complaints: string[] = [];
   const ask = talk(chromium, ({ method, params }) => {
     if (method === "Log.entryAdded") complaints.push(params?.entry?.text ?? "");
     const thrown = params?.exceptionDetails;
-    if (method === "Runtime.exceptionThrown")
+    if (method === "Runtime.exceptionThrown") {
       complaints.push(thrown?.exception?.description ?? thrown?.text ?? "");
+    }
   });
+
   const { targetId } = await ask<{ targetId: string }>("Target.createTarget", { url: "about:blank" });
   const { sessionId } = await ask<{ sessionId: string }>("Target.attachToTarget", {
     targetId,
     flatten: true,
   });
+
   const send = <T>(method: string, params: object = {}) => ask<T>(method, params, sessionId);
   for (const domain of ["Page", "Runtime", "Log"]) await send(`${domain}.enable`);
+
   const run = async <T>(expression: string): Promise<T> => {
     const { result, exceptionDetails } = await send<{
       result: { value: T };
       exceptionDetails?: { text: string; exception?: { description?: string } };
     }>("Runtime.evaluate", { expression, returnByValue: true, awaitPromise: true });
     if (exceptionDetails) throw new Error(exceptionDetails.exception?.description ?? exceptionDetails.text);
+
     return result.value;
   };
+
   return {
     run,
     send,
@@ -115,10 +126,11 @@ export async function openBrowser(): Promise<Browser> {
       for (const endMs = Date.now() + limitMs; ; await new Promise((resolve) => setTimeout(resolve, 20))) {
         const value = await run<T>(expression);
         if (value) return value;
-        if (Date.now() > endMs)
+        if (Date.now() > endMs) {
           throw new Error(
             `never true: ${expression}\n${await run("document.body.innerText.slice(0, 2000)")}`,
           );
+        }
       }
     },
     open: async (url) => {
@@ -131,6 +143,7 @@ export async function openBrowser(): Promise<Browser> {
         deviceScaleFactor: 1,
         mobile: width < 600,
       });
+
       await send("Emulation.setEmulatedMedia", {
         features: [
           { name: "prefers-color-scheme", value: isDark ? "dark" : "light" },
@@ -139,13 +152,14 @@ export async function openBrowser(): Promise<Browser> {
       });
     },
     press: async (key) => {
-      for (const type of ["rawKeyDown", "keyUp"])
+      for (const type of ["rawKeyDown", "keyUp"]) {
         await send("Input.dispatchKeyEvent", {
           type,
           key,
           code: key,
           windowsVirtualKeyCode: { Tab: 9, Enter: 13, Escape: 27 }[key],
         });
+      }
     },
     picture: async (file) => {
       const { data } = await send<{ data: string }>("Page.captureScreenshot", { format: "png" });

@@ -30,8 +30,10 @@ function clusterOf(machines: readonly MachineView[], units: readonly UnitView[])
   cluster.leader = "m1";
   for (const machine of machines) cluster.machines.set(machine.id, machine);
   for (const unit of units) cluster.units.set(unit.name, unit);
+
   return cluster;
 }
+
 const seen = (active: string, sub: string, machine = w1) => [{ machine, load: "loaded", active, sub }];
 
 test("a unit is called what a person would call it", () => {
@@ -39,6 +41,7 @@ test("a unit is called what a person would call it", () => {
     const unit = unitView("a.service", on, more);
     return `${conditionOfUnit(unit)}: ${stateWords(unit)}`;
   };
+
   assert.is(told({}), "well: running");
   assert.is(told({ observed: seen("failed", "failed") }), "trouble: failed");
   assert.is(told({ observed: seen("activating", "auto-restart") }), "changing: activating");
@@ -47,6 +50,7 @@ test("a unit is called what a person would call it", () => {
   assert.is(told({ desired: "launched", machine: null, observed: [] }), "trouble: waiting");
   assert.is(told({ rests: "done", observed: seen("inactive", "dead") }), "resting: dead");
   assert.is(told({ movingTo: w2 }), "changing: moving");
+
   const everywhere = [...seen("active", "mounted"), ...seen("inactive", "dead", w2)];
   assert.is(
     told({ isGlobal: true, type: "mount", machine: null, observed: everywhere }),
@@ -64,6 +68,7 @@ test("what is not well is said once for each cause", () => {
     observed: [],
     reasons: [{ machine: null, constraint: "MachineMetadata=", message: "no machine has disk=ssd" }],
   };
+
   const failed = [{ ...seen("failed", "failed")[0]!, since: "2026-01-01T12:00:00.000Z" }];
   const cluster = clusterOf(
     [w1, machineView(2, { status: "suspect", statusReason: "no answer" })],
@@ -83,6 +88,7 @@ test("what is not well is said once for each cause", () => {
     { units: ["db.service"], what: "failed on w1", why: "", sinceMs: Date.parse("2026-01-01T12:00:00Z") },
   ]);
   assert.equal(noticesIn(clusterOf([w1], [unitView("fine.service", w1)])), []);
+
   cluster.leader = null;
   assert.is(noticesIn(cluster)[0]?.what, "This member reaches no leader");
 });
@@ -95,6 +101,7 @@ test("the events of a lost machine are one outage, with its end", () => {
     eventView(at + 4_000, "lost", "", { machine: w2.id }),
     eventView(at + 4_000, "released", "", { ...about, proven: "its lease has ended" }),
   ];
+
   const waiting = clusterOf([w1, w2], [unitView("redis.service")]);
   const [begun] = outagesIn(waiting, events);
   assert.equal(begun, {
@@ -105,6 +112,7 @@ test("the events of a lost machine are one outage, with its end", () => {
     proof: "its lease has ended",
     units: [{ unit: "redis.service" }],
   });
+
   events.push(eventView(at + 4_100, "placed", "", { machine: w1.id, unit: "redis.service" }));
   const since = new Date(at + 4_600).toISOString();
   const runs = { observed: [{ ...seen("active", "running")[0]!, since }] };
@@ -113,8 +121,10 @@ test("the events of a lost machine are one outage, with its end", () => {
     [over?.overMs, over?.units],
     [at + 4_600, [{ unit: "redis.service", to: w1.id, runsMs: at + 4_600 }]],
   );
+
   events.push(eventView(at + 90_000, "machine-up", "", { machine: w2.id }));
   assert.is(outagesIn(waiting, events)[0]?.backMs, at + 90_000);
+
   // A machine that was only slow loses nothing.
   const slow = [events[0]!, eventView(at + 900, "machine-up", "", { machine: w2.id })];
   assert.equal(outagesIn(waiting, slow)[0]?.units, []);
@@ -126,8 +136,10 @@ test("units are found by words and state, in the order of people", () => {
     unitView("app@2.service", w2),
     unitView("db.service", w1, { observed: seen("failed", "failed") }),
   ];
+
   const found = (text: string, more = {}) =>
     selectUnits(units, { text, order: "name", ...more }).map(({ name }) => name);
+
   assert.equal(found(""), ["app@2.service", "app@10.service", "db.service"]);
   assert.equal(found("", { order: "state" })[0], "db.service");
   assert.equal(found("APP w1"), ["app@10.service"]);
@@ -159,6 +171,7 @@ test("a machine that reboots on purpose is no trouble, nor is its member", () =>
   const member = { id: "m1.1", address: "192.0.2.1:7400", role: "member", status: "down" };
   cluster.members.set(member.id, member as never);
   assert.equal(noticesIn(cluster), []);
+
   cluster.machines.clear();
   assert.is(noticesIn(cluster).length, 1);
 });
@@ -170,15 +183,19 @@ test("an outage that has ended stays ended, whatever happens to its units later"
     eventView(5_000, "released", "", { machine: w2.id, unit }),
     eventView(5_100, "placed", "", { machine: w1.id, unit }),
   ];
+
   const endWith = (observed, ...events) =>
     outagesIn(clusterOf([w1, w2], [unitView(unit, w1, { observed })]), [...first, ...events]).at(-1).overMs;
+
   const job = unitView(unit, w1, { desired: "loaded", runsOnce: true, observed: seen("inactive", "dead") });
   assert.equal(outagesIn(clusterOf([w1, w2], [job]), first)[0].units, []);
   assert.is(endWith(seen("activating", "start")), undefined);
   assert.is(endWith([], eventView(laterMs, "suspect", "", { machine: w1.id })), 5_100);
   assert.is(endWith([], eventView(laterMs, "moving", "", { machine: w1.id, unit })), 5_100);
-  for (const active of ["active", "failed"])
+
+  for (const active of ["active", "failed"]) {
     assert.is(endWith([{ ...seen(active, "")[0], since: new Date(laterMs).toISOString() }]), 5_100);
+  }
 });
 
 const failover = (unit) => [
@@ -186,6 +203,7 @@ const failover = (unit) => [
   eventView(5_000, "released", "", { machine: w2.id, unit }),
   eventView(5_100, "placed", "", { machine: w1.id, unit }),
 ];
+
 const outageOf = (units, events, nowMs = 20_000) =>
   outagesIn(clusterOf([w1, { ...w2, status: "lost" }], units), events, nowMs)[0];
 
@@ -196,8 +214,10 @@ test("an outage goes on while a service waits for its failover delay", () => {
 
 test("an outage is resolved when its services are ready, not when they are active", () => {
   const unit = "db.service";
+
   const endWith = (more, events = [], nowMs = undefined) =>
     outageOf([unitView(unit, w1, more)], [...failover(unit), ...events], nowMs).overMs;
+
   const health = (status) => ({ health: { status, reason: null, since: null } });
   const event = (at, kind, machine = w1) => eventView(at, kind, "", { machine: machine.id, unit });
   assert.is(endWith(health("starting")), undefined);
@@ -206,12 +226,15 @@ test("an outage is resolved when its services are ready, not when they are activ
   assert.is(endWith(health("unhealthy"), [event(18_000, "unhealthy")]), undefined);
   assert.is(endWith(health("starting"), [event(18_000, "unhealthy"), event(19_000, "restarted")]), undefined);
   assert.is(endWith(health("healthy"), [event(18_000, "unhealthy"), event(106_000, "healthy")]), 106_000);
+
   const restarted = event(9_000, "desired");
   assert.is(endWith({ downSince: new Date(1_000).toISOString() }, [restarted]), undefined);
   assert.is(endWith(health("starting"), [restarted, event(61_000, "recovered")]), 61_000);
+
   const onward = [event(9_000, "moving"), event(9_500, "released"), event(9_600, "placed", machineView(3))];
   assert.is(endWith({ observed: seen("activating", "start", machineView(3)) }, onward), undefined);
   assert.is(endWith({ observed: seen("active", "running", machineView(3)) }, onward), 9_600);
+
   // Neither a new leader's first check nor a later illness reopens it.
   assert.is(endWith(health("starting"), [], 3_600_000), 5_100);
   assert.is(endWith(health("unhealthy"), [event(3_000_000, "unhealthy")], 3_600_000), 5_100);
@@ -220,23 +243,28 @@ test("an outage is resolved when its services are ready, not when they are activ
 test("an outage has the cluster's own beginning, and the machine on which the service ran in the end", () => {
   const [unit, w3] = ["db.service", machineView(3)];
   const [suspect, ...rest] = failover(unit);
+
   const event = (at, kind, machine, more = {}) =>
     eventView(at, kind, "", { machine: machine.id, unit, ...more });
+
   const after = (...events) =>
     outagesIn(
       clusterOf([w1, w2, w3], [unitView(unit, w3)]),
       [{ ...suspect, since: 100 }, ...rest, ...events],
       99_000,
     ).at(-1);
+
   const onward = [event(86_000, "released", w1), event(87_000, "placed", w3)];
   for (const kind of ["moving", "suspect"]) {
     const outage = after(event(85_000, kind, w1), ...onward, event(90_000, "recovered", w3, { since: 100 }));
     assert.equal([outage.sinceMs, outage.units], [100, [{ unit, to: w3.id, runsMs: 90_000 }]]);
   }
+
   // It was ready on w1, but had to follow another service of its project.
   const stays = new Map([[unit, [{ leaving: { at: 85_000, isFailover: true } }]]]);
   const follows = reworded({ at: 85_000, kind: "moving", unit, machine: w1.id }, stays);
   assert.is(after(event(6_000, "recovered", w1, { since: 100 }), follows, ...onward).units[0].to, w3.id);
+
   const stop = reworded({ at: 85_000, kind: "desired", unit, from: "launched", to: "loaded" });
   assert.equal([after(stop).overMs, after(stop).units], [85_000, [{ unit, to: w1.id, stoppedMs: 85_000 }]]);
 });
@@ -251,8 +279,10 @@ test("a unit that only its machine's reboot releases belongs to that outage", ()
   const [suspect, , placed] = failover(unit);
   const released = (kind) => reworded({ at: 5_000, kind: "released", unit, machine: w2.id, proof: { kind } });
   const back = eventView(4_000, "machine-up", "", { machine: w2.id });
+
   const unitsAfter = (proof) =>
     outageOf([unitView(unit, w1)], [suspect, back, released(proof), placed]).units;
+
   assert.is(unitsAfter("new-boot").length, 1);
   assert.is(unitsAfter("stopped").length, 0);
 });
@@ -263,9 +293,11 @@ test("derived units are folded into their service", () => {
   const units = [unitView(name, w1), unitView(part, w1, { partOf: name, ...failed })];
   assert.equal(usersUnits(units), [units[0]]);
   assert.equal(derivedUnits(units, units[0]), [units[1]]);
+
   const told = (all) => noticesIn(clusterOf([w1], all)).map(({ units, what }) => `${units} ${what}`);
   assert.equal(told(units), [`${name} has a derived unit, ${part}, that failed on w1`]);
   assert.equal(told([unitView(name, w1, failed), units[1]]), [`${name} failed on w1`]);
+
   const primary = unitView("flotilla-primary@pg.service", w1, { partOf: "pg@.service" });
   const { units: shown } = outageOf([...units, primary], [part, primary.name].flatMap(failover));
   assert.equal(shown, [{ unit: "pg@.service", to: w1.id, runsMs: 5_100 }]);
@@ -276,6 +308,7 @@ test("a lost machine is one cause, with its member and its units", () => {
   const observed = seen("unknown", "unknown", lost);
   const cluster = clusterOf([w1, lost], [unitView("db.service", lost, { observed })]);
   cluster.members.set("m2.1", { id: "m2.1", role: "member", status: "down" });
+
   assert.equal(noticesIn(cluster), [
     { units: [], machine: lost.id, affected: ["db.service"], what: "w2 is lost", why: "no answer" },
   ]);

@@ -16,10 +16,12 @@ function project(name: string, port: number): Record<string, string> {
 }
 
 const [browser, cluster] = await Promise.all([openBrowser(), showCluster(3)]);
+
 try {
   const [own] = cluster.consensus.members();
   cluster.consensus.members = () =>
     [own.id, "w2", "w3"].map((id, n) => ({ ...own, id, address: `192.0.2.${n + 1}:7400` }));
+
   allowCopies(cluster);
   await cluster.start(project("shop", 8080));
   await cluster.start(project("wiki", 8081));
@@ -27,6 +29,7 @@ try {
   await browser.look({ width: 1000, height: 900, isStill: true });
   await browser.open(await cluster.addressFor("read"));
   await browser.until(`/Cluster is healthy.* ago.* ago/s.test(document.body?.innerText)`, 120_000);
+
   const top = `document.querySelector(".events").closest("section").offsetTop`;
   await browser.look({ width: 1000, height: await browser.run<number>(top), isStill: true });
   await browser.picture(fileURLToPath(new URL("../../docs/web-ui.png", import.meta.url)));

@@ -40,13 +40,16 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
     page: await bundlePage(),
     front: { clock: systemClock },
   });
+
   const beganMs = Date.now() - cluster.clock.now();
   Object.assign(cluster.clock, { wall: () => beganMs + cluster.clock.now() });
+
   let isOver = false;
   const going = (async () => {
     for (let last = performance.now(); !isOver; ) {
       await new Promise((resolve) => setTimeout(resolve, TICK_MS));
       const now = performance.now();
+
       // Leases are renewed from a machine's last reading of its clock. On a busy host time goes slower here.
       const reading = { machineCs: Math.floor(cluster.clock.now() / 10), receivedAtMs: cluster.clock.now() };
       for (const { link } of Object.values(cluster.machines)) Object.assign(link.reading, reading);
@@ -54,6 +57,7 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
       last = now;
     }
   })();
+
   const servers: { end(): void }[] = [];
   return {
     ...cluster,
@@ -61,6 +65,7 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
       const secret = randomUUID();
       const sha256 = createHash("sha256").update(secret).digest("hex");
       await cluster.ask("POST", "/v1/tokens", { body: { name: `${role}-${servers.length}`, role, sha256 } });
+
       const connection = { endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock } as const;
       const server = await servePage(connection, 0, async () => secret);
       servers.push(server);
@@ -80,8 +85,10 @@ export function allowCopies(cluster: ShownCluster): void {
   for (const { link, become } of Object.values(cluster.machines)) {
     const { start } = link;
     link.authorizeReplication = async () => {};
+
     link.start = async (unit) => {
       if (!/^flotilla-backup@.*\.service$/.test(unit)) return start(unit);
+
       become(unit, "activating");
       become(unit, "inactive", { startedAtMs: cluster.clock.wall(), isGood: true });
       return "done";

@@ -53,6 +53,7 @@ export const unitView = (name: string, on?: MachineView, more: Partial<UnitView>
 };
 
 let index = 0;
+
 export const eventView = (
   at: number,
   kind: string,

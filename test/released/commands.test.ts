@@ -21,6 +21,7 @@ async function serve(cwd: string): Promise<string> {
   for await (const socket of createInterface(server.stdout)) return `unix://${socket}`;
   throw new Error(`the leader in ${cwd} did not start`);
 }
+
 const [formerLeader, leader] = await Promise.all([serve(release), serve(root)]);
 const client = await buildClient();
 test.after(() => client.remove());
@@ -47,8 +48,10 @@ function keysOf(value: unknown, at = ""): string[] {
   if (value === null) return [];
   if (typeof value !== "object") return [`${at}: ${typeof value}`];
   if (Array.isArray(value)) return value.flatMap((item) => keysOf(item, `${at}[]`));
+
   return Object.entries(value).flatMap(([key, item]) => [`${at}.${key}`, ...keysOf(item, `${at}.${key}`)]);
 }
+
 const documentsIn = (text: string): unknown[] => text.split(/^(?=[{[])/m).map((one) => JSON.parse(one));
 
 const tables = [
@@ -62,10 +65,12 @@ const tables = [
   ],
   "logs --tail 100 photos",
 ];
+
 const withoutJson = [
   ...["list-units photos.service --no-legend --fields active", "cat photos", "status photos", "status diary"],
   ...["list-units absent", "status absent"],
 ];
+
 /** Their sentences may change. */
 const reports = [
   "cluster status --check",
@@ -77,13 +82,14 @@ const reports = [
   "member list",
 ];
 
-for (const line of [...tables, ...withoutJson])
+for (const line of [...tables, ...withoutJson]) {
   test(`${line} has the status and the rows of ${latest.version}`, async () => {
     const [former, now] = await runBoth(line);
     assert.equal(rowsOf(now), rowsOf(former));
   });
+}
 
-for (const line of [...tables, ...reports])
+for (const line of [...tables, ...reports]) {
   test(`${line} --json has the status and the keys of ${latest.version}`, async () => {
     const [former, now] = (await runBoth(`${line} --json`)).map(documentsIn);
     const keys = new Set(keysOf(now));
@@ -91,8 +97,10 @@ for (const line of [...tables, ...reports])
       [...new Set(keysOf(former))].filter((key) => !keys.has(key)),
       [],
     );
+
     if (tables.includes(line)) assert.is(now.flat().length, former.flat().length);
   });
+}
 
 test("a project has one state and one machine, as in 0.7.0", async () => {
   const [, now] = await runBoth("list-units photos --no-legend --fields active,machine-name");

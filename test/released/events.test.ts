@@ -20,22 +20,26 @@ import { type Release, release050, releasesWith } from "./release.ts";
 function replay(format: number) {
   const state = { ...emptyState(defaultLease), format: format - 1 };
   let index = 0;
-  for (const command of eventLog(state))
+  for (const command of eventLog(state)) {
     apply(state, { index: ++index, term: 1 }, { epoch: 1, at: index * 1000, command });
+  }
+
   return loadState(saveState(state));
 }
 
 const recorded = (release: Release, format: number) =>
   release.text(`events-format-${format}.jsonl`).trim().split("\n");
 
-for (const format of [7, 10, 11, 12, 13, 14, 15])
-  for (const release of releasesWith(`events-format-${format}.jsonl`))
+for (const format of [7, 10, 11, 12, 13, 14, 15]) {
+  for (const release of releasesWith(`events-format-${format}.jsonl`)) {
     test(`under format ${format}, the log stores the same events as ${release.version}`, () => {
       assert.equal(
         replay(format).events.map((event) => JSON.stringify(event)),
         recorded(release, format),
       );
     });
+  }
+}
 
 test("the log causes every kind of event", () => {
   const wording = Object.assign({}, coreWording, ...hooksOf("state").map((hooks) => hooks.wording));
@@ -48,6 +52,7 @@ test("the log causes every kind of event", () => {
 test("format 11 stores no sentence and no secret in a new event, and keeps the earlier ones", () => {
   const [earlier, ...events] = replay(11).events;
   assert.equal(earlier, { index: 1, at: 1000, kind: "founded", message: "cluster c created" });
+
   // The commands of these two carry the whole text.
   const isQuoted = ({ kind }) => kind === "fence-ended" || kind === "data-waiting";
   for (const event of events) {
@@ -83,6 +88,7 @@ test("the outcome of a move is read from stored events and from those of the API
   const about = { index: 1, at: 0, unit: "a.service", machine: "b" };
   const back = { ...about, kind: "moving", to: "a", reason: reasonForRevert("a.service", "exit: 1") };
   const stays = { ...about, kind: "stays", reason: "it does not stop" };
+
   for (const form of [(event) => event, worded]) {
     assert.equal(failureOfMove([form(back)], ["a.service"]), { unit: "a.service", why: "exit: 1" });
     assert.is(whyMoveCancelled([back, stays].map(form), ["a.service"]), "it does not stop");

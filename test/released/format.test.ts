@@ -8,16 +8,20 @@ import { formatShape } from "./format-shape.ts";
 // Two versions that announce the same format must understand the same entries, or their states diverge in a mixed cluster.
 
 const directory = fileURLToPath(new URL("formats", import.meta.url));
+
 const recorded = () =>
   readdirSync(directory).flatMap((file) =>
     readFileSync(`${directory}/${file}`, "utf8").split("\n").filter(Boolean),
   );
+
 const without = (lines: string[], others: string[]) => lines.filter((line) => !others.includes(line));
 const shape = await formatShape(fileURLToPath(new URL("../..", import.meta.url)).slice(0, -1));
 
 const newest = `${directory}/${formats.max}.txt`;
-if (process.env["FLOTILLA_UPDATE"] && !existsSync(newest))
+
+if (process.env["FLOTILLA_UPDATE"] && !existsSync(newest)) {
   writeFileSync(newest, `${without(shape, recorded()).join("\n")}\n`);
+}
 
 test("a recorded format gains no command, field, value or unit option", () => {
   assert.ok(existsSync(newest), `record format ${formats.max} with FLOTILLA_UPDATE=1`);

@@ -12,6 +12,7 @@ const helpOf = (command: Command): string[] => [
   command.helpInformation(),
   ...command.commands.flatMap((each) => helpOf(each)),
 ];
+
 /** What the program says of itself; `--version` is known to nothing else. */
 const overview = execFileSync(process.execPath, [...programArguments("src/cli/main.ts"), "help", "--all"], {
   encoding: "utf8",
@@ -23,18 +24,21 @@ const promised = (release: Release) =>
     .split(/^(?=Usage: )/m)
     .slice(1)
     .flatMap(promisesOf);
+
 const missingIn = (texts: readonly string[], before = promised(first)): string[] => {
   const now = new Set(texts.flatMap(promisesOf));
   return before.filter((promise) => !now.has(promise));
 };
+
 const today = [overview, ...helpOf(await wholeProgram())];
 
-for (const release of releases)
+for (const release of releases) {
   test(`every command, argument and flag of ${release.commit} is there, with its values and defaults`, () => {
     const before = promised(release);
     assert.ok(before.length > 400, String(before.length));
     assert.equal(missingIn(today, before), []);
   });
+}
 
 test("what is missing is named", () => {
   const changed = (from: string, to: string) => missingIn(today.map((text) => text.replace(from, to)));

@@ -5,6 +5,7 @@
 export function promisesOf(help: string): string[] {
   const [, command = "", operands = ""] =
     /^Usage: ([a-z- ]+?)(?: \[options\])?(?: \[command\])?((?: [<[].*)?)$/m.exec(help) ?? [];
+
   return [
     command,
     ...countsOf(operands).map((count) => `${command} with ${count} arguments`),
@@ -31,6 +32,7 @@ function entriesOf(help: string): Entry[] {
   const sections = [...help.matchAll(/^(?:Arguments|Options):\n((?: {2}.*\n?)+)/gm)].map(
     ([, lines = ""]) => lines,
   );
+
   return sections.flatMap((lines) =>
     lines
       .replaceAll(/\n {4,}(?=\S)/g, " ")
@@ -48,6 +50,7 @@ const promised =
     const flags = names.startsWith("-") ? names.split(", ") : [];
     const [, standard] = /\(default: ("[^"]*"|\d+)\)/.exec(description) ?? [];
     const [, words = ""] = /(?:choices: |columns, of: )([^ ()]+(?: [^ ()]+)*)/.exec(description) ?? [];
+
     return [
       ...flags.flatMap((flag) => forms.map((form) => `${command} ${flag}${form}`)),
       ...(standard === undefined ? [] : [`${command} ${names} is ${standard} by default`]),

@@ -27,29 +27,36 @@ const uses =
   {{ a != false }}; {{ 1 if a | default(false) else 2 }}; {{ 1 if b and a else 2 }}; {{ a or "other" }}; {{ a == "no" }}; {{ a | bool }};
   {% if a %}-a {{ a }}{% endif %}; {{ a + 1 }}; {{ a + b }}; {{ a * 2 }}; {{ a > b }}; {{ a ~ b }}; {{ a | int }}; {{ a is string }};
   {% for x in a %}-{{ x }} {% endfor %}; {{ a | join(",") }}; {{ a | length }}; {{ a.k | default(1) }}; {{ a | quote }}; {{ a | quoteExec }}`);
+
 const spellings =
   listOf(`"yes"; "no"; "true"; "false"; "0"; "1"; "8000"; "1.10"; ""; "a b%h"; "a\\nb"; true; false; no; 0; 8000; 1.10; 2.0;
   0755; null; []; ["x", "y"]; {}; {"k": 2}; "{{ b }}/x"; "{{ b == 8 }}"; "{{ [b] }}"; "{{ c }}"; "{{.Name}}"; !unsafe "{{ b }}"`);
+
 const formats = {
   yml: (a: string) => `a: ${a}\nb: "7"\n`,
   toml: (a: string) => `a = ${a.replace(/^(\{"k"):/, "$1 =")}\nb = "7"\n`,
   json: (a: string) => `{"a": ${a}, "b": "7"}`,
   set: (a: string) => `a=${a.replaceAll('"', "")}\nb=7`,
 };
+
 const withValue = (input, a: string) => ({ ...input, a, values: formats[input.format](a) });
 
 /** Passwords, shell fragments and formats of other programs. Uniform characters would rarely form a pair of delimiters. */
 const delimiters = listOf(`{{ }}; {% %}; {# #}; \${ }; \${# #}; $( ); [ ]; { }; ' '; " "; % %; < >`);
 const name = fc.constantFrom(" b ", " id ", " groups ", " now() ", " b.k ", ".Name", "1", "True");
+
 const word = fc.oneof(
   fc.string({ unit: "grapheme-ascii", maxLength: 6 }),
   fc.string({ unit: "grapheme", maxLength: 2 }),
   name,
 );
+
 const enclosed = fc
   .tuple(fc.constantFrom(...delimiters), word)
   .map(([pair, inside]) => pair.replace(" ", () => inside));
+
 const reference = name.map((inside) => `{{${inside}}}`);
+
 const printableText = fc
   .array(fc.oneof(word, word, enclosed, enclosed, reference), { minLength: 1, maxLength: 4 })
   .map((parts) => parts.join(""));
@@ -92,6 +99,7 @@ const templates = [
 
 const append = (text: string): string[] => ["$", `\n${text}\n`];
 const prepend = (text: string): string[] => ["^", `${text}\n`];
+
 const edits = [
   append("[lease]\nttl_ms = 20000"),
   append('[lease]\nfailover_delay = "30s"'),
@@ -112,6 +120,7 @@ const edits = [
   ['"missing"', '"always"'],
   ["\n", "\r\n"],
 ];
+
 const clusterFiles = sample(
   {
     count: fc.constantFrom(1, 2, 3, 5),
@@ -156,32 +165,38 @@ const equivalents = inputs.map((input) => reasons.map(({ equivalent }) => equiva
 const asked = [...inputs, ...equivalents.flat().filter(Boolean)];
 const formerly = new Map(outcomesIn(release, asked).map((outcome, index) => [asked[index], outcome]));
 const accepted = clusterFiles.filter((input) => formerly.get(input).result);
+
 const today = outcomesIn(root, [
   ...inputs,
   ...accepted.map((input) => ({ ...input, original: formerly.get(input).written })),
 ]);
+
 const isSame = (one, other): boolean => isDeepStrictEqual(one.result, other.result);
 
 test("most inputs are valid", () => {
-  for (const list of [templates, clusterFiles])
+  for (const list of [templates, clusterFiles]) {
     assert.ok(list.filter((input) => formerly.get(input).result).length > list.length / 2);
+  }
 });
 
 test("every difference has a reason", () => {
   const differences = inputs.flatMap((input, index) => {
     const [former, now] = [formerly.get(input), today[index]];
     if (isSame(former, now)) return [];
+
     const reason = reasons.find(({ equivalent, explains = () => true }, position) => {
       const other = equivalents[index][position];
       return (!equivalent || (other && isSame(formerly.get(other), now))) && explains(input, former, now);
     });
     return { reason, input, former: former.result ?? former.error, now: now.result ?? now.error };
   });
+
   for (const one of reasons) {
     const explained = differences.filter(({ reason }) => reason === one);
     console.log(`\n${explained.length} of ${inputs.length} differ because ${one.text}:`);
     for (const { input } of explained) console.log(`  ${JSON.stringify(input)}`);
   }
+
   assert.equal(
     differences.filter(({ reason }) => !reason).map((one) => JSON.stringify(one)),
     [],
@@ -199,6 +214,7 @@ for (const earlier of releases.slice(-2)) {
       earlier === latest ? release : checkOut(earlier, PROGRAM),
       candidates.map((input) => ({ ...input, deployed: null })),
     );
+
     const deployed = candidates
       .map((input, index) => ({ ...input, deployed: first[index].result }))
       .filter((input) => input.deployed);
@@ -215,8 +231,9 @@ for (const earlier of releases.slice(-2)) {
 }
 
 test("an edited file of the release's init keeps its meaning", () => {
-  for (const [index, input] of accepted.entries())
+  for (const [index, input] of accepted.entries()) {
     assert.equal(today[inputs.length + index], formerly.get(input), JSON.stringify(input));
+  }
 });
 
 test.run();

@@ -29,10 +29,12 @@ import { clusters, type Release, releases, releasesWith, scripted, withSyncVolum
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-released-"));
 process.once("exit", () => rmSync(directory, { recursive: true }));
+
 /** Each is found at 198.18.81.x: so nothing may leave this process. */
 const network = createSimulatedNetwork(systemClock, Math.random);
 const opened: Consensus[] = [];
 const leaders: Leader[] = [];
+
 test.after(async () => {
   // After a failure, a leader's timers would keep the process alive.
   for (const leader of leaders) leader.end();
@@ -49,8 +51,10 @@ async function open(release: Release, name: string, copy: string): Promise<Membe
   const path = join(directory, release.commit, copy, name);
   const disk = openDisk(path);
   execFileSync("tar", ["-xzf", release.path(`member-${name}.tar.gz`), "-C", path, "--strip-components=1"]);
+
   const { id = "", cluster } = (await readIdentity(disk)) ?? {};
   assert.is(cluster, release.cluster);
+
   const replica = createReplica(systemClock);
   const consensus = await openMember({
     ...{ id, disk, stateMachine: replica, transport: network.attach(id, createLife(systemClock)) },
@@ -60,6 +64,7 @@ async function open(release: Release, name: string, copy: string): Promise<Membe
     },
     onRemoved: () => {},
   });
+
   opened.push(consensus);
   return { replica, consensus };
 }
@@ -70,9 +75,11 @@ async function shown({ consensus, replica }: Member) {
   const listings = staleRoutes({
     ...{ consensus, replica, cluster: "c", clock: systemClock, leading: () => undefined, metrics },
   });
+
   const [units, machines] = (await Promise.all(
     listings.map((route) => route.handle({ query: { text: true } } as Call<never>)),
   )) as [{ units: UnitView[] }, { machines: MachineView[] }];
+
   return {
     "unit-files": units.units
       .filter(({ name }) => !isDerived(name))
@@ -95,6 +102,7 @@ async function shown({ consensus, replica }: Member) {
 
 /** What is the leader's alone: it is not in the log. */
 const seenByLeader = ["state", "reasons", "pending", "status", "reason", "member", "role", "drain"];
+
 const withoutSeen = (rows: readonly object[]) =>
   rows.map((row) => Object.fromEntries(Object.entries(row).filter(([name]) => !seenByLeader.includes(name))));
 
@@ -111,13 +119,16 @@ async function expectWhole({ commit, listed, text, state }: Release, member: Mem
   const now = await shown(member);
   assert.equal(lacking(withoutSeen(listed("unit-files")), now["unit-files"]), []);
   assert.equal(lacking(withoutSeen(listed("machines")), now.machines), []);
+
   const events = numbered(replica.state.events).map(({ event }) =>
     viewEvent(replica.state, event, undefined),
   );
+
   // 0.10.0 named the rest of an endless delay. The stored event is the same, and only its sentence is corrected.
   const recorded = text("events.json");
   const corrected =
     commit === "1bcc66e" ? recorded.replaceAll(", 0.0 s before the failover delay ended", "") : recorded;
+
   const before = corrected.trim().split("\n");
   assert.equal(
     lacking(
@@ -126,8 +137,10 @@ async function expectWhole({ commit, listed, text, state }: Release, member: Mem
     ),
     [],
   );
+
   // Everything else: texts, drop-ins, files, secrets, tokens, stays, homes, the lease, what is drained.
   const saved = state();
+
   // After the snapshot these members handed over leadership as they stopped, which granted a longer lease.
   if (commit === "1601904") for (const machine of saved.machines) machine.granted = { termMs: 10_000 };
   assert.equal(
@@ -142,6 +155,7 @@ async function expectLeaderListings({ text }: Release, leader: Leader): Promise<
     routes
       .find((route) => route.method === "GET" && route.path === path)!
       .handle({ leading: { leader }, query: {} });
+
   const { tokens } = await get("/v1/tokens");
   assert.equal(
     lacking(
@@ -151,8 +165,10 @@ async function expectLeaderListings({ text }: Release, leader: Leader): Promise<
     [],
   );
   assert.equal(lacking(JSON.parse(text("rollout-status.json")), (await get("/v1/rollouts")).rollouts), []);
+
   const describe = ({ name, state, waiting, maxDataLossMs, role, machine, path }) =>
     [name, state, waiting, maxDataLossMs, role, machine.name, path].join(" ");
+
   const { datasets } = await get("/v1/datasets");
   assert.equal(
     datasets
@@ -166,58 +182,75 @@ async function expectLeaderListings({ text }: Release, leader: Leader): Promise<
   );
 }
 
-for (const release of clusters)
-  for (const name of release === withSyncVolume ? ["m3"] : ["m1", "m2", "m3"])
+for (const release of clusters) {
+  for (const name of release === withSyncVolume ? ["m3"] : ["m1", "m2", "m3"]) {
     test(`${release.commit}: the data directory of ${name} opens whole`, async () => {
       const member = await open(release, name, "alone");
       await until("everything agreed on is applied", () => {
         const { commit, applied } = member.consensus.status();
         return applied >= release.index && applied === commit;
       });
+
       await expectWhole(release, member).finally(() => member.consensus.close());
     });
+  }
+}
 
-for (const release of scripted)
+for (const release of scripted) {
   test(`${release.commit}: the log gives the state that the release derived from it`, async () => {
     const { consensus, replica } = await open(release, "m1", "alone");
     await until("the log is applied", () => consensus.status().applied >= release.index);
+
     const now = JSON.parse(replica.snapshot());
     assert.equal(lacking(release.state(), now), []);
     assert.equal(now.downSince, release.state().downSince);
     await consensus.close();
   });
+}
 
-for (const release of releases)
+for (const release of releases) {
   test(`${release.commit}: the three members elect a leader, raise the format and go on`, async () => {
     let leader: Leader | undefined;
+
     const start = async (name: string): Promise<Member> => {
       const member = await open(release, name, "together");
       workWhenElected(member.consensus, member.replica, (each) => {
         if (each) leaders.push(each);
         leader = each ?? leader;
       });
+
       return member;
     };
+
     // Some clusters kept running while their members were copied in turn, so only m3 has every committed entry.
     const members = [await start("m1"), await start("m3")];
     await until("a leader", () => leader !== undefined);
     members.push(await start("m2"));
+
     await until("the newest format", () =>
       members.every(({ replica }) => replica.state.format === formats.max),
     );
+
     if (releasesWith("data-list.json").includes(release)) await expectLeaderListings(release, leader!);
     const lease = { ...members[0]!.replica.state.lease, ttlMs: 4_000 };
     const { ok } = await leader!.propose({ kind: "set-lease", lease });
     assert.ok(ok);
+
     await until("all have it", () => members.every(({ replica }) => replica.state.lease.ttlMs === 4_000));
+
     // The leader keeps the scripts of a replica set's backup unit current, which restarts no other unit.
     const isRenewed = ({ name }) => name === "flotilla-backup@pg.service";
+
     const keptOf = (units) =>
       units.map((unit) => (isRenewed(unit) ? { name: unit.name, files: unit.files } : unit));
-    for (const { replica } of members)
+
+    for (const { replica } of members) {
       assert.equal(lacking(keptOf(release.state().units), JSON.parse(replica.snapshot()).units), []);
+    }
+
     leader?.end();
     for (const { consensus } of members) await consensus.close();
   });
+}
 
 test.run();

@@ -18,12 +18,14 @@ import { first, type Release, releases } from "./release.ts";
 /** Every route of a member; none of them is asked anything here. */
 function allRoutes() {
   const replica = createReplica(systemClock);
+
   // A timer of the name service asks for the status.
   const consensus = { status: () => ({}) } as Consensus;
   const leading = () => undefined;
   const metrics = { text: async () => "", contentType: "" };
   const names = createNames({ consensus, replica, leading, credentials: undefined });
   const config = configSchema.parse({ data_dir: "/nonexistent" });
+
   const monitor = createMonitor(config, undefined, undefined, undefined, {
     consensus,
     replica,
@@ -31,12 +33,14 @@ function allRoutes() {
     clock: systemClock,
     log: silentLog,
   });
+
   const others = [
     ...routes,
     createMemberReports(consensus, replica, undefined).route,
     names.route,
     monitor.route,
   ];
+
   const local = { consensus, replica, leading, metrics, cluster: "c", clock: systemClock };
   return [...others, ...localRoutes(local, others)];
 }
@@ -45,25 +49,29 @@ const offered = (release: Release) => JSON.parse(release.text("openapi.json")) a
 const text = JSON.stringify(openApi(allRoutes()));
 const today = () => JSON.parse(text);
 
-for (const release of releases)
+for (const release of releases) {
   test(`the requests and answers of ${release.commit} are still valid`, () => {
     assert.equal(broken(offered(release), today()), []);
   });
+}
 
 test("what is broken is named", () => {
   const now = today();
   delete now.paths["/v1/lease"].post;
+
   const units = now.paths["/v1/units"];
   const taken = units.post.requestBody.content["application/json"].schema;
   delete taken.properties.replace;
   taken.properties.reason = { type: "string" };
   taken.required.push("reason");
   taken.properties.desired.enum.pop();
+
   const answer = units.get.responses[200].content["application/json"].schema;
   const unit = answer.properties.units.items;
   delete unit.properties.hash;
   unit.properties.description.type = ["string", "null"];
   unit.required = unit.required.filter((name: string) => name !== "type");
+
   // New ones are welcome.
   unit.properties.more = { type: "string" };
   assert.equal(broken(offered(first), now).sort(), [

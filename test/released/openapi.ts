@@ -14,7 +14,9 @@ interface Schema {
   readonly additionalProperties?: Schema | boolean;
   readonly required?: readonly string[];
 }
+
 type Contents = Readonly<Record<string, { readonly schema: Schema }>>;
+
 interface Operation {
   readonly "x-flotilla-role": Role;
   readonly parameters?: readonly {
@@ -25,6 +27,7 @@ interface Operation {
   readonly requestBody?: { readonly content: Contents };
   readonly responses: Readonly<Record<string, { readonly content?: Contents }>>;
 }
+
 export interface OpenApi {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
   readonly components: { readonly schemas: Readonly<Record<string, Schema>> };
@@ -54,6 +57,7 @@ function valuesOf(schema: Schema, at: string, within = "", isRequired = true): V
       ...(typeof others === "object" ? valuesOf(others, `${here}.*`, here) : []),
     ];
   });
+
   // A field that several choices have can have the types of any of them.
   const merged = inner.map((value) => ({
     ...value,
@@ -73,6 +77,7 @@ function typesOf({ type = "anything", enum: words, const: word }: Schema): strin
 
 const typeOfWord = (type: string): string =>
   type.startsWith('"') ? "string" : type === "true" || type === "false" ? "boolean" : type;
+
 const covers = (types: readonly string[], type: string): boolean =>
   [type, typeOfWord(type), type === "integer" ? "number" : type, "anything"].some((each) =>
     types.includes(each),
@@ -83,6 +88,7 @@ function missing(before: readonly Value[], now: readonly Value[]): string[] {
   return before.flatMap((value) => {
     const today = now.find(({ at }) => at === value.at);
     if (!today) return [`${value.at} is missing`];
+
     const gone = value.types.filter((type) => !covers(today.types, type));
     return gone.map((type) => `${value.at} is never ${type} now`);
   });
@@ -95,6 +101,7 @@ function brokenRequest(before: readonly Value[], now: readonly Value[]): string[
   const added = now.filter(
     ({ at, within, isRequired }) => isRequired && objects.has(within) && !asked.has(at),
   );
+
   return [...missing(before, now), ...added.map(({ at }) => `${at} has to be given now`)];
 }
 
@@ -105,11 +112,13 @@ function brokenAnswer(before: readonly Value[], now: readonly Value[]): string[]
     const known = types.map(typeOfWord);
     const others = today?.types.filter((type) => !covers(known, typeOfWord(type))) ?? [];
     const isLeftOut = isRequired && today?.isRequired === false;
+
     return [
       ...(isLeftOut ? [`${at} may be left out now`] : []),
       ...others.map((type) => `${at} may be ${type} now`),
     ];
   });
+
   return [...missing(before, now), ...surprises];
 }
 
@@ -117,11 +126,13 @@ const requestOf = ({ parameters = [], requestBody }: Operation, at: string): Val
   const properties = Object.fromEntries(parameters.map(({ name, schema }) => [name, schema]));
   const required = parameters.filter((each) => each.required).map(({ name }) => name);
   const bodies = Object.values(requestBody?.content ?? {}).map(({ schema }) => schema);
+
   return [
     ...valuesOf({ type: "object", properties, required }, `${at} parameters`),
     ...bodies.flatMap((schema) => valuesOf(schema, `${at} takes`)),
   ];
 };
+
 const answerOf = ({ responses }: Operation, at: string): Value[] =>
   Object.entries(responses).flatMap(([status, { content = {} }]) =>
     Object.entries({ ...content, "": { schema: {} } }).flatMap(([media, { schema }]) =>
@@ -137,6 +148,7 @@ export function broken(before: OpenApi, now: OpenApi): string[] {
       const at = `${method.toUpperCase()} ${path}`;
       const operation = now.paths[path]?.[method];
       if (!operation) return [`${at} is missing`];
+
       const role = operation["x-flotilla-role"];
       return [
         ...(includes(old["x-flotilla-role"], role) ? [] : [`${at} needs the role ${role} now`]),
@@ -145,5 +157,6 @@ export function broken(before: OpenApi, now: OpenApi): string[] {
       ];
     }),
   );
+
   return [...ofRoutes, ...brokenAnswer(errorOf(before), errorOf(now))];
 }

@@ -16,6 +16,7 @@ async function render({ suffix, body, format, values, deployed }) {
   const valuesFiles = format === "set" ? [] : [`values.${format}`];
   const sets = format === "set" ? values.split("\n") : [];
   writeFileSync(template, `[Service]\nExecStart=/bin/echo ${body} end\n`);
+
   for (const file of valuesFiles) {
     writeFileSync(file, values);
   }
@@ -28,6 +29,7 @@ async function render({ suffix, body, format, values, deployed }) {
   const known = deployed === null ? [] : [{ name: "a.service", text: deployed }];
   const settings = { states: [], rendered, warnings: [] };
   const { units } = await readUnits(undefined, await readTree(".", []), settings, known, false);
+
   return { result: units[0].unit.text };
 }
 
@@ -37,14 +39,17 @@ function readEdited({ count, size, edits, original }) {
     const host = `192.0.2.${index + 1}`;
     return { ...parseDescription(`reached-at ${host}`), host, user: "root", port: 22, hostKey };
   });
+
   const pool = { size, reason: size ? null : "there is no room" };
   const draft = { name: "shop", machines: draftMachines(machines), pool, packagesOf: () => ["restic"] };
   const written = original ?? formatClusterFile(draft);
+
   const edited = edits.reduce(
     (text, [pattern, other]) => text.replace(new RegExp(pattern, "g"), other),
     written,
   );
   writeFileSync("cluster.toml", edited);
+
   return { result: readClusterFile("cluster.toml"), written };
 }
 
@@ -55,7 +60,8 @@ for (const suffix of ["njk", "j2"]) {
 }
 
 const outcomes = [];
-for (const input of await json(process.stdin))
+
+for (const input of await json(process.stdin)) {
   try {
     process.chdir(`${process.argv[2]}/${input.suffix ?? ""}`);
     outcomes.push(input.edits ? readEdited(input) : await render(input));
@@ -63,4 +69,6 @@ for (const input of await json(process.stdin))
     if (!(error instanceof FlotillaError)) throw error;
     outcomes.push({ error: describeError(error) });
   }
+}
+
 console.log(JSON.stringify(outcomes));

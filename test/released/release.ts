@@ -7,8 +7,10 @@ function recorded(commit: string, version: string, cluster: string, index: numbe
   const text = (name: string) => readFileSync(path(name), "utf8");
   const listed = (name: string): Record<string, unknown>[] => JSON.parse(text(`list-${name}.json`));
   const state = () => JSON.parse(text("snapshot").split("\n")[1] ?? "");
+
   return { commit, version, cluster, index, term, path, text, listed, state };
 }
+
 export type Release = ReturnType<typeof recorded>;
 
 export const first = recorded("e39e1f7", "0.1.0", "91eea4dd-5c25-4664-967c-0be447903fc0", 111, 2);
@@ -18,6 +20,7 @@ export const release070 = recorded("ece27a8", "0.7.0", "593c2414-5c00-4e41-a941-
 const release080 = recorded("91beda8", "0.8.0", "8ce01e4f-3b5c-4973-be49-25445335aac7", 484, 21);
 export const release090 = recorded("ed57340", "0.9.0", "39888ad8-d303-4a68-84a5-7bf748ece676", 522, 6);
 export const latest = recorded("1bcc66e", "0.10.0", "8fb55f91-b857-4d17-9465-8dc9c91b7958", 207, 4);
+
 export const releases = [
   first,
   recorded("1601904", "0.1.0", "df83e80d-4d04-43a9-b080-ef1ba00ba39c", 172, 2),
@@ -37,6 +40,7 @@ export const withSyncVolume = recorded(
   24,
   2,
 );
+
 export const clusters = [...releases, withSyncVolume];
 
 /** Scripted logs, with the entries that the cluster of their release lacks. They have no listings. */

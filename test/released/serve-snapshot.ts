@@ -27,22 +27,27 @@ const leader = lead({
     active.set(leaseTarget, "active");
     link.measureUsage = async () => new Map();
     await onRegistered(link.registration);
+
     return link;
   },
 });
+
 const requests = createRequests(leader);
 
 machineRequests.status = async (_leader, name) => {
   const { id, address } = replica.state.machines.get(leader.view.homeOf(name));
   return [{ machine: { id, address }, stdout: `status of ${name}\n`, exitCode: 0 }];
 };
+
 const entryOf = (unit: string) => ({ __REALTIME_TIMESTAMP: "1", _SYSTEMD_UNIT: unit, MESSAGE: "output" });
+
 machineRequests.logEntries = (_machine, { units }) =>
   Readable.from(units.map((unit) => Buffer.from(`${JSON.stringify(entryOf(unit))}\n`)));
 
 // The units start, and then time stands still.
 await cluster.pass(10_000);
 console.log(cluster.socket);
+
 process.stdin.resume().on("end", () => {
   leader.end();
   void cluster.end();

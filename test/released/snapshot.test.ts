@@ -17,11 +17,12 @@ import { programArguments } from "../runner/compiled.ts";
 import { lacking } from "./lacking.ts";
 import { clusters, releasesWith, scripted } from "./release.ts";
 
-for (const { commit, version, index, term, path, listed, state } of clusters)
+for (const { commit, version, index, term, path, listed, state } of clusters) {
   test(`${commit}: snapshot show lists the contents of the cluster`, () => {
     const asked = [...programArguments("src/cli/main.ts"), "snapshot", "show", path("snapshot"), "--json"];
     const shown = JSON.parse(execFileSync(process.execPath, asked, { encoding: "utf8" }));
     assert.equal([shown.index, shown.term, shown.version], [index, term, version]);
+
     const units = listed("unit-files").map(({ unit, hash, dstate, machine }) => ({
       unit,
       hash,
@@ -36,20 +37,25 @@ for (const { commit, version, index, term, path, listed, state } of clusters)
       [],
     );
     assert.is(shown.units.length, state().units.length);
+
     const idsOf = (rows: Record<string, unknown>[]) => rows.map(({ machine }) => machine).sort();
     assert.equal(idsOf(shown.machines), idsOf(listed("machines")));
   });
+}
 
-for (const { commit, path, state } of [...clusters, ...scripted])
+for (const { commit, path, state } of [...clusters, ...scripted]) {
   test(`${commit}: a restored cluster has everything, and waits for the machines`, async () => {
     const directory = mkdtempSync(join(tmpdir(), "flotilla-restored-"));
+
     // A cluster of one without its leader's work: so nobody goes to the machines.
     const config = configSchema.parse({ data_dir: directory });
     await found(config, readBackup(path("snapshot")));
+
     const { consensus, replica } = await joinCluster(config, silentLog, (error) => {
       throw error;
     });
     await until("it leads", () => consensus.status().role === "leader");
+
     const {
       format,
       cluster,
@@ -68,6 +74,7 @@ for (const { commit, path, state } of [...clusters, ...scripted])
       syncVolumes = [],
       ...kept
     } = state();
+
     const now = JSON.parse(replica.snapshot());
     assert.equal(lacking({ ...kept, restored: undefined }, { ...now, restored: undefined }), []);
     assert.is(now.rebootRound, null, "a rolling reboot of the old cluster does not continue");
@@ -77,22 +84,27 @@ for (const { commit, path, state } of [...clusters, ...scripted])
     assert.equal(now.incidents, [], "nor does an incident");
     assert.equal(now.applies, [], "nor does an apply");
     assert.is(now.lastAlertId, null, "the new log numbers its events from 1");
+
     // The old cluster attached these volumes, so the new one must take them over.
     const foreign = attached.map(([name, { steps: _, ...volume }]) => [name, { ...volume, isOurs: false }]);
     assert.equal(lacking(foreign, now.volumes), []);
+
     // A replica set keeps its data and machines, and chooses its primary again.
     const sets = replicaSets.map(([name, { data, secret, directory, seats }]) => [
       name,
       { data, secret, directory, seats, primary: null },
     ]);
     assert.equal(lacking(sets, now.replicaSets), []);
+
     // A volume may have changed its primary since the snapshot.
     const volumes = syncVolumes.map(([name, volume]) => [name, { ...volume, isUnconfirmed: true }]);
     assert.equal(lacking(volumes, now.syncVolumes), []);
     assert.is(now.format, formats.max);
     assert.ok(now.cluster !== cluster && now.generation > generation && format <= now.format);
     assert.is(now.restored.from, cluster);
+
     for (const { id } of machines) assert.is(now.restored.machines[id].standing, "waiting");
+
     const lasting = machines.map(
       ({ id, address, hostKey, metadata, isDrained }: Record<string, unknown>) => ({
         id,
@@ -103,11 +115,13 @@ for (const { commit, path, state } of [...clusters, ...scripted])
       }),
     );
     assert.equal(lacking(lasting, now.machines), []);
+
     await consensus.close();
     rmSync(directory, { recursive: true });
   });
+}
 
-for (const { commit, path, text } of releasesWith("history-contents.json"))
+for (const { commit, path, text } of releasesWith("history-contents.json")) {
   test(`${commit}: the revisions of a unit are all there`, () => {
     const [{ unit, revisions }] = JSON.parse(text("history-contents.json"));
     const { state } = readBackup(path("snapshot"));
@@ -116,5 +130,6 @@ for (const { commit, path, text } of releasesWith("history-contents.json"))
       revisions.map(({ number, hash }: Record<string, unknown>) => [number, hash]),
     );
   });
+}
 
 test.run();

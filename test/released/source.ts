@@ -11,10 +11,12 @@ export const root = fileURLToPath(new URL("../..", import.meta.url));
 export function checkOut({ commit }: Release, program: string): string {
   const source = spawnSync("git", ["archive", commit], { cwd: root, maxBuffer: 2 ** 27 });
   skipFileIf(source.status === 0 ? undefined : `the git history lacks commit ${commit}`);
+
   const release = mkdtempSync(`${tmpdir()}/flotilla-release-`);
   process.once("exit", () => rmSync(release, { recursive: true }));
   execFileSync("tar", ["-x", "-C", release], { input: source.stdout });
   symlinkSync(`${root}node_modules`, `${release}/node_modules`);
   copyFileSync(root + program, `${release}/${program}`);
+
   return release;
 }

@@ -14,20 +14,26 @@ interface Recorded {
 const presentDefault = ({ name, default: released }: Recorded["parameters"][number]) =>
   name === "programs" && released === "/usr/lib/postgresql/15/bin" ? "" : released;
 
-for (const { commit, text } of releasesWith("templates.json"))
-  for (const { name, unit, parameters } of JSON.parse(text("templates.json")) as Recorded[])
+for (const { commit, text } of releasesWith("templates.json")) {
+  for (const { name, unit, parameters } of JSON.parse(text("templates.json")) as Recorded[]) {
     test(`${name} of ${commit} keeps its unit name, parameters and defaults`, async () => {
       const template = await findTemplate(name);
       assert.is(template.unit, unit);
-      for (const each of parameters.filter(({ required }) => !required))
+
+      for (const each of parameters.filter(({ required }) => !required)) {
         assert.equal(
           template.parameters[each.name]?.default,
           presentDefault(each),
           `the default of ${each.name}`,
         );
+      }
+
       const given = Object.fromEntries(parameters.map((each) => [each.name, each.example ?? each.default]));
+
       // Throws if a parameter is gone, rejects its documented value, or is new and required.
       resolveParameters(template.parameters, given, name);
     });
+  }
+}
 
 test.run();

@@ -20,11 +20,13 @@ async function compileModule(file: string): Promise<void> {
     // Modules find their data files beside the source.
     define: { "import.meta.url": JSON.stringify(pathToFileURL(file)) },
   });
+
   const linked = code
     .replace(' from "zod";', ` from "${pathToFileURL(ZOD)}";`)
     .replace(RELATIVE_IMPORT, (path) =>
       path.endsWith(".ts") ? `${path}.mjs` : pathToFileURL(resolve(dirname(file), path)).href,
     );
+
   mkdirSync(dirname(compiledPath(file)), { recursive: true });
   writeFileSync(compiledPath(file), linked);
 }

@@ -20,9 +20,11 @@ export interface Job {
 /** Ends a job that hangs. Tests on emulated machines take over ten minutes, as may those that yield to rigs. */
 const limitMsOf = ({ kind, needsMachines, isLowPriority }: Job): number =>
   kind === "program" || needsMachines || isLowPriority ? 1_800_000 : 600_000;
+
 /** How long a job may take to clean up after it was told to end. */
 const CLEANUP_MS = 15_000;
 const OUTPUT_LIMIT = 1 << 20;
+
 /** A failed test often skips closing its server, which would keep the process alive until the limit. */
 const FAILED_SUMMARY = /^ +FAIL [\s\S]*^ +Duration: /m;
 
@@ -36,6 +38,7 @@ function end(pid: number): void {
 
 function lowerPriority(pid: number): void {
   setPriority(pid, 19);
+
   // A kernel with autogroups compares nice values only within a session, and every job has its own.
   const autogroup = `/proc/${pid}/autogroup`;
   if (existsSync(autogroup)) writeFileSync(autogroup, "19");
@@ -64,6 +67,7 @@ export async function runJob(job: Job): Promise<Exit & { readonly journals: stri
   const exit = await runProcess(job, file);
   const journals = existsSync(file) ? readFileSync(file, "utf8") : "";
   rmSync(file, { force: true });
+
   return { ...exit, journals };
 }
 
@@ -74,32 +78,40 @@ function runProcess(job: Job, journals: string): Promise<Exit> {
       env: environmentOf(job, journals),
       stdio: ["ignore", "pipe", "pipe"],
     });
+
     child.on("error", ({ message }) => resolve({ output: "", ending: message }));
     const pid = child.pid;
     if (pid === undefined) return;
+
     running.add(pid);
     if (job.isLowPriority) lowerPriority(pid);
+
     let output = "";
     let lingering: NodeJS.Timeout | undefined;
     for (const stream of [child.stdout, child.stderr]) {
       stream.on("data", (chunk) => {
         output = (output + chunk).slice(-OUTPUT_LIMIT);
-        if (!job.needsMachines && FAILED_SUMMARY.test(output))
+        if (!job.needsMachines && FAILED_SUMMARY.test(output)) {
           lingering ??= setTimeout(() => end(pid), CLEANUP_MS);
+        }
       });
     }
+
     let isLate = false;
     const limit = setTimeout(() => {
       isLate = true;
       end(pid);
     }, limitMsOf(job));
+
     child.on("exit", (status, signal) => {
       clearTimeout(limit);
       clearTimeout(lingering);
       running.delete(pid);
+
       // What the job left running would hold the pipes open, and outlive us.
       sendSignal(-pid, "SIGKILL");
       if (signal === "SIGKILL" && job.needsMachines) removeAbandonedRigs();
+
       const ending = signal === null ? `exit ${status}` : `ended by ${signal}`;
       const isDone = status === 0 && !isLate;
       child.once("close", () =>

@@ -44,15 +44,19 @@ export function readOutcome(output: string, ending: string | undefined): Outcome
   const total = count(output, "Total");
   const passed = count(output, "Passed");
   const skipped = count(output, "Skipped") ?? 0;
+
   if (total !== undefined && passed !== undefined && total > passed) {
     return { passed, failed: total - passed, skipped, note: ending };
   }
+
   if (ending !== undefined) return { passed: passed ?? 0, failed: 1, skipped, note: ending };
+
   const skip = reasonsToSkip(output);
   if (skip !== undefined && total === undefined) return { passed: 0, failed: 0, skipped: 1, note: skip };
   if (total === undefined || total + skipped === 0) {
     return { passed: 0, failed: 1, skipped: 0, note: "ran no test" };
   }
+
   return {
     passed: passed ?? 0,
     failed: 0,
@@ -65,6 +69,7 @@ export function readOutcome(output: string, ending: string | undefined): Outcome
 export function summary(outcomes: readonly Outcome[]): string {
   const sum = (key: "passed" | "failed" | "skipped") =>
     outcomes.reduce((total, outcome) => total + outcome[key], 0);
+
   const skipped = sum("skipped") === 0 ? "" : `, ${sum("skipped")} skipped`;
   return `${sum("passed")} passed, ${sum("failed")} failed${skipped}`;
 }

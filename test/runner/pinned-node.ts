@@ -15,10 +15,12 @@ if (!source) throw new Error(`no Node is pinned for ${platform}`);
 process.env["npm_config_registry"] = execFileSync("npm", ["config", "get", "registry"], {
   encoding: "utf8",
 }).trim();
+
 const archive = await fetchNode({ signal: new AbortController().signal, progress: console.error }, source);
 
 const directory = resolve("node_modules/.cache/pinned-node");
 mkdirSync(directory, { recursive: true });
+
 // A running program cannot be overwritten.
 writeFileSync(`${directory}/node.new`, await readNode(source, archive), { mode: 0o755 });
 renameSync(`${directory}/node.new`, `${directory}/node`);

@@ -37,6 +37,7 @@ export const jobsOf = (stages: readonly Stage[]): Job[] =>
 const CORES = availableParallelism();
 const RIGS_AT_ONCE = Math.min(CORES, 2);
 const TSX = [process.execPath, "--import", "tsx"] as const;
+
 /** Most files end before optimized code repays its compilation. Later versions of Node lack the option. */
 const LATE_OPTIMIZER = process.version.startsWith("v20.") ? ["--interrupt-budget=2000000"] : [];
 
@@ -61,6 +62,7 @@ function fileJob(file: string, isCompiled = false): Job {
   const seed = readFileSync(file, "utf8").includes("fast-check")
     ? ["--import", "./test/runner/seed.mjs"]
     : [];
+
   const argv: Job["argv"] = isCompiled
     ? [process.execPath, ...(longFiles.includes(file) ? [] : LATE_OPTIMIZER), ...seed, compiledPath(file)]
     : [...TSX, ...seed, file];
@@ -75,18 +77,22 @@ const tool = (name: string, ...argv: Job["argv"]): Job => ({
   kind: "program",
   needsMachines: false,
 });
+
 const program = (command: string): Job => tool(command, ...TSX, ...command.split(" "));
 const onMachines = (command: string): Job => ({ ...program(command), needsMachines: true });
+
 const withProfile = (profile: string, job: Job): Job => ({
   ...job,
   name: `${job.name} (${profile})`,
   argv: ["env", `FLOTILLA_RIG_PROFILE=${profile}`, ...job.argv],
 });
+
 const onRelease = (release: string, job: Job): Job => ({
   ...job,
   name: `${job.name} (${release})`,
   argv: ["env", `FLOTILLA_RIG_RELEASES=${release}`, ...job.argv],
 });
+
 const inTurn = (...jobs: Job[]): Stage => ({ atOnce: 1, jobs });
 
 const checks: readonly Job[] = [

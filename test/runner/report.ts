@@ -23,16 +23,19 @@ export function printSummary(
     "Slowest",
     slowest.map(({ name, seconds }) => `${seconds.toFixed(1).padStart(6)} s  ${name}`),
   );
+
   section("Not run", [
     ...results
       .filter(({ skipped }) => skipped > 0)
       .map(({ name, skipped, note }) => `${skipped} skipped in ${name}: ${note}`),
     ...notRun,
   ]);
+
   section(
     "Failed",
     results.filter(({ failed }) => failed > 0).flatMap((result) => [lineOf(result), `      ${result.log}`]),
   );
+
   // Only a warning: a busy host must not fail a correct commit.
   const minutes = process.uptime() / 60;
   const warning = minutes > budgetMinutes ? ` Warning: the budget is ${budgetMinutes} minutes.` : "";
@@ -50,6 +53,7 @@ export function printJobs(jobs: readonly Job[], history: readonly Result[], tree
     if (latest && hasPassed(latest)) count[isCurrent ? "here" : "elsewhere"]++;
     if (tries[0]?.failed) count.failedFirst++;
   }
+
   console.log(
     `\n${jobs.length} jobs: ${count.here} passed on this tree, ${count.elsewhere} on another; ${count.failedFirst} failed at the first try`,
   );

@@ -32,6 +32,7 @@ export function recordResult(result: Result, output: string): Result {
   mkdirSync(DIRECTORY, { recursive: true });
   if (log) writeFileSync(log, output);
   appendFileSync(FILE, `${JSON.stringify({ at, environment, ...result, log })}\n`);
+
   return { ...result, log };
 }
 

@@ -21,6 +21,7 @@ let project = "";
 const read = (file) => readFileSync(`${project}/${file}`, "utf8");
 const write = (file, text) => writeFileSync(`${project}/${file}`, text);
 const git = (...args) => execFileSync("git", args, { cwd: project, encoding: "utf8", stdio: "pipe" }).trim();
+
 const records = () =>
   read(".test-results/results.jsonl")
     .trim()
@@ -35,13 +36,16 @@ console.log("  Total: 1\\n  Passed: 1");`;
 
 test.before.each(() => {
   project = mkdtempSync(`${tmpdir()}/flotilla runner-`);
-  for (const folder of ["docs/examples", "src", "templates", "test"])
+  for (const folder of ["docs/examples", "src", "templates", "test"]) {
     mkdirSync(`${project}/${folder}`, { recursive: true });
+  }
+
   symlinkSync(resolve("node_modules"), `${project}/node_modules`);
   write(".gitignore", "node_modules\n.test-results\nran\n*.do\n");
   for (const name of "ab") write(`test/${name}.test.ts`, testFile(name));
   git("init");
 });
+
 test.after.each(() => rmSync(project, { recursive: true }));
 
 /** `ran` has the names of the test files that were started. */
@@ -74,6 +78,7 @@ test("a failure is recorded with its output, and only that job is repeated", asy
   await expectRun([], "ab", 1);
   assert.is(git("ls-files"), "");
   assert.match(git("count-objects"), /^0 objects/);
+
   git("add", "--all");
   const { tree, seconds, log } = records().find(({ failed }) => failed > 0);
   assert.is(tree, git("write-tree"));
@@ -82,6 +87,7 @@ test("a failure is recorded with its output, and only that job is repeated", asy
 
   write("b.do", "");
   assert.match(await expectRun(["--resume"], "b"), /^2 passed, 0 failed$/m);
+
   appendFileSync(`${project}/.test-results/results.jsonl`, '{"at":');
   assert.match(await expectRun(["--resume"], ""), "damaged line 4");
   assert.match(
@@ -93,10 +99,12 @@ test("a failure is recorded with its output, and only that job is repeated", asy
 test("a pass counts neither for other files or seeds, nor after a later skip", async () => {
   const resume = ["--resume", "--job", "a.test"];
   await expectRun(resume, "a");
+
   write("src/new.ts", "");
   await expectRun([...resume, "--any-tree"], "");
   await expectRun(resume, "a");
   await expectRun(resume, "a", 0, { FLOTILLA_SEED: "2" });
+
   write("a.do", 'console.log("SKIP no program"); process.exit()');
   await expectRun(["--job", "a.test"], "a", 1);
   await expectRun(resume, "a", 1);
@@ -111,10 +119,12 @@ test("a job belongs to no tree if files change while it runs", async () => {
 test("shards keep their jobs when they are resumed, and Ctrl-C prints the summary", async () => {
   await expectRun(["--shard", "1/2"], "a");
   write("b.do", 'process.kill(process.ppid, "SIGINT"); setTimeout(() => {}, 60_000)');
+
   assert.match(
     await expectRun(["--resume"], "b", 130),
     /1 of 2 jobs, after an interrupt.*\n1 passed, 0 failed/s,
   );
+
   write("b.do", "");
   await expectRun(["--shard", "2/2", "--resume"], "b");
 });
@@ -122,6 +132,7 @@ test("shards keep their jobs when they are resumed, and Ctrl-C prints the summar
 test("a wrong selection runs nothing", async () => {
   assert.match(await expectRun(["--job", "a.test", "--job", "typo"], "", 2), 'matches "typo"');
   assert.match(await expectRun(["--shard", "3/2"], "", 2), "--shard must be");
+
   rmSync(`${project}/.git`, { recursive: true });
   assert.match(await expectRun(["--resume"], "", 2), "add --any-tree");
 });

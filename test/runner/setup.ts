@@ -6,5 +6,7 @@ import { installPackages } from "../tools/rig/install.ts";
 
 await requireMachines("setup");
 await installPackages(console.log, hostPackages);
-for (const release of new Set([...releasesAsked(), "bookworm", "trixie"] as const))
+
+for (const release of new Set([...releasesAsked(), "bookworm", "trixie"] as const)) {
   await buildBase(console.log, release);
+}

@@ -32,6 +32,7 @@ test("a request that was sent is not delivered again, and does not take its inst
     assert.is(await ask("http://a.test/crash"), "502");
     assert.is(instances.flatMap(({ requests }) => requests).length, count);
   }
+
   assert.is(await ask("http://a.test/", { body: "form" }), "200 a form");
 });
 
@@ -39,8 +40,11 @@ test("a request that could not be sent goes to another instance, with its body",
   const [up, down] = [await startApplication("a"), await startApplication("a")];
   const { ask } = await startProxy({ routes }, { UPSTREAM_1: listOf(up, down) });
   down.stop();
-  for (const body of ["1", "2", "3", undefined, undefined])
+
+  for (const body of ["1", "2", "3", undefined, undefined]) {
     assert.is(await ask("http://a.test/", { body }), `200 a ${body ?? ""}`.trim());
+  }
+
   assert.is(up.requests.length, 5);
 });
 
@@ -48,16 +52,21 @@ test("a held request follows the reloads, and reaches the instance that comes ba
   const [former, next] = [await startApplication("former"), await startApplication("next")];
   const other = await startApplication("other");
   const sitesOf = (...addresses) => ({ "http://x.test": [other.address], "http://x.test/api": addresses });
+
   const { ask, reload } = await startProxy(
     { routes, directives: ["uri replace old new"] },
     { UPSTREAM_1: former.address },
     { declared: sitesOf(former.address) },
   );
+
   await ask("http://x.test/api/old", { body: "0" });
   former.stop();
+
   const forged = { "Flotilla-Retry-Route": "http://x.test", "Flotilla-Retry-Since": "0" };
+
   const askBoth = (body, headers) =>
     ["http://x.test/api/old", "http://a.test/"].map((url) => ask(url, { body, headers }));
+
   const held = askBoth("1");
   await reload({}, sitesOf());
   held.push(...askBoth("2", forged));
@@ -65,9 +74,12 @@ test("a held request follows the reloads, and reaches the instance that comes ba
   await reload({ UPSTREAM_1: next.address }, sitesOf(next.address));
   assert.equal(await Promise.all(held), ["200 next 1", "200 next 1", "200 next 2", "200 next 2"]);
   assert.equal([next.requests.length, other.requests.length], [4, 0]);
+
   const [direct] = former.requests;
   assert.not.match(Object.keys(direct.headers).join(), "flotilla");
+
   const retried = next.requests.filter(({ url }) => url === "/api/new");
+
   // Later versions of Caddy add themselves to Via for each step.
   const headersOf = ({ headers }) => ({ ...headers, via: undefined });
   assert.equal(retried.map(headersOf), [direct, direct].map(headersOf));
@@ -115,12 +127,14 @@ test("declared routes are served beside the proxy's own, and the longest prefix 
     "http://own.test": [b.address],
     "http://stopped.test": [],
   };
+
   const directives = ["respond /robots.txt none", "encode gzip"];
   const { ask } = await startProxy(
     { routes: ["http://own.test=a.service"], directives, certificate: "site.pem" },
     { UPSTREAM_1: a.address },
     { declared, pem: await pemFor(["x.test"]) },
   );
+
   const expected = {
     "https://x.test/": "200 a",
     "https://x.test/apiary": "200 a",
@@ -133,6 +147,7 @@ test("declared routes are served beside the proxy's own, and the longest prefix 
     "http://y.test/": "404 No service is routed to this address.",
     "http://own.test/": "200 a",
   };
+
   for (const [url, answer] of Object.entries(expected)) assert.is(await ask(url), answer, url);
   assert.is(c.requests[0].url, "/api/v2/c");
 });
@@ -140,6 +155,7 @@ test("declared routes are served beside the proxy's own, and the longest prefix 
 test("a proxy starts without routes, and obtains the certificate of a declared host", async () => {
   const empty = await startProxy({ directives: ["bind 127.0.0.1"] }, {});
   assert.match(await empty.ask("http://a.test/"), /^404 ./);
+
   const declared = { "a.test": [(await startApplication("a")).address] };
   const { ask } = await startProxy({}, {}, { declared });
   await waitUntil(30_000, "the handshake succeeds", () => ask("https://a.test/").then(Boolean, () => false));
@@ -171,8 +187,11 @@ test("X-Forwarded-For is accepted only from trusted proxies", async () => {
     { routes, trusted_proxies: ["127.0.0.2", "192.0.2.0/24"] },
     { UPSTREAM_1: address },
   );
-  for (const localAddress of ["127.0.0.2", "127.0.0.3"])
+
+  for (const localAddress of ["127.0.0.2", "127.0.0.3"]) {
     await ask("http://a.test/", { localAddress, headers: { "x-forwarded-for": "198.51.100.7" } });
+  }
+
   assert.equal(
     requests.map(({ headers }) => headers["x-forwarded-for"]),
     ["198.51.100.7, 127.0.0.2", "127.0.0.3"],
@@ -183,6 +202,7 @@ test("with the guide's directive, a visitor cannot forge the address that a CDN 
   const guide = readFileSync(new URL("../../docs/guides/ingress.md", import.meta.url), "utf8");
   const [directive] = /request_header X-Forwarded-For [^"]+/.exec(guide);
   const { address, requests } = await startApplication("a");
+
   const { ask } = await startProxy(
     { routes, trusted_proxies: ["127.0.0.2"], directives: [directive] },
     { UPSTREAM_1: address },
@@ -232,6 +252,7 @@ test("a site with TLS relays a challenge past a dead peer, and leaves other toke
 test("a reload works after an upgrade has replaced Caddy's program", async () => {
   const program = `${temporaryDirectory()}/caddy`;
   copyFileSync(caddy, program);
+
   const [a, b] = [await startApplication("a"), await startApplication("b")];
   const { ask, reload } = await startProxy({ routes }, { UPSTREAM_1: a.address }, { program });
 
@@ -248,8 +269,10 @@ test("a WebSocket survives the changes of another service, except with Caddy 2.6
   const { ask, reload, upgrade } = await startProxy({ routes }, { UPSTREAM_1: "", UPSTREAM_2: b.address });
   const socket = await upgrade("http://b.test/");
   const received = Promise.race([once(socket, "data"), once(socket, "close")]);
+
   await reload({ UPSTREAM_1: a.address, UPSTREAM_2: b.address });
   assert.is(await ask("http://a.test/"), "200 a");
+
   socket.write("still open");
   const isOld = /^v?2\.6\./.test(execFileSync(caddy, ["version"], { encoding: "utf8" }));
   assert.is(String(await received) === "still open", !isOld);

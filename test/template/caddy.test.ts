@@ -6,6 +6,7 @@ import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 
 const template = await findTemplate("caddy.service");
+
 const optionsOf = (settings) =>
   parseUnit("ingress.service", renderTemplate(template, settings).text).flotilla;
 
@@ -14,6 +15,7 @@ test("the proxy declares the ports that it binds", () => {
     optionsOf({ routes: hosts.map((host) => `${host}=web.service:http`), ...more })
       .ports.map(({ port, protocol }) => `${port}/${protocol}`)
       .join(" ");
+
   assert.is(portsOf([]), "80/tcp 443/tcp 443/udp");
   assert.is(portsOf(["http://a.test", "b.test:80"]), "80/tcp");
   assert.is(portsOf(["a.test", "https://b.test", ":443"]), "80/tcp 443/tcp 443/udp");
@@ -27,8 +29,11 @@ test("a duplicate route and a malformed trusted proxy are refused", () => {
     () => optionsOf({ routes: ["a.test=a.service", "https://a.test=b.service"] }),
     /routed twice/,
   );
-  for (const network of ["lb.test", "192.0.2.0/33", "192.0.2", "fe80::1%eth0"])
+
+  for (const network of ["lb.test", "192.0.2.0/33", "192.0.2", "fe80::1%eth0"]) {
     assert.throws(() => optionsOf({ trusted_proxies: [network] }), /is not of type network/);
+  }
+
   assert.ok(optionsOf({ trusted_proxies: ["2001:db8::/64", "192.0.2.1"] }).proxy);
 });
 

@@ -32,6 +32,7 @@ export async function cleanUp() {
  */
 export function enterPrivateNetwork() {
   if (process.env["FLOTILLA_PRIVATE_NETWORK"]) return;
+
   const setup = fileURLToPath(new URL("./private-network.sh", import.meta.url));
   const namespaces = process.getuid() === 0 ? ["--net"] : ["--net", "--map-root-user"];
   const run = (...argv) => spawnSync("unshare", [...namespaces, "sh", setup, ...argv], { stdio: "inherit" });
@@ -47,14 +48,17 @@ export async function startApplication(name) {
     if (incoming.url === "/crash") return incoming.socket.destroy();
     response.end([name, ...(await incoming.toArray().catch(() => ["aborted"]))].join(" "));
   });
+
   server.on("upgrade", (_, socket) => {
     socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n");
     socket.on("error", () => socket.destroy()).pipe(socket);
   });
+
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address();
   const stop = () => void server.close();
   cleanups.push(stop);
+
   return { address: `127.0.0.1:${port}`, port, requests, stop };
 }
 
@@ -84,10 +88,13 @@ export async function startProxy(
   const host = machine?.host ?? "127.0.0.1";
   mkdirSync(`${directory}/ingress`);
   writeFileSync(`${directory}/ingress/site.pem`, pem);
+
   const [plain, secure] = [await startApplication(""), await startApplication("")];
   for (const placeholder of [plain, secure]) placeholder.stop();
+
   const { httpPort, tlsPort } = machine?.ports ?? { httpPort: plain.port, tlsPort: secure.port };
   const { text } = renderTemplate(template, { issuer: "internal", ...settings });
+
   const valuesOf = (key) =>
     [...text.matchAll(new RegExp(`^${key}=(.*)`, "gm"))].map(([, value]) =>
       value
@@ -97,6 +104,7 @@ export async function startProxy(
         .replaceAll("%%", "%")
         .replaceAll("/usr/bin/caddy", program),
     );
+
   const environmentOf = (upstreams, sites) =>
     Object.fromEntries(
       caddyVariables(
@@ -113,11 +121,13 @@ export async function startProxy(
         machine?.peers,
       ),
     );
+
   const local = `{\nhttp_port ${httpPort}\nhttps_port ${tlsPort}\ndefault_bind ${host}\nrenew_interval 1s`;
   const input = [local, ...valuesOf("StandardInputText").slice(1)]
     .join("\n")
     .replaceAll(" 10s", ` ${retryMs}ms`)
     .replace("< 10000", `< ${retryMs}`);
+
   const run = (line, more) => {
     const [command, ...args] = splitWords(line.replace(/^-/, "").replaceAll("$$", "$"), "drop");
     const env = {
@@ -128,36 +138,45 @@ export async function startProxy(
       ...machine?.environment,
       ...more,
     };
+
     const running = promisify(execFile)(command, args, { env });
     running.child.stdin.on("error", () => running.child.stdin.destroy()).end(input);
     return running;
   };
+
   // The commands that need root are left to the tests on machines.
   const runSteps = async (key, environment) => {
     for (const line of valuesOf(key).filter((one) => /^-?\//.test(one))) await run(line, environment);
   };
+
   await runSteps("ExecStartPre", environmentOf(variables, declared));
   const server = run(valuesOf("ExecStart")[0], environmentOf(variables, declared));
+
   const kill = () => {
     void server.child.kill("SIGKILL");
     return Promise.allSettled([server]);
   };
+
   cleanups.push(kill);
   const output = [];
   server.child.stderr.on("data", (chunk) => output.push(chunk));
+
   const hasStarted = new Promise((resolve) =>
     server.child.stderr.on("data", (log) => log.includes("serving initial configuration") && resolve(true)),
   );
   await Promise.race([server, hasStarted]);
   await runSteps("ExecStartPost", environmentOf(variables, declared));
+
   const send = (url, options = {}) => {
     const { protocol, hostname, pathname: path } = new URL(url);
     const common = { host, path, agent: false, ...options };
     common.headers = { host: hostname, ...options.headers };
+
     return protocol === "http:"
       ? request({ ...common, port: httpPort })
       : secureRequest({ ...common, port: tlsPort, servername: hostname, rejectUnauthorized: false });
   };
+
   return {
     kill,
     log: () => output.join(""),
@@ -169,6 +188,7 @@ export async function startProxy(
         send(url, { method: body ? "POST" : "GET", ...options }).end(body),
         "response",
       );
+
       const content = Buffer.concat(await response.toArray());
       return `${response.statusCode} ${response.headers.location ?? content}`.trim();
     },
@@ -178,6 +198,7 @@ export async function startProxy(
         "upgrade",
       );
       cleanups.push(() => socket.destroy());
+
       return socket;
     },
   };

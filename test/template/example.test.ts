@@ -13,10 +13,13 @@ test("every template that ships says what it needs given, and renders with its e
       assert.ok(value !== undefined || example !== undefined, `${at}: without a default it needs example =`);
       assert.ok(meaning.length >= 5, `${at}: what does it mean?`);
     }
+
     const { text } = renderTemplate(template, exampleSettings(template));
     for (const file of template.files) assert.match(text, `File=${file}`);
-    if (!needsCluster(template))
+
+    if (!needsCluster(template)) {
       assert.not.match(text, "%t/flotilla-files", `${template.name}: its example works by hand`);
+    }
   }
 });
 
@@ -24,6 +27,7 @@ test("as it is typed", () => {
   const text =
     '{#---\nsummary = "s"\nunit = "{{ name }}@.service"\n[parameters.name]\ntype = "string"\nexample = "web"\nmeaning = "its name"\n' +
     '[parameters.command]\ntype = "string[]"\nexample = ["/bin/a", "it\'s"]\nmeaning = "program"\n---#}\n[Service]\nExecStart={{ command | quoteExec }}\n';
+
   const template = parseTemplate("x/web@.service.njk", text);
   assert.is(exampleUnit(template), "web@1.service");
   assert.equal(exampleCommands(template), [

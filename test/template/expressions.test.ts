@@ -38,6 +38,7 @@ function check(suffix, body, given, expected) {
 }
 
 const t = { a: 1, b: 2 };
+
 const l = [
   { n: "x", mode: "rw" },
   { n: "y", mode: "ro", on: false },
@@ -210,6 +211,7 @@ for (const [body, given, jinja, nunjucks = jinja] of [
 
 // Values that refer to others. The results are those of ansible-core 2.14.
 const others = 'n: 80\nz: ~\nl: [x]\nu: !unsafe ["{{ n }}"]\nhome: "/{{ n }}"\nlost: "{{ typo }}"\n';
+
 for (const [value, expected] of [
   ['"{{ home }}/store"', '"/80/store"'],
   ['[{k: "{{ n }}"}, "{{ z }}", "{{ n + 1 }}", "{{ n == 1 }}"]', '[{"k": 80}, null, "81", false]'],
@@ -224,10 +226,12 @@ for (const [value, expected] of [
   ['"{{ u[0] }}"', '"{{ n }}"'],
   ['"{{ lost | default(1) }}"', '"1"'],
   ['["{% set _ = l.append(1) %}{{ l }}", "{{ l }}"]', '[["x", 1], ["x"]]'],
-])
+]) {
   check("j2", "a\n# {{ a | to_json }}", `${others}a: ${value}`, `a\n# ${expected}`);
+}
 
 const doublings = Array.from({ length: 40 }, (_, n) => `v${n}: "{{ v${n + 1} }}{{ v${n + 1} }}"\n`).join("");
+
 for (const [body, given, expected] of [
   ["{{ a }} {{ b }}", "a: '{{.Name}}'\nb: '{{json .Config}}'", /^{{.Name}} {{json .Config}}/],
   ["{{ a }}", "a: '{{b'", /^{{b ! a .* is no valid template/],
@@ -261,8 +265,9 @@ for (const [body, given, expected] of [
   ["{{ a.k if true else b }}", "a: {k: 1, j: '{{ b }}'}\nb: '{{ lookup() }}'", "1"],
   ["{{ a }}", "a: 'x{{ b }}'\nb: '%h'", /^x%h ! .*expand the % in the value of a/],
   ["{{ v0 }}", `${doublings}v40: x`, /^{{ v1 }}{{ v1 }} ! .*in v\d+ .*256 KiB/],
-])
+]) {
   check("j2", body, given, expected);
+}
 
 test("a value sees later files and --set, also for a declared parameter", async () => {
   const matter = '{#---\nsummary = ""\nparameters.a = { type = "string", meaning = "" }\n---#}\n';

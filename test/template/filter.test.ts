@@ -22,8 +22,9 @@ test("each filter", () => {
     ["quoteExec", ["echo", "$HOME", ";"], 'echo "$$HOME" ";"'],
     ["quoteExec", 6379, "6379"],
     ["environment", ["A=1", "B=x y$"], 'A=1 "B=x y$"'],
-  ] as const)
+  ] as const) {
     assert.is(apply(filter, input), output, `${filter} of ${input}`);
+  }
 });
 
 test("what a filter cannot take", () => {

@@ -97,13 +97,16 @@ const grammar = {
 export function generate(start, depth, numRuns) {
   return fc.sample(fc.infiniteStream(fc.nat()), { seed, numRuns, unbiased: true }).map((numbers) => {
     const choose = (items) => items[numbers.next().value % items.length];
+
     const expand = (text, left) =>
       text.replace(/<(\w+)>/g, (_, symbol) => {
         const [simple, recursive = simple] = grammar[symbol];
         const alternative = choose((left > 0 ? recursive : simple).split(/;\s+/));
         if (symbol === "space") return alternative.replace("¶", "\n").replaceAll("_", " ");
+
         return expand(alternative, left - (/^<\w+>$/.test(alternative) ? 0 : choose([1, 2])));
       });
+
     return expand(start, depth);
   });
 }

@@ -19,11 +19,14 @@ case $1 in -*) echo "Unrecognized option or bad number of args for: '$1'" >&2; e
 echo "$*" >>"$0.log"
 case $1 in INFO) echo "aof_rewrite_in_progress:0"; echo "last_bgsave_status:ok";; *) echo "${answer}";; esac
 `;
+
   writeFileSync(join(directory, "redis-cli"), program);
   chmodSync(join(directory, "redis-cli"), 0o755);
+
   const text = readFileSync(new URL(`../../templates/hooks/${hook}.toml`, import.meta.url), "utf8");
   const env = { PATH: `${directory}:${process.env["PATH"]}`, BACKUP_DIRECTORY: directory };
   const { kind } = parseToml(text);
+
   return spawnSync("sh", ["-euc", programText("save", kind), "sh", "hook", kind, part], {
     env,
     encoding: "utf8",
@@ -58,12 +61,15 @@ test("MariaDB's start names the AppArmor rule that it lacks", () => {
     /\/sys\/kernel\/security\/apparmor|\/etc\/apparmor.d\/local/g,
     directory,
   );
+
   const startWith = (mode: string, rules = "") => {
     writeFileSync(join(directory, "profiles"), `mariadbd (${mode})\n`);
     writeFileSync(join(directory, "mariadbd"), rules);
+
     const script = program.replace(/.*$/, 'create() { :; }; prepare "$1"');
     return spawnSync("sh", ["-ec", script, "sh", `${directory}/db`], { encoding: "utf8" }).stderr;
   };
+
   const [, rule] = /add the line '(.*)' to/.exec(startWith("enforce"));
   assert.match(rule, '/db/{,**}" rwk,');
   assert.equal([startWith("enforce", rule), startWith("complain")], ["", ""]);

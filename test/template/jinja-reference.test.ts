@@ -45,18 +45,21 @@ for (const [name, templates] of Object.entries({
       maxBuffer: 2 ** 26,
     }),
   );
+
   const outcomes = (suffix) =>
     templates.map((template, index) => ({
       template,
       expected: expected[index],
       ...render(template, suffix),
     }));
+
   const show = (cases) => cases.map((one) => JSON.stringify(one)).join("\n");
 
   test(`${name} in a .j2 file give the text of Jinja2, and few are refused`, () => {
     const valid = outcomes("j2").filter((one) => one.expected !== null);
     assert.ok(valid.length > templates.length / 2);
     assert.is(show(valid.filter((one) => !one.error && one.text !== one.expected)), "");
+
     const refused = valid.filter((one) => one.error);
     assert.ok(refused.length < valid.length / 30, show(refused));
   });
@@ -64,6 +67,7 @@ for (const [name, templates] of Object.entries({
   test(`${name} in a .njk file give the text of Jinja2, a warning or a refusal`, () => {
     const rendered = outcomes("njk").filter((one) => !one.error);
     assert.is(show(rendered.filter((one) => /NaN|undefined|\[object|Infinity/i.test(one.text))), "");
+
     const silent = rendered.filter((one) => one.expected !== null && one.warnings.length === 0);
     assert.ok(silent.length > templates.length / 3);
     assert.is(show(silent.filter((one) => !isAlike(one))), "");

@@ -20,10 +20,14 @@ function file(name, text) {
   writeFileSync(`${directory}/${name}`, text);
   return `${directory}/${name}`;
 }
+
 const head = "[Service]\n";
+
 const render = (body, sets = [], values = undefined) =>
   renderArgument(file("x.service.njk", head + body), sets, values);
+
 const textOf = async (...args) => (await render(...args)).text.slice(head.length);
+
 const refusal = (...args) =>
   render(...args).then(
     () => "accepted",
@@ -55,12 +59,13 @@ for (const [body, expected] of [
     "ExecStart=a \\\n{%- for x in [1] %}\n {{ x }} \\\n{%- endfor %}\n\nUser=u\n",
     "ExecStart=a \\\n 1 \\\n\nUser=u\n",
   ],
-])
+]) {
   test(`settings stay apart in ${JSON.stringify(body)}`, async () => {
     assert.is(await textOf(body), expected);
     const crlf = (text) => (head + text).replaceAll("\n", "\r\n");
     assert.is(renderTemplate(parseTemplate("x.service", crlf(body)), {}).text, crlf(expected));
   });
+}
 
 const trimming = new nunjucks.Environment([], { autoescape: false, trimBlocks: true, lstripBlocks: true });
 
@@ -77,17 +82,19 @@ for (const body of [
   "{% switch 1 %}\n{% case 1 %}\nNice=1\n{% endswitch %}\n",
   "{# {% if %}\n #}\nNice={{ '%}' }}\n{% raw %}\nUser={% x %}\n{% endraw %}\n",
   "ExecStart=a{% if 1 %} -b \\{% endif %}\n\n -c\n",
-])
+]) {
   test(`${JSON.stringify(body)} renders as in 0.7.0`, async () => {
     assert.is(await textOf(body), trimming.renderString(body, {}));
   });
+}
 
 test("private copies of released templates keep their text", async () => {
   const withoutPrograms = (text) => text.replace(/\| dataProgram(\(kind\))?/g, "| replace(r/^/, '#')");
   const seen = new Set();
-  for (const release of await readReleases())
+  for (const release of await readReleases()) {
     for (const [path, text] of Object.entries(release)) {
       if (!path.endsWith(".njk") || seen.has(text)) continue;
+
       seen.add(text);
       const template = parseTemplate(path, withoutPrograms(text));
       const settings = exampleSettings(template);
@@ -97,6 +104,7 @@ test("private copies of released templates keep their text", async () => {
         path,
       );
     }
+  }
 });
 
 test("a unit whose lines 0.7.0 joined is recognized, but a changed value is not mistaken for one", async () => {
@@ -156,9 +164,10 @@ for (const [body, sets, expected] of [
     "a=no",
     "no{% if a %}true",
   ],
-])
+]) {
   test(`${body} with ${sets}`, async () =>
     assert.is(await textOf(`A=${body}`, sets.split(" ")), `A=${expected}`));
+}
 
 for (const [body, set, expected] of [
   ["{{ a | join }}{{ a | upper }}", "a=x", /a is used as a list.*join/],
@@ -171,13 +180,15 @@ for (const [body, set, expected] of [
   ["{{ range(a) }}", "a=9999999999", /100000 loop iterations/],
   ["{{ a }}{{ range }}", "a=1", /range has no value/],
   ["{% include a %}", "a=b", /cannot include/],
-])
+]) {
   test(`${JSON.stringify(body)} refuses ${set}`, async () =>
     assert.match(await refusal(`A=${body}`, [set]), expected));
+}
 
 test("values files are merged, hold tables and decimals, and may have keys for other templates", async () => {
   const body =
     "A={{ share * 100 }} {{ day }} {{ port | default(1) }}{% for k, v in env %} {{ k }}={{ v }}{% endfor %}";
+
   const base = file("base.toml", 'share = 0.5\nday = 2026-01-02\ncalendar = "daily"\n[env]\nA = 1\nB = 2\n');
   const files = [base, file("prod.json", '{"env": {"B": "x"}, "prot": 2}')];
   const { text, warnings } = await render(body, [], files);
@@ -185,11 +196,13 @@ test("values files are merged, hold tables and decimals, and may have keys for o
   assert.equal(warnings, [`the template does not use prot from ${files[1]}; did you mean port?`]);
   assert.match((await renderArgument("backup.timer", [], base)).text, "OnCalendar=daily");
   assert.match(await refusal("A={{ env }}", [], base), "a table cannot be printed");
-  for (const env of [{ A: "1\nUser=root" }, { "\nUser": "root" }, { B: "1\\" }])
+
+  for (const env of [{ A: "1\nUser=root" }, { "\nUser": "root" }, { B: "1\\" }]) {
     assert.match(
       await refusal(body, [], [base, file("bad.json", JSON.stringify({ env }))]),
       /single line|backslash/,
     );
+  }
 });
 
 test("[[render]] takes several values files, and tables", async () => {
@@ -204,8 +217,9 @@ test("a value whose type remains uncertain draws a warning", async () => {
     ["{{ a[0] }}", "not as a list"],
     ["{{ a + 1 }}", "not a number"],
     ["{% if a %}{{ a }}{% endif %}", "counts as true"],
-  ])
+  ]) {
     assert.match((await render(`A=${body}`, ["a=no"])).warnings.join(), expected);
+  }
 });
 
 test("a zero that must be a number draws a warning where it also selects text", async () => {
@@ -253,6 +267,7 @@ test("a standalone service that starts before the network does not also wait for
     withBootSettings({ name: "x.service", text: `[Unit]\n${line}\n${head}ExecStart=/bin/a\n` }).includes(
       "After=network-online.target",
     );
+
   assert.equal(["Before=network-pre.target", "DefaultDependencies=no", "Before=web.service"].map(waits), [
     false,
     false,
@@ -273,14 +288,17 @@ test("a value that systemd would reinterpret draws a warning, and the filter tha
     ["Environment=PW=", "quote", "a%bc", "%bc", "a b", "a\\tb", 'a"b"'],
     ["ExecStart=/bin/a --pw=", "quoteExec", "a%bc", "a$$b", "a b"],
     ["Description=", "percent", "a%bc"],
-  ])
+  ]) {
     for (const value of values) {
       const warningsOf = async (tag) =>
         (await render(`${line}{{ ${tag} }}`, [`pw=${value}`])).warnings.join();
+
       assert.match(await warningsOf("pw"), new RegExp(`value of pw .* filter ${filter}\\b`));
       assert.not.match(await warningsOf("pw"), value);
       for (const one of [filter, "safe"]) assert.is(await warningsOf(`pw | ${one}`), "");
     }
+  }
+
   const body = 'CPUQuota={{ a }}\nExecStart={{ b }}\nEnvironment="C={{ c }}"';
   assert.equal((await render(body, ["a=50%", "b=/bin/sh -c 'a b'", "c=x y"])).warnings, []);
 });
@@ -297,6 +315,7 @@ test("generated templates give the settings of plain nunjucks with typed values"
     "n > m",
     "n === 2",
   );
+
   const list = fc.constantFrom("l", "l | default([])", "l | reverse", "range(n)");
   const value = fc.constantFrom(
     "s",
@@ -308,7 +327,9 @@ test("generated templates give the settings of plain nunjucks with typed values"
     "l | join(',')",
     "flag(a)",
   );
+
   const join = (part) => fc.array(part, { minLength: 1, maxLength: 3 }).map((parts) => parts.join(""));
+
   const blocks = (body, end) => [
     fc
       .tuple(condition, body, body)
@@ -318,20 +339,25 @@ test("generated templates give the settings of plain nunjucks with typed values"
       .map(([c, x]) => `{% set c = ${c} %}${end}{% if c %}${end}${x}{% endif %}${end}`),
     fc.tuple(list, body).map(([l, x]) => `{% for i in ${l} %}${end}${x}{% endfor %}${end}`),
   ];
+
   const word = fc.oneof(
     value.map((v) => ` {{ ${v} }}`),
     fc.constantFrom(" -x", " K=1 ", "{# c #}", "{% raw %}{{.P}}{% endraw %}"),
   );
+
   const words = join(fc.oneof(word, ...blocks(word, "")));
   const setting = fc
     .tuple(fc.constantFrom("ExecStart=a", "Environment=", "User=", "# c", "ExecStop=a \\\n  b"), words)
     .map((parts) => parts.join(""));
+
   const line = fc
     .oneof(setting, ...blocks(setting, "").slice(0, 2), fc.constantFrom("", "[Unit]"))
     .map((x) => `${x}\n`);
+
   const lines = join(fc.oneof(join(line), ...blocks(join(line), "\n")));
   const text = fc.constantFrom("no", "80", "007", "web");
   const items = fc.array(text, { minLength: 1, maxLength: 2 });
+
   const typed = fc.record({
     a: fc.boolean(),
     b: fc.boolean(),
@@ -340,11 +366,14 @@ test("generated templates give the settings of plain nunjucks with typed values"
     s: text,
     l: items,
   });
+
   const preamble = `${head}{% macro flag(x) %}{{ "-f" if x }}{% endmacro %}{% set all = a or b or n or m or s or l %}\n`;
+
   const settingsOf = (unit) =>
     parseUnitFile(unit, "unit").entries.flatMap((one) =>
       one.key ? `${one.section} ${one.key}=${one.value}` : [],
     );
+
   const spell = (one) => ({ true: "yes", false: "no" })[one] ?? one;
   fc.assert(
     fc.property(lines, typed, fc.constantFrom("\n", "\r\n"), (body, values, newline) => {
@@ -352,9 +381,11 @@ test("generated templates give the settings of plain nunjucks with typed values"
       const sets = Object.entries(values).flatMap(([name, all]) =>
         [all].flat().map((one) => `${name}=${spell(one)}`),
       );
+
       const ours = renderTemplate(parseTemplate("x.service", source), parseSets(sets)).text;
       const expected = settingsOf(plain.renderString(source, values));
       assert.equal(settingsOf(ours), expected);
+
       const earlier = trimming.renderString(source, values);
       const linesOf = (unit) => unit.split(/\s*\n/).filter(Boolean).length;
       if (linesOf(earlier) === linesOf(plain.renderString(source, values))) assert.is(ours, earlier);

@@ -10,6 +10,7 @@ const parameters: Parameters = {
   where: { type: "path", default: "/mnt//data/", meaning: "a place" },
   after: { type: "unit[]", default: [], meaning: "units" },
 };
+
 const resolve = (given: Record<string, unknown>) => resolveParameters(parameters, given, "t.njk");
 
 test("defaults, text from a command line, values from a file", () => {
@@ -36,9 +37,11 @@ test("defaults, text from a command line, values from a file", () => {
 test("a command is a list, or one text that is split into words", () => {
   const words = (run: unknown) =>
     resolveParameters({ run: { type: "command", meaning: "what runs" } }, { run }, "t.njk")["run"];
+
   assert.equal(words("/bin/sleep %i"), ["/bin/sleep", "%i"]);
   assert.equal(words(`/bin/sh -c 'sleep 1; exit'`), ["/bin/sh", "-c", "sleep 1; exit"]);
   assert.equal(words(["/bin/echo", "a b"]), ["/bin/echo", "a b"]);
+
   for (const wrong of ["/bin/echo 'a", 7]) assert.throws(() => words(wrong), /is not of type/);
   assert.throws(() => words("a\nb"), /contains a line break/);
 });
@@ -85,7 +88,7 @@ test("what is wrong, and what to do", () => {
       'after=["a"] is not of type unit[]',
       "specify a unit name with its type suffix, such as app.service",
     ],
-  ] as const)
+  ] as const) {
     assert.throws(
       () => resolve(given),
       (error: unknown) =>
@@ -96,6 +99,7 @@ test("what is wrong, and what to do", () => {
         error.at === "t.njk",
       message,
     );
+  }
 });
 
 test("a name that every object has is no setting", () => {

@@ -13,11 +13,13 @@ import { FlotillaError } from "../../src/util/error.ts";
 
 const MARKER = "qzq";
 const specials = [" x", '"', "'", "\\", "\\x", "%n", "$X", ";", "`", "\n"];
+
 /** Options whose value systemd does not split into words. */
 const isUnsplit = (key) =>
   /^(Data$|DataBackup|Description|What|Where|Type|Options|EnvironmentFile|WorkingDirectory|Assert|Condition)/.test(
     key,
   );
+
 /** Parameters that are written in the syntax of their option. They must only stay within that option. */
 const inOptionSyntax = [
   "address",
@@ -29,6 +31,7 @@ const inOptionSyntax = [
   "metadata",
   "verify_every",
 ];
+
 /** Parameters that are documented as shell commands. */
 const hooks = ["before", "after", "verify"];
 
@@ -50,6 +53,7 @@ function wordsOf({ key, value }) {
   );
   if (isUnsplit(key)) return [expanded];
   if (!/^(Requires|Wants|After|Before)$/.test(key)) return splitWords(expanded, "drop");
+
   return splitWords(expanded, "keep")?.map((word) =>
     word.endsWith(".mount") ? word.replace(/\\x(..)/g, (_, hex) => Buffer.from(hex, "hex").toString()) : word,
   );
@@ -66,12 +70,16 @@ function expectText(name, plain, special, text) {
     plain.map(({ key }) => key),
     `${label} changes the options`,
   );
+
   // In a unit name, a backslash begins an escape sequence of systemd.
   if (inOptionSyntax.includes(name) || (name === "name" && /^[\w\\]+$/.test(text))) return;
+
   for (const [index, option] of plain.entries()) {
     const expected = wordsOf(option)?.map((word, at, words) => {
-      if (!word.includes(MARKER) || !isShell(words, at) || hooks.includes(name))
+      if (!word.includes(MARKER) || !isShell(words, at) || hooks.includes(name)) {
         return word.replaceAll(MARKER, () => text);
+      }
+
       // The options of restic are in double quotes, and may name variables.
       assert.is(name, "options", `${label} reaches a shell in ${option.key}=`);
       return word.replaceAll(MARKER, () => text.replace(/[\\"`]/g, "\\$&"));
@@ -86,8 +94,9 @@ for (const template of await listTemplates()) {
   const flipped = parameters
     .filter(([, { type }]) => type === "boolean")
     .map(([name, parameter]) => [name, !(parameter.example ?? parameter.default)]);
+
   const variants = [example, ...(flipped.length > 0 ? [{ ...example, ...Object.fromEntries(flipped) }] : [])];
-  for (const [name, { type }] of parameters.filter(([, { type }]) => !/^(integer|boolean)/.test(type)))
+  for (const [name, { type }] of parameters.filter(([, { type }]) => !/^(integer|boolean)/.test(type))) {
     test(`${name} of ${template.name} stays text`, () => {
       const shapes = [
         (text) => `a=${text}`,
@@ -95,6 +104,7 @@ for (const template of await listTemplates()) {
         (text) => `/${text}`,
         (text) => `${text}.service`,
       ];
+
       const cases = variants.flatMap((settings) =>
         shapes
           .flatMap((shape) => {
@@ -103,18 +113,22 @@ for (const template of await listTemplates()) {
                 ...settings,
                 [name]: /\]$|command/.test(type) ? [shape(text)] : shape(text),
               });
+
             const plain = render(MARKER);
             return plain ? [{ plain, render }] : [];
           })
           .slice(0, type === "file-or-path" ? 2 : 1),
       );
+
       // A parameter with a fixed syntax, such as a time span, refuses even the marker.
       if (cases.length === 0) return assert.ok(optionsOf(template, example));
+
       const staysText = ({ plain, render }, pieces) => {
         const text = MARKER + pieces.join("");
         const special = render(text);
         if (special) expectText(name, plain, special, text);
       };
+
       const examples = cases.flatMap((one) => specials.map((piece) => [one, [piece]]));
       const pieces = fc.array(fc.constantFrom(...specials), { minLength: 2, maxLength: 4 });
       fc.assert(fc.property(fc.constantFrom(...cases), pieces, staysText), {
@@ -125,6 +139,7 @@ for (const template of await listTemplates()) {
         includeErrorInReport: true,
       });
     });
+  }
 }
 
 test("the description of apply.service has no credentials", async () => {

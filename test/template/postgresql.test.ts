@@ -52,8 +52,10 @@ for (const template of ["postgresql.service", "postgresql@.service"]) {
 
   test(`${template}: reserved and malformed names, and relative programs, are refused`, async () => {
     const reserved = ["postgres", "template1", "public", "none", "pg_shop", "flotilla_replication"];
-    for (const name of [...reserved, "", "Shop", "1st", "a,b", "a b", "a'b", "a/b", "a".repeat(64)])
+    for (const name of [...reserved, "", "Shop", "1st", "a,b", "a b", "a'b", "a/b", "a".repeat(64)]) {
       assert.match(await refusal(`databases=${name}`), /^template-parameter-invalid: databases=/);
+    }
+
     assert.match(await refusal("programs=bin"), "is not of type path");
     assert.match(await refusal("mount="), "is not of type path");
   });

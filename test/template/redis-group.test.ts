@@ -26,6 +26,7 @@ test("the scripts are sh, with and without a restore", async () => {
   ] as const) {
     const scripts = scriptsIn((await rendered(template, settings)).text);
     assert.is(scripts.length, count, template);
+
     for (const script of scripts) {
       const { status, stderr } = spawnSync("sh", ["-n"], { input: script, encoding: "utf8" });
       assert.is(status, 0, stderr);
@@ -43,6 +44,7 @@ test("the group has names by role, one instance a machine, and no lease", async 
     ["master", "replica"],
   );
   assert.equal(unit.flotilla.files, []);
+
   const restoring = (await rendered("redis@.service", { restore: "yes" })).unit;
   assert.equal(
     restoring.flotilla.files.map(({ name }) => name),

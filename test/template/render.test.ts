@@ -7,7 +7,9 @@ import { FlotillaError } from "../../src/util/error.ts";
 
 const head =
   '{#---\nsummary = "s"\n[parameters.tags]\ntype = "string[]"\ndefault = ["a<b", "c"]\nmeaning = "m"\n---#}\n';
+
 const render = (body: string) => renderTemplate(parseTemplate("d/x.service.njk", head + body), {}).text;
+
 function refusal(body: string): string {
   try {
     return render(body);
@@ -26,6 +28,7 @@ test("loops and conditions leave no empty lines behind, nothing is HTML", () => 
 test("an undefined variable is an error wherever it stands", () => {
   const undefinedAt = (line: number) =>
     `template-variable-undefined at d/x.service.njk:${line}: typo is not a parameter of the template`;
+
   assert.is(refusal("[Unit]\nA={{ typo }}\n"), undefinedAt(9));
   assert.is(refusal("[Unit]\n\n{% if typo %}\n{% endif %}\n"), undefinedAt(10));
   assert.is(refusal('[Unit]\n{% for x in typo %}\n{% endfor %}A={{ "a" }}\n'), undefinedAt(9));
@@ -56,8 +59,10 @@ test("a template reads its parameters, and nothing else", () => {
     `("a" | replace("a", "b")).constructor.constructor(${run})()`,
     `r/x/.constructor.constructor(${run})()`,
     `loop.constructor(${run})()`,
-  ])
+  ]) {
     assert.match(refusal(`{% for one in tags %}{{ ${way} }}{% endfor %}`), /^template-render/, way);
+  }
+
   const byMacro = `{% macro m() %}x{% endmacro %}{{ m.constructor(${run})() }}`;
   assert.match(refusal(byMacro), /^template-render/);
   assert.is(globalThis["wasRun"], undefined);
@@ -95,11 +100,12 @@ test("the standard methods of strings, numbers, lists and patterns work", () => 
     ['r/^a/.test("ab")', "true"],
     ['tags.push("d") ~ tags.reverse().at(0)', "3d"],
     ["m().toUpperCase()", "X"],
-  ])
+  ]) {
     assert.is(
       render(`{% macro m() %}x{% endmacro %}[Unit]\nA={{ ${expression} }}\n`),
       `[Unit]\nA=${result}\n`,
     );
+  }
 });
 
 test("a runaway template is refused with its file and the limit", () => {
@@ -114,8 +120,9 @@ test("a runaway template is refused with its file and the limit", () => {
     ['{{ "x".padEnd(1000000000) }}', "256 KiB"],
     ['{{ "x".repeat(99999).split("").join("y".repeat(99999)) }}', "256 KiB"],
     ['{{ r/^(a+)+b/.test("a".repeat(99)) }}', "3 s of CPU time"],
-  ])
+  ]) {
     assert.match(refusal(body), new RegExp(`at d/x.service.njk.*exceeds the limit of ${limit}`), body);
+  }
 });
 
 const renderPlain = (body: string, settings: Settings) =>
@@ -130,6 +137,7 @@ test("without front matter, the variables are the parameters, typed by their use
   assert.is(renderPlain("A={{ 1 if port is defined else 0 }}", {}), "A=0");
   assert.is(renderPlain("A={% if debug %}1{% endif %}.", { debug: "no" }), "A=.");
   assert.is(renderPlain("A={% if user %}{{ user }}{% endif %}.", { user: "no" }), "A=no.");
+
   const loop = "A={% for host in hosts %}<{{ host }}>{% endfor %}.";
   assert.is(renderPlain(loop, { hosts: "ab" }), "A=<ab>.");
   assert.is(renderPlain(loop, { hosts: [1, 2] }), "A=<1><2>.");

@@ -19,18 +19,21 @@ test("a values file in TOML or JSON, and --set above it", async () => {
     const json = join(directory, "v.json");
     writeFileSync(toml, 'port = 7000\nname = "r"\n');
     writeFileSync(json, '{"port": 7000, "bind": ["::1", "127.0.0.1"]}');
+
     const first = await renderArgument("redis.service", ["port=7001"], toml);
     assert.is(first.name, "r.service");
     assert.match(first.text, "--port 7001 ");
     assert.match((await renderArgument("redis.service", [], json)).text, "--port 7000 --bind ::1 127.0.0.1 ");
+
     writeFileSync(json, "[1]");
-    for (const file of [json, join(directory, "none.toml")])
+    for (const file of [json, join(directory, "none.toml")]) {
       try {
         await renderArgument("redis.service", [], file);
         assert.unreachable();
       } catch (error) {
         assert.match(String(error), /does not contain a table|cannot read values/);
       }
+    }
   } finally {
     rmSync(directory, { recursive: true });
   }
@@ -39,12 +42,14 @@ test("a values file in TOML or JSON, and --set above it", async () => {
 test("the shipped redis fits the shipped mounts", async () => {
   const redis = await renderArgument("redis.service.njk", ["mount=/srv/my data", "port=6380"]);
   const mount = await renderArgument("bind.mount.njk", ["where=/srv/my data", "what=/nas/a"]);
+
   const nfs = await renderArgument("nfs.mount.njk", [
     "where=/srv/my data",
     "server=nas",
     "export=/a",
     "global=no",
   ]);
+
   const unit = parseUnit(redis.name, redis.text);
   assert.equal(unit.requires, [mount.name]);
   assert.equal(unit.mountsFor, [parseUnit(mount.name, mount.text).mount?.where, "/run/app-redis.service"]);
@@ -64,6 +69,7 @@ test("the shipped redis, which asks for no password, is reached from private net
   for (const text of [example, (await renderArgument("redis.service", [])).text]) {
     const [deny, allow = "", ...more] = open(text);
     assert.equal([deny, more], ["IPAddressDeny=any", []]);
+
     const isPrivate =
       /^(localhost|link-local|10\.0\.0\.0\/8|172\.16\.0\.0\/12|192\.168\.0\.0\/16|fc00::\/7)$/;
     assert.ok(
@@ -79,6 +85,7 @@ test("the shipped redis, which asks for no password, is reached from private net
 test("the shipped hooks render, in the template that they say they are for", async () => {
   const hooks = readdirSync(new URL("../../templates/hooks", import.meta.url));
   assert.ok(hooks.length >= 5);
+
   for (const hook of hooks) {
     const text = readFileSync(new URL(`../../templates/hooks/${hook}`, import.meta.url), "utf8");
     const [, template = ""] = /^# For (\S+):/.exec(text) ?? [];
@@ -95,6 +102,7 @@ test("the shipped instance template", async () => {
     "metadata=disk=ssd",
     "after=db.service",
   ];
+
   const { name, text } = await renderArgument("instance@.service", [...sets, "environment=A=b c"]);
   assert.is(name, "web@.service");
   assert.is(
@@ -132,6 +140,7 @@ test("a database that listens on loopback only declares no port", async () => {
       /^Port=/m.test(
         (await renderArgument(template, [...sets, ...addresses.map((one) => `bind=${one}`)])).text,
       );
+
     assert.equal(
       [await declares("127.0.0.1", "::1"), await declares("127.0.0.1", "192.0.2.7"), await declares()],
       [false, true, true],

@@ -14,6 +14,7 @@ meaning = "its name"
 ---#}
 [Unit]
 `;
+
   const template = parseTemplate("dir/thing.service.njk", text);
   assert.is(template.name, "thing.service");
   assert.is(template.unit, "{{ name }}.service");
@@ -39,7 +40,7 @@ test("a broken one, with its place", () => {
       "a.njk",
       /parameters.A-b/,
     ],
-  ] as const)
+  ] as const) {
     assert.throws(
       () => parseTemplate("a.njk", text),
       (error: unknown) =>
@@ -49,6 +50,7 @@ test("a broken one, with its place", () => {
         message.test(error.message),
       text,
     );
+  }
 });
 
 test.run();

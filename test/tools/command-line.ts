@@ -6,6 +6,7 @@ export function parseCommandLine<Config extends ParseArgsConfig>(usage: string, 
     console.log(usage);
     process.exit(0);
   }
+
   try {
     return parseArgs(config);
   } catch (error) {

@@ -12,6 +12,7 @@ import { describeError, FlotillaError } from "../../src/util/error.ts";
 import { decodeSettings, decodeText, readPem, readSettings } from "../../src/util/text-file.ts";
 
 const text = 'name = "Zürich"\n';
+
 const refusal = (bytes: Uint8Array): string => {
   try {
     return decodeText(bytes, "a.toml");
@@ -43,10 +44,12 @@ test("another encoding is named, with the command that mends it", () => {
 test("a key is read whatever the comments around it are in, but not as UTF-16", () => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
   const path = join(directory, "ca.crt");
+
   const read = (bytes: Buffer) => {
     writeFileSync(path, bytes);
     return readPem(path);
   };
+
   const pem = "-----BEGIN CERTIFICATE-----\r\nAAAA\r\n-----END CERTIFICATE-----\r\n";
   try {
     assert.is(read(Buffer.from(`\uFEFF${pem}`)), pem);
@@ -66,6 +69,7 @@ test("every reader refuses an oversized file and names its limit", async () => {
   try {
     writeFileSync(path, "x".repeat(256 * 1024));
     assert.is((await readText(path))?.length, 256 * 1024);
+
     truncateSync(path, 2 ** 30);
     for (const [read, limit] of [
       [readText, "256 KiB"],
@@ -74,11 +78,13 @@ test("every reader refuses an oversized file and names its limit", async () => {
       [(file) => renderArgument(file, []), "4 MiB"],
       [(file) => renderArgument("redis.service", [], file), "4 MiB"],
       [readBackup, "512 MiB"],
-    ])
+    ]) {
       assert.is(
         await Promise.resolve(path).then(read).catch(describeError),
         `${path} is larger than the limit of ${limit}`,
       );
+    }
+
     assert.throws(() => readSettings("/dev/zero"), /limit of 4 MiB/);
   } finally {
     rmSync(directory, { recursive: true });

@@ -21,7 +21,9 @@ export const readBackup = (file: string): Backup =>
 /** Writes a snapshot in place of the file: durably, completely or not at all, and readable by its owner alone. */
 export async function writeBackup(file: string, text: string): Promise<void> {
   const directory = dirname(resolve(file));
-  if (!existsSync(directory))
+  if (!existsSync(directory)) {
     throw new FlotillaError("file-unwritable", "the directory does not exist", { at: directory });
+  }
+
   await openDisk(directory).replace(basename(file), Buffer.from(text));
 }

@@ -17,6 +17,7 @@ type Endpoints = { [Each in Declared as Each["resource"]]: Each };
 
 /** The method and path of an endpoint, as its route declares them: `DELETE /v1/rollouts/:name`. */
 export type Resource = keyof Endpoints;
+
 /** An endpoint that answers with JSON. */
 export type JsonResource = Extract<Declared, { answer: z.ZodType }>["resource"];
 
@@ -27,6 +28,7 @@ export type AnswerOf<R extends Resource> = Of<Extract<Endpoints[R]["answer"], z.
 type QueryValues<Input, Output> = {
   readonly [Name in keyof Input]: Readonly<Output[Name & keyof Output]> | Extract<Input[Name], undefined>;
 };
+
 type QueryOf<R extends Resource> = QueryValues<
   z.input<Endpoints[R]["query"]>,
   z.output<Endpoints[R]["query"]>
@@ -54,8 +56,11 @@ function encodeCall(resource: Resource, { path = {}, query = {}, ...rest }: AnyR
   const [method, pattern] = resource.split(" ") as [Call["method"], string];
   const filled = pattern.replace(/:(\w+)/g, (_, name: string) => encodeURIComponent(path[name] ?? ""));
   const search = new URLSearchParams();
-  for (const [name, value] of Object.entries(query))
+
+  for (const [name, value] of Object.entries(query)) {
     if (value !== undefined) search.set(name, String(typeof value === "boolean" ? Number(value) : value));
+  }
+
   return {
     method,
     path: search.size === 0 ? filled : `${filled}?${search}`,
@@ -72,6 +77,7 @@ interface UnitsQuery {
   readonly after?: number | undefined;
   readonly waitSeconds?: number;
 }
+
 interface JournalQuery {
   readonly units: readonly string[];
   /** The id of one of their machines; left out: the first unit's. */
@@ -83,6 +89,7 @@ interface JournalQuery {
 
 /** The leader derives, checks and stores many units in small portions, between its other work. */
 export const serverWaitMsFor = (units: readonly unknown[]): number => 100 * (units.length - 1);
+
 /** Node refuses request heads beyond 16 KiB. For longer lists of names the client asks for all units, and selects them itself. */
 const maxNamesChars = 8 * 1024;
 
@@ -139,10 +146,12 @@ function createCalls(options: ClientOptions) {
 /** The reads that a member answers without a majority, if the caller accepts that. */
 function staleReads({ call }: Calls, { onStale }: ClientOptions) {
   const stale = onStale && "1";
+
   const reportAge = <Aged extends { readonly stale?: Stale | undefined }>(answer: Aged): Aged => {
     if (answer.stale) onStale?.(answer.stale);
     return answer;
   };
+
   return {
     machines: async () => reportAge(await call("GET /v1/machines", { query: { stale } })),
     units: async ({
@@ -164,6 +173,7 @@ function staleReads({ call }: Calls, { onStale }: ClientOptions) {
           serverWaitMs: (waitSeconds ?? 0) * 1000,
         }),
       );
+
       if (names === undefined) return answer;
       const wanted = new Set(names);
       return { ...answer, units: answer.units.filter((unit) => wanted.has(unit.name)) };
@@ -174,11 +184,13 @@ function staleReads({ call }: Calls, { onStale }: ClientOptions) {
 /** The changes that may concern more units than one request can hold. */
 function changesInParts({ call }: Calls) {
   type Answer = AnswerOf<"POST /v1/desired">;
+
   const forNames = async (all: readonly string[], send: (names: string[]) => Promise<Answer>) => {
     let answer: Answer = { revision: 0 };
     for (const names of inParts(all, (name) => name.length)) answer = await send(names);
     return answer;
   };
+
   return {
     submit: async (request: BodyOf<"POST /v1/units">): Promise<AnswerOf<"POST /v1/units">> => {
       const answers: AnswerOf<"POST /v1/units">[] = [];
@@ -190,6 +202,7 @@ function changesInParts({ call }: Calls) {
         answers.push(answer);
         if (answer.units.some(({ outcome }) => outcome === "differs")) break;
       }
+
       const revision = answers.at(-1)?.revision ?? 0;
       return { revision, units: answers.flatMap(({ units }) => units) };
     },

@@ -29,8 +29,10 @@ export function conditionOfUnit(unit: UnitView): Condition {
   const { observed, pending, movingTo, trial } = unit;
   const found = runProblem(unit);
   if (found) return found.kind === "unit-restarting" ? "changing" : "trouble";
+
   const states = observed.map((on) => statusOn(unit, on).state);
   if (states.includes("unknown")) return "unknown";
+
   const isChanging = states.includes("pending") || states.includes("starting");
   if (pending !== null || movingTo !== null || trial || isChanging) return "changing";
   return states.includes("ready") ? "well" : "resting";
@@ -42,8 +44,10 @@ export function stateWords(unit: UnitView): string {
   if (unit.movingTo) return "moving";
   if (!first) return unit.desired === "launched" && !unit.isTemplate ? "waiting" : unit.desired;
   if (unit.replication && isRunning(first)) return unit.replication.role;
-  if (others.length === 0)
+  if (others.length === 0) {
     return first.active === "active" || first.active === "inactive" ? first.sub : first.active;
+  }
+
   return `${unit.observed.filter(isRunning).length} of ${unit.observed.length} active`;
 }
 
@@ -62,6 +66,7 @@ export function membersWords({ machines, members, leader }: WatchedCluster): str
   const leading = [...machines.values()].find(({ role }) => role === "leader");
   const count = plural(members.size, "member");
   if (leader === null) return `${count}, no leader`;
+
   return leading ? `${count}, leader ${callMachine(leading)}` : count;
 }
 
@@ -71,6 +76,7 @@ export const countConditions = (units: Iterable<UnitView>): ReadonlyMap<Conditio
     const condition = conditionOfUnit(unit);
     counts.set(condition, (counts.get(condition) ?? 0) + 1);
   }
+
   return counts;
 };
 
@@ -120,16 +126,19 @@ export function selectUnits(
     .toLowerCase()
     .split(/\s+/)
     .filter((word) => word !== "");
+
   const found = [...units].filter((unit) => {
     if (condition !== undefined && conditionOfUnit(unit) !== condition) return false;
     return words.length === 0 || words.every((word) => textOf(unit).includes(word));
   });
+
   const rank = (unit: UnitView): string =>
     order === "state"
       ? String(conditions.indexOf(conditionOfUnit(unit)))
       : order === "machine"
         ? locationOf(unit)
         : "";
+
   return found
     .map((unit) => ({ unit, rank: rank(unit) }))
     .sort((a, b) => compareNames(a.rank, b.rank) || compareNames(a.unit.name, b.unit.name))
@@ -161,11 +170,14 @@ export function noticesIn(cluster: WatchedCluster, events: readonly EventView[] 
     units: [...cluster.units.values()],
     volumes: [...cluster.volumes.values()],
   }).filter(needsAttention);
+
   const { causes, affected } = foldIntoMachines(cluster, foldIntoOwners(cluster, problems));
+
   const suspectedAt = (id: string): number | undefined => {
     const event = events.findLast(({ kind, machine }) => machine === id && kind === "suspect");
     return event?.since ?? event?.at;
   };
+
   const byCause = new Map<string, Notice>();
   for (const { kind, unit, machine, summary, detail, since } of causes) {
     const cause = `${summary}\n${detail}`;
@@ -174,6 +186,7 @@ export function noticesIn(cluster: WatchedCluster, events: readonly EventView[] 
     const hit = affected.get(subject ?? "");
     const beganMs = subject === undefined ? since && Date.parse(since) : suspectedAt(subject);
     const sinceMs = Math.min(known?.sinceMs ?? Infinity, beganMs || Infinity);
+
     byCause.set(cause, {
       units: unit === undefined ? [] : [...(known?.units ?? []), unit],
       ...(subject === undefined ? {} : { machine: subject }),
@@ -183,6 +196,7 @@ export function noticesIn(cluster: WatchedCluster, events: readonly EventView[] 
       ...(Number.isFinite(sinceMs) ? { sinceMs } : {}),
     });
   }
+
   return [...byCause.values()];
 }
 
@@ -193,9 +207,11 @@ function foldIntoOwners({ units }: WatchedCluster, problems: readonly Problem[])
       .filter(({ kind }) => kind.startsWith("unit-") && kind !== "unit-rolled-back")
       .map(({ unit }) => unit),
   );
+
   return problems.flatMap((problem) => {
     const owner = units.get(problem.unit ?? "")?.partOf;
     if (owner === undefined) return problem;
+
     return down.has(owner)
       ? []
       : { ...problem, unit: owner, summary: `has a derived unit, ${problem.unit}, that ${problem.summary}` };
@@ -207,14 +223,19 @@ function foldIntoMachines({ machines }: WatchedCluster, problems: readonly Probl
   const unavailable = problems.flatMap(({ kind, machine }) =>
     kind === "machine-unavailable" && machine ? machine.id : [],
   );
+
   const members = unavailable.map((id) => machines.get(id)?.member);
   const affected = new Map<string, readonly string[]>();
   const causes: Problem[] = [];
+
   for (const problem of problems) {
     const { kind, unit, member, machine: { id = "" } = {} } = problem;
-    if (unit !== undefined && consequences.includes(kind) && unavailable.includes(id))
+    if (unit !== undefined && consequences.includes(kind) && unavailable.includes(id)) {
       affected.set(id, [...(affected.get(id) ?? []), unit]);
-    else if (kind !== "member-down" || !members.includes(member)) causes.push(problem);
+    } else if (kind !== "member-down" || !members.includes(member)) {
+      causes.push(problem);
+    }
   }
+
   return { causes, affected };
 }

@@ -20,11 +20,13 @@ export function unreachable(
   const place = formatEndpoint(endpoint);
   const code = cause.code ?? "";
   if (signal?.aborted) return new FlotillaError("interrupted", "interrupted", { cause });
-  if (code === "EACCES" || code === "EPERM")
+  if (code === "EACCES" || code === "EPERM") {
     return new FlotillaError("endpoint-permission", `permission denied for ${place}`, {
       hint: "run the command as root, or join the group that owns the socket",
     });
-  if (/^(ERR_TLS|ERR_SSL|ERR_OSSL|CERT_|UNABLE_TO|SELF_SIGNED|DEPTH_ZERO)/.test(code))
+  }
+
+  if (/^(ERR_TLS|ERR_SSL|ERR_OSSL|CERT_|UNABLE_TO|SELF_SIGNED|DEPTH_ZERO)/.test(code)) {
     return new FlotillaError(
       "endpoint-untrusted",
       `TLS connection to ${place} failed: ${cause.reason ?? cause.message}`,
@@ -34,7 +36,9 @@ export function unreachable(
           : "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it",
       },
     );
-  if (isConnected && code === "ETIMEDOUT")
+  }
+
+  if (isConnected && code === "ETIMEDOUT") {
     return new FlotillaError(
       "endpoint-unreachable",
       `${place} accepted the connection, but sent ${cause.message}`,
@@ -42,12 +46,16 @@ export function unreachable(
         hint: "the member or a machine may be overloaded, and a change may still take effect; check flotillactl cluster status, or raise --request-timeout",
       },
     );
-  if (isConnected)
+  }
+
+  if (isConnected) {
     return new FlotillaError("endpoint-lost", `lost the connection to ${place}`, {
       hint: "run systemctl status flotillad on that member",
       cause,
     });
-  if (isStoppedMember(endpoint, code))
+  }
+
+  if (isStoppedMember(endpoint, code)) {
     return new FlotillaError(
       "endpoint-unreachable",
       `cannot reach ${place}: flotillad is not running on this member`,
@@ -55,6 +63,8 @@ export function unreachable(
         hint: "run systemctl status flotillad, or use another member; see /opt/flotilla/current/docs/guides/when-flotilla-is-down.md",
       },
     );
+  }
+
   return new FlotillaError(
     "endpoint-unreachable",
     `cannot reach ${place}: ${descriptions[code] ?? cause.message}`,
@@ -95,10 +105,12 @@ const descriptions: Readonly<Record<string, string>> = {
 /** The error that the server's answer describes. */
 export function refusal(status: number, text: string): FlotillaError {
   const error = parseError(text);
-  if (error === undefined)
+  if (error === undefined) {
     return new FlotillaError("answer-malformed", `the endpoint returned HTTP status ${status}`);
+  }
+
   // This client uses only what its own version has, so the member is older.
-  if (error.code === "not-found" && error.message.startsWith("no such resource: "))
+  if (error.code === "not-found" && error.message.startsWith("no such resource: ")) {
     return new FlotillaError(
       "version-too-old",
       `the leader's version does not support this request: ${error.message}`,
@@ -106,6 +118,8 @@ export function refusal(status: number, text: string): FlotillaError {
         hint: "upgrade all members, or transfer leadership to a newer member; flotillactl member list shows their versions",
       },
     );
+  }
+
   return new FlotillaError(error.code, error.message, { hint: error.hint, at: error.at });
 }
 

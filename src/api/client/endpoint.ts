@@ -5,6 +5,7 @@ import { FlotillaError } from "../../util/error.ts";
 
 /** The socket on which flotillad serves its own machine, unless its configuration names another one. */
 export const LOCAL_SOCKET = "/run/flotillad/api.sock";
+
 /** fleet's socket, where fleetctl looks. */
 export const fleetSocket = "/run/fleet.sock";
 
@@ -33,17 +34,24 @@ export function parseEndpoint(text: string, tls: TlsKeys): Endpoint {
   // fleet also accepts file:// for a unix socket.
   const path = /^(?:unix|file):\/\/(\/.+)$/.exec(text)?.[1];
   if (path !== undefined) return { kind: "unix", path };
+
   const url = /^https?:\/\//.test(text) && URL.canParse(text) ? new URL(text) : undefined;
-  if (url === undefined)
+  if (url === undefined) {
     throw refuse(`invalid endpoint ${JSON.stringify(text)}`, "use unix:///PATH or https://HOST:PORT");
+  }
+
   const host = url.hostname.replace(/^\[|\]$/g, "");
-  if (url.protocol === "https:")
+  if (url.protocol === "https:") {
     return { kind: "https", host, port: url.port === "" ? 443 : Number(url.port), tls };
-  if (!isLoopback(host))
+  }
+
+  if (!isLoopback(host)) {
     throw refuse(
       `refusing an unencrypted connection to ${text}`,
       "http:// is allowed only for 127.0.0.1, ::1 and localhost; use https://HOST:PORT or --tunnel HOST",
     );
+  }
+
   return { kind: "http", host, port: url.port === "" ? 80 : Number(url.port) };
 }
 

@@ -16,14 +16,17 @@ export function createEventReader() {
       last = chunk.at(-1) ?? last;
       rest += chunk;
       if (!isEnded) return [];
+
       const blocks = rest.split("\n\n");
       rest = blocks.pop() ?? "";
+
       return blocks.flatMap((block) => {
         const fieldOf = (name: string) =>
           block
             .split("\n")
             .find((line) => line.startsWith(`${name}: `))
             ?.slice(name.length + 2);
+
         const data = fieldOf("data");
         return data === undefined ? [] : [{ id: fieldOf("id"), event: fieldOf("event") ?? "message", data }];
       });

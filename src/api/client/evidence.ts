@@ -43,11 +43,13 @@ export async function refuseIfAnswering(
     const sighting = sightings.find((one) => one.kind === "machine");
     return sighting ? [{ machine, ...sighting }] : [];
   });
+
   if (answering.length > 0) {
     const findings = answering.map(({ machine, at }) => `${nameOf(machine)} answers this host at ${at}`);
     const commands = answering.map(
       ({ machine, at, jumpHost }) => `\`${powerOffCommand(machine, at, jumpHost)}\``,
     );
+
     throw new FlotillaError("machine-alive", `${findings.join(", and ")}, so ${risk}`, {
       hint: `if only the network has failed, repair it; otherwise power off with ${commands.join(" and ")}, and repeat this command`,
     });

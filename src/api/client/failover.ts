@@ -27,8 +27,10 @@ export function createFailover(
   probe: (endpoint: Endpoint, signal: AbortSignal) => Promise<Liveness>,
 ): Failover {
   let [current] = endpoints;
+
   // All streams from one member share its probes.
   const monitors = new Map<Endpoint, { readonly listeners: Set<() => void>; stop(): void }>();
+
   const leave = (endpoint: Endpoint): void => {
     if (endpoint === current) current = endpoints[endpoints.indexOf(endpoint) + 1] ?? endpoints[0];
   };
@@ -36,6 +38,7 @@ export function createFailover(
   async function isLost(endpoint: Endpoint, signal: AbortSignal): Promise<boolean> {
     const liveness = await probe(endpoint, signal);
     if (liveness !== "leaderless") return liveness === "down";
+
     // If no member has a leader, this member is as good as any.
     const others = endpoints.filter((other) => other !== endpoint);
     return (await Promise.all(others.map((other) => probe(other, signal)))).includes("up");
@@ -44,20 +47,26 @@ export function createFailover(
   function startMonitor(endpoint: Endpoint) {
     const listeners = new Set<() => void>();
     const stopped = new AbortController();
+
     const check = async (): Promise<void> => {
       const hasFailed = await isLost(endpoint, stopped.signal);
       if (stopped.signal.aborted) return;
+
       cancel = clock.after(PROBE_INTERVAL_MS, check);
       if (!hasFailed) return;
+
       leave(endpoint);
       for (const listener of listeners) listener();
     };
+
     let cancel = clock.after(PROBE_INTERVAL_MS, check);
+
     const stop = (): void => {
       cancel();
       stopped.abort();
       monitors.delete(endpoint);
     };
+
     return { listeners, stop };
   }
 
@@ -68,6 +77,7 @@ export function createFailover(
       const monitor = monitors.get(endpoint) ?? startMonitor(endpoint);
       monitors.set(endpoint, monitor);
       monitor.listeners.add(onLost);
+
       return () => {
         if (monitor.listeners.delete(onLost) && monitor.listeners.size === 0) monitor.stop();
       };

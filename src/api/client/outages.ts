@@ -67,8 +67,10 @@ interface Arrival {
 }
 
 const laterStarts = ["released", "restarted", "moving", "desired", "submitted", "destroyed"];
+
 /** systemd restarts a unit without an event. A state that began this long after the placement is not its first start. */
 const START_MS_MAX = 10 * 60_000;
+
 /** A move this soon after the placement continues the failover. */
 const ONWARD_MS_MAX = 60_000;
 
@@ -80,33 +82,44 @@ export function outagesIn(
 ): readonly Outage[] {
   const drafts: Draft[] = [];
   const open = new Map<string, Draft>();
+
   /** The outage from which each machine has last come back. */
   const returned = new Map<string, Draft | undefined>();
+
   /** The latest failover of each unit. */
   const arrivals = new Map<string, Arrival>();
+
   const note = (unit: string, arrival: Arrival): void => {
     arrival.outage.units.set(unit, arrival);
     arrivals.set(unit, arrival);
   };
+
   for (const event of events) {
     const { kind, at, since, machine = "", unit = "", text = event.message } = event;
+
     // The units of a rebooted machine are released just after its return.
     const isAfterReboot = event.proof === "new-boot";
     const draft = isAfterReboot ? returned.get(machine) : open.get(machine);
     if (kind === "machine-up") returned.set(machine, draft);
-    if (kind === "recovered" && since !== undefined)
+
+    if (kind === "recovered" && since !== undefined) {
       noteRecovery(
         drafts.filter(({ sinceMs }) => sinceMs >= since),
         event,
       );
+    }
+
     const arrival = arrivals.get(unit);
-    if (arrival?.to !== undefined && followStart(arrival, event))
+    if (arrival?.to !== undefined && followStart(arrival, event)) {
       note(unit, {
         outage: arrival.outage,
         awaitsRecovery: arrival.awaitsRecovery && arrival.healthyMs === undefined,
       });
+    }
+
     if (kind === "suspect" && !draft) {
       for (const earlier of arrivals.values()) earlier.isPast ||= earlier.to === machine;
+
       const begun: Draft = {
         machine,
         sinceMs: since ?? at,
@@ -114,6 +127,7 @@ export function outagesIn(
         recordsRecovery: since !== undefined,
         units: new Map(),
       };
+
       drafts.push(begun);
       open.set(machine, begun);
     } else if (kind === "machine-up" && draft) {
@@ -124,11 +138,15 @@ export function outagesIn(
     } else if (kind === "released" && draft) {
       draft.lostMs ??= at;
       draft.proof ??= event.proven ?? text;
-      if (failsOver(cluster.units.get(unit)))
+
+      if (failsOver(cluster.units.get(unit))) {
         note(unit, { outage: draft, awaitsRecovery: draft.recordsRecovery && unit.endsWith(".service") });
-    } else if (kind === "placed" && arrival && arrival.to === undefined)
+      }
+    } else if (kind === "placed" && arrival && arrival.to === undefined) {
       note(unit, { ...arrival, to: machine, placedMs: at });
+    }
   }
+
   return drafts.map((draft) => finish(cluster, draft, nowMs)).reverse();
 }
 
@@ -144,15 +162,19 @@ function noteRecovery(outages: readonly Draft[], { unit = "", machine = "", at }
 function followStart(arrival: Arrival, { kind, at, isFailover, isStop }: EventView): boolean {
   const { placedMs = at, isUnhealthy, healthyMs, isPast } = arrival;
   if (kind === "recovered") arrival.healthyMs ??= at;
+
   // A unit that is ready still follows another of its group that cannot start.
   if (isFailover) return true;
+
   if (isStop && healthyMs === undefined && arrival.awaitsRecovery) arrival.stoppedMs ??= at;
   if (isPast || healthyMs !== undefined) return false;
   if (kind === "moving" && (isUnhealthy || at - placedMs < ONWARD_MS_MAX)) return true;
+
   if (kind === "unhealthy") arrival[at - placedMs < START_MS_MAX ? "isUnhealthy" : "isPast"] = true;
   else if (kind === "healthy" && isUnhealthy) arrival.healthyMs = at;
   else if (kind === "restarted" && isUnhealthy) Object.assign(arrival, { placedMs: at, isUnhealthy: false });
   else if (laterStarts.includes(kind)) arrival.isPast = true;
+
   return false;
 }
 
@@ -167,13 +189,19 @@ function readyMsOf(view: UnitView | undefined, arrival: Arrival, nowMs: number):
   const { to, placedMs, healthyMs, isUnhealthy, isPast } = arrival;
   if (placedMs === undefined || healthyMs !== undefined) return healthyMs;
   if (view?.downSince && Date.parse(view.downSince) <= placedMs) return undefined;
+
   const seen = view?.observed.find(({ machine }) => machine.id === to);
+
   // If the time of its first start is not known, the placement stands in for it.
   const sinceMs = seen?.since ? Date.parse(seen.since) : placedMs;
-  if (isPast || view?.type === "timer" || (!isUnhealthy && sinceMs - placedMs >= START_MS_MAX))
+  if (isPast || view?.type === "timer" || (!isUnhealthy && sinceMs - placedMs >= START_MS_MAX)) {
     return placedMs;
+  }
+
   if (!view) return undefined;
+
   const { state, code } = servingStatusOn(view, seen);
+
   // Every new leader has to reach the machine and check the unit again, which must not reopen an old outage.
   const isRechecked =
     ["unreachable", "first-check", "not-healthy-yet"].includes(code) && nowMs - sinceMs >= START_MS_MAX;
@@ -188,25 +216,32 @@ function finish(
   const moved = [...units].map(([unit, arrival]): AffectedUnit => {
     const { to, stoppedMs } = arrival;
     if (to !== undefined && stoppedMs !== undefined) return { unit, to, stoppedMs };
+
     const runsMs = readyMsOf(cluster.units.get(unit), arrival, nowMs);
     return { unit, ...(to === undefined ? {} : { to }), ...(runsMs === undefined ? {} : { runsMs }) };
   });
+
   const awaitsFailover = (unit: UnitView): boolean =>
     unit.machine?.id === draft.machine && !units.has(unit.name) && isToRun(unit) && failsOver(unit);
+
   const isAway = draft.backMs === undefined && cluster.machines.get(draft.machine)?.status !== "ready";
   const waiting = isAway ? [...cluster.units.values()].filter(awaitsFailover) : [];
   const affected = [
     ...moved,
     ...waiting.map(({ name }): AffectedUnit => ({ unit: name, awaitsFailover: true })),
   ];
+
   const isWaiting = affected.some(
     ({ unit, runsMs, stoppedMs }) => (runsMs ?? stoppedMs) === undefined && isToRun(cluster.units.get(unit)),
   );
+
   const isOver = !isWaiting && (draft.lostMs ?? draft.backMs ?? goneMs) !== undefined;
   const ends = affected
     .flatMap(({ runsMs, stoppedMs }) => runsMs ?? stoppedMs ?? [])
     .filter((at) => at >= draft.sinceMs);
+
   const overMs = ends.length > 0 ? Math.max(...ends) : (draft.backMs ?? draft.lostMs ?? goneMs);
+
   // A timer's job moves along, but nobody waits for it to start.
   const shown = affected
     .filter(
@@ -214,6 +249,7 @@ function finish(
         runsMs !== undefined || isToRun(cluster.units.get(unit)) || !cluster.units.get(unit)?.runsOnce,
     )
     .map((one) => ({ ...one, unit: cluster.units.get(one.unit)?.partOf ?? one.unit }));
+
   return { ...draft, units: shown, ...(isOver && overMs !== undefined ? { overMs } : {}) };
 }
 

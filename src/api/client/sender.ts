@@ -66,11 +66,14 @@ const firstRetryDelayMs = 50;
 const maxRetryDelayMs = 1000;
 const connectTimeoutMs = 5000;
 const slowConnectTimeoutMs = 10_000;
+
 /** Time limit to connect if another member can be asked instead. */
 const failoverTimeoutMs = 2500;
+
 /** Long enough for a probe or a status, which use an SSH connection that may be slow. */
 const answerTimeoutMs = 30_000;
 const slowChangeMs = 150_000;
+
 /** A member answers a probe by itself, without the leader. */
 const probePath = "/v1/version";
 const probeTimeoutMs = 4000;
@@ -91,44 +94,58 @@ function createRequester(options: ClientOptions) {
   ): Promise<string> {
     const beganMs = options.clock.now();
     trace(`${call.method} ${formatEndpoint(endpoint)}${call.path}`);
+
     const request = await open(endpoint, call, key, options);
     return new Promise((resolve, reject) => {
       let isConnected = false;
       const connecting = setTimeout(() => request.destroy(connectTimeout(limitMs)), limitMs);
+
       const fail = (error: Error) => {
         clearTimeout(connecting);
         reject(unreachable(error, endpoint, isConnected, options.signal));
       };
+
       request.on("socket", (socket) => {
         const connected = () => {
           isConnected = true;
           wasReached = true;
           clearTimeout(connecting);
         };
+
         // The kernel accepts connections for a member that is too busy for the handshake.
-        if (socket.connecting)
+        if (socket.connecting) {
           socket.once("connect", () => {
             wasReached = true;
           });
+        }
+
         // A tunnel's stream exists before the far host has connected, so only the handshake shows that the member is there.
-        if (socket.connecting || (options.dial && endpoint.kind === "https"))
+        if (socket.connecting || (options.dial && endpoint.kind === "https")) {
           socket.once(endpoint.kind === "https" ? "secureConnect" : "connect", connected);
-        else connected();
+        } else {
+          connected();
+        }
       });
+
       request.on("error", fail);
       const abandon = () => request.destroy(new Error("the member is not responding, or has lost quorum"));
       if (cancel?.aborted) return void abandon();
+
       cancel?.addEventListener("abort", abandon);
       request.on("close", () => cancel?.removeEventListener("abort", abandon));
+
       request.on("response", (response) => {
         trace(`${response.statusCode} after ${Math.round(options.clock.now() - beganMs)} ms: ${call.path}`);
         collect(response, call, resolve, reject, fail);
       });
-      if (call.onChunk === undefined)
+
+      if (call.onChunk === undefined) {
         request.setTimeout(
           answerMs + (call.serverWaitMs ?? 0),
           () => void endOverdue(request, endpoint, call),
         );
+      }
+
       request.end(
         call.body === undefined || Buffer.isBuffer(call.body) ? call.body : JSON.stringify(call.body),
       );
@@ -139,9 +156,11 @@ function createRequester(options: ClientOptions) {
   async function endOverdue(request: http.ClientRequest, endpoint: Endpoint, call: Call): Promise<void> {
     const closed = new AbortController();
     request.once("close", () => closed.abort());
+
     const mayWait = call.method !== "GET" && options.limitMs === undefined;
     const extraMs = mayWait && (await probe(endpoint, closed.signal)) === "up" ? slowChangeMs : 0;
     if (closed.signal.aborted) return;
+
     request.once(
       "close",
       options.clock.after(extraMs, () => request.destroy(answerTimeout(answerMs + extraMs))),
@@ -151,10 +170,12 @@ function createRequester(options: ClientOptions) {
   async function probe(endpoint: Endpoint, signal: AbortSignal): Promise<Liveness> {
     // A unix socket closes when its member exits, and through a tunnel each probe would start a process there.
     if (endpoint.kind === "unix") return "up";
+
     const over = new AbortController();
     const abort = (): void => over.abort();
     const cancel = options.clock.after(options.limitMs ?? probeTimeoutMs, abort);
     signal.addEventListener("abort", abort);
+
     try {
       const answer = await attempt(endpoint, { method: "GET", path: probePath }, undefined, over.signal);
       return JSON.parse(answer).leader === undefined ? "leaderless" : "up";
@@ -170,6 +191,7 @@ function createRequester(options: ClientOptions) {
   const allowSlowConnections = (): void => {
     limitMs = options.limitMs ?? slowConnectTimeoutMs;
   };
+
   return { attempt, probe, allowSlowConnections, wasReached: () => wasReached };
 }
 
@@ -182,11 +204,13 @@ export function createSender(options: ClientOptions) {
 
   async function send(call: Call): Promise<string> {
     const key = call.method === "GET" ? undefined : (call.key ?? crypto.randomUUID());
+
     // The answer to a concurrent request does not mean that the command has begun its work.
     const patienceMs = retryForMs;
     let failingSinceMs: number | undefined;
     let delayMs = firstRetryDelayMs;
     let answered: unknown;
+
     for (let left = endpoints.length - 1; ; left--) {
       const endpoint = failover.current();
       const beganMs = options.clock.now();
@@ -197,18 +221,23 @@ export function createSender(options: ClientOptions) {
       } catch (error) {
         const nowMs = options.clock.now();
         const isSilent = hasCode(error, "endpoint-unreachable");
+
         // The time for which a leader has kept a long poll open is not part of the outage.
         const wasLongPoll = call.method === "GET" && call.serverWaitMs && nowMs - beganMs > defaultRetryForMs;
         if (wasLongPoll && !isSilent) failingSinceMs = nowMs;
         failingSinceMs ??= isSilent ? beganMs : nowMs;
+
         const isLate = nowMs + delayMs > failingSinceMs + patienceMs;
+
         // No member has answered in time, so they may be slow rather than down.
         if (isSilent && left <= 0 && !answered) allowSlowConnections();
+
         // An answer, such as that there is no leader, says more than an endpoint that cannot be reached.
         if (!isSilent) answered = error;
         if (!isTransient(error, wasReached() || left > 0) || (isLate && left <= 0)) throw answered ?? error;
         failover.leave(endpoint);
       }
+
       await sleep(options.clock, delayMs);
       delayMs = Math.min(2 * delayMs, maxRetryDelayMs);
     }
@@ -219,6 +248,7 @@ export function createSender(options: ClientOptions) {
     const endpoint = failover.current();
     const lost = new AbortController();
     const stop = failover.monitor(endpoint, () => lost.abort());
+
     try {
       await attempt(endpoint, call, undefined, lost.signal);
     } catch (error) {
@@ -260,6 +290,7 @@ function open(
     ...(prefer === undefined ? {} : { prefer }),
     ...(options.token === undefined ? {} : { authorization: `Bearer ${options.token}` }),
   };
+
   return openRequest(endpoint, { method, path, headers }, options);
 }
 
@@ -276,6 +307,7 @@ export async function openRequest(
     ...(signal === undefined ? {} : { signal }),
     ...(stream === undefined ? {} : { createConnection: () => stream }),
   };
+
   switch (endpoint.kind) {
     case "unix":
       return http.request({ ...common, socketPath: endpoint.path });
@@ -297,9 +329,12 @@ async function openTls(
   const to = { ...endpoint.tls, host: endpoint.host, port: endpoint.port };
   try {
     if (stream === undefined) return https.request({ ...common, ...to });
+
     const servername = isIP(endpoint.host) === 0 ? endpoint.host : "";
+
     const createConnection = () =>
       tls.connect({ ...endpoint.tls, host: endpoint.host, servername, socket: stream });
+
     return https.request({ ...common, ...to, createConnection });
   } catch (cause) {
     // Node parses keys and certificates at once, and throws if they are wrong.
@@ -317,12 +352,16 @@ function collect(
   const isGood = (response.statusCode ?? 500) < 300;
   let text = "";
   response.setEncoding(isGood && call.isBinary ? "latin1" : "utf8");
+
   response.on("data", (chunk: string) => {
     if (isGood && call.onChunk !== undefined) return call.onChunk(chunk);
+
     text += chunk;
-    if (text.length > maxAnswerChars)
+    if (text.length > maxAnswerChars) {
       response.destroy(new Error(`the response exceeds ${maxAnswerChars} characters`));
+    }
   });
+
   response.on("error", fail);
   response.on("end", () => (isGood ? resolve(text) : reject(refusal(response.statusCode ?? 500, text))));
 }

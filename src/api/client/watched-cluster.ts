@@ -13,6 +13,7 @@ export interface Watched {
   readonly units: UnitView;
   readonly volumes: VolumeView;
 }
+
 export type Part = keyof Watched;
 
 /** The key of an item in each part. */
@@ -22,6 +23,7 @@ export const idOf: { readonly [Name in Part]: (item: Watched[Name]) => string } 
   units: ({ name }) => name,
   volumes: ({ unit }) => unit,
 };
+
 export const parts = Object.keys(idOf) as readonly Part[];
 
 type Items = { readonly [Name in Part]: Map<string, Watched[Name]> };
@@ -57,6 +59,7 @@ export function takeMessage(cluster: WatchedCluster, { event, data }: StreamMess
   const message: WatchMessage = JSON.parse(data);
   cluster.atMs = message.at;
   if (message.leader !== undefined) cluster.leader = message.leader;
+
   for (const part of parts) {
     if (event === "whole") cluster[part].clear();
     for (const id of message.gone?.[part] ?? []) cluster[part].delete(id);

@@ -13,14 +13,17 @@ export type DeepReadonly<T> = T extends (infer Item)[]
 export type Of<Schema extends z.ZodType> = DeepReadonly<z.output<Schema>>;
 
 export const unitName = z.string().min(1).max(256);
+
 export const machineRef = z.strictObject({
   id: z.string().describe("machine-id(5)"),
   address: z.string(),
   name: z.string().nullable().optional().describe("the machine's name, if it has a name"),
 });
+
 export const revision = z
   .int()
   .describe("the state revision of the latest change, from which a long poll continues");
+
 /** How old an answer to `stale=1` is. */
 export const stale = z.strictObject({
   member: z.string().describe("the member that answered from its local state"),
@@ -30,7 +33,9 @@ export const stale = z.strictObject({
     .describe("when the member last confirmed that it was up to date; null if not since it started"),
   ageMs: z.number().nullable(),
 });
+
 export type Stale = Of<typeof stale>;
+
 /** A time in ISO 8601. */
 export const instant = z.iso.datetime();
 
@@ -59,11 +64,14 @@ export const localDirectory = z.strictObject({
     ),
   description: z.string().optional().describe("for a container volume: how messages name it"),
 });
+
 const leftDirectory = localDirectory.extend({ machine: machineRef });
+
 export const leftBehind = z
   .array(leftDirectory)
   .optional()
   .describe("the directories that stay on a machine when their units move away; absent if there are none");
+
 export type LeftBehind = Of<typeof leftDirectory>;
 
 /** Sent with every change. A retry has the same key, so that the change is applied once. */

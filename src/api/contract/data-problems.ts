@@ -45,30 +45,38 @@ export function* dataProblems(
 ): Generator<Problem> {
   const { name: unit, backup, undone } = view;
   const snapshot = backup?.copiedTo ? "copy" : "backup";
+
   // A stop can interrupt a backup, and no later one would end that failure.
   const isStopped = !isLaunched(view) && !view.observed.some(isRunning);
   if (backup?.failingSince && !backup.lacksStandby && !isStopped) {
     const summary = backup.copiedTo
       ? `cannot be replicated to its standby ${callMachine(backup.copiedTo)}`
       : "cannot be backed up";
+
     yield problem("backup-failed", summary, {
       unit,
       detail: `see flotillactl journal ${backup.by}`,
       since: backup.failingSince,
     });
   }
+
   const unsafe = protectionProblem(view, canFailOver, hasBackupUnit);
   if (unsafe) yield unsafe;
-  if (backup?.problem)
+
+  if (backup?.problem) {
     yield problem("backup-invalid", `has a ${snapshot} that failed verification`, {
       unit,
       detail: backup.problem,
     });
-  if (view.isRepositoryShared)
+  }
+
+  if (view.isRepositoryShared) {
     yield problem("backup-shared", "shares its backup repository with another cluster", {
       unit: view.partOf ?? view.backupOf ?? unit,
       detail: "stop the service in one cluster, or give it another repository",
     });
+  }
+
   if (view.slowSnapshots && !isStopped) {
     const { durationMs, pauseMs, remedy } = view.slowSnapshots;
     const pause = pauseMs >= 100 ? ` and pause it for ${(pauseMs / 1000).toFixed(1)} s` : "";
@@ -77,12 +85,14 @@ export function* dataProblems(
       detail: remedy,
     });
   }
+
   if (view.archive) yield* archiveProblems(unit, view.archive, isStopped);
-  if (undone)
+  if (undone) {
     yield problem("unit-rolled-back", "was rolled back", {
       unit,
       detail: `the new revision did not start: ${undone.reason}${undone.hasSnapshot ? `; ${dataRollbackHint(view)}` : ""}`,
     });
+  }
 }
 
 export const dataRollbackHint = (unit: UnitView): string =>
@@ -91,34 +101,44 @@ export const dataRollbackHint = (unit: UnitView): string =>
 /** A healthy standby must not hide that the backups to the repository fail. */
 function* archiveProblems(unit: string, archive: BackupView, isStopped: boolean): Generator<Problem> {
   const about = { unit, detail: `see flotillactl journal ${archive.by}` };
-  if (archive.failingSince && !isStopped)
+  if (archive.failingSince && !isStopped) {
     yield problem("backup-failed", "cannot be backed up to its repository", {
       ...about,
       since: archive.failingSince,
     });
-  if (archive.isLate)
+  }
+
+  if (archive.isLate) {
     yield problem("backup-late", "has no recent backup in its repository", {
       ...about,
       since: archive.at ?? undefined,
     });
-  if (archive.problem)
+  }
+
+  if (archive.problem) {
     yield problem("backup-invalid", "has a backup in its repository that failed verification", {
       unit,
       detail: archive.problem,
     });
+  }
 }
 
 export function volumeProblem({ name, unit, problem: failure, copies }: VolumeView): Problem | undefined {
-  if (failure)
+  if (failure) {
     return problem("volume-failed", `cannot use volume ${name}`, { unit, detail: failure.message });
+  }
+
   if (!copies) return undefined;
-  if (copies.problem)
+  if (copies.problem) {
     return problem("volume-degraded", "has replicas in an unknown state", {
       unit,
       detail: copies.problem.message,
     });
+  }
+
   const behind = copies.each.filter(({ state }) => state !== "whole");
   if (behind.length === 0) return undefined;
+
   const total = copies.each.length;
   return problem("volume-degraded", `has ${total - behind.length} of ${total} replicas in sync`, {
     unit,

@@ -44,8 +44,10 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
   const order = Object.keys(problemKinds);
   const { leader, members, machines, volumes } = cluster;
   const ofProjects = new Map(cluster.units.filter(({ compose }) => compose).map((unit) => [unit.name, unit]));
+
   const inUsersTerms = (found: Problem): Problem =>
     found.detail ? { ...found, detail: inTermsOf(ofProjects.get(found.unit ?? ""), found.detail) } : found;
+
   return [
     ...(leader === null ? [noQuorum] : members.flatMap((member) => [...memberProblems(member, machines)])),
     ...returnProblems(members),

@@ -8,16 +8,19 @@ import type { WatchedMember } from "./watch.ts";
 export function* maintenanceProblems(machines: readonly MachineView[]): Generator<Problem> {
   const until = machines.find(({ maintenance }) => maintenance)?.maintenance?.until;
   if (until === undefined) return;
+
   yield problem("maintenance", `Maintenance is on until ${until.slice(0, 19).replace("T", " ")} UTC`, {
     detail: "fencing and failover are suspended",
   });
+
   for (const { id, address, name, maintenance } of machines) {
     const machine = { id, address, name };
-    if (maintenance?.isConfirmed === false)
+    if (maintenance?.isConfirmed === false) {
       yield problem("maintenance-unconfirmed", `${callMachine(machine)} has not confirmed maintenance mode`, {
         machine,
         detail: "its exclusive units may stop, and will not fail over",
       });
+    }
   }
 }
 
@@ -26,9 +29,11 @@ function needlessFenceProblem(machines: readonly MachineView[]): Problem | undef
   const neededMs = ({ needlessFence }: MachineView): number => needlessFence?.suggestedTtlMs ?? 0;
   const [worst] = machines.toSorted((a, b) => neededMs(b) - neededMs(a));
   if (!worst?.needlessFence) return undefined;
+
   const machine = { id: worst.id, address: worst.address, name: worst.name };
   const { ttlMs, suggestedTtlMs, toleratedMs } = worst.needlessFence;
   const summary = `${callMachine(machine)} lost its lease of ${ttlMs / 1000} s, although it had not failed`;
+
   return problem("lease-tight", summary, {
     machine,
     detail: `to ride out interruptions of ${toleratedMs / 1000} s, set lease.ttl_ms = ${suggestedTtlMs} in cluster.toml, and run bootstrap`,
@@ -39,15 +44,19 @@ function needlessFenceProblem(machines: readonly MachineView[]): Problem | undef
 export function* leaseProblems(machines: readonly MachineView[]): Generator<Problem> {
   const fence = needlessFenceProblem(machines);
   if (fence) return yield fence;
+
   const [worst] = machines.toSorted((a, b) => (b.lateRenewal?.afterMs ?? 0) - (a.lateRenewal?.afterMs ?? 0));
   if (!worst?.lateRenewal) return;
+
   const machine = { id: worst.id, address: worst.address, name: worst.name };
   const { afterMs, ttlMs, suggestedTtlMs } = worst.lateRenewal;
   const times = `${(afterMs / 1000).toFixed(1)} s of ${ttlMs / 1000} s`;
+
   const remedy =
     suggestedTtlMs > ttlMs
       ? `run flotillactl lease --ttl ${suggestedTtlMs}`
       : "reduce its load or set a failover delay";
+
   yield problem("lease-tight", `the lease of ${callMachine(machine)} was renewed late, after ${times}`, {
     machine,
     detail: `if the cluster is slow, ${remedy}`,
@@ -63,7 +72,8 @@ export function* machineProblems(view: MachineView): Generator<Problem> {
   const { id, address, name, status, statusReason, drain, isRebooting } = view;
   const machine = { id, address, name };
   const state = isRebooting ? "rebooting" : status === "ready" && drain ? "drained" : status;
-  if (state !== "ready")
+
+  if (state !== "ready") {
     yield problem(
       isUnavailable(view) ? "machine-unavailable" : "machine-changing",
       `${callMachine(machine)} is ${state}`,
@@ -72,8 +82,11 @@ export function* machineProblems(view: MachineView): Generator<Problem> {
         detail: statusReason?.replace(`${id}: `, ""),
       },
     );
+  }
+
   if (isUnavailable(view)) return;
-  if (view.isRebootOverdue)
+
+  if (view.isRebootOverdue) {
     yield problem(
       "reboot-overdue",
       `the update agent of ${callMachine(machine)} is blocking all other reboots`,
@@ -83,12 +96,15 @@ export function* machineProblems(view: MachineView): Generator<Problem> {
           "it has held the reboot slot for 30 minutes; check it, then run flotillactl machine reboot --cancel",
       },
     );
-  for (const { unit, reason } of drain?.stuck ?? [])
+  }
+
+  for (const { unit, reason } of drain?.stuck ?? []) {
     yield problem("drain-stuck", `cannot be moved off ${callMachine(machine)}`, {
       unit,
       machine,
       detail: reason,
     });
+  }
 }
 
 /** A machine that is not ready has a problem of its own, with the leader's reason. */
@@ -96,6 +112,7 @@ export function loginProblem(view: MachineView, members: readonly WatchedMember[
   const { id, address, name, status } = view;
   const failing = members.filter(({ loginFailures }) => loginFailures?.[id] !== undefined);
   if (status !== "ready" || failing.length === 0) return undefined;
+
   const machine = { id, address, name };
   const from = failing.map((member) => member.id).join(", ");
   return problem("login-failing", `a new leader could not log in to ${callMachine(machine)} from ${from}`, {

@@ -20,10 +20,12 @@ export const fenceRequest = z.strictObject({
   /** Accept the device even if it does not report that the machine is on. */
   isUnchecked: z.boolean().default(false),
 });
+
 export const fenceTestRequest = z.strictObject({
   /** Whether the test really powers the machine off and on again. */
   off: z.boolean(),
 });
+
 export const confirmDeadRequest = z.strictObject({
   /** The boot that the operator saw in the list of machines; null: none, or the machine was removed. */
   bootId: z.string().nullable(),
@@ -36,6 +38,7 @@ export type FenceRequest = z.input<typeof fenceRequest>;
 /** A fencing device, with the names of its secrets instead of their values. */
 const fenceView = fenceDeviceSchema.extend({ secrets: z.array(z.string()) });
 export const fenceAnswer = z.strictObject({ revision, isChange: z.boolean() });
+
 export const fenceTestAnswer = z.strictObject({
   member: z.string().describe("the member that ran the fence agent"),
   steps: z.array(z.string()).describe("each step and its result, in order"),
@@ -46,10 +49,12 @@ export type FenceView = Of<typeof fenceView>;
 
 const port = z.int().min(1).max(65535);
 export const probeRequest = z.strictObject({ address: z.string().min(1), port, user: z.string().min(1) });
+
 /** People can type a machine's name instead of its id or address. Lists show it beside them. */
 const machineName = z
   .string()
   .regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/, "must contain only letters, digits, '_', '.' and '-'");
+
 export const enrolRequest = probeRequest.extend({
   name: machineName.optional().describe("the machine's name; if omitted, an enrolled machine keeps its name"),
   hostKey: z
@@ -63,6 +68,7 @@ export const enrolRequest = probeRequest.extend({
     .optional()
     .describe("true: the machine runs no units; if omitted, an enrolled machine keeps its setting"),
 });
+
 export const adoptRequest = z.strictObject({
   from: z
     .string()
@@ -72,19 +78,23 @@ export const adoptRequest = z.strictObject({
       "the cluster that currently controls the machine; default: the cluster that the state was restored from",
     ),
 });
+
 export const drainRequest = z.strictObject({
   isDrained: z
     .boolean()
     .describe("true: move all units away and place no new units on the machine; false: accept units again"),
   acceptDataLoss,
 });
+
 export const drainAnswer = revisionAnswer.extend({ leftBehind });
+
 /** Query of `GET /v1/reach`, which members ask each other. */
 export const reachQuery = z.object({
   machines: z.string().transform((text) => text.split(",")),
   limit: z.coerce.number().min(1).max(5_000),
   fresh: z.enum(["0", "1"]).optional().describe("1: never repeat an earlier answer"),
 });
+
 /** For each machine that the member reaches: its boot ID, or only that the address responds. */
 export const reachAnswer = z.record(z.string(), z.unknown());
 
@@ -94,12 +104,15 @@ export const machinesQuery = z.object({
     .optional()
     .describe("1: answer from this member's local state, without quorum"),
 });
+
 const machineStatus = z
   .enum(["waiting", "ready", "connecting", "draining", "suspect", "lost", "removing", "unknown"])
   .describe(
     "`waiting`: restored from a snapshot, and not yet adopted or confirmed dead; `unknown`: the answer is stale, and only the leader knows the status",
   );
+
 const machineRole = z.enum(["leader", "member", "learner"]);
+
 const poolView = z.union([
   z.strictObject({
     state: z.enum(["mounted", "read-only"]),
@@ -123,6 +136,7 @@ const poolView = z.union([
   z.strictObject({ state: z.literal("unmounted") }),
   z.strictObject({ state: z.literal("unknown"), error: z.string() }),
 ]);
+
 export const machineView = machineRef.extend({
   port: z.int(),
   user: z.string(),
@@ -204,6 +218,7 @@ export const machineView = machineRef.extend({
     .strictObject({ memoryBytes: z.number(), cpuMilli: z.number() })
     .describe("the resources reserved by the machine's units, in bytes and thousandths of a core"),
 });
+
 export const machinesAnswer = z.strictObject({
   revision,
   stale: stale.optional(),
@@ -223,11 +238,13 @@ export const machinesAnswer = z.strictObject({
       "machines that were removed while unreachable, with the units that may still be running on them; after a restore, these may be unknown",
     ),
 });
+
 export const probeAnswer = z.strictObject({
   hostKey: z.string(),
   fingerprint: z.string(),
   machineId: z.string().nullable(),
 });
+
 export const enrolAnswer = revisionAnswer.extend({ id: z.string() });
 
 const restoredMachine = machineRef.extend({
@@ -240,6 +257,7 @@ const restoredMachine = machineRef.extend({
   found: z.array(z.string()).describe("the units running on the machine now, or at the time of its adoption"),
   problem: z.string().nullable().describe("why the machine could not be checked"),
 });
+
 export const restoreAnswer = z.strictObject({
   from: z
     .string()
@@ -251,12 +269,14 @@ export const restoreAnswer = z.strictObject({
 
 export type ProbeRequest = z.infer<typeof probeRequest>;
 export type EnrolRequest = z.infer<typeof enrolRequest>;
+
 /** `waiting`: from a restored state, and neither adopted nor confirmed dead yet. */
 export type MachineStatus = Of<typeof machineStatus>;
 export type MachineRole = Of<typeof machineRole>;
 export type MachineView = Of<typeof machineView>;
 export type MachinesAnswer = Of<typeof machinesAnswer>;
 export type ProbeAnswer = Of<typeof probeAnswer>;
+
 /** What became of the machines of the state that this cluster was restored from. */
 export type RestoreAnswer = Of<typeof restoreAnswer>;
 export type RestoredMachine = Of<typeof restoredMachine>;

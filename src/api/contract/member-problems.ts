@@ -10,6 +10,7 @@ import type { WatchedMember } from "./watch.ts";
 const DISK_FULL_BYTES = 32 * MIB;
 const DISK_LOW_BYTES = 256 * MIB;
 const DISK_LOW_FRACTION = 0.05;
+
 /** An election takes several syncs in a row. At 400 ms each, it outlasts the short lease. */
 const SYNC_SLOW_MS = 250;
 
@@ -20,7 +21,7 @@ export const noQuorum: Problem = problem("no-quorum", "This member reaches no le
 });
 
 export function* returnProblems(members: readonly WatchedMember[]): Generator<Problem> {
-  for (const member of new Set(members.flatMap(({ returnedMembers = [] }) => returnedMembers)))
+  for (const member of new Set(members.flatMap(({ returnedMembers = [] }) => returnedMembers))) {
     yield problem(
       "member-returned",
       `removed member ${member} has returned, and may run exclusive units a second time`,
@@ -29,37 +30,47 @@ export function* returnProblems(members: readonly WatchedMember[]): Generator<Pr
         detail: "it was told to retire; if this lasts for more than a minute, power off its machine",
       },
     );
+  }
 }
 
 export function* memberProblems(view: WatchedMember, machines: readonly MachineView[]): Generator<Problem> {
   const { id: member, status, disk, webhookError } = view;
   const name = `member ${member}`;
   const isRebooting = machines.some((machine) => machine.isRebooting && machine.member === member);
-  if (status !== "up")
+
+  if (status !== "up") {
     yield problem(`member-${status}`, `${name} is ${status}`, {
       member,
       ...(isRebooting && { severity: "info" }),
     });
-  if (webhookError)
+  }
+
+  if (webhookError) {
     yield problem("webhook-failing", `${name} cannot call the webhook`, { member, detail: webhookError });
+  }
+
   yield* diskProblems(member, disk);
 }
 
 export function* diskProblems(member: string, disk: WatchedMember["disk"]): Generator<Problem> {
   if (!disk) return;
+
   const name = `member ${member}`;
   const space = {
     member,
     detail: disk.error ?? `${Math.floor(disk.freeBytes / MIB)} MiB free in ${disk.path}`,
   };
-  if (disk.error || disk.freeBytes < DISK_FULL_BYTES)
+
+  if (disk.error || disk.freeBytes < DISK_FULL_BYTES) {
     yield problem(
       "member-disk-full",
       `the disk of ${name} ${disk.error ? "is not writable" : "is full"}`,
       space,
     );
-  else if (disk.freeBytes < Math.max(DISK_LOW_BYTES, (disk.sizeBytes ?? 0) * DISK_LOW_FRACTION))
+  } else if (disk.freeBytes < Math.max(DISK_LOW_BYTES, (disk.sizeBytes ?? 0) * DISK_LOW_FRACTION)) {
     yield problem("member-disk-low", `the disk of ${name} is nearly full`, space);
+  }
+
   if (disk.syncMs >= SYNC_SLOW_MS) {
     const detail = `a sync in ${disk.path} takes ${disk.syncMs} ms, so leases can expire during an election`;
     yield problem("member-disk-slow", `the disk of ${name} is slow`, { member, detail });

@@ -6,13 +6,16 @@ import { z } from "zod";
 import { flag, instant, type Of } from "./common.ts";
 
 export const memberRequest = z.strictObject({ id: z.string().min(1), address: z.string().min(1) });
+
 export const removalQuery = z.object({
   revoke: flag.optional().describe("1: also revoke the member's certificate and SSH key"),
 });
+
 const failoverDelayMs = z
   .int()
   .optional()
   .describe("the default of FailoverDelay=, a whole number of seconds; 9999999999000 means infinity");
+
 export const leaseRequest = z.strictObject({
   ttlMs: z.int().optional(),
   graceMs: z.int().optional(),
@@ -33,6 +36,7 @@ export const versionAnswer = z.strictObject({
     .nullable()
     .describe("when the member's certificate expires; null if it has no certificate"),
 });
+
 const memberDisk = z.strictObject({
   path: z.string().describe("the data directory"),
   freeBytes: z.number(),
@@ -40,14 +44,17 @@ const memberDisk = z.strictObject({
   syncMs: z.number().describe("the median duration of recent syncs of a small test file"),
   error: z.string().optional().describe("why the test file cannot be written"),
 });
+
 const loginFailures = z
   .record(z.string(), z.string())
   .optional()
   .describe("why new SSH logins of the member fail, by machine ID");
+
 const returnedMembers = z
   .array(z.string())
   .optional()
   .describe("the members that a rescue has removed, and that have contacted this member in the last 30 s");
+
 /** Members poll each other for these facts, which must stay available when the log cannot be written. */
 export const memberReport = z.object({
   member: z.string(),
@@ -60,8 +67,10 @@ export const memberReport = z.object({
     .optional()
     .describe("the ID of the last event that no longer needs to be delivered to the webhook"),
 });
+
 export type MemberReport = Of<typeof memberReport>;
 export type MemberDisk = Of<typeof memberDisk>;
+
 export const memberView = z.strictObject({
   id: z.string(),
   address: z.string(),
@@ -84,6 +93,7 @@ export const memberView = z.strictObject({
   loginFailures,
   returnedMembers,
 });
+
 export const membersAnswer = z.strictObject({
   members: z.array(memberView),
   revokedKeys: z
@@ -93,6 +103,7 @@ export const membersAnswer = z.strictObject({
       "the public SSH keys of removed members, which no machine may accept; absent if the leader runs an older version",
     ),
 });
+
 export const clusterEvent = z.strictObject({
   index: z.int().describe("the index of the Raft entry that produced the event"),
   at: z.number().describe("milliseconds since the epoch on the leader's clock; informational only"),
@@ -126,9 +137,11 @@ export const clusterEvent = z.strictObject({
     .optional()
     .describe("the message with machine names added before machine IDs; absent if identical to `message`"),
 });
+
 export const eventsAnswer = z.strictObject({
   events: z.array(clusterEvent).describe("the last 1000 events, oldest first"),
 });
+
 export const eventsQuery = z.object({
   after: z
     .string()
@@ -137,14 +150,17 @@ export const eventsQuery = z.object({
       "an event ID to resume after, like Last-Event-ID; 0.0 returns all stored events; default: only new events",
     ),
 });
+
 export const emptyAnswer = z.strictObject({});
 export const openApiAnswer = z.looseObject({ openapi: z.literal("3.1.0") });
+
 /** Contains all lease settings, including those that cannot be changed. */
 export const leaseAnswer = z.looseObject({ ttlMs: z.number(), graceMs: z.number(), failoverDelayMs });
 
 export type LeaseRequest = z.infer<typeof leaseRequest>;
 export type MemberView = Of<typeof memberView>;
 export type EventView = Of<typeof clusterEvent>;
+
 export type LeaseAnswer = {
   readonly ttlMs: number;
   readonly graceMs: number;

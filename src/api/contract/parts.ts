@@ -5,6 +5,7 @@ import type { SubmitRequest } from "./unit.ts";
 
 /** Most units that one request may name or carry. */
 export const UNITS_PER_REQUEST_MAX = 1_000;
+
 /** Half of the longest request body, because JSON makes text longer. */
 const CHARACTERS_MAX = 16 * 2 ** 20;
 
@@ -17,10 +18,13 @@ export function inParts<Item>(items: readonly Item[], lengthOf: (item: Item) => 
     const last = parts.at(-1);
     const isFull =
       last === undefined || last.length >= UNITS_PER_REQUEST_MAX || length + more > CHARACTERS_MAX;
+
     if (isFull) parts.push([item]);
     else last.push(item);
+
     length = isFull ? more : length + more;
   }
+
   return parts;
 }
 

@@ -69,6 +69,7 @@ export const problemKinds = {
   "backup-slow": "info",
   "unit-moving": "info",
 } as const satisfies Record<string, Severity>;
+
 export type ProblemKind = keyof typeof problemKinds;
 
 export interface Problem {

@@ -38,29 +38,38 @@ export function runProblem(view: UnitView): Problem | undefined {
   const about = { unit, machine: view.machine ?? undefined, detail: describeReasons(reasons) };
   const where = (code: StatusCode) => observed.find((on) => processStatus(on).code === code);
   const failed = where("process-failed");
-  if (view.isRollbackUnfinished)
+
+  if (view.isRollbackUnfinished) {
     return problem("rollback-unfinished", "is stopped by an unfinished rollback", {
       unit,
       detail: `its definitions and data may not match; run flotillactl rollback ${projectOf(view) ?? unit} --data`,
     });
-  if (rests === "given-up")
+  }
+
+  if (rests === "given-up") {
     return problem("unit-failed", "has failed and is no longer retried", { ...about, since: failed?.since });
+  }
+
   if (failed) {
     const { machine, since } = failed;
     const kind = view.backupOf === undefined ? "unit-failed" : "backup-failed";
     const severity = isLaunched(view) ? "critical" : "warning";
     return problem(kind, `failed on ${callMachine(machine)}`, { ...about, machine, since, severity });
   }
+
   if (health?.status === "unhealthy") {
     const [detail, since] = [health.reason ?? about.detail, health.since ?? undefined];
-    if (health.code !== "slow-start")
+    if (health.code !== "slow-start") {
       return problem("unit-unhealthy", "is unhealthy", { ...about, detail, since });
+    }
+
     return problem("unit-unhealthy", "is still starting", {
       ...about,
       detail: `${detail}; ${slowStartHint(view)}`,
       since,
     });
   }
+
   // A launched unit that runs between its crashes counts as unhealthy above.
   const isBetweenCrashes = (on: Observed): boolean => !isLaunched(view) && !!on.isCrashing && isRunning(on);
   const crashed = rests === "done" ? undefined : (where("restarting") ?? observed.find(isBetweenCrashes));
@@ -74,23 +83,33 @@ export function runProblem(view: UnitView): Problem | undefined {
       ...severity,
     });
   }
+
   if (!isLaunched(view) || rests === "done") return undefined;
+
   const step = reasons.find(({ constraint }) => constraint === "machine");
   if (step?.machine) {
     const machine = view.machine ?? { id: step.machine, address: "", name: step.machineName };
     const summary = `cannot be started on ${callMachine(machine)}`;
     return problem("unit-failed", summary, { unit, machine, detail: step.message });
   }
-  if (health?.code === "check-unable")
+
+  if (health?.code === "check-unable") {
     return problem("unit-unchecked", "cannot be checked", { ...about, detail: health.reason ?? undefined });
+  }
+
   if (observed.some(isRunning) || mayBeInactive(view) || view.movingTo) return undefined;
-  if (!view.machine && observed.length === 0)
+  if (!view.machine && observed.length === 0) {
     return problem("unit-unplaced", "is waiting for a machine", about);
+  }
+
   if (where("unreachable") || where("activating")) return undefined;
-  if (pending || (about.detail && !view.isGlobal))
+  if (pending || (about.detail && !view.isGlobal)) {
     return problem("unit-waiting", "is waiting to start", { ...about, detail: pending ?? about.detail });
+  }
+
   const [stopped] = observed;
   if (!stopped || observed.some((on) => processStatus(on).state !== "completed")) return undefined;
+
   const { machine, since } = stopped;
   return problem("unit-stopped", `is not running on ${callMachine(machine)}`, { unit, machine, since });
 }

@@ -21,9 +21,11 @@ export function countReplicas(units: Iterable<UnitView>): ReadonlyMap<string, Re
   for (const unit of units) {
     const template = unit.replicaOf;
     if (template === undefined || !isLaunched(unit)) continue;
+
     const { healthy = 0, desired = 0 } = sets.get(template) ?? {};
     sets.set(template, { template, healthy: healthy + Number(isHealthy(unit)), desired: desired + 1 });
   }
+
   return sets;
 }
 
@@ -31,31 +33,40 @@ export function* unitProblems({ units, machines }: ClusterView): Generator<Probl
   const replicas = countReplicas(units);
   const canFailOver = machines.filter(({ isWitness }) => !isWitness).length > 1;
   const unavailable = new Set(machines.filter(isUnavailable).map(({ id }) => id));
+
   const unreachable = (unit: UnitView): Problem | undefined => {
     const { name, machine } = unit;
     if (!machine || !unavailable.has(machine.id) || !isLaunched(unit) || isHealthy(unit)) return undefined;
+
     return problem("unit-unreachable", `is on ${callMachine(machine)}, which is unavailable`, {
       unit: name,
       machine,
     });
   };
+
   const backedUp = new Set(units.flatMap(({ backupOf, machine }) => (machine && backupOf) ?? []));
   const failingJobs = new Set(
     units
       .flatMap(({ backup, archive }) => [backup, archive])
       .flatMap((one) => (one?.failingSince ? one.by : [])),
   );
+
   for (const unit of units) {
     // The problem of the service that it backs up names this job.
     if (failingJobs.has(unit.name) && !isLaunched(unit)) continue;
+
     // The problem of its replica set says why there is no primary to follow.
     if (unit.name.startsWith("flotilla-primary@") && !unit.machine) continue;
+
     const found = runProblem(unit) ?? unreachable(unit);
     const set = replicas.get(unit.replicaOf ?? "");
     if (found && set) {
       const summary = `${found.summary} (${set.healthy} of ${set.desired} replicas ready)`;
       yield { ...found, summary, severity: set.healthy > 0 ? "warning" : found.severity };
-    } else if (found) yield found;
+    } else if (found) {
+      yield found;
+    }
+
     // The instances of a replica set share one backup.
     if (unit.replication && unit.replication.role !== "primary" && !unit.undone) continue;
     yield* dataProblems(unit, canFailOver, backedUp.has(unit.name) || backedUp.has(unit.replicaOf ?? ""));
@@ -71,6 +82,7 @@ export function moveNotice({ name, partOf, move }: UnitView): Problem | undefine
 export function portProblem({ name, portCollisions = [] }: UnitView): Problem | undefined {
   const collision = portCollisions.find(({ unit }) => name < unit);
   if (!collision) return undefined;
+
   const { unit, port, machine } = collision;
   return problem("port-collision", `shares port ${port} with ${unit} on ${callMachine(machine)}`, {
     unit: name,
@@ -82,6 +94,7 @@ export function portProblem({ name, portCollisions = [] }: UnitView): Problem | 
 export function claimProblem({ name, claimCollisions = [] }: UnitView): Problem | undefined {
   const collision = claimCollisions.find(({ unit }) => name < unit);
   if (!collision) return undefined;
+
   const { unit, claim, machine } = collision;
   return problem("claim-collision", `shares ${claim} with ${unit} on ${callMachine(machine)}`, {
     unit: name,

@@ -26,6 +26,7 @@ import { UNITS_PER_REQUEST_MAX } from "./parts.ts";
 const maxUnitText = 1024 * 1024;
 
 const fileKind = z.enum(["drop-in", "file"]);
+
 const givenFile = z.strictObject({
   kind: fileKind,
   name: z.string().min(1).max(255),
@@ -70,6 +71,7 @@ export const submitRequest = z.strictObject({
   replace: z.boolean().optional().describe("replace the definitions of existing units"),
   acceptDataLoss,
 });
+
 export const desireRequest = z.strictObject({
   names,
   desired: desiredState,
@@ -78,8 +80,10 @@ export const desireRequest = z.strictObject({
     .optional()
     .describe("with `loaded`: also stop the units that are loaded already, which systemd may have started"),
 });
+
 export const restartRequest = z.strictObject({ names });
 export const destroyRequest = z.strictObject({ names });
+
 export const moveRequest = z.strictObject({
   name: unitName,
   machine: z
@@ -89,9 +93,11 @@ export const moveRequest = z.strictObject({
     .describe("the target machine's ID; if omitted, the cluster chooses another machine"),
   acceptDataLoss,
 });
+
 export const moveProgress = z.strictObject({
   step: z.string().describe("the present step of the preparation"),
 });
+
 export type MoveProgress = Of<typeof moveProgress>;
 export const statusRequest = z.strictObject({ name: unitName });
 
@@ -120,6 +126,7 @@ export const unitsQuery = z.object({
     .optional()
     .describe("the maximum time to wait, in seconds"),
 });
+
 export const journalQuery = z.object({
   unit: z.string().min(1).describe("comma-separated unit names"),
   machine: z
@@ -162,6 +169,7 @@ const observed = z
     isCrashing: z.literal(true).optional().describe("it has crashed repeatedly, last within 20 s"),
   })
   .describe("the systemd state of a unit on one machine; `unknown` while the machine is unreachable");
+
 export const reason = z
   .strictObject({
     machine: z.string().nullable().describe("the machine ID; null if the reason applies to all machines"),
@@ -174,6 +182,7 @@ export const reason = z
     message: z.string(),
   })
   .describe("why a unit is not placed or not running");
+
 export const releaseFailure = z
   .strictObject({
     unit: unitName,
@@ -183,6 +192,7 @@ export const releaseFailure = z
       .describe("the ID of the machine, if the start or the process failed there"),
   })
   .describe("the unit that `reason` describes; absent if no unit failed, or an earlier release recorded it");
+
 const health = z
   .strictObject({
     status: z
@@ -211,6 +221,7 @@ const health = z
   .describe(
     "the result of the unit's HealthCheck=, or `unhealthy` while the unit keeps failing and systemd restarts it; otherwise null",
   );
+
 export const fileView = z.strictObject({
   kind: fileKind,
   name: z.string(),
@@ -218,6 +229,7 @@ export const fileView = z.strictObject({
   isSecret: z.boolean(),
   text: z.string().optional().describe("absent for a secret"),
 });
+
 export const unitView = z.strictObject({
   name: z.string(),
   hash: z.string().describe("the SHA-1 hash, as computed by fleet; empty for a destroyed unit"),
@@ -399,9 +411,11 @@ export const unitView = z.strictObject({
     .optional()
     .describe("drop-ins and files submitted with the unit; present together with `text`, if there are any"),
 });
+
 export const unitsAnswer = z.strictObject({ revision, stale: stale.optional(), units: z.array(unitView) });
 
 export const submitOutcome = z.enum(["created", "replaced", "unchanged", "differs"]);
+
 export const submitAnswer = z.strictObject({
   revision,
   units: z.array(
@@ -423,7 +437,9 @@ export const submitAnswer = z.strictObject({
     }),
   ),
 });
+
 export const revisionAnswer = z.strictObject({ revision });
+
 export const moveAnswer = revisionAnswer.extend({
   machine: machineRef,
   units: z
@@ -435,6 +451,7 @@ export const moveAnswer = revisionAnswer.extend({
     .describe("the other units of the group that were failing before the move"),
   leftBehind,
 });
+
 export const statusAnswer = z.strictObject({
   outputs: z.array(
     z.strictObject({
@@ -449,6 +466,7 @@ export const statusAnswer = z.strictObject({
 export type DesiredState = z.infer<typeof desiredState>;
 export type SubmitRequest = z.infer<typeof submitRequest>;
 export type Observed = Of<typeof observed>;
+
 /** With the constraint `needed`, the reason explains instead why a unit runs although nobody requested it. */
 export type Reason = Of<typeof reason>;
 export type UnitView = Of<typeof unitView>;
@@ -503,6 +521,7 @@ export const historyEntryView = z
       ),
   })
   .describe("a placement of the unit; times come from the leaders' clocks");
+
 export const historyAnswer = z.strictObject({
   revision,
   unit: unitName,

@@ -13,6 +13,7 @@ export function clockTime(atMs: number, nowMs: number): string {
   const [at, now] = [new Date(atMs), new Date(nowMs)];
   const time = at.toLocaleTimeString("en-GB");
   if (at.toDateString() === now.toDateString()) return time;
+
   return `${at.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${time}`;
 }
 

@@ -18,15 +18,18 @@ export interface Wake {
 export function createWake(onChange: (listener: () => void) => () => void, signal: AbortSignal): Wake {
   let isDue = false;
   let go = () => {};
+
   const wake = () => {
     isDue = true;
     go();
   };
+
   const stop = onChange(wake);
   signal.addEventListener("abort", wake);
+
   return {
     next: async (clock, limitMs) => {
-      if (!isDue && !signal.aborted)
+      if (!isDue && !signal.aborted) {
         await new Promise<void>((resolve) => {
           const cancel = clock.after(Math.max(0, limitMs), resolve);
           go = () => {
@@ -34,6 +37,8 @@ export function createWake(onChange: (listener: () => void) => () => void, signa
             resolve();
           };
         });
+      }
+
       isDue = false;
     },
     end: () => {
@@ -45,6 +50,7 @@ export function createWake(onChange: (listener: () => void) => () => void, signa
 
 /** Longest time between two heartbeats, in milliseconds. */
 const HEARTBEAT_MS = 10_000;
+
 /** How long a member may take to catch up with an id that the client got from another member, in milliseconds. */
 const CATCH_UP_MS = 5_000;
 
@@ -83,11 +89,15 @@ export async function* streamEvents(history: History, following: Following): Asy
         yield frame({ event: "gap", data: { oldest: oldest ? formatId(oldest) : null } });
         last = { index: 0, place: 0 };
       }
-      for (const { id, event } of all)
+
+      for (const { id, event } of all) {
         if (isAfter(id, last)) yield frame({ id: formatId(id), data: viewEvent(history.state, event, id) });
+      }
+
       last = all.at(-1)?.id ?? last;
       await wake.next(clock, HEARTBEAT_MS - (clock.now() - beatMs));
       if (clock.now() - beatMs < HEARTBEAT_MS) continue;
+
       beatMs = clock.now();
       if (!history.isCurrent()) return;
       yield ": heartbeat\n\n";
@@ -104,12 +114,15 @@ async function startOf(
   wake: Wake,
 ): Promise<EventId | undefined> {
   if (after === undefined) return numbered(history.state.events).at(-1)?.id ?? { index: 0, place: 0 };
+
   const given = parseId(after);
   if (!given) throw new FlotillaError("event-id-malformed", `invalid event ID ${JSON.stringify(after)}`);
+
   for (const untilMs = clock.now() + CATCH_UP_MS; history.applied() < given.index; ) {
     if (clock.now() >= untilMs) return undefined;
     await wake.next(clock, untilMs - clock.now());
   }
+
   return given;
 }
 

@@ -79,12 +79,15 @@ export function afterOthers<T>(work: () => Promise<T>): Promise<T> {
 /** Does all of the work in time slices. Stops when the client has gone. */
 export async function inTurns<T>(work: InPieces<T>, signal?: AbortSignal): Promise<T> {
   for (;;) {
-    if (signal?.aborted)
+    if (signal?.aborted) {
       throw new FlotillaError("interrupted", "the client disconnected before the plan was complete");
+    }
+
     const endsMs = performance.now() + TURN_MS;
     let piece = work.next();
     while (!piece.done && performance.now() < endsMs) piece = work.next();
     if (piece.done) return piece.value;
+
     await nextTurn();
   }
 }

@@ -61,6 +61,7 @@ const versionRoute = ({ consensus, replica, cluster }: Local) =>
       const { role, term, leader } = consensus.status();
       const me = consensus.members().find(({ id }) => id === consensus.id);
       const endsMs = me?.announced?.certificateEndsMs ?? null;
+
       return {
         version,
         cluster,
@@ -89,6 +90,7 @@ const eventsRoute = ({ consensus, replica, clock }: Local) =>
         isCurrent: () => consensus.status().leader !== undefined,
         onChange: (listener: () => void) => replica.onChange(listener),
       };
+
       const after = typeof given === "string" && given !== "" ? given : query.after;
       return new Reply(200, streamEvents(history, { after, clock, signal }), streamHeaders);
     },
@@ -106,6 +108,7 @@ function watchRoute(local: Local) {
       machines: [...machines.values()].map((machine) => viewAgreedMachine(view, machine)),
     };
   };
+
   const watch = createWatch({ ...local, agreed });
   return route("GET /v1/watch", "read", {
     summary: "Stream the cluster state and its changes as server-sent events",
@@ -164,9 +167,11 @@ export function staleRoutes(local: Local): readonly Route[] {
         const view = viewNow();
         const { units, placements } = view.state;
         const asked = names ?? [...new Set([...units.keys(), ...placements.keys()])].sort();
+
         const shown = asked.flatMap(
           (name) => (leader ? viewUnit(leader, name) : viewAgreedUnit(view, name)) ?? [],
         );
+
         const isWithText = isTextAsked && !isAnybody;
         return {
           revision: 0,
@@ -184,6 +189,7 @@ export function staleRoutes(local: Local): readonly Route[] {
         const leader = leaderHere();
         const view = viewNow();
         const records = [...view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+
         const machines = records.map((machine) =>
           leader ? viewMachine(leader, machine, null) : viewAgreedMachine(view, machine),
         );

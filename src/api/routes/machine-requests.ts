@@ -39,6 +39,7 @@ export function createMachineRequests(
     budget,
     patienceMs: ttlMs?.(),
   });
+
   const added = hooksOf("routes").map((hooks) => hooks.machineRequests?.(to));
   return Object.assign(coreRequests(identity, to), ...added);
 }
@@ -71,9 +72,11 @@ function coreRequests(identity: Identity, to: ConnectOptionsOf) {
       const former = options.units.flatMap((unit) =>
         (stays.get(unit) ?? []).flatMap(({ machine }) => machines.get(machine) ?? []),
       );
+
       const isRequested = ({ id }: MachineRecord) => id === machineId;
       const machine = machineId === undefined ? current[0] : [...current, ...former].find(isRequested);
       if (!machine) throw notPlaced(options.units.join(", "));
+
       return streamJournal({ ...to(machine), signal }, options);
     },
     /** Finds what Flotilla has on a machine, whichever cluster controls it. */
@@ -93,11 +96,13 @@ function coreRequests(identity: Identity, to: ConnectOptionsOf) {
     }: EnrolRequest): Promise<Enrolment> => {
       // Not paced, because this is how an operator repairs a machine whose logins fail.
       const facts = await overSsh(unpaced(target), checkMachine);
-      if (!facts.isRoot)
+      if (!facts.isRoot) {
         throw new FlotillaError("machine-not-root", `user ${target.user} cannot become root with sudo -n`, {
           at: describeTarget(target),
           hint: sudoHint(target.user, facts),
         });
+      }
+
       return {
         ...target,
         id: facts.machineId,
@@ -118,12 +123,15 @@ const withoutFormer = (identity: Identity): Identity =>
 /** The machines of a unit: the one where it is placed, or every machine that is up for a global unit. */
 function machinesOf({ view }: Leader, unit: string): MachineRecord[] {
   const { state, catalog } = view;
-  if (!state.units.has(unit) && !state.placements.has(unit))
+  if (!state.units.has(unit) && !state.placements.has(unit)) {
     throw new FlotillaError("unit-not-found", `no such unit: ${unit}`, {
       hint: "list the units with flotillactl list-unit-files",
     });
+  }
+
   const inOrder = [...state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   if (catalog.globals.has(unit)) return inOrder.filter(({ status }) => status === "up");
+
   const machine = state.machines.get(state.placements.get(unit)?.machine ?? "");
   return machine ? [machine] : [];
 }

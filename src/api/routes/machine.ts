@@ -81,6 +81,7 @@ export const machineRoutes = [
       const records = [...state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
       const views = records.map(machineViewer(leading));
       const left = machinesLeftBehind(state);
+
       return {
         ...revisionOf(leading),
         machines: views,

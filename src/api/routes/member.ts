@@ -38,12 +38,14 @@ export function viewMembers({ consensus, reports }: Leading): MemberView[] {
   return consensus.members().map((member) => {
     const health = consensus.health(member.id);
     if (!health) throw notLeader(leader ?? "");
+
     const {
       disk,
       webhookError,
       returnedMembers,
       loginFailures: failures = {},
     } = reports?.get(member.id) ?? {};
+
     const loginFailures = Object.keys(failures).length > 0 ? failures : undefined;
     return { ...viewMember(member, health, leader), disk, webhookError, loginFailures, returnedMembers };
   });
@@ -93,9 +95,11 @@ export const memberRoutes = [
         // Check first that the member can be removed. If it stays, it needs its keys: a cluster's only member would lose every
         // machine without them.
         await consensus.checkRemoval(member);
+
         // Revoke before the removal, after which this member may no longer lead.
         resultOf(await leader.propose({ kind: "revoke-member", member }));
       }
+
       await consensus.remove(member);
       return {};
     },
@@ -116,6 +120,7 @@ export const memberRoutes = [
         ...(graceMs === undefined ? {} : { graceMs }),
         ...(failoverDelayMs === undefined ? {} : { failoverDelayMs }),
       };
+
       await leading.requests.setLease(chosen, key);
       return leading.leader.view.state.lease;
     },
@@ -151,6 +156,7 @@ async function* backup({ leader, consensus }: Leading): AsyncGenerator<Buffer> {
 async function restoreOf(leading: Leading, role: Role): Promise<RestoreAnswer> {
   const { restored } = leading.leader.view.state;
   if (!restored) return { from: null, savedAt: 0, machines: [] };
+
   const { from, savedAt } = restored;
   const machines = Object.entries(restored.machines).map((one) => restoredMachine(leading, role, ...one));
   return { from, savedAt, machines: await Promise.all(machines) };
@@ -171,6 +177,7 @@ async function restoredMachine(
   const known = { ...machineRefOf({ leader }, id), standing, found, problem: null };
   if (standing !== "waiting" || !record) return { ...known, obeys: standing === "adopted" ? cluster : null };
   if (!includes(role, "operate")) return { ...known, obeys: null };
+
   try {
     const { obeys, units } = await machineRequests.findTraces(record);
     return {

@@ -44,6 +44,7 @@ export function createMetrics(metered: Metered): Metrics {
   let processMetrics: Promise<void> | undefined;
   observeMember(registry, metered);
   observeCluster(registry, metered);
+
   const setHealth = createHealthMetrics(registry);
   const registers = [registry];
   const releases = new Counter({
@@ -52,43 +53,51 @@ export function createMetrics(metered: Metered): Metrics {
     labelNames: ["proof"] as const,
     registers,
   });
+
   // Prometheus detects an increase only in a series that already exists.
   for (const { shape } of proofSchema.options) releases.inc({ proof: shape.kind.value }, 0);
   metered.replica.onChange((changes) => {
     if (changes === "all" || !metered.leading()) return;
     for (const proof of changes.proofs) releases.inc({ proof });
   });
+
   const renewals = new Counter({
     name: "flotilla_lease_renewals_total",
     help: "Lease renewals, by result.",
     labelNames: ["result"] as const,
     registers,
   });
+
   for (const result of ["accepted", "failed"]) renewals.inc({ result }, 0);
+
   const renewalSeconds = new Histogram({
     name: "flotilla_lease_renewal_seconds",
     help: "Round-trip time of lease renewals.",
     buckets: [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1],
     registers,
   });
+
   const requests = new Counter({
     name: "flotilla_api_requests_total",
     help: "API requests, by method, route and status.",
     labelNames: ["method", "route", "status"] as const,
     registers,
   });
+
   const requestSeconds = new Histogram({
     name: "flotilla_api_request_seconds",
     help: "Duration of API requests, including long polls and streams.",
     buckets: [0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 30],
     registers,
   });
+
   const queries = new Counter({
     name: "flotilla_dns_answers_total",
     help: "DNS responses, by rcode: 0 NOERROR, 2 SERVFAIL, 3 NXDOMAIN, 5 REFUSED.",
     labelNames: ["rcode"] as const,
     registers,
   });
+
   return {
     dnsAnswered: (rcode) => queries.inc({ rcode: String(rcode) }),
     renewed: (isAccepted, ms) => {
@@ -131,22 +140,27 @@ function observeMember(registry: Registry, { consensus }: Metered): void {
         this.set(value());
       },
     });
+
   const { status } = consensus;
   gauge("flotilla_raft_leader", "1 if this member is the leader.", () => Number(status().role === "leader"));
+
   gauge("flotilla_raft_has_leader", "1 if this member knows of a leader.", () =>
     Number(status().leader !== undefined),
   );
+
   gauge("flotilla_raft_term", "Current Raft term.", () => status().term);
   gauge(
     "flotilla_raft_commit_index",
     "Index of the latest log entry known to be committed.",
     () => status().commit,
   );
+
   gauge(
     "flotilla_raft_applied_index",
     "Index of the latest log entry applied by this member.",
     () => status().applied,
   );
+
   gauge("flotilla_members", "Members, including learners.", () => consensus.members().length);
 }
 
@@ -162,17 +176,21 @@ function observeCluster(registry: Registry, { leading }: Metered): void {
         this.reset();
         const now = leading();
         if (!now) return;
+
         const counts = new Map(values.map((value) => [value, 0]));
         for (const one of count(now)) {
           const value = values.includes(one) ? one : "other";
           counts.set(value, (counts.get(value) ?? 0) + 1);
         }
+
         for (const [value, total] of counts) this.set({ [label]: value }, total);
       },
     });
+
   gauge("flotilla_machines", "Machines, by status.", "status", statuses, ({ leader }) =>
     [...leader.view.state.machines.values()].map((machine) => viewMachine(leader, machine, null).status),
   );
+
   gauge(
     "flotilla_units_health",
     "Units that have a HealthCheck= or keep failing, by health.",
@@ -181,9 +199,11 @@ function observeCluster(registry: Registry, { leading }: Metered): void {
     ({ leader }) =>
       [...leader.view.state.placements.keys()].flatMap((name) => healthOf(leader, name)?.status ?? []),
   );
+
   gauge("flotilla_units_desired", "Units, by desired state.", "desired", desires, ({ leader }) =>
     [...leader.view.state.units.values()].map(({ desired }) => desired),
   );
+
   gauge(
     "flotilla_units_active",
     "Units on machines, by systemd active state; unknown if the machine is unreachable.",
@@ -194,6 +214,7 @@ function observeCluster(registry: Registry, { leading }: Metered): void {
         (name) => cachedUnitView(leader, name)?.observed.map(({ active }) => active) ?? [],
       ),
   );
+
   const ofBackups = (name: string, help: string, read: (backup: Backup) => number | undefined) =>
     new Gauge({
       name,
@@ -208,16 +229,19 @@ function observeCluster(registry: Registry, { leading }: Metered): void {
         }
       },
     });
+
   ofBackups(
     "flotilla_backup_timestamp_seconds",
     "Start time of a unit's last successful backup, in seconds since the epoch.",
     ({ at }) => (at === null ? undefined : at / 1000),
   );
+
   ofBackups(
     "flotilla_backup_verified_timestamp_seconds",
     "Time of the last successful verification of a unit's backup, in seconds since the epoch.",
     ({ verification }) => (verification?.good ? verification.good.at / 1000 : undefined),
   );
+
   ofBackups(
     "flotilla_backup_verification_failed",
     "1 if the last verification of a unit's backup failed, otherwise 0.",
@@ -231,6 +255,7 @@ type Count = (leading: Leading) => readonly string[];
 export function createHealthMetrics(registry: Registry): (cluster: ClusterView | undefined) => void {
   const gauge = (name: string, help: string, ...labelNames: string[]) =>
     new Gauge({ name, help, labelNames, registers: [registry] });
+
   const gauges = {
     total: gauge("flotilla_problems", "Current problems, by severity.", "severity"),
     each: gauge("flotilla_problem", "1 for each current problem.", "kind", "severity", "subject"),
@@ -256,28 +281,34 @@ export function createHealthMetrics(registry: Registry): (cluster: ClusterView |
       "member",
     ),
   };
+
   return (cluster) => {
     for (const metric of Object.values(gauges)) metric.reset();
     if (!cluster) return;
+
     for (const severity of severities) gauges.total.set({ severity }, 0);
     for (const problem of findProblems(cluster)) {
       const { kind, severity } = problem;
       gauges.total.inc({ severity });
       gauges.each.set({ kind, severity, subject: subjectOf(problem) }, 1);
     }
+
     for (const { template, healthy, desired } of countReplicas(cluster.units).values()) {
       gauges.healthy.set({ template }, healthy);
       gauges.desired.set({ template }, desired);
     }
+
     for (const { name: unit, replication } of cluster.units) {
       if (replication) gauges.role.set({ unit, role: replication.role }, 1);
       if (replication?.lagBytes !== undefined) gauges.lag.set({ unit }, replication.lagBytes);
     }
+
     for (const { pool, ...machine } of cluster.machines) {
       if (!pool || !("sizeBytes" in pool)) continue;
       gauges.poolSize.set({ machine: callMachine(machine) }, pool.sizeBytes);
       gauges.poolFree.set({ machine: callMachine(machine) }, pool.freeBytes);
     }
+
     for (const { id: member, disk } of cluster.members) {
       if (!disk) continue;
       gauges.free.set({ member }, disk.freeBytes);

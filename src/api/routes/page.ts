@@ -50,13 +50,14 @@ function pageRoute(path: string, file: keyof PageFiles, summary: string, page: P
     "Cache-Control": "no-cache",
     ETag: tag,
   };
+
   return route(`GET ${path}`, "read", {
     summary,
     isLocal: true,
     isOpen: true,
     answer: "html",
     handle: ({ request }) => {
-      if (!page)
+      if (!page) {
         throw new FlotillaError(
           "not-found",
           "the web UI is not available because this member runs from source",
@@ -64,6 +65,8 @@ function pageRoute(path: string, file: keyof PageFiles, summary: string, page: P
             hint: "build it with npx just build",
           },
         );
+      }
+
       return request.headers["if-none-match"] === tag
         ? new Reply(304, "", headers)
         : new Reply(200, text, headers);

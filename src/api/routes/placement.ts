@@ -60,6 +60,7 @@ export const placementRoutes = [
           since: new Date(since).toISOString(),
         }),
       );
+
       return { ...revisionOf(leading), placements: placements.sort((a, b) => (a.unit < b.unit ? -1 : 1)) };
     },
   }),
@@ -74,8 +75,10 @@ export const placementRoutes = [
     answer: historyAnswer,
     handle: async ({ leading, path: { name } }) => {
       const { state, catalog } = leading.leader.view;
-      if (!state.units.has(name) && !state.placements.has(name))
+      if (!state.units.has(name) && !state.placements.has(name)) {
         throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+      }
+
       const isGlobal = catalog.get(name)?.fleet.isGlobal ?? false;
       return { ...revisionOf(leading), unit: name, isGlobal, stays: viewHistory(state, name) };
     },
@@ -88,14 +91,17 @@ function groupsOf({ leader }: Leading) {
   return [...state.units.keys()].sort().flatMap((name) => {
     const unit = catalog.get(name);
     if (seen.has(name) || unit === undefined || unit.isTemplate || unit.fleet.isGlobal) return [];
+
     const units = [...catalog.group(name)].sort();
     for (const each of units) seen.add(each);
+
     const home = units.flatMap((each) => state.placements.get(each)?.machine ?? [])[0];
     const reasons = new Map(
       units
         .flatMap((each) => leader.placer.refusals(each))
         .map((each) => [JSON.stringify(each), { ...each }]),
     );
+
     return {
       units,
       machine: home === undefined ? null : machineRefOf({ leader }, home),

@@ -27,6 +27,7 @@ export const tokenRoutes = [
     answer: revisionAnswer,
     handle: async ({ leading, body: { expires, ...token }, key }) => {
       const dropped = tokensToDrop(leading.leader.view.state.tokens, systemClock.wall());
+
       // A refusal only means that a concurrent request has revoked the token.
       await Promise.all(dropped.map((name) => leading.leader.propose({ kind: "revoke-token", name })));
       const expiresAt = expires === null ? null : Date.parse(expires);

@@ -40,14 +40,17 @@ export async function verifyGiven(
   units: SubmitRequest["units"],
 ): Promise<readonly FileWarning[]> {
   if (units.length > UNITS_MAX) return [];
+
   const files = units.flatMap(({ name, text, files }) => filesToVerify(name, text, files));
-  for (const machine of view.state.machines.keys())
+  for (const machine of view.state.machines.keys()) {
     try {
       const fileWarnings = await controllers.get(machine)?.link?.verifyUnits(files);
       if (fileWarnings) return fileWarnings.filter(({ isFatal }) => !isFatal);
     } catch {
       // The next machine may be able to check them.
     }
+  }
+
   return [];
 }
 
@@ -56,8 +59,10 @@ export async function verifyInParts(
   ...[leader, units]: Parameters<typeof verifyGiven>
 ): Promise<readonly FileWarning[]> {
   const fileWarnings: FileWarning[] = [];
-  for (let start = 0; start < units.length; start += UNITS_MAX)
+  for (let start = 0; start < units.length; start += UNITS_MAX) {
     fileWarnings.push(...(await verifyGiven(leader, units.slice(start, start + UNITS_MAX))));
+  }
+
   return fileWarnings;
 }
 
@@ -86,15 +91,18 @@ export const unitRoutes = [
       const { leading, query } = call;
       const { leader } = leading;
       const { names, text, after, wait } = query;
+
       if (after !== undefined) {
         // Not AbortSignal.timeout(): inside any(), Node 20 may collect it as garbage, and the poll would never end.
         const late = new AbortController();
         const timer = setTimeout(() => late.abort(), (wait ?? maxWaitSeconds) * 1000);
         const limit = AbortSignal.any([call.signal, late.signal]);
         await leader.watchers.changed(names ?? [], after, limit).finally(() => clearTimeout(timer));
+
         // The wait also ends when leadership is lost, so check again.
         await confirmed(leading);
       }
+
       const form = text ? (call.isAnybody ? withPublicText : withText) : undefined;
       return jsonText(
         await inTurns<string | Buffer>(names ? unitsText(leader, names, form) : writeUnits(leader, form)),
@@ -111,6 +119,7 @@ export const unitRoutes = [
         replace: body.replace ?? false,
         acceptsDataLoss: body.acceptDataLoss,
       };
+
       const fileWarnings = verifyGiven(leading.leader, body.units);
       const units = await leading.requests.submit(body.units, how, key);
       return { ...revisionOf(leading), units: withFileWarnings(units, await fileWarnings) };
@@ -145,17 +154,22 @@ export const unitRoutes = [
       const { requests, leader } = leading;
       const { prefer } = request.headers;
       const attempt = { signal, waitMs: prefer === "respond-async" ? PROGRESS_MS : undefined };
+
       const moved = await (prefer === "cancel"
         ? requests.cancelMove(key)
         : requests.attemptMove({ unit: name, to: machine, acceptsDataLoss: acceptDataLoss }, key, attempt));
-      if (!moved)
+      if (!moved) {
         return json(202, { step: leader.plannedMoves.stepOf(name) ?? "preparing the target machine" });
+      }
+
       const { to, units, failing } = moved;
+
       // A repeated request is answered after the units have left, so the source comes from the history.
       const left = units.flatMap((unit) => {
         const from = leading.leader.view.state.stays.get(unit)?.findLast((entry) => entry.machine !== to);
         return from ? directoriesLeft(leading, [unit], from.machine) : [];
       });
+
       return {
         ...revisionOf(leading),
         machine: machineRefOf(leading, to),

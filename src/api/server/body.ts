@@ -9,6 +9,7 @@ import { decodeText } from "../../util/text-file.ts";
 
 /** Longest request body, in bytes: enough for a thousand ordinary unit files. */
 export const BODY_BYTES_MAX = 32 * 1024 * 1024;
+
 /** Enough for the largest submission: 1,000 units with 64 files each. */
 const VALUES_MAX = 300_000;
 const FAULTS_MAX = 20;
@@ -17,16 +18,21 @@ const noBody = Buffer.alloc(0);
 
 export async function readBody(request: IncomingMessage, bytesMax: number): Promise<Buffer> {
   const { headers } = request;
+
   // A request without these headers has no body. Waiting for one costs more than a short read does.
   if (headers["content-length"] === undefined && headers["transfer-encoding"] === undefined) return noBody;
+
   const chunks: Buffer[] = [];
   let length = 0;
   for await (const chunk of request) {
     length += chunk.length;
-    if (length > bytesMax)
+    if (length > bytesMax) {
       throw new FlotillaError("body-too-long", `the request body exceeds the limit of ${bytesMax} bytes`);
+    }
+
     chunks.push(chunk);
   }
+
   if (headers["content-type"] === "application/octet-stream") expectManyBuffers();
   return Buffer.concat(chunks);
 }
@@ -38,16 +44,19 @@ export function countValues(json: Buffer): number {
   let count = 1;
   for (let at = 0; at < json.length && count <= VALUES_MAX; at++) {
     const byte = json[at];
-    if (byte === COMMA || byte === BRACKET || byte === BRACE) count++;
-    else if (byte === QUOTE)
+    if (byte === COMMA || byte === BRACKET || byte === BRACE) {
+      count++;
+    } else if (byte === QUOTE) {
       while (++at < json.length && json[at] !== QUOTE) if (json[at] === BACKSLASH) at++;
+    }
   }
+
   return count;
 }
 
 /** Throws "body-too-long", or "body-malformed" with the given message. */
 export function parseJson(body: Buffer, message = "the request body is not valid JSON"): unknown {
-  if (countValues(body) > VALUES_MAX)
+  if (countValues(body) > VALUES_MAX) {
     throw new FlotillaError(
       "body-too-long",
       `the request body exceeds the limit of ${VALUES_MAX} JSON values`,
@@ -55,6 +64,8 @@ export function parseJson(body: Buffer, message = "the request body is not valid
         hint: "divide it into several requests",
       },
     );
+  }
+
   try {
     // JSON accepts any line endings, and converting millions of them would take seconds.
     return JSON.parse(decodeText(body, "the request").replace(/^\uFEFF/, ""));
@@ -67,6 +78,7 @@ export function parseJson(body: Buffer, message = "the request body is not valid
 export function validate<Schema extends z.ZodType>(schema: Schema, body: unknown): z.output<Schema> {
   const result = schema._zod.run({ value: body, issues: [] }, { async: false }) as z.core.ParsePayload;
   if (result.issues.length === 0) return result.value as z.output<Schema>;
+
   const issues = result.issues.slice(0, FAULTS_MAX);
   throw new z.ZodRealError(issues.map((issue) => z.core.util.finalizeIssue(issue, undefined, z.config())));
 }

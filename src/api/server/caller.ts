@@ -50,6 +50,7 @@ export function callerOf(
     const { name, role } = tokenOf(headers.authorization, tokens, nowMs);
     return { name: `token ${name}`, role, isCounted: isCounted && entrance !== "socket" };
   }
+
   switch (entrance) {
     case "socket":
       return { name: "the local socket client", role: "admin", isCounted: false };
@@ -72,6 +73,7 @@ export function callerOf(
 /** Stops DNS rebinding: the scripts of a web page could read the API if the page's host name led to 127.0.0.1. */
 function expectLocalName(host: string | undefined): void {
   if (/^(localhost|127(\.\d+){3}|\[::1\])(:\d+)?$/i.test(host ?? "")) return;
+
   throw unauthenticated(
     "unauthenticated",
     `the Host header is ${host ?? "missing"}, but must be localhost or 127.0.0.1`,
@@ -82,6 +84,7 @@ function expectLocalName(host: string | undefined): void {
 function secretOf(header: string): string | undefined {
   const [, scheme, value = ""] = /^(Bearer|Basic) +(\S+)$/i.exec(header) ?? [];
   if (scheme?.toLowerCase() !== "basic") return scheme && value;
+
   return Buffer.from(value, "base64")
     .toString("utf8")
     .replace(/^[^:]*:/, "");
@@ -89,15 +92,20 @@ function secretOf(header: string): string | undefined {
 
 function tokenOf(header: string, tokens: Iterable<TokenRecord>, nowMs: number): TokenRecord {
   const secret = secretOf(header);
-  if (secret === undefined)
+  if (secret === undefined) {
     throw unauthenticated("token-unknown", "the Authorization header must have the form `Bearer SECRET`");
+  }
+
   const hash = createHash("sha256").update(secret).digest();
+
   // Compares every token in constant time, so that the duration reveals nothing about any of them.
   let found: TokenRecord | undefined;
   for (const token of tokens) if (timingSafeEqual(hash, Buffer.from(token.sha256, "hex"))) found = token;
   if (!found) throw unauthenticated("token-unknown", "no such token");
-  if (found.expiresAt !== null && found.expiresAt <= nowMs)
+  if (found.expiresAt !== null && found.expiresAt <= nowMs) {
     throw unauthenticated("token-expired", `token ${found.name} has expired`);
+  }
+
   return found;
 }
 
@@ -112,6 +120,7 @@ export const forwardedRoleOf = ({ role, isAnybody }: Caller): string => (isAnybo
 /** Throws "forbidden". */
 export function expectRole(caller: Caller, wanted: Role): void {
   if (includes(caller.role, wanted)) return;
+
   throw new FlotillaError(
     "forbidden",
     `permission denied: ${caller.name} has role ${caller.role}; role ${wanted} is required`,
@@ -134,11 +143,14 @@ export function createRate(clock: Pick<Clock, "now">, perSecond: number): Rate {
     const allowed = Math.min(full, left + ((nowMs - atMs) / 1000) * perSecond);
     buckets.delete(client); // A map keeps the order of insertion: the last is the newest.
     buckets.set(client, { left: allowed < 1 ? allowed : allowed - 1, atMs: nowMs });
+
     for (const longestSilent of buckets.keys()) {
       if (buckets.size <= CLIENTS_MAX) break;
       buckets.delete(longestSilent);
     }
+
     if (allowed >= 1) return;
+
     const seconds = Math.ceil((1 - allowed) / perSecond);
     throw new Refusal(
       "rate-limited",

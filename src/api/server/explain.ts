@@ -77,10 +77,14 @@ export interface Explained {
 
 /** Explains a thrown error. Where the message has the id of a machine, the name is added. */
 export function explain(error: unknown, machines: ClusterState["machines"]): Explained {
-  if (error instanceof z.ZodError)
+  if (error instanceof z.ZodError) {
     return plain(400, { code: "request-invalid", message: faultsIn(error).join("; ") });
-  if (!(error instanceof FlotillaError))
+  }
+
+  if (!(error instanceof FlotillaError)) {
     return plain(500, { code: "internal", message: describeError(error) });
+  }
+
   const { code, message, hint, at } = error;
   const cause = error.cause === undefined ? "" : `: ${describeError(error.cause)}`;
   return {

@@ -71,12 +71,14 @@ export function forwardRequest(forwarding: Forwarding): Promise<boolean> {
       path: url,
       headers: { ...headers, [forwardedHeader]: role },
     });
+
     onward.on("response", (answer) => {
       response.writeHead(answer.statusCode ?? 502, answer.headers);
       answer.pipe(response);
       answer.on("error", () => response.destroy());
       resolve(true);
     });
+
     onward.on("error", () => resolve(response.headersSent));
     response.on("close", () => onward.destroy());
     onward.end(body);
@@ -92,11 +94,13 @@ export function streamMember(
   return new Promise((resolve, reject) => {
     const request = https.get({ ...to, ...credentials, agent, signal, path });
     request.on("error", reject);
+
     request.on("response", (response) => {
       if (response.statusCode !== 200) {
         response.resume();
         return reject(refusedBy(to.host, path, response));
       }
+
       response.setEncoding("utf8").on("data", write).on("end", resolve).on("error", reject);
     });
   });
@@ -111,10 +115,12 @@ function ask(call: MemberCall & { readonly path: string }, signal: AbortSignal):
   const { to, credentials, agent, path } = call;
   return new Promise((resolve, reject) => {
     const request = https.get({ ...to, ...credentials, agent, signal, path });
+
     // A kept connection may belong to an earlier boot of that member.
     request.on("error", (error: NodeJS.ErrnoException) =>
       request.reusedSocket && error.code === "ECONNRESET" ? resolve(ask(call, signal)) : reject(error),
     );
+
     request.on("response", (response) => {
       if (response.statusCode === 200) text(response).then(JSON.parse).then(resolve).catch(reject);
       else response.resume().on("end", () => reject(refusedBy(to.host, path, response)));

@@ -47,12 +47,14 @@ export async function sendReply(response: ServerResponse, { status, body, header
     sendWhole(response, body);
     return;
   }
+
   // The status is sent with the first chunk: until then an error can still change it.
   for await (const chunk of body) {
     if (response.destroyed) return;
     if (!response.headersSent) response.writeHead(status, headers);
     if (!response.write(chunk)) await drained(response);
   }
+
   if (!response.headersSent) response.writeHead(status, headers);
   response.end();
 }
@@ -64,14 +66,17 @@ function drained(response: ServerResponse): Promise<void> {
       response.off("drain", end).off("close", end);
       resolve();
     };
+
     response.on("drain", end).on("close", end);
   });
 }
 
 /** A client that reads nothing of its answer for this time is disconnected, in milliseconds. */
 const STALL_MS = 10_000;
+
 /** Most bytes of answers that may wait for their clients. Beyond that, the answer that has waited longest is given up. */
 const UNSENT_MAX = 64 * 2 ** 20;
+
 /** Longest answer that fits into the kernel's buffers, and so does not wait, in bytes. */
 const SHORT_MAX = 64 * 1024;
 
@@ -86,12 +91,14 @@ export function sendWhole(response: ServerResponse, body: string | Buffer): void
     waiting.set(response, bytes);
     total += bytes;
     response.once("close", () => forget(response));
+
     for (const longest of waiting.keys()) {
       if (total <= UNSENT_MAX || longest === response) break;
       forget(longest);
       longest.destroy();
     }
   }
+
   response.end(body);
 }
 
@@ -214,6 +221,7 @@ export function createRouter(routes: readonly Route[]) {
     const pattern = route.path.split("/");
     byLength.set(pattern.length, [...(byLength.get(pattern.length) ?? []), { route, pattern }]);
   }
+
   return (method: string, path: string): Found => {
     const parts = path.split("/");
     const methods: Method[] = [];
@@ -222,6 +230,7 @@ export function createRouter(routes: readonly Route[]) {
       if (route.method === method) return { kind: "route", route, captured: capture(pattern, parts) };
       methods.push(route.method);
     }
+
     return methods.length > 0 ? { kind: "other-methods", methods } : { kind: "nothing" };
   };
 }
@@ -229,10 +238,12 @@ export function createRouter(routes: readonly Route[]) {
 function capture(pattern: readonly string[], parts: readonly string[]): Record<string, string> {
   const captured: Record<string, string> = {};
   try {
-    for (const [at, wanted] of pattern.entries())
+    for (const [at, wanted] of pattern.entries()) {
       if (wanted.startsWith(":")) captured[wanted.slice(1)] = decodeURIComponent(parts[at] ?? "");
+    }
   } catch (cause) {
     throw new FlotillaError("path-malformed", "the path is not valid percent-encoded UTF-8", { cause });
   }
+
   return captured;
 }

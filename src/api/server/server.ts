@@ -42,10 +42,11 @@ export function createKeyRing() {
       const { key } = given;
       const hash = createHash("sha256").update(`${given.method} ${given.url}\n`).update(given.body);
       const keyAndHash = `${key} ${hash.digest("hex").slice(0, 32)}`;
+
       // One change may have several answers, such as "KEY HASH/orphans".
       const isOther = (other: string) => !other.startsWith(keyAndHash) && other.startsWith(`${key} `);
       const first = underWay.get(key);
-      if ((first !== undefined && first !== keyAndHash) || [...answers.keys()].some(isOther))
+      if ((first !== undefined && first !== keyAndHash) || [...answers.keys()].some(isOther)) {
         throw new FlotillaError(
           "key-reused",
           "this Idempotency-Key was already used for a different request",
@@ -53,6 +54,8 @@ export function createKeyRing() {
             hint: "use a new UUID for every change, and reuse it only to retry that change",
           },
         );
+      }
+
       underWay.set(key, keyAndHash);
       try {
         return await run(keyAndHash);
@@ -65,8 +68,10 @@ export function createKeyRing() {
 
 /** How often open requests are checked for whether their callers still have access, in milliseconds. */
 const RECHECK_MS = 10_000;
+
 /** How long a request waits for a leader before it is refused, in milliseconds. */
 const LEADER_WAIT_MS = 3_000;
+
 /** The idle time before TCP probes the client of a change, in milliseconds. Node gives up after ten probes, one per second. */
 const KEEPALIVE_MS = 5_000;
 
@@ -100,8 +105,10 @@ export interface ApiMember {
 const errorReply: Dialect["reply"] = ({ status, error, headers }) => json(status, { error }, headers);
 
 function replyToError(member: ApiMember, error: unknown, dialect: Dialect | undefined): Reply {
-  if (!(error instanceof FlotillaError) && !(error instanceof z.ZodError))
+  if (!(error instanceof FlotillaError) && !(error instanceof z.ZodError)) {
     member.log("error", `API: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+  }
+
   return (dialect?.reply ?? errorReply)(explain(error, member.changes().machines));
 }
 
@@ -115,8 +122,10 @@ export function createRequestHandler(
   const findStale = createRouter(staleRoutes);
   const keys = createKeyRing();
   const openRequests = monitorAccess();
+
   /** The route under which an answer is counted: there are few routes, whatever clients send. */
   const counted = new WeakMap<ServerResponse, Route>();
+
   /** Undefined: the leader has answered, or the client has disconnected. */
   const answer = async (
     request: IncomingMessage,
@@ -127,27 +136,38 @@ export function createRequestHandler(
     const isStale = url.searchParams.get("stale") === "1";
     const found = (isStale ? findStale : find)(request.method ?? "GET", url.pathname);
     const caller = (isOpen(found) ? anonymousCaller : admit)(member, request, entrance);
+
     if (isStale && found.kind !== "route") throw staleUnsupported();
+
     const { route, captured } = expectRoute(found, request, url);
     counted.set(response, route);
     expectAccess(caller, route);
+
     // Read the body before forwarding, so that the request can be sent again to the next leader, which knows it by its key.
     const raw = await readBody(request, route.method === "GET" ? 0 : BODY_BYTES_MAX);
     if (route.isKeyless) request.headers["idempotency-key"] ??= crypto.randomUUID();
     if (route.method !== "GET" && !(await isStillConnected(request))) return undefined;
+
     let leading = member.leading();
     if (route.isLocal !== true && !leading) {
       if (await member.forward(request, raw, response, forwardedRoleOf(caller))) return undefined;
+
       // The client has disconnected. If the request were sent again, nothing would cancel it.
       if (response.destroyed) return undefined;
+
       await member.untilLeader(LEADER_WAIT_MS);
       if (response.destroyed) return undefined;
+
       leading = member.leading();
-      if (!leading && (await member.forward(request, raw, response, forwardedRoleOf(caller))))
+      if (!leading && (await member.forward(request, raw, response, forwardedRoleOf(caller)))) {
         return undefined;
+      }
+
       if (!leading) throw noLeader(member);
     }
+
     if (leading && route.method === "GET" && !route.isLocal && !route.isUnconfirmed) await confirmed(leading);
+
     const call = {
       leading: leading as Leading,
       path: captured,
@@ -162,16 +182,21 @@ export function createRequestHandler(
       role: caller.role,
       isAnybody: caller.isAnybody === true,
     };
+
     const recheck = () =>
       expectRole(callerOf(request, entrance, member.tokens(), member.clock.wall()), route.role);
+
     if (!route.isOpen) openRequests.set(response, recheck);
     const given = { key: keyOf(route, request), method: route.method, url: request.url ?? "", body: raw };
     const run = (key: string): Promise<unknown> => handle(route, { ...call, key }, response);
+
     const change = (key: string): Promise<unknown> =>
       leading ? serveChange({ ...call, key }, goneSignal(response), () => run(key)) : run(key);
+
     const result = given.key === "" ? await run("") : await keys.use(given, member.changes().answers, change);
     return result instanceof Reply ? result : json(200, result);
   };
+
   const serve = async (
     request: IncomingMessage,
     response: ServerResponse,
@@ -179,12 +204,14 @@ export function createRequestHandler(
   ): Promise<void> => {
     const dialect = dialectOf(request.url ?? "");
     response.setHeader("Server", dialect?.server ?? `flotillad/${version}`);
+
     const beganMs = member.clock.now();
     response.once("close", () => {
       openRequests.delete(response);
       const { method, path } = counted.get(response) ?? { method: "other", path: "none" };
       member.answered(method, path, response.statusCode, member.clock.now() - beganMs);
     });
+
     try {
       const reply = await answer(request, response, entrance);
       if (reply) await sendReply(response, reply);
@@ -194,6 +221,7 @@ export function createRequestHandler(
       else await sendReply(response, reply);
     }
   };
+
   return (request: IncomingMessage, response: ServerResponse, entrance: Entrance): void =>
     void serve(request, response, entrance);
 }
@@ -233,13 +261,15 @@ async function handle(
 function monitorAccess(): Map<ServerResponse, () => void> {
   const openRequests = new Map<ServerResponse, () => void>();
   setInterval(() => {
-    for (const [response, recheck] of openRequests)
+    for (const [response, recheck] of openRequests) {
       try {
         recheck();
       } catch {
         response.destroy();
       }
+    }
   }, RECHECK_MS).unref();
+
   return openRequests;
 }
 
@@ -261,9 +291,11 @@ function admit(
 
 function expectAccess(caller: Caller, { role, method }: Route): void {
   expectRole(caller, role);
+
   // Even a check that changes nothing would reveal whether a guess at a hidden value is right.
-  if (caller.isAnybody && method !== "GET")
+  if (caller.isAnybody && method !== "GET") {
     throw new FlotillaError("forbidden", "permission denied: a token or a certificate is required");
+  }
 }
 
 const isOpen = (found: Found): boolean => found.kind === "route" && found.route.isOpen === true;
@@ -287,10 +319,12 @@ function urlOf({ url = "/" }: IncomingMessage): URL {
 
 function expectRoute(found: Found, { method }: IncomingMessage, { pathname }: URL) {
   if (found.kind === "route") return found;
-  if (found.kind === "nothing")
+  if (found.kind === "nothing") {
     throw new FlotillaError("not-found", `no such resource: ${method} ${pathname}`, {
       hint: "GET /v1/docs lists all resources",
     });
+  }
+
   const methods = found.methods.join(", ").replace(/, ([A-Z]+)$/, " and $1");
   throw new FlotillaError("method-not-allowed", `only ${methods} supported against this resource`);
 }
@@ -302,12 +336,15 @@ const staleUnsupported = () =>
 
 function noLeader({ certificateEndsMs, clock }: ApiMember): FlotillaError {
   const endsMs = certificateEndsMs?.() ?? null;
+
   // There may well be a leader, which refuses new connections from this member. A rescue would be the wrong advice.
-  if (endsMs !== null && endsMs <= clock.wall())
+  if (endsMs !== null && endsMs <= clock.wall()) {
     return new FlotillaError(
       "no-leader",
       `cannot reach a leader: ${expiryWarning("the certificate of this member", endsMs, clock.wall())}`,
     );
+  }
+
   return new FlotillaError("no-leader", "the cluster has no leader", {
     hint: "this member may only be cut off from the others, so ask them too. Quorum requires a majority of the members to be up and connected; run systemctl status flotillad on each member. Until then, a machine that has rebooted starts nothing. If the majority is lost, for good or for longer than you can wait, make sure that those machines are off, delete them from cluster.toml, and run: flotillactl bootstrap cluster.toml --rescue; they can rejoin later",
   });
@@ -320,6 +357,7 @@ function noLeader({ certificateEndsMs, clock }: ApiMember): FlotillaError {
 function goneSignal(response: ServerResponse): AbortSignal {
   const over = new AbortController();
   if (response.destroyed) over.abort();
+
   response.on("close", () => {
     if (!response.writableFinished) over.abort();
   });
@@ -329,6 +367,7 @@ function goneSignal(response: ServerResponse): AbortSignal {
 /** Whether the client of a change is still there. From now on, its connection also closes if its host stops responding. */
 async function isStillConnected({ socket }: IncomingMessage): Promise<boolean> {
   socket.setKeepAlive(true, KEEPALIVE_MS);
+
   // After a stall of this member, the end of an abandoned connection is read one turn of the event loop after its request.
   for (let turn = 0; turn < 2; turn++) await new Promise(setImmediate);
   return !socket.readableEnded && !socket.destroyed;
@@ -336,8 +375,10 @@ async function isStillConnected({ socket }: IncomingMessage): Promise<boolean> {
 
 function keyOf({ method }: Route, { headers }: IncomingMessage): string {
   if (method === "GET") return "";
+
   const key = idempotencyKey.safeParse(headers["idempotency-key"]);
   if (key.success) return key.data;
+
   throw new FlotillaError(
     "key-missing",
     "a request that changes state requires an Idempotency-Key header with a UUID",

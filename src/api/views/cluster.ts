@@ -12,11 +12,13 @@ export function* viewCluster(leading: Leading): InPieces<ClusterView> {
   const { leader, consensus } = leading;
   const members = viewMembers(leading);
   const units: UnitView[] = [];
+
   for (const name of unitNames(leader)) {
     const unit = cachedUnitView(leader, name);
     if (unit) units.push(unit);
     yield;
   }
+
   const machines = [...leader.view.state.machines.values()].map(machineViewer(leading));
   return { leader: consensus.id, members, machines, units, volumes: viewVolumes(leader) };
 }

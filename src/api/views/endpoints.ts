@@ -17,11 +17,13 @@ export function endpointsOf(view: View, name: string): string[] | undefined {
 export function serviceEndpoints({ catalog, state }: View, name: string, machineId: string): string[] {
   const unit = catalog.get(name);
   if (!unit) return [];
+
   // Replicas run outside the group, which has the virtual addresses.
   const virtual = [name, ...unit.requires].flatMap((one) => catalog.get(one)?.flotilla.addresses ?? []);
   const machine = state.machines.get(machineId);
   const hosts = virtual.length > 0 || !machine ? virtual.map(({ ip }) => ip) : [machine.address];
   const ports = unit.flotilla.ports.filter(({ port }) => port !== privatePortOf(unit));
+
   return [
     ...unit.flotilla.routes.map(urlOf),
     ...ports.flatMap((port) => hosts.map((host) => formatEndpoint(boundAddressOf(unit, port) ?? host, port))),

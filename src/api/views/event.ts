@@ -46,6 +46,7 @@ type Context = Pick<ClusterState, "machines" | "stays">;
 /** The stored fields that clients need, so that none has to read the message. */
 function fieldsOf({ machines, stays }: Context, event: ClusterEvent): Partial<EventView> {
   if ("message" in event) return {};
+
   switch (event.kind) {
     case "suspect": {
       const reason = nameMachines(event.reason.replace(`${event.machine}: `, ""), machines);
@@ -78,6 +79,7 @@ export function viewEvent(state: Context, stored: ClusterEvent, id: EventId | un
   const machine = machines.get(event.machine ?? "");
   const machineName = machine && givenName(machine);
   const text = nameMachines(event.message, machines);
+
   return {
     ...(id === undefined ? {} : { id: formatId(id) }),
     ...event,

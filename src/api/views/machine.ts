@@ -75,15 +75,19 @@ export function viewMachine(
   const { id } = machine;
   const controller = controllers.get(id);
   const obstacle = machine.isDrainedForRemoval ? removalObstacle(view, id) : undefined;
+
   // The current problem says more than the reason for which the machine was first suspected.
   const problem = controller?.problem ?? machine.statusReason ?? obstacle ?? null;
   const drain = machine.isWitness ? undefined : drains.progress(id);
+
   // Without an obstacle, units that cannot move are about to be evicted, and do not hold up the removal.
   const isEvicting = machine.isDrainedForRemoval && obstacle === undefined;
   const late = controller?.lease.lateRenewal();
+
   const needlessFence = findNeedlessFence(view.state, id, situation().wallMs, (at) =>
     wasAnyMachineShort(view.state, at),
   );
+
   const reachers = reachability.reachedBy(id);
   return {
     ...agreedMachine(view, machine),

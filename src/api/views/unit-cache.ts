@@ -36,6 +36,7 @@ interface CachedUnit {
   readonly view: UnitView;
   readonly texts: Map<Form, string>;
 }
+
 interface Cache {
   readonly units: Map<string, CachedUnit>;
   names: { readonly stirred: number; readonly sorted: readonly string[] };
@@ -48,6 +49,7 @@ const caches = new WeakMap<Leader, Cache>();
 function cacheOf(leader: Leader): Cache {
   const known = caches.get(leader);
   if (known) return known;
+
   const fresh: Cache = { units: new Map(), names: { stirred: -1, sorted: [] }, lists: new Map() };
   caches.set(leader, fresh);
   return fresh;
@@ -65,10 +67,12 @@ function cached(leader: Leader, name: string): CachedUnit | undefined {
   const stamp = leader.watchers.stamp(name);
   const known = units.get(name);
   if (known?.stamp === stamp) return known;
+
   const view = viewUnit(leader, name);
   const fresh = view && { stamp, view, texts: new Map<Form, string>() };
   if (fresh && isCacheable(fresh.view)) units.set(name, fresh);
   else units.delete(name);
+
   return fresh;
 }
 
@@ -76,8 +80,10 @@ function cached(leader: Leader, name: string): CachedUnit | undefined {
 export function writeUnit(leader: Leader, name: string, form: Form): string | undefined {
   const entry = cached(leader, name);
   if (!entry) return undefined;
+
   const known = entry.texts.get(form);
   if (known !== undefined) return known;
+
   const text = JSON.stringify(form(entry.view, leader));
   entry.texts.set(form, text);
   return text;
@@ -93,6 +99,7 @@ export function unitNames(leader: Leader): readonly string[] {
     for (const name of cache.units.keys()) if (!all.has(name)) cache.units.delete(name);
     cache.names = { stirred, sorted: [...all].sort() };
   }
+
   return cache.names.sorted;
 }
 
@@ -102,20 +109,25 @@ export function* writeUnits(leader: Leader, form: Form = unchanged): InPieces<Bu
   const stamp = leader.watchers.stamp();
   const known = cache.lists.get(form);
   if (known?.stamp === stamp) return known.text;
+
   const names = unitNames(leader);
   const written = yield* unitsText(leader, names, form);
   const meanwhile = cache.lists.get(form);
   if (meanwhile?.stamp === stamp) return meanwhile.text;
+
   const text = Buffer.from(written);
   cache.lists.set(form, { stamp, text });
+
   // A list with remaining times is cached for this turn of the event loop only: such times change with the clock.
   if (!names.every((name) => cache.units.has(name))) setImmediate(() => cache.lists.delete(form));
   return text;
 }
 
 const unchanged: Form = (view) => view;
+
 /** With the unit file, and the files that belong to it. */
 export const withText: Form = (view, leader) => ({ ...view, ...textOf(leader.view, view.name) });
+
 /** With the unit file, for callers that may not see secrets. */
 export const withPublicText: Form = (view, leader) => {
   const { text } = textOf(leader.view, view.name);
@@ -136,5 +148,6 @@ export function* unitsText(
     if (piece !== undefined) pieces.push(piece);
     yield;
   }
+
   return `{"revision":${revision},"units":[${pieces.join(",")}]}\n`;
 }

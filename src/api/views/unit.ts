@@ -65,6 +65,7 @@ type Traits = Pick<
 export function traitsOf(view: View, name: string): Traits {
   const unit = view.catalog.get(name);
   if (!unit || unit.isTemplate) return {};
+
   return {
     backupOf: unit.flotilla.backup?.of,
     failoverDelayMs: (!unit.fleet.isGlobal && failoverDelayMs(view, name)) || undefined,
@@ -80,11 +81,13 @@ export function traitsOf(view: View, name: string): Traits {
 
 function ownerOf({ catalog }: View, name: string): string | undefined {
   if (!isPart(name)) return undefined;
+
   // A service requires the timer of its backup job, not the job.
   const requirers = [name, name.replace(/\.service$/, ".timer")].flatMap((one) => [
     ...catalog.requirers(one),
   ]);
   const owner = requirers.find((one) => ownedBy(catalog.get(one)).includes(name));
+
   return templateOfPrimaryUnit(owner ?? name) ?? owner;
 }
 
@@ -92,6 +95,7 @@ function viewCollisions(view: View, name: string): Pick<UnitView, "portCollision
   const found = collisionsOf(view, name).map((one) => ({ ...one, machine: refer(one.machine) }));
   const ports = found.flatMap(({ unit, port, machine }) => (port ? { unit, port, machine } : []));
   const others = found.flatMap(({ unit, port, claim, machine }) => (port ? [] : { unit, claim, machine }));
+
   return {
     portCollisions: ports.length > 0 ? ports : undefined,
     claimCollisions: others.length > 0 ? others : undefined,
@@ -100,6 +104,7 @@ function viewCollisions(view: View, name: string): Pick<UnitView, "portCollision
 
 function faultOf(view: View, unit: Unit): string | undefined {
   if (isDerived(unit.name)) return undefined;
+
   return unit.flotilla.backup || unit.flotilla.restores
     ? upgradableFault(unit.text)
     : derivedFault(view, unit);
@@ -108,6 +113,7 @@ function faultOf(view: View, unit: Unit): string | undefined {
 /** Instances can also be shards or tenants. Only anti-affinity shows that they stand in for each other. */
 function replicaOf({ catalog }: View, { name, fleet, flotilla }: Unit): string | undefined {
   if (flotilla.primary) return flotilla.primary.template;
+
   const isSpread =
     flotilla.maxPerMachine !== undefined || fleet.conflicts.some((glob) => matchGlob(glob, name));
   return isSpread && !fleet.isGlobal && !isExclusive(catalog, name)
@@ -119,8 +125,10 @@ function whyUnprotected(view: View, name: string): string | undefined {
   // Only the existence of a backup matters here, so any time will do.
   const loss = dataLossOf(view, name, 0);
   if (loss === undefined || isAcceptableLoss(loss)) return undefined;
-  if (loss.kind === "writes")
+  if (loss.kind === "writes") {
     return loss.missingMs === null ? `there is no ${loss.isCopy ? "copy" : "backup"} yet` : undefined;
+  }
+
   const { directory, description = directory, remedy } = loss;
   return `${description} is on a local disk and is neither replicated nor backed up${remedy ? `; ${remedy}` : ""}`;
 }
@@ -128,8 +136,10 @@ function whyUnprotected(view: View, name: string): string | undefined {
 /** Explains why a failover waits longer than the lease. */
 function waitReason(view: View, { unit, machine, exclusive }: Placement): string {
   if (view.state.maintenance) return " (maintenance mode is on)";
-  if (exclusive && view.state.machines.get(machine)?.hold)
+  if (exclusive && view.state.machines.get(machine)?.hold) {
     return " (the machine has not confirmed the end of maintenance mode)";
+  }
+
   const delayMs = failoverDelayMs(view, unit);
   return delayMs > 0 ? ` (FailoverDelay=${delayMs / 1000}s)` : "";
 }
@@ -145,13 +155,17 @@ function replicationOf({ view, replicaSets }: Leader, name: string): UnitView["r
 function pendingOfInstance(leader: Leader, name: string): string | undefined {
   const replication = replicationOf(leader, name);
   if (!replication || leader.view.state.units.get(name)?.desired !== "launched") return undefined;
+
   const { role, problem, noPrimary } = replication;
   const first = leader.replicaSets.restartsAfter(name);
-  if (first !== undefined)
+  if (first !== undefined) {
     return role === "primary"
       ? "restart after the standbys and a switchover"
       : `restart after ${first} is in sync`;
+  }
+
   if (isSettled(role) || role === "down") return undefined;
+
   return (
     noPrimary ??
     `${role === "rebuilding" ? "rebuild" : "synchronization"} from the primary${problem ? `: ${problem}` : ""}`
@@ -165,6 +179,7 @@ function replicatedFields({ state, catalog }: View, name: string) {
   const placement = state.placements.get(name);
   const machine = state.machines.get(placement?.machine ?? "");
   const archive = unit?.flotilla.data && viewBackup({ state, catalog }, derivedNames(name).archive).backup;
+
   return {
     name,
     hash: record?.hash ?? "",
@@ -187,6 +202,7 @@ function replicatedFields({ state, catalog }: View, name: string) {
 export function viewAgreedUnit(view: View, name: string): UnitView | undefined {
   const { state, catalog } = view;
   if (!state.units.has(name) && !state.placements.has(name)) return undefined;
+
   const agreed = replicatedFields(view, name);
   const { machine } = agreed;
   return {
@@ -205,13 +221,16 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const { state } = leader.view;
   const record = state.units.get(name);
   const placement = state.placements.get(name);
+
   // Copies on unreachable machines are not shown: they are stopped later, and nobody waits for that.
   const hasCopy = ({ id }: MachineRecord) =>
     id !== placement?.machine &&
     state.loose.get(id)?.includes(name) &&
     leader.controllers.get(id)?.units?.has(name);
+
   const copies = record ? [] : [...state.machines.values()].filter(hasCopy);
   if (!record && !placement && copies.length === 0) return undefined;
+
   const home = state.machines.get(placement?.machine ?? "");
   const destination = state.machines.get(movingTo(leader.view, name) ?? "");
   const agreed = replicatedFields(leader.view, name);
@@ -223,6 +242,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const pending = isOrdered ? `after ${leader.startOrder.describe(step.after)}` : step;
   const obstacle = leader.view.failoverObstacles?.get(name);
   const cost = leader.snapshotCosts.ifHigh(name);
+
   // In Node 20 a spread with more keys after it took half the time of a listing (measured).
   return Object.assign(agreed, traitsOf(leader.view, name), {
     current: isGlobal ? null : currentState(leader, name),
@@ -288,15 +308,18 @@ export function viewBackup(
 ): Pick<UnitView, "backup"> {
   const { backups, newestData, machines } = state;
   const { template } = parseUnitName(unit);
+
   // A backup of a template has the data that its instances share.
   const backup = backups.get(unit) ?? backups.get(template ?? "");
   if (!backup) return {};
+
   const { by, at, isLate, verification, failingSince } = backup;
   const isCopied = catalog.get(by)?.flotilla.backup?.isForMachine === true;
   const fallback = usableFallbackOf(state, unit);
   const standby = isCopied ? (fallback ?? newestData.get(unit))?.copy : undefined;
   const host = machines.get(standby?.machine ?? "");
   const lacksStandby = isCopied && !host;
+
   return {
     backup: {
       by,
@@ -329,10 +352,12 @@ function currentState({ view, controllers }: Leader, name: string): UnitView["cu
   const placement = view.state.placements.get(name);
   const seen = placement && controllers.get(placement.machine)?.units?.of(name);
   if (!placement || seen?.text === undefined) return "inactive";
+
   const hasStarted =
     seen.started === placement.generation &&
     controllers.get(placement.machine)?.unitProblem(name) === undefined;
   const isLaunched = view.state.units.get(name)?.desired === "launched" && hasStarted;
+
   return isLaunched ? "launched" : "loaded";
 }
 
@@ -347,21 +372,26 @@ function observe(
   const machines = isGlobal ? everywhere() : placed;
   return machines.flatMap((machine) => {
     const observedUnits = leader.controllers.get(machine.id)?.units;
-    if (!observedUnits)
+    if (!observedUnits) {
       return isGlobal
         ? []
         : [{ machine: refer(machine), load: "unknown", active: "unknown", sub: "unknown" }];
+    }
+
     const { state, text } = observedUnits.of(name);
     if (text === undefined) return [];
+
     const { load, active, sub } = state ?? { load: "loaded", active: "inactive", sub: "dead" };
     const start = startOn(leader.view.state, name, machine.id, observedUnits.of(name));
     const stop = stopOn(leader.view, name, machine.id, observedUnits.of(name));
+
     const more = {
       ...sinceOf(state?.sinceUs),
       ...(start === undefined ? {} : { start }),
       ...(stop === undefined ? {} : { stop }),
       ...(leader.crashes.isCrashing(name, machine.id) ? { isCrashing: true as const } : {}),
     };
+
     return [{ machine: refer(machine), load, active, sub, ...more }];
   });
 }
@@ -378,6 +408,7 @@ export function healthOf(leader: Leader, name: string): UnitView["health"] {
   const isToRun = state.units.get(name)?.desired === "launched";
   const health = (isToRun ? crashLoopOf(state, name) : undefined) ?? checkOf(leader, name);
   const reason = health?.reason ? inTermsOf(leader.view.catalog.get(name), health.reason) : null;
+
   return health ? { ...health, reason, since: failed ? new Date(failed.at).toISOString() : null } : null;
 }
 
@@ -402,40 +433,53 @@ function reasonsFor(
 ): Reason[] {
   const reasons: Reason[] = [...placer.refusals(name)];
   const withoutPeer = isWanted(view, name) ? missingPeer(view, name) : undefined;
-  if (withoutPeer !== undefined && !reasons.some(({ constraint }) => constraint === "MachineOf="))
+  if (withoutPeer !== undefined && !reasons.some(({ constraint }) => constraint === "MachineOf=")) {
     reasons.push({ machine: null, constraint: "MachineOf=", message: withoutPeer });
+  }
+
   const placement = view.state.placements.get(name);
   const machines = isGlobal ? [...view.state.machines.keys()].sort() : placement ? [placement.machine] : [];
-  if (isGlobal && isWanted(view, name))
+  if (isGlobal && isWanted(view, name)) {
     for (const machine of view.state.machines.values()) {
       const refusal = refuseGlobal(view, name, machine);
       if (refusal) reasons.push(refusal);
     }
+  }
+
   for (const machine of machines) {
     const problem = controllers.get(machine)?.unitProblem(name);
     if (problem !== undefined) reasons.push({ machine, constraint: "machine", message: problem });
   }
+
   const rest = view.state.rests.get(name);
   const failure = rest?.kind === "given-up" ? rest.reason : afterFailure?.problem;
-  if (placement && failure !== undefined)
+  if (placement && failure !== undefined) {
     reasons.push({ machine: placement.machine, constraint: "OnFailure=", message: failure });
+  }
+
   const isFailing =
     healthFailureOf(view.state, name)?.isRestarting && view.catalog.get(name)?.flotilla.onFailure;
+
   if (placement && remedy?.problem !== undefined) {
     const constraint = isFailing ? "OnFailure=" : "OnUnhealthy=";
     reasons.push({ machine: placement.machine, constraint, message: remedy.problem });
   }
+
   if (placement?.exclusive) reasons.push(...refusalsOfRestore(view.state));
   const needed = needsOf(view, name).find((other) => placer.refusals(other).length > 0);
-  if (placement && needed !== undefined)
+  if (placement && needed !== undefined) {
     reasons.push({
       machine: placement.machine,
       constraint: "missing",
       message: `the unit requires ${needed}, which is not placed on any machine`,
     });
+  }
+
   const dependent = dependentOf(view, name);
-  if (placement && dependent !== undefined)
+  if (placement && dependent !== undefined) {
     reasons.push({ machine: placement.machine, constraint: "needed", message: `required by ${dependent}` });
+  }
+
   return reasons;
 }
 
@@ -456,32 +500,43 @@ function pendingFor(
   const placement = view.state.placements.get(name);
   const moving = move ? `move to ${describeMachine(view.state, move.to.id)}: ${move.step}` : null;
   if (moving && movingTo(view, name) !== undefined) return moving;
+
   const inspection = placer.refusals(name).find(({ constraint }) => constraint === storageConstraint);
   if (inspection) return inspection.message;
   if (awaitsStops(leader, name)) return "stop on its former machines";
+
   const home = placement && controllers.get(placement.machine);
   if (!placement || !home) return null;
+
   const awaited = placement.exclusive ? awaitedMachines(view.state).length : 0;
   if (awaited > 0) return `restore: machines not yet adopted or confirmed dead: ${awaited}`;
+
   const machine = view.state.machines.get(placement.machine);
-  if (machine && machine.bootId !== placement.bootId)
+  if (machine && machine.bootId !== placement.bootId) {
     return `release from ${callByAddress(machine)}, which has rebooted`;
+  }
+
   const leftMs = takeoverInMs(placement.machine, name);
   const where = describeMachine(view.state, placement.machine);
   const fenced = fencing.underWay(placement.machine);
   const sooner = fenced === undefined ? "" : `, or sooner if fencing succeeds (the machine is ${fenced})`;
+
   if (machine && isEndless(leftMs)) return `return of ${where}: ${whyNoFailover(machine)}`;
-  if (leftMs !== undefined)
+  if (leftMs !== undefined) {
     return `failover from ${where}: lease expires in ${(leftMs / 1000).toFixed(1)} s${waitReason(view, placement)}${sooner}`;
+  }
+
   const first = home.waitsFor(name);
   const reservation = whyReserved(view, first ?? name) ?? whyReserved(view, name);
   if (reservation !== undefined) return reservation;
   if (first === awaitedVolume) return leader.syncVolumes.describeWait(name);
   if (first !== undefined && awaitedBy(view, name).includes(first)) return { after: first };
   if (isDelivery(first)) return `delivery of ${first}`;
+
   const retry = outlooks.find(({ pending }) => pending !== undefined)?.pending;
   if (retry !== undefined) return retry;
   if (home.phase !== "ready") return `connection to ${where}`;
+
   const verification = view.state.units.get(name)?.trial ? "verification of the new revision" : null;
   return pendingOfInstance(leader, name) ?? verification ?? moving;
 }
@@ -492,6 +547,7 @@ function moveOf(leader: Leader, name: string): UnitView["move"] {
   const target = view.state.machines.get(destination ?? view.preparing.get(name) ?? "");
   if (!target) return undefined;
   if (destination !== undefined) return { to: refer(target), step: describeStage(leader, name) };
+
   // Only active units show a preparation, because clients take the result of any other for provisional while something is pending.
   const isActive = controllers.get(view.homeOf(name) ?? "")?.units?.of(name).active === "active";
   const step = plannedMoves.stepOf(name);

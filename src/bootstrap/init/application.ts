@@ -131,6 +131,7 @@ export function packagesOn({ packages }: Application, machine: Description): rea
   const listed = (packages[machine.packageManager ?? ""] ?? []).map((name) =>
     name === "redis" && hasOnlyValkey(machine) ? "valkey" : name,
   );
+
   // The package of Podman 4 does not depend on these, but its networks need them.
   return listed.includes("podman") && podmanOn(machine)?.startsWith("4.")
     ? [...listed, "netavark", "iptables"]
@@ -143,6 +144,7 @@ export function warningsOn(application: Application, machine: Description): Mach
     message: "bootstrap cannot install packages, because the machine has neither apt-get nor dnf",
     hint: `install the equivalents of Debian's ${application.packages["apt-get"]?.join(", ")}`,
   };
+
   const epel: MachineProblem = { message: `${machine.system} does not include restic`, hint: epelHint };
   return [
     ...(machine.packageManager === undefined ? [manual] : []),

@@ -69,8 +69,10 @@ export function parseDescription(output: string): Description {
     const [address = ""] = network.split("/");
     const hasDefaultRoute = valuesOf("default-route").includes(device);
     const isLocal = device === MESH_INTERFACE || (localInterface.test(device) && !hasDefaultRoute);
+
     return isIP(address) === 0 || isLocal ? [] : { address, network, hasDefaultRoute };
   });
+
   const [, fileSystem, size = 0, free = 0] = /^(\S+) (\d+) (\d+)$/.exec(valuesOf("disk")[0] ?? "") ?? [];
   return {
     hostName: valuesOf("host-name")[0] ?? "",
@@ -112,5 +114,6 @@ export async function describeMachine(connection: Connection): Promise<Descripti
     asUser: true,
     failure: { code: "machine-survey-failed", message: (why) => `cannot inspect the machine: ${why}` },
   });
+
   return parseDescription(stdout);
 }

@@ -72,17 +72,21 @@ function chooseNames(machines: readonly FoundMachine[]): string[] {
 function chooseAddresses(machines: readonly FoundMachine[]): string[] {
   const isUsable = (choice: readonly (string | undefined)[]): choice is string[] =>
     isDistinct(choice) && choice.every((address) => address !== undefined);
+
   const reached = machines.map(({ reachedAt = "" }) =>
     isIP(reachedAt) === 0 || /^(127\.|::1$|fe80:)/.test(reachedAt) ? undefined : reachedAt,
   );
   if (isUsable(reached) && !reached.some(isPublicAddress)) return reached;
+
   const inner = machines.map(({ addresses }) => addresses.filter(({ hasDefaultRoute }) => !hasDefaultRoute));
   const shared = (inner[0] ?? []).map(({ network }) =>
     inner.map((own) => own.find(({ address }) => contains(network, address))?.address),
   );
+
   const routed = machines.map(({ addresses }) => addresses.find((one) => one.hasDefaultRoute)?.address);
   const choice = [...shared, reached, routed].find(isUsable);
   if (choice) return choice;
+
   throw new FlotillaError("address-unknown", "cannot find a distinct IP address for each machine", {
     hint: "name the machines by the addresses at which they reach each other, with --jump if this host cannot",
   });
@@ -93,6 +97,7 @@ export function draftMachines(machines: readonly FoundMachine[]): DraftMachine[]
   const [names, addresses] = [chooseNames(machines), chooseAddresses(machines)];
   const witness = chooseWitness(machines);
   const members = [...new Set([witness ?? [], machines].flat())].slice(0, 3);
+
   return machines.map((machine, index) => ({
     ...machine,
     name: names[index] ?? "",
@@ -154,6 +159,7 @@ export function formatClusterFile({
   const lists = machines.map(packagesOf);
   const packages = (lists[0] ?? []).filter((one) => lists.every((list) => list.includes(one)));
   const { user, port } = machines[0] ?? {};
+
   const tableOf = (machine: DraftMachine): string[] => {
     const own = packagesOf(machine).filter((one) => !packages.includes(one));
     return [
@@ -171,6 +177,7 @@ export function formatClusterFile({
       "",
     ];
   };
+
   return [
     "# Run `flotillactl bootstrap cluster.toml` after every change. `flotillactl bootstrap --example` explains all keys.",
     "# The name cannot change after the first bootstrap.",

@@ -29,8 +29,10 @@ export const isTaken = (path: string): boolean => lstatSync(path, { throwIfNoEnt
 export function findComposeFiles(directory: string): string[] {
   const fileIn = (folder: string): string | undefined =>
     composeFileNames.map((name) => join(folder, name)).find((path) => existsSync(join(directory, path)));
+
   const own = fileIn(".");
   if (own !== undefined) return [own];
+
   // A hidden directory, such as .devcontainer, holds no application.
   const folders = readdirSync(directory).filter((name) => !name.startsWith("."));
   return folders.sort().flatMap((folder) => fileIn(folder) ?? []);
@@ -62,14 +64,18 @@ export function excludeFromImages(directory: string, names: readonly string[]): 
   const files = [".dockerignore", ".containerignore"].filter(
     (file, index) => index === 0 || existsSync(join(directory, file)),
   );
+
   return files.filter((file) => {
     const at = join(directory, file);
     try {
       const text = existsSync(at) ? readSettings(at) : "";
       const missing = names.filter((name) => !text.split(/\r?\n/).includes(name));
       const lines = ["# The cluster's file and keys belong in no image.", ...missing, ""];
-      if (missing.length > 0)
+
+      if (missing.length > 0) {
         appendFileSync(at, [...(text === "" ? [] : [""]), ...lines].join("\n"), { flush: true });
+      }
+
       return missing.length > 0;
     } catch (cause) {
       throw new FlotillaError("file-not-written", `cannot add ${names.join(" and ")}`, { at: file, cause });

@@ -29,8 +29,10 @@ const loginHints = {
   "host-key-changed":
     "if the machine was reinstalled, remove its old key with ssh-keygen -R; otherwise another host may be impersonating it",
 };
+
 const unreachable =
   "name each machine as [USER@]HOST[:PORT], and add --jump if this host reaches it only through another";
+
 const directHints = { ...loginHints, "machine-unreachable": unreachable, "machine-silent": unreachable };
 
 /**
@@ -51,6 +53,7 @@ export function inspectForDraft(
       async ({ machine, hostKey, connection, identity, keyFile }) => {
         const description = await describeMachine(connection);
         for (const warning of warningsOn(application, description)) report.warn(machine.name, warning);
+
         return {
           ...description,
           host: machine.address,
@@ -63,18 +66,25 @@ export function inspectForDraft(
         };
       },
     );
+
     if (report.failures.length > 0) return undefined;
+
     const drafted = draftMachines(found);
+
     // Whether sshd admits the members depends on their addresses.
     const planned = asDrafted(logins, drafted);
     const machines = planned.map(({ machine }) => machine);
     const sites = await inspectMachines({ ...run, file: { ...run.file, machines } }, planned);
-    for (const { machine, survey } of sites)
-      if (survey.identity && machine.isMember)
+
+    for (const { machine, survey } of sites) {
+      if (survey.identity && machine.isMember) {
         report.warn(machine.name, {
           message: `the machine is already a member of a cluster (${survey.identity.cluster})`,
           hint: "uninstall that cluster first; if its files are lost, bootstrap --recover restores your access",
         });
+      }
+    }
+
     const nodes = createNodeInstaller(run);
     await forEachMachine(run, sites, (site) =>
       nodes.check(site).catch((error) => {
@@ -82,12 +92,14 @@ export function inspectForDraft(
         report.warn(site.machine.name, problemOfError(error));
       }),
     );
+
     const roundTripMs = await measureLinks(run, sites);
     const inCluster = drafted
       .filter(({ address }) =>
         sites.some(({ machine, survey }) => machine.address === address && survey.identity),
       )
       .map(({ name }) => name);
+
     if (report.failures.length > 0) {
       return undefined;
     }
@@ -124,5 +136,6 @@ export async function withMeshRejections(
     const { faults } = await retryOnTimeout(run, () => checkMemberLogins(login, members, planned, true));
     return faults[0]?.message;
   });
+
   return drafted.map((machine, index) => ({ ...machine, meshRejection: rejections[index] }));
 }

@@ -36,6 +36,7 @@ const leaseTable = /^[ \t]*\[[ \t]*lease[ \t]*\]/m;
 export function parseWithLease(text: string): Record<string, unknown> {
   const [top = ""] = text.split(/^[ \t]*\[/m);
   const generated = leaseTable.test(text) ? dottedKeys : generatedKeys;
+
   // Both parts keep their line numbers, for error messages.
   const lines = text.split("\n");
   const others = top.replace(generated, (keys) => keys.replace(/.+/g, "")) + text.slice(top.length);
@@ -43,12 +44,14 @@ export function parseWithLease(text: string): Record<string, unknown> {
   const { lease: defaults } = parseToml(removed.join("\n"));
   const file = parseToml(others);
   const { lease = {} } = file;
+
   return defaults && typeof lease === "object" ? { ...file, lease: { ...defaults, ...lease } } : file;
 }
 
 /** Warns of a new cluster that gets the short lease only because its file names none. */
 export function judgeLease({ ttlMs }: { readonly ttlMs: number | undefined }): MachineProblem | undefined {
   if (ttlMs !== undefined) return undefined;
+
   return {
     message: `lease.ttl_ms is not set, so the cluster gets the short lease of ${defaultLease.ttlMs / 1000} s: a network failure of little more than a second stops stateful services, and can reboot a busy machine`,
     hint: `unless the machines share a quiet LAN, set lease.ttl_ms = ${standardLease.ttlMs} and lease.grace_ms = ${standardLease.graceMs} at the top of cluster.toml, and run bootstrap again`,

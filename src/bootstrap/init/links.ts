@@ -8,10 +8,12 @@ import type { Site } from "../survey.ts";
  */
 export async function measureLinks(run: Run, sites: readonly Site[]): Promise<number | null> {
   run.progress("measuring the network between the machines");
+
   const logins = requiredPaths(
     run.file,
     sites.map(({ machine }) => machine),
   ).filter(({ service, from, to }) => service === "SSH" && from !== to);
+
   const safe = await forEachMachine(run, sites, async (site) => {
     const firewall = await orWarn(
       run,
@@ -19,16 +21,20 @@ export async function measureLinks(run: Run, sites: readonly Site[]): Promise<nu
       "cannot read the firewall's rules",
       readFirewall(site.connection),
     );
+
     return logins.filter((path) => path.to === site.machine && firewall && !isRisky(path, firewall));
   });
+
   const attempts = await forEachMachine(run, sites, async (site) => {
     const outgoing = safe.flat().filter(({ from }) => from === site.machine);
     if (outgoing.length === 0) return [];
+
     return (
       (await orWarn(run, site, "its connections were not tested", connectFrom(site.connection, outgoing))) ??
       []
     );
   });
+
   warnOfLostPackets(run, attempts.flat());
   const roundTripsMs = attempts.flat().flatMap(([, { roundTripMs }]) => roundTripMs ?? []);
   return roundTripsMs.length === 0 ? null : Math.ceil(Math.max(...roundTripsMs));

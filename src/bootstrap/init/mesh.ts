@@ -15,15 +15,19 @@ function obstacleOn(machine: DraftMachine, inCluster: readonly string[]): string
   if (inCluster.includes(name) && machine.meshAddress === undefined) {
     return `${name} is already a member of a cluster without one`;
   }
+
   if (!machine.hasWireGuard) {
     return `the kernel of ${name} has no WireGuard`;
   }
+
   if (!machine.hasMeshTools && machine.packageManager === undefined) {
     return `${name} has no wg-quick, and neither apt-get nor dnf`;
   }
+
   if (machine.addresses.length === 0) {
     return `${name} does not report its addresses (install iproute2)`;
   }
+
   if (host === "localhost" || isLocalAddress(host)) {
     return `the other machines cannot reach ${name} at ${host}`;
   }
@@ -33,9 +37,11 @@ function obstacleOn(machine: DraftMachine, inCluster: readonly string[]): string
   if (sshListeners.length > 0 && !wouldAnswer) {
     return `sshd on ${name} listens only at ${sshListeners.join(", ")}`;
   }
+
   if (meshRejection !== undefined) {
     return `on ${name}, ${meshRejection}`;
   }
+
   return undefined;
 }
 
@@ -115,6 +121,7 @@ export function explainMesh({ subnet, obstacle }: MeshChoice, machineCount: numb
       `${situation}, so ${traffic} will not be encrypted; a WireGuard mesh is not possible, because ${obstacle} (see docs/guides/mesh.md)`,
     ];
   }
+
   if (subnet === null) {
     return [];
   }

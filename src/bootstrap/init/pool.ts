@@ -6,12 +6,16 @@ import { GIB } from "../../util/sizes.ts";
 import type { Storage } from "./description.ts";
 
 const SIZE_GIB_MIN = 2;
+
 /** A pool can grow but not shrink, so it does not begin with half of a very large disk. */
 const SIZE_GIB_MAX = 100;
+
 /** For packages, images and logs. */
 const RESERVE_BYTES = 5 * GIB;
+
 /** Twice what bootstrap requires, because it installs packages first. */
 const RESERVE_FRACTION = 0.1;
+
 /** The file systems that can preallocate the pool's file. */
 const preallocating = ["ext4", "xfs", "btrfs", "f2fs", "overlay"];
 
@@ -32,6 +36,7 @@ function obstacleOn(storage: Storage): string | undefined {
   if (fileSystem === undefined) return "does not report the free space of /var/lib";
   if (!preallocating.includes(fileSystem)) return `cannot preallocate a file in /var/lib (${fileSystem})`;
   if (sizeGibOn(storage) < SIZE_GIB_MIN) return `has only ${formatSize(freeBytes)} free in /var/lib`;
+
   return undefined;
 }
 
@@ -41,22 +46,29 @@ export function chooseWitness<One extends { readonly storage: Storage }>(
 ): One | undefined {
   const [smallest, ...others] = machines.toSorted((a, b) => sizeGibOn(a.storage) - sizeGibOn(b.storage));
   if (!smallest || others.length < 2) return undefined;
+
   const { storage } = smallest;
-  if (storage.hasPool || storage.fileSystem === undefined || sizeGibOn(storage) >= SIZE_GIB_MIN)
+  if (storage.hasPool || storage.fileSystem === undefined || sizeGibOn(storage) >= SIZE_GIB_MIN) {
     return undefined;
+  }
+
   const isLarge = (other: One): boolean =>
     obstacleOn(other.storage) === undefined && other.storage.freeBytes >= 2 * storage.freeBytes;
+
   return others.every(isLarge) ? smallest : undefined;
 }
 
 /** All machines that run units get the same pool or none, because each may have to hold the data of any service. */
 export function choosePool(machines: readonly { name: string; storage: Storage }[]): PoolChoice {
-  if (machines.every(({ storage }) => storage.fileSystem === "btrfs"))
+  if (machines.every(({ storage }) => storage.fileSystem === "btrfs")) {
     return { size: null, reason: "/var/lib is on btrfs already" };
+  }
+
   for (const { name, storage } of machines) {
     const obstacle = obstacleOn(storage);
     if (obstacle !== undefined) return { size: null, reason: `${name} ${obstacle}` };
   }
+
   const sizes = machines.map(({ storage }) => sizeGibOn(storage));
   return { size: `${Math.min(SIZE_GIB_MAX, ...sizes)}G`, reason: null };
 }

@@ -52,13 +52,18 @@ export function planProxy(directory: string, composeFiles: readonly string[]): P
     const hosts = routes.map(([, host = ""]) => host.toLowerCase());
     return { path: join(dirname(path), "flotilla.toml"), hasExtension, hosts };
   });
+
   const hosts = [...new Set(projects.flatMap((project) => project.hosts))];
   const first = projects.find((project) => project.hosts.length > 0);
-  if (!first || [".", ...readdirSync(directory)].some((name) => definesProxy(join(directory, name))))
+  if (!first || [".", ...readdirSync(directory)].some((name) => definesProxy(join(directory, name)))) {
     return { hosts, files: [], notes: [] };
+  }
+
   // Beside flotilla.toml, apply ignores a Compose file that has x-flotilla only in included files.
-  if (isTaken(join(directory, first.path)) || !first.hasExtension)
+  if (isTaken(join(directory, first.path)) || !first.hasExtension) {
     return { hosts, files: [], notes: ["The routes still need a proxy; see docs/guides/ingress.md"] };
+  }
+
   return { hosts, files: [{ path: first.path, text: proxySettings }], notes: [] };
 }
 
@@ -67,6 +72,7 @@ function addressesForVisitors({ host, reachedAt = "", addresses }: FoundMachine)
   const routed = addresses.filter(({ hasDefaultRoute }) => hasDefaultRoute).map(({ address }) => address);
   const all = [host, reachedAt, ...routed];
   const open = all.filter(isPublicAddress);
+
   return [open.find(isIPv4) ?? all.find(isIPv4), open.find(isIPv6) ?? [host].find(isIPv6)].flatMap(
     (address) => address ?? [],
   );
@@ -82,6 +88,7 @@ export function withUpdater(file: NewFile, plan: ProxyPlan, machines: readonly D
   const pairs = machines.flatMap((machine) =>
     addressesForVisitors(machine).map((address) => `${machine.address}=${address}`),
   );
+
   const isSame = pairs.join() === machines.map(({ address }) => `${address}=${address}`).join();
   const isPublic = machines.flatMap(addressesForVisitors).every(isPublicAddress);
   const warning = " # For a site on the internet, put a public address after each =.";
@@ -98,6 +105,7 @@ export function withUpdater(file: NewFile, plan: ProxyPlan, machines: readonly D
     ...(isSame ? [] : [`# set.addresses = ${listOf(pairs)}${isPublic ? "" : warning}`]),
     "",
   ];
+
   return { ...file, text: file.text + lines.join("\n") };
 }
 
@@ -112,6 +120,7 @@ export const dnsRecords = (hosts: readonly string[], machines: readonly FoundMac
 
 export function explainRecords(records: readonly DnsRecord[]): string[] {
   if (records.length === 0) return [];
+
   return [
     "",
     "Create these DNS records before you apply, and allow ports 80 and 443 in your firewalls:",

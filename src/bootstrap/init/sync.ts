@@ -9,11 +9,13 @@ import type { Description } from "./description.ts";
 import type { DraftMachine } from "./draft.ts";
 
 const syncPackages = ["drbd-utils", "xfsprogs", "wireguard-tools"];
+
 /** One volume, and room for the packages. */
 const FREE_BYTES_MIN = DEFAULT_VOLUME_BYTES + 2 ** 30;
 
 function moduleRemedy({ system, kernel, kernelBuild }: Description): string {
   if (!system.startsWith("ubuntu ")) return "install another kernel";
+
   const flavor = kernel.split("-").slice(2).join("-");
   const backportedTo = /~(\d\d\.\d\d)/.exec(kernelBuild)?.[1];
   const generic = backportedTo ? `linux-generic-hwe-${backportedTo}` : "linux-image-extra-virtual";
@@ -23,11 +25,14 @@ function moduleRemedy({ system, kernel, kernelBuild }: Description): string {
 function obstacleOn(machine: Description): string | undefined {
   const { absentModules, drbdVersion, storage } = machine;
   const absent = absentModules.filter((name) => name !== "wireguard");
-  if (absent.length > 0)
+  if (absent.length > 0) {
     return `is missing the kernel module${absent.length > 1 ? "s" : ""} ${absent.join(", ")} (${moduleRemedy(machine)})`;
+  }
+
   if (drbdVersion?.startsWith("8.4.") === false) return `has DRBD ${drbdVersion} instead of 8.4`;
   if (storage.fileSystem === undefined) return "does not report the free space of /var/lib";
   if (storage.freeBytes >= FREE_BYTES_MIN) return undefined;
+
   return `has ${formatSize(storage.freeBytes)} free in /var/lib, and needs ${formatSize(FREE_BYTES_MIN)}`;
 }
 
@@ -56,6 +61,7 @@ const tradeOff = "a failover loses no synced write, but each commit waits for a 
 
 export function explainSync(isChosen: boolean, [obstacle]: readonly string[]): string {
   if (isChosen) return `The data will be on synchronous volumes: ${tradeOff}`;
+
   return obstacle === undefined
     ? `These machines could use init --storage sync: ${tradeOff}`
     : `With init --storage sync, ${tradeOff}; it is not possible here, because ${obstacle}`;

@@ -22,6 +22,7 @@ export interface MeshSite extends Site, MeshNode {
 const SESSION_LIMIT_S = 13;
 
 const SMALL_DATAGRAM = "<small>";
+
 /** With its headers, it fills a packet of 1500 bytes. */
 const FULL_DATAGRAM = "x".repeat(1472);
 
@@ -88,10 +89,12 @@ export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<v
   }
 
   run.progress("testing the UDP port of the mesh");
+
   const opened = await forEachMachine(run, free, async (site) => {
     const listeners = await orWarn(run, site, untested, listenOn(site.connection, [`udp:${port}`]));
     return listeners ? [{ ...site, listeners, state: listeners.states[0] }] : [];
   });
+
   const targets = opened.flat().filter(({ state }) => state === "listening");
 
   const senders = await forEachMachine(run, sites, async (site) => {
@@ -103,6 +106,7 @@ export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<v
       asUser: true,
       failure: { code: "step-failed" },
     });
+
     const result = await orWarn(run, site, untested, sending);
     return result ? [{ site, errors: result.stdout.split("\n") }] : [];
   });
@@ -114,6 +118,7 @@ export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<v
         hint: "stop that program (`ss -lunp` names it), or set member_port in cluster.toml",
       });
     }
+
     if (to.state !== "listening") {
       run.report.warn(to.machine.name, { message: `${untested}: ${to.state}` });
       return [];
@@ -122,6 +127,7 @@ export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<v
     const unheard = senders
       .flat()
       .filter(({ site }) => site.machine !== to.machine && received?.includes(`<${site.address}>`) === false);
+
     return unheard.map(({ site, errors }) => {
       const error = errors.find((line) => line.startsWith(`${to.endpoint} `))?.slice(to.endpoint.length + 1);
       return blockedPath(run, site, to, error ?? "no datagram arrived");
@@ -129,9 +135,11 @@ export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<v
   });
 
   const blocked = results.flat();
+
   const isFatal = ({ from, to }: Blocked): boolean =>
     blocked.some((back) => back.from === to && back.to === from) &&
     sites.some((site) => (site.machine === from || site.machine === to) && isNew(site));
+
   reportBlocked(run, sites, blocked, isFatal);
 }
 
@@ -141,6 +149,7 @@ export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<v
  */
 export async function checkSessions(run: Run, sites: readonly MeshSite[]): Promise<boolean> {
   run.progress("waiting for the sessions of the mesh");
+
   const results = await forEachMachine(run, sites, async (to) => {
     const others = sites.filter((site) => site !== to);
     const keys = others.map(({ publicKey }) => publicKey);
@@ -157,6 +166,7 @@ export async function checkSessions(run: Run, sites: readonly MeshSite[]): Promi
 
   const isFatal = ({ from, to }: Blocked): boolean =>
     sites.some((site) => (site.machine === from || site.machine === to) && isNew(site));
+
   const blocked = results.flatMap((paths) => paths ?? []);
   reportBlocked(run, sites, blocked, isFatal);
 
@@ -169,6 +179,7 @@ export async function checkSessions(run: Run, sites: readonly MeshSite[]): Promi
  */
 export async function checkContainers(run: Run, sites: readonly Site[]): Promise<void> {
   const { report, file, isDry } = run;
+
   // A container would create Podman's storage and firewall rules.
   if (file.mesh === undefined || isDry || sites.length < 2) {
     return;

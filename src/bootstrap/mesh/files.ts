@@ -14,6 +14,7 @@ export const MESH_UNIT_FILE = `/etc/systemd/system/${MESH_UNIT}`;
  * in some clouds takes 9000 bytes although the internet does not.
  */
 const MTU = 1380;
+
 /** Makes a machine contact its peers as soon as it starts, and keeps the mappings of NAT. */
 const KEEPALIVE_S = 25;
 

@@ -30,6 +30,7 @@ export interface MeshSurvey {
 
 export function parseMeshSurvey(output: string): MeshSurvey {
   const valuesOf = (key: string): string[] => valuesOfKey(output, key);
+
   const textOf = (key: string): string =>
     valuesOf(key)
       .map((line) => `${line}\n`)
@@ -67,6 +68,7 @@ export async function runMeshScript(connection: Connection, verb: Verb, ...args:
     UNIT_FILE: MESH_UNIT_FILE,
     CONFIGURATION: configuration,
   });
+
   const text = shellScript("bootstrap/scripts/mesh-facts.sh") + script;
   return runStep(connection, text, [verb, ...args], { limitMs: LIMIT_MS });
 }

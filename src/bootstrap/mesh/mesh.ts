@@ -42,6 +42,7 @@ export async function expectSameMesh(run: Run, sites: readonly Site[]): Promise<
     ({ survey }) =>
       survey.logBytes > 0 && (run.isRecovering || survey.identity?.cluster === run.state.cluster),
   );
+
   const problems = await forEachMachine(run, members, async (site) => {
     const mesh = await orWarn(run, site, "cannot check whether it has a mesh", surveyMesh(site.connection));
     return mesh && judgeSetting(run.file.mesh, mesh);
@@ -85,6 +86,7 @@ export async function prepareMesh(
   run.progress("checking the mesh");
   const enrolled = await askCluster(run, sites, credentials);
   const removed = [...rescuedPeers(run), ...(enrolled?.leftBehind ?? [])];
+
   // Without a leader, nothing shows which addresses are free.
   const isUnknown = enrolled === undefined && run.state.founding() === "done";
   const reserved = isUnknown ? run.file.machines.map(({ address }) => address) : removed;
@@ -95,6 +97,7 @@ export async function prepareMesh(
     if (refusal) {
       run.report.fail(site.machine.name, refusal);
     }
+
     return refusal === undefined;
   });
 
@@ -114,13 +117,16 @@ export async function prepareMesh(
   }
 
   const needed = enrolled?.addresses ?? run.file.machines.map(({ address }) => address);
+
   const peersIn = (site: MeshSite): Peer[] =>
     peersOf(site, keyed, [...needed, ...removed], enrolled !== undefined);
+
   const changes = keyed.flatMap((site) => {
     const peers = peersIn(site);
     const what = describeChange(run.file, site, peers);
     return what === undefined ? [] : [{ ...site, peers, what }];
   });
+
   await applyChanges(run, changes);
 
   const joined = withoutFailed(run, keyed);
@@ -130,6 +136,7 @@ export async function prepareMesh(
   const absent = [...new Set(joined.flatMap(peersIn).map(({ address }) => address))].filter(
     (address) => !joined.some((site) => site.address === address),
   );
+
   const former = absent.filter((address) => removed.includes(address) && !needed.includes(address));
   const missing = absent.filter((address) => !former.includes(address));
   const isRotated = run.rotated.has("mesh-keys") && (await rotateKeys(run, joined, missing, hasSessions));
@@ -202,6 +209,7 @@ async function admit(
     run.report.fail(machine.name, refusal);
     return [];
   }
+
   if (overlap) {
     run.report.warn(machine.name, overlap);
   }
@@ -215,6 +223,7 @@ async function admit(
     endpoint: await findEndpoint(site),
     publicKey: mesh.publicKey ?? "",
   };
+
   adviseOnInterface(run, admitted);
   return [admitted];
 }
@@ -228,6 +237,7 @@ async function findEndpoint({ machine, connection }: Site): Promise<string> {
 
   const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
   const [, , reachedAt = ""] = session.stdout.split(" ");
+
   // A name that only the jump host or ssh's configuration knows leaves the machine's own end of the connection.
   const resolved = await lookup(host, { all: true }).catch(() => []);
   const addresses = resolved.map(({ address }) => address).sort((a, b) => isIP(a) - isIP(b));
@@ -235,12 +245,14 @@ async function findEndpoint({ machine, connection }: Site): Promise<string> {
   const usable = [...addresses, reachedAt].filter(
     (address) => isIP(address) !== 0 && !isLocalAddress(address),
   );
+
   const endpoint = usable.find(isPublicAddress) ?? usable[0];
   if (endpoint === undefined) {
     throw new FlotillaError("mesh-refused", `the other machines cannot reach the machine at ${host}`, {
       hint: "set public_address to its IP address; if this host cannot reach that, add jump under [ssh]",
     });
   }
+
   return endpoint;
 }
 
@@ -258,6 +270,7 @@ async function provideKey(run: Run, site: MeshSite): Promise<MeshSite> {
   if (mesh.publicKey !== undefined) {
     return site;
   }
+
   return { ...site, publicKey: run.isDry ? `new key of ${machine.name}` : await makeKey(site) };
 }
 
@@ -276,6 +289,7 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
       run.report.changed(machine.name, what);
     }
   };
+
   if (run.isDry) {
     changes.forEach(report);
     return;
@@ -297,6 +311,7 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
         hint: `check \`journalctl -u ${MESH_UNIT}\` on the machine, and run bootstrap again`,
       });
     });
+
     report(change);
   };
 
@@ -307,6 +322,7 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
     saved.filter((change) => !isSettled(change)),
     activate,
   );
+
   await forEachMachine(uninterrupted, saved.filter(isSettled), activate);
 }
 
@@ -332,6 +348,7 @@ export async function rotateKeys(
         "the mesh's keys were not rotated, because a session between two machines is missing or untested",
       hint: "correct the warnings above, and repeat this command",
     });
+
     return false;
   }
 
@@ -340,6 +357,7 @@ export async function rotateKeys(
     for (const { machine } of joined) {
       run.report.changed(machine.name, what);
     }
+
     return true;
   }
 
@@ -358,6 +376,7 @@ export async function rotateKeys(
         peers: peersOf(site, sites, [], true),
         ...(site.machine === machine && { what }),
       }));
+
       await applyChanges(run, changes, true);
     }
 

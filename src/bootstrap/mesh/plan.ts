@@ -148,6 +148,7 @@ export function judgeSnapshot(
   )
     .filter((address) => !taken.has(address))
     .slice(0, colliding.length);
+
   return {
     message: `other machines of the former cluster have the mesh addresses of ${colliding.join(", ")}`,
     hint: `in cluster.toml, give each new machine its public_address and an unused address, such as ${unused.join(", ")}; then repeat this command`,
@@ -220,10 +221,13 @@ export function describeChange(
   }
 
   const before = mesh.config.peers;
+
   const nameOf = ({ address }: Peer): string =>
     file.machines.find((machine) => machine.address === address)?.name ?? address;
+
   const isAmong = (peer: Peer, list: readonly Peer[]): boolean =>
     list.some(({ address }) => address === peer.address);
+
   const isSame = (peer: Peer): boolean =>
     before.some(({ publicKey, endpoint }) => publicKey === peer.publicKey && endpoint === peer.endpoint);
 
@@ -244,5 +248,6 @@ export function describeChange(
     mesh.running?.publicKey === node.publicKey &&
     mesh.running.port === file.memberPort &&
     mesh.running.peers.toSorted().join() === wanted.sort().join();
+
   return isCurrent ? undefined : "bring the mesh up to date";
 }

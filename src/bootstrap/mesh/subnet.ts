@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { contains } from "../firewall.ts";
 
 export const MESH_INTERFACE = "flmesh";
+
 export const MESH_SUBNET_PATTERN =
   /^(10\.([1-9]?\d|1\d\d|2[0-4]\d|25[0-5])|172\.(1[6-9]|2\d|3[01])|192\.168)\.0\.0\/16$/;
 

@@ -23,6 +23,7 @@ export function availableNodes(): readonly NodeSource[] {
     ([name, value]) => name.startsWith("node_shared") && String(value) === "true",
   );
   const local = { version: process.version, platform: `${type()} ${machine()}` };
+
   return isShared ? pinnedNodes : [local, ...pinnedNodes];
 }
 
@@ -32,24 +33,30 @@ export async function fetchNode(
   { version, platform, archive }: NodeSource,
 ): Promise<string> {
   if (!archive) return process.execPath;
+
   const { env } = process;
   const { name, sha256 } = archive;
   const file = `${name}-${version.slice(1)}.tgz`;
   const cache = join(env["XDG_CACHE_HOME"] || join(homedir(), ".cache"), "flotilla");
   const registry = env["npm_config_registry"] || env["NPM_CONFIG_REGISTRY"] || "https://registry.npmjs.org";
   const [path, partial] = [join(cache, file), join(cache, `${file}.${process.pid}`)];
+
   try {
     if ((await checksumOf(path)) === sha256) return path;
+
     progress(`downloading Node ${version} for ${platform}`);
     mkdirSync(cache, { recursive: true });
+
     try {
       await download(`${registry.replace(/\/$/, "")}/${name}/-/${file}`, sha256, partial, signal, SILENCE_MS);
       const found = await checksumOf(partial);
       if (found !== sha256) throw new Error(`${file} has the checksum ${found} instead of ${sha256}`);
+
       renameSync(partial, path);
     } finally {
       rmSync(partial, { force: true });
     }
+
     return path;
   } catch (cause) {
     signal.throwIfAborted();
@@ -63,10 +70,12 @@ export async function fetchNode(
 /** Reads the program from the file that `fetchNode` has returned. */
 export async function readNode({ archive }: NodeSource, file: string): Promise<Buffer> {
   if (!archive) return readFile(file);
+
   const chunks: Buffer[] = [];
   await list(
     { file, strict: true, onReadEntry: (entry) => entry.on("data", (chunk) => chunks.push(chunk)) },
     ["package/bin/node"],
   );
+
   return Buffer.concat(chunks);
 }

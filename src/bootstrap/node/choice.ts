@@ -53,14 +53,18 @@ export function chooseNode(
   nowMs: number,
 ): NodeChoice | undefined {
   if (node !== ownNodeIn(prefix)) return undefined;
+
   // Node 25 and later need this library.
   const sources = available.filter(
     (source) => source.platform === platform && (hasLibatomic || isOlder(source.version, "v25")),
   );
+
   const rank = ({ version, archive }: NodeSource): number =>
     Number(!archive && isPastEndOfLife(version, nowMs));
+
   sources.sort((a, b) => rank(a) - rank(b));
   if (ownNode === undefined || !isNodeEnough(ownNode.slice(1))) return { sources, replaces: undefined };
+
   const [first] = sources;
   return first && isOlder(ownNode, first.version) ? { sources: [first], replaces: ownNode } : undefined;
 }

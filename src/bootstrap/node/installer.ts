@@ -54,36 +54,46 @@ export function createNodeInstaller(
     [...run.file.packages, ...machine.packages].some((name) => /^(nodejs|npm)/.test(name));
 
   const warned = new Set<string>();
+
   /** `isFinal`: no package will bring a Node any more. */
   const obtain = async ({ machine, survey }: Site, isFinal: boolean): Promise<NodeChoice | undefined> => {
     const choice = chooseNode(available, survey, Date.now());
     if (!choice) return undefined;
+
     try {
       const [first] = choice.sources;
-      if (!first)
+      if (!first) {
         throw new FlotillaError("node-unavailable", `bootstrap has no Node for ${survey.platform}`, {
           hint: installNodeHint,
         });
+      }
+
       await fetch(first);
       return choice;
     } catch (error) {
       run.signal.throwIfAborted();
       const { message, hint } = problemOfError(error);
       const local = choice.sources.find(({ archive }) => !archive);
+
       if (local) {
-        if (!warned.has(machine.name))
+        if (!warned.has(machine.name)) {
           run.report.warn(machine.name, {
             message: `the member gets Node ${describeVersion(local.version)}: ${message}`,
             hint,
           });
+        }
+
         warned.add(machine.name);
         return { ...choice, sources: [local] };
       }
+
       if (isFinal && !choice.replaces) throw error;
+
       const outcome = choice.replaces
         ? `the member keeps Node ${describeVersion(choice.replaces)}`
         : "the package nodejs must be 20.10 or later";
       run.report.warn(machine.name, { message: `${outcome}: ${message}`, hint });
+
       return undefined;
     }
   };
@@ -111,12 +121,14 @@ export function createNodeInstaller(
         } catch (cause) {
           const message = `cannot install Node ${source.version}`;
           const instead = sources[index + 1]?.version ?? replaces;
-          if (!instead)
+          if (!instead) {
             throw new FlotillaError("node-unfit", message, {
               at: connection.at,
               hint: installNodeHint,
               cause,
             });
+          }
+
           run.report.warn(machine.name, {
             message: `${message}, so ${describeVersion(instead)} is used: ${describeError(cause)}`,
           });

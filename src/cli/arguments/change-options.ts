@@ -12,6 +12,7 @@ export interface WaitOptions {
 
 /** The duration of one attempt of fleetctl, as measured. */
 const blockAttemptMs = 2000;
+
 /** Longer than systemd's own start and stop timeouts (90 s each) one after the other. */
 const defaultTimeoutMs = 300_000;
 

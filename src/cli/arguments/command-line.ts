@@ -20,6 +20,7 @@ function operands(args: readonly string[], valued: Valued): number[] {
     if (!arg.startsWith("-") || arg === "-") found.push(i);
     else if (takesNextWord(arg, valued)) i++;
   }
+
   return found;
 }
 
@@ -34,9 +35,11 @@ export function commandIndex(args: readonly string[], valued: Valued): number | 
  */
 export function completeCommand(given: string, known: readonly string[]): string {
   if (known.includes(given)) return given;
+
   const [first, ...others] = known.filter((name) => name.startsWith(given));
   if (first === undefined || given === "") return given;
   if (others.length === 0) return first;
+
   const all = [first, ...others];
   throw usageError(`unknown command '${given}'`, `did you mean one of ${all.join(", ")}?`);
 }

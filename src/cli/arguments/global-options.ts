@@ -90,17 +90,21 @@ export function addGlobalOptions(program: Command, environment: NodeJS.ProcessEn
   for (const option of optionsOf()) {
     program.addOption(option);
     if (option.negate) continue;
+
     const suffix = option.name().toUpperCase().replaceAll("-", "_");
     const name = [`FLOTILLACTL_${suffix}`, `FLEETCTL_${suffix}`].find((one) => environment[one]);
     const text = name === undefined ? undefined : environment[name];
     if (name === undefined || text === undefined) continue;
+
     program.setOptionValueWithSource(option.attributeName(), readValue(option, text, name), "env");
   }
+
   return program;
 }
 
 function readValue(option: Option, text: string, variable: string): unknown {
   if (option.isBoolean()) return !/^(0|f|false|no)$/i.test(text);
+
   try {
     return option.parseArg === undefined ? text : option.parseArg(text, undefined);
   } catch (error) {

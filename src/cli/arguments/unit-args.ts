@@ -32,6 +32,7 @@ export interface TemplateSettings {
 }
 
 const knownSuffix = new RegExp(`\\.(${[...unitTypes, ...unplaceableTypes].join("|")})$`);
+
 /** Whether a file of this name holds a unit, also of a kind that no cluster takes. */
 export const isUnitFile = (name: string): boolean => knownSuffix.test(name);
 
@@ -48,6 +49,7 @@ export function parseUnitArgument(argument: string): UnitArgument {
   const name = basename(path);
   const instance = instanceName.exec(name);
   if (instance === null) return { name, path, template: undefined };
+
   const template = `${instance[1]}${instance[2]}`;
   return { name, path, template: { name: template, path: join(dirname(path), template) } };
 }
@@ -66,11 +68,13 @@ export async function renderUnitArguments(
   settings: TemplateSettings,
 ): Promise<UnitArgument[]> {
   const isSet = settings.values !== undefined || (settings.set ?? []).length > 0;
-  if (isSet && !given.some(isTemplateArgument))
+  if (isSet && !given.some(isTemplateArgument)) {
     throw usageError(
       "--set and --values require a unit template",
       "template names end in .njk, such as redis.service.njk; flotillactl templates lists them",
     );
+  }
+
   return unique(
     await Promise.all(
       given.map((argument) => renderUnitArgument(argument, settings.set ?? [], settings.values)),
@@ -85,18 +89,22 @@ export async function renderUnitArgument(
   warn: (message: string) => void = (message) => tell(`Warning: ${message}`),
 ): Promise<UnitArgument> {
   if (!isTemplateArgument(argument)) return parseUnitArgument(argument);
+
   const { renderArgument } = await import("../../template/settings.ts");
   const { name, text, files, warnings, earlier, shipped, expansionError } = await renderArgument(
     argument,
     set,
     values,
   );
+
   for (const warning of warnings) warn(`${name}: ${warning}`);
-  if (files.length > 0)
+  if (files.length > 0) {
     throw usageError(
       `${argument} needs additional files next to the unit file`,
       `run flotillactl render ${argument} --output DIR, then use DIR/${name}`,
     );
+  }
+
   return {
     name,
     path: argument,

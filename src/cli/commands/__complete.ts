@@ -19,6 +19,7 @@ export function define(command: Command): void {
     const { words: found, names } = complete(whole, words);
     for (const word of found) print(word);
     if (names === undefined) return;
+
     const known = await namesOf(names, whole, words).catch((error: unknown) => {
       debug(`cannot fetch names: ${describeError(error)}`);
       return [];
@@ -38,6 +39,7 @@ async function namesOf(kind: Kind, whole: Command, words: readonly string[]): Pr
     const { listTemplates } = await import("../../template/find.ts");
     return (await listTemplates()).map(({ name }) => name);
   }
+
   whole.exitOverride().parseOptions([...words.slice(0, -1)]);
   for (const limit of ["requestTimeout", "sshTimeout"]) whole.setOptionValue(limit, timeoutS);
   return namesIn((await openSession(whole)).client, kind);
@@ -80,10 +82,13 @@ export function complete(program: Command, given: readonly string[]): Completion
   const command = chain.at(-1) ?? program;
   const beginning = (words: readonly string[]) => words.filter((word) => word.startsWith(current)).sort();
   const namesOf = (word: string | undefined) => ({ ...nothing, names: kinds.find((kind) => kind === word) });
+
   if (open) return namesOf(open.name());
   if (current.startsWith("-")) return { ...nothing, words: beginning(chain.flatMap(optionsOf)) };
-  if (operands === 0 && command.commands.length > 0)
+  if (operands === 0 && command.commands.length > 0) {
     return { ...nothing, words: beginning(command.commands.map((child) => child.name())) };
+  }
+
   const all = command.registeredArguments;
   const argument = all[operands] ?? (all.at(-1)?.variadic ? all.at(-1) : undefined);
   return namesOf(argument?.name());
@@ -94,17 +99,21 @@ function readUpTo(program: Command, words: readonly string[]) {
   const chain = [program];
   let operands = 0;
   let open: Option | undefined;
+
   for (const word of words) {
     const command = chain.at(-1) ?? program;
     const child = command.commands.find((each) => each.name() === word);
+
     const option = chain
       .flatMap(({ options }) => options)
       .find(({ long, short }) => long === word || short === word);
+
     if (open) open = undefined;
     else if (word.startsWith("-")) open = option?.required ? option : undefined;
     else if (child !== undefined && operands === 0) chain.push(child);
     else operands++;
   }
+
   return { chain, operands, open };
 }
 

@@ -24,6 +24,7 @@ interface BootstrapOptions {
 
 function parseRotation(text: string): readonly Rotation[] {
   if (text === "all") return rotations;
+
   const found = rotations.find((each) => each === text);
   if (found) return [found];
   throw new InvalidArgumentError(`Expected ${rotations.join(", ")} or all.`);
@@ -64,15 +65,19 @@ function defineBootstrap(command: Command): void {
         process.stdout.write(exampleClusterFile);
         return;
       }
-      if (file === undefined)
+
+      if (file === undefined) {
         throw usageError(
           "no cluster.toml given",
           "run flotillactl bootstrap --example to print an example cluster file",
         );
+      }
+
       const { runBootstrap } = await import("../machines/bootstrap-run.ts");
       const { json, ...chosen } = options;
       const global = self.optsWithGlobals<GlobalOptions>();
       const result = await runBootstrap(file, { ...chosen, global, isQuiet: json ?? false });
+
       output(options, result.json, () => result.lines);
       if (result.hasFailed) process.exitCode = 1;
     });
@@ -91,24 +96,30 @@ async function uninstallCluster(path: string, options: UninstallOptions, command
     import("../machines/bootstrap-run.ts"),
     import("../../bootstrap/uninstall.ts"),
   ]);
+
   const global = command.optsWithGlobals<GlobalOptions>();
   const how = { ...options, global, isQuiet: options.json ?? false };
   const { state, report, isComplete } = await withRun(path, how, async (run) => ({
     ...run,
     isComplete: await uninstall(run, options.keepServices ?? false),
   }));
+
   const { changes, warnings, failures } = report;
   if (options.json) printJson({ dryRun: options.dryRun ?? false, changes, warnings, failures });
+
   if (failures.length > 0) {
     tell("The uninstallation is incomplete; correct the errors above, and run the command again");
     process.exitCode = exitCodes.failed;
   }
+
   if (!isComplete) return;
+
   const { current, clusters } = readContexts();
   const others = Object.fromEntries(
     Object.entries(clusters).filter(([, { cluster }]) => cluster !== state.cluster),
   );
   writeContexts({ current: current !== null && current in others ? current : null, clusters: others });
+
   // Without its state directory, a later bootstrap creates a new cluster.
   const aside = `${state.path}.uninstalled-${state.cluster.slice(0, 8)}`;
   renameSync(state.path, aside);

@@ -16,6 +16,7 @@ const endLine = (text: string) => (text === "" || text.endsWith("\n") ? text : `
 function describeFile(unit: string, { text = "", ...file }: NonNullable<UnitView["files"]>[number]): string {
   const place = placeOfAttachment(unit, file);
   if (file.kind === "drop-in") return `\n# ${place}\n${endLine(text)}`;
+
   const mode = file.mode.toString(8).padStart(4, "0");
   return `\n# ${place} (${file.isSecret ? "secret" : `${Buffer.byteLength(text)} bytes, ${mode}`})\n`;
 }
@@ -35,12 +36,15 @@ export function define(command: Command): void {
       const names = parseUnitArguments(expanded).map(({ name }) => name);
       const { units } = await client.units({ names, text: true });
       const known = new Map(units.map((unit) => [unit.name, unit]));
+
       for (const [index, name] of names.entries()) {
         const unit = known.get(name);
-        if (unit?.text === undefined)
+        if (unit?.text === undefined) {
           throw new FlotillaError("unit-not-found", `unit ${name} not found`, {
             hint: (await hintFor(client, name)) ?? "run flotillactl list-unit-files to see all units",
           });
+        }
+
         if (names.length > 1) print(`${index > 0 ? "\n" : ""}# ${name}`);
         show(formatContents(name, unit));
       }

@@ -22,6 +22,7 @@ import { describeReason } from "../units/failures.ts";
 import { machineNotes } from "./listings.ts";
 
 const SLOW_ANSWER_MS = 3_000;
+
 const slowAnswerNotice =
   "The cluster has not answered yet: its members may be busy, down or without a leader, or the network may drop packets.\n" +
   "flotillactl list-machines --stale needs no leader, and flotillactl bootstrap cluster.toml --dry-run tests the network.";
@@ -34,13 +35,16 @@ export function define(cluster: Command): void {
     .action(({ json }: { readonly json?: boolean }) => {
       const { current, clusters } = readContexts();
       if (json) return printJson({ current, clusters });
+
       const rows = Object.entries(clusters).map(([name, { endpoint }]) => [
         name === current ? "*" : "",
         name,
         endpoint,
       ]);
+
       printLines(formatTable([["CURRENT", "CLUSTER", "ENDPOINT"], ...rows]));
     });
+
   cluster
     .command("status")
     .description("show the health of the cluster and its problems")
@@ -56,6 +60,7 @@ export function define(cluster: Command): void {
       if (check && !status.isHealthy) process.exitCode = exitCodes.failed;
       output({ json }, status, () => formatStatus(status, units));
     });
+
   cluster
     .command("use")
     .argument("<name>", "cluster name, as shown by cluster list")
@@ -66,6 +71,7 @@ export function define(cluster: Command): void {
       writeContexts({ ...contexts, current: name });
       print(`Switched to cluster ${name}`);
     });
+
   cluster
     .command("forget")
     .argument("<name>", "cluster name, as shown by cluster list")
@@ -73,6 +79,7 @@ export function define(cluster: Command): void {
     .action((name: string) => {
       const { current, clusters } = readContexts();
       findContext({ current, clusters }, name);
+
       const { [name]: _, ...others } = clusters;
       writeContexts({ current: current === name ? null : current, clusters: others });
       print(`Removed the connection settings for cluster ${name}`);
@@ -120,6 +127,7 @@ async function askForCluster(client: Client): Promise<{ status: ClusterStatus; u
     client.units(),
     client.call("GET /v1/volumes"),
   ]);
+
   return { status: statusOf(members, machines, units, volumes), units };
 }
 
@@ -132,12 +140,14 @@ export function statusOf(
   const leader = members.find(({ role }) => role === "leader")?.id ?? null;
   const cluster = { leader, members, machines, units, volumes };
   const findings = findProblems(cluster);
+
   const projects = projectsAmong(units.filter(isLaunched)).map(({ name, services, units: own }) => ({
     name,
     machine: units.find((unit) => unit.name === `${name}.service`)?.machine ?? null,
     services,
     unhealthy: servicesAmong(own.filter((unit) => !isHealthy(unit))),
   }));
+
   return {
     leader,
     members: count(members, ({ status }) => status === "up"),
@@ -153,14 +163,17 @@ export function statusOf(
 
 /** Scripts match these lines, so they keep the wording and the machine ids of the list commands. */
 function asInLists({ kind, unit, machine }: Problem, { machines, units }: ClusterView): string | undefined {
-  if (kind.startsWith("machine-"))
+  if (kind.startsWith("machine-")) {
     return machineNotes(machines.filter(({ id }) => id === machine?.id))[0]?.replace("Warning: ", "");
+  }
+
   const view = units.find(({ name }) => name === unit);
   const { reasons = [], observed = [] } = view ?? {};
   if (kind === "unit-unplaced" && reasons[0]) {
     const data = dataReason(reasons);
     return `${unit} waits: ${describeReason(reasons[0], view)}${data && data !== reasons[0] ? `; ${data.message}` : ""}`;
   }
+
   const failedOn = observed.filter(({ active }) => active === "failed").map((on) => callMachine(on.machine));
   if ((kind !== "unit-failed" && kind !== "backup-failed") || failedOn.length === 0) return undefined;
   return `${unit} has failed on ${failedOn.join(", ")}: flotillactl journal ${unit}`;

@@ -45,6 +45,7 @@ async function machineIds(client: Client, given: string): Promise<(id: string) =
   const isForgotten = machinesCalled(machines, given).length === 0 && /^[0-9a-f]+(\.\.\.)?$/.test(given);
   const id = isForgotten ? undefined : findMachine(machines, given).id;
   const beginning = given.replace(/\.\.\.$/, "");
+
   return (other) => (id === undefined ? other !== "" && other.startsWith(beginning) : other === id);
 }
 
@@ -63,9 +64,11 @@ export function define(command: Command): void {
       const { client, signal } = await openSession(self);
       const { follow, since = everything, json } = options;
       const isMeant = await createFilter(client, options);
+
       const show = (event: EventView) => {
         if (isMeant(event)) print(json ? JSON.stringify(event) : lineOf(event));
       };
+
       const { events } = await client.call("GET /v1/events");
       if (since.kind === "event" && isForgotten(events, since)) warnOfGap();
       for (const event of events) if (isSince(event, since)) show(event);
@@ -74,6 +77,7 @@ export function define(command: Command): void {
 }
 
 const warnOfLoss = (error: unknown) => tell(`Warning: ${describeError(error)}; reconnecting`);
+
 const warnOfGap = () =>
   tell("Warning: some events are missing, because the cluster keeps only the most recent events.");
 
@@ -89,8 +93,10 @@ export type Since =
 export function parseSince(text: string, nowMs: number): Since {
   const [, index, place] = /^([0-9]{1,15})\.([0-9]{1,6})$/.exec(text) ?? [];
   if (index !== undefined) return { kind: "event", index: Number(index), place: Number(place) };
+
   const atMs = parseMoment(text, nowMs);
   if (atMs !== undefined) return { kind: "moment", atMs };
+
   throw new InvalidArgumentError(
     "Expected an ISO 8601 time, a duration (90s, 10m, 2h, 1d), or an event ID (1234.0).",
   );

@@ -40,24 +40,33 @@ const columns: Readonly<Record<string, Column>> = {
 
 function tellNotes(answers: readonly HistoryAnswer[]): void {
   for (const { unit, isGlobal, stays } of answers) {
-    for (const { since, missingMs } of stays.toReversed())
-      if (missingMs)
+    for (const { since, missingMs } of stays.toReversed()) {
+      if (missingMs) {
         tell(
           `Unit ${unit} may have lost up to ${(missingMs / 1000).toFixed(1)} s of writes at ${shortTime(since)}, when it was restored from a snapshot.`,
         );
-    for (const { since, awayMs, isAwayLowerBound } of stays.toReversed())
-      if (isAwayLowerBound && awayMs !== null)
+      }
+    }
+
+    for (const { since, awayMs, isAwayLowerBound } of stays.toReversed()) {
+      if (isAwayLowerBound && awayMs !== null) {
         tell(
           `Unit ${unit} was away for at least ${(awayMs / 1000).toFixed(1)} s before ${shortTime(since)}; no leader saw that outage begin.`,
         );
+      }
+    }
+
     for (const { since, downMs } of stays.flatMap(({ outages = [] }) => outages).reverse()) {
       const period =
         downMs === null ? "has been down since" : `was down for ${(downMs / 1000).toFixed(1)} s from`;
       tell(`Unit ${unit} ${period} ${shortTime(since)}, because no leader renewed its lease.`);
     }
-    if (isGlobal)
+
+    if (isGlobal) {
       tell(`Unit ${unit} is global: it runs on every eligible machine and has no placement history.`);
-    else if (stays.length === 0) tell(`Unit ${unit} has never been scheduled.`);
+    } else if (stays.length === 0) {
+      tell(`Unit ${unit} has never been scheduled.`);
+    }
   }
 }
 
@@ -98,19 +107,23 @@ shown.`,
         const { showContents } = await import("../../features/rollouts/commands/history.ts");
         return showContents(given, options, self);
       }
+
       const chosen = chooseColumns(columns, options.fields);
       const { client } = await openSession(self);
       const units = await selectUnits(client, await expandProjects(client, given, isProjectService));
+
       const answers = await Promise.all(
         units.map(({ name }) => client.call("GET /v1/units/:name/history", { path: { name } })),
       );
       if (options.json) return printJson(answers);
+
       const cells = answers.map(({ unit, stays }, index) => ({
         unit: units[index],
         rows: stays
           .toReversed()
           .map((entry) => chosen.map(({ text }) => text(entry, unit, options.full ?? false))),
       }));
+
       const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
       printLines(formatTable([...header, ...withoutRepeatedRows(cells, given)]));
       tellNotes(answers);

@@ -21,13 +21,16 @@ type MergedOutput = (typeof mergedOutputs)[number];
 /** As journalctl prints it, in this machine's time zone. */
 export function formatEntry(entry: JournalEntry, output: MergedOutput): string {
   if (output === "json") return entry.line;
+
   const message = textOf(entry.fields["MESSAGE"]);
   if (output === "cat") return message;
+
   const { fields } = entry;
   const name = textOf(fields["SYSLOG_IDENTIFIER"] ?? fields["_COMM"] ?? "unknown");
   const pid = fields["_PID"] ?? fields["SYSLOG_PID"];
   const process = pid === undefined ? name : `${name}[${textOf(pid)}]`;
   const start = `${formatTime(entry.timeUs, output)} ${textOf(fields["_HOSTNAME"])} ${process}: `;
+
   return start + message.replaceAll("\n", `\n${" ".repeat(start.length)}`);
 }
 
@@ -37,6 +40,7 @@ const twoDigits = (number: number) => String(number).padStart(2, "0");
 function formatTime(timeUs: number, output: Exclude<MergedOutput, "cat" | "json">): string {
   const micros = String(timeUs % 1_000_000).padStart(6, "0");
   if (output === "short-unix") return `${Math.floor(timeUs / 1_000_000)}.${micros}`;
+
   const date = new Date(timeUs / 1000);
   const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(":");
   if (output === "short-iso") {
@@ -44,6 +48,7 @@ function formatTime(timeUs: number, output: Exclude<MergedOutput, "cat" | "json"
     const zone = `${offset < 0 ? "-" : "+"}${twoDigits(Math.floor(Math.abs(offset) / 60))}${twoDigits(Math.abs(offset) % 60)}`;
     return `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())}T${time}${zone}`;
   }
+
   const day = `${months[date.getMonth()]} ${twoDigits(date.getDate())} ${time}`;
   return output === "short-precise" ? `${day}.${micros}` : day;
 }
@@ -67,10 +72,12 @@ export function createMerge<Entry extends { readonly timeUs: number }>(
     add: (entry) => void buffered.push({ entry, atMs: now() }),
     take: (nowMs) => {
       buffered.sort((a, b) => a.entry.timeUs - b.entry.timeUs);
+
       // When an entry is due, all older ones go with it.
       const last = buffered.findLastIndex(({ atMs }) => nowMs - atMs >= waitMs);
       const due = buffered.splice(0, last + 1).map(({ entry }) => entry);
       if (!isFirst || due.length === 0) return due;
+
       isFirst = false;
       return lines === 0 ? [] : due.slice(-lines);
     },
@@ -86,6 +93,7 @@ interface JournalOptions {
 
 /** How long an entry waits for an older one from another machine. journald alone takes a quarter of a second to deliver. */
 export const reorderMs = 500;
+
 /** How often entries that have waited long enough are printed. */
 export const flushMs = 100;
 
@@ -100,21 +108,26 @@ export async function showJournals(
     given,
     (unit) => isProjectService(unit) && unit.observed.length > 0,
   );
+
   const sources = journalSources(await selectUnits(session.client, names));
   const [first, ...others] = sources;
   if (first === undefined) return;
+
   const { output, follow = false } = options;
   const lines = options.tail ?? options.lines;
   if (others.length === 0) {
     const query = { units: first.units, machine: first.machine.id, lines, output, follow };
     return readJournal(session, query, () => (chunk) => show(chunk));
   }
+
   const merged = mergedOutputs.find((known) => known === output);
-  if (merged === undefined)
+  if (merged === undefined) {
     throw usageError(
       `output format ${output} cannot merge the journals of ${sources.length} machines`,
       `use one of ${mergedOutputs.join(", ")}, or select units on a single machine`,
     );
+  }
+
   await showMerged(session, sources, { lines, follow, output: merged });
 }
 
@@ -126,10 +139,13 @@ async function showMerged(
 ): Promise<void> {
   const { clock, signal } = session;
   const merge = createMerge<JournalEntry>(lines, clock.now, follow ? reorderMs : 0);
+
   const flush = () => {
     for (const entry of merge.take(clock.now())) print(formatEntry(entry, output));
   };
+
   const timer = follow ? setInterval(flush, flushMs) : undefined;
+
   const read = async ({ machine, units }: Source): Promise<void> => {
     const query = { units, machine: machine.id, lines, output: "json", follow };
     const reading = readJournal(session, query, () => {
@@ -138,13 +154,16 @@ async function showMerged(
         for (const entry of split(chunk).map(parseEntry)) if (entry !== undefined) merge.add(entry);
       };
     });
+
     await reading.catch((error) => {
       if (signal.aborted) throw error;
+
       // Reported immediately, because the other journals may never end.
       tell(`Error: cannot read the journal on ${callMachine(machine)}: ${describeError(error)}`);
       process.exitCode = exitCodes.failed;
     });
   };
+
   try {
     await Promise.all(sources.map(read));
   } finally {
@@ -187,15 +206,18 @@ function journalSources(units: readonly UnitView[]): Source[] {
     const machines = unit.isGlobal
       ? unit.observed.map(({ machine }) => machine)
       : [unit.machine ?? []].flat();
-    if (machines.length === 0)
+    if (machines.length === 0) {
       throw new FlotillaError("unit-not-loaded", `Unit ${unit.name} does not appear to be loaded.`, {
         hint: "run flotillactl list-unit-files to see its state",
       });
+    }
+
     for (const machine of machines) {
       const source = byId.get(machine.id) ?? { machine, units: [] };
       source.units.push(unit.name);
       byId.set(machine.id, source);
     }
   }
+
   return [...byId.values()];
 }

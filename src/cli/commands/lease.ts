@@ -15,15 +15,19 @@ interface Options {
 
 function milliseconds(text: string): number {
   const value = Number(text);
-  if (!Number.isInteger(value) || value <= 0)
+  if (!Number.isInteger(value) || value <= 0) {
     throw new InvalidArgumentError("Expected a whole number of milliseconds.");
+  }
+
   return value;
 }
 
 function delayMs(text: string): number {
   const seconds = parseFailoverDelay(text);
-  if (seconds === undefined)
+  if (seconds === undefined) {
     throw new InvalidArgumentError("Expected a time of at most 1h, such as 30s, or infinity.");
+  }
+
   return seconds * 1000;
 }
 
@@ -45,6 +49,7 @@ export function define(command: Command): void {
             body: { ttlMs: ttl, graceMs: grace, failoverDelayMs: failoverDelay },
           })
         : client.call("GET /v1/lease"));
+
       const delay =
         lease.failoverDelayMs === undefined
           ? ""

@@ -82,6 +82,7 @@ function noteWaiting(unit: UnitView): string[] {
   const { name, desired, observed, reasons } = unit;
   const [reason] = reasons;
   const isUp = observed.some(({ active }) => active === "active" || active === "activating");
+
   return desired === "launched" && !isUp && reason
     ? [`Warning: ${name} waits: ${describeReason(reason, unit)}`]
     : [];
@@ -89,6 +90,7 @@ function noteWaiting(unit: UnitView): string[] {
 
 /** Limits the warnings, because a thousand units may wait for one missing machine. */
 const NOTES_MAX = 10;
+
 const limitNotes = (notes: readonly string[]): string[] => [
   ...notes.slice(0, NOTES_MAX),
   ...(notes.length > NOTES_MAX
@@ -203,6 +205,7 @@ export function machineNotes(machines: readonly MachineView[]): string[] {
         : machine.drain
           ? drainReason(machine.drain)
           : machine.statusReason;
+
       const reason = why === null ? "" : `: ${why}`;
       return `Warning: machine ${callMachine(machine)} is ${shownStatus(machine)}${reason}`;
     });

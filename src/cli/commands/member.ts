@@ -41,6 +41,7 @@ async function findMember({ client }: Session, given: string): Promise<MemberVie
   const { members } = await client.call("GET /v1/members");
   const found = members.find(({ id }) => id === given || id.slice(0, id.lastIndexOf(".")) === given);
   if (found) return found;
+
   throw new FlotillaError("member-not-found", `member ${given} not found`, {
     hint: "run flotillactl member list to see all members",
   });
@@ -62,6 +63,7 @@ async function knownTo({ client }: Session): Promise<string[]> {
     client.call("GET /v1/tokens"),
     client.units({ text: true }),
   ]);
+
   const secrets = units.flatMap(({ name, files = [] }) =>
     files.flatMap((file) => (file.text === undefined ? [`${file.name} of ${name}`] : [])),
   );
@@ -73,6 +75,7 @@ export function define(member: Command): void {
     member.command("list").description("list the members with their role, status and version"),
     listing,
   );
+
   member
     .command("add")
     .argument("<id>", "member ID, as printed by flotillad identify on the new member")
@@ -83,6 +86,7 @@ export function define(member: Command): void {
       await client.call("POST /v1/members", { body: { id, address } });
       print(`Member ${id} added`);
     });
+
   member
     .command("remove")
     .argument("<member>", "member ID or name")
@@ -96,16 +100,20 @@ export function define(member: Command): void {
       if (status === "down") {
         await expectMachineAbsent(self, session, id);
       }
+
       const known = await knownTo(session);
       await session.client.call("DELETE /v1/members/:id", {
         path: { id },
         query: { revoke: !keepKeys || undefined },
       });
+
       print(`Member ${id} removed`);
       if (keepKeys || known.length === 0) return;
+
       tell("If the member's disk may have been compromised, also rotate these secrets:");
       for (const line of known) tell(`  ${line}`);
     });
+
   member
     .command("transfer")
     .argument("<member>", "member ID or name")

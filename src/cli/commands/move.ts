@@ -42,17 +42,23 @@ async function move(
   const body = { name, machine: target?.id, acceptDataLoss: options.acceptDataLoss };
   const answer = await requestMove(session, body, options);
   const { units, leftBehind } = answer;
+
   tellLeftBehind(leftBehind);
-  if (options.block && units.length > 0)
+  if (options.block && units.length > 0) {
     await tellIfUnfinished(
       `the move of ${name} continues in the background`,
       arrive(session, answer, timeoutMsOf(options)),
     );
+  }
+
   if (options.json) return printJson({ machine: answer.machine, units, leftBehind });
+
   const where = callMachine(answer.machine);
   if (units.length === 0) print(`Unit ${name} is already on ${where}`);
-  for (const unit of units)
+
+  for (const unit of units) {
     print(options.block ? `Unit ${unit} moved to ${where}` : `Triggered unit ${unit} move to ${where}`);
+  }
 }
 
 /** A short --timeout leaves the preparation as much time as any other request has, in milliseconds. */
@@ -67,14 +73,19 @@ export async function requestMove(
   const { client, clock, signal } = session;
   const request = { body, key: crypto.randomUUID() };
   const subject = `the move of ${body.name}`;
+
   const limitMs = isPatient(options)
     ? Math.max(PREPARATION_MS_MIN, timeoutMsOf(options))
     : Number.POSITIVE_INFINITY;
+
   const deadlineMs = clock.now() + limitMs;
+
   const poll = (): Promise<MoveAnswer | MoveProgress> =>
     client.call("POST /v1/move", { ...request, prefer: "respond-async", serverWaitMs: 1_000 });
+
   logProgress();
   showProgress(`preparing the target machine for ${body.name}`);
+
   // Only a leader that has reported progress is known to understand a cancellation.
   let answer = await tellOnInterrupt(`${subject} may already have been requested`, poll());
   try {
@@ -85,13 +96,17 @@ export async function requestMove(
   } catch (error) {
     if (!signal.aborted) throw error;
   }
+
   if (!("step" in answer)) return answer;
+
   try {
     return await uninterruptible(session).client.call("POST /v1/move", { ...request, prefer: "cancel" });
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== "request-cancelled") throw error;
+
     const outcome = `${subject} was cancelled, and nothing was stopped`;
     if (signal.aborted) throw new FlotillaError("interrupted", `interrupted: ${outcome}`);
+
     throw new FlotillaError("timed-out", `timed out after ${limitMs / 1000} s (${answer.step}); ${outcome}`, {
       hint: "repeat the command without --timeout",
     });
@@ -109,8 +124,11 @@ export async function arrive(
     session.client,
     units.filter((unit) => !failing.includes(unit)),
   );
-  for (const unit of failing)
+
+  for (const unit of failing) {
     tell(`Warning: ${unit} was failing before the move, so its start is not checked`);
+  }
+
   for (const goal of ["launched", "loaded"] as const) {
     // A completed job does not run again on the target.
     const names = known.filter(
@@ -126,14 +144,18 @@ export async function arrive(
       },
     });
   }
+
   const [stray] = strays;
   if (!stray?.machine) return;
+
   const { events } = await session.client.call("GET /v1/events");
   const why = whyMoveCancelled(events, units);
-  if (why !== undefined)
+  if (why !== undefined) {
     throw new FlotillaError("move-failed", `${stray.name} stays on ${callMachine(stray.machine)}: ${why}`, {
       hint: "the units are still running on their original machine; fix the cause and retry the move",
     });
+  }
+
   const failure = failureOfMove(events, units);
   const unit = failure?.unit ?? stray.name;
   const lines = [
@@ -148,6 +170,7 @@ export async function arrive(
         ]
       : []),
   ];
+
   const hint = `to see its log, run flotillactl ssh ${machine.address} journalctl --unit=${unit}`;
   throw new FlotillaError("move-failed", lines.join("\n  "), { hint });
 }
@@ -173,11 +196,13 @@ If they fail to start, they are moved back once, and the command fails. You can
 also use move to put units on one machine before you add a dependency between
 them.`,
     );
+
   addWaitOptions(command).action(move);
 }
 
 /** Warns of the directories that planned moves do not take along. A member of an older version names none. */
 export function tellLeftBehind(leftBehind: readonly LeftBehind[] = []): void {
-  for (const { unit, directory, description = directory, machine } of leftBehind)
+  for (const { unit, directory, description = directory, machine } of leftBehind) {
     tell(`Warning: when ${unit} moves, ${description} is left behind on ${callMachine(machine)}`);
+  }
 }

@@ -24,6 +24,7 @@ async function selectRestarted(
       ? isProjectService(unit) && unit.desired === "launched" && unit.name.includes("@")
       : !unit.isTemplate &&
         (unit.desired === "loaded" || (unit.desired === "launched" && isProjectService(unit)));
+
   return selectUnits(client, await expandProjects(client, given, isWanted));
 }
 
@@ -36,14 +37,19 @@ async function restart(
   const units = await selectRestarted(session, given, options.rolling ?? false);
   const names = units.map(({ name }) => name);
   const asked = `the restart of ${names.join(", ")} may already have been requested`;
+
   if (options.rolling) {
     await expectRollouts(session.client);
+
     const { rollout } = await tellOnInterrupt(
       asked,
       session.client.call("POST /v1/rollouts", { body: { restart: names } }),
     );
     if (options.block) await completeRollout(session, rollout, timeoutMsOf(options));
-  } else await tellOnInterrupt(asked, session.client.restart({ names }));
+  } else {
+    await tellOnInterrupt(asked, session.client.restart({ names }));
+  }
+
   await followRestart(session, "restart", units, options);
   if (options.block) tell(`Successfully restarted units [${names.join(" ")}].`);
 }
@@ -59,7 +65,9 @@ export async function followRestart(
     if (isGlobal) print(`Triggered global unit ${name} ${verb}`);
     else if (!options.block) print(`Triggered unit ${name} ${verb}`);
   }
+
   if (!options.block) return;
+
   const names = units.map(({ name }) => name);
   const timeoutMs = timeoutMsOf(options);
   const waiting = expectGoal(session, {
@@ -72,6 +80,7 @@ export async function followRestart(
       if (unit?.machine) print(`Unit ${name} launched on ${callOnTerminal(unit.machine)}`);
     },
   });
+
   await tellOnInterrupt(`the ${verb} of ${names.join(", ")} continues in the background`, waiting);
 }
 
@@ -85,6 +94,7 @@ Units that systemd stops along with the named units are also restarted. A unit
 that is only loaded is started. The command returns when all units are active
 and healthy again; for a global unit, it waits for every machine.`,
     );
+
   addWaitOptions(command)
     .option("--rolling", "restart one unit or machine at a time, and stop at the first failure")
     .action(restart);

@@ -28,15 +28,19 @@ const listing: Listing<RestoredMachine> = {
     problem,
   }),
   notes: (machines) => {
-    if (machines.length === 0)
+    if (machines.length === 0) {
       return ["This cluster was not restored from a snapshot, so there are no machines to adopt"];
+    }
+
     const waiting = machines.filter(({ standing }) => standing === "waiting");
     const problems = waiting.flatMap((machine) =>
       machine.problem === null
         ? []
         : [`Warning: cannot inspect machine ${callMachine(machine)}: ${machine.problem}`],
     );
+
     if (waiting.length === 0) return [];
+
     return [
       ...problems,
       `Exclusive units cannot start until ${waiting.length === 1 ? "1 more machine is" : `${waiting.length} more machines are`} adopted or confirmed dead:`,

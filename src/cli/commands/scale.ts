@@ -30,6 +30,7 @@ async function scale(given: string, digits: string, options: Options, command: C
   const session = await openSession(command);
   if (options.json) reserveStdoutForJson();
   await runStartVerb("submit", [given], options, session);
+
   const { units } = await session.client.units({ text: true });
   const plan = planScale(template.name, count, units);
   const starting = await refuseTaken(session, template, plan.wanted);
@@ -39,16 +40,20 @@ async function scale(given: string, digits: string, options: Options, command: C
   const asked = options.block ? plan.wanted : starting;
   if (asked.length > 0) await runStartVerb("start", asked.map(pathBeside(template)), options, session);
   for (const { name } of plan.surplus) await runStopVerb("destroy", [name], options, session);
+
   const removed = plan.surplus.map(({ name }) => name);
   if (options.json) return printJson({ template: template.name, count, started: starting, removed });
-  if (starting.length + removed.length === 0)
+
+  if (starting.length + removed.length === 0) {
     tell(`${template.name} already has ${count} ${count === 1 ? "instance" : "instances"}`);
+  }
 }
 
 /** @throws FlotillaError `unit-not-template` */
 function templateIn(given: string): UnitArgument {
   const argument = parseUnitArgument(given);
   if (parseUnitName(argument.name).isTemplate) return argument;
+
   const { prefix, type } = parseUnitName(argument.name);
   throw new FlotillaError("unit-not-template", `${argument.name} is not a template unit`, {
     hint: `only template units, such as ${prefix}@.${type}, can be scaled`,
@@ -58,6 +63,7 @@ function templateIn(given: string): UnitArgument {
 /** @throws FlotillaError `usage` */
 function countIn(digits: string): number {
   if (/^\d{1,4}$/.test(digits) && Number(digits) <= UNITS_PER_REQUEST_MAX) return Number(digits);
+
   throw usageError(
     `invalid number of instances: ${digits}`,
     `specify a whole number from 0 to ${UNITS_PER_REQUEST_MAX}`,
@@ -80,12 +86,14 @@ async function refuseTaken(
   wanted: readonly string[],
 ): Promise<string[]> {
   if (wanted.length === 0) return [];
+
   const found = await resolveUnits(client, wanted.map(pathBeside(template)).map(parseUnitArgument), true);
   const others = found.filter(
     ({ known, local }) => known !== undefined && local !== undefined && known.hash !== local.unit.hash,
   );
+
   const taken = others.filter(({ known }) => known?.desired !== "launched").map(({ name }) => name);
-  if (taken.length > 0)
+  if (taken.length > 0) {
     throw new FlotillaError(
       "unit-name-taken",
       `nothing was changed: ${taken.join(", ")} ${taken.length === 1 ? "differs" : "differ"} from template ${template.name}`,
@@ -93,8 +101,12 @@ async function refuseTaken(
         hint: "destroy the instance first, or update it from the template with flotillactl submit --replace",
       },
     );
-  for (const { name } of others)
+  }
+
+  for (const { name } of others) {
     tell(`Warning: the running instance ${name} differs from template ${template.name}`);
+  }
+
   return found.filter(({ known }) => known?.desired !== "launched").map(({ name }) => name);
 }
 
@@ -106,6 +118,7 @@ async function confirmRemoval(
   { signal }: Session,
 ): Promise<void> {
   if (surplus.length === 0) return;
+
   const savers = units.flatMap(backupUnitsIn);
   const lines = surplus.map((unit) => {
     const where = unit.machine ? ` on ${callMachine(unit.machine)}` : "";
@@ -115,11 +128,13 @@ async function confirmRemoval(
       text: `${unit.name}${where}${loss === undefined ? "" : `: ${loss}`}`,
     };
   });
+
   tell(`Instances to remove, in this order:\n${lines.map(({ text }) => `  ${text}`).join("\n")}`);
-  if (lines.some(({ isLoss }) => isLoss))
+  if (lines.some(({ isLoss }) => isLoss)) {
     await requireConsent("Remove them", options.yes || options.force, signal, {
       advice: "the data of removed instances stays on their machines",
     });
+  }
 }
 
 function backupUnitsIn({ name, text = "" }: UnitView): BackupUnit[] {
@@ -140,6 +155,7 @@ at a time, highest number first. Removing an instance that is exclusive or has
 backups requires confirmation; its data stays on its machine. Instances with
 non-numeric names are not affected.`,
     );
+
   addWaitOptions(command)
     .option("-y, --yes", "remove instances that have data without asking for confirmation")
     .option("--force", "same as --yes")

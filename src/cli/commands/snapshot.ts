@@ -20,15 +20,19 @@ export function define(snapshot: Command): void {
         import("../../api/client/backup-file.ts"),
         import("../../core/cluster/snapshot-file.ts"),
       ]);
+
       const { client } = await openSession(self);
       const { head, text, format, units, machines } = verifyBackup(await client.snapshot(), "the response");
       await writeBackup(file, text);
       print(`Saved cluster ${head.cluster} at log index ${head.index}: ${units} units, ${machines} machines`);
-      if (format > formats.max)
+
+      if (format > formats.max) {
         tell(
           `Note: the snapshot is complete, but this client is too old to show or restore it: use Flotilla ${head.version}`,
         );
+      }
     });
+
   snapshot
     .command("show")
     .argument("<file>", "file written by snapshot save")

@@ -33,20 +33,27 @@ export function chooseTarget(
   machines: readonly MachineView[],
   units: readonly UnitView[],
 ): MachineView {
-  if ([machine, unit].filter((given) => given !== undefined).length > 1)
+  if ([machine, unit].filter((given) => given !== undefined).length > 1) {
     throw usageError("--machine cannot be used with --unit", "specify only one of the options");
+  }
+
   if (machine !== undefined) return only(machine, machinesCalled(machines, machine));
   if (unit !== undefined) return homeOf(named(unit, units) ?? notFound(unit), machines);
-  if (either === undefined)
+  if (either === undefined) {
     throw usageError("one machine or unit must be given", "flotillactl ssh MACHINE|UNIT [COMMAND...]");
+  }
+
   const byMachine = machinesCalled(machines, either);
   const byUnit = named(either, units);
-  if (byUnit && byMachine.length > 0)
+  if (byUnit && byMachine.length > 0) {
     throw new FlotillaError("ssh-ambiguous", `${either} matches both a machine and a unit`, {
       hint: "use --machine or --unit to select one",
     });
+  }
+
   if (byUnit) return homeOf(byUnit, machines);
   if (byMachine.length > 0) return only(either, byMachine);
+
   throw new FlotillaError("machine-not-found", `could not find matching unit or machine: ${either}`, {
     hint: "run flotillactl list-machines or flotillactl list-unit-files to see the valid names",
   });
@@ -63,10 +70,12 @@ function notFound(unit: string): never {
 
 function only(given: string, found: readonly MachineView[]): MachineView {
   const [machine, ...others] = found;
-  if (machine === undefined)
+  if (machine === undefined) {
     throw new FlotillaError("machine-not-found", `machine does not exist: ${given}`, {
       hint: "specify a machine name, address, ID or ID prefix; flotillactl list-machines lists the machines",
     });
+  }
+
   if (others.length === 0) return machine;
   throw ambiguous(`${given} matches more than one machine:`, found);
 }
@@ -75,10 +84,12 @@ function homeOf(unit: UnitView, machines: readonly MachineView[]): MachineView {
   const refs = unit.isGlobal ? unit.observed.map((on) => on.machine) : [unit.machine ?? []].flat();
   const found = machines.filter(({ id }) => refs.some((ref) => ref.id === id));
   const [machine, ...others] = found;
-  if (machine === undefined)
+  if (machine === undefined) {
     throw new FlotillaError("unit-not-loaded", `unit ${unit.name} is not scheduled on any machine`, {
       hint: `run flotillactl why ${unit.name} for details`,
     });
+  }
+
   if (others.length === 0) return machine;
   throw ambiguous(`${unit.name} runs on more than one machine:`, found);
 }
@@ -102,14 +113,16 @@ async function ssh(words: readonly string[], options: Options, command: Command)
   const { client: api, signal } = await openSession(command);
   const [{ machines }, { units }] = await Promise.all([api.machines(), api.units()]);
   const machine = chooseTarget({ ...options, either }, machines, units);
+
   const args = [
     ...(options.forwardAgent ? ["-A"] : []),
     ...machineSshArguments(global, machine, options.sshPort),
     ...(rest.length > 0 ? [rest.join(" ")] : []),
   ];
+
   debug(`ssh ${args.join(" ")}`);
   const code = await sshStatus(startSsh(args, "inherit", signal), signal);
-  if (code === SSH_FAILED)
+  if (code === SSH_FAILED) {
     throw new FlotillaError(
       "ssh-unreachable",
       `SSH to ${callMachine(machine)} failed, or the remote command exited with status ${code}`,
@@ -117,6 +130,8 @@ async function ssh(words: readonly string[], options: Options, command: Command)
         hint: `see the ssh message above; ${aliasHint(global, machine)}; if the host key was changed on purpose, update it with flotillactl machine add`,
       },
     );
+  }
+
   process.exitCode = code ?? exitCodes.failed;
 }
 

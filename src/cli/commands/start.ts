@@ -45,6 +45,7 @@ import { isRestartedByRelease } from "../units/verdict.ts";
 import { waitForUnits } from "../units/wait.ts";
 
 type StartVerb = "submit" | "load" | "start";
+
 interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSettings {
   readonly replace?: boolean;
   readonly pull?: boolean;
@@ -63,10 +64,12 @@ export async function runStartVerb(
   const rendered = await renderUnitArguments(await expandGlobs(session.client, given), options);
   if (options.rolling && !options.replace) throw usageError("--rolling requires --replace");
   if (options.pull && !options.replace) throw usageError("--pull requires --replace");
+
   const named = verb === "submit" ? rendered : await expandReplicaSets(rendered);
   const asSubmitted = named.some(({ name }) => isQuadlet(name))
     ? await withGeneratedServices(session, named)
     : named;
+
   const units = options.rolling ? await withInstances(session, asSubmitted) : asSubmitted;
   const isReplacing = options.replace ?? false;
   const resolved = await resolveUnits(session.client, units, isReplacing);
@@ -75,8 +78,10 @@ export async function runStartVerb(
   const overwriting = found.filter(overwritesFallback);
   const guarded = found.filter((one) => !overwriting.includes(one));
   const different = guarded.filter(isDifferent);
+
   if (isReplacing) refuseReplacing([...different, ...guarded.filter(mayDifferInSecrets)], verb);
   else refuseDifference(different);
+
   if (!options.rolling) refuseTemplates(verb, found);
   if (found.some(({ local }) => local?.unit.flotilla.artifact ?? local?.unit.flotilla.image)) {
     await (await import("../../features/artifacts/commands/check.ts")).checkLocalArtifacts(found);
@@ -90,26 +95,34 @@ export async function runStartVerb(
       released.flatMap(({ local }) => local?.unit ?? []),
     );
   }
+
   const rest = options.rolling ? await rollOut(session, found, asSubmitted, options) : found;
-  if (overwriting.length > 0)
+  if (overwriting.length > 0) {
     await sendRequest(session, overwriting, undefined, { ...options, replace: true });
+  }
+
   if (verb !== "submit") await removeFallback(session, rest, timeoutMsOf(options));
   const all = verb === "submit" ? rest : await withProjects(session, rest);
+
   // fleet's load stops running units. Ours leaves them running.
   const concerned = verb === "load" ? all.filter(({ known }) => known?.desired !== "launched") : all;
   const names = concerned.map(({ name }) => name);
   if (names.length === 0) return;
+
   const asked = `the request to ${verb} ${names.join(", ")}`;
   await tellOnInterrupt(
     `${asked} may already have been sent`,
     sendRequest(session, concerned, desiredBy[verb], options),
   );
-  if (verb === "submit") await noteOlderInstances(session, concerned);
-  else
+
+  if (verb === "submit") {
+    await noteOlderInstances(session, concerned);
+  } else {
     await tellOnInterrupt(
       `${asked} is still being processed`,
       awaitResult(session, verb, concerned, options),
     );
+  }
 }
 
 /** An instance of the cluster has its own copy of the template, so even a restart would run the former text. */
@@ -137,6 +150,7 @@ async function withProjects({ client }: Session, found: readonly Candidate[]): P
     client,
     found.flatMap(({ known }) => known ?? []),
   );
+
   const names = members.filter(({ isTemplate }) => !isTemplate).map(({ name }) => name);
   const open = names.filter((name) => !found.some((one) => one.name === name));
   const { units } = open.length === 0 ? { units: [] } : await client.units({ names: open, text: true });
@@ -148,15 +162,18 @@ async function withInstances({ client }: Session, units: readonly UnitArgument[]
   await expectRollouts(client);
   const known = (await client.units()).units.filter(({ isDestroyed }) => !isDestroyed);
   const all = new Map(units.map((unit) => [unit.name, unit]));
+
   for (const template of units) {
     const text = template.rendered ?? (await readText(template.path));
     for (const { name } of known.filter((unit) => parseUnitName(unit.name).template === template.name)) {
       const path = join(dirname(template.path), name);
       const rendered = (await readText(path)) ?? text;
-      if (!all.has(name))
+      if (!all.has(name)) {
         all.set(name, { name, path, template, ...(rendered !== undefined && { rendered }) });
+      }
     }
   }
+
   return [...all.values()];
 }
 
@@ -169,11 +186,14 @@ async function rollOut(
 ): Promise<Candidate[]> {
   const isTemplate = ({ name }: Candidate): boolean => parseUnitName(name).isTemplate;
   const isRunning = ({ known }: Candidate): boolean => known?.desired === "launched";
+
   const isToStart = (one: Candidate): boolean =>
     !isTemplate(one) && !isRunning(one) && named.some(({ name }) => name === one.name);
+
   const rolled = found.filter((one) => one.local && !isToStart(one));
   const { acceptDataLoss } = options;
   tellLocalWarnings(rolled);
+
   if (rolled.length > 0) {
     const answer = await session.client.call("POST /v1/rollouts", {
       body: { units: rolled.map(submissionOf), acceptDataLoss },
@@ -181,6 +201,7 @@ async function rollOut(
     tellWarnings(answer, rolled);
     if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options));
   }
+
   const checked = options.block ? found.filter(isRunning) : [];
   return [...checked.map((one) => ({ ...one, local: undefined })), ...found.filter(isToStart)];
 }
@@ -214,6 +235,7 @@ async function withPinnedImages(
       warn: (warning) => tell(describeWarning(warning)),
     },
   );
+
   return found.map((one) => ({ ...one, local: locals.find(({ unit }) => unit.name === one.name) }));
 }
 
@@ -236,12 +258,15 @@ async function sendRequest(
   { replace = false, acceptDataLoss }: StartVerbOptions,
 ): Promise<void> {
   const names = candidates.map(({ name }) => name);
+
   const mustSubmit = (one: Candidate) =>
     one.known === undefined || isDifferent(one) || mayDifferInSecrets(one) || (replace && isReworded(one));
+
   if (!candidates.some(mustSubmit)) {
     if (desired !== undefined) await client.desire({ names, desired });
     return;
   }
+
   tellLocalWarnings(candidates);
   const units = candidates.map(submissionOf);
   const answer = await client.submit({
@@ -250,10 +275,13 @@ async function sendRequest(
     acceptDataLoss,
     ...(desired === undefined ? {} : { desired }),
   });
+
   refuseOtherSecrets(answer, candidates);
   tellWarnings(answer, candidates);
-  for (const { name, outcome } of answer.units)
+
+  for (const { name, outcome } of answer.units) {
     if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);
+  }
 }
 
 async function awaitResult(
@@ -263,17 +291,23 @@ async function awaitResult(
   options: StartVerbOptions,
 ): Promise<void> {
   const goal = desiredBy[verb];
+
   const isGlobal = (name: string) =>
     candidates.some((one) => one.name === name && (one.known?.isGlobal ?? one.local?.unit.fleet.isGlobal));
+
   for (const { name } of candidates) {
     if (isGlobal(name)) print(`Triggered global unit ${name} ${verb}`);
     else if (!options.block) print(`Triggered unit ${name} ${verb}`);
   }
+
   if (!options.block) return;
+
   const timeoutMs = timeoutMsOf(options);
+
   // As with fleetctl, a unit that is already in the state is checked, but not printed.
   const isAtGoal = (one: Candidate) =>
     one.known?.current === goal && !isDifferent(one) && !mayDifferInSecrets(one) && !hasFailed(one);
+
   const alreadyAtGoal = new Set(candidates.filter(isAtGoal).map(nameOf));
   const failures = await waitForUnits(session, {
     names: candidates.map(nameOf),
@@ -286,24 +320,30 @@ async function awaitResult(
       print(`Unit ${name} ${goal} on ${callOnTerminal(unit.machine)}`);
     },
   });
-  if (verb === "start") await tellFindings(session, candidates);
-  else {
+
+  if (verb === "start") {
+    await tellFindings(session, candidates);
+  } else {
     const replaced = candidates.filter(
       (one) => isDifferent(one) && one.known && isRestartedByRelease(one.known),
     );
     const names = replaced.map(nameOf).filter((name) => !failures.some((failure) => failure.name === name));
+
     failures.push(...(await waitForUnits(session, { names, goal: "replaced", timeoutMs, isPatient: false })));
   }
+
   await throwOnFailures(session, failures, timeoutMs);
 }
 
 const nameOf = ({ name }: Candidate) => name;
+
 const hasFailed = ({ known }: Candidate) =>
   known?.observed.some(({ active }) => active === "failed") ?? false;
 
 function refuseTemplates(verb: StartVerb, candidates: readonly Candidate[]): void {
   const template = candidates.find(({ known, local }) => known?.isTemplate ?? local?.unit.isTemplate);
   if (verb === "submit" || template === undefined) return;
+
   throw new FlotillaError("unit-is-template", `cannot activate template ${template.name}`, {
     hint: `${verb} an instance of it: ${template.name.replace("@.", "@1.")}`,
   });
@@ -333,10 +373,14 @@ export function define(command: Command): void {
       ? "unit files, instances of submitted templates, or unit templates (.njk)"
       : "unit names, unit files, template instances, or unit templates (.njk)",
   );
-  if (verb === "start")
+
+  if (verb === "start") {
     command.option("--rolling", "with --replace: update one unit at a time, and roll all back if one fails");
+  }
+
   addSourceOptions(command).option("--pull", "with --replace: look up every image in its registry");
   if (verb !== "submit") addWaitOptions(command).addHelpText("after", notes[verb]);
+
   command.action(async (units: string[], options: StartVerbOptions, self: Command) =>
     runStartVerb(verb, units, options, await openSession(self)),
   );
@@ -356,6 +400,7 @@ function refuseDifference(different: readonly Candidate[]): void {
     tell(`Warning: unit ${name} in the cluster differs from ${local.source}`);
     for (const line of differenceOf(local, known)) tell(line);
   }
+
   if (different.length > 0) throw differs(different.map(({ name }) => name));
 }
 
@@ -363,6 +408,7 @@ function refuseDifference(different: readonly Candidate[]): void {
 function refuseOtherSecrets({ units }: SubmitAnswer, candidates: readonly Candidate[]): void {
   const others = units.filter(({ outcome }) => outcome === "differs").map(({ name }) => name);
   if (others.length === 0) return;
+
   const secrets = candidates.flatMap(
     ({ name, local }) => (local && others.includes(name) && describeSecrets(local)) || [],
   );
@@ -381,8 +427,8 @@ const differs = (names: readonly string[], what = "the definition"): FlotillaErr
 /** @throws FlotillaError `unit-not-replaceable` if the command may not replace a unit in its present state */
 function refuseReplacing(different: readonly Candidate[], verb: StartVerb): void {
   const states: readonly string[] = replaceable[verb];
-  for (const { name, known } of different)
-    if (known !== undefined && !states.includes(known.desired))
+  for (const { name, known } of different) {
+    if (known !== undefined && !states.includes(known.desired)) {
       throw new FlotillaError(
         "unit-not-replaceable",
         `cannot replace unit ${name} in state ${known.desired}`,
@@ -390,4 +436,6 @@ function refuseReplacing(different: readonly Candidate[], verb: StartVerb): void
           hint: known.desired === "loaded" ? "use load --replace or start --replace" : "use start --replace",
         },
       );
+    }
+  }
 }

@@ -19,16 +19,23 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
   for (const [index, { machine, stdout, problem }] of outputs.entries()) {
     if (index > 0) print("");
     if (unit.isGlobal) print(`${unit.name} on ${callMachine(machine)}`);
+
     if (problem !== undefined) {
       tell(`Error: cannot get the status of ${unit.name} from ${callMachine(machine)}: ${problem}`);
       continue;
     }
+
     show(stdout.endsWith("\n") ? stdout : `${stdout}\n`);
   }
-  if (unit.failoverDelayMs)
+
+  if (unit.failoverDelayMs) {
     print(`  Failover: delayed by ${formatFailoverDelay(unit.failoverDelayMs, " s")}`);
-  if (outputs.some(({ problem }) => problem !== undefined) && unit.pending !== null)
+  }
+
+  if (outputs.some(({ problem }) => problem !== undefined) && unit.pending !== null) {
     tell(`  waiting: ${unit.pending}`);
+  }
+
   for (const backup of [unit.backup ?? [], unit.archive ?? []].flat()) {
     const nowMs = systemClock.wall();
     const verified = formatVerified(backup, nowMs);
@@ -36,14 +43,18 @@ function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {
       `${backup.copiedTo ? "      Copy" : "    Backup"}: ${formatBackup(backup, nowMs)}, by ${backup.by}; verified: ${verified}`,
     );
   }
+
   if (outputs.length === 0) {
     tell(`Unit ${unit.name} does not appear to be loaded.`);
     for (const reason of unit.reasons) tell(`  ${describeReason(reason, unit)}`);
     if (unit.pending !== null) tell(`  waiting: ${unit.pending}`);
-  } else if (unit.observed.every(({ active }) => active !== "active"))
+  } else if (unit.observed.every(({ active }) => active !== "active")) {
     for (const reason of unit.reasons) tell(`  ${describeReason(reason, unit)}`);
+  }
+
   if (outputs.length > 0 && unit.health) print(describeHealth(unit.health));
   if (outputs.length === 0) return exitCodes.notActive;
+
   // Between two crashes, systemctl finds the unit active.
   const otherwise = unit.health?.code === "crash-loop" ? exitCodes.notActive : exitCodes.ok;
   return outputs.find(({ exitCode }) => exitCode !== 0)?.exitCode ?? otherwise;
@@ -68,10 +79,12 @@ export function define(command: Command): void {
       const names = await expandProjects(session.client, given, isProjectService);
       const units = await selectUnits(session.client, names);
       const inTurn = limitConcurrency(REQUESTS_AT_ONCE);
+
       const answers = units.map(async (unit) => ({
         unit,
         answer: await inTurn(() => session.client.call("POST /v1/status", { body: { name: unit.name } })),
       }));
+
       for (const [index, { unit, answer }] of (await Promise.all(answers)).entries()) {
         if (index > 0) print("");
         const exitCode = printStatus(unit, answer);

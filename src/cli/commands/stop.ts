@@ -31,6 +31,7 @@ export async function runStopVerb(
   const named = await selectUnits(client, given);
   const members = [...named, ...(await otherMembersOf(client, named))];
   const found = await withoutSharedDatasets(client, members, verb !== "stop");
+
   if (verb === "stop") refuseInactive(found, given);
 
   const lowered = found.filter((unit) => verb === "destroy" || isHigher(unit, verb));
@@ -41,25 +42,31 @@ export async function runStopVerb(
   const names = [...lowered, ...unlaunched].map(nameOf);
   const asked = `the request to ${verb} ${names.join(", ")}`;
   const withData = verb === "destroy" ? await servicesWithData(session, lowered) : [];
+
   const requests = {
     stop: () => client.stop(names),
     unload: () => client.desire({ names, desired: "inactive" }),
     destroy: () => client.destroy({ names }),
   };
+
   await tellOnInterrupt(`${asked} may already have been sent`, requests[verb]());
-  for (const name of withData)
+  for (const name of withData) {
     tell(`Note: the data of ${name} are kept; to delete them, run flotillactl data delete ${name}`);
+  }
 
   // A global mount runs on where a unit needs it, so there is no state to wait for.
   const isWaitedFor = ({ isGlobal }: UnitView) => options.block && (verb === "destroy" || !isGlobal);
   const units = [...lowered, ...unlaunched.filter(mayBeRunning)];
-  for (const unit of units)
-    if (!isWaitedFor(unit))
+  for (const unit of units) {
+    if (!isWaitedFor(unit)) {
       print(
         verb === "destroy"
           ? `Destroyed ${unit.name}`
           : `Triggered ${unit.isGlobal ? "global " : ""}unit ${unit.name} ${verb}`,
       );
+    }
+  }
+
   const waited = units.filter(isWaitedFor);
   const timeoutMs = timeoutMsOf(options);
   const waiting = waitForUnits(session, {
@@ -74,6 +81,7 @@ export async function runStopVerb(
       else print(`Unit ${name} ${unit?.machine ? `loaded on ${callOnTerminal(unit.machine)}` : "inactive"}`);
     },
   });
+
   const failures = await tellOnInterrupt(`${asked} is still being processed`, waiting);
 
   // A pattern or project may include a loaded unit that others still need.
@@ -83,6 +91,7 @@ export async function runStopVerb(
       verdict.kind !== "needed" || waited.some((unit) => unit.name === name && mustStop(unit)),
   );
   if (counted.length > 0) throw failureError(counted, timeoutMs);
+
   return units.filter((unit) => !failures.some(({ name }) => name === unit.name));
 }
 
@@ -116,6 +125,7 @@ function refuseInactive(units: readonly UnitView[], given: readonly string[]): v
     (unit) => unit.desired === "inactive" && !isStoppable(unit) && isNamed(unit, given),
   );
   if (inactive.length === 0) return;
+
   const names = inactive.map(({ name }) => name).join(", ");
   throw new FlotillaError("unit-inactive", `unable to stop ${names} in state inactive`, {
     hint: "nothing was stopped; omit the units that are not loaded",
@@ -126,11 +136,14 @@ function refuseInactive(units: readonly UnitView[], given: readonly string[]): v
 async function nameUnreached({ client }: Session, units: readonly UnitView[]): Promise<void> {
   const globals = units.filter(({ isGlobal }) => isGlobal).map(({ name }) => name);
   if (globals.length === 0) return;
-  for (const machine of (await client.machines()).machines)
-    if (machine.status !== "ready")
+
+  for (const machine of (await client.machines()).machines) {
+    if (machine.status !== "ready") {
       tell(
         `Warning: ${callMachine(machine)} is unreachable; ${globals.join(", ")} will be stopped there when it reconnects`,
       );
+    }
+  }
 }
 
 const notes = {
@@ -157,6 +170,7 @@ export function define(command: Command): void {
   command
     .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
     .addHelpText("after", notes[verb]);
+
   addWaitOptions(command).action(async (given: string[], options: WaitOptions, self: Command) => {
     const session = await openSession(self);
     const selected = isCalledFleetctl() ? await withoutUnknownUnits(session.client, given) : given;

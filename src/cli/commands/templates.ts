@@ -54,24 +54,31 @@ async function printExplanation(template: Template, argument: string): Promise<v
   const { exampleCommands } = await import("../../template/standalone.ts");
   const { needsCluster } = await import("../../template/render.ts");
   const { name, summary, unit, needs, source, parameters } = template;
+
   print(
     `${name}: ${template.isPlain ? "no front matter; its parameters are the variables that it uses" : summary}`,
   );
+
   print(`renders ${unit}, from ${source}`);
   if (template.isPlain) {
     const { namesUsedAs, variablesOf } = await import("../../template/plain.ts");
     const optional = namesUsedAs(template, "optional");
-    for (const variable of variablesOf(template).keys())
+    for (const variable of variablesOf(template).keys()) {
       print(`  ${variable}${optional.includes(variable) ? " (optional)" : ""}`);
+    }
+
     return;
   }
+
   if (needs !== undefined) print(`needs ${needs}`);
   for (const [parameter, { type, default: value, meaning }] of Object.entries(parameters)) {
     const standard = value === undefined ? "required" : `default ${JSON.stringify(value)}`;
     print(`\n  ${parameter} (${type}, ${standard})\n      ${meaning}`);
   }
-  if (template.files.length > 0) print(`\nrequires a cluster; includes ${template.files.join(", ")}`);
-  else if (!needsCluster(template) && hasAllExamples(template)) {
+
+  if (template.files.length > 0) {
+    print(`\nrequires a cluster; includes ${template.files.join(", ")}`);
+  } else if (!needsCluster(template) && hasAllExamples(template)) {
     print("\nto install it with plain systemd, without a cluster:");
     for (const command of exampleCommands(template, argument)) print(`  ${command}`);
   }
@@ -92,6 +99,7 @@ function toJson({ name, summary, unit, needs, source, parameters }: Template): o
     required: value === undefined,
     meaning,
   }));
+
   return { name, summary, unit, needs: needs ?? null, source, parameters: list };
 }
 
@@ -125,29 +133,39 @@ function defineRender(command: Command): void {
     .option("--diff", "compare with the files in --output without writing; exit with status 1 if they differ")
     .addHelpText("after", filterHelp)
     .action(async (template: string, options: RenderOptions) => {
-      if (options.diff && options.output === undefined)
+      if (options.diff && options.output === undefined) {
         throw usageError("--diff requires an output directory", "add --output DIR");
+      }
+
       if (/\.ya?ml$/.test(template)) {
-        if (options.set ?? options.values ?? options.standalone ?? options.verify)
+        if (options.set ?? options.values ?? options.standalone ?? options.verify) {
           throw usageError(
             "--set, --values, --standalone and --verify do not apply to a Compose file",
             "put variables in .env",
           );
+        }
+
         const { renderCompose } = await import("../../features/containers/commands/compose-render.ts");
         return renderCompose(template, options);
       }
+
       const { renderArgument } = await import("../../template/settings.ts");
       const unit = await prepare(await renderArgument(template, options.set ?? [], options.values), options);
       for (const warning of unit.warnings) tell(`Warning: ${unit.name}: ${warning}`);
       if (options.verify) await verify(unit);
+
       const files = await Promise.all(unit.files.map(readBeside));
       await deliver(unit, options);
-      for (const file of files)
-        if (options.output !== undefined) await deliver(file, options);
-        else
+
+      for (const file of files) {
+        if (options.output !== undefined) {
+          await deliver(file, options);
+        } else {
           tell(
             `Note: ${unit.name} needs ${file.name} in the same directory; use --output to write both files`,
           );
+        }
+      }
     });
 }
 
@@ -155,22 +173,29 @@ function defineRender(command: Command): void {
 async function prepare(unit: Rendering, options: RenderOptions): Promise<Rendering> {
   const { standalone, output } = options;
   const { name, shipped } = unit;
-  if (unit.text.trim() === "")
+  if (unit.text.trim() === "") {
     throw new FlotillaError("template-render", "the rendered unit is empty, which systemd treats as masked", {
       at: name,
       hint: "check the template's conditions and their values; nothing was written",
     });
+  }
+
   const { isSystemdDirectory, standaloneWarnings } = await import("../../template/standalone.ts");
   const isStandalone = standalone || (output !== undefined && isSystemdDirectory(output));
   const before = output === undefined ? undefined : await readText(join(output, name));
   let { text } = unit;
-  if (isStandalone) text = await standaloneText(unit, before ?? "", options);
-  else if (output !== undefined && (shipped || (before !== undefined && before !== text)))
+
+  if (isStandalone) {
+    text = await standaloneText(unit, before ?? "", options);
+  } else if (output !== undefined && (shipped || (before !== undefined && before !== text))) {
     text = withEarlierHashes(text, await unit.earlier());
+  }
+
   const ofUnit = parseUnit(name, text)
     // Plain systemd does act on [Install].
     .warnings.filter(({ code }) => code !== "install-ignored")
     .map(({ at, message }) => `${at.replace(`${name}:`, "line ")}: ${message}`);
+
   const ofDestination = isStandalone ? standaloneWarnings({ name, text }, shipped) : [];
   return { ...unit, text, warnings: [...unit.warnings, ...ofUnit, ...ofDestination] };
 }
@@ -184,6 +209,7 @@ async function standaloneText(
   const { withAppendedBootSettings, withBootSettings } = await import("../../template/standalone.ts");
   const present = withoutEarlierHashes(before);
   if (!standalone && present === unit.text) return before;
+
   // The user's own template is extended only on request. So is a file of 0.7.0, which added nothing.
   if (!standalone && (!unit.shipped || (await unit.earlier()).includes(present))) return unit.text;
   return present === withAppendedBootSettings(unit, output) ? before : withBootSettings(unit, output);
@@ -196,6 +222,7 @@ function collect(value: string, before: readonly string[] = []): string[] {
 async function readBeside(path: string): Promise<RenderedUnit> {
   const text = await readText(path);
   if (text !== undefined) return { name: basename(path), text };
+
   throw new FlotillaError("template-unreadable", `file ${path} does not exist`, {
     hint: "the template lists this file in files = [...]; put it next to the template",
   });
@@ -203,11 +230,15 @@ async function readBeside(path: string): Promise<RenderedUnit> {
 
 async function deliver(unit: RenderedUnit, { output, diff }: RenderOptions): Promise<void> {
   if (output === undefined) return void process.stdout.write(unit.text);
+
   const file = join(output, unit.name);
   const before = await readText(file);
-  if (before === "" || (existsSync(file) && realpathSync(file) === "/dev/null"))
+  if (before === "" || (existsSync(file) && realpathSync(file) === "/dev/null")) {
     tell(`Warning: ${file} is masked, and writing the unit removes the mask`);
+  }
+
   if (!diff) return print(`${file} ${await writeUnit(output, unit, before)}`);
+
   const difference = unifiedDiff(before ?? "", unit.text, before === undefined ? "/dev/null" : file, file);
   printLines(difference);
   if (difference.length > 0) process.exitCode = exitCodes.failed;
@@ -216,16 +247,19 @@ async function deliver(unit: RenderedUnit, { output, diff }: RenderOptions): Pro
 /** Writes a unit file atomically, if its text has changed. It keeps its mode and, for root, its owner. */
 async function writeUnit(directory: string, unit: RenderedUnit, before: string | undefined): Promise<string> {
   if (before === unit.text) return "unchanged";
+
   const file = join(directory, unit.name);
   const temporary = join(directory, `.${unit.name}.${process.pid}`);
   try {
     await mkdir(directory, { recursive: true });
     const old = statSync(file, { throwIfNoEntry: false });
     await writeFile(temporary, unit.text, { mode: old?.isFile() ? 0o600 : 0o666 });
+
     if (old?.isFile()) {
       if (process.getuid?.() === 0) await chown(temporary, old.uid, old.gid);
       await chmod(temporary, old.mode);
     }
+
     renameDurably(temporary, file);
     return before === undefined ? "created" : "updated";
   } catch (cause) {
@@ -251,17 +285,24 @@ async function verify({ name, text }: RenderedUnit): Promise<void> {
   try {
     const file = join(directory, name);
     await writeFile(file, text);
+
     const lines = (await analyze(file)).replaceAll(`${directory}/`, "").split("\n");
+
     const isMissing = (line: string) =>
       /: Command .* is not executable: No such file or directory$/.test(line);
-    for (const line of lines.filter(isMissing))
+
+    for (const line of lines.filter(isMissing)) {
       tell(`Note: ${line} (on this host; it may exist on the machines)`);
+    }
+
     for (const line of lines.filter(isAdvice)) tell(`Warning: ${line}`);
     const faults = lines.filter((line) => line !== "" && !isMissing(line) && !isAdvice(line));
-    if (faults.length > 0)
+    if (faults.length > 0) {
       throw new FlotillaError("verify-failed", faults.join("\n"), {
         hint: "systemd would ignore or reject these settings; nothing was written",
       });
+    }
+
     tell(`${name}: verified by systemd-analyze`);
   } finally {
     await rm(directory, { recursive: true, force: true });
@@ -277,6 +318,7 @@ function analyze(file: string): Promise<string> {
       // A failure without output would otherwise count as a good unit.
       const hasCrashed = error !== null && (typeof error.code !== "number" || stderr.trim() === "");
       if (!hasCrashed) return resolve(stderr);
+
       reject(
         new FlotillaError("systemd-analyze-failed", "cannot run systemd-analyze", {
           hint: "use a host with systemd 252 or later, or omit --verify",

@@ -25,8 +25,10 @@ const LIFETIME_MS_MAX = 99_999 * 86_400_000;
 
 function duration(text: string): number {
   const ms = parseSpanWithUnit(text) ?? 0;
-  if (ms < 60_000 || ms > LIFETIME_MS_MAX)
+  if (ms < 60_000 || ms > LIFETIME_MS_MAX) {
     throw new InvalidArgumentError("Expected a time from 1min to 99999d, such as 30m, 12h or 90d.");
+  }
+
   return ms;
 }
 
@@ -56,6 +58,7 @@ export function define(token: Command): void {
       print(secret);
       tell(`Created token ${name} with role ${role}${end === null ? "" : `, valid until ${end}`}.`);
     });
+
   addListing(token.command("list").description("list the tokens, without their secrets"), listing);
   token
     .command("revoke <name>")

@@ -52,8 +52,10 @@ export interface Line {
 /** How long an outage is shown after it ends, in milliseconds. */
 const OUTAGE_MS = 30 * 60_000;
 const EVENTS = 3;
+
 /** The largest share of the screen for problems, and for machines. */
 const SHARE = 1 / 4;
+
 /** Spaces between two columns. */
 const GAP = 2;
 
@@ -67,12 +69,14 @@ export function drawCluster(
   const share = Math.max(3, Math.floor(height * SHARE));
   const notices = noticesIn(cluster, events);
   const isRecent = ({ overMs }: Outage): boolean => overMs === undefined || nowMs - overMs < OUTAGE_MS;
+
   const alarms = [
     ...outagesIn(cluster, events, nowMs)
       .filter(isRecent)
       .map((outage) => outageLine(cluster, outage, nowMs)),
     ...notices.map((notice) => noticeLine(notice, nowMs)),
   ];
+
   const verdict = notices.length === 0 ? "Cluster is healthy" : `Needs attention: ${notices.length}`;
   const above: Line[] = [
     { text: `${clockTime(nowMs, nowMs)}  ${verdict}`, condition: notices.length === 0 ? "well" : "trouble" },
@@ -82,10 +86,12 @@ export function drawCluster(
     ...machineLines(cluster, share),
     { text: "" },
   ];
+
   const below = events.slice(-EVENTS).map(({ at, message, text = message }): Line => {
     return { text: `${clockTime(at, nowMs)}  ${text.replace(/ \([0-9a-f]{32}\)/g, "")}` };
   });
   const room = height - above.length - below.length - 1;
+
   return [...above, ...unitLines(cluster, frame, Math.max(2, room)), { text: "" }, ...below].slice(0, height);
 }
 
@@ -99,11 +105,14 @@ function outageLine({ machines }: WatchedCluster, outage: Outage, nowMs: number)
   const known = machines.get(machine);
   const name = known ? callMachine(known) : machine.slice(0, 8);
   const [from, count] = [`${clockTime(sinceMs, nowMs)}  ${name}`, plural(units.length, "unit")];
-  if (lostMs === undefined && overMs === undefined)
+
+  if (lostMs === undefined && overMs === undefined) {
     return {
       text: `${from} is unreachable. Its units will fail over once they are proven to have stopped`,
       condition: "changing",
     };
+  }
+
   if (overMs === undefined) return { text: `${from} is lost: failing over ${count}`, condition: "changing" };
   const end = units.length === 0 ? "recovered" : `was lost: ${count} failed over`;
   return { text: `${from} ${end} after ${spanWords(overMs - sinceMs)}` };
@@ -124,6 +133,7 @@ function machineLines({ machines }: WatchedCluster, room: number): readonly Line
   const sorted = [...machines.values()].sort(
     (a, b) => rankOf(a) - rankOf(b) || compareNames(callMachine(a), callMachine(b)),
   );
+
   const rows = sorted.map((machine): Row => {
     const { role, units, reserved, capacity, takeoverInMs } = machine;
     const wait = takeoverInMs ? `, ${spanWords(takeoverInMs)} left` : "";
@@ -139,6 +149,7 @@ function machineLines({ machines }: WatchedCluster, room: number): readonly Line
       condition: conditionOfMachine(machine),
     };
   });
+
   const [head, ...lines] = alignRows(
     ["MACHINE", "STATUS", "ROLE", "UNITS", "RESERVED MEMORY", "RESERVED CPU"],
     rows,
@@ -156,6 +167,7 @@ function unitLines(
   const seen = left.length < room ? left : left.slice(0, room - 2);
   const rows = seen.map((unit): Row => ({ cells: cellsOf(unit, nowMs), condition: conditionOfUnit(unit) }));
   const lines = alignRows(["UNIT", "MACHINE", "STATE", "SINCE", ""], rows);
+
   return seen === left ? lines : [...lines, { text: `and ${left.length - seen.length} more` }];
 }
 
@@ -164,6 +176,7 @@ function cellsOf(unit: UnitView, nowMs: number): string[] {
   const { name, machine, isGlobal, observed, pending, health } = unit;
   const { since } = observed[0] ?? {};
   const isAlone = observed.length === 1 && since !== undefined;
+
   return [
     name,
     machine ? callMachine(machine) : isGlobal ? "all machines" : "-",
@@ -210,6 +223,7 @@ interface Selection {
 export const everything: Selection = { filter: "", isTyping: false, scrolled: 0 };
 
 const PAGE = 10;
+
 const steps: Readonly<Record<string, number>> = {
   up: -1,
   k: -1,
@@ -227,17 +241,21 @@ export function press(
 ): Selection | undefined {
   const { filter, isTyping, scrolled } = choice;
   if (ctrl) return name === "c" ? undefined : choice;
+
   if (isTyping) {
     if (name === "return") return { ...choice, isTyping: false };
     if (name === "escape") return everything;
     if (name === "backspace") return { ...choice, filter: filter.slice(0, -1) };
+
     return text !== undefined && /^[^\p{Cc}]+$/u.test(text)
       ? { ...choice, filter: filter + text, scrolled: 0 }
       : choice;
   }
+
   if (text === "/") return { ...everything, isTyping: true };
   if (name === "q") return undefined;
   if (name === "escape" || name === "home") return name === "home" ? { ...choice, scrolled: 0 } : everything;
+
   return { ...choice, scrolled: Math.max(0, scrolled + (steps[name] ?? 0)) };
 }
 
@@ -250,6 +268,7 @@ export const describeKeys = ({ filter, isTyping }: Selection): string => {
 
 /** Minimum interval between two frames, in milliseconds. */
 const FRAME_MS = 250;
+
 /** Times on the screen change even if nothing happens. */
 const CLOCK_MS = 1_000;
 
@@ -266,6 +285,7 @@ async function top({ once }: { readonly once?: boolean }, self: Command): Promis
   const session = await openSession(self);
   const data: ClusterData = { cluster: emptyCluster(), events: [], aheadMs: 0, isAnswering: false };
   if (once || !process.stdout.isTTY) return printOnce(session, data);
+
   const screen = openScreen(data, session.end);
   await follow(session, data, screen.redraw).finally(screen.close);
 }
@@ -287,6 +307,7 @@ async function follow(
         onChange();
       }),
   );
+
   const events = followEvents(
     client,
     signal,
@@ -297,6 +318,7 @@ async function follow(
     },
     () => {},
   );
+
   await Promise.all([watch, events]).finally(end);
 }
 
@@ -305,6 +327,7 @@ async function printOnce(session: Session, data: ClusterData): Promise<void> {
   const { events } = await session.client.call("GET /v1/events");
   await follow(session, data, () => data.isAnswering && session.end());
   if (!data.isAnswering && data.cluster.atMs === 0) return;
+
   const endless = { width: Infinity, height: Infinity, nowMs: data.cluster.atMs, ...everything };
   for (const { text } of drawCluster(data.cluster, events, endless)) print(text);
 }
@@ -314,26 +337,33 @@ function openScreen(data: ClusterData, end: () => void) {
   const { stdin, stdout } = process;
   let choice = everything;
   let due: NodeJS.Timeout | undefined;
+
   const draw = (): void => {
     due = undefined;
     const { columns: width, rows: height } = stdout;
     const frame = { width, height: height - 2, nowMs: Date.now() + data.aheadMs, ...choice };
+
     const head: Line[] = data.isAnswering
       ? []
       : [{ text: "No member is responding. Retrying ...", condition: "trouble" }];
+
     const lines = data.cluster.atMs === 0 ? [] : drawCluster(data.cluster, data.events, frame);
     const all = [...head, ...lines].slice(0, height - 1);
     const empty = Array.from({ length: height - 1 - all.length }, () => ({ text: "" }));
     const shown = [...all, ...empty, { text: describeKeys(choice) }].map((line) => paint(line, width));
+
     stdout.write(`\x1b[H${shown.join("\r\n")}`);
   };
+
   const redraw = (): void => void (due ??= setTimeout(draw, FRAME_MS));
+
   const onKey = (text: string | undefined, key: Key): void => {
     const next = press(choice, text, key);
     if (next === undefined) end();
     choice = next ?? choice;
     redraw();
   };
+
   // Switch to the alternate screen and hide the cursor. Both are restored even after an error.
   stdout.write("\x1b[?1049h\x1b[?25l");
   onExit(() => stdout.write("\x1b[?25h\x1b[?1049l"));
@@ -341,6 +371,7 @@ function openScreen(data: ClusterData, end: () => void) {
   if (stdin.isTTY) stdin.setRawMode(true);
   stdin.on("keypress", onKey);
   stdout.on("resize", redraw);
+
   const clock = setInterval(redraw, CLOCK_MS);
   return {
     redraw,

@@ -42,26 +42,33 @@ export async function servePage(
 ): Promise<PageServer> {
   const key = randomBytes(24).toString("base64url");
   const forward = createForwarder(connection);
+
   const pass = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { method, url: path = "/", headers: given } = request;
     const isOpen = method === "GET" && openPaths.includes(path);
-    if (!isOpen && !hasKey(request, key))
+    if (!isOpen && !hasKey(request, key)) {
       return refuse(response, 401, "open the URL printed by flotillactl ui");
+    }
+
     const passed = passedHeaders.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]]));
+
     // Without a token the cluster's socket would take anybody for an admin.
     const headers = {
       ...Object.fromEntries(passed),
       authorization: `Bearer ${isOpen ? "none" : await token()}`,
     };
+
     const answer = await forward(
       { method, path, headers },
       isOpen ? undefined : await buffer(request),
       response,
     );
+
     response.writeHead(answer.statusCode ?? 502, answer.headers);
     answer.on("error", () => response.destroy());
     answer.pipe(response);
   };
+
   const server = createServer((request, response) => {
     pass(request, response).catch((error) => {
       if (response.headersSent) response.destroy();
@@ -69,6 +76,7 @@ export async function servePage(
       else refuse(response, 502, describeError(error));
     });
   });
+
   server.on("connection", (socket: Socket) => isOwn(socket) || socket.destroy());
   try {
     await once(server.listen(port, "127.0.0.1"), "listening");
@@ -78,6 +86,7 @@ export async function servePage(
       "omit --port to use any free port",
     );
   }
+
   return {
     address: `http://127.0.0.1:${(server.address() as AddressInfo).port}/#token=${key}`,
     end: () => {
@@ -102,6 +111,7 @@ function createForwarder(connection: ClientOptions) {
         const stop = failover.monitor(endpoint, () => onward.destroy());
         onward.on("close", stop);
         response.on("close", () => onward.destroy());
+
         return await new Promise((resolve, reject) =>
           onward.on("response", resolve).on("error", reject).end(body),
         );
@@ -116,6 +126,7 @@ function createForwarder(connection: ClientOptions) {
 
 function askToWait(response: ServerResponse): void {
   response.writeHead(502, { "Content-Type": "text/html; charset=utf-8" });
+
   // A refresh header would only scroll to the fragment that holds the key.
   response.end(
     "<!doctype html><title>Flotilla</title><p>No member of the cluster is responding. Retrying ...</p>" +
@@ -143,15 +154,19 @@ type Ends = Pick<Socket, "remoteAddress" | "remotePort" | "localAddress" | "loca
  */
 export function isOwn(socket: Ends): boolean {
   if (process.platform !== "linux") return true;
+
   // A client with an IPv6 socket connects through an IPv4-mapped address.
   const tables = ["/proc/net/tcp", "/proc/net/tcp6"]
     .filter(existsSync)
     .map((path) => readFileSync(path, "latin1"));
+
   const theirs = endPattern(socket.remoteAddress, socket.remotePort);
   const ours = endPattern(socket.localAddress, socket.localPort);
+
   // State 01 is ESTABLISHED. A closed socket is listed as root's.
   const [, owner] =
     new RegExp(`: ${theirs} ${ours} 01 \\S+ \\S+ \\S+ +(\\d+)`, "i").exec(tables.join("")) ?? [];
+
   // With sudo the browser belongs to the user who called sudo.
   return owner !== undefined && [String(process.getuid?.()), process.env["SUDO_UID"]].includes(owner);
 }
@@ -171,6 +186,7 @@ interface Options {
 /** The lifetime of the page's token, and how long before expiry it is replaced, in milliseconds. */
 const TOKEN_MS = 60 * 60_000;
 const RENEW_MS = 10 * 60_000;
+
 /** How long the end of the command waits for the cluster, in milliseconds. */
 const REVOKE_MS_MAX = 5_000;
 
@@ -184,6 +200,7 @@ async function createToken({ client, clock }: Session, role: TokenView["role"]):
   const { secret, sha256 } = await createSecret();
   const name = `ui-${sha256.slice(0, 8)}`;
   const endsMs = clock.wall() + TOKEN_MS;
+
   await client.call("POST /v1/tokens", {
     body: { name, role, sha256, expires: new Date(endsMs).toISOString() },
   });
@@ -194,26 +211,35 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
   const session = await openSession(command);
   const { connection, clock, signal } = session;
   const own = connection.token;
-  if (own !== undefined && role !== undefined)
+  if (own !== undefined && role !== undefined) {
     throw usageError(
       "--role cannot be used with --token-file",
       "with --token-file, the web UI has the role of that token",
     );
+  }
+
   let token = own === undefined ? createToken(session, role ?? "read") : undefined;
+
   const present = async (): Promise<string> => {
     const known = await token;
     if (known === undefined) return own ?? "";
     if (known.endsMs - clock.wall() > RENEW_MS) return known.secret;
+
     // Without a leader, the previous token remains usable until it expires.
     const next = createToken(session, role ?? "read").catch(() => known);
     token = next;
-    if ((await next) !== known)
+
+    if ((await next) !== known) {
       await session.client.call("DELETE /v1/tokens/:name", { path: { name: known.name } });
+    }
+
     return (await next).secret;
   };
+
   // A closing terminal may send the signal more than once.
   process.on("SIGHUP", session.end);
   await token;
+
   try {
     const server = await servePage(connection, port, present);
     print(server.address);
@@ -245,10 +271,12 @@ async function revoke({ name, endsMs }: PageToken, { connection }: Session, comm
 function openBrowser(address: string): void {
   const hasScreen = process.platform === "darwin" || process.env["DISPLAY"] || process.env["WAYLAND_DISPLAY"];
   if (!hasScreen) return void tell("No display was found. Open the URL above in a browser.");
+
   const opener = spawn(process.platform === "darwin" ? "open" : "xdg-open", [address], {
     stdio: "ignore",
     detached: true,
   });
+
   const failed = () => tell("Could not start a browser. Open the URL above manually.");
   opener.on("error", failed).on("exit", (code) => code && failed());
   opener.unref();

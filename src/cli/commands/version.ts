@@ -12,8 +12,10 @@ export function define(command: Command): void {
     .action(async (options: { server?: boolean; json?: boolean }, command: Command) => {
       if (!options.json) print(`flotillactl version ${version}`);
       if (!options.server && !options.json) return;
+
       const server = await (await openSession(command)).client.call("GET /v1/version");
       if (options.json) return printJson({ client: version, ...server });
+
       const { member, role, cluster, leader, term, formats, certificateEnds } = server;
       print(`flotillad version ${server.version}`);
       print(`cluster ${cluster}, member ${member} (${role}), leader ${leader ?? "none"}, term ${term}`);

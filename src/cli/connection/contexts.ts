@@ -40,6 +40,7 @@ const contextsFile = (): string =>
 export function readContexts(): Contexts {
   const at = contextsFile();
   if (!existsSync(at)) return none;
+
   try {
     const { current, clusters }: Partial<Contexts> = JSON.parse(readSettings(at));
     if (typeof clusters !== "object") throw new TypeError("the clusters key is missing");
@@ -63,17 +64,21 @@ export function writeContexts(contexts: Contexts): void {
 /** Saves a cluster. A new one becomes the default. Returns its name here, which differs if another cluster has its name already. */
 export function noteContext(name: string, context: Context, isSuccessor = false): string {
   const { current, clusters } = readContexts();
+
   // A rescued cluster has a new ID, and the state directory of its predecessor.
   const known = Object.entries(clusters).find(
     ([, { cluster, caFile }]) => cluster === context.cluster || (isSuccessor && caFile === context.caFile),
   )?.[0];
+
   const here = known ?? (clusters[name] ? `${name}-${context.cluster.slice(0, 4)}` : name);
   const isSame = JSON.stringify(clusters[here]) === JSON.stringify(context);
-  if (!isSame || current === null)
+  if (!isSame || current === null) {
     writeContexts({
       current: known === undefined ? here : (current ?? here),
       clusters: { ...clusters, [here]: context },
     });
+  }
+
   return here;
 }
 
@@ -81,6 +86,7 @@ export function noteContext(name: string, context: Context, isSuccessor = false)
 export function findContext({ clusters }: Contexts, name: string): Context {
   const context = clusters[name];
   if (context) return context;
+
   const known = Object.keys(clusters).join(", ");
   throw new FlotillaError("cluster-unknown", `cluster ${name} is not configured on this host`, {
     hint: known === "" ? "run flotillactl bootstrap to create a cluster" : `configured clusters: ${known}`,
@@ -97,12 +103,16 @@ export function applyContext(program: Command): void {
   const named: string | undefined = program.getOptionValue("cluster");
   const [byFlag, byEnvironment] = ["cli", "env"].map((source) => sourceOf("endpoint") === source);
   if (byFlag || (byEnvironment && sourceOf("cluster") !== "cli")) return;
-  if (named === undefined && (program.getOptionValue("tunnel") !== undefined || existsSync(LOCAL_SOCKET)))
+  if (named === undefined && (program.getOptionValue("tunnel") !== undefined || existsSync(LOCAL_SOCKET))) {
     return;
+  }
+
   const contexts = readContexts();
   const name = named ?? contexts.current;
   if (name === null) return;
+
   const { cluster: _, ...values } = findContext(contexts, name);
-  for (const [option, value] of Object.entries(values))
+  for (const [option, value] of Object.entries(values)) {
     if (sourceOf(option) !== "cli") program.setOptionValueWithSource(option, value, "config");
+  }
 }

@@ -16,6 +16,7 @@ export async function firstAnswer<T>(
   read: (client: Client) => Promise<T>,
 ): Promise<T> {
   const { endpoint: first, others = [], signal } = connection;
+
   // The pause before a retry must not keep the process alive after the answer.
   const clock: Clock = {
     ...connection.clock,
@@ -25,13 +26,16 @@ export async function firstAnswer<T>(
         cancel();
         run();
       });
+
       return cancel;
     },
   };
+
   const attempts = [first, ...others].map(async (endpoint, index) => {
     if (index > 0) await pause(index * HEAD_START_MS, undefined, { signal });
     return read(createClient({ ...connection, clock, endpoint, others: [] }));
   });
+
   return Promise.any(attempts).catch(({ errors }: AggregateError) => {
     throw errors.find((error) => exitCodeOf(error) !== exitCodes.unreachable) ?? errors[0];
   });

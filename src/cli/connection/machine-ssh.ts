@@ -31,6 +31,7 @@ export function machineSshArguments(options: GlobalOptions, machine: MachineView
   const directory = ownDirectory();
   const defaults = { User: machine.user, Port: String(machine.port) };
   const to = { host: hostOf(options, machine), port, user: undefined };
+
   return [
     ...jumpOver(options),
     ...pinned(options, machine, directory),
@@ -44,14 +45,17 @@ export async function sshStatus(child: ChildProcess, signal: AbortSignal): Promi
     throw notStarted(error);
   });
   if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+
   return code;
 }
 
 /** Pins the host key that the cluster knows. So ssh asks no question, and no other machine can answer in its place. */
 function pinned(options: GlobalOptions, { id, hostKey }: MachineView, directory: string): string[] {
   if (hostKey === undefined) return [];
+
   const file = join(directory, "known_hosts");
   writeFileSync(file, `${id} ${hostKey}\n${revocationLines(readRevocations(options))}`);
+
   const settings = [
     ...[`HostKeyAlias=${id}`, `UserKnownHostsFile=${file}`, "GlobalKnownHostsFile=/dev/null"],
     "StrictHostKeyChecking=yes",

@@ -56,6 +56,7 @@ export async function logInWithSsh(
   const directory = ownDirectory();
   const knownHosts = join(directory, "known_hosts");
   writeFileSync(knownHosts, hostKey === undefined ? "" : `pinned ${hostKey}\n`);
+
   const { sshIdentityFile: _tried, ...options } = global;
   const { destination, configuration } = directTo(
     address,
@@ -63,14 +64,17 @@ export async function logInWithSsh(
       ? sshArguments(options, { host, port, user }, {}, directory)
       : ["-F", "/dev/null", "-l", user, "-p", String(port), address],
   );
+
   const revocations = readRevocations(global, isConfigured ? configuration : configurationOf(global, target));
   const revokedHosts = join(directory, "revoked_hosts");
   writeFileSync(revokedHosts, revocationLines(revocations));
+
   const isListed = (name: string): boolean => configuration.includes(`\n${name.toLowerCase()} `);
   const hasProxy = !run.jump && (isListed("ProxyCommand") || isListed("ProxyJump"));
   const hasOwnRoute = hasProxy || isListed("BindAddress") || isListed("BindInterface");
   const silenceMs = scaleTimeout(silenceLimitMs, run);
   const connectMs = hasProxy ? silenceMs : scaleTimeout(connectLimitMs, run);
+
   const settings = [
     ...Object.entries(optionalSettings).filter(([name]) => isListed(name)),
     ...Object.entries({
@@ -87,6 +91,7 @@ export async function logInWithSsh(
       ...(run.jump && { ProxyCommand: run.jump.proxyCommand }),
     }),
   ];
+
   const login = await openMaster({
     args: [
       ...keyFiles.flatMap((file) => ["-i", file]),
@@ -103,6 +108,7 @@ export async function logInWithSsh(
     rejectedKeys,
     explain: (stderr, isKeyRejected) => explainFailure(stderr, target, { hasOwnRoute, isKeyRejected }),
   });
+
   return { ...login, hostKey: parseHostKey(readSettings(knownHosts).replace(/^\S+/, "")).line };
 }
 
@@ -140,6 +146,7 @@ function readConfiguration(args: readonly string[]): string {
 function directTo(address: string, args: string[]): { destination: string[]; configuration: string } {
   const configuration = readConfiguration(args);
   if (configuration.includes(`\nhostname ${address}\n`)) return { destination: args, configuration };
+
   const destination = ["-o", `HostName=${address.replaceAll("%", "%%")}`, ...args];
   return { destination, configuration: readConfiguration(destination) };
 }
@@ -152,8 +159,10 @@ function explainFailure(
   const at = describeTarget(target);
   const [, type, fingerprint] =
     /for the (\S+) key sent by the remote host is; (SHA256:[\w+/]+)/.exec(stderr) ?? [];
-  if (type && fingerprint && target.hostKey && stderr.includes("Host key for pinned has changed"))
+  if (type && fingerprint && target.hostKey && stderr.includes("Host key for pinned has changed")) {
     return hostKeyChanged({ type, fingerprint }, parseHostKey(target.hostKey), at);
+  }
+
   if (/Host key verification failed|Bad server host key|no matching host key type/.test(stderr)) {
     // The frame of ssh's warning would only hide the reason.
     const reason = stderr.split("; ").filter((line) => !line.startsWith("@"));
@@ -164,15 +173,22 @@ function explainFailure(
         : "correct the host key or ssh's configuration, until ssh itself can log in",
     });
   }
+
   // The advice is part of the message, because callers replace the hint.
-  if (stderr.includes("Too many authentication failures"))
+  if (stderr.includes("Too many authentication failures")) {
     return new FlotillaError(
       "machine-auth-failed",
       `${stderr}; to offer only one key, set IdentityFile and "IdentitiesOnly yes" in ~/.ssh/config`,
     );
-  if (stderr.includes("Permission denied ("))
+  }
+
+  if (stderr.includes("Permission denied (")) {
     return new FlotillaError(isKeyRejected ? "machine-auth-failed" : "identity-missing", stderr);
-  if (!hasOwnRoute && /connect to host|timed out during banner exchange/.test(stderr))
+  }
+
+  if (!hasOwnRoute && /connect to host|timed out during banner exchange/.test(stderr)) {
     return new FlotillaError("machine-unreachable", `cannot reach the machine: ${stderr}`, { at });
+  }
+
   return new FlotillaError("machine-ssh-failed", `ssh failed: ${stderr || "no output"}`);
 }

@@ -21,14 +21,18 @@ export async function findPassphrase(
     if (isNeeded) unsealKey(key.pem, passphrase, key.at);
     return passphrase;
   }
+
   if (!isNeeded) return undefined;
+
   for (let attempt = 1; ; attempt++) {
     const typed = await askSecretly(`Passphrase for ${key.at}`, signal);
-    if (typed === undefined)
+    if (typed === undefined) {
       throw new FlotillaError("key-encrypted", "the key is encrypted and requires a passphrase", {
         at: key.at,
         hint: "no terminal is available for a prompt; use --passphrase-file FILE",
       });
+    }
+
     try {
       unsealKey(key.pem, typed, key.at);
       return typed;
@@ -41,6 +45,7 @@ export async function findPassphrase(
 function readFirstLine(path: string): string {
   const [line = ""] = readNamed(path).split(/\r?\n/);
   if (line !== "") return line;
+
   throw new FlotillaError("passphrase-missing", "the first line of the passphrase file is empty", {
     at: path,
   });

@@ -26,17 +26,21 @@ export function configuredLogin(destination: Destination, options: GlobalOptions
   // Any IdentityFile keeps ssh from listing its default keys.
   const args = sshArguments(options, destination, { User: "root", IdentityFile: "none" }, ownDirectory());
   const { error, status, stdout, stderr } = spawnSync("ssh", ["-G", "-T", ...args], { encoding: "utf8" });
+
   // A direct login needs no ssh.
   if (error && "code" in error && error.code === "ENOENT") return destination;
   if (error) throw notStarted(error);
-  if (status !== 0)
+  if (status !== 0) {
     throw usageError(
       `ssh cannot use ${destination.host}: ${stderr.trim()}`,
       "correct the name, or ~/.ssh/config",
     );
+  }
+
   const values = (key: string): string[] => valuesOfKey(stdout, key);
   const [[host = destination.host], [user], [port]] = [values("hostname"), values("user"), values("port")];
   const [proxyCommand] = values("proxycommand");
+
   // ssh -G leaves these tokens as they are.
   const tokens: Readonly<Record<string, string | undefined>> = {
     "%": "%",
@@ -46,10 +50,12 @@ export function configuredLogin(destination: Destination, options: GlobalOptions
     p: port,
     r: user,
   };
+
   const expand = (text: string): string =>
     text
       .replace(/^~(?=\/)/, "%d")
       .replace(/%(.)|\$\{(\w+)\}/g, (all, token, name) => (token ? tokens[token] : process.env[name]) ?? all);
+
   return {
     host,
     user,

@@ -41,6 +41,7 @@ export async function openMaster(
   const words = ["-M", "-N", "-S", socket, "-o", "LogLevel=DEBUG1", ...args];
   const master = spawn("/bin/sh", ["-c", script, "sh", ...words], { detached: true });
   const life = createLifetime();
+
   life.onEnd(() => master.stdin.destroy());
   let keyFile: string | undefined;
   let isKeyOffered = false;
@@ -48,6 +49,7 @@ export async function openMaster(
   let isAwaitingProxy = options.hasProxy;
   let lines: string[] = [];
   let { explain } = options;
+
   createInterface({ input: master.stderr }).on("line", (line) => {
     isKeyOffered ||= line.startsWith("debug1: Offering ");
     keyFile =
@@ -56,6 +58,7 @@ export async function openMaster(
     if (offeredKey && line.startsWith("debug1: Authentications that can continue")) {
       options.rejectedKeys.add(offeredKey);
     }
+
     offeredKey = /^debug1: Offering public key: .*(?<!-CERT) (SHA256:\S+)/.exec(line)?.[1];
 
     isAwaitingProxy &&= !line.startsWith("debug1: Remote protocol version");
@@ -64,28 +67,37 @@ export async function openMaster(
     }
 
     lines = [...lines, line].slice(-LINES_MAX);
+
     // These two are ssh's own words for a proxy that has exited.
     if (isAwaitingProxy && !/^(kex_exchange_identification:|Connection closed by)/.test(line)) {
       tell(`${at}: ${line}`);
     }
   });
+
   master.on("error", (error) => life.end(notStarted(error)));
   master.on("close", () => life.end(explain(lines.join("; "), isKeyOffered && keyFile === undefined)));
+
   const untilMs = clock.now() + limitMs;
   while (!existsSync(socket)) {
     if (signal.aborted) life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
-    if (clock.now() > untilMs)
+    if (clock.now() > untilMs) {
       life.end(
         new FlotillaError("machine-silent", `the SSH connection timed out after ${limitMs} ms`, { at }),
       );
+    }
+
     await life.during(sleep(clock, POLL_MS));
   }
+
   explain = () => disconnected(at);
+
   const exec = (command: string, opened: (error: undefined, channel: Duplex) => void): void =>
     opened(undefined, openChannel(options, life, command));
+
   const limitSilence = (): never => {
     throw new FlotillaError("internal", "the timeout of the system's ssh cannot be changed", { at });
   };
+
   const client = Object.assign(new Client(), { exec });
   return { keyFile, connection: { client, user, at, clock, life, patienceMs, limitSilence } };
 }
@@ -96,10 +108,12 @@ const disconnected = (at: string): FlotillaError =>
 function openChannel({ socket, at }: MasterOptions, life: Lifetime, command: string): Duplex {
   // If the master is gone, ssh must not make a connection of its own without the pinned key.
   const shared = ["-F", "/dev/null", "-T", "-S", socket, "-o", "ProxyCommand=false"];
+
   const ssh = (...args: readonly string[]) =>
     spawn("ssh", [...shared, ...args], { detached: true }).on("error", (error) =>
       life.end(notStarted(error)),
     );
+
   const child = ssh("machine", command);
   const channel = new Duplex({
     autoDestroy: false,
@@ -112,16 +126,20 @@ function openChannel({ socket, at }: MasterOptions, life: Lifetime, command: str
       done(error);
     },
   });
+
   // A command need not read its input, and a failed write must not cut off its output.
   child.stdin.on("error", () => {});
   child.stdout.on("data", (chunk) => channel.push(chunk));
+
   child.on("close", (exitCode) => {
     if (exitCode !== SSH_FAILED) return void channel.emit("close", exitCode);
+
     // The partial output of a lost connection is no result.
     ssh("-O", "check", "machine").on("close", (status) => {
       if (status !== 0) life.end(disconnected(at));
       channel.emit("close", exitCode);
     });
   });
+
   return Object.assign(channel, { stderr: child.stderr });
 }

@@ -24,10 +24,13 @@ export function parseDestination(text: string): Destination {
     /^(?:ssh:\/\/)?(?:([^@\s]+)@)?(?:\[([^\]\s]+)\]|([^:@\s-][^:@\s]*)|([0-9a-f:]*:[0-9a-f:.]+))(?::(\d+))?$/i.exec(
       text.trim(),
     );
+
   const host = match?.[2] ?? match?.[3] ?? match?.[4];
   const port = match?.[5] === undefined ? undefined : Number(match[5]);
-  if (host !== undefined && (port === undefined || (port > 0 && port < 65536)))
+  if (host !== undefined && (port === undefined || (port > 0 && port < 65536))) {
     return { host, port, user: match?.[1] };
+  }
+
   throw usageError(
     `invalid SSH destination ${JSON.stringify(text)}`,
     "use [USER@]HOST[:PORT]; to add a port to an IPv6 address, use brackets: [2001:db8::1]:22",
@@ -64,11 +67,13 @@ export function sshArguments(
   const home = homedir();
   const files = defaultKnownHostsFiles();
   const config = join(directory, "config");
+
   const lines = Object.entries({
     UserKnownHostsFile: files.map(inConfig).join(" "),
     ...keepAlive,
     ...defaults,
   });
+
   // A named key turns off ssh's default keys, which a jump host may need.
   if (sshIdentityFile) for (const path of defaultKeyPaths()) lines.push(["IdentityFile", inConfig(path)]);
   writeFileSync(
@@ -83,6 +88,7 @@ export function sshArguments(
     ].join("\n"),
     { mode: 0o600 },
   );
+
   const given: [string, string | undefined][] = [
     ["User", user ?? sshUsername],
     ["Port", port === undefined ? undefined : String(port)],
@@ -97,6 +103,7 @@ export function sshArguments(
         : undefined,
     ],
   ];
+
   return ["-F", config, ...given.flatMap(([key, value]) => (value ? ["-o", `${key}=${value}`] : [])), host];
 }
 
@@ -110,22 +117,27 @@ export function startSsh(
   signal: AbortSignal,
 ): ChildProcess {
   const child = spawn("ssh", args, { stdio: stdio === "inherit" ? stdio : [...stdio] });
+
   // An idle ssh that misses the signal would keep this process alive forever, so it is repeated.
   const stop = (): void => {
     if (child.kill("SIGTERM")) setTimeout(stop, 1_000).unref();
   };
+
   signal.addEventListener("abort", stop);
   onExit(stop);
+
   // SIGHUP skips the exit hooks, and an orphaned ssh would keep its remote command running.
   const hangUp = (): void => {
     stop();
     process.kill(process.pid, "SIGHUP");
   };
+
   process.setMaxListeners(0).once("SIGHUP", hangUp);
   child.once("close", () => {
     signal.removeEventListener("abort", stop);
     process.off("SIGHUP", hangUp);
   });
+
   return child;
 }
 

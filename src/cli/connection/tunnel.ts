@@ -16,6 +16,7 @@ import { debug, readAnswer } from "../output/terminal.ts";
 import { notStarted, ownDirectory, parseDestination, sshArguments, startSsh } from "./system-ssh.ts";
 
 const POLL_MS = 10;
+
 /** How much of ssh's output an error shows, in characters. */
 const STDERR_MAX = 1_000;
 
@@ -77,19 +78,23 @@ async function openLogin(
   const control = join(directory, "c");
   const args = [...first, ...sshArguments(options, parseDestination(host), {}, directory)];
   debug(`ssh ${args.join(" ")}`);
+
   const master = startSsh(
     ["-M", "-N", "-S", control, "-o", "ControlPersist=no", ...args],
     ["ignore", "ignore", "pipe"],
     signal,
   );
+
   const words = collect(master.stderr);
   let end: FlotillaError | undefined;
   master.once("error", (error) => (end = notStarted(error)));
   master.once("close", () => (end ??= unreachable(host, words())));
+
   while (!existsSync(control)) {
     if (end) throw end;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
+
   return ["-S", control, "-o", "ControlMaster=no", ...args];
 }
 
@@ -108,23 +113,29 @@ async function dialThrough(
   const where = isUnix
     ? []
     : ["-W", `${endpoint.host.includes(":") ? `[${endpoint.host}]` : endpoint.host}:${endpoint.port}`];
+
   const command = isUnix ? [loginCommand(["sh", "-c", forwarder, endpoint.path])] : [];
   const child = startSsh([...where, ...login, ...command], ["pipe", "pipe", "pipe"], signal);
   const words = collect(child.stderr);
   const { stdin, stdout, stderr } = child;
   if (!stdin || !stdout || !stderr) throw notStarted("no pipes");
+
   const before = isUnix ? skipLoginOutput(stdout, stderr) : undefined;
+
   // A failed write is reported by the end of the connection.
   stdin.on("error", () => {});
+
   const failed = () =>
     new FlotillaError(
       "tunnel-failed",
       `cannot reach ${formatEndpoint(endpoint)} through the tunnel: ${words() || before?.text() || "the connection was closed"}`,
       { hint: "check that flotillad is running on that host, and that the SSH user can access its socket" },
     );
+
   const ended = once(child, "close");
   const isReady = isUnix ? await Promise.race([readLine(stdout), ended.then(() => false)]) : true;
   if (!isReady) throw failed();
+
   // The stream ends only with ssh, whose exit status tells a failure from a closed connection.
   const readable = stdout.pipe(new PassThrough(), { end: false });
   const stream = Duplex.from({ readable, writable: stdin }).once("close", () => child.kill());
@@ -163,10 +174,12 @@ interface SocketMethods {
 function asSocket(channel: Duplex): Duplex {
   let timer: NodeJS.Timeout | undefined;
   let limitMs: number | undefined;
+
   const restart = () => {
     clearTimeout(timer);
     if (limitMs) timer = setTimeout(() => channel.emit("timeout"), limitMs);
   };
+
   const words: SocketMethods = {
     setKeepAlive: () => {},
     setNoDelay: () => {},
@@ -181,5 +194,6 @@ function asSocket(channel: Duplex): Duplex {
     unref: () => {},
     destroySoon: () => channel.end(),
   };
+
   return Object.assign(channel, words);
 }

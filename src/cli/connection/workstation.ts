@@ -24,8 +24,10 @@ interface Route {
 type PinnedMachine = SoughtMachine & { readonly hostKey: string };
 
 const KEY_ALIAS = "sought";
+
 /** The share of --ssh-timeout after which an unanswered SYN counts as silence. By default, TCP has sent three by then. */
 const SYN_SHARE = 0.35;
+
 /** Keeps the timeouts within the range of Node's timers. */
 const LIMIT_MS_MAX = 86_400_000;
 const ANOTHER_KEY = "a host with another host key answers";
@@ -60,6 +62,7 @@ export async function lookForMachine(
         : tryRoute(options, pinned, route, signal),
     ),
   );
+
   signal.throwIfAborted();
   return sightings.flatMap((sighting) => sighting ?? []);
 }
@@ -78,14 +81,17 @@ async function tryRoute(
   if (lines.some(isMatchingKey)) {
     return { kind: "machine", at };
   }
+
   if (has(new RegExp(`Host key for ${KEY_ALIAS} has changed|no matching host key type`))) {
     return { kind: "unclear", at, reason: ANOTHER_KEY };
   }
+
   if (!has(/^debug1: (Connecting to|Executing proxy command)/)) {
     return tryBuiltInClient(options, machine, route.address, signal);
   }
 
   const messages = lines.filter((line) => !/^(debug\d:|OpenSSH_)/.test(line));
+
   // Behind a proxy, a timeout may be that of the proxy's own login. Only its report about the machine counts.
   const isSilent = has(/^debug1: Executing proxy command/)
     ? messages.some((line) => line.includes("open failed") && SILENCE.test(line))
@@ -93,6 +99,7 @@ async function tryRoute(
   if (isSilent) {
     return undefined;
   }
+
   return { kind: "unclear", at, reason: messages[0] ?? "ssh has not finished in time" };
 }
 
@@ -122,6 +129,7 @@ function runSsh(
     UserKnownHostsFile: `"${knownHosts}"`,
     ...(alias !== address && { HostName: address.replaceAll("%", "%%") }),
   };
+
   const args = [
     "-vN",
     ...Object.entries(settings).flatMap(([name, value]) => ["-o", `${name}=${value}`]),
@@ -131,16 +139,19 @@ function runSsh(
   const limitMs = Math.min(Math.ceil(options.sshTimeout) * 1000, LIMIT_MS_MAX);
   return new Promise((resolve) => {
     const lines: string[] = [];
+
     // ConnectTimeout ends with the server's first line.
     const timeout = 3 * limitMs;
     const ssh = spawn("ssh", args, { stdio: ["ignore", "ignore", "pipe"], signal, timeout });
     let synTimer: NodeJS.Timeout | undefined;
+
     const finish = (): void => {
       clearTimeout(synTimer);
       ssh.kill();
       ssh.stderr.destroy();
       resolve(lines);
     };
+
     const giveUp = (): void => {
       lines.push("Connection timed out");
       finish();
@@ -156,8 +167,10 @@ function runSsh(
         synTimer = setTimeout(giveUp, limitMs * SYN_SHARE);
       }
     });
+
     ssh.once("error", finish);
     ssh.once("close", finish);
+
     // A proxy that outlives ssh keeps the pipe open.
     ssh.once("exit", () => setTimeout(finish, 1_000).unref());
   });
@@ -173,6 +186,7 @@ async function tryBuiltInClient(
   const target = { address: at, port: machine.port, user: machine.user, hostKey: machine.hostKey };
   const recognized = new FlotillaError("closed", "the machine has answered");
   const stream = await dial?.({ kind: "http", host: at, port: machine.port });
+
   const outcome: unknown = await connectSsh(
     {
       target,
@@ -184,6 +198,7 @@ async function tryBuiltInClient(
     },
     (key) => pinnedHostKey(target)(key) ?? recognized,
   ).catch((error) => error);
+
   stream?.destroy();
 
   if (outcome === recognized) {

@@ -27,6 +27,7 @@ export function expectAbsent(
     },
     warn: (message) => tell(`Warning: ${message}`),
   };
+
   return refuseIfAnswering(workstation, machines, risk);
 }
 

@@ -32,8 +32,10 @@ export function parseSshAddress(text: string): ProbeRequest {
   const match = /^(?:([^@]+)@)?(?:\[([^@\]]+)\]|([^@:]+|[^@:]*:[^@]*:[^@]*))(?::(\d+))?$/.exec(text);
   const address = match?.[2] ?? match?.[3];
   const port = Number(match?.[4] ?? 22);
-  if (address === undefined || port > 65535)
+  if (address === undefined || port > 65535) {
     throw usageError(`invalid address ${text}`, "use [USER@]HOST[:PORT]");
+  }
+
   return { user: match?.[1] ?? "root", address, port };
 }
 
@@ -61,11 +63,13 @@ async function enrol(given: string, options: EnrolOptions, command: Command): Pr
     if (!(await knowsNames(session.client))) throw namesUnknown();
     expectFreeName(options.name, machines, known);
   }
+
   const hostKey = options.hostKey ?? (await askForTrust(session, target, options.yes ?? false));
   const metadata = { ...(options.metadata ?? known?.metadata) };
   const { id } = await session.client.call("POST /v1/machines", {
     body: { ...target, name: options.name, hostKey, metadata },
   });
+
   const machine = { id, address: target.address, name: options.name ?? known?.name };
   print(`Machine ${callMachine(machine)} ${known ? "updated" : "added"}`);
 }
@@ -100,6 +104,7 @@ const namesUnknown = () =>
 function expectFreeName(name: string, machines: readonly MachineView[], own: MachineView | undefined): void {
   const other = machinesKnownAs(machines, name).find(({ id }) => id !== own?.id);
   if (other === undefined) return;
+
   throw new FlotillaError(
     "machine-name-taken",
     `the name ${name} is already used by machine ${callMachine(other)}`,
@@ -118,6 +123,7 @@ async function askForTrust(
   tell(`The host key of ${target.address} is ${hostKey.split(" ")[0]} ${fingerprint}`);
   if (machineId !== null) tell(`Its machine ID is ${machineId}.`);
   if (isTrusted || (await confirm("Trust this key and add the machine", signal))) return hostKey;
+
   throw new FlotillaError(
     "host-key-not-trusted",
     "the machine was not added: its host key was not confirmed",

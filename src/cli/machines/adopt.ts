@@ -13,17 +13,20 @@ interface AdoptOptions {
 }
 
 async function adopt(given: string | undefined, { from, all }: AdoptOptions, self: Command): Promise<void> {
-  if ((given === undefined) !== (all === true))
+  if ((given === undefined) !== (all === true)) {
     throw usageError(
       "specify either a machine or --all",
       "run flotillactl restore status to see the machines that await adoption",
     );
+  }
+
   const { client } = await openSession(self);
   const { machines } = await client.machines();
   const chosen =
     given === undefined
       ? machines.filter(({ status }) => status === "waiting")
       : [findMachine(machines, given)];
+
   // All at once, because running units go on only if every machine is adopted before its lease ends.
   await Promise.all(
     chosen.map(({ id }) => client.call("POST /v1/machines/:id/adopt", { path: { id }, body: { from } })),

@@ -65,8 +65,10 @@ export const runBootstrap = (path: string, options: BootstrapOptions): Promise<B
     const say = options.isQuiet ? () => {} : tell;
     const isSuccessor = isRescue(run);
     const machines = await bootstrap(run);
+
     summarize(report, isDry, say);
     if (machines && !isDry) say(remember(run, machines, identityFileOf(file, options.global), isSuccessor));
+
     return {
       hasFailed: report.failures.length > 0,
       lines: formatTable(machines && !isDry ? table(machines) : []),
@@ -104,21 +106,25 @@ export async function withMachines<Result>(
   const width = Math.max(...file.machines.map(({ name }) => name.length), "cluster".length);
   const say = options.isQuiet ? () => {} : tell;
   const report = createReport(say, width);
+
   const { signal } = createInterruption(() => {
     tell("Stopping after the current steps; press Ctrl-C again to stop immediately");
     return new FlotillaError("interrupted", "interrupted", { hint: "run the command again to resume" });
   });
+
   const ask = async (question: string) => (await confirm(question, signal)) || false;
   try {
     const restore = options.restore === undefined ? undefined : readBackup(options.restore);
     const state = await unlockKeys(directory, global.passphraseFile, signal);
     const sshIdentityFile = given ?? file.identityFile;
     const ssh = { ...global, ...(sshIdentityFile && { sshIdentityFile }) };
+
     // The login outlasts the signal, because the current steps need it.
     const jump =
       file.jump === undefined
         ? undefined
         : await openJump(file.jump, ssh, new AbortController().signal, options.yes ?? false);
+
     return await work({
       file,
       state,
@@ -171,6 +177,7 @@ function summarize({ changes, failures }: Report, isDry: boolean, say: (line: st
   const count = `${changes.length} ${changes.length === 1 ? "change" : "changes"}`;
   if (changes.length === 0) say("unchanged");
   else say(`${count} ${isDry ? "would be made" : "made"}`);
+
   const failed = [...new Set(failures.map(({ about }) => about))];
   if (failed.length > 0) say(`failed (see the errors above): ${failed.join(", ")}`);
 }
@@ -212,6 +219,7 @@ function currentRoutes({ file, state }: Run, enrolled: readonly MachineView[]): 
   const publicAddresses = machines.flatMap(({ address, publicAddress }) =>
     publicAddress ? [[address, publicAddress]] : [],
   );
+
   const sshHosts = machines.flatMap(({ address, sshHost }) => (sshHost ? [[address, sshHost]] : []));
   return {
     ...(publicAddresses.length > 0 && { publicAddresses: Object.fromEntries(publicAddresses) }),
@@ -233,9 +241,11 @@ function remember(
     .map((member) =>
       formatEndpoint({ kind: "https", host: operatorAddress(member), port: memberPort + 1, tls: {} }),
     );
+
   const [caFile, certFile, keyFile] = ["ca.crt", "operator.crt", "operator.key"].map((file) =>
     join(state.path, file),
   ) as [string, string, string];
+
   const context = {
     cluster: state.cluster,
     endpoint: endpoints.join(","),
@@ -245,6 +255,7 @@ function remember(
     ...(identityFile === undefined ? {} : { sshIdentityFile: identityFile }),
     ...(jump === undefined ? {} : { tunnel: jump }),
   };
+
   try {
     const mesh = run.file.mesh !== undefined && { hasMesh: true };
     const here = noteContext(name, { ...context, ...currentRoutes(run, enrolled), ...mesh }, isSuccessor);

@@ -15,10 +15,12 @@ const wholeId = /^[0-9a-f]{32}$/;
 async function confirmDead(given: string, { confirm }: { confirm?: string }, self: Command): Promise<void> {
   const session = await openSession(self);
   const { machines, leftBehind = [] } = await session.client.machines();
+
   // A removed machine is in no list, but units that it may still run can wait for it, too.
   const isForgotten = wholeId.test(given) && !machines.some(({ id }) => id === given);
   const machine = isForgotten ? { id: given, address: "", bootId: null } : findMachine(machines, given);
   await confirmMachine(machine, await warningFor(machine, session), confirm, session);
+
   // The leader itself refuses a machine that it controls.
   const sought = [
     ...machines.filter(({ status }) => status !== "ready"),
@@ -36,6 +38,7 @@ async function confirmDead(given: string, { confirm }: { confirm?: string }, sel
     path: { id: machine.id },
     body: { bootId: machine.bootId, operator },
   });
+
   print(`Machine ${callMachine(machine)} confirmed dead; its units and volumes are released`);
 }
 
@@ -45,11 +48,14 @@ async function warningFor(
   { client }: Session,
 ): Promise<string> {
   const name = callMachine(machine);
-  if (!("status" in machine))
+  if (!("status" in machine)) {
     return `Machine ${name} was removed from the cluster. If it is not powered off, its units may run twice.`;
+  }
+
   const { units } = await client.units();
   const placed = units.filter((unit) => !unit.isGlobal && unit.machine?.id === machine.id);
   const seconds = Math.ceil((machine.takeoverInMs ?? 0) / 1000);
+
   return [
     `Machine ${name} is ${machine.status}${machine.statusReason === null ? "" : `: ${machine.statusReason}`}.`,
     `Units on this machine: ${placed.map((unit) => unit.name).join(", ") || "none"}.`,

@@ -17,8 +17,10 @@ export async function confirmMachine(
   if (given === undefined) tell(warning);
   const again = given ?? (await askFor("Type the machine's name, address or ID to confirm", signal));
   const known = [machine.id, machine.address, machine.name];
+
   // A machine that was removed has no address.
   if (again?.trim() && known.includes(again.trim())) return;
+
   throw new FlotillaError(
     "not-confirmed",
     `nothing was changed: machine ${callMachine(machine)} was not confirmed`,

@@ -35,8 +35,10 @@ function pair(given: string, earlier: Pairs = {}): Pairs {
 
 /** A secret comes from a file or stdin, because `ps` and the shell's history show the command line. The error must not repeat it. */
 function secretPair(given: string, earlier?: Pairs): Pairs {
-  if (!/^[^=]+=(@.+|-)$/.test(given))
+  if (!/^[^=]+=(@.+|-)$/.test(given)) {
     throw usageError("--secret requires key=@FILE, or key=- to read standard input");
+  }
+
   return pair(given, earlier);
 }
 
@@ -59,9 +61,11 @@ async function deviceOf({ agent, command, none, set, secret, delay }: SetOptions
   const chosen = [agent, command, none].filter((one) => one !== undefined).length;
   if (chosen !== 1) throw usageError("specify exactly one of --agent, --command and --none");
   if (none) return null;
+
   const secrets = await Promise.all(
     Object.entries(secret ?? {}).map(async ([key, from]) => [key, await readSecret(from)] as const),
   );
+
   return {
     run: agent === undefined ? { kind: "command", line: command ?? "" } : { kind: "agent", name: agent },
     settings: { ...set },
@@ -74,10 +78,12 @@ async function setFence(given: string, options: SetOptions, self: Command): Prom
   const device = await deviceOf(options);
   const { client } = await openSession(self);
   const machine = await askForMachine(client, given);
+
   const { isChange } = await client.call("POST /v1/machines/:id/fence", {
     path: { id: machine.id },
     body: { device, isUnchecked: !options.check },
   });
+
   const change = device ? "configured" : "removed";
   print(`Fencing device of machine ${callMachine(machine)} ${isChange ? change : "unchanged"}`);
 }
@@ -93,14 +99,17 @@ async function testFence(given: string, options: TestOptions, self: Command): Pr
   const machine = await askForMachine(session.client, given);
   const warning = `Machine ${callMachine(machine)} will be powered off and on again. This interrupts everything that runs on it.`;
   if (options.off) await confirmMachine(machine, warning, options.confirm, session);
+
   const result = await session.client.call("POST /v1/machines/:id/test-fence", {
     path: { id: machine.id },
     body: { off: options.off ?? false },
     serverWaitMs: fenceTestMs,
   });
+
   output(options, result, () => [`run by member ${result.member}`, ...result.steps]);
-  if (result.problem !== null)
+  if (result.problem !== null) {
     throw new FlotillaError("fence-failed", `the fencing device failed the test: ${result.problem}`);
+  }
 }
 
 export function registerFencing(machine: Command): void {
@@ -132,6 +141,7 @@ export function registerFencing(machine: Command): void {
     .option("--no-check", "accept the device even if it does not report that the machine is on")
     .option("--none", "remove the fencing device")
     .action(setFence);
+
   machine
     .command("test-fence")
     .argument("<machine>", "machine name, address, ID or ID prefix")

@@ -57,8 +57,10 @@ const clusterFileName = "cluster.toml";
 /** @throws FlotillaError `usage` */
 function resolveLogin(host: string, global: GlobalOptions): ConfiguredLogin {
   // The other errors repeat the argument.
-  if (/:.*@/.test(host.replace(/^ssh:/, "")))
+  if (/:.*@/.test(host.replace(/^ssh:/, ""))) {
     throw usageError("a login cannot include a password", "install your SSH key with ssh-copy-id USER@HOST");
+  }
+
   return configuredLogin(parseDestination(host), global);
 }
 
@@ -70,11 +72,13 @@ function fileOfHosts(
   global: GlobalOptions,
 ): ClusterFile {
   const [jump, otherJump] = new Set(logins.flatMap((login) => options.jump ?? login.jump ?? []));
-  if (otherJump !== undefined)
+  if (otherJump !== undefined) {
     throw usageError(
       `~/.ssh/config names different jump hosts, ${jump} and ${otherJump}`,
       "name one that reaches all machines with --jump",
     );
+  }
+
   const machine = logins.map(({ host, alias, user, port }, index) => ({
     name: `m${index}`,
     // A member needs an IP address, and only the machine can tell which.
@@ -85,16 +89,19 @@ function fileOfHosts(
     user,
     port,
   }));
+
   const written = {
     name: clusterNameOf(basename(resolve())),
     ssh: { user: global.sshUsername, identity: identityOf(global.sshIdentityFile), jump },
     machine,
   };
+
   let file: ClusterFile;
   try {
     file = parseClusterFile(written, clusterFileName);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
+
     const message = error.message
       .replace(
         /machine\[(\d+)\]\.(\w+):/g,
@@ -102,16 +109,20 @@ function fileOfHosts(
       )
       .replace("ssh.jump:", options.jump ? "--jump" : "without --jump, ProxyJump of ~/.ssh/config")
       .replace("ssh.user:", "--ssh-username");
+
     throw usageError(message, "name each machine as [USER@]HOST[:PORT]");
   }
+
   const machines = file.machines.map(({ publicAddress, ...listed }, index) => ({
     ...listed,
     address: publicAddress ?? listed.address,
     name: hosts[index] ?? listed.name,
   }));
+
   const places = machines.map(({ address, port }) => `${address} ${port}`);
   const twin = hosts.find((_, index) => places.indexOf(places[index] ?? "") !== index);
   if (twin !== undefined) throw usageError(`${twin} is given more than once`);
+
   return { ...file, machines };
 }
 
@@ -124,15 +135,18 @@ async function chooseRoute(
   const proxied = run.jump ? [] : machines.filter((_, index) => logins[index]?.proxyCommand);
   for (const { host, sshHost = host, user, port, hostKey } of proxied) {
     if (await answersDirectly(run, { address: host, user, port, hostKey })) continue;
+
     run.report.warn(sshHost, {
       message: "only ProxyCommand reaches the machine, so it becomes the jump host for all commands",
       hint: "while it is down, name another machine with --tunnel, or with jump in cluster.toml",
     });
+
     return {
       jump: `${user}@${formatAddress({ host: sshHost, port })}`,
       machines: machines.map((one) => ({ ...one, host: one.address, sshHost: one.sshHost ?? one.host })),
     };
   }
+
   return { jump: run.file.jump, machines };
 }
 
@@ -162,17 +176,21 @@ const describeProjects = (paths: readonly string[]): string[] =>
   paths.length === 0 ? [] : [`The application is the Compose project in ${paths.join(", and that in ")}`];
 
 function explainMembers(machines: readonly DraftMachine[], isSync: boolean): string[] {
-  if (machines.length === 1)
+  if (machines.length === 1) {
     return [
       "With one machine, services keep running if Flotilla fails, but they have no standby",
       "Failover needs three members; docs/guides/install.md shows how to add them later",
     ];
-  if (machines.length === 2)
+  }
+
+  if (machines.length === 2) {
     return [
       "If one of the two machines is lost, the other keeps its services, and takes over the rest after flotillactl bootstrap --rescue",
       ...(isSync ? ["Until then, synchronous volumes accept no writes"] : []),
       "Automatic failover needs a third member, which can be a small witness; see docs/guides/install.md",
     ];
+  }
+
   return machines
     .filter(({ isWitness }) => isWitness)
     .map(
@@ -208,10 +226,11 @@ const cannotUse = (machines: readonly string[]): FlotillaError =>
 
 /** @throws FlotillaError `init-failed` */
 function refuseObstacles(obstacles: readonly string[]): void {
-  if (obstacles.length > 0)
+  if (obstacles.length > 0) {
     throw new FlotillaError("init-failed", `cannot use --storage sync: ${obstacles.join("; ")}`, {
       hint: "nothing was written; correct that, or run the command without --storage",
     });
+  }
 }
 
 /** @throws FlotillaError `file-exists` */
@@ -222,16 +241,24 @@ export function chooseApplication(
 ): Application {
   const example = exampleApplication(isSync);
   if (composeFiles.length === 0) {
-    for (const directory of example.directories)
+    for (const directory of example.directories) {
       refuseExisting(directory, "run flotillactl init in an empty directory");
+    }
+
     return isSync ? withSync(example) : example;
   }
+
   let application: Application = { ...composeApplication, directories: composeFiles.map(dirname) };
+
   // Scripts for 0.8.0, which did not look into subdirectories, go on to apply the example.
-  if (!application.directories.includes(".") && !example.directories.some(isTaken))
+  if (!application.directories.includes(".") && !example.directories.some(isTaken)) {
     application = extend(application, example.files, example.packages);
-  if (proxy.hosts.length > 0)
+  }
+
+  if (proxy.hosts.length > 0) {
     application = extend(application, proxy.files, { "apt-get": ["caddy"], dnf: ["caddy"] });
+  }
+
   return isSync ? withSync(application) : application;
 }
 
@@ -252,16 +279,19 @@ export async function runInit(
 ): Promise<void> {
   const logins = hosts.map((host) => resolveLogin(host, global));
   const file = fileOfHosts(hosts, logins, options, global);
+
   refuseExisting(
     clusterFileName,
     "to add a machine, add a [[machine]] table to it, and run flotillactl bootstrap cluster.toml",
   );
+
   const composeFiles = findComposeFiles(".");
   const isSync = options.storage === "sync";
   const proxy = planProxy(".", composeFiles);
   const application = chooseApplication(composeFiles, proxy, isSync);
 
   const statePath = defaultStateDirectory(clusterFileName, file);
+
   // The host keys go into the cluster file, so the state directory is not written.
   const state = openStateDirectory(statePath, file.name, true);
   const keyFile = global.sshIdentityFile ?? logins.find((login) => login.keyFile)?.keyFile;
@@ -270,15 +300,19 @@ export async function runInit(
     global: { ...global, ...(keyFile && { sshIdentityFile: keyFile }) },
     isQuiet: options.json ?? false,
   };
+
   const { found, warnings, failures } = await withMachines(file, state, how, async (run) => {
     const inspection = await inspectForDraft(run, application, subnetsIn(composeFiles));
     const found = inspection && { ...inspection, ...(await chooseRoute(run, inspection.machines, logins)) };
     run.signal.throwIfAborted();
     return { ...run.report, found };
   });
+
   if (found === undefined) {
-    if (options.json)
+    if (options.json) {
       printJson({ name: file.name, machines: [], created: [], extended: [], next: [], warnings, failures });
+    }
+
     throw cannotUse(failures.map(({ about }) => about));
   }
 
@@ -286,11 +320,13 @@ export async function runInit(
   const lease = leaseForRoundTrip(found.roundTripMs ?? 0);
   const withUnits = machines.filter(({ isWitness }) => !isWitness);
   const obstacles = syncObstacles(withUnits);
+
   if (isSync) refuseObstacles(obstacles);
 
   // With an identity in the file, bootstrap tries no other key. A key of `Host *` may not be the one that was accepted.
   const isKeyUsed =
     keyFile !== undefined && machines.every((machine) => isFromKeyFile(machine, resolvePath(".", keyFile)));
+
   const pool = isSync ? { size: null, reason: "synchronous volumes need none" } : choosePool(withUnits);
   const text = formatClusterFile({
     name: file.name,
@@ -303,6 +339,7 @@ export async function runInit(
     mesh: mesh.subnet,
     packagesOf: (machine) => packagesOn(application, machine),
   });
+
   const extended = excludeFromBuilds(composeFiles, statePath);
   const applicationFiles = filesFor(application, machines).map((one) => withUpdater(one, proxy, withUnits));
   const files = [{ path: clusterFileName, text }, ...applicationFiles];
@@ -324,6 +361,7 @@ export async function runInit(
     warnings,
     failures,
   };
+
   output(options, result, () => [
     ...table(machines),
     "",

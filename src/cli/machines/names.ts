@@ -48,6 +48,7 @@ export function machinesKnownAs(machines: readonly MachineView[], given: string)
     const found = machines.filter((machine) => isMeant(machine, given));
     if (found.length > 0) return found;
   }
+
   return [];
 }
 
@@ -63,6 +64,7 @@ export function findMachine(machines: readonly MachineView[], given: string): Ma
   const found = machinesCalled(machines, given);
   const [machine] = found;
   if (machine !== undefined && found.length === 1) return machine;
+
   throw new FlotillaError(
     "machine-not-found",
     machine === undefined
@@ -75,6 +77,7 @@ export function findMachine(machines: readonly MachineView[], given: string): Ma
 }
 
 const LISTED_MAX = 5;
+
 const listMachines = (machines: readonly MachineView[]): string =>
   [...machines.slice(0, LISTED_MAX).map(callMachine), ...(machines.length > LISTED_MAX ? ["..."] : [])].join(
     ", ",

@@ -17,6 +17,7 @@ import { expectAbsent } from "./absence.ts";
 import { askForMachine, callMachine } from "./names.ts";
 
 const POLL_MS = 500;
+
 /** The machines measure their directories for a list of datasets. */
 const DATASETS_MS = 600_000;
 
@@ -52,6 +53,7 @@ async function remove(given: string, options: WaitOptions, command: Command): Pr
     tell(
       `The machine is unreachable. These units may still be running on it, and will be stopped if it reconnects: ${left.join(", ")}`,
     );
+
     tell(
       `Hint: if the machine is permanently powered off, run flotillactl machine confirm-dead ${machine.id}`,
     );

@@ -9,18 +9,21 @@ import type { LocalUnit } from "../units/local-unit.ts";
 
 /** Bounds the running time, which is quadratic in the number of changed lines. Beyond it, all lines are shown as changed. */
 const CHANGED_LINES_MAX = 1_000;
+
 /** Marks a last line without a newline, because the library misplaces its own note. No UTF-8 text has a lone surrogate. */
 const NO_NEWLINE = "\ud800";
 
 /** The difference of two texts as `diff -u` prints it, but without passwords in URLs; empty when there is none. */
 export function unifiedDiff(before: string, after: string, beforeName: string, afterName: string): string[] {
   if (before === after) return [];
+
   const lines = hunksOf(terminated(before), terminated(after)).flatMap((hunk) => [
     `@@ -${range(hunk.oldStart, hunk.oldLines)} +${range(hunk.newStart, hunk.newLines)} @@`,
     ...hunk.lines
       .filter((line) => !line.startsWith("\\"))
       .map((line) => line.replace(NO_NEWLINE, "\n\\ No newline at end of file")),
   ]);
+
   return [`--- ${beforeName}`, `+++ ${afterName}`, ...lines.map(maskUrlCredentials)];
 }
 
@@ -33,11 +36,13 @@ function hunksOf(before: string, after: string): Hunk[] {
     maxEditLength: CHANGED_LINES_MAX,
   });
   if (patch) return patch.hunks;
+
   const signed = (sign: string, text: string) =>
     text
       .split("\n")
       .slice(0, -1)
       .map((line) => sign + line);
+
   const [removed, added] = [signed("-", before), signed("+", after)];
   return [
     {
@@ -84,12 +89,15 @@ export function differenceOfFiles(
     const isHidden = [...before, ...after].some(
       (one) => one.isSecret && placeOfAttachment(unit, one) === place,
     );
+
     const textIn = (files: readonly Shown[]): string => {
       const file = files.find((one) => placeOfAttachment(unit, one) === place);
       if (!file || !isHidden) return file?.text ?? "";
       if (!file.isSecret) return "(not secret, contents hidden)\n";
+
       return file.sameAs === undefined ? "(secret)\n" : `(secret, same as in revision ${file.sameAs})\n`;
     };
+
     return unifiedDiff(textIn(before), textIn(after), `${old}${place}`, `${fresh}${place}`);
   });
 }

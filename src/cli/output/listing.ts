@@ -46,8 +46,10 @@ export const formatHash = (hash: string, isFull: boolean) => (isFull ? hash : ha
 
 /** Makes `command` print the listing, with the options that all listings have. */
 export function addListing<Row>(command: Command, listing: Listing<Row>): void {
-  if (listing.unitOf)
+  if (listing.unitOf) {
     command.argument("[unit...]", "list only these units, projects or quoted glob patterns");
+  }
+
   command
     .option("--fields <list>", `columns, of: ${Object.keys(listing.columns).join(",")}`, listing.fields)
     .option("-l, --full", "do not abbreviate IDs and hashes")
@@ -58,15 +60,19 @@ export function addListing<Row>(command: Command, listing: Listing<Row>): void {
       const options = self.opts<ListingOptions>();
       const chosen = chooseColumns(listing.columns, options.fields);
       const meant = choose(listing, await listing.rows((await openSession(self)).client), self.args);
+
       meant.sort((a, b) => compare(sortKey(listing, a, self.args), sortKey(listing, b, self.args)));
       const rows = meant.filter((row) => listing.isShown?.(row) ?? true);
       expectRows(listing, rows, self.args);
+
       if (options.json) return printJson(rows.map(listing.toJson));
+
       const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
       const cells = rows.map((row) => ({
         unit: listing.viewOf?.(row),
         rows: [chosen.map(({ text }) => text(row, options.full ?? false) || "-")],
       }));
+
       printLines(formatTable([...header, ...withoutRepeatedRows(cells, self.args)]));
       for (const note of listing.notes?.(meant) ?? []) tell(note);
     });
@@ -86,6 +92,7 @@ function choose<Row>(listing: Listing<Row>, rows: Row[], patterns: readonly stri
   const { unitOf } = listing;
   if (!unitOf) return rows;
   if (patterns.length === 0) return rows.filter((row) => !isDerived(unitOf(row)));
+
   return rows.filter((row) => patterns.some((pattern) => matches(listing, row, pattern)));
 }
 
@@ -94,6 +101,7 @@ function expectRows<Row>(listing: Listing<Row>, rows: Row[], patterns: readonly 
   const isFound = (pattern: string) => rows.some((row) => matches(listing, row, pattern));
   const missing = patterns.filter((pattern) => !isFound(pattern));
   if (missing.length === 0) return;
+
   throw new FlotillaError("unit-not-found", `no listed unit matches ${missing.join(", ")}`);
 }
 
@@ -102,6 +110,7 @@ export function chooseColumns<Column>(columns: Readonly<Record<string, Column>>,
   return fields.split(",").map((name) => {
     const text = columns[name];
     if (text !== undefined) return { name, text };
+
     const valid = Object.keys(columns).join(",");
     throw usageError(`invalid key in output format: ${JSON.stringify(name)}`, `valid fields are ${valid}`);
   });

@@ -17,8 +17,10 @@ export function withoutRepeatedRows(all: readonly UnitRows[], given: readonly st
   return all.flatMap(({ unit, rows }) => {
     const project = unit && projectOf(unit);
     if (!unit || project === undefined || !given.includes(project)) return rows;
+
     const key = JSON.stringify([project, rows]);
     if (printed.has(key) && !given.some((pattern) => matchesUnit(pattern, unit.name))) return [];
+
     printed.add(key);
     return rows;
   });

@@ -13,6 +13,7 @@ export function formatTable(rows: readonly (readonly string[])[]): string[] {
   const widths = Array.from({ length: columns }, (_, column) =>
     roundUp(Math.max(...rows.map((row) => widthOf(row[column] ?? ""))) + padding),
   );
+
   return rows.map((row) =>
     row
       .map((cell, column) => {
@@ -24,5 +25,6 @@ export function formatTable(rows: readonly (readonly string[])[]): string[] {
 }
 
 const roundUp = (width: number) => Math.ceil(width / tabWidth) * tabWidth;
+
 /** In code points, as Go counts. */
 const widthOf = (text: string) => (/[\ud800-\udbff]/.test(text) ? [...text].length : text.length);

@@ -53,10 +53,12 @@ function write(stream: NodeJS.WriteStream, text: string): void {
 /** Prints lines. On a terminal, the indented lines of a diff are red and green. */
 export function printWithDifferences(lines: readonly string[]): void {
   const isPlain = !process.stdout.isTTY || isStdoutReserved || Boolean(process.env["NO_COLOR"]);
+
   const paint = (line: string) => {
     const [, sign] = /^ {4}([+-])/.exec(line) ?? [];
     return sign === undefined ? line : `\x1b[${sign === "-" ? 31 : 32}m${line}\x1b[0m`;
   };
+
   print((isPlain ? lines : lines.map(paint)).join("\n"));
 }
 
@@ -102,11 +104,13 @@ let logging: NodeJS.Timeout | undefined;
 /** From now on, prints progress as occasional lines if there is no terminal. A command that ends soon prints none. */
 export function logProgress(): void {
   if (process.stderr.isTTY || logging) return;
+
   const beganMs = performance.now();
   let last = { text: "", atMs: 0 };
   logging = setInterval(() => {
     const atMs = performance.now() - beganMs;
     if (progress === undefined || (progress === last.text && atMs - last.atMs < LOG_REPEAT_MS)) return;
+
     last = { text: progress, atMs };
     write(process.stderr, `${progress} (${Math.round(atMs / 1_000)} s)\n`);
   }, LOG_TICK_MS).unref();
@@ -115,8 +119,10 @@ export function logProgress(): void {
 /** Shows a line of progress with its age on a terminal. The next call replaces it; undefined removes it. */
 export function showProgress(text: string | undefined): void {
   progress = text;
+
   // Do not erase other output that does not end in a newline yet.
   if (!process.stderr.isTTY || text === shown?.text) return;
+
   clearInterval(shown?.ticking);
   shown =
     text === undefined ? undefined : { text, sinceMs: performance.now(), ticking: setInterval(draw, 1_000) };
@@ -130,6 +136,7 @@ let isAsking = false;
 async function ask(run: () => Promise<string>): Promise<string> {
   if (shown) process.stderr.write("\r\x1b[K");
   isAsking = true;
+
   try {
     return await run();
   } finally {
@@ -140,16 +147,19 @@ async function ask(run: () => Promise<string>): Promise<string> {
 
 function draw(): void {
   if (isAsking) return;
+
   const seconds = shown ? Math.floor((performance.now() - shown.sinceMs) / 1_000) : 0;
   const suffix = seconds > 0 ? ` (${seconds} s)` : "";
   const width = Math.max(process.stderr.columns - 1, 20) - suffix.length;
   const line = stripVTControlCharacters(shown?.text ?? "").slice(0, width);
+
   process.stderr.write(`\r\x1b[K${line}${suffix}`);
 }
 
 /** Asks on the terminal; undefined without one, since nobody can answer. */
 export async function askFor(question: string, signal: AbortSignal): Promise<string | undefined> {
   if (!process.stdin.isTTY) return undefined;
+
   const { createInterface } = await import("node:readline/promises");
   const asking = createInterface({ input: process.stdin, output: process.stderr });
   try {
@@ -167,10 +177,12 @@ const interrupted = (cause: unknown): never => {
 /** Asks for a secret, without showing what is typed; undefined without a terminal. */
 export async function askSecretly(question: string, signal: AbortSignal): Promise<string | undefined> {
   if (!process.stdin.isTTY) return undefined;
+
   const [{ createInterface }, { Writable }] = await Promise.all([
     import("node:readline/promises"),
     import("node:stream"),
   ]);
+
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
   const asking = createInterface({ input: process.stdin, output: silent, terminal: true });
   try {
@@ -197,6 +209,7 @@ export async function requireConsent(
   { message = "nothing was changed", advice = "" } = {},
 ): Promise<void> {
   if (isGiven || (await confirm(question, signal))) return;
+
   throw new FlotillaError("not-confirmed", message, {
     hint: `confirm at the prompt, or use --yes${advice && `; ${advice}`}`,
   });
@@ -209,10 +222,12 @@ const ANSWER_MS = 1_000;
 export async function readAnswer(): Promise<string | undefined> {
   const { stdin } = process;
   if (stdin.isTTY) return undefined;
+
   await once(stdin, "readable", { signal: AbortSignal.timeout(ANSWER_MS) }).catch(() => {});
   const piped: Buffer | null = stdin.read();
   stdin.unref?.();
   if (piped === null) return undefined;
+
   const [answer = ""] = piped.toString("utf8").split("\n");
   const rest = piped.subarray(Buffer.byteLength(answer) + 1);
   if (rest.length > 0) stdin.unshift(rest);

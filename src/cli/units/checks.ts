@@ -17,8 +17,10 @@ export async function runCheck(client: Client, name: string): Promise<CheckAnswe
   try {
     return await client.call("GET /v1/units/:name/check", { path: { name } });
   } catch (error) {
-    if (!(error instanceof FlotillaError && ["version-too-old", "interrupted"].includes(error.code)))
+    if (!(error instanceof FlotillaError && ["version-too-old", "interrupted"].includes(error.code))) {
       tell(`Warning: cannot run the health check of ${name}: ${describeError(error)}`);
+    }
+
     return undefined;
   }
 }
@@ -30,6 +32,7 @@ export const describeCheck = (heading: string, { command, reason, output }: Chec
 
 /** Most starts are over sooner, and their first checks are expected to fail. */
 const PATIENCE_MS = 7_000;
+
 /** Each check is an SSH login, and the replicas of a service fail alike. */
 const UNITS_MAX = 3;
 
@@ -43,18 +46,25 @@ export function createCheckReporter(client: Client): CheckReporter {
   const timers = new Map<string, NodeJS.Timeout>();
   let reports = 0;
   let queue = Promise.resolve();
+
   const report = async (name: string): Promise<void> => {
     if (!timers.has(name) || reports >= UNITS_MAX) return;
+
     const { failure, wasRun } = (await runCheck(client, name)) ?? {};
+
     // A command is never repeated, because an idle release would then seem to be working.
     if (failure === null && !wasRun) return void timers.get(name)?.refresh();
+
     reports++;
-    if (failure && timers.has(name))
+    if (failure && timers.has(name)) {
       tell(describeCheck(`Waiting for the health check of ${name}`, failure).join("\n"));
+    }
   };
+
   const enqueue = (name: string): void => {
     queue = queue.then(() => report(name));
   };
+
   return {
     watch: (names) => {
       const awaited = new Set(names);
@@ -63,6 +73,7 @@ export function createCheckReporter(client: Client): CheckReporter {
         clearTimeout(timer);
         timers.delete(name);
       }
+
       for (const name of awaited) timers.set(name, setTimeout(enqueue, PATIENCE_MS, name).unref());
     },
   };

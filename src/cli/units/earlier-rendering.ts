@@ -63,14 +63,17 @@ export async function isEarlierRendering(
   inCluster: string,
 ): Promise<boolean> {
   if (local === inCluster) return false;
+
   const hash = hashOf(inCluster);
   const since = stampedRelease(inCluster);
   if (since) {
     return hash !== hashOf(local) && ((await earlier?.(since)) ?? []).map(hashOf).includes(hash);
   }
 
-  if (hash === hashOf(local))
+  if (hash === hashOf(local)) {
     return !hasSameValues(local, inCluster) && ((await earlier?.()) ?? []).includes(inCluster);
+  }
+
   if (hash === hashOf(withoutMembership(local))) return true;
   if (local.split(marker(local))[1]?.includes(hash)) return true;
   return (await (earlier?.() ?? earlierVersions(`units/${name}`, local))).map(hashOf).includes(hash);
@@ -86,9 +89,11 @@ export async function readAsEarlier(
   known: UnitView & { readonly text: string },
 ): Promise<LocalUnit | undefined> {
   if (unit.hash === known.hash) return undefined;
+
   const scripts = await earlierScripts(files, known);
   const text = (await isEarlierRendering(argument, unit.text, known.text)) ? known.text : unit.text;
   if (text === unit.text && scripts.size === 0) return undefined;
+
   const read = async (path: string) => scripts.get(basename(path)) ?? readText(path);
   return readLocalUnit(argument, { text, source }, undefined, read);
 }
@@ -102,12 +107,15 @@ export async function withEarlierScripts<T extends LocalUnit>(
   known: UnitView | undefined,
 ): Promise<T> {
   if (!known || known.isDestroyed) return local;
+
   const scripts = await earlierScripts(local.files, known);
   if (scripts.size === 0) return local;
+
   const revert = <F extends GivenFile>(file: F): F => ({
     ...file,
     text: scripts.get(file.name) ?? file.text,
   });
+
   const { name, text, attachments, warnings } = local.unit;
   const unit = { ...parseUnit(name, text, local.source, attachments.map(revert)), warnings };
   const isKnown = unit.hash === known.hash || unit.hash === known.undone?.hash;
@@ -116,15 +124,24 @@ export async function withEarlierScripts<T extends LocalUnit>(
 
 /** A unit of a Compose project that release 0.6.0 deployed does not get the fields that name its project. */
 export function withEarlierMembership<T extends LocalUnit>(local: T, known: UnitView | undefined): T {
-  if (!known?.text || known.isDestroyed || !projectOf(known) || withoutMembership(known.text) !== known.text)
+  if (
+    !known?.text ||
+    known.isDestroyed ||
+    !projectOf(known) ||
+    withoutMembership(known.text) !== known.text
+  ) {
     return local;
+  }
+
   const revert = <F extends GivenFile>(file: F): F =>
     isQuadlet(file.name) ? { ...file, text: withoutMembership(file.text) } : file;
+
   const { name, text, attachments, warnings } = local.unit;
   const unit = {
     ...parseUnit(name, withoutMembership(text), local.source, attachments.map(revert)),
     warnings,
   };
+
   return projectOf(unit) === projectOf(local.unit)
     ? { ...local, unit, files: local.files.map(revert) }
     : local;
@@ -139,12 +156,15 @@ async function earlierScripts(
   for (const { name, text } of files) {
     const before = known.files?.find((file) => file.name === name)?.text ?? text;
     if (before === text) continue;
+
     if (isQuadlet(name) && before === withoutMembership(text)) scripts.set(name, before);
+
     const isEarlier = isShippedScript(text)
       ? isShippedScript(before)
       : (await earlierVersions(`templates/${name}`, text)).includes(before);
     if (isEarlier) scripts.set(name, before);
   }
+
   return scripts;
 }
 
@@ -154,6 +174,7 @@ async function earlierVersions(path: string, text: string): Promise<string[]> {
     import("../../template/find.ts"),
     import("../../compat/released-templates.ts"),
   ]);
+
   return (await isShippedFile(path, text))
     ? (await readReleases()).flatMap((release) => release[path] ?? [])
     : [];

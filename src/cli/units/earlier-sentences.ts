@@ -14,6 +14,7 @@ const bases = new Map<string | null, PlacementBasis>([
 
 export function basisOf({ basis, reason }: HistoryEntryView): PlacementBasis | undefined {
   if (basis) return basis;
+
   const [, unit, keys] = /^(?:with (.+)|spread by (.+))$/.exec(reason ?? "") ?? [];
   if (unit !== undefined) return { kind: "peer", unit };
   return keys === undefined ? bases.get(reason) : { kind: "metadata", keys: keys.split(", ") };

@@ -18,12 +18,15 @@ import type { UnitFailure } from "./wait.ts";
 /** The number of failed units whose journals are shown, and the number of lines for each. */
 const UNITS_MAX = 3;
 const LINES = 6;
+
 /** How many lines are searched for a failure and its reason. */
 const SEARCHED_LINES = 200;
 const LIMIT_MS = 5_000;
+
 /** Podman's events and its helpers' remarks follow a container's last words, and would crowd them out. */
 const podmanNoise =
   /^(\S+ \S+ \S+ \S+ m=\+[\d.]+ (container|image|volume|network) |conmon \w+ <nwarn>|[\da-f]{64}$)|: Killing process \d+ \((conmon|podman)\)/;
+
 const REASON_LINES = 2;
 const systemdJob = /^(Start(ing|ed)|Stopp(ing|ed)|Reload(ing|ed| failed for)|Failed to start) /;
 
@@ -33,6 +36,7 @@ function excerptOf(journal: readonly string[], unit: string): readonly string[] 
   const lines = journal.filter(
     (line, index) => !podmanNoise.test(line) && journal.lastIndexOf(line) === index,
   );
+
   const isOutput = (line: string): boolean => !line.includes(`${unit}:`) && !systemdJob.test(line);
   const last = lines.slice(-LINES);
   return last.some(isOutput) ? last : [...lines.filter(isOutput).slice(-REASON_LINES), ...last];
@@ -56,6 +60,7 @@ async function lastLinesOf(
   const query = { units: [unit], machine, lines: SEARCHED_LINES, output: "cat", follow: false } as const;
   const reading = client.journal(query, (chunk) => void (text += chunk));
   await Promise.allSettled([withDeadline(reading, { clock, limitMs: LIMIT_MS, what: "journal", at: unit })]);
+
   return text.split("\n").filter((line) => line.trim() !== "");
 }
 
@@ -72,6 +77,7 @@ async function linesOfLastFailure(
 /** The machine where a unit has failed, or takes too long. */
 const failingMachineOf = ({ unit, verdict }: UnitFailure): string | undefined => {
   if (verdict.kind === "undone") return unit && machineOfRollback(unit);
+
   const late = unit?.observed.find(({ active }) => active === "activating" || active === "deactivating");
   const on = verdict.kind === "failed" ? verdict.on : verdict.kind === "waiting" ? late : undefined;
   return on?.machine.id;
@@ -87,6 +93,7 @@ export async function journalTails(
     const read = failure.verdict.kind === "undone" ? linesOfLastFailure : journalTailOf;
     return machine === undefined ? [] : [{ name: failure.name, machine, read }];
   });
+
   const reading = troubled
     .slice(0, UNITS_MAX)
     .map(async ({ name, machine, read }) => [name, await read(session, name, machine)] as const);
@@ -100,9 +107,11 @@ export async function throwOnFailures(
   timeoutMs: number,
 ): Promise<void> {
   if (failures.length === 0) return;
+
   const machines = failures
     .filter(({ unit }) => unit?.isExclusive || unit?.compose)
     .flatMap((failure) => failingMachineOf(failure) ?? []);
+
   const [words, pools] = await Promise.all([
     journalTails(session, failures),
     describePoolProblems(session, machines),
@@ -124,6 +133,7 @@ export function failureError(
     .filter((failure) => !isStillStarting(failure))
     .filter(({ unit, verdict }) => unit?.undone && verdict.kind === "failed")
     .map(({ name }) => name);
+
   const lines = [
     ...new Set(failures.flatMap(({ unit }) => (unit?.undone ? describeRollbacks(unit.undone.reason) : []))),
     ...(undone.length > 0 ? [`rolled back ${undone.join(", ")} to the previous revision`] : []),
@@ -135,6 +145,7 @@ export function failureError(
     ),
     ...poolProblems,
   ];
+
   const restorable = failures.find(({ unit }) => unit?.undone?.hasSnapshot)?.unit;
   const hint = hintFor(failures) + (restorable ? `; ${dataRollbackHint(restorable)}` : "");
   const code = isTimeout ? "timed-out" : undone.length > 0 ? "replace-undone" : "unit-not-reached";
@@ -153,16 +164,20 @@ function describe(failure: UnitFailure, timeoutMs: number): string | [] {
     const where = unit?.machine ? ` on ${callMachine(unit.machine)}` : "";
     return `unit ${name} is still starting${where} after ${timeoutMs / 1000} s: ${unit?.health?.reason}`;
   }
+
   switch (verdict.kind) {
     case "undone":
       return [];
     case "failed": {
       if (unit === undefined || unit.isDestroyed) return `unit ${name} was destroyed during the operation`;
       if (verdict.on === undefined) return `unit ${name} failed${reasonLines(unit)}`;
+
       const { machine, load, active, sub } = verdict.on;
       const status = statusOn(unit, verdict.on);
-      if (["unhealthy", "check-unable", "port-taken", "port-unreachable"].includes(status.code))
+      if (["unhealthy", "check-unable", "port-taken", "port-unreachable"].includes(status.code)) {
         return `unit ${name} ${inTermsOf(unit, describeFailedStart(status, callMachine(machine)))}${reasonLines(unit)}`;
+      }
+
       const state = load === "loaded" ? `${active}/${sub}` : load;
       const detail = state === "failed/failed" ? "" : ` (systemd state: ${state})`;
       return `unit ${name} failed on ${callMachine(machine)}${detail}${reasonLines(unit)}`;
@@ -178,6 +193,7 @@ function describe(failure: UnitFailure, timeoutMs: number): string | [] {
     case "waiting": {
       const aim = goal === "gone" ? "destroyed" : goal;
       const pending = unit?.pending ? `: ${unit.pending}` : "";
+
       const states = (unit?.observed ?? []).map(
         ({ machine, active, sub }) => `\n  ${active} ${sub} on ${callMachine(machine)}`,
       );
@@ -203,20 +219,27 @@ function hintFor(failures: readonly UnitFailure[]): string {
   const reasons = failures.flatMap(({ unit }) => unit?.reasons ?? []);
   const advice = reasons.flatMap(({ message }) => adviceOn(message) ?? [])[0];
   if (advice !== undefined) return advice;
+
   const slow = failures.find(isStillStarting);
   if (slow) {
     const undo = slow.unit?.trial ? `; to abandon the release, run flotillactl rollback ${slow.name}` : "";
     return `it keeps running, and the units that wait for it start when it is ready; follow it with flotillactl journal -f ${slow.name}${undo}`;
   }
+
   const of = (kind: string) => failures.find(({ verdict }) => verdict.kind === kind)?.name;
   const failed = of("failed") ?? of("undone");
   if (failed !== undefined) return `to see its log, run flotillactl journal ${failed}`;
-  if (of("unadopted") !== undefined)
+  if (of("unadopted") !== undefined) {
     return "run flotillactl restore status to list these machines; the operation resumes automatically afterwards";
+  }
+
   if (of("needed") !== undefined) return "also stop or unload the units that require it";
+
   const unplaced = of("unplaced") ?? of("lacking");
   const project = failures.find(({ name }) => name === unplaced)?.unit?.compose?.project;
-  if (unplaced !== undefined)
+  if (unplaced !== undefined) {
     return `the cluster keeps trying until a machine is eligible; to cancel, run flotillactl unload ${project ?? unplaced}`;
+  }
+
   return "the operation continues in the background; run flotillactl list-unit-files to check its progress";
 }

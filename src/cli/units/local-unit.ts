@@ -37,14 +37,18 @@ export async function readLocalUnit(
 ): Promise<LocalUnit> {
   const directory = dirname(source);
   const dropIns = new Map<string, GivenFile>();
-  for (const owner of [...(template ? [template.name] : []), name])
+  for (const owner of [...(template ? [template.name] : []), name]) {
     for (const file of await readDropIns(join(directory, `${owner}.d`), read)) dropIns.set(file.name, file);
+  }
+
   const plain = [...dropIns.values()].map((file) => ({ ...file, mode: dropInMode, isSecret: false }));
   const whole = parseUnit(name, text, source, plain);
   const wanted = whole.flotilla.files;
   const checksum = await readChecksum(whole, source, expectInside);
+
   // Most units have none, and a directory may have hundreds of units.
   if (dropIns.size + wanted.length === 0) return { unit: whole, source, files: [] };
+
   const named = await Promise.all(
     wanted.map(async (file) => {
       const contents = (file.name === checksumFile && checksum) || (await read(join(directory, file.name)));
@@ -56,19 +60,24 @@ export async function readLocalUnit(
       } as const;
     }),
   );
+
   const missing = named.filter(({ isMissing }) => isMissing).map((file) => file.name);
   const isSecret = (file: string) => wanted.some((one) => one.name === file && one.isSecret);
   const owner = missing.length > 0 && missing.every(isSecret) ? ownerOf(missing) : undefined;
   const lacking = missing[0] === checksumFile ? (whole.flotilla.artifact?.source ?? missing[0]) : missing[0];
-  if (lacking !== undefined && owner === undefined)
+  if (lacking !== undefined && owner === undefined) {
     throw missingFile(source, lacking, join(directory, lacking));
+  }
+
   const toGiven = ({ kind, name, text }: GivenFile): GivenFile => ({ kind, name, text });
   const present = named.filter(({ isMissing }) => !isMissing).map(toGiven);
   const unit = parseUnitWith(name, text, [...dropIns.values(), ...named.map(toGiven)], source);
+
   const ofFiles = warningsOfEnvironment(unit).map(({ at, message }) => ({
     at: join(directory, at),
     message,
   }));
+
   return {
     unit: { ...unit, warnings: [...unit.warnings, ...ofFiles] },
     source,
@@ -84,8 +93,10 @@ async function readChecksum(
   expectInside: (path: string) => void,
 ): Promise<string | undefined> {
   if (!artifact || artifact.isUrl) return undefined;
+
   const path = join(dirname(source), artifact.source);
   expectInside(path);
+
   const { checksumOf, expectChecksum } = await import("../../features/artifacts/commands/checksum.ts");
   const found = await checksumOf(path);
   if (found !== undefined && artifact.hash !== undefined) expectChecksum(path, found, artifact.hash, source);
@@ -119,6 +130,7 @@ export async function readDropIns(directory: string, read = readText): Promise<G
     if (isMissing(error)) return [];
     throw new FlotillaError("file-unreadable", `cannot read ${directory}`, { cause: error });
   });
+
   const found = names.filter((name) => name.endsWith(".conf") && !name.startsWith(".")).sort();
   return Promise.all(
     found.map(async (name): Promise<GivenFile> => {

@@ -39,6 +39,7 @@ export async function resolveUnits(
   const known = new Map(
     answer.units.filter((unit) => !unit.isDestroyed).map((unit) => [unit.name, withText(unit)]),
   );
+
   const candidates: Candidate[] = [];
   const missing: UnitArgument[] = [];
   for (const unit of units) {
@@ -46,6 +47,7 @@ export async function resolveUnits(
     if (candidate === undefined) missing.push(unit);
     else candidates.push(candidate);
   }
+
   if (missing.length > 0) throw await missingError(client, missing);
   return candidates;
 }
@@ -61,6 +63,7 @@ async function resolve(
   const own = known.get(name);
   const text = withKeptStamp(argument, own?.text) ?? (await readText(path));
   if (own !== undefined && text === undefined) await expectFile(argument);
+
   const isOpen = own === undefined || isReplacing;
   const local =
     text !== undefined
@@ -68,17 +71,20 @@ async function resolve(
       : isOpen
         ? await fromTemplate(argument, known, isReplacing)
         : undefined;
+
   const earlier = !isOpen && local && (await readAsEarlier(argument, local, own));
   if (own && earlier) {
     tell(newerRenderingNote(name, `${replacingVerb[own.desired]} --replace`));
     return { name, known: own, local: earlier };
   }
+
   return own === undefined && local === undefined ? undefined : { name, known: own, local };
 }
 
 /** With a directory in its name, an argument means a file, not the cluster's unit of that name. */
 async function expectFile({ name, path, template }: UnitArgument): Promise<void> {
   if (!path.includes("/") || (template && (await readText(template.path)) !== undefined)) return;
+
   throw new FlotillaError("file-missing", `file ${path} does not exist`, {
     hint: `to use the submitted unit ${name}, omit the directory`,
   });
@@ -92,17 +98,22 @@ async function fromTemplate(
 ): Promise<LocalUnit | undefined> {
   const { name, path, template } = argument;
   if (template === undefined) return undefined;
+
   const inCluster = known.get(template.name);
   const text = await readText(template.path);
   if (text === undefined) return inCluster && instanceOf(name, inCluster);
+
   const file = { text, source: template.path };
   if (!inCluster) return readLocalUnit(argument, file);
+
   const isFileMeant = isReplacing && path.includes("/");
-  if (text !== inCluster.text)
+  if (text !== inCluster.text) {
     tell(
       `Warning: ${template.path} differs from the template in the cluster; ${name} uses ${isFileMeant ? "the local file" : "the version in the cluster"}. ` +
         `To update the template, run flotillactl submit --replace ${template.path}`,
     );
+  }
+
   return isFileMeant ? readLocalUnit(argument, file, () => template.name) : instanceOf(name, inCluster);
 }
 
@@ -116,6 +127,7 @@ async function missingError(client: Client, missing: readonly UnitArgument[]): P
     const neither = template === undefined ? "" : `; its template ${template.name} was not found either`;
     return `unable to find unit ${name} in the cluster ${where}${neither}`;
   });
+
   return new FlotillaError("unit-not-found", lines.join("\n"), {
     hint:
       (await hintFor(client, missing[0]?.name ?? "")) ??
@@ -148,6 +160,7 @@ export function warningsIn(
   candidates: readonly Candidate[],
 ): Warning[] {
   const locals = new Map(candidates.map(({ name, local }) => [name, local]));
+
   // A member of an older version sends no warnings.
   return units.flatMap(({ name, warnings }) =>
     (warnings ?? []).map(({ dropIn, line, message }) => ({

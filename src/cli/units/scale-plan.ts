@@ -16,6 +16,7 @@ export interface ScalePlan {
 export function planScale(template: string, count: number, units: readonly UnitView[]): ScalePlan {
   const { prefix, type } = parseUnitName(template);
   const wanted = Array.from({ length: count }, (_, index) => `${prefix}@${index + 1}.${type}`);
+
   const surplus = units
     .flatMap((unit) => {
       const number = numberOf(template, unit.name);
@@ -23,6 +24,7 @@ export function planScale(template: string, count: number, units: readonly UnitV
     })
     .sort((a, b) => b.number - a.number)
     .map(({ unit }) => unit);
+
   return { wanted, surplus };
 }
 
@@ -30,6 +32,7 @@ export function planScale(template: string, count: number, units: readonly UnitV
 function numberOf(template: string, name: string): number | undefined {
   const { prefix, type } = parseUnitName(template);
   if (!name.startsWith(`${prefix}@`) || !name.endsWith(`.${type}`)) return undefined;
+
   const instance = name.slice(prefix.length + 1, -type.length - 1);
   return /^[1-9]\d{0,8}$/.test(instance) ? Number(instance) : undefined;
 }
@@ -42,6 +45,7 @@ export function lossOf(
   const { template } = parseUnitName(name);
   const backupUnit = backupUnits.find(({ of }) => of === name || of === template);
   if (backupUnit) return `it has data that ${backupUnit.by} backs up`;
+
   return isExclusive ? "it is exclusive and may have data" : undefined;
 }
 

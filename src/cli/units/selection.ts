@@ -36,6 +36,7 @@ function unitsMatching(known: readonly UnitView[], pattern: string): string[] {
     .filter(({ name, isTemplate }) => matchesUnit(pattern, name) && (!isTemplate || pattern.includes("@.")))
     .map(({ name }) => name);
   if (found.length > 0) return found;
+
   throw noMatch(pattern);
 }
 
@@ -65,6 +66,7 @@ export async function expandProjects(
   const names = given.filter((one) => /^[\w-]+$/.test(one)).map((one) => `${one}.service`);
   const named = names.length > 0 ? (await client.units({ names })).units : [];
   const members = (await otherMembersOf(client, named.filter(isProject))).filter(isWanted);
+
   return given.flatMap((one) => [
     one,
     ...members.filter((unit) => namesProjectOf(one, unit)).map(({ name }) => name),
@@ -77,6 +79,7 @@ function runsUnder(given: string): (unit: UnitView) => boolean {
   return (unit) => {
     if (unit.isTemplate || unit.isDestroyed || isProject(unit)) return false;
     if (isGlob(given)) return matchesUnit(given, unit.name);
+
     const aliases = isProjectService(unit)
       ? [`${projectOf(unit)}.service`, unit.name.replace(/@.*\./, ".")]
       : [];
@@ -95,9 +98,11 @@ export function expectNamed(known: readonly UnitView[], given: readonly string[]
   const missing = given.find((one) => !known.some(runsUnder(one)));
   if (missing === undefined) return;
   if (isGlob(missing)) throw noMatch(missing);
+
   const { name } = parseUnitArgument(missing);
   const unit = known.find((one) => one.name === name && !one.isDestroyed);
   if (!unit) throw unknownError(known, [name]);
+
   throw new FlotillaError(
     "unit-not-found",
     `${missing} has no ${unit.isTemplate ? "instances" : "containers"}`,
@@ -108,6 +113,7 @@ export function expectNamed(known: readonly UnitView[], given: readonly string[]
 export async function selectService(client: Client, given: string): Promise<UnitView> {
   const [, ...services] = await expandProjects(client, [given], isProjectService);
   if (services.length <= 1) return selectUnit(client, services[0] ?? given);
+
   throw usageError(
     `the project ${given} has several containers`,
     `specify one of ${services.map(shortUnitName).join(", ")}`,
@@ -124,6 +130,7 @@ export async function selectUnits(client: Client, given: readonly string[]): Pro
 export async function selectUnit(client: Client, given: string): Promise<UnitView> {
   const [unit, ...others] = await selectUnits(client, [given]);
   if (unit !== undefined && others.length === 0) return unit;
+
   const names = [unit, ...others].flatMap((each) => each?.name ?? []);
   throw usageError(`${given} matches several units (${names.join(", ")}); specify only one`);
 }
@@ -134,6 +141,7 @@ export async function knownUnits(client: Client, names: readonly string[]): Prom
   const byName = new Map(units.filter((unit) => !unit.isDestroyed).map((unit) => [unit.name, unit]));
   const missing = names.filter((name) => !byName.has(name));
   if (missing.length > 0) throw unknownError((await client.units()).units, missing);
+
   return names.flatMap((name) => byName.get(name) ?? []);
 }
 
@@ -141,6 +149,7 @@ function unknownError(known: readonly UnitView[], names: readonly string[]): Flo
   const [first = ""] = names;
   const message =
     names.length === 1 ? `unit ${first} does not exist` : `units do not exist: ${names.join(", ")}`;
+
   return new FlotillaError("unit-not-found", message, {
     hint: hintAmong(known, first) ?? "run flotillactl list-unit-files to see all units",
   });
@@ -156,9 +165,12 @@ function hintAmong(units: readonly UnitView[], name: string): string | undefined
     return service !== undefined && `${service}.service` === name && !unit.isTemplate && !unit.isDestroyed;
   });
   if (services.length > 0) return `did you mean ${services.map((unit) => unit.name).join(" or ")}?`;
+
   const template = name.replace(/@.+(?=\.)/, "@");
-  if (template !== name && units.some((unit) => unit.name === template))
+  if (template !== name && units.some((unit) => unit.name === template)) {
     return `only its template ${template} does; to manage this instance, run flotillactl load ${name}`;
+  }
+
   const similar = similarUnit(
     name,
     units.map((unit) => unit.name),
@@ -172,6 +184,7 @@ export function similarUnit(name: string, known: readonly string[]): string | un
   const typeOf = (unit: string) => unit.slice(unit.lastIndexOf("."));
   const stem = mostSimilar(stemOf(name), known.map(stemOf));
   const found = known.filter((unit) => stemOf(unit) === stem);
+
   // `web.servic` is read as web.servic.service; there the typing error is in the type.
   return found.find((unit) => typeOf(unit) === typeOf(name)) ?? found[0] ?? mostSimilar(stemOf(name), known);
 }

@@ -28,8 +28,10 @@ export type Verdict =
 
 /** An unhealthy unit gets this long to recover. */
 const recoveryMs = 20_000;
+
 /** Machines that were just adopted are taken over within seconds. */
 const adoptingMs = 5000;
+
 /** A machine is suspect while the leader reconnects to it, for example after a change of the lease. */
 const reconnectingMs = 8000;
 
@@ -45,20 +47,28 @@ export function judge(unit: UnitView | undefined, goal: Goal, machines: readonly
   if (unit === undefined || unit.isDestroyed) return failed(0);
   if (goal === "launched" && unit.trial) return waiting;
   if (goal === "launched" && unit.undone) return judgeUndone(unit, machines);
-  if (unit.isGlobal && goal === "inactive")
+  if (unit.isGlobal && goal === "inactive") {
     return unit.observed.every(isDown) ? reached() : orProblem(unit, waiting);
+  }
+
   if (unit.isGlobal) return judgeGlobal(unit, goal, machines);
   if (unit.movingTo !== null && ["loaded", "launched", "replaced"].includes(goal)) return waiting;
+
   const isLowered = goal === "stopped" || goal === "inactive";
-  if (isLowered && unit.reasons.some(({ constraint }) => constraint === "needed"))
+  if (isLowered && unit.reasons.some(({ constraint }) => constraint === "needed")) {
     return { kind: "needed", afterMs: statusStableMs.failed };
+  }
+
   // If its machine cannot be reached, the unit may still run until its end is proven.
-  if (goal === "inactive")
+  if (goal === "inactive") {
     return unit.machine === null && unit.current === "inactive" ? reached() : orProblem(unit, waiting);
+  }
+
   if (unit.machine !== null) return orProblem(unit, judgeOn(unit, unit.machine.id, goal));
   if (unit.pending !== null) return waiting;
   if (goal === "stopped") return reached();
   if (unit.reasons.length === 0) return waiting;
+
   return { kind: "unplaced", afterMs: fitsUnavailableMachine(unit) ? reconnectingMs : 0 };
 }
 
@@ -78,12 +88,15 @@ function judgeUndone({ undone: _, ...unit }: UnitView, machines: readonly string
 function judgeGlobal(unit: UnitView, goal: Goal, machines: readonly string[]): Verdict {
   const refused = new Set(unit.reasons.filter((reason) => !isProblem(reason)).map(({ machine }) => machine));
   if (machines.length > 0 && machines.every((id) => refused.has(id))) return { kind: "unplaced", afterMs: 0 };
+
   const verdicts = machines
     .filter((id) => !refused.has(id))
     .map((id) => orProblem(unit, judgeOn(unit, id, goal), id));
+
   const failure = verdicts.find(({ kind }) => kind === "failed");
   if (failure !== undefined) return failure;
   if (verdicts.some(({ kind }) => kind === "waiting")) return waiting;
+
   return reached(Math.max(0, ...verdicts.map((verdict) => ("afterMs" in verdict ? verdict.afterMs : 0))));
 }
 
@@ -92,14 +105,19 @@ const isProblem = (reason: Reason) => reason.constraint === "machine";
 
 /** Turns `waiting` into another verdict if the reasons show that a person is needed, or that a step keeps failing. */
 function orProblem(unit: UnitView, verdict: Verdict, machineId?: string): Verdict {
-  if (verdict.kind === "waiting" && unit.reasons.some(({ constraint }) => constraint === "restore"))
+  if (verdict.kind === "waiting" && unit.reasons.some(({ constraint }) => constraint === "restore")) {
     return { kind: "unadopted", afterMs: adoptingMs };
-  if (verdict.kind === "waiting" && unit.reasons.some(({ constraint }) => constraint === "missing"))
+  }
+
+  if (verdict.kind === "waiting" && unit.reasons.some(({ constraint }) => constraint === "missing")) {
     return { kind: "lacking", afterMs: statusStableMs.failed };
+  }
+
   const problem = unit.reasons.find(
     (reason) => isProblem(reason) && (machineId === undefined || reason.machine === machineId),
   );
   if (verdict.kind !== "waiting" || problem === undefined) return verdict;
+
   return failed(
     statusStableMs.completed,
     unit.observed.find(({ machine }) => machine.id === problem.machine),
@@ -121,15 +139,18 @@ export function runsOn(unit: UnitView | undefined): string | undefined {
 function judgeOn(unit: UnitView, machineId: string, goal: Goal): Verdict {
   const on = observedOn(unit, machineId);
   if (on === undefined) return waiting;
+
   if (goal === "stopped") {
     // A command may write to the data until its repair has ended.
     const isStopped = on.stop === undefined ? isDown(on) : on.stop === "done";
     return isStopped && !unit.repair && unit.current !== "launched" ? reached() : waiting;
   }
+
   if (on.load === "not-found" || on.load === "unknown") return waiting;
   if (on.load !== "loaded") return failed(statusStableMs.failed, on);
   if (goal === "launched") return judgeLaunched(unit, on);
   if (goal === "replaced") return judgeReplaced(unit, on);
+
   const isReleasing = unit.desired !== "launched" && on.start === "due";
   return unit.current === "inactive" || isReleasing ? waiting : reached();
 }
@@ -139,12 +160,14 @@ function judgeReplaced(unit: UnitView, on: Observed): Verdict {
   const { state, code } = statusOn(unit, on);
   if (code === "exited" || (unit.runsOnce && code === "activating")) return reached();
   if (state === "ready") return reached(statusStableMs.ready);
+
   return state === "failed" && code !== "step-failed" ? failed(statusStableMs.failed, on) : waiting;
 }
 
 function judgeLaunched(unit: UnitView, on: Observed): Verdict {
   // Older members do not send `start`. For a global unit they do not report at all whether its start was requested.
   if (unit.current !== "launched" && !unit.isGlobal) return waiting;
+
   const { state, code } = statusOn(unit, on);
   switch (code) {
     case "running":

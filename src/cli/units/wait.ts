@@ -35,6 +35,7 @@ export interface UnitFailure {
 
 /** One long poll; the server allows 30 s. */
 const maxPollMs = 25_000;
+
 /** Pause between two polls. Without it, a thousand starting units would cause a thousand answers with a thousand units each. */
 const pauseMs = (units: number): number => Math.max(10, Math.min(250, units));
 
@@ -48,11 +49,14 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
   const noteSlowStart = createSlowStartNotes();
   const open = new Set(wait.names);
   const revised = new Set(wait.revised);
+
   const withoutOldRollback = (unit: UnitView): UnitView =>
     revised.has(unit.name) ? unit : { ...unit, undone: undefined };
+
   let after: number | undefined;
   let pollMs = 0;
   let ttlMs: number | undefined;
+
   /** With a long lease, the leader allows a machine more time to reconnect. */
   const allowReconnection = async (verdict: Verdict): Promise<Verdict> => {
     if (verdict.kind !== "unplaced" || verdict.afterMs === 0) return verdict;
@@ -65,8 +69,10 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
     const byName = new Map(answer.units.map((unit) => [unit.name, withoutOldRollback(unit)]));
     const machines = answer.units.some((unit) => unit.isGlobal) ? await readyMachines(session) : [];
     const nowMs = clock.now();
+
     after = answer.revision;
     pollMs = Math.max(0, Math.min(maxPollMs, deadlineMs - nowMs));
+
     for (const name of open) {
       const unit = byName.get(name);
       if (unit && wait.goal === "launched") {
@@ -78,26 +84,34 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
       const isStuck = ["unplaced", "lacking", "unadopted"].includes(verdict.kind);
       const counted = isStuck && wait.isPatient ? waiting : await allowReconnection(verdict);
       const now = trackProgress(progress.get(name), unit, counted, nowMs);
+
       progress.set(name, now);
       if (now.leftMs > 0 && !isLate) {
         pollMs = Math.min(pollMs, now.leftMs);
         continue;
       }
+
       open.delete(name);
-      if (verdict.kind === "reached") wait.onReached?.(name, unit);
-      else {
+      if (verdict.kind === "reached") {
+        wait.onReached?.(name, unit);
+      } else {
         failures.push({ name, unit, goal: wait.goal, verdict, isLate: now.leftMs > 0 });
+
         // Others may wait for this one.
         pollMs = 0;
       }
     }
-    if (wait.goal === "launched")
+
+    if (wait.goal === "launched") {
       checks.watch(
         answer.units.filter((unit) => open.has(unit.name) && awaitsCheck(unit)).map(({ name }) => name),
       );
+    }
+
     showProgress(describeProgress([...open].map((name) => byName.get(name))));
     if (open.size > 0) await sleep(clock, pauseMs(open.size));
   }
+
   showProgress(undefined);
   return failures;
 }
@@ -109,6 +123,7 @@ function orBlocked(unit: UnitView | undefined, verdict: Verdict, failures: reado
     (kind === "failed" || kind === "lacking") &&
     unit !== undefined &&
     awaitedUnitOf(unit) === name;
+
   return verdict.kind === "waiting" && failures.some(isCause) ? { kind: "lacking", afterMs: 0 } : verdict;
 }
 
@@ -125,6 +140,7 @@ export async function failuresAmong(
   timeoutMs: number,
 ): Promise<UnitFailure[]> {
   if (candidates.length === 0) return [];
+
   const { units } = await session.client.units({ names: candidates });
   const names = units.filter(isSuspect).map(({ name }) => name);
   const wait = { names, goal: "launched", timeoutMs, isPatient: false } as const;
@@ -155,10 +171,12 @@ function trackProgress(
 ): Progress {
   const since = (last: Since | undefined, what: string): Since =>
     last?.what === what ? last : { what, sinceMs: nowMs };
+
   const isGood = verdict.kind === "reached" || verdict.kind === "undone";
   const what = runsOn(unit) ?? (isGood ? verdict.kind : undefined);
   const good = what === undefined ? undefined : since(before?.good, what);
   if (verdict.kind === "waiting") return { good, bad: before?.bad, leftMs: Number.POSITIVE_INFINITY };
+
   const bad = isGood ? before?.bad : since(before?.bad, `${verdict.kind} on ${unit?.machine?.id}`);
   const sinceMs = (isGood ? good : bad)?.sinceMs ?? nowMs;
   return { good, bad, leftMs: sinceMs + verdict.afterMs - nowMs };
@@ -173,6 +191,7 @@ function describeProgress(units: readonly (UnitView | undefined)[]): string | un
   // The others often wait for this one.
   const first = units.find((unit) => unit && awaitsCheck(unit)) ?? units[0];
   if (first === undefined) return undefined;
+
   const others = units.length > 1 ? ` and ${units.length - 1} more` : "";
   const why = first.health?.isStarting
     ? `still starting: ${first.health.reason}`

@@ -30,27 +30,33 @@ export async function upgradeBackupUnit(text: string): Promise<string | undefine
       (line) => `${line}Environment=BACKUP_TAG=${tag}\n`,
     );
   }
+
   const name = /^Restore=/m.test(text) ? "restore.service" : "backup.service";
   const hashOf = (unit: string): string => unitHash(parseUnitFile(unit, name));
   const found = Object.entries(settingsIn(text));
+
   for (const release of await readReleases()) {
     const template = parseTemplate(name, release[`templates/${name}.njk`] ?? "");
     const settings = Object.fromEntries(
       found.filter(([key, value]) => value !== undefined && key in template.parameters),
     );
+
     try {
       if (hashOf(renderTemplate(template, settings, release).text) !== hashOf(text)) continue;
     } catch (error) {
       if (error instanceof FlotillaError) continue; // That release refuses these settings, so it did not render the unit.
       throw error;
     }
+
     const { own, hook } = splitHook(settings, release, name);
+
     // The first release never saved a stopped service, and the user's `before` may produce the files that are saved.
     const stopped = own.before && own.stopped === undefined ? { stopped: false } : {};
     return (
       await renderArgument(name, { ...own, ...stopped }, hook && `${await findShippedDirectory()}/${hook}`)
     ).text;
   }
+
   return undefined;
 }
 
@@ -68,32 +74,41 @@ function splitHook(
   template: string,
 ): { own: Settings; hook?: string } {
   if (settings.kind !== undefined) return { own: settings };
+
   const main = template === "backup.service" ? "before" : "after";
   for (const [path, text] of Object.entries(release)) {
     if (!text.startsWith(`# For ${template}:`)) continue;
+
     const values = parseToml(text);
     if (values[main] !== settings[main]) continue;
+
     const own = Object.entries(settings).filter(([key, value]) => !isDeepStrictEqual(values[key], value));
     return { own: Object.fromEntries(own), hook: path.replace("templates/", "") };
   }
+
   return { own: settings };
 }
 
 function settingsIn(text: string): Settings {
   const { entries } = parseUnitFile(text, "unit");
+
   const values = (key: string): string[] =>
     entries.flatMap((entry) =>
       entry.kind === "assignment" && entry.key === key ? [entry.value.replaceAll("%%", "%")] : [],
     );
+
   const words = (line = ""): string[] => splitWords(line, "drop") ?? [];
   const command = (line = ""): string[] => words(line.replaceAll("$$", "$"));
+
   const variable = (name: string): string | undefined =>
     values("Environment")
       .flatMap(words)
       .find((word) => word.startsWith(`${name}=`))
       ?.slice(name.length + 1);
+
   // From release 0.2.0 on, each command is `/bin/sh -es FUNCTION ARGUMENT...`.
   const isEmbedded = values("StandardInputText").length > 0;
+
   const hook = (line?: string): string | undefined =>
     command(line)[isEmbedded ? 3 : 2]?.replace('[ "$BACKUP_STOPPED" != yes ] || exit 0; ', "");
 
@@ -101,10 +116,12 @@ function settingsIn(text: string): Settings {
   const options = [...(variable("BACKUP_RESTIC") ?? "").matchAll(/ -o "((?:[^"\\]|\\.)*)"/g)].map(
     ([, option = ""]) => option.replace(/\\(.)/g, "$1"),
   );
+
   const isFollowing = variable("BACKUP_COPY") !== undefined;
   const isManaged = values("ReplicationKey").length > 0;
   const key = /'\$BACKUP_FILES\/(.*?)'/.exec(options.at(-1) ?? "")?.[1];
   const pruneMinutes = /(?:\.pruned" -mmin -| -es expire )(\d+)/.exec(text)?.[1];
+
   return {
     name: variable("BACKUP_TAG"),
     directory: variable("BACKUP_DIRECTORY"),

@@ -46,10 +46,12 @@ async function upgradeBackups(
   const faulty = await findFaulty(client, given);
   if (!options.json) for (const { name, fault } of faulty) print(`${name}: ${fault}`);
   if (faulty.length === 0) tell("No backup or restore unit needs an upgrade");
+
   const failures = new Map<string, FlotillaError>();
   const accepted = (): Faulty[] => faulty.filter(({ service }) => !failures.has(service));
+
   const forEachService = async (step: typeof check): Promise<void> => {
-    for (const service of new Set(accepted().map((one) => one.service)))
+    for (const service of new Set(accepted().map((one) => one.service))) {
       try {
         await step(
           client,
@@ -61,31 +63,39 @@ async function upgradeBackups(
         failures.set(service, error);
         tell(`Cannot upgrade ${service}: ${error.message}${error.hint ? `; ${error.hint}` : ""}`);
       }
+    }
   };
+
   const restarted = (): string[] => accepted().flatMap(({ restarts }) => restarts);
   await forEachService(check);
   if (restarted().length > 0) tell(`The upgrade restarts ${restarted().join(", ")}`);
+
   if (accepted().length > 0 && !options.dryRun) {
     await requireConsent("Upgrade these units", options.yes, signal);
     await tellOnInterrupt("the units may have been replaced", forEachService(replace));
+
     const wait = {
       names: restarted(),
       goal: "launched",
       timeoutMs: options.timeout * 1000,
       isPatient: true,
     } as const;
+
     if (wait.names.length > 0) await expectGoal(session, wait);
     reportUpgraded(accepted());
   }
-  if (options.json)
+
+  if (options.json) {
     printJson(
       faulty.map(({ name, service, fault, restarts }) => {
         const error = failures.get(service)?.message;
         return { unit: name, fault, restarts: error ? [] : restarts, error };
       }),
     );
+  }
+
   const [first] = failures.values();
-  if (first)
+  if (first) {
     throw new FlotillaError(
       first.code,
       `the backups of ${[...failures.keys()].join(", ")} still need an upgrade`,
@@ -93,6 +103,7 @@ async function upgradeBackups(
         hint: "correct the problems above, and run flotillactl backup upgrade again",
       },
     );
+  }
 }
 
 async function findFaulty(client: Client, given: readonly string[]): Promise<Faulty[]> {
@@ -100,12 +111,15 @@ async function findFaulty(client: Client, given: readonly string[]): Promise<Fau
   const { units } = await client.units({ text: true });
   return units.flatMap(({ name, text = "", files = [], knownFault: reported }) => {
     if (isDerived(name)) return [];
+
     const [, role, service = name] = /^(Backup|Restore)=(\S+)/m.exec(text) ?? [];
     const fault = role ? upgradableFault(text) : reported;
     const isMeant = named?.some((other) => other === name || other === service) ?? true;
     if (!fault || !isMeant) return [];
+
     const restarts =
       role !== "Backup" && units.some((unit) => unit.name === service && unit.desired === "launched");
+
     return {
       name,
       service,
@@ -124,6 +138,7 @@ async function check(client: Client, service: string, explicit: readonly Faulty[
     await client.call("POST /v1/units/check", { body: { units: await Promise.all(explicit.map(upgrade)) } });
     return;
   }
+
   try {
     const { warnings } = await requestDataUpgrade(client, service, { dryRun: true });
     for (const warning of warnings) tell(`Warning: ${service}: ${warning}`);
@@ -141,14 +156,17 @@ async function replace(client: Client, service: string, explicit: readonly Fault
 
 function reportUpgraded(upgraded: readonly Faulty[]): void {
   if (upgraded.length === 0) return;
+
   const advice = ". If you keep these units as files, update them: flotillactl cat UNIT >UNIT";
   tell(
     `Upgraded ${upgraded.map(({ name }) => name).join(", ")}${upgraded.some(({ isExplicit }) => isExplicit) ? advice : ""}`,
   );
-  for (const key of new Set(upgraded.flatMap(({ text }) => sharedKeyOf(text) ?? [])))
+
+  for (const key of new Set(upgraded.flatMap(({ text }) => sharedKeyOf(text) ?? []))) {
     tell(
       `These units no longer use ${key}. If no other unit does, remove it from authorized_keys on every machine.`,
     );
+  }
 }
 
 async function upgrade({ name, text: old, files }: Faulty) {
@@ -156,14 +174,17 @@ async function upgrade({ name, text: old, files }: Faulty) {
   const { upgradeBackupUnit, upgradeBtrfsScript } = await import("./backup-rendering.ts");
   const text = knownFault(old) ? await upgradeBackupUnit(old) : old;
   if (text === undefined || knownFault(text) !== undefined) return refuseEdited(name);
+
   const key = sharedKeyOf(text);
   if (key === undefined && !isBtrfsBackup(text)) return { name, text };
+
   // Only the current btrfs-copy.sh pauses the service, and works with a managed key.
   const renew = async ({ kind, name: file, text = "" }: Faulty["files"][number]) => ({
     kind,
     name: file,
     text: file === "btrfs-copy.sh" ? ((await upgradeBtrfsScript(text)) ?? refuseEdited(name)) : text,
   });
+
   const renewed = await Promise.all(files.filter(({ isSecret }) => !isSecret).map(renew));
   return { name, text: key ? withManagedKey(text, key) : text, files: renewed, secretsOf: name };
 }

@@ -15,9 +15,11 @@ function forward(path: string): Promise<void> {
       process.stdin.pipe(socket);
       socket.pipe(process.stdout, { end: false });
     });
+
     socket.on("error", (error) =>
       reject(new FlotillaError("endpoint-unreachable", `cannot reach ${path}: ${describeError(error)}`)),
     );
+
     socket.on("end", () => socket.end());
     socket.on("close", (hadError) => {
       process.stdin.unref?.();

@@ -10,6 +10,7 @@ const booleans = [
   ...["debug", "experimental-api", "strict-host-key-checking", "help", "version"],
   ...["full", "no-legend", "no-block", "replace", "follow", "sudo", "stale", "forward-agent", "sign"],
 ];
+
 /** Short flags that fleetctl also accepts as long ones, by mistake. */
 const shorthands: Readonly<Record<string, string>> = {
   "--l": "--full",
@@ -32,6 +33,7 @@ function flagFromGo(arg: string): string[] {
   const long = shorthands[`--${name}`]?.slice(2) ?? name;
   if (!booleans.includes(long) || !(isTrue || isFalse)) return [shorthands[arg] ?? arg];
   if (isTrue) return [`--${long}`];
+
   return long === "strict-host-key-checking" ? ["--no-strict-host-key-checking"] : [];
 }
 
@@ -49,22 +51,29 @@ export const deprecatedOptions = (): Option[] =>
 export function withoutDeprecated(options: GlobalOptions): GlobalOptions {
   const { driver, etcdKeyPrefix, etcdKeyfile, etcdCertfile, etcdCafile, experimentalApi } = options;
   const note = (flag: string, instead: string) => tell(`Note: ${flag} is ignored: ${instead}`);
-  if (driver !== undefined && driver.toUpperCase() !== "API")
+  if (driver !== undefined && driver.toUpperCase() !== "API") {
     note(`--driver=${driver}`, "Flotilla does not use etcd; set --endpoint to one or more members.");
-  if (etcdKeyPrefix !== undefined)
+  }
+
+  if (etcdKeyPrefix !== undefined) {
     note("--etcd-key-prefix", "Flotilla does not use etcd; select a cluster with --endpoint.");
+  }
+
   if (experimentalApi !== undefined) note("--experimental-api", "you can remove it.");
   for (const [old, fresh, value] of [
     ["--etcd-keyfile", "--key-file", etcdKeyfile],
     ["--etcd-certfile", "--cert-file", etcdCertfile],
     ["--etcd-cafile", "--ca-file", etcdCafile],
-  ])
+  ]) {
     if (value !== undefined) tell(`Note: ${old} is deprecated; use ${fresh} instead.`);
+  }
+
   const files = {
     keyFile: options.keyFile ?? etcdKeyfile,
     certFile: options.certFile ?? etcdCertfile,
     caFile: options.caFile ?? etcdCafile,
   };
+
   const given = Object.fromEntries(Object.entries(files).filter(([, file]) => file !== undefined));
   return { ...options, ...given };
 }

@@ -9,6 +9,7 @@ import { hasCode } from "../../util/error.ts";
 
 export function isCalledFleetctl(): boolean {
   const script = basename(process.argv[1] ?? "");
+
   // An installation with its own Node starts the bundle from a shell script, which passes its name on.
   const name = script === "flotillactl.js" ? basename(process.env["FLOTILLA_CALLED_AS"] ?? "") : script;
   return name === "fleetctl";

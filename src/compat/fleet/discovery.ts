@@ -3,9 +3,11 @@
 const text = { type: "string" };
 const refer = (schema: string) => ({ $ref: schema });
 const listOf = (schema: string) => ({ type: "array", items: refer(schema) });
+
 const objectOf = (id: string, properties: Readonly<Record<string, unknown>>) => ({
   [id]: { id, type: "object", properties },
 });
+
 const state = { type: "string", enum: ["inactive", "loaded", "launched"] };
 
 const schemas = {

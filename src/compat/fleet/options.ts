@@ -24,14 +24,16 @@ export function optionsOf(file: UnitFile): UnitOption[] {
  */
 export function renderOptions(options: readonly UnitOption[]): string {
   const sections = new Map<string, UnitOption[]>();
-  for (const option of options.map(trimmed))
+  for (const option of options.map(trimmed)) {
     sections.set(option.section, [...(sections.get(option.section) ?? []), option]);
+  }
+
   const text = [...sections].map(([section, own]) => `[${section}]\n${own.map(line).join("")}`).join("\n");
   const wanted = [...sections.values()].flat();
   const read = readBack(text);
   const at = wanted.findIndex((option, i) => !isSame(option, read[i]));
   const misread = wanted[at] ?? read[wanted.length];
-  if (misread)
+  if (misread) {
     throw new FlotillaError(
       "unit-option-invalid",
       `option ${misread.name} in section ${misread.section} cannot be represented in a unit file`,
@@ -39,6 +41,8 @@ export function renderOptions(options: readonly UnitOption[]): string {
         hint: "a line break must follow a backslash, a section must not contain ], and a name must not contain =",
       },
     );
+  }
+
   return text;
 }
 
@@ -52,6 +56,7 @@ const line = ({ name, value }: UnitOption): string => {
   const last = lines.findLastIndex((text, at) => at === 0 || !isComment(text));
   const isOpen = (/\\+$/.exec(lines[last] ?? "")?.[0].length ?? 0) % 2 === 1;
   const end = !isOpen ? "" : last === lines.length - 1 ? " " : "\n";
+
   return `${name}=${value}${end}\n`;
 };
 

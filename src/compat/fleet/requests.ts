@@ -26,21 +26,29 @@ export async function setUnit(
 ): Promise<SetResult> {
   expectJson(request.contentTypes);
   const given = readRequest(request.body);
-  if (given.name !== "" && given.name !== name)
+  if (given.name !== "" && given.name !== name) {
     throw new FlotillaError(
       "unit-name-differs",
       `name in URL ${JSON.stringify(name)} differs from unit name in request body ${JSON.stringify(given.name)}`,
     );
+  }
+
   const { isTemplate } = parseUnitName(name);
   const known = leader.view.state.units.get(name);
-  if (!known && given.options.length === 0)
+  if (!known && given.options.length === 0) {
     throw new FlotillaError("unit-incomplete", "unit does not exist and options field empty");
+  }
+
   const desired = readDesired(given.desiredstate);
-  if (isTemplate && known && desired !== undefined && desired !== "inactive")
+  if (isTemplate && known && desired !== undefined && desired !== "inactive") {
     throw new FlotillaError("template-not-startable", `cannot activate template ${JSON.stringify(name)}`);
+  }
+
   const text = given.options.length === 0 ? undefined : renderOptions(given.options);
+
   // The stored file may have comments, which options do not have, so the hashes of the options are compared.
   const isChanged = text !== undefined && unitHash(parseUnitFile(text, name)) !== known?.hash;
+
   // A repeated request also comes here: its first attempt may have stored the same options.
   if (text !== undefined && (isChanged || leader.view.state.answers.has(request.key))) {
     // As in fleet, a known unit with new options is inactive until a request says otherwise: fleet's client waits for that. A
@@ -51,10 +59,14 @@ export async function setUnit(
       { desired: staysInactive ? "inactive" : desired, replace: true },
       request.key,
     );
+
     return "created";
   }
-  if (desired === undefined)
+
+  if (desired === undefined) {
     throw new FlotillaError("unit-incomplete", "must provide DesiredState to update existing unit");
+  }
+
   forgetStop(leader, name);
   await requests.desire([name], desired, request.key);
   if (known?.desired === "launched" && desired === "loaded") noteStop(leader, name);
@@ -64,8 +76,9 @@ export async function setUnit(
 function expectJson(given: readonly string[]): void {
   const refuse = (message: string) => new FlotillaError("content-type", message);
   if (given.length !== 1) throw refuse(`expected 1 Content-Type, got ${given.length}`);
-  if (given[0]?.split(";")[0]?.trim() !== "application/json")
+  if (given[0]?.split(";")[0]?.trim() !== "application/json") {
     throw refuse("only acceptable Content-Type is application/json");
+  }
 }
 
 function readRequest(body: Buffer) {
@@ -80,8 +93,10 @@ function readRequest(body: Buffer) {
 /** fleet accepted any text here, and then lost the unit. */
 function readDesired(given: string): Desired | undefined {
   if (given === "") return undefined;
+
   const parsed = desiredState.safeParse(given);
   if (parsed.success) return parsed.data;
+
   throw new FlotillaError(
     "desired-state-unknown",
     `invalid desiredState ${JSON.stringify(given)}: expect ${desiredState.options.join(", ")}`,
@@ -93,6 +108,7 @@ const OPERATIONS_MAX = 1000;
 
 /** A value is a string in fleet's documentation, and an object in its program. */
 const value = z.union([z.string(), z.preprocess(foldKeys, z.object({ value: z.string() }))]);
+
 const operations = z
   .array(z.preprocess(foldKeys, z.object({ op: z.string(), path: z.string(), value: value.optional() })))
   .max(OPERATIONS_MAX);
@@ -103,17 +119,22 @@ const operations = z
  */
 export function readPatch(body: unknown): MetadataChange[] {
   return validate(operations, body).map(({ op, path, value }) => {
-    if (op !== "add" && op !== "remove" && op !== "replace")
+    if (op !== "add" && op !== "remove" && op !== "replace") {
       throw invalid("invalid op: expect add, remove, or replace");
+    }
+
     const [, machine, key] = /^\/([^/]+)\/metadata\/([A-Za-z0-9_.-]+)$/.exec(path) ?? [];
     if (machine === undefined || key === undefined) throw invalid("machine metadata path invalid");
     if (op === "remove") return { machine, key, value: null };
+
     const text = typeof value === "string" ? value : (value?.value ?? "");
     if (text === "") throw invalid("invalid value: add and replace require a value");
-    if (text.length > VALUE_LENGTH_MAX || /\p{Cc}/u.test(text))
+    if (text.length > VALUE_LENGTH_MAX || /\p{Cc}/u.test(text)) {
       throw invalid(
         `invalid value: at most ${VALUE_LENGTH_MAX} characters, none of them a control character`,
       );
+    }
+
     return { machine, key, value: text };
   });
 }

@@ -50,6 +50,7 @@ function pageOf<T>(
   tokens: readonly string[],
 ): { readonly items: readonly T[]; readonly nextPageToken?: string } {
   if (tokens.length > 1) throw invalid("too many values for page token");
+
   const page = tokens[0] === undefined ? 1 : readToken(tokens[0]);
   const end = page * PAGE_LENGTH;
   const items = all.slice(end - PAGE_LENGTH, end);
@@ -66,11 +67,14 @@ function writeToken(page: number): string {
 
 function readToken(token: string): number {
   const odd = /[^A-Za-z0-9_-]/.exec(token.replace(/=+$/, ""));
-  if (odd || token.length % 4 !== 0)
+  if (odd || token.length % 4 !== 0) {
     throw invalid(`illegal base64 data at input byte ${odd?.index ?? Math.floor(token.length / 4) * 4}`);
+  }
+
   const bytes = Buffer.from(token, "base64url");
   if (bytes.length !== TOKEN_BYTES) throw invalid(`a page token must have ${TOKEN_BYTES} bytes`);
   if (bytes.readUInt16LE(0) !== PAGE_LENGTH) throw invalid(`token limit must be ${PAGE_LENGTH}`);
+
   const page = bytes.readUInt16LE(2);
   if (page === 0) throw invalid("token page must be greater than zero");
   return page;
@@ -94,6 +98,7 @@ const unitRoutes = (prefix: string): Route[] => [
       const { items, ...next } = pageOf(names, tokensOf(request.search));
       const start = JSON.stringify(next).slice(0, -1);
       const units = items.flatMap((name) => listedUnit(leading.leader, name, isAnybody) ?? []).join(",");
+
       return jsonText(`${start}${start === "{" ? "" : ","}"units":[${units}]}`);
     },
   }),
@@ -116,6 +121,7 @@ const unitRoutes = (prefix: string): Route[] => [
         body: request.raw,
         key,
       });
+
       return new Reply(what === "created" ? 201 : 204);
     },
   }),
@@ -126,7 +132,9 @@ const unitRoutes = (prefix: string): Route[] => [
     handle: async ({ leading, path, key }) => {
       const name = path.unitName;
       await confirmed(leading);
+
       const { units, answers } = leading.leader.view.state;
+
       // A repeated request finds no unit if its first attempt has removed it.
       if (!units.has(name) && !answers.has(key)) throw missing("unit does not exist");
       await leading.requests.destroy([name], key);
@@ -146,6 +154,7 @@ const stateRoutes = (prefix: string): Route[] => [
       const states = names
         .flatMap((name) => fleetStates(leader, name))
         .filter((state) => machineID === "" || state.machineID === machineID);
+
       const { items, ...next } = pageOf(states, tokensOf(request.search));
       return fleetJson(200, { ...next, states: items });
     },

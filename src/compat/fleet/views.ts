@@ -10,6 +10,7 @@ import { parseUnitFile } from "../../core/unit/file.ts";
 import { optionsOf, type UnitOption } from "./options.ts";
 
 const fleetForm: Form = (view, leader) => fleetUnitOf(view, leader, (option) => option);
+
 const publicForm: Form = (view, leader) =>
   fleetUnitOf(view, leader, (option) => ({ ...option, value: hideValue(option.name, option.value) }));
 
@@ -43,6 +44,7 @@ export function fleetUnit(leader: Leader, name: string, isForAnybody: boolean): 
 /** fleet's UnitStates of a unit: one for each reachable machine that has it. */
 export function fleetStates(leader: Leader, name: string) {
   const { hash = "", observed = [] } = cachedUnitView(leader, name) ?? {};
+
   // fleet also forgets the state of a machine that is away.
   return observed
     .filter(({ active }) => active !== "unknown")
@@ -94,6 +96,7 @@ export function noteStop(leader: Leader, unit: string): void {
 function reportAsLaunched(leader: Leader, unit: string): boolean {
   const stop = stops.get(leader)?.get(unit);
   if (!stop || isOver(stop)) return false;
+
   stop.wasReported = true;
   return true;
 }

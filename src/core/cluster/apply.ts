@@ -48,6 +48,7 @@ export const coreCommands = {
 function definitionOf(kind: Command["kind"]): CommandDefinition<string, Command> | undefined {
   const commands =
     kind in coreCommands ? coreCommands : hooksOf("state").find((hooks) => hooks.commands?.[kind])?.commands;
+
   // A definition only gets commands of its own kind.
   return (commands as Record<string, CommandDefinition<string, Command>> | undefined)?.[kind];
 }
@@ -63,6 +64,7 @@ export function neededFormat(command: Command): number {
 export function refuseTooNew({ format }: ClusterState, command: Command): Answer | undefined {
   const needed = neededFormat(command);
   if (command.kind === "raise-format" || needed <= format) return undefined;
+
   return refused(
     "format-too-low",
     `this operation requires storage format ${needed}, but the cluster uses format ${format} until every member is upgraded`,
@@ -86,25 +88,31 @@ export function apply(
   { epoch, at, key, command }: Envelope,
 ): { answer: Answer; changes: Changes } {
   const handler = definitionOf(command.kind)?.handler;
-  if (!handler)
+  if (!handler) {
     throw new FlotillaError("entry-unknown", `the Raft log contains the unknown command ${command.kind}`);
+  }
+
   const changes: Changes = { units: new Set(), machines: new Set(), isLease: false, proofs: [] };
   const earlier = key === undefined ? undefined : state.answers.get(key);
   if (earlier) return { answer: earlier, changes };
+
   // The retry may succeed under another leader, so this answer must not be remembered.
-  if (epoch !== entry.term)
+  if (epoch !== entry.term) {
     return {
       answer: refused("leadership-lost", "the leader changed before the request was committed"),
       changes,
     };
+  }
 
   const tell: ApplyContext["tell"] = (event) =>
     record(state, storedForm(state, { index: entry.index, at, ...event }));
+
   const answer =
     refuseTooNew(state, command) ??
     refuseByFeatures(state, command) ??
     handler({ state, changes, at, term: entry.term, tell }, command);
   if (key !== undefined) remember(state, key, answer);
+
   return { answer, changes };
 }
 
@@ -120,8 +128,10 @@ function storedForm(state: ClusterState, event: StructuredEvent): ClusterEvent {
 }
 
 function found(ctx: ApplyContext, { cluster, lease }: { cluster: string; lease: LeaseParameters }): Answer {
-  if (ctx.state.cluster !== "")
+  if (ctx.state.cluster !== "") {
     return refused("cluster-exists", `cluster ${ctx.state.cluster} already exists`);
+  }
+
   ctx.state.cluster = cluster;
   ctx.state.lease = lease;
   ctx.tell({ kind: "founded", cluster });
@@ -141,9 +151,11 @@ function handOver(ctx: ApplyContext, { to, gains }: HandOver): Answer {
 
 function raiseFormat(ctx: ApplyContext, { to }: { to: number }): Answer {
   if (to <= ctx.state.format) return done();
+
   const from = ctx.state.format;
   ctx.state.format = to;
   for (const hooks of hooksOf("state")) hooks.formatRaised?.(ctx, from);
+
   // The leader must revisit every machine, to collect the facts that only the new format records.
   for (const id of ctx.state.machines.keys()) ctx.changes.machines.add(id);
   ctx.tell({ kind: "format", format: to });
@@ -181,16 +193,21 @@ export function createReplica(clock: Clock, understood?: Formats): Replica {
   const holdGrants = new Map<string, { readonly grant: number; readonly atMs: number }>();
   let handedOverAtMs: number | undefined;
   const listeners = new Set<(changes: Changes | "all") => void>();
+
   const noteSuspicions = (machines: Iterable<string>): void => {
     for (const id of machines) {
       const { status, hold } = state.machines.get(id) ?? {};
-      if (!hold) holdGrants.delete(id);
-      else if (holdGrants.get(id)?.grant !== hold.grant)
+      if (!hold) {
+        holdGrants.delete(id);
+      } else if (holdGrants.get(id)?.grant !== hold.grant) {
         holdGrants.set(id, { grant: hold.grant, atMs: clock.now() });
+      }
+
       if (status !== "suspect" && status !== "lost") suspectedSince.delete(id);
       else if (!suspectedSince.has(id)) suspectedSince.set(id, clock.now());
     }
   };
+
   return {
     state,
     suspectedSinceMs: (machine) => suspectedSince.get(machine),
@@ -204,11 +221,13 @@ export function createReplica(clock: Clock, understood?: Formats): Replica {
       const envelope = readEnvelope(entry.data, understood);
       const { answer, changes } = apply(state, entry, envelope);
       noteSuspicions(changes.machines);
+
       for (const name of changes.units) {
         if (!state.units.has(name)) {
           forgetParsedUnit(name);
         }
       }
+
       if (answer.ok && envelope.command.kind === "hand-over") handedOverAtMs = clock.now();
       for (const listener of listeners) listener(changes);
       return answer;
@@ -216,6 +235,7 @@ export function createReplica(clock: Clock, understood?: Formats): Replica {
     snapshot: () => saveState(state),
     restore: (snapshot) => {
       Object.assign(state, loadState(snapshot, understood));
+
       // Between the old state and this one the machine may have been up and renewed, so a suspicion counts from now.
       suspectedSince.clear();
       noteSuspicions(state.machines.keys());

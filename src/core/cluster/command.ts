@@ -54,6 +54,7 @@ const definer =
 
 /** Declares a command that a user may ask for. */
 export const request = definer("request");
+
 /** Declares a command that the leader derives from its observations. It is never forwarded to another leader. */
 export const decision = definer("decision");
 

@@ -6,6 +6,7 @@ import type { Answer, ClusterState } from "./state.ts";
 /** The roles of API callers, from the least to the most privileged. */
 export const roles = ["read", "reboot", "operate", "admin"] as const;
 export type Role = (typeof roles)[number];
+
 /** Each role includes those before it, except `reboot`: its token is on every machine, and updaters write it to their logs. */
 export const includes = (role: Role, wanted: Role): boolean =>
   role === "reboot" ? wanted === "reboot" : roles.indexOf(role) >= roles.indexOf(wanted);
@@ -45,8 +46,10 @@ export const credentialCommands = {
 function createToken(ctx: ApplyContext, { token }: { token: Omit<TokenRecord, "createdAt"> }): Answer {
   const { tokens } = ctx.state;
   if (tokens.has(token.name)) return refused("token-exists", `token ${token.name} already exists`);
-  if (tokens.size >= TOKENS_MAX)
+  if (tokens.size >= TOKENS_MAX) {
     return refused("too-many-tokens", `the limit of ${TOKENS_MAX} tokens is reached`);
+  }
+
   tokens.set(token.name, { ...token, createdAt: ctx.at });
   ctx.tell({ kind: "token-created", name: token.name, role: token.role });
   return done();
@@ -68,6 +71,7 @@ export interface MemberKeys {
 
 /** Keys from before the last rotations may still be accepted somewhere. */
 const KEPT_MAX = 8;
+
 /** The number of removed members whose keys are kept as revoked. */
 const REVOKED_MAX = 100;
 
@@ -86,12 +90,15 @@ function revokeMember(ctx: ApplyContext, { member }: { member: string }): Answer
   const { memberKeys, revokedKeys, machines } = ctx.state;
   const keys = memberKeys.get(member);
   if (!keys) return done();
+
   memberKeys.delete(member);
   revokedKeys.set(member, keys);
+
   for (const oldest of revokedKeys.keys()) {
     if (revokedKeys.size <= REVOKED_MAX) break;
     revokedKeys.delete(oldest);
   }
+
   // Each machine has to remove the SSH key.
   for (const id of machines.keys()) ctx.changes.machines.add(id);
   ctx.tell({ kind: "member-revoked", member });

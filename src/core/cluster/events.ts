@@ -36,6 +36,7 @@ export function record(state: ClusterState, event: ClusterEvent): void {
   const { events } = state;
   events.push(event);
   if (events.length <= EVENTS_MAX) return;
+
   // The events of one entry are dropped together, because their ids are numbered within the entry.
   const next = events.findIndex(({ index }) => index !== events[0]?.index);
   if (next > 0 && events.length - next >= EVENTS_MAX) events.splice(0, next);
@@ -45,6 +46,7 @@ export function record(state: ClusterState, event: ClusterEvent): void {
 export type OfUnit = { unit: string };
 export type OfMachine = { machine: string };
 export type UnitOnMachine = OfUnit & OfMachine;
+
 /** Text from the command. Every member reads the same text in the log, so its wording is no part of the format. */
 export type WithReason = { reason: string };
 

@@ -31,15 +31,18 @@ export const failureCommands = {
 /** Records that a unit that runs once has completed successfully. */
 function noteDone(ctx: ApplyContext, { held: placed }: { held: PlacementRefs }): Answer {
   if (!arePlacementsCurrent(ctx.state, placed)) return placementsChanged(placed);
+
   const reason =
     earlierTexts(ctx.state).completedOn?.(placed.machine) ??
     `completed successfully on machine ${placed.machine}`;
+
   for (const { unit } of placed.units) {
     ctx.state.rests.set(unit, { kind: "done", reason });
     ctx.state.failures.delete(unit);
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "done", unit, machine: placed.machine });
   }
+
   return done();
 }
 
@@ -49,20 +52,27 @@ function noteFailure(
   { held: placed, givesUp }: { held: PlacementRefs; givesUp: string | null },
 ): Answer {
   if (!arePlacementsCurrent(ctx.state, placed)) return placementsChanged(placed);
+
   const { machine } = placed;
   for (const { unit, generation } of placed.units) {
     const before = ctx.state.failures.get(unit) ?? [];
+
     // Its health check may have counted this start already.
     const isKnown = before.at(-1)?.generation === generation;
     if (isKnown && (givesUp === null || ctx.state.rests.has(unit))) continue;
-    if (!isKnown)
+
+    if (!isKnown) {
       ctx.state.failures.set(unit, [...before, { machine, generation, at: ctx.at }].slice(-FAILURES_MAX));
+    }
+
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "failed", unit, machine });
     if (givesUp === null) continue;
+
     ctx.state.rests.set(unit, { kind: "given-up", reason: givesUp });
     ctx.tell({ kind: "given-up", unit, machine, reason: givesUp });
   }
+
   return done();
 }
 

@@ -29,16 +29,22 @@ export const leaseCommands = {
 /** Until a machine has acknowledged the new parameters, the larger of each pair of values applies (lease.md, rule 17). */
 function setLease(ctx: ApplyContext, { lease }: { lease: LeaseParameters }): Answer {
   // An endless default replaces those of features, so units may change their delay class.
-  if (isEndless(lease.failoverDelayMs) !== isEndless(ctx.state.lease.failoverDelayMs))
+  if (isEndless(lease.failoverDelayMs) !== isEndless(ctx.state.lease.failoverDelayMs)) {
     for (const unit of ctx.state.placements.keys()) ctx.changes.units.add(unit);
+  }
+
   ctx.state.lease = lease;
   ctx.changes.isLease = true;
+
   for (const machine of ctx.state.machines.values()) {
     const leaseInForce = largest(machine.leaseInForce, lease);
     ctx.state.machines.set(machine.id, { ...machine, leaseInForce });
   }
-  for (const [id, left] of ctx.state.leftLeases)
+
+  for (const [id, left] of ctx.state.leftLeases) {
     ctx.state.leftLeases.set(id, { ...left, leaseInForce: largest(left.leaseInForce, lease) });
+  }
+
   ctx.tell({ kind: "lease", lease });
   return done();
 }
@@ -49,6 +55,7 @@ function acknowledgeLease(
 ): Answer {
   const machine = ctx.state.machines.get(id);
   if (!machine || JSON.stringify(lease) !== JSON.stringify(ctx.state.lease)) return done();
+
   const { granted } = machine;
   const isOver = granted !== null && granted.epoch < ctx.term;
   ctx.state.machines.set(id, { ...machine, leaseInForce: lease, granted: isOver ? null : granted });
@@ -57,18 +64,23 @@ function acknowledgeLease(
 
 /** Allows leases of `termMs`, because the only member is about to stop for a while (lease.md, rule 6). */
 function pause(ctx: ApplyContext, { termMs }: { termMs: number }): Answer {
-  if (!(termMs > 0 && termMs <= pauseMaxMs))
+  if (!(termMs > 0 && termMs <= pauseMaxMs)) {
     return refused("pause-invalid", `a pause cannot exceed ${pauseMaxMs} ms`);
+  }
+
   for (const machine of ctx.state.machines.values()) {
     if (!isObeying(machine)) continue;
+
     const { granted } = machine;
     const longest = Math.max(termMs, granted?.termMs ?? 0);
     const isForeign = granted?.isForeign ?? false;
+
     ctx.state.machines.set(machine.id, {
       ...machine,
       granted: { termMs: longest, epoch: ctx.term, isForeign },
     });
   }
+
   ctx.tell({ kind: "pause", termMs });
   return done();
 }
@@ -143,12 +155,15 @@ export function isHolding(state: ClusterState, machine: MachineRecord): boolean 
 function setMaintenance(ctx: ApplyContext, { durationMs }: { durationMs: number }): Answer {
   const { state, at } = ctx;
   if (durationMs === 0) return end(ctx, { isExpired: false });
-  if (!(durationMs > 0 && durationMs <= maintenanceMaxMs))
+  if (!(durationMs > 0 && durationMs <= maintenanceMaxMs)) {
     return refused("maintenance-invalid", "maintenance mode cannot last longer than 24 h");
+  }
+
   const until = Math.round(at + durationMs);
   state.maintenance = { ...(state.maintenance ?? { id: ++state.generation, since: at }), until };
   touchAll(ctx);
   ctx.tell({ kind: "maintenance-on", until });
+
   return done();
 }
 
@@ -158,8 +173,10 @@ function expireMaintenance(ctx: ApplyContext, { until }: { until: number }): Ans
 
 function end(ctx: ApplyContext, { isExpired }: { isExpired: boolean }): Answer {
   if (!ctx.state.maintenance) return done();
+
   ctx.state.maintenance = null;
   touchAll(ctx);
+
   // Moves of failed units were postponed during the maintenance.
   for (const unit of ctx.state.failures.keys()) ctx.changes.units.add(unit);
   for (const hooks of hooksOf("state")) hooks.maintenanceEnded?.(ctx);
@@ -176,8 +193,10 @@ function grantHold(ctx: ApplyContext, { machine: id, terms }: { machine: string;
   const machine = machines.get(id);
   const before = machine?.hold?.bootId === terms.bootId ? machine.hold.latestCs : 0;
   const hasEnded = terms.maintenance !== 0 && terms.maintenance !== maintenance?.id;
-  if (machine?.bootId !== terms.bootId || hasEnded || terms.latestCs < before)
+  if (machine?.bootId !== terms.bootId || hasEnded || terms.latestCs < before) {
     return refused("stale-decision", `the maintenance state of machine ${id} has changed`);
+  }
+
   machines.set(id, { ...machine, hold: { ...terms, grant: ++ctx.state.generation } });
   ctx.changes.machines.add(id);
   return done();
@@ -193,6 +212,7 @@ function acknowledgeHold(
 ): Answer {
   const machine = ctx.state.machines.get(id);
   if (machine?.hold?.grant !== grant) return done();
+
   const hold = isOver ? undefined : { ...machine.hold, isAcknowledged: true as const };
   ctx.state.machines.set(machine.id, { ...machine, hold });
   ctx.changes.machines.add(machine.id);

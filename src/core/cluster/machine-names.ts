@@ -32,6 +32,7 @@ export function nameMachines(text: string, machines: ReadonlyMap<string, Named>)
     const name = machine && givenName(machine);
     if (name === undefined) return mention;
     if (mentioned.has(id)) return name;
+
     mentioned.add(id);
     return `${name} (${address === undefined ? id : `${id}, ${address}`})`;
   });

@@ -36,6 +36,7 @@ export const machineCommands = {
       if ("silentSince" in command) {
         return 14;
       }
+
       return command.isLeaving ? 8 : undefined;
     },
   }),
@@ -50,6 +51,7 @@ export const machineCommands = {
       if ("isPartial" in command) {
         return 8;
       }
+
       return command.globals ? 4 : undefined;
     },
   }),
@@ -65,17 +67,21 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
   const duplicate = [...ctx.state.machines.values()].find(
     (other) => other.id !== machine.id && other.address === machine.address && other.port === machine.port,
   );
-  if (duplicate)
+  if (duplicate) {
     return refused(
       "address-taken",
       `${machine.address}:${machine.port} already belongs to machine ${duplicate.id}`,
     );
+  }
+
   // Clones of one disk image share a machine-id. If they were treated as one machine, a live one could count as dead.
-  if (known && (known.address !== machine.address || known.port !== machine.port))
+  if (known && (known.address !== machine.address || known.port !== machine.port)) {
     return refused(
       "machine-id-taken",
       `machine ${machine.id} is already enrolled at ${known.address}:${known.port}`,
     );
+  }
+
   ctx.state.machines.set(machine.id, {
     ...newMachineRecord(ctx.state, machine),
     ...ctx.state.leftLeases.get(machine.id),
@@ -85,15 +91,20 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
     ...((machine.isWitness || known?.isWitness) && { isDrained: machine.isWitness ?? true }),
     ...metadataOf(machine.metadata, known?.dynamicMetadata ?? {}),
   });
+
   ctx.state.leftLeases.delete(machine.id);
+
   // A removed machine that had this address can no longer be reached there.
-  for (const [id, { machine: left, ...lease }] of ctx.state.leftLeases)
+  for (const [id, { machine: left, ...lease }] of ctx.state.leftLeases) {
     if (left?.address === machine.address && left.port === machine.port) ctx.state.leftLeases.set(id, lease);
+  }
+
   ctx.changes.machines.add(machine.id);
   if (!known) {
     awaitNewMachine(ctx.state, machine.id);
     ctx.tell({ kind: "enrolled", machine: machine.id, address: machine.address });
   }
+
   return done({ id: machine.id });
 }
 
@@ -135,14 +146,19 @@ export interface MetadataChange {
 function setMetadata(ctx: ApplyContext, { changes }: { changes: readonly MetadataChange[] }): Answer {
   const unknown = changes.find(({ machine }) => !ctx.state.machines.has(machine));
   if (unknown) return refused("machine-not-found", `no such machine: ${unknown.machine}`);
-  for (const { machine: id, key, value } of changes)
+
+  for (const { machine: id, key, value } of changes) {
     updateMachine(ctx, id, (machine) => {
       if ((machine.dynamicMetadata[key] ?? null) === value) return machine;
+
       const { [key]: _before, ...rest } = machine.dynamicMetadata;
       ctx.tell({ kind: "metadata", machine: id, key, value });
+
       const dynamic = value === null ? rest : { ...rest, [key]: value };
       return { ...machine, ...metadataOf(machine.enrolledMetadata, dynamic) };
     });
+  }
+
   return done();
 }
 
@@ -191,6 +207,7 @@ function withoutRemoval(machine: MachineRecord): MachineRecord {
     acceptsDataLoss: _consent,
     ...rest
   } = machine;
+
   return { ...rest, isRemoving: false, isDrained: machine.isWitness === true };
 }
 
@@ -207,6 +224,7 @@ function evictMachine(ctx: ApplyContext, command: { machine: string; status: Mac
 /** The removal of formats before 16, which evicts the units without a drain. */
 function removeMachine(ctx: ApplyContext, { machine: id }: { machine: string }): Answer {
   if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
+
   return updateMachine(ctx, id, (machine) => {
     if (!machine.isRemoving) ctx.tell({ kind: "removing", machine: id });
     return { ...machine, isRemoving: true };
@@ -218,18 +236,23 @@ function forgetMachine(ctx: ApplyContext, { machine: id }: { machine: string }):
   const machine = ctx.state.machines.get(id);
   if (!machine?.isRemoving) return refused("machine-not-removing", `machine ${id} is not being removed`);
   if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
-  if ([...ctx.state.placements.values()].some((placement) => placement.machine === id))
+  if ([...ctx.state.placements.values()].some((placement) => placement.machine === id)) {
     return refused("machine-not-empty", `units are still placed on machine ${id}`);
+  }
+
   const { leaseInForce, granted, hold } = machine;
   const unfenced = supports(ctx.state, "removed-machines") ? (ctx.state.loose.get(id) ?? []) : [];
   const kept =
     recordForLaterCleanup(ctx.state, machine) ?? (unfenced.length > 0 && { ...machine, fence: null });
+
   const left = kept ? { machine: kept } : {};
+
   // If it is enrolled again in the same boot, its last lease may still be in force.
   ctx.state.leftLeases.set(id, { leaseInForce, granted, ...(hold && { hold }), ...left });
   ctx.state.machines.delete(id);
   ctx.changes.machines.add(id);
   ctx.tell({ kind: "removed", machine: id, mayRun: unfenced });
+
   return done();
 }
 
@@ -247,12 +270,16 @@ function machineUp(ctx: ApplyContext, { machine: id, bootId, isLeaving, silentSi
     // An adoption is valid for one registration only. If the other cluster takes the machine back, it may keep it.
     const adoptedFrom = null;
     if (machine.status === "up" && machine.bootId === bootId && machine.adoptedFrom === null) return machine;
+
     const hasRebooted = machine.bootId !== null && machine.bootId !== bootId;
+
     // Only a change of a known boot id proves a reboot. A machine that was enrolled again may still be in the same boot.
     if (hasRebooted) ctx.state.loose.delete(id);
     if (!isLeaving) ctx.tell({ kind: "machine-up", machine: id, hasRebooted });
+
     const suspected = machine.bootId === bootId ? null : suspicionBeforeReboot(machine, ctx.at, silentSince);
     const status = isLeaving ? shuttingDown : ({ status: "up", statusReason: null } as const);
+
     // A machine that returns during its eviction is drained after all.
     const removal = machine.isDrainedForRemoval && { isRemoving: false, wasReachedInRemoval: true };
     return { ...machine, ...status, suspected, bootId, adoptedFrom, fencing: null, ...removal };
@@ -292,12 +319,14 @@ function setDrained(ctx: ApplyContext, command: SetDrained): Answer {
   return updateMachine(ctx, id, (known) => {
     const machine = known.acceptsDataLoss === acceptsDataLoss ? known : { ...known, acceptsDataLoss };
     if (machine.isDrained === isDrained) return machine;
+
     ctx.tell({ kind: isDrained ? "drained" : "undrained", machine: id });
     return { ...machine, isDrained };
   });
 }
 
 const shuttingDown = { status: "draining", statusReason: "shutting down" } as const;
+
 /** The reason for which a machine is suspect after it announced a shutdown. */
 const hasShutDown = "it has shut down";
 
@@ -319,9 +348,11 @@ function suspect(ctx: ApplyContext, command: { machine: string; reason: string }
   const { machine: id, reason, silentSince } = command;
   return updateMachine(ctx, id, (machine) => {
     if (!isObeying(machine)) return machine;
+
     const statusReason = machine.status === "draining" ? hasShutDown : reason;
     const silence = silentSince === undefined ? {} : { silentSince };
     ctx.tell({ kind: "suspect", machine: id, reason: statusReason, ...silence });
+
     const { bootId } = machine;
     const suspected = bootId === null ? null : { at: ctx.at, bootId, ...silence };
     return { ...machine, status: "suspect", statusReason, suspected };
@@ -348,23 +379,29 @@ function lose(ctx: ApplyContext, { held: refs, proof, globals = [], isPartial }:
   const machine = ctx.state.machines.get(refs.machine);
   if (!machine) return refused("stale-decision", `machine ${refs.machine} no longer exists`);
   if (isObeying(machine)) return refused("stale-decision", `machine ${refs.machine} is ${machine.status}`);
-  if (proof.kind === "fence-device" && machine.fencing === null)
+  if (proof.kind === "fence-device" && machine.fencing === null) {
     return refused("stale-decision", `fencing of machine ${refs.machine} was not committed`);
+  }
+
   if (proof.kind === "lease-bound" && ctx.state.maintenance) return inMaintenance;
   if (!arePlacementsCurrent(ctx.state, refs)) return placementsChanged(refs);
+
   if (machine.status !== "lost" && !isPartial) {
     ctx.state.machines.set(machine.id, { ...machine, status: "lost" });
     ctx.changes.machines.add(machine.id);
     ctx.tell({ kind: "lost", machine: machine.id, reason: machine.statusReason });
     for (const hooks of hooksOf("state")) hooks.machineLost?.(ctx, machine.id);
   }
+
   // Lease expiry stops only exclusive units. Every other proof shows that nothing runs on the machine.
-  if (proof.kind !== "lease-bound") ctx.state.loose.delete(machine.id);
-  else {
+  if (proof.kind !== "lease-bound") {
+    ctx.state.loose.delete(machine.id);
+  } else {
     const isNonExclusive = (unit: string) => ctx.state.placements.get(unit)?.exclusive === false;
     const units = refs.units.map(({ unit }) => unit).filter(isNonExclusive);
     for (const unit of [...units, ...globals]) noteUnfencedCopy(ctx, machine.id, unit);
   }
+
   return release(ctx, refs, proof);
 }
 
@@ -383,8 +420,10 @@ function updateMachine(
 ): Answer {
   const machine = ctx.state.machines.get(id);
   if (!machine) return refused("machine-not-found", `no such machine: ${id}`);
+
   const changed = next(machine);
   if (changed === machine) return done();
+
   ctx.state.machines.set(id, changed);
   ctx.changes.machines.add(id);
   return done();
@@ -409,9 +448,12 @@ function fence(
   { machine: id, bootId, device }: { machine: string; bootId: string; device: string },
 ): Answer {
   if (ctx.state.maintenance) return inMaintenance;
+
   const machine = ctx.state.machines.get(id);
-  if (!machine || isObeying(machine) || machine.bootId !== bootId)
+  if (!machine || isObeying(machine) || machine.bootId !== bootId) {
     return refused("stale-decision", `machine ${id} is no longer suspect`);
+  }
+
   return updateMachine(ctx, id, () => {
     ctx.tell({ kind: "fencing", machine: id, device });
     return { ...machine, fencing: device };
@@ -449,20 +491,26 @@ function confirmDead(ctx: ApplyContext, command: ConfirmDead): Answer {
   if (!machine && !ctx.state.loose.has(id) && !removedMachineOfOldCluster(ctx.state, id)) {
     return refused("machine-not-found", `no such machine: ${id}`);
   }
+
   const placed = [...ctx.state.placements.values()].filter((placement) => placement.machine === id);
   const confirmed = refs.flatMap(({ units }) => units);
-  if (placed.length !== confirmed.length || !refs.every((each) => arePlacementsCurrent(ctx.state, each)))
+  if (placed.length !== confirmed.length || !refs.every((each) => arePlacementsCurrent(ctx.state, each))) {
     return refused("stale-decision", `the placements on machine ${id} have changed`);
+  }
+
   ctx.tell({ kind: "confirmed-dead", machine: id, operator });
-  for (const each of refs)
+  for (const each of refs) {
     lose(ctx, {
       held: each,
       proof: { kind: "operator", machine: id, bootId: each.bootId, operator, earlyMs },
     });
+  }
+
   const suspected = machine?.suspected ? { ...machine.suspected, isDead: true as const } : null;
   if (machine) updateMachine(ctx, id, (lost) => ({ ...lost, suspected }));
   ctx.state.loose.delete(id);
   endLaterCleanup(ctx, { machine: id, found: null });
   ctx.changes.machines.add(id);
+
   return settleMachine(ctx, id, "dead", []);
 }

@@ -88,11 +88,13 @@ export function recordPlacement(
   const address = state.machines.get(machine)?.address ?? "";
   const generation = supports(state, "newest-data") ? state.placements.get(unit)?.generation : undefined;
   const delayS = state.placements.get(unit)?.delayS;
+
   const placed = {
     ...(generation === undefined ? {} : { generation }),
     ...(delayS === undefined ? {} : { delayS }),
     ...(basis && { basis }),
   };
+
   const entry: HistoryEntry = { machine, address, ...placed, since: at, reason, leaving: null, left: null };
   state.stays.set(unit, [...(state.stays.get(unit) ?? []), entry].slice(-HISTORY_MAX));
 }
@@ -106,6 +108,7 @@ export function runsOnSince(state: ClusterState, placement: Placement): number |
   const [before, present] = (state.stays.get(unit) ?? []).slice(-2);
   const isBack = before?.machine === machine && before.left?.proof === "lease-bound";
   if (exclusive || !isBack || present?.generation !== generation) return undefined;
+
   const asked = state.units.get(unit)?.generation ?? generation;
   return before.generation === undefined ? undefined : Math.max(before.generation, asked);
 }
@@ -122,6 +125,7 @@ export function noteLeaving(
     ...(isFailover && supports(state, "leaving-causes") && { isFailover }),
     ...(isManual && { isManual }),
   };
+
   updateCurrent(state, unit, (entry) => ({ ...entry, leaving }));
 }
 
@@ -167,6 +171,7 @@ export function failureOfMove(
 ): MoveFailure | undefined {
   const last = lastOfMove(events, units);
   if (last?.failure) return last.failure;
+
   // Formats before "reason-fields" stored only a sentence, whose wording is frozen here.
   const text = last?.kind === "moving" ? (last.reason ?? last.message ?? "") : "";
   const [, unit, why] = /(?:^|: )(\S+) did not become active there: (.*)$/s.exec(text) ?? [];
@@ -188,6 +193,7 @@ export function recordRelease({ state, at }: ApplyContext, placement: Placement,
     const isUncertain = proof.kind !== "stopped" && mayHaveStoppedEarlier(state, placement);
     const bound = isUncertain && supports(state, "uncertain-outages") && { isLowerBound: true as const };
     const left = { at, why, proof: proof.kind, proven, awayFrom, ...bound };
+
     if (!supports(state, "leaving-causes")) return { ...entry, left };
     return { ...entry, left: { ...left, cause: causeOfLeaving(state, placement, entry, proof) } };
   });
@@ -197,8 +203,9 @@ export function recordRelease({ state, at }: ApplyContext, placement: Placement,
 export function recordEarlierFailure(state: ClusterState, unit: string): void {
   const history = state.stays.get(unit) ?? [];
   const last = history.at(-1);
-  if (last?.left && supports(state, "earlier-failures"))
+  if (last?.left && supports(state, "earlier-failures")) {
     state.stays.set(unit, history.with(-1, { ...last, left: { ...last.left, wasFailing: true } }));
+  }
 }
 
 function causeOfLeaving(
@@ -209,6 +216,7 @@ function causeOfLeaving(
 ): LeavingCause {
   if (proof.kind !== "stopped") return "outage";
   if (entry.leaving) return entry.leaving.isFailover ? "failed-start" : "planned";
+
   const isUnloaded = state.units.get(unit)?.desired === "inactive";
   return !isUnloaded && state.machines.get(machine)?.status === "draining" ? "outage" : "planned";
 }
@@ -250,6 +258,7 @@ function whyLeft(
       if (state.units.get(unit)?.desired === "inactive") return "it was unloaded";
       if (machine?.status === "draining") return "its machine shut down";
       if (machine?.isRemoving) return "its machine is being removed";
+
       return earlierTexts(state).constraintsChanged ?? "its placement constraints changed";
   }
 }

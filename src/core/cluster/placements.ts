@@ -51,9 +51,11 @@ export const placementCommands = {
       if (command.basis) {
         return 12;
       }
+
       if ("isSeated" in command) {
         return 9;
       }
+
       return command.units.some((unit) => unit.delayS !== undefined) ? 8 : undefined;
     },
   }),
@@ -62,6 +64,7 @@ export const placementCommands = {
       if ("isLoose" in command) {
         return 9;
       }
+
       return command.again ? 4 : undefined;
     },
   }),
@@ -70,6 +73,7 @@ export const placementCommands = {
       if (command.isManual || command.failure) {
         return 12;
       }
+
       return "lossy" in command ? 7 : undefined;
     },
   }),
@@ -86,30 +90,42 @@ export const placementCommands = {
  */
 function place(ctx: ApplyContext, command: Place): Answer {
   const machine = ctx.state.machines.get(command.machine);
-  if (machine?.status !== "up" || machine.bootId !== command.bootId || machine.isRemoving)
+  if (machine?.status !== "up" || machine.bootId !== command.bootId || machine.isRemoving) {
     return refused("stale-decision", `machine ${command.machine} cannot accept units now`);
+  }
+
   for (const { unit, exclusive, resources } of command.units) {
     if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} no longer exists`);
+
     // A planned move may bring a unit back to a drained machine.
-    if (isEmptied(ctx.state, machine) && !command.isSeated && ctx.state.moves.get(unit) !== machine.id)
+    if (isEmptied(ctx.state, machine) && !command.isSeated && ctx.state.moves.get(unit) !== machine.id) {
       return refused("stale-decision", `machine ${machine.id} is drained`);
+    }
+
     if (ctx.state.placements.has(unit)) return refused("stale-decision", `${unit} is already placed`);
+
     const [awaited] = exclusive ? awaitedMachines(ctx.state) : [];
     if (awaited) return refused("machine-waits", `${unit} may still be running on machine ${awaited}`);
+
     const unfenced = exclusive && unfencedElsewhere(ctx.state, unit, machine.id);
-    if (unfenced)
+    if (unfenced) {
       return refused("unit-loose", `${unit} may still be running on machine ${unfenced} without a lease`);
+    }
+
     for (const hooks of hooksOf("state")) {
       const refusal = hooks.refusePlacement?.(ctx.state, unit, machine.id);
       if (refusal) return refusal;
     }
+
     const rival = placementUsing(ctx.state, unit, resources, (placement) => placement.machine !== machine.id);
-    if (rival)
+    if (rival) {
       return refused(
         "resource-held",
         `${unit} needs a resource that ${rival.unit} holds on machine ${rival.machine}`,
       );
+    }
   }
+
   for (const { unit, exclusive, resources, delayS } of command.units) {
     ctx.state.placements.set(unit, {
       unit,
@@ -121,6 +137,7 @@ function place(ctx: ApplyContext, command: Place): Answer {
       resources,
       since: ctx.at,
     });
+
     for (const hooks of hooksOf("state")) hooks.placed?.(ctx, unit, command.machine);
     dropRequests(ctx.state, unit, command.machine);
     ctx.state.moves.delete(unit);
@@ -129,6 +146,7 @@ function place(ctx: ApplyContext, command: Place): Answer {
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "placed", unit, machine: command.machine, reason: command.reason });
   }
+
   return done();
 }
 
@@ -140,6 +158,7 @@ export function release(
   again: readonly string[] = [],
 ): Answer {
   if (!arePlacementsCurrent(ctx.state, placed)) return placementsChanged(placed);
+
   for (const { unit } of placed.units) {
     const placement = ctx.state.placements.get(unit) as Placement;
     recordRelease(ctx, placement, proof);
@@ -149,6 +168,7 @@ export function release(
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "released", unit, machine: placed.machine, proof });
   }
+
   startAgain(ctx, again);
   return done();
 }
@@ -190,20 +210,26 @@ export interface Move {
 /** Begins a planned move. The units are placed on `to` once all of them are released. */
 function move(ctx: ApplyContext, command: Move): Answer {
   const to = ctx.state.machines.get(command.to);
-  if (to?.status !== "up" || to.isRemoving)
+  if (to?.status !== "up" || to.isRemoving) {
     return refused("machine-unavailable", `machine ${command.to} cannot accept units now`);
+  }
+
   if (
     !command.from.every((placed) => placed.machine !== command.to && arePlacementsCurrent(ctx.state, placed))
-  )
+  ) {
     return refused("stale-decision", "the placements changed before the move was committed");
+  }
+
   const { reason, failure } = command;
-  for (const { machine, units } of command.from)
+  for (const { machine, units } of command.from) {
     for (const { unit } of units) {
       ctx.state.moves.set(unit, command.to);
       noteLeaving(ctx, unit, `it was moved: ${reason}`, command);
       ctx.changes.units.add(unit);
       ctx.tell({ kind: "moving", unit, machine, to: command.to, reason, ...(failure && { failure }) });
     }
+  }
+
   for (const hooks of hooksOf("state")) hooks.moving?.(ctx, command);
   return done({ to: to.id, units: command.from.flatMap(({ units }) => units.map(({ unit }) => unit)) });
 }
@@ -215,15 +241,19 @@ function cancelMove(
 ): Answer {
   const { placements, moves } = ctx.state;
   const isThere = (unit: string) => (placements.get(unit)?.machine ?? machine) === machine;
-  if (!units.every((unit) => isThere(unit) && (placements.has(unit) || moves.has(unit))))
+  if (!units.every((unit) => isThere(unit) && (placements.has(unit) || moves.has(unit)))) {
     return refused("stale-decision", "the placements changed before the move was cancelled");
+  }
+
   for (const unit of units) {
     if (!placements.has(unit)) moves.set(unit, machine);
     else if (moves.delete(unit)) clearLeaving(ctx, unit);
+
     for (const hooks of hooksOf("state")) hooks.moveCancelled?.(ctx, unit, machine);
     ctx.changes.units.add(unit);
     ctx.tell({ kind: "stays", unit, machine, reason });
   }
+
   return done();
 }
 
@@ -233,6 +263,7 @@ function renewGeneration(
   { held: placed, reason, fencedAt }: { held: PlacementRefs; reason: string } & Fence,
 ): Answer {
   if (!arePlacementsCurrent(ctx.state, placed)) return placementsChanged(placed);
+
   for (const { unit } of placed.units) {
     startAgain(ctx, [unit]);
     ctx.tell({
@@ -242,8 +273,10 @@ function renewGeneration(
       reason,
       ...(fencedAt !== undefined && { fencedAt }),
     });
+
     if (fencedAt !== undefined) for (const hooks of hooksOf("state")) hooks.fenced?.(ctx, unit, fencedAt);
   }
+
   return done();
 }
 
@@ -262,6 +295,7 @@ export function startAgain(ctx: ApplyContext, units: readonly string[]): void {
   for (const unit of units) {
     const placement = state.placements.get(unit);
     if (!placement) continue;
+
     // Older members do not record the placement number.
     const number = supports(state, "newest-data") ? { stay: placementNumberOf(placement) } : {};
     const { keptStart: _, ...rest } = placement;
@@ -302,13 +336,17 @@ export function placementUsing(
   counts: (placement: Placement) => boolean,
 ): Placement | undefined {
   if (resources.length === 0) return undefined;
-  for (const placement of state.placements.values())
+
+  for (const placement of state.placements.values()) {
     if (
       placement.unit !== unit &&
       placement.resources.some((resource) => resources.includes(resource)) &&
       counts(placement)
-    )
+    ) {
       return placement;
+    }
+  }
+
   return undefined;
 }
 
@@ -325,12 +363,16 @@ function forgetUnfencedCopy(
   { machine, bootId, unit }: { machine: string; bootId: string; unit: string },
 ): Answer {
   const isRemoved = leftBehind(state, machine) !== undefined;
+
   // Nothing is started on a machine that was removed, so its boot does not matter.
   if (!isRemoved && state.machines.get(machine)?.bootId !== bootId) return done();
+
   const left = (state.loose.get(machine) ?? []).filter((other) => other !== unit);
   if (left.length > 0) state.loose.set(machine, left);
   else state.loose.delete(machine);
+
   if (!isRemoved || left.length > 0) return done();
+
   changes.machines.add(machine);
   tell({ kind: "cleaned", machine });
   return done();

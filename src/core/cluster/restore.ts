@@ -45,6 +45,7 @@ export function restoreState(
       machines: Object.fromEntries(ids.map((id) => [id, { standing: "waiting", found: [] }])),
     },
   };
+
   for (const hooks of hooksOf("state")) Object.assign(state, hooks.restored?.(old));
   record(state, {
     index: 1,
@@ -54,6 +55,7 @@ export function restoreState(
     from: old.cluster,
     waiting: ids.length,
   });
+
   return state;
 }
 
@@ -141,9 +143,11 @@ export function endLaterCleanup(
 
   ctx.state.leftLeases.set(id, { ...left, machine: { ...machine, adoptedFrom: null } });
   ctx.changes.machines.add(id);
+
   if (found) {
     ctx.tell({ kind: "accounted", machine: id, standing: "adopted", found });
   }
+
   return done();
 }
 
@@ -153,8 +157,10 @@ function accountFor(
   { machine, bootId, found }: { machine: string; bootId: string; found: readonly string[] },
 ): Answer {
   const { status, bootId: current } = ctx.state.machines.get(machine) ?? {};
-  if (status !== "up" || current !== bootId)
+  if (status !== "up" || current !== bootId) {
     return refused("stale-decision", `machine ${machine} is down or has rebooted`);
+  }
+
   return settleMachine(ctx, machine, "adopted", found);
 }
 
@@ -167,12 +173,15 @@ export function settleMachine(
 ): Answer {
   const { state, changes } = ctx;
   if (!state.restored || !isAwaited(state, machine)) return done();
+
   state.restored = {
     ...state.restored,
     machines: { ...state.restored.machines, [machine]: { standing: status, found } },
   };
+
   ctx.tell({ kind: "accounted", machine, standing: status, found });
   if (awaitedMachines(state).length > 0) return done();
+
   for (const id of state.machines.keys()) changes.machines.add(id);
   ctx.tell({ kind: "restored", step: "completed" });
   return done();

@@ -45,15 +45,18 @@ export function noteClusterReturn(
   const { machines } = state;
   const returnedEarlier = [...machines.keys()];
   const date = supports(state, "uncertain-outages") && { clusterReturnedAt: at };
+
   for (const [id, machine] of machines) {
     const leaseGap = renewedUntil === null ? undefined : longerGap(machine, renewedUntil, at);
     machines.set(id, { ...machine, returnedEarlier, ...date, ...(leaseGap && { leaseGap }) });
   }
+
   return done();
 }
 
 /** A new leader dates a silence from its election, a little before it records the return. */
 const BEFORE_RETURN_MS = 5_000;
+
 /** Longer than a fence can postpone its reboot (lease.md, rule 25). */
 const AFTER_RETURN_MS = 60_000;
 
@@ -75,6 +78,7 @@ export function mayHaveStoppedEarlier({ machines }: ClusterState, { machine, boo
 function longerGap(machine: MachineRecord, renewedUntil: number, until: number): LeaseGap | undefined {
   const { hold, granted, leaseInForce, leaseGap } = machine;
   if (hold || granted?.isForeign) return undefined;
+
   const from = renewedUntil + longestTermMs(machine) + leaseInForce.graceMs;
   const knownMs = leaseGap ? leaseGap.until - leaseGap.from : 0;
   return until - from > knownMs
@@ -86,6 +90,7 @@ function longerGap(machine: MachineRecord, renewedUntil: number, until: number):
 export function fencedAt({ machines }: ClusterState, { machine, exclusive, delayS }: Placement): number {
   const gap = machines.get(machine)?.leaseGap;
   if (!gap || !exclusive) return Infinity;
+
   const at = gap.from + (delayS === undefined ? gap.defaultDelayMs : delayS * 1000);
   return at < gap.until ? at : Infinity;
 }
@@ -94,9 +99,11 @@ export function fencedAt({ machines }: ClusterState, { machine, exclusive, delay
 export function noteMachineReturn({ state, at }: ApplyContext, id: string, bootId: string): void {
   const known = state.machines.get(id);
   if (!known || !supports(state, "return-order")) return;
+
   const { returnedEarlier, leaseGap: _, ...machine } = known;
   if (returnedEarlier) state.machines.set(id, machine);
   if (machine.bootId === bootId && !isOutage(state, silentMs(machine, at))) return;
+
   for (const other of state.machines.values()) {
     if (other.id === id || other.status === "up" || other.status === "enrolled") continue;
     state.machines.set(other.id, { ...other, returnedEarlier: [...new Set(other.returnedEarlier).add(id)] });

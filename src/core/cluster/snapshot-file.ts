@@ -34,6 +34,7 @@ const headSchema = z.object({
   savedAt: z.iso.datetime(),
   version: z.string(),
 });
+
 const FORMAT = 1;
 
 /** Three lines: a header, the state, and a checksum of both, which reveals a truncated file. */
@@ -63,7 +64,7 @@ interface VerifiedBackup {
 export function decodeBackup(given: string, at: string): Backup {
   const { head, text, format } = verifyBackup(given, at);
   const { index, term, version } = head;
-  if (format > formats.max)
+  if (format > formats.max) {
     throw new FlotillaError(
       "format-unknown",
       `the snapshot has storage format ${format}, but this version supports formats up to ${formats.max}`,
@@ -72,6 +73,8 @@ export function decodeBackup(given: string, at: string): Backup {
         hint: `use Flotilla ${version}, which wrote the snapshot, or a later version`,
       },
     );
+  }
+
   return {
     index,
     term,
@@ -85,11 +88,14 @@ export function decodeBackup(given: string, at: string): Backup {
 export function verifyBackup(text: string, at: string): VerifiedBackup {
   const [first = "", state = "", sum = "", end] = text.split("\n");
   const head = headOf(first, at);
-  if (end !== "" || sumOf(`${first}\n${state}\n`) !== sum)
+
+  if (end !== "" || sumOf(`${first}\n${state}\n`) !== sum) {
     throw new FlotillaError("snapshot-damaged", "the snapshot does not match its checksum", {
       at,
       hint: "the file is truncated or was modified; use another copy",
     });
+  }
+
   const { actual, ...declared } = JSON.parse(state);
   const saved = { ...declared, ...actual };
   return {
@@ -108,13 +114,17 @@ function headOf(line: string, at: string): z.infer<typeof headSchema> {
   } catch {
     head = undefined; // It is refused below.
   }
+
   const parsed = headSchema.safeParse(head);
-  if (!parsed.success)
+  if (!parsed.success) {
     throw new FlotillaError("snapshot-invalid", "the file is not a cluster snapshot", {
       at,
       hint: "create a snapshot with flotillactl snapshot save",
     });
+  }
+
   if (parsed.data.format === FORMAT) return parsed.data;
+
   throw new FlotillaError(
     "snapshot-format",
     `the snapshot has file format ${parsed.data.format}, but this version reads format ${FORMAT}`,

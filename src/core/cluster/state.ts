@@ -274,6 +274,7 @@ export function saveState({ format, ...state }: ClusterState): string {
   const maps = fields.flatMap(([name, value]) =>
     value instanceof Map ? [[name, [...(name in keyFields ? value.values() : value)]] as const] : [],
   );
+
   const plain = fields.filter(([, value]) => !(value instanceof Map));
   return JSON.stringify({ format, ...Object.fromEntries([...plain, ...maps]) });
 }
@@ -285,12 +286,15 @@ export function saveState({ format, ...state }: ClusterState): string {
 export function loadState(text: string, { max }: Formats = formats): ClusterState {
   const saved = JSON.parse(text);
   expectFormat(saved.format, "the snapshot", { min: releasedFormat, max });
+
   const fields = Object.entries(emptyState(defaultLease)).map(([name, empty]) => {
     const value = saved[name] ?? [];
     if (!(empty instanceof Map)) return [name, saved[name] ?? empty];
+
     const key = keyFields[name];
     return [name, new Map(key ? value.map((row: Record<string, unknown>) => [row[key], row]) : value)];
   });
+
   return Object.fromEntries(fields);
 }
 

@@ -72,21 +72,28 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
     const isNew = !isSame(known, unit);
     const hasCompleted = ctx.state.rests.get(name)?.kind === "done" && supports(ctx.state, "completed-jobs");
     const completedUntil = isNew && hasCompleted ? ctx.at : known?.completedUntil;
+
     if (isNew || command.desired !== undefined) forgetFailures(ctx, name);
+
     const generation =
       known && !isNew && desired === known.desired ? known.generation : ++ctx.state.generation;
+
     if (known && generation === known.generation) {
       if (command.desired !== undefined) ctx.state.units.set(name, requested(ctx, known, desired, false));
       continue;
     }
+
     const record = { name, text, hash, ...filesOf(unit.files, known, generation), desired, generation };
-    for (const submission of submissions)
+    for (const submission of submissions) {
       Object.assign(record, submission.fieldsOf?.({ unit, record, known, isNew }));
+    }
+
     const stored = completedUntil === undefined ? record : { ...record, completedUntil };
     ctx.state.units.set(name, withRequest(ctx.state, stored, known, requestsOf(ctx, command, stored, known)));
     ctx.changes.units.add(name);
     if (isNew) ctx.tell({ kind: known ? "replaced" : "submitted", unit: name });
   }
+
   startAgain(ctx, command.again);
   for (const submission of submissions) submission.finish?.();
   noteUnfencedGlobals(ctx, command.wereGlobal);
@@ -105,6 +112,7 @@ function requestsOf(
   }
 
   const isChanged = known.hash !== record.hash || known.filesVersion !== record.filesVersion;
+
   // The leader leaves a placed unit out of `again` if the change takes effect without a restart.
   const needsRestart = isChanged && (again.includes(record.name) || !state.placements.has(record.name));
 
@@ -124,8 +132,10 @@ function filesOf(
   generation: number,
 ): Pick<UnitRecord, "files" | "filesVersion"> {
   const { files, filesVersion } = known ?? {};
-  if (given !== undefined && !isSameFiles(given, files ?? []))
+  if (given !== undefined && !isSameFiles(given, files ?? [])) {
     return given.length === 0 ? {} : { files: given, filesVersion: generation };
+  }
+
   return files === undefined ? {} : { files, ...(filesVersion === undefined ? {} : { filesVersion }) };
 }
 
@@ -147,9 +157,11 @@ export interface SetDesired {
 export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
   const unknown = command.names.filter((name) => !ctx.state.units.has(name));
   if (unknown.length > 0) return refused("unit-not-found", `no such unit: ${unknown.join(", ")}`);
+
   for (const name of command.names) {
     const known = ctx.state.units.get(name) as UnitRecord;
     forgetFailures(ctx, name);
+
     const isChange = known.desired !== command.desired || command.again.includes(name);
     const record = requested(ctx, known, command.desired, isChange);
     ctx.state.units.set(name, record);
@@ -167,6 +179,7 @@ export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
     if (command.desired === "inactive") ctx.state.moves.delete(name);
     ctx.tell({ kind: "desired", unit: name, from: known.desired, to: command.desired });
   }
+
   startAgain(ctx, command.again);
   return done();
 }
@@ -184,10 +197,13 @@ function destroy(ctx: ApplyContext, command: Destroy): Answer {
   const known = (name: string) => ctx.state.units.has(name) || ctx.state.placements.has(name);
   const unknown = names.filter((name) => !known(name));
   if (unknown.length > 0) return refused("unit-not-found", `no such unit: ${unknown.join(", ")}`);
+
   for (const name of names) {
     if (!ctx.state.units.delete(name)) continue;
+
     forgetFailures(ctx, name);
     ctx.state.homes.delete(name);
+
     const placement = ctx.state.placements.get(name);
     const stopsAfter = command.stopsAfter?.[name];
     if (placement && stopsAfter) ctx.state.placements.set(name, { ...placement, stopsAfter });
@@ -197,6 +213,7 @@ function destroy(ctx: ApplyContext, command: Destroy): Answer {
     ctx.changes.units.add(name);
     ctx.tell({ kind: "destroyed", unit: name });
   }
+
   noteUnfencedGlobals(ctx, command.wereGlobal);
   return done();
 }
@@ -209,8 +226,9 @@ export function mayRunGlobals(state: ClusterState, id: string): boolean {
 
 function noteUnfencedGlobals(ctx: ApplyContext, units: readonly string[]): void {
   for (const hooks of hooksOf("state")) hooks.noLongerGlobal?.(ctx, units);
-  for (const machine of ctx.state.machines.keys())
+  for (const machine of ctx.state.machines.keys()) {
     if (mayRunGlobals(ctx.state, machine)) for (const unit of units) noteUnfencedCopy(ctx, machine, unit);
+  }
 }
 
 /** The desired states in fleet's order. Each implies those before it. */
@@ -220,6 +238,7 @@ export const desires: readonly Desired[] = ["inactive", "loaded", "launched"];
  * The number of stamps that are kept for destroyed timers, because `destroy` and `submit` is a common way to change a unit.
  */
 const DESTROYED_MAX = 1_000;
+
 /** A stamp further in the future than this comes from a wrong clock, in milliseconds. */
 const SKEW_MS_MAX = 60_000;
 
@@ -238,10 +257,12 @@ function noteStamp(
 ): Answer {
   const { timers, units } = state;
   if (!isNewStamp(state, unit, stampMs, at)) return done();
+
   if (!timers.delete(unit)) {
     const destroyed = [...timers.keys()].filter((name) => !units.has(name));
     for (const oldest of destroyed.slice(0, -DESTROYED_MAX)) timers.delete(oldest);
   }
+
   timers.set(unit, stampMs);
   return done();
 }

@@ -2,6 +2,7 @@ import type { Clock } from "../../util/clock.ts";
 
 /** The number of units that are handled without yielding to lease renewals and Raft heartbeats. */
 export const BATCH_UNITS = 25;
+
 /** The minimum time between two passes, in milliseconds. */
 const PASS_MS = 100;
 
@@ -21,16 +22,20 @@ export function createBacklog(
     isBusy = waiting.size > 0;
     if (isBusy) step([...waiting]);
   };
+
   const step = (left: string[]): void => {
     const batch = left.splice(0, batchSize);
     if (left.length > 0) clock.after(0, () => step(left));
     else clock.after(PASS_MS, pass);
+
     for (const unit of batch) waiting.delete(unit);
     work(batch);
   };
+
   return (units) => {
     const list = [...units];
     if (list.length <= BATCH_UNITS) return work(list);
+
     for (const unit of list) waiting.add(unit);
     if (!isBusy) pass();
   };

@@ -31,6 +31,7 @@ export function createClients(): Clients {
       requests.set(key, attempts);
       attempts.running++;
       attempts.latest = signal;
+
       try {
         return await work();
       } finally {

@@ -122,21 +122,25 @@ export function createContext(
 ): LeaderContext {
   const { consensus, replica, epoch, clock } = options;
   const { state } = replica;
+
   // Connections are numbered across the whole term, because a machine that was removed and added again remembers its last number
   // (lease.md, rule 8).
   let seq = 0;
   const electedMs = clock.now();
   const stalls = createStallDetector(clock, state);
+
   const clockErrors: LeaderContext["clockErrors"] = ({ clockRatePpm }) => ({
     machinePpm: clockRatePpm,
     memberPpm: options.clockRatePpm,
   });
+
   const seemsSilent = ({ status, address }: MachineRecord): boolean =>
     status === "suspect" ||
     (status === "up" &&
       consensus
         .members()
         .some((member) => hostOf(member) === address && consensus.health(member.id)?.status === "down"));
+
   return {
     ...options,
     meter: options.meter ?? silentMeter,
@@ -155,6 +159,7 @@ export function createContext(
     propose: createPropose(consensus, state, clock, epoch),
     confirm: async () => {
       const { term } = await consensus.confirmLeadership();
+
       // A member that was elected again is a different leader.
       if (term !== epoch) throw leadershipLost();
       stalls.confirmed();

@@ -27,21 +27,25 @@ export function followFailovers(context: Leader): LeaderComponent {
 
   const observe = (unit: string): void => {
     const placement = placements.get(unit);
+
     // A job may have done half of its work, so it is not started again.
     const isService =
       units.get(unit)?.desired === "launched" && !view.catalog.get(unit)?.runsOnce && !rests.has(unit);
     if (!placement || !isService || !triedMachines(stays.get(unit) ?? [])) return void attempts.delete(unit);
+
     const placementNumber = placementNumberOf(placement);
     const known = attempts.get(unit);
     const before =
       known?.placementNumber === placementNumber
         ? known.attempt
         : { isComplete: clock.wall() - placement.since > RECENT_MS };
+
     const seen = observeAttempt(situation(), placement, before);
     const awaitsPeer = !!seen.failure && !!startingPeer(situation(), context, unit, placement.machine);
     const attempt = awaitsPeer ? { ...seen, awaitsPeer, failingSinceMs: undefined } : seen;
     attempts.set(unit, { placementNumber, attempt });
   };
+
   const queue = createQueue<OnwardMove>(context, {
     decide: (unit) => {
       observe(unit);
@@ -50,7 +54,7 @@ export function followFailovers(context: Leader): LeaderComponent {
     },
     perform: async (unit, { targets, reason }) => {
       const problems: string[] = [];
-      for (const to of targets)
+      for (const to of targets) {
         try {
           await moveGroup(plannedMoves, { unit, to, reason, isJudged: false }, async (command) =>
             resultOf(await propose({ ...command, isFailover: true })),
@@ -60,15 +64,20 @@ export function followFailovers(context: Leader): LeaderComponent {
           if (!(error instanceof FlotillaError) || error.code !== "move-refused") throw error;
           problems.push(describeError(error));
         }
+      }
+
       throw new FlotillaError("move-refused", `the failover cannot continue: ${problems.join("; ")}`);
     },
   });
+
   return {
     look: (changed) => {
       const names = [...changed];
+
       // The queue does not decide while a move is under way or has failed, but every change of state counts.
       for (const unit of names) observe(unit);
       const followed = names.filter((unit) => attempts.get(unit)?.attempt.isComplete === false);
+
       // A unit queue reports a problem just before it records it, so the decision waits for that.
       if (followed.length > 0) queueMicrotask(() => queue.look(followed));
     },

@@ -45,8 +45,10 @@ export interface Fencing {
 
 /** The delay before a machine that may not be powered off yet is checked again, in milliseconds. */
 const CHECK_AGAIN_MS = 500;
+
 /** How long until a device that failed is tried again, in milliseconds. */
 const TRY_AGAIN_MS = 10_000;
+
 /**
  * If committing the intent takes longer than this many milliseconds, the process may have been suspended, and the attempt is
  * abandoned.
@@ -70,52 +72,68 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
   /** The machine, if it is away and another machine is ready to take over its units. */
   const candidate = (id: string): MachineRecord | undefined => {
     const machines = [...view.state.machines.values()];
+
     const canTakeOver = (other: MachineRecord) =>
       other.id !== id && isObeying(other) && isReady(other.id) && !mayBeBooting(context, id, other.id);
+
     return isReady(id) || !machines.some(canTakeOver) ? undefined : machines.find((one) => one.id === id);
   };
+
   const fence = async (id: string, signal: AbortSignal): Promise<void> => {
     const signOfLife = await findSignOfLife(context, id);
-    if (signOfLife !== undefined)
+    if (signOfLife !== undefined) {
       return log("info", `not powering off the machine: ${signOfLife}`, { machine: id });
+    }
+
     const machine = candidate(id);
     if (!machine?.fence || machine.bootId === null || signal.aborted) return;
+
     const device = describeDevice(machine.fence);
     const askedAtMs = clock.now();
+
     // Agreement in this term also proves that a majority still accepts this leader (lease.md, D).
     const { ok } = await propose({ kind: "fence", machine: id, bootId: machine.bootId, device });
     if (!ok || signal.aborted || clock.now() - askedAtMs > INTENT_MS_MAX || !candidate(id)) return;
+
     log("warning", `powering off the machine with ${device}`, { machine: id });
     const power = powerControl(machine.fence, operate, signal);
     await power.turn("off");
     await power.expect("off");
     await releasePoweredOff(context, id, device);
   };
+
   const attempt = async (id: string, signal: AbortSignal): Promise<number> => {
     if (busy.has(id) || !candidate(id)) return CHECK_AGAIN_MS;
+
     busy.set(id, "being powered off");
     try {
       await fence(id, signal);
       return CHECK_AGAIN_MS;
     } catch (error) {
-      if (!signal.aborted)
+      if (!signal.aborted) {
         await report(id, `fencing failed, waiting for the lease to expire: ${describeError(error)}`);
+      }
+
       return TRY_AGAIN_MS;
     } finally {
       busy.delete(id);
     }
   };
+
   const report = async (id: string, what: string): Promise<void> => {
     log("warning", what, { machine: id });
     await propose({ kind: "fence-ended", machine: id, message: `machine ${id}: ${what}` });
   };
+
   const watch = async (id: string, signal: AbortSignal): Promise<void> => {
     await sleep(clock, deviceWaitMs(context, id));
     while (!signal.aborted) await sleep(clock, await attempt(id, signal));
   };
+
   const runTest = async (id: string, device: FenceDevice, isOff: boolean): Promise<FenceTest> => {
     const power = powerControl(device, operate, ended.signal);
     if (!isOff) return testDevice(power);
+
     const result = await testDevice(power, () => findSignOfLife(context, id));
     await report(id, `fencing device test: ${result.problem ?? "powered off and on"}`);
     return result;
@@ -123,18 +141,22 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
 
   const startWatching = (id: string): void => {
     if (watches.has(id) || ended.signal.aborted) return;
+
     const watching = new AbortController();
     watches.set(id, watching);
+
     watch(id, AbortSignal.any([watching.signal, ended.signal])).catch((error) => {
       log("info", describeError(error), { machine: id });
       watches.delete(id);
     });
   };
+
   /** Stops fencing a machine that is back, or whose lease has expired. */
   const stopWatching = (id: string): void => {
     watches.get(id)?.abort();
     watches.delete(id);
   };
+
   return {
     look: (machines) => {
       for (const id of machines) {
@@ -147,13 +169,17 @@ export function createFencing({ context, operate, isReady }: FencingOptions): Fe
     test: async (id, isOff, key) => {
       const last = lastTests.get(id);
       if (last?.key === key) return last.result;
+
       const device = view.state.machines.get(id)?.fence;
-      if (!device)
+      if (!device) {
         throw new FlotillaError("fence-missing", "the machine has no fencing device", {
           at: id,
           hint: "configure a device with flotillactl machine set-fence",
         });
+      }
+
       if (busy.has(id)) throw new FlotillaError("fence-busy", `the machine is ${busy.get(id)}`, { at: id });
+
       busy.set(id, "being tested");
       const result = runTest(id, device, isOff).finally(() => busy.delete(id));
       lastTests.set(id, { key, result });
@@ -181,10 +207,12 @@ function deviceWaitMs(context: LeaderContext, id: string): number {
   const { view, machines, nowMs, electedMs, clockErrors } = context.situation();
   const machine = view.state.machines.get(id);
   if (!machine?.fence) return 0;
+
   const { ttlMs } = view.state.lease;
   const sentUntilMs = machines.get(id)?.lease.sentUntilMs();
   const answeredMs =
     sentUntilMs === undefined ? electedMs : sentUntilMs - waitFor(ttlMs, clockErrors(machine));
+
   const silentMs = Math.max(0, nowMs - answeredMs - ANSWER_AGE_MS_MAX);
   return Math.max(machine.fence.delayMs, Math.min(TOLERATED_BLACKOUT_MS, blackoutWithinMs(ttlMs)) - silentMs);
 }
@@ -195,8 +223,10 @@ function deviceWaitMs(context: LeaderContext, id: string): number {
  */
 function needsFencing({ state, catalog, placedOn }: View, id: string): boolean {
   const machine = state.machines.get(id);
-  if (state.maintenance || !machine?.fence || machine.status === "enrolled" || isObeying(machine))
+  if (state.maintenance || !machine?.fence || machine.status === "enrolled" || isObeying(machine)) {
     return false;
+  }
+
   return [...placedOn(id)].some(
     (unit) => state.placements.get(unit)?.exclusive || isExclusive(catalog, unit),
   );
@@ -212,17 +242,22 @@ const TRIES = 3;
 export async function findSignOfLife(context: LeaderContext, machine: string): Promise<string | undefined> {
   const { address } = context.view.state.machines.get(machine) ?? {};
   const voters = context.voters();
+
   // A member on the machine itself is not asked: if the machine is dead, that member does not answer.
   const others = voters.filter((voter) => hostOf(voter) !== address);
   const ids = others.map(({ id }) => id);
   for (let tries = 0; tries < TRIES; tries++) {
     // A cached result from before the machine died would prevent the fencing.
     const reports = await context.reach([machine], ids, undefined, true);
-    for (const [member, { [machine]: reach }] of reports)
-      if (reach !== "silence")
+    for (const [member, { [machine]: reach }] of reports) {
+      if (reach !== "silence") {
         return `${member} ${reach ? "can reach the machine" : "cannot determine whether the machine is reachable"}`;
+      }
+    }
+
     if (reports.size > voters.length / 2) return undefined;
   }
+
   return "too few members responded";
 }
 
@@ -246,6 +281,7 @@ function powerControl(device: FenceDevice, operate: Operate, signal: AbortSignal
   const fail = (message: string): never => {
     throw new FlotillaError("fence-failed", message, { at: describeDevice(device) });
   };
+
   return {
     turn: async (to) => {
       const { exitCode, output } = await operate(device, to, signal);
@@ -254,8 +290,9 @@ function powerControl(device: FenceDevice, operate: Operate, signal: AbortSignal
     expect: async (wanted) => {
       const { exitCode, output } = await operate(device, "status", signal);
       const state = powerOf(exitCode);
-      if (state !== wanted)
+      if (state !== wanted) {
         fail(`power state is ${state} (exit status ${exitCode}), expected ${wanted}: ${output}`);
+      }
     },
   };
 }
@@ -277,30 +314,38 @@ async function testDevice(
   findSignOfLife?: () => Promise<string | undefined>,
 ): Promise<FenceTest> {
   const steps: string[] = [];
+
   const expect = async (state: "on" | "off"): Promise<void> => {
     await power.expect(state);
     steps.push(`status: ${state}`);
   };
+
   const turn = async (to: "on" | "off"): Promise<void> => {
     await power.turn(to);
     steps.push(`${to}: done`);
   };
+
   const cycle = async (probe: () => Promise<string | undefined>): Promise<void> => {
     try {
       await turn("off");
       await expect("off");
+
       const signOfLife = await probe();
-      if (signOfLife !== undefined)
+      if (signOfLife !== undefined) {
         throw new FlotillaError(
           "fence-failed",
           `the device appears to control a different machine: ${signOfLife}`,
         );
+      }
+
       steps.push("no member can reach the machine");
     } finally {
       await turn("on");
     }
+
     await expect("on");
   };
+
   try {
     await expect("on");
     if (findSignOfLife) await cycle(findSignOfLife);

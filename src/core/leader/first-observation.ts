@@ -17,8 +17,9 @@ export async function untilObserved(
 ): Promise<void> {
   const endMs =
     situation().electedMs + scaleTimeout(WAIT_MS_MAX, { patienceMs: situation().view.state.lease.ttlMs });
-  while (clock.now() < endMs && machines.some((id) => isUnobserved(situation(), id)))
+  while (clock.now() < endMs && machines.some((id) => isUnobserved(situation(), id))) {
     await sleep(clock, POLL_MS);
+  }
 }
 
 const RECONNECT_MS_MAX = 8_000;

@@ -38,15 +38,20 @@ export function followChanges({ context, placer, watchers, syncMachines }: Chang
   const hooks = hooksOf("controller");
 
   const settleInBatches = createBacklog(context.clock, (units) => {
-    for (const unit of units)
-      for (const controller of controllers.values())
+    for (const unit of units) {
+      for (const controller of controllers.values()) {
         if (concerns(view, controller, unit)) controller.settle(unit);
+      }
+    }
   });
+
   const settle = (units: Iterable<string>): void => settleInBatches(new Set(units));
+
   // The units of a group are released one by one, and the placer examines the whole group each time.
   const placeReleased = createBacklog(context.clock, (units) => placer.consider(units, true), Infinity);
   const shutdowns = followShutdowns(context);
   const leaving = new Set<string>();
+
   const noteLeaving = (machines: Iterable<string>): void => {
     for (const id of machines) {
       const machine = view.state.machines.get(id);
@@ -54,6 +59,7 @@ export function followChanges({ context, placer, watchers, syncMachines }: Chang
       else leaving.delete(id);
     }
   };
+
   /** Lets machines shut down or be removed once nothing is placed on them. */
   const finishDepartures = (): void => {
     shutdowns.look(leaving);
@@ -61,8 +67,10 @@ export function followChanges({ context, placer, watchers, syncMachines }: Chang
       const machine = view.state.machines.get(id);
       const controller = controllers.get(id);
       if (!machine || view.placedOn(id).size > 0) continue;
+
       if (machine.status === "draining") shutdowns.proceed(id);
       if (!machine.isRemoving || !isCleaned(view, machine, controller)) continue;
+
       leaving.delete(id);
       Promise.resolve(controller?.link?.removeFiles([needrestartFile.path]))
         .catch((error) => log("info", describeError(error), { machine: id }))
@@ -71,16 +79,21 @@ export function followChanges({ context, placer, watchers, syncMachines }: Chang
         .catch((error) => log("info", describeError(error), { machine: id }));
     }
   };
+
   noteLeaving(view.state.machines.keys());
+
   const prepareFailoverTargets = (id: string): void => {
     const machine = view.state.machines.get(id);
     const units = machine ? updateStandby(view, machine) : [];
     for (const unit of units) for (const controller of controllers.values()) controller.settle(unit);
   };
+
   const standBy = (id: string): void => {
-    if (view.state.machines.get(id)?.status === "suspect")
+    if (view.state.machines.get(id)?.status === "suspect") {
       context.clock.after(STAND_BY_MS, () => prepareFailoverTargets(id));
-    else prepareFailoverTargets(id);
+    } else {
+      prepareFailoverTargets(id);
+    }
   };
 
   return {
@@ -90,26 +103,36 @@ export function followChanges({ context, placer, watchers, syncMachines }: Chang
       const startedBefore = startedWith(view, [...changes.units, ...before]);
       const rivalsBefore = globalsInConflict(view, changes.units);
       const collidedBefore = colliding(view, changes.units);
+
       view.update(changes.units);
       syncMachines(changes.machines);
+
       const units = new Set([...changes.units, ...before, ...tiedTo(view, changes.units)]);
       if (changes.proofs.length > 0) placeReleased(units);
       else placer.consider(units, true);
+
       settle([...units, ...startedBefore, ...startedWith(view, units)]);
       settle([...rivalsBefore, ...globalsInConflict(view, changes.units)]);
       settle([...changes.units].flatMap((unit) => neighboursReplacedBy(view, unit)));
+
       for (const id of changes.machines) {
         settle([...view.placedOn(id), ...view.catalog.globals, ...implicitInstances(view.catalog).keys()]);
         for (const unit of view.state.loose.get(id) ?? []) controllers.get(id)?.settle(unit);
         controllers.get(id)?.checkSuspicion();
         standBy(id);
       }
-      for (const unit of changes.units)
-        if (hooks.some(({ electsFailoverTarget }) => electsFailoverTarget?.(unit)))
+
+      for (const unit of changes.units) {
+        if (hooks.some(({ electsFailoverTarget }) => electsFailoverTarget?.(unit))) {
           prepareFailoverTargets(view.homeOf(unit) ?? "");
+        }
+      }
+
       // The guards receive the lease settings when a connection is set up.
-      if (changes.isLease)
+      if (changes.isLease) {
         for (const controller of controllers.values()) controller.renew("the lease settings changed");
+      }
+
       noteLeaving(changes.machines);
       shutdowns.look(changes.machines);
       finishDepartures();
@@ -177,6 +200,7 @@ function startedWith({ catalog }: View, units: Iterable<string>): string[] {
 
   const waiting = changed.flatMap((unit) => [...catalog.namers(unit), ...catalog.components(unit)]);
   const instances = changed.flatMap((unit) => implicitInstancesOf(catalog, unit));
+
   // An owner may wait for an instance that no longer exists.
   const owners = instances.flatMap((name) => implicitInstances(catalog).get(name)?.owners ?? []);
 
@@ -194,6 +218,7 @@ function tiedTo(view: View, units: Iterable<string>): string[] {
     const members = listed.has(group)
       ? []
       : [...group, ...triggersInGroup(catalog, unit).flatMap((one) => spawnedBy(view, one) ?? [])];
+
     listed.add(group);
     return [...members, ...closureOf(unit, catalog.requirements), ...closureOf(unit, catalog.wanters)];
   });

@@ -72,11 +72,14 @@ const coreControllers: readonly ControllerDefinition[] = [
     create: (leader) => {
       const { replica, consensus, watchers } = leader;
       const isReady = readyIn(leader);
+
       const onChecked = (machines: readonly string[]): void => {
         watchers.touchMachines(machines);
+
         // A service may have waited for one of them.
         leader.placer.consider([], true);
       };
+
       return createReachabilityCheck({ context: leader, replica, consensus, isReady, onChecked });
     },
   },
@@ -106,33 +109,40 @@ export function lead(options: LeaderOptions): Leader {
   const { state } = replica;
   const machines = new Map<string, MachineController>();
   const running: { readonly controller: Controller; readonly watches: readonly WatchSubject[] }[] = [];
+
   const notify = (subject: WatchSubject, keys: Iterable<string>): void => {
     const all = [...keys];
-    for (const { controller, watches } of running)
+    for (const { controller, watches } of running) {
       if (watches.includes(subject)) controller.look?.(all, subject);
+    }
   };
+
   const onUnits = (units: readonly string[]): void => {
     watchers.touch(units);
     follower.finishDepartures();
     notify("units", units);
     leader.startOrder.look(units);
   };
+
   const onMachine = (id: string): void => {
     watchers.invalidate();
     watchers.touchMachines([id]);
     notify("machines", [id]);
   };
+
   const onMembers = (): void =>
     notify(
       "members",
       consensus.members().map(({ id }) => id),
     );
+
   const end = (): void => {
     for (const stop of stopListening) stop();
     for (const part of [follower, ...running.map(({ controller }) => controller), watchers]) part.end();
     for (const machine of machines.values()) machine.end();
     log("notice", `stepped down as leader of term ${epoch}`);
   };
+
   const leader = createLeader(options, machines, createBacklog(options.clock, onUnits), end);
   const { watchers } = leader;
 
@@ -141,6 +151,7 @@ export function lead(options: LeaderOptions): Leader {
     replica.onChange((changes) => {
       // A leader never receives a snapshot, so it never sees "all".
       if (changes === "all") return;
+
       watchers.invalidate();
       follower.changed(changes);
       notify("machines", changes.machines);
@@ -148,17 +159,22 @@ export function lead(options: LeaderOptions): Leader {
       leader.observed(changes.units);
     }),
   ];
+
   for (const { name, create, watches = [] } of controllerDefinitions()) {
     const controller = create(leader);
     if (name) Object.assign(leader, { [name]: controller });
     running.push({ controller, watches });
   }
+
   stopListening.push(consensus.onMembers(onMembers));
+
   const syncMachines = syncControllers(leader, machines, {
     onAway: (id) => {
       // Its units may have counted as unobserved until now.
-      if (state.machines.get(id)?.status === "up")
+      if (state.machines.get(id)?.status === "up") {
         leader.observed([...leader.view.placedOn(id), ...leader.view.catalog.globals]);
+      }
+
       onMachine(id);
       leader.reachability.away(id);
     },
@@ -167,6 +183,7 @@ export function lead(options: LeaderOptions): Leader {
       onMachine(controller.machine);
     },
   });
+
   const follower = followChanges({ context: leader, placer: leader.placer, watchers, syncMachines });
 
   syncMachines(state.machines.keys());
@@ -175,12 +192,14 @@ export function lead(options: LeaderOptions): Leader {
   notify("units", state.units.keys());
   onMembers();
   log("notice", `became leader in term ${epoch}`);
+
   return leader;
 }
 
 export function controllerDefinitions(): ControllerDefinition[] {
   const positionOf = ({ name, label }: ControllerDefinition): number =>
     indexInOrder("controllers", name ?? label) ?? Number.MAX_SAFE_INTEGER;
+
   const ofFeatures = hooksOf("controller").flatMap(({ controllers = [] }) => controllers);
   return [...coreControllers, ...ofFeatures].sort((a, b) => positionOf(a) - positionOf(b));
 }
@@ -195,22 +214,27 @@ function createLeader(
   const { consensus, replica, operate, epoch } = options;
   const view = createView(replica.state, parseUnit);
   const hooks = hooksOf("controller");
+
   const firstOf = (ask: (feature: ControllerHooks) => string | undefined): string | undefined =>
     hooks.reduce<string | undefined>((found, feature) => found ?? ask(feature), undefined);
+
   const startOrder = createStartOrder(
     view,
     controllers,
     (unit) => firstOf((feature) => feature.restartsAfter?.(leader, unit)),
     (...step) => firstOf((feature) => feature.awaitedDelivery?.(leader, ...step)),
   );
+
   const handover = (): Handover => createHandover(leader, consensus, leader.renewals);
   const context = createContext(options, { view, controllers, order: startOrder, observed });
   const clients = createClients();
+
   const proposeChecked = async (command: Command, key: string): Promise<Answer> => {
     clients.expectWaiting(key);
     for (const feature of hooks) feature.checkProposal?.(leader, command, key);
     return context.propose(command, key);
   };
+
   const leader = {
     ...context,
     ...{ consensus, replica, operate, startOrder, clients, end },
@@ -227,5 +251,6 @@ function createLeader(
     pause: (termMs) => handover().pause(termMs),
     handOver: (to) => handover().handOver(to),
   } as Leader;
+
   return leader;
 }

@@ -49,8 +49,10 @@ export function createHandover(context: LeaderContext, consensus: Consensus, ren
 export async function pauseLeases({ propose, controllers }: LeaderContext, termMs: number): Promise<number> {
   const leases = [...controllers.values()].map(({ lease }) => lease);
   await Promise.all(leases.map((lease) => lease.idle()));
+
   const sends = leases.flatMap((lease) => lease.prepare(termMs) ?? []);
   if (sends.length === 0) return 0;
+
   resultOf(await propose({ kind: "pause", termMs }));
   const sent = await Promise.all(sends.map((send) => send()));
   return sent.filter((isAcknowledged) => isAcknowledged).length;
@@ -59,21 +61,25 @@ export async function pauseLeases({ propose, controllers }: LeaderContext, termM
 /** Records the keys of members, and removes revoked keys from all machines. */
 export function followMemberKeys(context: Leader): LeaderComponent {
   const { view, log, controllers, consensus } = context;
+
   /** The keys that this leader has removed from each machine. */
   const removed = new Map<string, string>();
 
   const recordKeys = (): void => {
     if (!supports(view.state, "member-keys")) return;
+
     for (const { id, announced } of consensus.members()) {
       const { certificate = null, sshKey = null } = announced ?? {};
       const keys: MemberKeys = { certificate, sshKey };
       const isKnown = JSON.stringify(view.state.memberKeys.get(id)?.at(-1)) === JSON.stringify(keys);
       if (isKnown || (certificate === null && sshKey === null)) continue;
+
       proposeUntilTaken(context, { kind: "member-keys", member: id, keys }).catch((error) =>
         log("info", `could not record the keys of member ${id}: ${describeError(error)}`),
       );
     }
   };
+
   const removals = createQueue(context, {
     decide: (machine) => {
       const keys = revokedSshKeys(view.state);
@@ -90,8 +96,10 @@ export function followMemberKeys(context: Leader): LeaderComponent {
       log("warning", `could not delete the SSH keys of removed members: ${reason}`, { machine });
     },
   });
+
   const stopListening = consensus.onMembers(recordKeys);
   recordKeys();
+
   return {
     look: (machines) => {
       recordKeys();

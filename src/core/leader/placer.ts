@@ -10,10 +10,13 @@ import type { LeaderContext } from "./context.ts";
 
 /** Delay before a rejected placement is decided again, in milliseconds. */
 const RETRY_MS = 500;
+
 /** The minimum time between two passes over all unplaced units, in milliseconds. There may be a thousand. */
 const PASS_MS = 100;
+
 /** Time slice before yielding to the event loop, in milliseconds. */
 const TURN_MS = 5;
+
 /**
  * The maximum number of placements that are proposed and not yet applied. A renewal waits until all committed entries are
  * applied, and a thousand would take a slow leader longer than a lease lasts.
@@ -49,34 +52,46 @@ export function createPlacer(
   const placeOne = (unit: string): void => {
     dirty.delete(unit);
     if (proposed.has(unit)) return;
+
     const choice = choosePlacement(view, unit);
     const group = view.catalog.group(unit);
     const wasRefused = group.some((name) => refused.has(name));
+
     for (const name of group) {
       dirty.delete(name);
       const isWaiting = choice.kind === "refused" && !view.state.placements.has(name) && isWanted(view, name);
       if (isWaiting) refused.set(name, choice.refusals);
       else refused.delete(name);
     }
+
     if (wasRefused || group.some((name) => refused.has(name))) context.observed(group);
+
     // A unit of the group may have to leave its machine first. That machine does not notice it by itself.
-    if (choice.kind === "refused" && choice.refusals.some(({ constraint }) => constraint === "takeover"))
-      for (const { unit, machine } of group.flatMap((name) => view.state.placements.get(name) ?? []))
+    if (choice.kind === "refused" && choice.refusals.some(({ constraint }) => constraint === "takeover")) {
+      for (const { unit, machine } of group.flatMap((name) => view.state.placements.get(name) ?? [])) {
         settle(unit, machine);
+      }
+    }
+
     if (choice.kind !== "place") return;
+
     const { machine, units } = choice.decision;
     const names = units.map((placed) => placed.unit);
     for (const name of names) {
       proposed.add(name);
       view.expect(name, machine);
     }
+
     const failed = (problem: string): void => {
       // All pending proposals fail at the end of the term. The next leader considers all units again.
       if (isOver) return;
+
       log("info", `could not place the unit: ${problem}`, { unit });
+
       // The group may have been divided meanwhile.
       for (const name of names) retryLater(name);
     };
+
     proposals++;
     propose(choice.decision)
       .finally(() => {
@@ -84,6 +99,7 @@ export function createPlacer(
           proposed.delete(name);
           view.expect(name, undefined);
         }
+
         if (proposals-- === PROPOSALS_MAX) consider([], false);
       })
       .then(
@@ -91,11 +107,13 @@ export function createPlacer(
         (error) => failed(describeError(error)),
       );
   };
+
   /** Schedules a retry, because the change that caused the refusal may have been handled already. */
   const retryLater = (unit: string): void => {
     if (!retrying.has(unit)) clock.after(RETRY_MS, () => retrying.delete(unit) && consider([unit], false));
     retrying.add(unit);
   };
+
   const reconsiderRefused = (): void => {
     const leftMs = passAtMs + PASS_MS - clock.now();
     if (leftMs > 0) {
@@ -103,17 +121,21 @@ export function createPlacer(
       isDue = true;
       return;
     }
+
     passAtMs = clock.now();
     for (const unit of refused.keys()) dirty.add(unit);
   };
+
   const consider: Placer["consider"] = (units, all) => {
     for (const unit of units) dirty.add(unit);
     if (all && refused.size > 0) reconsiderRefused();
     if (isOver || isRunning) return;
+
     isRunning = true;
     const turnEndsMs = clock.now() + TURN_MS;
     for (const unit of dirty) {
       if (proposals === PROPOSALS_MAX) break;
+
       if (clock.now() > turnEndsMs) {
         clock.after(0, () => {
           isRunning = false;
@@ -121,6 +143,7 @@ export function createPlacer(
         });
         return;
       }
+
       try {
         placeOne(unit);
       } catch (error) {
@@ -129,8 +152,10 @@ export function createPlacer(
         retryLater(unit);
       }
     }
+
     isRunning = false;
   };
+
   return {
     consider,
     refusals: (unit) => refused.get(unit) ?? [],

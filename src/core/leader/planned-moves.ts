@@ -112,63 +112,81 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
     if (machine.status !== "up") return `the machine is ${machine.status}`;
     return controller?.phase === "ready" ? undefined : (controller?.problem ?? "not connected");
   };
+
   const isPrepared = (unit: string, machine: string): boolean => {
     const wanted = wantedOn(view, machine, unit);
     const seen = controllers.get(machine)?.units?.of(unit);
     return wanted.kind !== "absent" && seen?.text === wanted.text && seen.dropIn === wanted.dropIn;
   };
+
   const pushFiles = createBacklog(clock, (units) => {
     for (const unit of units) controllers.get(view.preparing.get(unit) ?? "")?.settle(unit);
   });
+
   const steps = new Map<string, string>();
+
   const prepare = async (move: Move, allowed: AllowedLoss, cancelled?: AbortSignal): Promise<Prepared> => {
     const { to, units, from } = move;
     const signal = cancelled ? AbortSignal.any([over.signal, cancelled]) : over.signal;
+
     const report = (step: string): void => {
       for (const unit of units) steps.set(unit, step);
       watchers.touch(units);
     };
+
     const preparation: Preparation = { clock, watchers, signal, report };
     for (const unit of units) view.preparing.set(unit, to);
     pushFiles(units);
+
     const limitMs = scaleTimeout(PREPARE_MS_MAX, { patienceMs: view.state.lease.ttlMs });
     const outcome = await awaitChange(preparation, units, limitMs, () => {
       // This runs after each change of a unit, so the cheap test comes first.
       const arePresent = units.every((unit) => controllers.get(to)?.units?.has(unit));
       if (arePresent && units.every((unit) => isPrepared(unit, to))) return "prepared";
+
       const unit = units.find((name) => controllers.get(to)?.unitProblem(name) !== undefined);
       return unit && `${unit}: ${controllers.get(to)?.unitProblem(unit)?.replace(`${unit}: `, "")}`;
     });
+
     const placed = from.flatMap(({ machine, units }) => units.map(({ unit }) => ({ unit, machine })));
     const running = await runningUnits(context, placed);
     signal.throwIfAborted();
+
     if (outcome === "prepared") {
       const names = running.map(({ unit }) => unit);
       const unhealthy = running
         .filter(({ unit, machine }) => isFailure(statusOn(context.situation(), unit, machine, context)))
         .map(({ unit }) => unit);
+
       const failing = placed
         .filter(({ unit, machine }) =>
           processFailures.includes(statusOn(context.situation(), unit, machine, context).code),
         )
         .map(({ unit }) => unit);
+
       const consent: MoveConsent = {};
-      for (const { prepareMove } of hooksOf("controller"))
-        if (prepareMove)
+      for (const { prepareMove } of hooksOf("controller")) {
+        if (prepareMove) {
           Object.assign(
             consent,
             await prepareMove(context, { to, units, running: names }, allowed, preparation),
           );
+        }
+      }
+
       signal.throwIfAborted();
+
       // The target may have been drained or filled during a long step.
       const reported = placed.find(({ unit }) => steps.has(unit));
       if (reported) planMove(view, reported.unit, to, whyUnavailable);
       return { move, running: names, unhealthy, failing, consent };
     }
+
     const where = view.state.machines.get(to)?.address ?? to;
     const why = outcome ?? `the unit files were not installed within ${limitMs / 1000} s`;
     throw new FlotillaError("move-refused", `cannot move to ${where}; nothing was stopped: ${why}`);
   };
+
   /** Returns the units that were being prepared. */
   const endPreparation = ({ units }: Move): string[] => {
     const reported = units.filter((unit) => steps.delete(unit));
@@ -181,6 +199,7 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
       const move = planMove(view, unit, to, whyUnavailable);
       const busy = move.units.find((name) => movingTo(view, name) !== undefined || view.preparing.has(name));
       if (busy === undefined) return move;
+
       throw new FlotillaError("move-under-way", `${busy} is already being moved`, {
         hint: "run flotillactl cluster status to see the progress",
       });
@@ -216,26 +235,34 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
   const { view, watchers } = context;
   const { move, unhealthy, failing, named } = prepared;
   const { to, units } = move;
+
   const statusOf = (unit: string) =>
     statusOn(context.situation(), unit, to, unhealthy.includes(unit) ? undefined : context);
+
   const codeOf = (unit: string): string | undefined => context.controllers.get(to)?.unitProblemCode(unit);
   const awaited = (unit: string): string[] => [...view.catalog.requirements(unit), ...awaitedBy(view, unit)];
   const sound = prepared.running.filter(
     (unit) => !failing.some((other) => closureOf(unit, awaited).includes(other)),
   );
+
   const verified = (): string[] =>
     sound.filter((unit) => unit === named || !isDispensable(context.situation(), unit, to));
+
   const progress = (): MoveProgress => {
     const running = verified();
     const found = progressOf(view, statusOf, { to, units, running });
     const failure = found === "failed" ? failureIn(statusOf, codeOf, running) : undefined;
-    if (found === "elsewhere" || (failure && !startingPeer(context.situation(), context, failure.unit, to)))
+    if (found === "elsewhere" || (failure && !startingPeer(context.situation(), context, failure.unit, to))) {
       return found;
+    }
+
     const isSlow = (unit: string): boolean =>
       view.state.placements.get(unit)?.machine === to &&
       statusOn(context.situation(), unit, to, context).code === "slow-start";
+
     return units.some(isSlow) ? "slow" : failure ? "starting" : found;
   };
+
   for (const unit of units) view.arriving.set(unit, to);
   let now = progress();
   for (let next: MoveProgress | undefined = now; next !== undefined; ) {
@@ -245,8 +272,11 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
       progress() === now ? undefined : progress(),
     );
   }
-  if (now === "failed" && !waiting.signal.aborted)
+
+  if (now === "failed" && !waiting.signal.aborted) {
     await revertMove(context, prepared, failureIn(statusOf, codeOf, verified()));
+  }
+
   for (const unit of units) view.arriving.delete(unit);
   watchers.touch(units);
 }
@@ -287,12 +317,15 @@ export async function moveGroup(
 ): Promise<Moved> {
   const move = plannedMoves.plan(unit, to);
   if (move.from.length === 0) return { to: move.to, units: [] };
+
   const allowed: AllowedLoss = acceptsDataLoss ? "any" : isJudged ? "none" : "failover";
   try {
     const prepared = await plannedMoves.prepare(move, allowed, signal);
     const moved = await agree({ kind: "move", to: move.to, from: move.from, reason, ...prepared.consent });
+
     if (isJudged) plannedMoves.follow({ ...prepared, named: isNamed ? unit : undefined });
     else plannedMoves.leave(prepared);
+
     const failing = prepared.failing.filter((name) => name !== unit);
     return { ...(moved as Moved), ...(failing.length > 0 && { failing }) };
   } catch (error) {
@@ -313,6 +346,7 @@ async function revertMove(
   const [here] = placed;
   const isWhole = here?.machine === to && here.units.every(({ unit }) => units.includes(unit));
   if (!home || other || placed.length !== 1 || !here || !isWhole) return;
+
   const reason = failure ? reasonForRevert(failure.unit, failure.why) : "the start on the target failed";
   const answer = await proposeUntilTaken(context, {
     kind: "move",
@@ -322,6 +356,7 @@ async function revertMove(
     ...consent,
     ...(failure && supports(view.state, "reason-fields") && { failure }),
   });
+
   if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });
 }
 
@@ -333,10 +368,12 @@ export function followDepartures(context: LeaderContext): LeaderComponent {
     perform: async (unit, command) => {
       await perform(unit, command);
       if (command.kind !== "stay") return;
+
       // The units ran there before, so they are started again at once.
       for (const one of command.units) context.controllers.get(command.machine)?.hurry(one);
     },
   });
+
   return {
     // A unit queue reports a problem just before it records it, so the decision waits for that.
     look: (units) => queueMicrotask(() => queue.look(units)),
@@ -360,8 +397,10 @@ function failureIn(
     const status = statusOf(unit);
     return isFailure(status) ? [{ unit, why: describeFailure(status) }] : [];
   });
+
   const isCause = ({ unit }: MoveFailure): boolean =>
     statusOf(unit).code !== "step-failed" || codeOf(unit) !== "job-dependency";
+
   return failures.find(isCause) ?? failures[0];
 }
 
@@ -381,12 +420,17 @@ function progressOf(
   }: { readonly to: string; readonly units: readonly string[]; readonly running: readonly string[] },
 ): MoveProgress {
   const { moves, placements } = view.state;
-  if (units.some((unit) => (moves.has(unit) || !placements.has(unit)) && isWanted(view, unit)))
+  if (units.some((unit) => (moves.has(unit) || !placements.has(unit)) && isWanted(view, unit))) {
     return "pending";
+  }
+
   if (units.some((unit) => placements.get(unit)?.machine !== to && isWanted(view, unit))) return "elsewhere";
+
   const statuses = running.filter((unit) => view.state.units.get(unit)?.desired === "launched").map(statusOf);
   if (statuses.some(isFailure)) return "failed";
+
   const { state = "ready" } = worstOf(statuses) ?? {};
+
   // No unit can leave an unreachable machine. If that is lost, the failover ends the move.
   return state === "unknown" ? "pending" : state;
 }

@@ -22,6 +22,7 @@ export function createPropose(
     // A member that does not understand an entry stops at it.
     const refusal = refuseTooNew(state, command);
     if (refusal) return refusal;
+
     const format = neededFormat(command);
     const envelope: Envelope = {
       ...(format === releasedFormat ? {} : { format }),
@@ -30,6 +31,7 @@ export function createPropose(
       command,
       ...(key === undefined ? {} : { key }),
     };
+
     const { result } = await consensus.propose(JSON.stringify(envelope));
     return result as Answer;
   };
@@ -50,6 +52,7 @@ export async function proposeUntilTaken(
 ): Promise<Answer> {
   for (;;) {
     if (!isTrue()) return refused("stale-decision", `${command.kind}: the decision is out of date`);
+
     try {
       return await propose(command);
     } catch (error) {

@@ -92,8 +92,10 @@ export function createQueue<Task>(
     } catch (error) {
       backOff(key, entry, error);
     }
+
     if (entry.state === "waiting") decideAgain(key);
   };
+
   const backOff = (key: string, entry: Entry, error: unknown): void => {
     if (entry.asked) entry.asked.isDone = false;
     const problem = describeError(error);
@@ -102,32 +104,40 @@ export function createQueue<Task>(
     entry.state = "backing-off";
     wake(key, entry, Math.min(firstMs * 2 ** entry.failures++, maxMs));
     if (!isNew) return;
+
     log("info", `${key}: ${problem}`);
     onProblem?.(key);
   };
+
   const wake = (key: string, entry: Entry, afterMs: number): void => {
     entry.cancel = clock.after(afterMs, () => {
       entry.state = "waiting";
       decideAgain(key);
     });
   };
+
   const workWhenStable = (key: string, entry: Entry, task: Task, stableForMs: number): void => {
     entry.asked ??= { sinceMs: clock.now(), isDone: false };
     const leftMs = entry.asked.sinceMs + stableForMs - clock.now();
-    if (leftMs > 0) wake(key, entry, leftMs);
-    else if (!entry.asked.isDone) {
+    if (leftMs > 0) {
+      wake(key, entry, leftMs);
+    } else if (!entry.asked.isDone) {
       entry.asked.isDone = true;
       void work(key, entry, task);
     }
   };
+
   const decideAgain = (key: string): void => {
     const entry = entries.get(key) ?? newEntry();
     if (isOver || entry.state !== "waiting") return;
+
     entry.cancel();
     entries.set(key, entry);
+
     try {
       const { task, stableForMs, againMs } = decide(key);
       if (stableForMs === undefined) entry.asked = undefined;
+
       if (task !== undefined && stableForMs !== undefined) workWhenStable(key, entry, task, stableForMs);
       else if (task !== undefined) void work(key, entry, task);
       else if (againMs !== undefined) wake(key, entry, Math.min(againMs, DECISION_MS_MAX));
@@ -137,6 +147,7 @@ export function createQueue<Task>(
       backOff(key, entry, error);
     }
   };
+
   return {
     look: (keys) => {
       for (const key of keys) decideAgain(key);

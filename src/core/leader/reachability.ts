@@ -34,13 +34,16 @@ export interface ReachabilityOptions {
 
 /** Delay before the others are asked again about the same machine, in milliseconds. */
 const CHECK_AGAIN_MS = 5_000;
+
 /** How often a check is considered while a machine is suspect, in milliseconds. Its failover needs a recent result. */
 const SUSPECT_POLL_MS = 1_000;
+
 /**
  * The time limit for this leader's own probe, as a share of the usual one: a single packet suffices, and the lease is running
  * out.
  */
 const OWN_LIMIT = 1 / 3;
+
 /** Time between two handovers, in milliseconds, also by different leaders: links that flap must not make leadership flap. */
 const HAND_OVER_AGAIN_MS = 15_000;
 
@@ -49,44 +52,55 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
   const { clock, view, propose, reach, log } = context;
   const self = consensus.id;
   let reachers: ReadonlyMap<string, readonly string[]> = new Map();
+
   /** The machines that were probed in the last check, and responded to no member. */
   let silent = new Set<string>();
 
   // A machine that is still being set up is reachable. A busy leader's probe could miss it, and a handover would repeat all setups.
   const isAway = (id: string): boolean =>
     !isReady(id) && context.controllers.get(id)?.obeysSinceMs === undefined;
+
   view.mayRespond = (id) => !isAway(id) || !silent.has(id);
+
   const probe = async (away: readonly string[]): Promise<ReachReport | undefined> => {
     const report = (await reach(away, [self], reachLimitMs(view.state.lease) * OWN_LIMIT)).get(self);
+
     // A link that drops only large packets breaks connections, but passes probes and heartbeats.
     if (away.some((id) => isHeard(report, id))) await consensus.probePaths();
     return report;
   };
+
   const check = async (away: readonly string[]): Promise<void> => {
     const beganMs = clock.now();
     const others = consensus.members().filter(({ id }) => id !== self);
     const reports = new Map<string, ReachReport>();
+
     const asking = others.map(async ({ id }) => {
       for (const [member, report] of await reach(away, [id])) reports.set(member, report);
     });
+
     const isUseful = () => [...reports.values()].some((report) => away.some((id) => isServed(report, id)));
     const [mine] = await Promise.all([
       probe(away),
       // A member on the lost machine answers late or not at all.
       settledOr(asking, isUseful),
     ]);
+
     // If the machine answers this leader in any way, another member's probe shows no advantage.
     const lost = away.filter((id) => isAway(id) && !isHeard(mine, id));
     const candidates = others
       .filter(({ id, isVoter }) => isVoter && consensus.health(id)?.status === "up")
       .map(({ id }) => id)
       .filter((member) => lost.some((id) => isServed(reports.get(member), id)));
+
     if (candidates.length > 0 && mayHandOver()) await compare(candidates, lost, clock.now() - beganMs);
     await Promise.all(asking);
+
     const all = [mine, ...reports.values()];
     silent = new Set(away.filter((id) => isAway(id) && isSilent(all, id)));
     await record(away, reports);
   };
+
   const record = async (
     away: readonly string[],
     reports: ReadonlyMap<string, ReachReport>,
@@ -95,16 +109,22 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     const reportsReaching = (id: string) => [...reports].filter(([, report]) => isHeard(report, id));
     reachers = new Map(away.map((id) => [id, reportsReaching(id).map(([member]) => member)]));
     onChecked(away);
-    for (const [machine, by] of reachers)
-      if (by.length > 0 && !before.get(machine)?.length)
+
+    for (const [machine, by] of reachers) {
+      if (by.length > 0 && !before.get(machine)?.length) {
         await proposeUntilTaken(context, { kind: "reached", machine, by }, () => !isReady(machine));
+      }
+    }
   };
+
   const mayHandOver = (): boolean => {
     const agoMs = clock.now() - (replica.handedOverAtMs() ?? Number.NEGATIVE_INFINITY);
+
     // A machine that shuts down waits for this leader's permission, over this connection.
     const isDraining = [...view.state.machines.values()].some(({ status }) => status === "draining");
     return agoMs >= HAND_OVER_AGAIN_MS && !isDraining;
   };
+
   /**
    * Asks the candidates again, about all machines: a new leader that gains one machine must not lose two. This leader probes again
    * too, for as long as the others took, because a blackout may have ended between its first probe and theirs.
@@ -120,12 +140,17 @@ export function createReachabilityCheck(options: ReachabilityOptions): Reachabil
     const [reports, mine] = await Promise.all([reach(machines, candidates), reach(lost, [self], ownLimitMs)]);
     const missed = new Set(lost.filter((id) => isAway(id) && !isHeard(mine.get(self), id)));
     const reached = new Map([[self, new Set(machines.filter((id) => !missed.has(id)))]]);
-    for (const [member, report] of reports)
+
+    for (const [member, report] of reports) {
       reached.set(member, new Set(machines.filter((id) => isServed(report, id))));
+    }
+
     const to = betterLeader(self, reached);
     if (to === undefined) return;
+
     const gains = [...missed].filter((id) => reached.get(to)?.has(id));
     log("notice", `transferring leadership to ${to}, which can reach ${gains.join(", ")}`);
+
     const answer = await propose({ kind: "hand-over", to, gains });
     if (answer.ok) await consensus.transferLeadership(to);
   };
@@ -155,8 +180,10 @@ function scheduleChecks(
 ) {
   const { clock, view } = context;
   const checkedAtMs = new Map<string, number>();
+
   const isDue = (id: string): boolean =>
     clock.now() - (checkedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= CHECK_AGAIN_MS;
+
   const isSuspect = (id: string): boolean => view.state.machines.get(id)?.status === "suspect";
 
   const queue = createQueue<readonly string[]>(context, {
@@ -177,6 +204,7 @@ function scheduleChecks(
       return check(away);
     },
   });
+
   const consider = (): void => queue.look(["lost machines"]);
 
   return {
@@ -242,10 +270,12 @@ export async function askMembers(
   isFresh = false,
 ): Promise<ReadonlyMap<string, ReachReport>> {
   const reports = new Map<string, ReachReport>();
+
   const ask = async (member: string): Promise<void> => {
     const deadline = { clock, limitMs: limitMs + TRIP_MS, what: "reachability check", at: member };
     reports.set(member, await withDeadline(reach(member, machines, limitMs, isFresh), deadline));
   };
+
   // A member that is down or cut off has no report.
   await Promise.allSettled(members.map(ask));
   return reports;

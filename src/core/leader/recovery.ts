@@ -24,6 +24,7 @@ export function createRecoveryController(
 ): RecoveryController {
   const agree = async (command: Parameters<LeaderContext["propose"]>[0]): Promise<unknown> =>
     resultOf(await context.propose(command));
+
   const queue = createQueue(context, {
     decide: (unit) => decide(context.situation(), unit),
     perform: async (unit, task) => {
@@ -33,6 +34,7 @@ export function createRecoveryController(
     },
     onProblem: (unit) => context.observed([unit]),
   });
+
   return {
     look: queue.look,
     end: queue.end,

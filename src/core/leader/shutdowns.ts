@@ -12,10 +12,13 @@ import type { Leader } from "./leader.ts";
 import { createQueue, type LeaderComponent } from "./queue.ts";
 
 const POLL_MS = 250;
+
 /** How long units may take to start elsewhere, in milliseconds. The machine delays its shutdown by ten minutes at most. */
 const START_MS_MAX = 300_000;
+
 /** The limit for a unit that may never start: it is unplaced, as after a failed final backup, or waits for another unit. */
 const STALLED_MS_MAX = 30_000;
+
 /** After the last start, the leader still has to update proxies and DNS, and to record where the data are. */
 const SETTLE_MS = 5_000;
 
@@ -38,6 +41,7 @@ export function followShutdowns(leader: Leader): Shutdowns {
     const limitsMs = endsQuorum(leader, id)
       ? departedUnits(view, id).map((unit) => waitLimitMs(leader, unit))
       : [];
+
     const isAwaited = limitsMs.some((limitMs) => nowMs - sinceMs < limitMs);
     if (!isAwaited && nowMs >= settledAtMs) {
       controllers.get(id)?.allowShutdown();

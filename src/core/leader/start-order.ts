@@ -52,6 +52,7 @@ function movingFollower(
   const controller = controllers.get(machine);
   return stopsBefore(view, unit, machine).find((other) => {
     if (awaitedBy(view, other).length === 0 || !view.catalog.group(unit).includes(other)) return false;
+
     const seen = controller?.units?.of(other);
     if (!seen || !isRunning(seen) || controller?.unitProblem(other) !== undefined) return false;
     return wantedOn(view, machine, other).kind === "absent";
@@ -63,6 +64,7 @@ function stopsBeforeRequirers(view: View, unit: string, machine: string): string
   const { catalog } = view;
   const later = (name: string): string[] => [...catalog.followers(name), ...catalog.successors(name)];
   const ordered = new Set(closureOf(unit, later));
+
   const indirect = closureOf(unit, catalog.requirers)
     .filter((requirer) => requirer !== unit && ordered.has(requirer))
     .flatMap((requirer) => stopsBefore(view, requirer, machine))
@@ -79,12 +81,16 @@ export function createStartOrder(
     undefined,
 ): StartOrder {
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
+
   /** A process that is about to be replaced does not count. */
   const isUpOn = (machine: string, unit: string): boolean =>
     statusOn({ view, machines: controllers }, unit, machine).state === "ready";
+
   const isReachedOn = (machine: string, unit: string): boolean => {
     if (isUpOn(machine, unit)) return true;
+
     const seen = seenOn(machine, unit);
+
     // The replicated state does not record that a global unit has completed, so its instances are examined.
     const isDone = seen?.active === "inactive" && seen.isStarting !== true;
     const record = view.state.units.get(unit);
@@ -93,14 +99,18 @@ export function createStartOrder(
 
   const isReached = (awaited: string, machine: string): boolean => {
     if (view.state.rests.get(awaited)?.kind === "done") return true;
+
     const placement = view.state.placements.get(awaited);
     if (placement) return isUpOn(placement.machine, awaited);
     if (!view.catalog.globals.has(awaited)) return false;
+
     const here = view.state.machines.get(machine);
     if (here && isGlobalLoadedOn(view, awaited, here)) return isReachedOn(machine, awaited);
     return [...controllers.keys()].some((id) => isReachedOn(id, awaited));
   };
+
   const isLaunched = (unit: string) => view.state.units.get(unit)?.desired === "launched";
+
   /**
    * Whether a unit is about to stop on the machine. It is not awaited if it is unreachable, fails to stop, or is required by a
    * running unit.
@@ -110,29 +120,37 @@ export function createStartOrder(
     if (isUnobserved({ view, machines: controllers }, machine)) return !isLaunched(unit);
     if (isLaunched(unit) || seen === undefined || !isRunning(seen)) return false;
     if (controllers.get(machine)?.unitProblem(unit) !== undefined) return false;
+
     const wanted = wantedOn(view, machine, unit);
     return wanted.kind !== "needed" || openRequest(wanted.requests, seen)?.kind === "stop";
   };
+
   /**
    * Whether `other` is still stopping. If one of the two units is global, only instances on the same machine count. The exception
    * is a global unit that follows the other by [X-Flotilla] After=: then all instances count.
    */
   const isStopping = (other: string, unit: string, machine: string): boolean => {
     const home = view.state.placements.get(other)?.machine;
-    if (view.catalog.globals.has(unit))
+    if (view.catalog.globals.has(unit)) {
       return (home === undefined || home === machine) && isStoppingOn(machine, other);
+    }
+
     if (home !== undefined) return isStoppingOn(home, other);
+
     // The dependencies of a destroyed unit are no longer known.
     const isEverywhere = !view.state.units.has(unit) || view.catalog.followers(unit).has(other);
     const places = isEverywhere ? [...controllers.keys()] : [machine];
     return places.some((id) => isStoppingOn(id, other));
   };
+
   /** The units that wait for each unit. They are reconciled again when it changes. */
   const waiters = new Map<string, Set<string>>();
+
   const noteWaiting = (unit: string, awaited: string | undefined): string | undefined => {
     if (awaited !== undefined) waiters.set(awaited, (waiters.get(awaited) ?? new Set()).add(unit));
     return awaited;
   };
+
   const isStaying = (machine: MachineRecord | undefined) => machine?.status === "up" && !machine.isRemoving;
 
   const awaitedUnit = (unit: string, machine: string): string | undefined =>
@@ -150,13 +168,18 @@ export function createStartOrder(
     stopsAfter: (unit, machine) => {
       const delivery = isStaying(view.state.machines.get(machine)) && awaitedDelivery("stop", unit, machine);
       if (delivery) return noteWaiting(unit, delivery);
+
       const isHere = view.state.placements.get(unit)?.machine === machine || view.catalog.globals.has(unit);
       if (isHere && restartsAfter(unit)) return noteWaiting(unit, restartsAfter(unit));
+
       // Only planned stops and moves wait.
       if (!isHere || !isStaying(view.state.machines.get(machine))) return undefined;
-      if (view.state.moves.has(unit))
+      if (view.state.moves.has(unit)) {
         return noteWaiting(unit, movingFollower(view, controllers, unit, machine));
+      }
+
       if (isLaunched(unit)) return undefined;
+
       const before = stopsBeforeRequirers(view, unit, machine);
       return noteWaiting(
         unit,
@@ -166,8 +189,10 @@ export function createStartOrder(
     describe: (awaited) => {
       if (!view.state.units.has(awaited)) return `${awaited}, which does not exist in the cluster`;
       if (!isLaunched(awaited)) return `${awaited}, which has not been started`;
+
       const machine = view.state.placements.get(awaited)?.machine;
       if (machine === undefined) return `${awaited}, which is not placed on any machine`;
+
       const where = view.state.machines.get(machine)?.address ?? machine;
       return `${awaited}, which is ${seenOn(machine, awaited)?.active ?? "unknown"} on ${where}`;
     },
@@ -175,9 +200,12 @@ export function createStartOrder(
       for (const unit of units) {
         const waiting = waiters.get(unit) ?? [];
         waiters.delete(unit);
-        for (const other of waiting)
-          for (const controller of controllers.values())
+
+        for (const other of waiting) {
+          for (const controller of controllers.values()) {
             if (controller.waitsFor(other) === unit) controller.settle(other);
+          }
+        }
       }
     },
   };

@@ -26,7 +26,9 @@ export function takeOverLostMachines(context: LeaderContext): Concern<TakeoverTa
         const suspicion = { machine: id, reason: task.reason, ...silenceOf(context, id) };
         return void resultOf(await context.propose({ kind: "suspect", ...suspicion }));
       }
+
       await context.confirm();
+
       // The machine may have been up and renewed during the confirmation. From here on no renewal is sent before `lose` is
       // applied: that needs a `machine-up`, which comes after `lose` in the log.
       const { task: still } = decide(id);
@@ -42,9 +44,11 @@ export async function releasePoweredOff(
   machine: string,
   device: string,
 ): Promise<void> {
-  for (const answer of await proposeLosses(context, machine, lossesByDevice(context.view, machine, device)))
-    if (!answer.ok)
+  for (const answer of await proposeLosses(context, machine, lossesByDevice(context.view, machine, device))) {
+    if (!answer.ok) {
       context.log("info", `could not release the machine's units yet: ${answer.message}`, { machine });
+    }
+  }
 }
 
 async function proposeLosses(
@@ -58,6 +62,7 @@ async function proposeLosses(
     if (answer.ok) log("warning", `machine lost; units released: ${loss.held.units.length}`, { machine });
     answers.push(answer);
   }
+
   return answers;
 }
 
@@ -66,6 +71,7 @@ export function followHolds(context: LeaderContext): Controller {
   const grant = agreeOn(context, (now, id) =>
     decideHold(now, id, context.controllers.get(id)?.link, context.voters()),
   );
+
   const holds = createQueue(context, grant);
   const expiry = createQueue(context, agreeOn(context, decideMaintenanceEnd));
   return {

@@ -49,22 +49,28 @@ export function createWatchers(term: number): Watchers {
   let count = 0;
   let touchedAt = 0;
   let invalidatedAt = 0;
+
   /** When `changedAt` was last cleared. Names that it lacks count as changed at that time. */
   let forgottenAt = 0;
 
   const touch = (units: Iterable<string>): void => {
     const touched = [...units];
     if (touched.length === 0) return;
+
     touchedAt = ++count;
     if (changedAt.size > NAMES_MAX) {
       changedAt.clear();
       forgottenAt = count;
     }
+
     for (const unit of touched) changedAt.set(unit, count);
-    for (const waiter of waiters)
+    for (const waiter of waiters) {
       if (waiter.units.size === 0 || touched.some((unit) => waiter.units.has(unit))) waiter.wake();
+    }
+
     for (const follower of followers) follower(touched);
   };
+
   const isChangedSince = (units: readonly string[], since: number): boolean =>
     units.length === 0
       ? touchedAt > since
@@ -82,8 +88,10 @@ export function createWatchers(term: number): Watchers {
     stirred: () => invalidatedAt,
     changed: (units, revision, signal) => {
       const isForeign = Math.floor(revision / REVISIONS_PER_TERM) !== term;
-      if (isForeign || isChangedSince(units, revision % REVISIONS_PER_TERM) || signal.aborted)
+      if (isForeign || isChangedSince(units, revision % REVISIONS_PER_TERM) || signal.aborted) {
         return Promise.resolve();
+      }
+
       return new Promise((resolve) => {
         const waiter: Waiter = {
           units: new Set(units),
@@ -93,6 +101,7 @@ export function createWatchers(term: number): Watchers {
             resolve();
           },
         };
+
         waiters.add(waiter);
         signal.addEventListener("abort", waiter.wake);
       });
@@ -127,11 +136,13 @@ export async function awaitChange<T>(
   const late = new AbortController();
   const cancel = Number.isFinite(limitMs) ? clock.after(limitMs, () => late.abort()) : () => {};
   const either = AbortSignal.any([signal, late.signal]);
+
   try {
     for (;;) {
       const revision = watchers.revision();
       const found = check();
       if (found !== undefined || either.aborted) return found;
+
       await watchers.changed(units, revision, either);
       if (units.length > BATCH_UNITS) await sleep(clock, GATHER_MS);
     }

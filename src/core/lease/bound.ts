@@ -40,15 +40,19 @@ export interface ClockErrors {
 
 /** How often the guards look at the clock. They also look when the deadline, the kill, the unmount or the reboot is due. */
 export const guardTickMs = 200;
+
 /** `reboot -ffn` until the last process is gone: 100 ms measured, and a reserve for a loaded machine. */
 const rebootMs = 300;
+
 /** The longest planned pause of all schedulers (rule 6). */
 export const pauseMaxMs = 15 * 60_000;
 export const ttlMaxMs = 60_000;
 export const failoverDelayMaxMs = 3_600_000;
 export const maintenanceMaxMs = 24 * 3_600_000;
+
 /** The length of an endless hold or delay (rule 27). JSON has no infinity, so it is 317 years. */
 export const endlessMs = 9_999_999_999_000;
+
 /** Whether a span or a monotonic time was computed from `endlessMs`. */
 export const isEndless = (ms = 0): boolean => ms > endlessMs / 2;
 
@@ -72,25 +76,33 @@ export function leaseParameters(
     rebootAfterMs: 700,
     ...chosen,
   };
+
   const faults = Object.entries(bounds).flatMap(([name, [least, most]]) => {
     const value = lease[name as keyof typeof bounds];
     const isGood = Number.isInteger(value) && value >= least && value <= most;
     return isGood ? [] : [`${name} is ${value}, but must be an integer from ${least} to ${most}`];
   });
+
   const { failoverDelayMs = 0 } = lease;
   const isTooLong = failoverDelayMs > failoverDelayMaxMs && failoverDelayMs !== endlessMs;
-  if (failoverDelayMs < 0 || isTooLong || failoverDelayMs % 1000 !== 0)
+  if (failoverDelayMs < 0 || isTooLong || failoverDelayMs % 1000 !== 0) {
     faults.push(
       `the failover delay is ${failoverDelayMs} ms, but must be a whole number of seconds up to 1 h, or ${endlessMs} for infinity`,
     );
-  if (lease.rebootAfterMs < lease.unmountAfterMs + guardTickMs)
+  }
+
+  if (lease.rebootAfterMs < lease.unmountAfterMs + guardTickMs) {
     faults.push(
       `rebootAfterMs must exceed unmountAfterMs (${lease.unmountAfterMs}) by at least ${guardTickMs} ms`,
     );
-  if (faults.length > 0)
+  }
+
+  if (faults.length > 0) {
     throw new FlotillaError("lease-invalid", `invalid lease settings: ${faults.join("; ")}`, {
       hint: "`ttlMs` and `graceMs` are in milliseconds; the defaults are 2400 and 500",
     });
+  }
+
   // The reboot is the last step: it ends whatever is left.
   const stopBoundMs = lease.graceMs + lease.rebootAfterMs + guardTickMs + rebootMs;
   return { ...lease, stopBoundMs, jitterMs: 250 };
@@ -113,11 +125,13 @@ export const renewalIntervalMs = ({ ttlMs, renewalsPerTtl }: LeaseParameters): n
  * Throws "lease-invalid".
  */
 export function deadlineFor(reading: ClockReading, termMs: number): number {
-  if (!(termMs > 0 && termMs <= pauseMaxMs))
+  if (!(termMs > 0 && termMs <= pauseMaxMs)) {
     throw new FlotillaError(
       "lease-invalid",
       `invalid lease duration ${termMs} ms: it must be greater than 0 and at most ${pauseMaxMs} ms`,
     );
+  }
+
   return reading.machineCs + Math.floor(termMs / 10);
 }
 

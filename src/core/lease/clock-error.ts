@@ -15,13 +15,16 @@
 /** The most that systemd-timesyncd corrects with this `PollIntervalMinSec=`. */
 export const timesyncdSlewPpm = (pollMinS: number): number =>
   400_000 / 2 ** (2 + Math.max(0, Math.floor(Math.log2(pollMinS)) - 4));
+
 export const chronySlewPpm = 83_333;
 export const ntpdSlewPpm = 500;
 
 /** The error of the oscillator, and of a daemon's estimate of it: the kernel and ntpd correct at most 500 ppm. */
 const driftPpm = 1_000;
+
 /** For an unknown daemon: the kernel accepts no larger correction through ADJ_TICK. */
 export const unknownClockPpm = 100_000;
+
 /** No clock counts as better than this. */
 const bestClockPpm = ntpdSlewPpm + driftPpm;
 const worstClockPpm = 200_000;

@@ -54,16 +54,20 @@ export const sliceSection = (unit: string) => sections[unit.slice(unit.lastIndex
 export function dropIn(unit: PushedUnit): string {
   const marker =
     "# Written by Flotilla, which starts and stops this unit. Change the unit with `flotillactl submit --replace`.\n";
+
   const head = `${marker}${unit.manifest ? manifestLine(unit.manifest) : ""}`;
   const additions = (unit.additions ?? []).map((line) => `${line}\n`).join("");
   if (!unit.isExclusive) return additions === "" ? head : `${head}[Unit]\n${additions}`;
+
   const { target, slice, validFile, gatePath } = namesOf(unit.delayS);
   const section = sliceSection(unit.name);
   const environment = (unit.environment ?? []).map((pair) => `Environment=${quoted(pair)}\n`).join("");
   const steps = [...containerCleanup(unit), ...(unit.steps ?? [])].map((line) => `${line}\n`).join("");
+
   const body = section
     ? `[${section}]\nSlice=${slice}\n${isKilledWhole(unit) ? "" : killWhole}${isLazy(unit) ? busyStays : ""}${environment}${steps}${unit.setup ? setupNotes(unit.setup, unit.delayS) : ""}`
     : "";
+
   return `${head}[Unit]
 Requisite=${target}
 PartOf=${target}
@@ -83,6 +87,7 @@ export const requiringGate = (unit: string, dropInText: string): string =>
  */
 function containerCleanup({ text }: PushedUnit): string[] {
   if (!text.includes("[X-Container]")) return [];
+
   const removal = /^ExecStopPost=(-(?:\/bin\/sh -c '.*' \S+ )?\S*podman .*\brm (?:-v )?-f -i \S+)$/m.exec(
     withConditionalRemoval(text),
   )?.[1];
@@ -138,5 +143,6 @@ export const notesSetup = (dropInText: string | undefined): boolean =>
 
 /** A stop is a proof only if it leaves no process behind. */
 const killWhole = "KillMode=control-group\nSendSIGKILL=yes\n";
+
 const isKilledWhole = (unit: PushedUnit) =>
   !hasLine(unit.text, /^(KillMode\s*=\s*(none|process)|SendSIGKILL\s*=\s*(no|n|false|f|off|0))$/i);

@@ -8,10 +8,12 @@ const name = z
   .string()
   .regex(/^[A-Za-z0-9_-]{1,64}$/, "is not a valid name: use letters, digits, '_' and '-'")
   .refine((text) => text !== "action" && text !== "option", "is set by Flotilla");
+
 const value = z
   .string()
   .max(4096)
   .refine((text) => !/\p{Cc}/u.test(text), "must not contain control characters, such as a line break");
+
 const values = z.record(name, value).default({});
 
 /** How a machine is switched off from outside. `off` counts only when `status` confirms it. */

@@ -29,28 +29,37 @@ export function checkLoadedUnit(name: string, shown: LoadedUnit, delayS?: DelayC
   const pushed = `${unitDirectory}/${name}`;
   const ours = dropInPath(name);
   const violations: Violation[] = [];
+
   const demand = (isMet: boolean, at: string, message: string) => {
     if (!isMet) violations.push({ at, message });
   };
+
   demand(
     shown.fragmentPath === pushed,
     shown.fragmentPath || pushed,
     `overrides the cluster's unit file ${pushed}`,
   );
-  for (const path of shown.dropInPaths.filter((path) => path.startsWith("/etc/")))
+
+  for (const path of shown.dropInPaths.filter((path) => path.startsWith("/etc/"))) {
     demand(false, path, `modifies ${name} on this machine only`);
+  }
+
   demand(shown.dropInPaths.includes(ours), ours, "is not in effect");
   const last = shown.dropInPaths.at(-1) ?? ours;
   demand(last === ours || !shown.dropInPaths.includes(ours), last, `overrides ${ours}`);
   demand(!shown.needDaemonReload, pushed, "has changed since systemd loaded it");
   demand(shown.isLoaded, pushed, "could not be loaded by systemd");
+
   demand(
     !sliceSection(name) || shown.slice === leaseSlice,
     ours,
     `is overridden: Slice= is ${shown.slice} instead of ${leaseSlice}`,
   );
+
   demand(shown.requisite.includes(leaseTarget), ours, `is overridden: Requisite=${leaseTarget} is missing`);
-  for (const assert of [`AssertFileNotEmpty=${validFile}`, `AssertPathExists=${gatePath(name)}`])
+  for (const assert of [`AssertFileNotEmpty=${validFile}`, `AssertPathExists=${gatePath(name)}`]) {
     demand(shown.asserts.includes(assert), ours, `is overridden: ${assert} is missing`);
+  }
+
   return violations;
 }

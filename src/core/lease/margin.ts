@@ -12,6 +12,7 @@ export interface LateRenewal {
 }
 
 const LATE_PER_TTL = 0.6;
+
 /** A longer gap is an outage, which the TTL is not meant to cover. */
 const OUTAGE_PER_TTL = 2;
 const REMEMBERED_MS = 600_000;

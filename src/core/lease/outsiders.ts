@@ -13,12 +13,14 @@ import type { LeaseParameters } from "./bound.ts";
  */
 export function outsideNote(outsiders: readonly Outsider[]): string | undefined {
   if (outsiders.length === 0) return undefined;
+
   const isOut = outsiders.some(({ isInSlice, pamServices }) => !isInSlice && !pamServices);
   const ways = outsiders.flatMap(({ container, isInSlice, pamServices }) => {
     // Such a unit may open sessions (see loginEnvironment), so its scripts may open those of any other kind.
     if (pamServices) return [...pamServices, ...loginServices].map((service) => `pam=${encoded(service)}`);
     return container ? `${container.runtime}:${container.name}` : isInSlice ? "slice" : "?";
   });
+
   return [isOut ? "out" : "in", ...new Set(ways)].join(" ");
 }
 
@@ -36,15 +38,19 @@ export const loginEnvironment = (outsiders: readonly Outsider[]): string[] =>
 /** A warning for people; undefined if the fence covers the command. */
 export function describeOutsider(outsider: Outsider): string | undefined {
   const { command, isInSlice, container, remedy, pamServices } = outsider;
-  if (pamServices)
+  if (pamServices) {
     return `${command} can move processes out of the cgroup of this exclusive unit into a login session, and the unit cannot move while any remain there; to change the user, use only User= or runuser -u USER -- COMMAND`;
+  }
+
   if (isInSlice && container) return undefined;
+
   const fence = isInSlice ? [] : ["the machine will reboot if the lease expires"];
   const stop = container
     ? []
     : [
         "without --name (or with --restart), its stop cannot be verified, so the unit cannot move until the machine reboots",
       ];
+
   const mend = isInSlice || remedy === undefined ? "" : `; use this instead: ${remedy}`;
   return `${command} runs outside the cgroup of this exclusive unit: ${[...fence, ...stop].join("; ")}${mend}`;
 }

@@ -3,18 +3,25 @@
 
 /** Everything that the scripts keep on a machine. It disappears at a boot, and so does the lease. */
 export const runDirectory = "/run/flotilla";
+
 /** One file for each cluster that the machine was taken from. These outlive a boot (lease.md, rule 9). */
 export const givenUpDirectory = "/etc/flotilla/given-up";
+
 /** The guards' note of why they are about to reboot the machine: see reboot-note.sh. */
 export const rebootNoteFile = "/var/lib/flotilla-reboot-note";
+
 /** Where units are pushed. A machine that reboots comes up without them (lease.md, rule 10). */
 export const unitDirectory = "/run/systemd/system";
+
 /** Files that came with units, in a directory for each. Not below runDirectory, which only root may enter. */
 export const filesDirectory = "/run/flotilla-files";
+
 /** Installed releases. They are on disk, but are not the state of any service. */
 export const artifactDirectory = "/var/lib/flotilla-artifacts";
+
 /** Requests to restore units: one file for each, removed when the unit leaves the machine. */
 export const restoreDirectory = "/run/flotilla-restore";
+
 /** The transient units of `flotillactl exec` and `run`. They stop with their service and have no gate, so session.sh skips them. */
 export const commandPrefix = "flotilla-command-";
 export const unitFilePath = (unit: string) => `${unitDirectory}/${unit}`;
@@ -60,6 +67,7 @@ export function delayClassIn(text = ""): DelayClass {
 
 /** The generation of a unit's last gate, also when that is closed. */
 export const lastGatePath = (unit: string) => `${runDirectory}/gated/${unit}`;
+
 /** That with which a service with a restore unit has started last: a copy that it makes itself, whoever leads. */
 export const ranPath = (unit: string) => `${runDirectory}/ran/${unit}`;
 

@@ -5,8 +5,10 @@ import { defaultLease, type LeaseParameters, leaseParameters, ttlMaxMs } from ".
 
 export const TOLERATED_BLACKOUT_MS = 5_000;
 export const TOLERATED_ROUND_TRIP_MS = 200;
+
 /** What a lease must cover besides a blackout of all machines: its age at the start, an election, and new logins. */
 const RECOVERY_ROUND_TRIPS = 20;
+
 /** Every failover also waits for this, so it is what the TTL leaves of a failover in 16 s. */
 const GRACE_MS = 1_500;
 

@@ -19,6 +19,7 @@ import {
 /** Longest run of a device's program, in milliseconds: most leases end sooner. */
 const LIMIT_MS = 20_000;
 const OUTPUT_CHARS_MAX = 2_000;
+
 /** A program's last output may arrive after its end, and its children may keep the output open; in milliseconds. */
 const LAST_WORDS_MS = 100;
 
@@ -40,6 +41,7 @@ export function runFenceProgram(
     const child = spawn(program, args, { detached: true, stdio: "pipe", env: environment() });
     let rawOutput = "";
     const output = () => withoutSecrets(device, rawOutput).trim().replaceAll(/\s+/g, " ");
+
     const fail = (what: string, cause?: unknown): void => {
       settled();
       reject(
@@ -49,32 +51,40 @@ export function runFenceProgram(
         }),
       );
     };
+
     const kill = (why: string): void => {
       if (child.pid !== undefined) killGroup(child.pid);
       endUnit();
       fail(`${why}: ${output()}`);
     };
+
     const abandon = () => kill("was aborted");
     const cancel = systemClock.after(limitMs, () => kill(`timed out after ${limitMs} ms`));
+
     const settled = (): void => {
       cancel();
       signal.removeEventListener("abort", abandon);
     };
+
     const end = (): void => {
       settled();
       const { exitCode, signalCode } = child;
       if (exitCode === null) fail(`was killed by ${signalCode}: ${output()}`);
       else resolve({ exitCode, output: output() });
     };
+
     signal.addEventListener("abort", abandon);
     if (signal.aborted) abandon();
 
-    for (const stream of [child.stdout, child.stderr])
+    for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (text: string) => {
         rawOutput = (rawOutput + text).slice(0, OUTPUT_CHARS_MAX);
       });
+    }
+
     child.on("error", (cause) => fail("could not be started", cause));
     child.on("exit", () => systemClock.after(LAST_WORDS_MS, end)).on("close", end);
+
     // A program may ignore its settings.
     child.stdin.on("error", () => {});
     child.stdin.end(fenceInput(device, action));
@@ -90,13 +100,16 @@ function confined(
   limitMs: number,
 ): { readonly argv: readonly string[]; end(): void } {
   if (process.env["INVOCATION_ID"] === undefined) return { argv: command, end: () => {} };
+
   const unit = `flotilla-fence-${randomUUID()}.service`;
   const options = ["--quiet", "--pipe", "--wait", "--collect", "--service-type=exec", `--unit=${unit}`];
+
   const limits = [
     `--property=RuntimeMaxSec=${limitMs / 1_000}`,
     "--property=TimeoutStopSec=1",
     `--setenv=LANG=C`,
   ];
+
   // Variables are for the shell to expand. A "$$" stays, because existing commands may use it to get past systemd.
   const words = command.map((word) => word.replaceAll(/\$\$?/g, () => "$$"));
   return {

@@ -59,6 +59,7 @@ interface MachineOptions extends RegistrationOptions {
 
 /** A leader must soon notice a machine that has stopped responding. In milliseconds. */
 const SILENCE_MS = 2_000;
+
 /** A silence is noticed up to a fifth early, and the connection should last as long as the lease. */
 const SILENCE_PER_PATIENCE = 1.25;
 
@@ -69,22 +70,28 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   const limitMs = Math.max(connectLimitMs, patienceMs);
   const attempt = new AbortController();
   const abort = (): void => attempt.abort();
+
   const use = <T extends Connection>(connection: T, until: AbortSignal): T => {
     const { at, life } = connection;
+
     const end = (): void =>
       life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
+
     connection.limitSilence(Math.max(SILENCE_MS, patienceMs * SILENCE_PER_PATIENCE));
     if (until.aborted) end();
     until.addEventListener("abort", end);
     return connection;
   };
+
   const logIn = async (until: AbortSignal): Promise<PreparedConnection> => {
     if (login && !login.life.reason) await waitForPort(target, limitMs, until);
     const connection = await connectSsh({ ...options, limitMs, signal: until }, pinnedHostKey(target));
     return prepareSession(use(connection, until));
   };
+
   signal?.addEventListener("abort", abort);
   if (signal?.aborted) abort();
+
   try {
     const { connection: registered, session } =
       login && !login.life.reason
@@ -95,10 +102,12 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
             attempt.signal,
           )
         : await register(await logIn(attempt.signal), options);
+
     const connection = { ...registered, life: session.commands };
     const { at, life } = connection;
     const isNoisy = connection.channel.login.isNoisy();
     await life.during(options.onRegistered?.(session) ?? Promise.resolve());
+
     const bus = openBusChannel(connection);
     const [files, systemd, shutdown] = await Promise.all([
       // SFTP cannot skip a login's output, and beside the bridge it would hold one session more than `sessionsMin` allows.
@@ -106,6 +115,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
       bus.then(async (channel) => openSystemd(await openBus(channel, connection), life)),
       delayShutdown(connection),
     ]);
+
     log("debug", "connected to machine", { machine: at, ms: Math.round(clock.now() - startedAtMs) });
     return {
       ...systemd,
@@ -178,6 +188,7 @@ function operationsOver(connection: Connection): MachineOperations {
     const inTurn = typeof limit === "number" ? limitConcurrency(limit) : limit;
     return (...args) => inTurn(() => run(connection, ...args));
   };
+
   const shared = { checks: limitConcurrency(CHECKS_AT_ONCE), keyEdits: limitConcurrency(1) };
   const operations = coreOperations(bind, shared);
   for (const hooks of hooksOf("scripts")) Object.assign(operations, hooks.operations?.(bind, shared));

@@ -29,6 +29,7 @@ export async function prepareSession(connection: Connection): Promise<PreparedCo
     connection,
     asRoot(user, ["bash", "-c", sessionScript, "flotilla-session"]),
   );
+
   const stderr = tailOf(channel.stderr);
   const prepared = new Promise<void>((resolve, reject) => {
     const onLine = (line: string): void => {
@@ -36,12 +37,14 @@ export async function prepareSession(connection: Connection): Promise<PreparedCo
       if (line === "prepared") resolve();
       else reject(line.startsWith("refused") ? refusal(line, at) : malformedLine(line));
     };
+
     const stopReading = readLines(channel, onLine, () => reject(malformedLine("line too long")));
     channel.on("close", (exitCode: number) => {
       const reason = stderr().replaceAll("\n", "; ") || `exit status ${exitCode}`;
       reject(new FlotillaError("login-failed", `user ${user} cannot run bash as root: ${reason}`, { at }));
     });
   });
+
   try {
     await withDeadline(life.during(prepared), {
       clock,
@@ -52,6 +55,7 @@ export async function prepareSession(connection: Connection): Promise<PreparedCo
   } catch (error) {
     throw loginFailure(channel, connection) ?? error;
   }
+
   channel.on("close", () => life.end(sessionEnded(at, stderr())));
   return { ...connection, channel, stderr };
 }

@@ -50,25 +50,31 @@ export async function registerOverStandby(
 ): Promise<Registered> {
   const rival = new AbortController();
   attempt.addEventListener("abort", () => rival.abort());
+
   let cancel = (): void => {};
   const late = new Promise<undefined>((resolve) => {
     cancel = options.clock.after(headStartMs(options), () => resolve(undefined));
   });
+
   const first = register(standby, options).catch((error) => {
     if (error instanceof FlotillaError && error.code.startsWith("machine-")) return undefined;
     throw error;
   });
+
   const punctual = await Promise.race([first, late]).finally(cancel);
   if (punctual) return punctual;
+
   const second = logIn(rival.signal);
   const winner = await Promise.race([
     first.then(async (registered) => registered ?? (await second)),
     second.catch(async (error) => (await first) ?? Promise.reject(error)),
   ]);
+
   if ("session" in winner) {
     rival.abort();
     return winner;
   }
+
   standby.life.end(closedByUs(standby.at));
   return register(winner, options);
 }

@@ -39,6 +39,7 @@ export async function runScript(connection: Connection, script: Script): Promise
   const result = await run(connection, scriptCommand(script), isPiped ? { ...script, stdin: text } : script);
   const { exitCode, stderr } = result;
   if (exitCode === 0 || !failure) return result;
+
   const message = failure.message?.(stderr) ?? (stderr || `exit status ${exitCode}`);
   throw new FlotillaError(failure.code, message, { at: failure.at ?? connection.at });
 }
@@ -48,6 +49,7 @@ export function scriptCommand({ shell, text, name, args, isStrict, isPiped, kill
   const flags = `-${isStrict ? "eu" : ""}${isPiped ? "s" : "c"}`;
   const zeroth = name ?? (args && shell);
   const source = isPiped ? [] : zeroth === undefined ? [text] : [text, zeroth];
+
   return [
     ...(killAfterS === undefined ? [] : killedAfter(killAfterS)),
     shell,

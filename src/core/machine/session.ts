@@ -87,11 +87,14 @@ interface SessionRequest {
 
 /** The script waits up to 10 s for its lock and 5 s for each earlier connection to die. */
 const registerLimitMs = 20_000;
+
 /** A lease counts from a clock reading. If nothing else brings a new one, the session asks for it. */
 const readingAgeMs = 1_000;
 const inventoryLinesMax = 20_000;
+
 /** How many requests may be unanswered. The machine takes a few milliseconds for each, and a renewal waits behind them. */
 const unansweredMax = 8;
+
 /** One for each unit that a machine may have. */
 const waitingMax = inventoryLinesMax;
 
@@ -107,27 +110,37 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     unanswered.push(request);
     channel.write(request.line);
   };
+
   const answer = (line: string) => {
     const [, word, now] = /^(ok|far|boot|bad) (\d{1,15})$/.exec(line) ?? [];
     const request = unanswered.shift();
     if (!word || !request) return life.end(malformedLine(line));
+
     reading = { machineCs: Number(now), receivedAtMs: clock.now() };
     request.resolve(word);
+
     const next = unanswered.length < unansweredMax && waiting.shift();
     if (next) send(next);
   };
+
   const ask = (...words: readonly (string | number)[]) =>
     new Promise<string>((resolve, reject) => {
       if (life.reason) throw life.reason;
+
       const request = { line: `${words.join(" ")}\n`, resolve, reject };
+
       // A renewal bypasses the queue: behind the requests of a thousand units the lease would expire. Sending it early is safe.
       if (words[0] === "renew" || unanswered.length < unansweredMax) return send(request);
-      if (waiting.length >= waitingMax)
+      if (waiting.length >= waitingMax) {
         throw new FlotillaError("session-busy", "too many pending lease session requests", { at });
+      }
+
       waiting.push(request);
     });
+
   const order: typeof ask = (...words) =>
     commands.reason ? Promise.reject(commands.reason) : commands.during(ask(...words));
+
   const command = async (...words: readonly (string | number)[]) => {
     const word = await order(...words);
     if (word !== "ok") throw new FlotillaError("session-bad-request", `${words.join(" ")}: ${word}`, { at });
@@ -135,9 +148,11 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
 
   const ended = () => life.end(sessionEnded(at, stderr()));
   channel.on("error", ended).on("end", ended).on("close", ended);
+
   life.onEnd((reason) => {
     for (const request of [...unanswered.splice(0), ...waiting.splice(0)]) request.reject(reason);
   });
+
   const registering = register(channel, options, answer);
   const { inventory, ...first } = await withDeadline(registering, {
     clock,
@@ -145,12 +160,16 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     what: "registering",
     at,
   });
+
   reading = first.reading;
+
   const refresh = () => {
     // Any pending answer will bring a reading.
-    if (unanswered.length === 0 && clock.now() - reading.receivedAtMs >= readingAgeMs)
+    if (unanswered.length === 0 && clock.now() - reading.receivedAtMs >= readingAgeMs) {
       ask("clock").catch(() => {});
+    }
   };
+
   life.onEnd(every(clock, readingAgeMs, refresh));
   const classes = new Set(inventory.classes.keys());
   return {
@@ -168,6 +187,7 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
       const more = delayCs + holdCs > 0 ? [delayCs, holdCs] : [];
       const word = await ask("renew", inventory.bootId, deadlineCs, ...more);
       if (word === "ok" || word === "far" || word === "boot") return word;
+
       throw new FlotillaError("session-bad-request", `renew ${deadlineCs}: ${word}`, { at });
     },
     gate: (unit, generation, where, delayS) =>
@@ -199,22 +219,28 @@ function register(
   const lines: string[] = [];
   let receivedAtMs = 0;
   let isRegistered = false;
+
   return new Promise((resolve, reject) => {
     life.onEnd(reject);
+
     const receive = (line: string) => {
       if (life.reason) return;
       if (line.startsWith("refused")) return life.end(refusal(line, at));
       if (isRegistered) return answer(line);
+
       if (line !== "end") {
         if (lines.length === 0) receivedAtMs = clock.now();
         if (lines.push(line) > inventoryLinesMax) life.end(malformedLine("inventory too long"));
         return;
       }
+
       isRegistered = true;
       const parsed = parseInventory(lines);
       if (parsed instanceof FlotillaError) return life.end(parsed);
+
       resolve({ inventory: parsed.inventory, reading: { machineCs: parsed.machineCs, receivedAtMs } });
     };
+
     readLines(channel, receive, () => life.end(malformedLine("line too long")));
   });
 }

@@ -23,6 +23,7 @@ export function readAddress(text: string): Address | undefined {
   const [, inBrackets, plain, digits] = /^(?:\[([^\s[\]]+)\]|([^\s:/[\]]+)):(\d{1,5})$/.exec(text) ?? [];
   const host = inBrackets ?? plain;
   const port = Number(digits);
+
   // The API is served on the port behind it.
   return host !== undefined && port > 0 && port < 65_535 ? { host, port } : undefined;
 }

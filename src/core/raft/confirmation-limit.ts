@@ -10,8 +10,10 @@ import type { Log } from "../../util/log.ts";
 import { type Disk, syncDirectory } from "./disk.ts";
 
 const FILE = "confirmation-limit";
+
 /** A power cut is dated up to this much too late. With the lease, the default delay and one interval, that fits a loss limit of 60 s. */
 const AHEAD_MS = 15_000;
+
 /** The rest of `AHEAD_MS` is left for a disk that stalls. */
 const REFRESH_MS = 5_000;
 
@@ -31,6 +33,7 @@ export async function openConfirmationLimit(
   isNeeded: () => boolean,
 ): Promise<ConfirmationLimit> {
   const endedBy = Date.parse((await disk.read(FILE))?.toString() ?? "") || undefined;
+
   /** The earliest limit that a power cut could leave on the disk. */
   let limit = endedBy;
   let dueMs = 0;
@@ -38,15 +41,19 @@ export async function openConfirmationLimit(
 
   const erase = async (): Promise<void> => {
     if (limit === undefined) return;
+
     await truncate(join(disk.path, FILE));
+
     // A power cut could otherwise undo the rename of a failed replacement.
     await syncDirectory(disk.path);
     limit = undefined;
   };
+
   const advance = async (): Promise<void> => {
     // A wall clock may be far behind after a boot.
     const next = Math.max(limit ?? 0, clock.wall() + AHEAD_MS);
     limit ??= next;
+
     try {
       await disk.replace(FILE, Buffer.from(new Date(next).toISOString()));
       limit = next;
@@ -55,6 +62,7 @@ export async function openConfirmationLimit(
       await erase();
     }
   };
+
   const refresh = (): Promise<void> => {
     dueMs = clock.now() + REFRESH_MS;
     writing ??= (isNeeded() ? advance() : erase()).finally(() => {
@@ -62,12 +70,14 @@ export async function openConfirmationLimit(
     });
     return writing;
   };
+
   return {
     endedBy,
     beforeConfirming: async () => {
       while (limit !== undefined && clock.wall() >= limit) await refresh();
-      if (clock.now() >= dueMs)
+      if (clock.now() >= dueMs) {
         refresh().catch((error) => log("warning", `could not update ${FILE}: ${describeError(error)}`));
+      }
     },
   };
 }
@@ -77,6 +87,7 @@ async function truncate(path: string): Promise<void> {
   const file = await open(path, "r+").catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOENT") throw error;
   });
+
   try {
     await file?.truncate();
     await file?.sync();

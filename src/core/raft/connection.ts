@@ -30,10 +30,12 @@ export const helloSchema = z.object({
   /** The connection carries entries and snapshots, and no heartbeats. Members before 0.9.0 ignore this. */
   isForLog: z.boolean().optional(),
 });
+
 export type Hello = z.infer<typeof helloSchema>;
 
 /** The receiver answers with one byte for all messages within `answerMs`. */
 export const answers = { alive: 0, removed: 1, superseded: 2 } as const;
+
 /** Far below `silenceMs`. An answer to each message would cost as much as the messages themselves. */
 export const answerMs = 100;
 
@@ -64,11 +66,14 @@ export interface PeerConnection {
 }
 
 const maxQueuedBytes = 16 << 20;
+
 // A peer without power sends nothing, and TCP alone would wait for minutes.
 const silenceMs = 2000;
+
 /** Silence is counted in steps, so that a pause of this process does not count as the peer's. */
 const silenceStepMs = 250;
 const busyMs = 5 * answerMs;
+
 /** An idle connection must stay known to firewalls, and end if the peer has rebooted. */
 const keepAliveMs = 10_000;
 const firstDelayMs = 50;
@@ -87,55 +92,69 @@ export function keepConnection(options: ConnectionOptions): PeerConnection {
   // Heartbeats are cheap to lose, and urgent after a blackout. A handshake or a transfer would have to begin again.
   const limitMs = (): number =>
     silenceMs * (isOpen && !hello.isForLog ? Math.max(1, slowdown() / 2) : slowdown());
+
   const countSilence = (silentMs: number): void => {
     if (silentMs >= limitMs()) socket?.destroy(new Error("the peer is not responding"));
     else cancel = clock.after(silenceStepMs, () => countSilence(silentMs + silenceStepMs));
   };
+
   const expectAnswer = (): void => {
     if (!isUnanswered) countSilence(0);
     isUnanswered = true;
   };
+
   const stopWaiting = (): void => {
     cancel();
     isUnanswered = false;
   };
+
   const send: PeerConnection["send"] = (text, onWritten) => {
     expectAnswer();
     socket?.write(encodeFrame(text), onWritten);
   };
+
   const failed = (error: Error): void =>
     log("debug", `could not connect to a peer: ${error.message}`, { peer: hello.to, address });
+
   const connected = (plain: Socket): void => {
     const secure = startTls(plain, options);
     socket = secure;
     expectAnswer();
+
     socket.on("secureConnect", () => {
       stopWaiting();
       isOpen = true;
       send(JSON.stringify(hello));
       options.onConnected();
     });
+
     socket.on("data", (bytes) => {
-      if (bytes.includes(answers.superseded))
+      if (bytes.includes(answers.superseded)) {
         return options.onSuperseded(secure.getPeerCertificate().fingerprint256);
+      }
+
       stopWaiting();
       delayMs = firstDelayMs;
       answeredAtMs = clock.now();
       if (bytes.includes(answers.removed)) options.onRemoved();
     });
+
     socket.on("error", failed);
     socket.on("close", () => {
       stopWaiting();
       isOpen = false;
       if (isClosed) return;
+
       // Half of the delay is random, so that members do not reconnect in step.
       cancel = clock.after(delayMs * (0.5 + random() / 2), open);
       delayMs = Math.min(2 * delayMs, maxDelayMs);
     });
   };
+
   const open = (): void => {
     cancel = dial(place, clock, { connected, failed });
   };
+
   open();
 
   return {
@@ -153,6 +172,7 @@ export function keepConnection(options: ConnectionOptions): PeerConnection {
 function startTls(socket: Socket, { hello, credentials }: ConnectionOptions): TLSSocket {
   socket.setNoDelay(true);
   socket.setKeepAlive(true, keepAliveMs);
+
   return connect({
     socket,
     ...credentials,

@@ -3,6 +3,7 @@ import type { Clock } from "../../util/clock.ts";
 import type { Address } from "./address.ts";
 
 const ATTEMPT_INTERVAL_MS = 250;
+
 /** An attempt ends when so many later ones have begun. */
 const ATTEMPTS_MAX = 16;
 
@@ -19,27 +20,35 @@ export function dial(place: Address, clock: Clock, listener: DialListener): () =
   let attempts: Socket[] = [];
   let isResolving = false;
   let cancelNext = () => {};
+
   const stop = (): void => {
     cancelNext();
     for (const socket of attempts) socket.destroy();
   };
+
   const attempt = (): void => {
     cancelNext = clock.after(ATTEMPT_INTERVAL_MS, attempt);
+
     // A lookup cannot be cancelled, so without a name server they would pile up in the thread pool.
     if (isResolving) return;
+
     isResolving = isIP(place.host) === 0;
+
     const socket = connect(place, () => {
       attempts = attempts.filter((other) => other !== socket);
       stop();
       listener.connected(socket);
     });
+
     socket.once("lookup", () => {
       isResolving = false;
     });
+
     socket.on("error", listener.failed);
     attempts.push(socket);
     if (attempts.length > ATTEMPTS_MAX) attempts.shift()?.destroy();
   };
+
   attempt();
   return stop;
 }

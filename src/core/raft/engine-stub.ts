@@ -16,6 +16,7 @@ function heavyModule(): string | undefined {
 }
 
 const path = heavyModule();
+
 if (path !== undefined) {
   const stub = new Module(path);
   stub.filename = path;

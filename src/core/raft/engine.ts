@@ -35,11 +35,13 @@ export interface Timing {
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
 }
+
 export const defaultTiming: Timing = { tickMs: 50, electionTicks: 10, heartbeatTicks: 2 };
 
 const maxMessageBytes = 1 << 20;
 const maxUncommittedBytes = 16 << 20;
 const maxMessagesInFlight = 256;
+
 /** Applying a thousand commands at once takes long, so heartbeats are sent in between. The engine takes 8 times as many. */
 const maxCommittedBytesAtOnce = 1 << 10;
 
@@ -48,6 +50,7 @@ function engineLogger(log: Log): Logger {
   const fail = (text: string, ...values: unknown[]): never => {
     throw new FlotillaError("raft-engine", format(text, ...values));
   };
+
   return {
     debugf: () => {},
     infof: (text, ...values) => log("debug", format(text, ...values)),
@@ -57,6 +60,7 @@ function engineLogger(log: Log): Logger {
     panicf: fail,
   };
 }
+
 // The engine's own log uses the global logger.
 setLogger(engineLogger(silentLog));
 
@@ -92,14 +96,18 @@ export function createEngine({
   config.readOnlyOption = ReadOnlyOption.ReadOnlySafe;
   config.disableProposalForwarding = true;
   config.logger = engineLogger(log);
+
   const node = RawNode.NewRawNode(config);
+
   // The engine has its own random numbers. In the simulator they must come from the seed.
   node.raft.resetRandomizedElectionTimeout = () => {
     const dice = Math.floor(random() * DICE_TICKS);
     node.raft.electionTimeout = timing.electionTicks * slowdown();
+
     node.raft.randomizedElectionTimeout =
       node.raft.electionTimeout + turnOf(node) * TURN_TICKS * slowdown() + dice;
   };
+
   node.raft.resetRandomizedElectionTimeout();
   return node;
 }
@@ -115,6 +123,7 @@ const DICE_TICKS = 2;
  */
 function turnOf({ raft }: RawNode): number {
   const voters = raft.prs.voterNodes();
+
   // A joining member knows no voters, and has no vote.
   const count = Math.max(voters.length, 1);
   return (((voters.indexOf(raft.id) - raft.term) % count) + count) % count;
@@ -125,14 +134,16 @@ function turnOf({ raft }: RawNode): number {
  * starts an election at one of the next ticks, unless it hears the leader before.
  */
 export function forgoLeader({ raft }: RawNode, id: string): void {
-  if (raft.lead === id && raft.lead !== raft.id)
+  if (raft.lead === id && raft.lead !== raft.id) {
     raft.electionElapsed = Math.max(raft.electionElapsed, raft.electionTimeout);
+  }
 }
 
 /** The requests for votes were lost if there was no connection. They are repeated in this member's turn, without another timeout. */
 export function resumeElection({ raft }: RawNode): void {
-  if (raft.state === StateType.StatePreCandidate)
+  if (raft.state === StateType.StatePreCandidate) {
     raft.electionElapsed = Math.max(raft.electionElapsed, raft.electionTimeout);
+  }
 }
 
 /** Longer than the interval of lease renewals, each of which begins with a round of heartbeats. */

@@ -20,18 +20,23 @@ export interface FormerLeaders {
 /** `endedBy` is a time after which the previous process of this member confirmed nothing. */
 export function trackFormerLeaders(clock: Clock, endedBy: number | undefined): FormerLeaders {
   let confirmedMs: number | undefined;
+
   /** The wall clock may be wrong at a confirmation or at the vote, so the later reading counts. */
   let latestAt = endedBy ?? 0;
+
   /** The latest vote of each member. */
   const votes = new Map<string, { readonly term: number; readonly at: number }>();
+
   const ownTime = (): number =>
     confirmedMs === undefined
       ? (endedBy ?? Infinity)
       : Math.ceil(Math.max(latestAt, clock.wall() - clock.now() + confirmedMs));
+
   const confirming = (): void => {
     confirmedMs = clock.now();
     latestAt = Math.max(latestAt, clock.wall());
   };
+
   return {
     confirming,
     sending: (message) => {
@@ -39,8 +44,9 @@ export function trackFormerLeaders(clock: Clock, endedBy: number | undefined): F
       if (message.type === MessageType.MsgVoteResp) message.context = String(ownTime());
     },
     received: ({ type, from, term, context }) => {
-      if (type === MessageType.MsgVoteResp && term >= (votes.get(from)?.term ?? 0))
+      if (type === MessageType.MsgVoteResp && term >= (votes.get(from)?.term ?? 0)) {
         votes.set(from, { term, at: Number(context ?? Infinity) });
+      }
     },
     confirmedUntil: (term) => {
       const times = [...votes.values()].filter((vote) => vote.term >= term).map(({ at }) => at);

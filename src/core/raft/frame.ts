@@ -4,17 +4,20 @@ import { cutFrames } from "../../util/cut-frames.ts";
 import { FlotillaError } from "../../util/error.ts";
 
 const headerBytes = 4;
+
 /** No frame is longer: a snapshot of the whole state must fit. */
 export const maxFrameBytes = 256 << 20;
 
 /** `text` with its length (u32) before it. */
 export function encodeFrame(text: string): Buffer {
   const length = Buffer.byteLength(text);
-  if (length > maxFrameBytes)
+  if (length > maxFrameBytes) {
     throw new FlotillaError(
       "frame-too-large",
       `a message of ${length} bytes exceeds the limit of ${maxFrameBytes} bytes`,
     );
+  }
+
   const frame = Buffer.allocUnsafe(headerBytes + length);
   frame.writeUInt32BE(length, 0);
   frame.write(text, headerBytes);
@@ -29,6 +32,7 @@ export const createFrameReader = (
   cutFrames(
     (bytes) => {
       if (bytes.length < headerBytes) return undefined;
+
       const length = bytes.readUInt32BE(0);
       if (length <= limit()) return headerBytes + length;
       throw new FlotillaError("frame-too-large", `a peer announced an oversized frame of ${length} bytes`);

@@ -26,10 +26,12 @@ export function nameOf(id: string): string {
 
 /** A new Raft id for the member `name`. */
 export function createId(name: string): string {
-  if (!namePattern.test(name))
+  if (!namePattern.test(name)) {
     throw new FlotillaError("member-name-invalid", `invalid member name "${name}"`, {
       hint: "use up to 63 letters, digits, '.', '_' and '-'",
     });
+  }
+
   return `${name}.${randomBytes(8).toString("hex")}`;
 }
 
@@ -38,12 +40,15 @@ export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
   const [text, log] = [await disk.read(identityName), await disk.read(logName)];
   if (text === undefined) {
     if (log === undefined || log.length === 0) return undefined;
+
     throw new FlotillaError("identity-missing", "the data directory has a Raft log but no identity file", {
       at: `${disk.path}/${identityName}`,
     });
   }
+
   const { cluster, id } = identitySchema.parse(JSON.parse(text.toString()));
   if (log !== undefined) return { cluster, id };
+
   throw new FlotillaError(
     "log-missing",
     `the Raft log of member ${id}, which records its votes, is missing`,
@@ -67,6 +72,7 @@ export async function openIdentity(
   if (!found) return createIdentity(disk, { cluster, id: createId(name) });
   if (found.cluster !== cluster) throw foreign("cluster", found.cluster, cluster, disk);
   if (nameOf(found.id) !== name) throw foreign("member", nameOf(found.id), name, disk);
+
   return found;
 }
 

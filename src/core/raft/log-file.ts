@@ -30,6 +30,7 @@ export interface LogFile {
 }
 
 export const logName = "log";
+
 /** A rewrite that found the disk full is due again after so many more bytes. */
 const RETRY_BYTES = 256 << 10;
 
@@ -48,13 +49,17 @@ export async function openLogFile(disk: Disk): Promise<{ log: LogFile; saved: Sa
   const name = `${disk.path}/${logName}`;
   const content = (await disk.read(logName)) ?? Buffer.alloc(0);
   const records = decodeRecords(content, name);
-  if (records.end < content.length || content.length === 0)
+
+  if (records.end < content.length || content.length === 0) {
     await disk.replace(logName, content.subarray(0, records.end));
+  }
+
   const saved = replay(records.records, name);
   let { sum } = records;
   let base = 0;
   let added = records.end;
   let file: AppendFile = await disk.append(logName);
+
   const log: LogFile = {
     append: (next) => {
       const record = encodeRecord(encodeSaved(next), sum);
@@ -73,6 +78,7 @@ export async function openLogFile(disk: Disk): Promise<{ log: LogFile; saved: Sa
         added -= RETRY_BYTES;
         return;
       }
+
       await file.close();
       file = await disk.append(logName);
       ({ sum } = record);
@@ -81,6 +87,7 @@ export async function openLogFile(disk: Disk): Promise<{ log: LogFile; saved: Sa
     },
     close: () => file.close(),
   };
+
   return { log, saved, tornBytes: content.length - records.end };
 }
 
@@ -89,22 +96,28 @@ function replay(records: readonly StoredRecord[], name: string): Saved {
   let snapshot: Snapshot | undefined;
   let hardState: HardState | undefined;
   let entries: Entry[] = [];
+
   for (const { payload, offset } of records) {
     const saved = savedSchema.parse(JSON.parse(payload.toString()));
     if (saved.snapshot) {
       snapshot = toSnapshot(saved.snapshot);
       entries = [];
     }
+
     const first = saved.entries[0];
     if (first) {
       const at = first.index - (snapshot?.metadata.index ?? 0) - 1;
       if (at < 0 || at > entries.length) throw corrupt(name, offset, "entry index out of sequence");
+
       entries.length = at;
+
       // A loop: spreading a long log into push() overflows the stack.
       for (const each of saved.entries) entries.push(new Entry(each));
     }
+
     if (saved.hardState) hardState = new HardState(saved.hardState);
   }
+
   return { snapshot, entries, hardState: alignedWithSnapshot(hardState, snapshot) };
 }
 
@@ -114,6 +127,7 @@ function alignedWithSnapshot(
   snapshot: Snapshot | undefined,
 ): HardState | undefined {
   if (!snapshot) return hardState;
+
   const { index, term } = snapshot.metadata;
   const { term: ownTerm, vote, commit } = hardState ?? new HardState();
   return new HardState({
@@ -136,10 +150,12 @@ export async function foundMember(
   disk: Disk,
   first: { readonly members: readonly { id: string; address: string }[]; readonly state: string },
 ): Promise<void> {
-  if (!(await isBlank(disk)))
+  if (!(await isBlank(disk))) {
     throw new FlotillaError("data-directory-used", "the data directory already contains a Raft log", {
       at: disk.path,
     });
+  }
+
   const snapshot = firstSnapshot(first.members, first.state);
   const hardState = new HardState({ term: 1, commit: 1 });
   await disk.replace(logName, encodeRecord(encodeSaved({ snapshot, entries: [], hardState }), 0).bytes);
@@ -157,11 +173,15 @@ export interface LastEntry {
 export async function replayLog(disk: Disk, stateMachine: StateMachine): Promise<LastEntry | undefined> {
   const { log, saved } = await openLogFile(disk);
   await log.close();
+
   const { snapshot, entries, hardState } = saved;
   if (!snapshot) return undefined;
+
   stateMachine.restore(createMembership().restore(snapshot));
-  for (const { index, term, type, data } of entries)
+  for (const { index, term, type, data } of entries) {
     if (type === EntryType.EntryNormal && typeof data === "string") stateMachine.apply({ index, term, data });
+  }
+
   const { index, term } = entries.at(-1) ?? snapshot.metadata;
   return { index, term, uncommitted: index - (hardState?.commit ?? index) };
 }

@@ -23,6 +23,7 @@ export interface Loop {
 
 /** After so many milliseconds the engine pauses for the clock and the network. */
 const turnMs = 20;
+
 // Raft repeats what is lost; memory is not.
 const maxWaitingMessages = 4096;
 
@@ -45,28 +46,34 @@ export function startLoop(
     core.proposals.close(error);
     core.reads.abandon(error);
   };
+
   const tick = () => {
     if (slowdown?.() !== lastSlowdown) core.node.raft.resetRandomizedElectionTimeout();
     lastSlowdown = slowdown?.();
     core.node.tick();
     takeLeave(core);
+
     const promotion = duePromotion(core);
     if (!promotion) return;
+
     core.proposals
       .add(promotion)
       .catch((error) => log("info", `could not promote a learner: ${describeError(error)}`));
   };
+
   // A leader that is alone sends no heartbeats. Ticks that a slow disk delayed are not repeated, because they would start a
   // needless election: there is at most one between two turns of the engine.
   const armTick = () => {
     const isAlone = roleOf(core.node) === "leader" && core.node.raft.prs.progress.size === 1;
     if (cancelTick || core.stopped || isAlone) return;
+
     cancelTick = clock.after(tickMs, () => {
       cancelTick = undefined;
       tasks.push(tick);
       wake();
     });
   };
+
   const runTasks = () => {
     while (tasks.length > 0) {
       const due = tasks;
@@ -74,9 +81,11 @@ export function startLoop(
       waitingMessages = 0;
       for (const task of due) task();
     }
+
     core.proposals.flush();
     core.reads.flush();
   };
+
   const run = async () => {
     let turnEndsMs = clock.now() + turnMs;
     try {
@@ -85,9 +94,11 @@ export function startLoop(
           await sleep(clock, 0);
           turnEndsMs = clock.now() + turnMs;
         }
+
         runTasks();
         armTick();
         if (!core.node.hasReady()) break;
+
         await handleReady(core, core.node.ready());
         takeLeave(core);
       }
@@ -95,9 +106,11 @@ export function startLoop(
       halt(failed(cause));
       onFatal(failed(cause));
     }
+
     isRunning = false;
     onIdle();
   };
+
   const wake = () => {
     if (isRunning || core.stopped) return;
     isRunning = true;
@@ -108,6 +121,7 @@ export function startLoop(
     wake,
     receive: (message) => {
       if (waitingMessages >= maxWaitingMessages) return;
+
       waitingMessages++;
       tasks.push(() => core.node.step(message));
       wake();
@@ -115,6 +129,7 @@ export function startLoop(
     ask: (task) =>
       new Promise((resolve, reject) => {
         if (core.stopped) return reject(core.stopped);
+
         tasks.push(() => {
           try {
             resolve(task());
@@ -122,6 +137,7 @@ export function startLoop(
             reject(error);
           }
         });
+
         wake();
       }),
     stop: async (error) => {
@@ -138,12 +154,15 @@ export function startLoop(
 function takeLeave({ node, membership, transport, stopped }: Core): void {
   const { id: from, term } = node.raft;
   if (stopped || !membership.isRemoved(from)) return;
-  for (const to of membership.addresses().keys())
+
+  for (const to of membership.addresses().keys()) {
     transport.send(new Message({ type: MessageType.MsgHeartbeatResp, to, from, term }));
+  }
 }
 
 function failed(cause: unknown): FlotillaError {
   if (isFormatUnknown(cause)) return cause;
+
   return new FlotillaError(
     "member-failed",
     "the member stopped because the state of its last write is unknown",

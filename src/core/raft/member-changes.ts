@@ -15,9 +15,11 @@ const maxLag = 128;
 /** The change that adds `id` as a learner, or changes its address; undefined: nothing to do. */
 export function additionOf({ membership }: Core, id: string, address: string): Entry | undefined {
   if (membership.isRemoved(id)) throw removedMember(id);
+
   const member = membership.members().find((each) => each.id === id);
   if (member?.address === address) return undefined;
   if (member) return change(ConfChangeType.ConfChangeUpdateNode, id, address);
+
   const namesake = membership.members().find((each) => nameOf(each.id) === nameOf(id));
   if (namesake) throw namesakeKnown(id, namesake.id);
   return change(ConfChangeType.ConfChangeAddLearnerNode, id, address);
@@ -27,24 +29,29 @@ export function additionOf({ membership }: Core, id: string, address: string): E
 export function promotionOf(core: Core, id: string): Entry | undefined {
   const member = known(core, id);
   if (member.isVoter) return undefined;
-  if (!hasCaughtUp(core, id))
+  if (!hasCaughtUp(core, id)) {
     throw new FlotillaError("learner-behind", `member ${id} has not caught up with the leader`, {
       hint: "the member is promoted automatically once it is up and has caught up",
     });
+  }
+
   return change(ConfChangeType.ConfChangeAddNode, id, member.address);
 }
 
 /** The change that removes `id`; undefined: it is removed. Throws if the rest would have no quorum. */
 export function removalOf(core: Core, id: string): Entry | undefined {
   if (core.membership.isRemoved(id)) return undefined;
+
   const { isVoter } = known(core, id);
   const rest = core.membership.members().filter((member) => member.isVoter && member.id !== id);
-  if (rest.length === 0)
+  if (rest.length === 0) {
     throw new FlotillaError("last-member", "the last voting member cannot be removed", {
       hint: "add another member first: set member = true for a machine in cluster.toml and run flotillactl bootstrap",
     });
+  }
+
   const present = rest.filter((member) => isPresent(core, member.id));
-  if (isVoter && present.length <= rest.length / 2)
+  if (isVoter && present.length <= rest.length / 2) {
     throw new FlotillaError(
       "quorum-at-risk",
       `removing ${id} would leave the running members without quorum`,
@@ -52,6 +59,8 @@ export function removalOf(core: Core, id: string): Entry | undefined {
         hint: "first start or remove the members that are down",
       },
     );
+  }
+
   return change(ConfChangeType.ConfChangeRemoveNode, id);
 }
 
@@ -59,6 +68,7 @@ export function removalOf(core: Core, id: string): Entry | undefined {
 export function duePromotion(core: Core): Entry | undefined {
   const { node, membership, applied } = core;
   if (roleOf(node) !== "leader" || node.raft.pendingConfIndex > applied) return undefined;
+
   const ready = membership.members().find((m) => !m.isVoter && hasCaughtUp(core, m.id));
   return ready && change(ConfChangeType.ConfChangeAddNode, ready.id, ready.address);
 }
@@ -67,6 +77,7 @@ export function duePromotion(core: Core): Entry | undefined {
 export function successor(core: Core, to?: string): string {
   const { node, membership } = core;
   if (roleOf(node) !== "leader") throw notLeader(node.raft.lead);
+
   const matchOf = (id: string) => node.raft.prs.progress.get(id)?.match ?? 0;
   const candidates = membership
     .members()
@@ -74,6 +85,7 @@ export function successor(core: Core, to?: string): string {
     .filter(({ id }) => to === undefined || id === to)
     .sort((a, b) => matchOf(b.id) - matchOf(a.id));
   if (candidates[0]) return candidates[0].id;
+
   throw transferFailed(
     to === undefined ? "no other voting member is up" : `${to} is down or is not a voting member`,
   );
@@ -87,7 +99,9 @@ function hasCaughtUp(core: Core, id: string): boolean {
   const { raft } = core.node;
   const progress = raft.prs.progress.get(id);
   if (!progress || !isPresent(core, id)) return false;
+
   const lag = raft.raftLog.lastIndex() - progress.match;
+
   // A member that was away is probed with the next entry, and lacks nothing until there is one.
   return lag === 0 || (progress.state === ProgressStateType.StateReplicate && lag <= maxLag);
 }
@@ -97,6 +111,7 @@ export function healthOf(core: Core, id: string): MemberHealth | undefined {
   const { node } = core;
   const progress = node.raft.prs.progress.get(id);
   if (roleOf(node) !== "leader" || !progress) return undefined;
+
   const lag = node.raft.raftLog.lastIndex() - progress.match;
   if (!isPresent(core, id)) return { status: "down", lag };
   return { status: id === node.raft.id || hasCaughtUp(core, id) ? "up" : "behind", lag };
@@ -110,6 +125,7 @@ function known({ membership }: Core, id: string) {
   const member = membership.members().find((each) => each.id === id);
   if (member) return member;
   if (membership.isRemoved(id)) throw removedMember(id);
+
   throw new FlotillaError("member-unknown", `no such member: ${id}`);
 }
 

@@ -15,13 +15,16 @@ const PADDING = " ".repeat(9_000);
 export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>): Consensus {
   const { node, proposals, reads, roles, membership } = core;
   const { id } = node.raft;
+
   /** Queues something for the engine, and starts a turn. */
   const queue = <T>(add: () => Promise<T>): Promise<T> => {
     if (core.stopped) return Promise.reject(core.stopped);
+
     const done = add();
     loop.wake();
     return done;
   };
+
   const change = async (make: () => Entry | undefined) => {
     // Wrapped in an object, so that nobody waits for the change within the turn that carries it out.
     const { done } = await loop.ask(() => {
@@ -29,18 +32,23 @@ export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>):
       const entry = make();
       return { done: entry && proposals.add(entry) };
     });
+
     await done;
   };
+
   const transferLeadership = async (to?: string) => {
     // The request may be repeated, because the answer got lost with the former leader.
     if (to === id && roleOf(node) === "leader") return;
+
     const next = await loop.ask(() => {
       const chosen = successor(core, to);
       node.transferLeader(chosen);
       return chosen;
     });
+
     await untilLeader(core, next);
   };
+
   return {
     id,
     status: () => ({
@@ -61,6 +69,7 @@ export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>):
       const confirmed = await queue(() => reads.ask());
       noteLeader(core, askedAtMs);
       core.formerLeaders.confirming();
+
       return confirmed;
     },
     probePaths: () =>
@@ -75,6 +84,7 @@ export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>):
     promote: (learner) => change(() => promotionOf(core, learner)),
     remove: async (member) => {
       if (member !== id) return change(() => removalOf(core, member));
+
       // If the leader removed itself, the others would have to wait for an election.
       await loop.ask(() => removalOf(core, id));
       await transferLeadership();
@@ -96,14 +106,17 @@ function untilLeader({ roles, node, clock, absentMs }: Core, next: string): Prom
   return new Promise((resolve, reject) => {
     const stop = roles.listen(({ leader }) => {
       if (leader === undefined || leader === node.raft.id) return;
+
       end();
       if (leader === next) resolve();
       else reject(transferFailed(`${leader} became the leader`));
     });
+
     const cancel = clock.after(absentMs, () => {
       end();
       reject(transferFailed(`${next} did not become the leader in time`));
     });
+
     const end = () => {
       stop();
       cancel();

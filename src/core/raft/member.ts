@@ -58,15 +58,18 @@ const defaultCompactBytes = 8 << 20;
 export async function openMember(options: MemberOptions): Promise<Consensus> {
   const { id, timing = defaultTiming, transport, onFatal } = options;
   const core = await openCore(options, timing);
+
   const close = async (error: FlotillaError) => {
     await loop.stop(error);
     await Promise.all([core.log.close(), transport.close()]);
   };
+
   const leave = () => {
     if (core.stopped) return;
     const removed = new FlotillaError("member-removed", `member ${id} was removed from the cluster`);
     close(removed).then(options.onRemoved, onFatal);
   };
+
   const loop = startLoop(core, options, timing.tickMs);
   await listen(core, loop, leave);
   return consensusOf(core, loop, () => close(new FlotillaError("member-closed", "the member has shut down")));
@@ -75,14 +78,18 @@ export async function openMember(options: MemberOptions): Promise<Consensus> {
 async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
   const { id, disk, stateMachine, random, transport, clock, compactBytes = defaultCompactBytes } = options;
   const { log, saved, tornBytes } = await openLogFile(disk);
-  if (tornBytes > 0)
+  if (tornBytes > 0) {
     options.log("notice", `discarded ${tornBytes} bytes of an incomplete write at the end of the Raft log`);
+  }
+
   const membership = createMembership();
   membership.greeted(id, options.announced ?? announce());
   if (saved.snapshot) stateMachine.restore(membership.restore(saved.snapshot));
+
   const storage = createStorage(saved, () => currentSnapshot(core));
   const { slowdown = () => 1 } = options;
   const node = createEngine({ id, storage, timing, slowdown, random, log: options.log });
+
   const core: Core = {
     node,
     log,
@@ -107,23 +114,28 @@ async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
     applied: saved.snapshot?.metadata.index ?? 0,
     stopped: undefined,
   };
+
   return core;
 }
 
 async function listen(core: Core, loop: Loop, leave: () => void): Promise<void> {
   const { node, membership, transport } = core;
+
   const report = (task: () => void) => {
     if (!core.stopped) void loop.ask(task);
   };
+
   await transport.open({
     greeted: membership.greeted,
     isRemoved: membership.isRemoved,
     receive: (message) => {
       if (membership.isRemoved(message.from)) return false;
+
       core.heardAt.set(message.from, core.clock.now());
       if (message.from === node.raft.lead) noteLeader(core, core.clock.now());
       core.formerLeaders.received(message);
       loop.receive(message);
+
       return true;
     },
     gone: (id) => report(() => forgoLeader(node, id)),
@@ -135,7 +147,9 @@ async function listen(core: Core, loop: Loop, leave: () => void): Promise<void> 
     },
     removed: leave,
   });
+
   transport.setPeers(membership.addresses());
+
   // No other member could lead, so there is no need to wait for an election.
   report(() => {
     if (node.raft.prs.isSingleton() && node.raft.promotable()) node.campaign();

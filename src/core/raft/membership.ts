@@ -14,6 +14,7 @@ const changeSchema = z.object({
   nodeId: z.string(),
   context: z.object({ address: z.string() }).nullable(),
 });
+
 const snapshotData = z.object({
   members: z.record(z.string(), z.string()),
   removed: z.array(z.string()),
@@ -40,14 +41,17 @@ export interface Membership {
 
 export function createMembership(): Membership {
   let addresses = new Map<string, string>();
+
   // Ids are never used again, so a removed member that comes back can be told so.
   let removed: string[] = [];
   let confState = new ConfState();
   const announcements = new Map<string, Announcement>();
   const listeners = new Set<() => void>();
+
   const tell = () => {
     for (const listener of listeners) listener();
   };
+
   return {
     members: () =>
       [...addresses].map(([id, address]) => {
@@ -72,7 +76,10 @@ export function createMembership(): Membership {
         addresses.delete(nodeId);
         announcements.delete(nodeId);
         removed = [...removed.filter((id) => id !== nodeId), nodeId].slice(-maxRemembered);
-      } else addresses.set(nodeId, context.address);
+      } else {
+        addresses.set(nodeId, context.address);
+      }
+
       tell();
     },
     snapshot: (index, term, state) => {
@@ -85,6 +92,7 @@ export function createMembership(): Membership {
       removed = data.removed;
       confState = snapshot.metadata.confState;
       tell();
+
       return data.state;
     },
   };
@@ -100,13 +108,16 @@ export function firstSnapshot(members: readonly { id: string; address: string }[
   const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
   const membership = createMembership();
   const confState = new ConfState({ voters: sorted.map(({ id }) => id) });
+
   for (const { id, address } of sorted) {
     const change = new ConfChange({
       type: ConfChangeType.ConfChangeAddNode,
       nodeId: id,
       context: { address },
     });
+
     membership.changed(change, confState);
   }
+
   return membership.snapshot(1, 1, state);
 }

@@ -37,17 +37,24 @@ export function createProposals(node: RawNode): Proposals {
     const { id, term } = node.raft;
     const entries = proposals.map(({ entry }) => entry);
     const message = new Message({ type: MessageType.MsgProp, from: id, entries });
+
     if (node.raft.Step(message) !== null) {
-      for (const { reject } of proposals)
+      for (const { reject } of proposals) {
         reject(refused("too many commands are pending, or leadership is being transferred"));
+      }
+
       return;
     }
+
     proposals.forEach((proposal, position) => {
       const taken = message.entries[position] ?? proposal.entry;
+
       // The engine replaces a change of members that it refuses by an empty entry.
-      if (taken.type !== proposal.entry.type)
+      if (taken.type !== proposal.entry.type) {
         proposal.reject(refused("another membership change is in progress"));
-      else pending.set(taken.index, { ...proposal, term });
+      } else {
+        pending.set(taken.index, { ...proposal, term });
+      }
     });
   };
 
@@ -61,22 +68,27 @@ export function createProposals(node: RawNode): Proposals {
     add: (entry) => {
       const bytes = entryOverheadBytes + (entry.type === EntryType.EntryNormal ? entry.data.length : 0);
       if (bytes > maxEntryBytes) return Promise.reject(tooLarge(bytes));
-      if (waitingBytes + bytes > maxWaitingBytes)
+      if (waitingBytes + bytes > maxWaitingBytes) {
         return Promise.reject(refused("too many commands are pending"));
+      }
+
       waitingBytes += bytes;
       return new Promise((resolve, reject) => waiting.push({ entry, resolve, reject }));
     },
     flush: () => {
       if (waiting.length === 0) return;
+
       const proposals = waiting;
       waiting = [];
       waitingBytes = 0;
+
       if (roleOf(node) === "leader") begin(proposals);
       else for (const { reject } of proposals) reject(notLeader(node.raft.lead));
     },
     settle: ({ index, term }, result) => {
       const proposal = pending.get(index);
       if (!proposal) return;
+
       pending.delete(index);
       if (proposal.term === term) proposal.resolve({ index, term, result });
       else proposal.reject(leadershipLost());

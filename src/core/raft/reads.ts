@@ -41,21 +41,26 @@ export function createReads(node: RawNode, nonce: string): Reads {
     ...[...rounds.values()].flat(),
     ...confirmed.flatMap((r) => r.callers),
   ];
+
   const forget = () => {
     waiting = [];
     rounds.clear();
     confirmed = [];
   };
+
   return {
     ask: () => new Promise((resolve, reject) => waiting.push({ resolve, reject })),
     flush: () => {
       if (waiting.length === 0 || rounds.size >= maxRounds) return;
+
       const callers = waiting;
       waiting = [];
+
       if (roleOf(node) !== "leader") {
         for (const { reject } of callers) reject(notLeader(node.raft.lead));
         return;
       }
+
       // Each context is used once, so a late answer to an earlier round cannot confirm this one.
       const context = `${nonce}.${++started}`;
       rounds.set(context, callers);
@@ -70,9 +75,11 @@ export function createReads(node: RawNode, nonce: string): Reads {
       const { term } = node.raft;
       const reached = confirmed.filter((round) => round.index <= index);
       if (reached.length === 0) return;
+
       confirmed = confirmed.filter((round) => round.index > index);
-      for (const round of reached)
+      for (const round of reached) {
         for (const { resolve } of round.callers) resolve({ term, index: round.index });
+      }
     },
     restart: () => {
       waiting = [...[...rounds.values()].flat(), ...waiting];

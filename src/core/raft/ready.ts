@@ -62,17 +62,21 @@ export interface Core {
 export async function handleReady(core: Core, ready: Ready): Promise<void> {
   const late = sendEarly(core, ready);
   if (!(await save(core, ready))) return;
+
   for (const message of late) {
     core.formerLeaders.sending(message);
     core.transport.send(message);
   }
+
   if (!ready.snapshot.isEmptySnap()) install(core, ready.snapshot);
   for (const entry of ready.committedEntries) apply(core, entry);
   noteRole(core);
   for (const { requestCtx, index } of ready.readStates) core.reads.confirmed(requestCtx, index);
+
   if (ready.readStates.length > 0) {
     postponeHeartbeat(core.node);
   }
+
   core.reads.applied(core.applied);
   core.node.advance(ready);
   await compactWhenDue(core);
@@ -86,8 +90,10 @@ function sendEarly(core: Core, ready: Ready): Message[] {
   const { node, transport } = core;
   const { raft, prevHardSt } = node;
   const isSameTerm = raft.term === prevHardSt.term && raft.vote === prevHardSt.vote;
-  if (raft.lead !== raft.id || !isSameTerm || raft.prs.isSingleton() || changesMembers(ready))
+  if (raft.lead !== raft.id || !isSameTerm || raft.prs.isSingleton() || changesMembers(ready)) {
     return ready.messages;
+  }
+
   const isEarly = ({ type }: Message) => type === MessageType.MsgApp || type === MessageType.MsgHeartbeat;
   for (const message of ready.messages.filter(isEarly)) transport.send(message);
   return ready.messages.filter((message) => !isEarly(message));
@@ -114,6 +120,7 @@ async function save(core: Core, ready: Ready): Promise<boolean> {
   if (snapshot) core.storage.install(snapshot);
   core.storage.append(entries);
   if (core.beforeConfirming && confirmsLeader(ready)) await core.beforeConfirming();
+
   return core.stopped === undefined;
 }
 
@@ -142,6 +149,7 @@ function apply(core: Core, entry: Entry): void {
     result = core.stateMachine.apply({ index, term, data });
     core.commandTerm = term;
   }
+
   core.applied = index;
   core.proposals.settle(entry, result);
 }
@@ -152,6 +160,7 @@ function changeMembers({ node, membership, reads, transport }: Core, entry: Entr
   membership.changed(change, confState);
   transport.setPeers(membership.addresses());
   reads.restart();
+
   // The engine lets a removed leader continue, and it would answer reads with old data.
   const isVoter = confState.voters.includes(node.raft.id);
   if (!isVoter && node.raft.lead === node.raft.id) node.raft.becomeFollower(node.raft.term, "");
@@ -160,8 +169,10 @@ function changeMembers({ node, membership, reads, transport }: Core, entry: Entr
 function noteRole({ node, roles, proposals, reads }: Core): void {
   const before = roles.current();
   if (!roles.note() || before.role !== "leader") return;
+
   const after = roles.current();
   if (after.role === "leader" && after.term === before.term) return;
+
   proposals.abandon(leadershipLost());
   reads.abandon(notLeader(node.raft.lead));
 }
@@ -169,12 +180,14 @@ function noteRole({ node, roles, proposals, reads }: Core): void {
 async function compactWhenDue(core: Core): Promise<void> {
   const { base, added } = core.log.size();
   if (added < Math.max(core.compactBytes, 2 * base)) return;
+
   const hardState = core.node.raft.hardState();
   await core.log.rewrite({
     snapshot: currentSnapshot(core),
     entries: core.storage.entriesAfter(core.applied),
     hardState,
   });
+
   core.storage.compact(core.applied, core.compactBytes / 4);
 }
 

@@ -28,17 +28,20 @@ export interface Records {
 
 /** The bytes of one record after a record with the checksum `previous` (0 for the first). */
 export function encodeRecord(payload: Buffer, previous: number): { bytes: Buffer; sum: number } {
-  if (payload.length > maxRecordBytes)
+  if (payload.length > maxRecordBytes) {
     throw new FlotillaError(
       "log-record-too-large",
       `a log record of ${payload.length} bytes exceeds the limit of ${maxRecordBytes} bytes`,
     );
+  }
+
   const bytes = Buffer.allocUnsafe(headerBytes + payload.length);
   const sum = crc32(payload, previous);
   bytes.writeUInt32LE(payload.length, 0);
   bytes.writeUInt32LE(sum, 4);
   bytes.writeUInt32LE(crc32(bytes.subarray(0, 8), previous), 8);
   payload.copy(bytes, headerBytes);
+
   return { bytes, sum };
 }
 
@@ -51,20 +54,27 @@ export function decodeRecords(file: Buffer, name: string): Records {
   const records: StoredRecord[] = [];
   let offset = 0;
   let sum = 0;
+
   // A payload is JSON and never ends in a zero, so zeros at the end of the file were never written.
   while (offset + headerBytes <= written) {
     const length = file.readUInt32LE(offset);
     const start = offset + headerBytes;
-    if (crc32(file.subarray(offset, offset + 8), sum) !== file.readUInt32LE(offset + 8))
+
+    if (crc32(file.subarray(offset, offset + 8), sum) !== file.readUInt32LE(offset + 8)) {
       throw corrupt(name, offset, "checksum mismatch in a record header");
+    }
+
     if (start + length > written) break;
+
     const payload = file.subarray(start, start + length);
     const expected = file.readUInt32LE(offset + 4);
     if (crc32(payload, sum) !== expected) throw corrupt(name, offset, "checksum mismatch in a record");
+
     records.push({ payload, offset });
     sum = expected;
     offset = start + length;
   }
+
   return { records, end: offset, sum };
 }
 

@@ -8,6 +8,7 @@ import type { Disk } from "./disk.ts";
 
 /** Room for tens of thousands of entries about leases, elections and failovers. */
 const RESERVE_BYTES = 16 << 20;
+
 /** The reserve is replenished whenever the file has grown by this much. */
 const REPLENISH_BYTES = 256 << 10;
 
@@ -17,6 +18,7 @@ const REPLENISH_BYTES = 256 << 10;
  */
 export function withReserve(disk: Disk, log: Log): Disk {
   let hasFailed = false;
+
   const replenish = (name: string): Promise<void> =>
     allocate(join(disk.path, name)).then(
       () => {
@@ -27,18 +29,21 @@ export function withReserve(disk: Disk, log: Log): Disk {
         hasFailed = true;
       },
     );
+
   return {
     ...disk,
     append: async (name) => {
       const file = await disk.append(name);
       let written = 0;
       void replenish(name);
+
       return {
         ...file,
         write: (data) => {
           file.write(data);
           written += data.length;
           if (written < REPLENISH_BYTES) return;
+
           written = 0;
           void replenish(name);
         },
@@ -52,5 +57,6 @@ async function allocate(path: string): Promise<void> {
   const [{ size }, { bavail, bsize }] = await Promise.all([stat(path), statfs(path)]);
   const length = Math.min(RESERVE_BYTES, Math.floor((bavail * bsize) / 2));
   if (length === 0) return;
+
   await promisify(execFile)("fallocate", ["--keep-size", `--offset=${size}`, `--length=${length}`, path]);
 }

@@ -21,8 +21,10 @@ export function createRoles(node: RawNode): Roles {
         term: node.raft.term,
         leader: node.raft.lead === "" ? undefined : node.raft.lead,
       };
-      if (next.role === current.role && next.term === current.term && next.leader === current.leader)
+      if (next.role === current.role && next.term === current.term && next.leader === current.leader) {
         return false;
+      }
+
       current = next;
       for (const listener of [...listeners]) listener(next);
       return true;

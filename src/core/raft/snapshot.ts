@@ -17,6 +17,7 @@ export const snapshotSchema = z.object({
   data: z.unknown(),
   metadata: z.object({ confState: confStateSchema, index: z.int(), term: z.int() }),
 });
+
 export const entrySchema = z.object({ term: z.int(), index: z.int(), type: z.int(), data: z.unknown() });
 
 /** A snapshot as the engine's own class. */
@@ -27,6 +28,7 @@ export function toSnapshot({ data, metadata }: z.infer<typeof snapshotSchema>): 
 
 export function snapshotAt(index: number, term: number, confState: ConfState, data: unknown): Snapshot {
   const snapshot = new Snapshot({ data });
+
   // The constructor would share the lists of members.
   Object.assign(snapshot.metadata, { index, term, confState });
   return snapshot;

@@ -27,12 +27,14 @@ export interface MemberStorage extends Storage {
 /** `current` makes a snapshot of the applied state. */
 export function createStorage(saved: Saved, current: () => Snapshot): MemberStorage {
   const first = saved.snapshot?.metadata;
+
   // The entry before the first is gone, but its term is needed to match logs.
   let dummy = { index: first?.index ?? 0, term: first?.term ?? 0 };
   let entries = [...saved.entries];
   const last = () => dummy.index + entries.length;
   const at = (index: number) => (index === dummy.index ? dummy : entries[index - dummy.index - 1]);
   const confState: ConfState = (saved.snapshot ?? new Snapshot()).metadata.confState;
+
   return {
     InitialState: () => [saved.hardState ?? new HardState(), confState, null],
     FirstIndex: () => [dummy.index + 1, null],
@@ -52,6 +54,7 @@ export function createStorage(saved: Saved, current: () => Snapshot): MemberStor
     append: (added) => {
       const from = added[0];
       if (!from) return;
+
       entries.length = from.index - dummy.index - 1;
       for (const entry of added) entries.push(entry);
     },
@@ -65,8 +68,10 @@ export function createStorage(saved: Saved, current: () => Snapshot): MemberStor
         kept += sizeOf(entries[drop - 1]);
         if (kept > keepBytes) break;
       }
+
       const before = at(dummy.index + drop);
       if (drop <= 0 || !before) return;
+
       dummy = { index: before.index, term: before.term };
       entries = entries.slice(drop);
     },
@@ -83,6 +88,7 @@ function limited(entries: readonly Entry[], low: number, high: number, maxBytes:
     bytes += sizeOf(entries[end]);
     if (bytes > maxBytes) break;
   }
+
   return entries.slice(low, end);
 }
 

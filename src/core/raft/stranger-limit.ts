@@ -19,17 +19,21 @@ export function createStrangerLimit(): StrangerLimit {
   // A map keeps the order of insertion, so the first is the oldest.
   const strangers = new Map<string, Socket>();
   const strangersFrom = (address: string) => [...strangers].filter(([key]) => key.startsWith(`${address} `));
+
   const disconnect = ([key, socket]: readonly [string, Socket]): void => {
     strangers.delete(key);
     socket.destroy();
   };
+
   return {
     add: (socket) => {
       const key = keyOf(socket);
       strangers.set(key, socket);
       socket.once("close", () => strangers.delete(key));
+
       const [first, ...others] = strangersFrom(socket.remoteAddress ?? "");
       if (first && others.length >= STRANGERS_PER_ADDRESS) disconnect(first);
+
       const [oldest] = strangers;
       if (oldest && strangers.size > STRANGERS_MAX) disconnect(oldest);
     },

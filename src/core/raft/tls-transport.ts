@@ -49,13 +49,16 @@ const helloMs = 3000;
 export function createTlsTransport(options: TlsTransportOptions): Transport {
   const { cluster, id, address, announced } = options;
   const peers = new Map<string, Peer>();
+
   // Senders that we do not know as members. A joining member must answer its leader before it knows the members.
   const strangers = new Map<string, Peer>();
   let handler: TransportHandler | undefined;
   let server: Server | undefined;
   let isRetiring = false;
+
   /** All accepted connections, also those whose sender is not known yet. */
   const accepted = new Set<Socket>();
+
   /** The greeting of each sender's newest connection for heartbeats. The end of a replaced one may arrive much later. */
   const newest = new Map<string, Hello>();
 
@@ -80,25 +83,33 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
       })
     );
   };
+
   const setAddress = (table: Map<string, Peer>, to: string, at: string | undefined) => {
     const former = table.get(to);
     if (former?.address === at) return;
+
     former?.close();
     table.delete(to);
+
     const peer = at === undefined ? undefined : dial(to, at);
     if (peer) table.set(to, peer);
   };
+
   const onMessageAccepted = ({ from, address: at }: Hello) => {
-    if (!peers.has(from) && (strangers.has(from) || strangers.size < maxStrangers))
+    if (!peers.has(from) && (strangers.has(from) || strangers.size < maxStrangers)) {
       setAddress(strangers, from, at);
+    }
   };
+
   const onGreeted = (hello: Hello) => {
     if (!hello.isForLog) newest.set(hello.from, hello);
     handler?.greeted(hello.from, hello.announced);
   };
+
   const onClosed = (hello: Hello) => {
     const { from } = hello;
     if (newest.has(from) && newest.get(from) !== hello) return;
+
     newest.delete(from);
     setAddress(strangers, from, undefined);
     handler?.gone(from);
@@ -111,11 +122,13 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
       server = listenTls(options, (socket) =>
         readMessages(socket, options, { strangerLimit, onGreeted, onMessageAccepted, onClosed }, listener),
       );
+
       server.on("connection", (socket) => {
         strangerLimit.add(socket);
         accepted.add(socket);
         socket.on("close", () => accepted.delete(socket));
       });
+
       const { host, port } = options.listen;
       await once(server.listen(port, host), "listening");
     },
@@ -130,6 +143,7 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
     send: (message: Message) => {
       const peer = peers.get(message.to) ?? strangers.get(message.to);
       if (!isRetiring && peer?.send(message)) return;
+
       handler?.unreachable(message.to);
       if (message.type === MessageType.MsgSnap) handler?.snapshotSent(message.to, false);
     },
@@ -137,6 +151,7 @@ export function createTlsTransport(options: TlsTransportOptions): Transport {
       for (const peer of [...peers.values(), ...strangers.values()]) peer.close();
       for (const socket of accepted) socket.destroy();
       if (!server?.listening) return;
+
       await new Promise((resolve) => server?.close(resolve));
     },
   };
@@ -148,9 +163,11 @@ function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket:
   server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {
     // A connection test, such as bootstrap's, disconnects before the handshake. Node reports a refused certificate with the same code.
     const refusal = socket.authorizationError;
-    if (refusal || error.code !== "ECONNRESET")
+    if (refusal || error.code !== "ECONNRESET") {
       log("info", `rejected a peer connection: ${refusal ?? error.message}`);
+    }
   });
+
   return server;
 }
 
@@ -174,11 +191,14 @@ function readMessages(
   const cancel = clock.after(helloMs, () =>
     socket.destroy(new Error("timed out waiting for the peer's greeting")),
   );
+
   const greet = (text: string) => {
     const greeting = helloSchema.parse(JSON.parse(text));
     const certificate = socket.getPeerCertificate();
-    if (greeting.cluster !== cluster && isSuperseded?.(greeting.from, certificate.fingerprint256))
+    if (greeting.cluster !== cluster && isSuperseded?.(greeting.from, certificate.fingerprint256)) {
       return void socket.end(Buffer.of(retirementAnswer(greeting.announced)));
+    }
+
     if (isRevoked(certificate.fingerprint256)) {
       // The revocation precedes the removal, which may still fail, so it is no reason for the sender to stop.
       if (greeting.cluster === cluster && handler.isRemoved(greeting.from)) {
@@ -187,12 +207,15 @@ function readMessages(
 
       throw new FlotillaError("peer-refused", `the certificate of ${greeting.from} was revoked`);
     }
-    if (greeting.cluster !== cluster || greeting.to !== id || !speaksFor(certificate, greeting.from))
+
+    if (greeting.cluster !== cluster || greeting.to !== id || !speaksFor(certificate, greeting.from)) {
       throw new FlotillaError(
         "peer-refused",
         `${greeting.from} of cluster ${greeting.cluster} tried to connect to ${greeting.to}, but its cluster, target or certificate does not match`,
       );
-    if (!haveCommonFormat(greeting.announced.formats, announced.formats))
+    }
+
+    if (!haveCommonFormat(greeting.announced.formats, announced.formats)) {
       throw new FlotillaError(
         "peer-refused",
         `${greeting.from} runs incompatible version ${greeting.announced.version}`,
@@ -200,42 +223,54 @@ function readMessages(
           hint: "members must have a storage format in common",
         },
       );
+    }
+
     cancel();
     incoming.strangerLimit.markIdentified(socket);
     hello = greeting;
     incoming.onGreeted(greeting);
   };
+
   const read = createFrameReader(
     (text) => {
       if (socket.writableEnded) return;
       if (!hello) return greet(text);
+
       const message = decodeMessage(text);
-      if (message.from !== hello.from || message.to !== id)
+      if (message.from !== hello.from || message.to !== id) {
         throw new FlotillaError("peer-refused", `${hello.from} sent a message as ${message.from}`);
+      }
+
       if (handler.receive(message)) incoming.onMessageAccepted(hello);
       else socket.end(Buffer.of(answers.removed));
     },
     () => (hello ? maxFrameBytes : maxHelloBytes),
   );
+
   let cancelAnswer: (() => void) | undefined;
   let answeredAtMs = Number.NEGATIVE_INFINITY;
+
   const answer = (): void => {
     cancelAnswer = undefined;
     answeredAtMs = clock.now();
+
     if (socket.writable) {
       socket.write(Buffer.of(answers.alive));
     }
   };
+
   socket.setNoDelay(true);
   socket.on("close", () => {
     cancel();
     cancelAnswer?.();
     if (hello) incoming.onClosed(hello);
   });
+
   socket.on("error", (error) => log("debug", `lost the connection to a peer: ${error.message}`));
   socket.on("data", (bytes) => {
     try {
       read(bytes);
+
       // On a quiet connection, a timer would wake both members once more for each message.
       if (!cancelAnswer && clock.now() - answeredAtMs >= answerMs) {
         answer();

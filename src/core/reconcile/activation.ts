@@ -105,6 +105,7 @@ function launchedStarter(view: View, machine: string, name: string): string | un
 
   // Without a record of its stop, a unit that another one wants could not be stopped at all.
   const namersOf = supports(view.state, "unit-requests") ? view.catalog.namers : () => [];
+
   const starters = (unit: string): string[] => [
     ...view.catalog.wanters(unit),
     ...[...namersOf(unit)].filter(

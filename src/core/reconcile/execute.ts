@@ -58,6 +58,7 @@ export function createExecutor(
       case "push":
         await install(link, observed, reloads, unit, step);
         await noteOlderSetup(link, unit, step.dropIn, observed.of(unit));
+
         // Reported now, and not only after the unit was stopped elsewhere.
         if (isGuarded({ dropIn: step.dropIn, gate: undefined })) await verifyShown(link, unit, step.dropIn);
         observed.note(unit, { text: step.text, dropIn: step.dropIn });
@@ -66,6 +67,7 @@ export function createExecutor(
         // Regardless of the observed state: only a stop that systemd confirms after the gate is removed is a proof.
         await stop(unit).then(() => confirmStop(link, observed, unit));
         await reloads.around(() => removeFiles(link, unit, observed.of(unit).dropIn));
+
         // Until systemd had unloaded the file, anything could have started the unit again.
         if (isTemplate(unit) || (await link.states([unit])).some(isRunning)) await stop(unit);
         await link.forget(unit);
@@ -76,6 +78,7 @@ export function createExecutor(
         if (step.outside !== undefined) await noteOutside(link, observed, unit, step.outside);
         await link.gate(unit, step.generation, step.where, delayClassIn(observed.of(unit).dropIn));
         if (step.isUp) await expectUp(link, observed, unit);
+
         return observed.note(unit, { gate: step.generation });
       case "note-outside":
         return noteOutside(link, observed, unit, step.outside);
@@ -101,6 +104,7 @@ export function createExecutor(
           await link.forget(unit);
           observed.note(unit, { started: undefined, asked: undefined, request: undefined });
         }
+
         return callbacks.release(unit, step.generation, step.isLoose);
       case "renew-generation":
         return callbacks.renewGeneration(unit, step.generation, step.reason);
@@ -117,52 +121,68 @@ function createStart(
 ) {
   const start = async (unit: string, step: Extract<Step, { do: "start" | "restart" }>): Promise<void> => {
     if (step.exclusive) await verifyShown(link, unit, observed.of(unit).dropIn);
+
     // A failed unit may have hit its start limit, which only a reset lifts.
     const { state } = observed.of(unit);
     if (state?.active === "failed") {
       await link.resetFailed(unit);
+
       // Its signal may come after the request to start, which would then seem to have failed.
-      if (observed.of(unit).state === state)
+      if (observed.of(unit).state === state) {
         observed.noteState({ ...state, active: "inactive", sub: "dead" });
+      }
     }
+
     const requested = step.request ?? step.generation;
     const isServed = !step.exclusive && !step.completion && (await requests.isServed(unit, requested));
     const isRestart = step.do === "restart" && !isServed;
     if (isRestart) await requests.beginRestart(unit, requested);
     forgetRun(observed, unit);
+
     if (step.isNoted) {
       await link.markStarting(unit, step.generation);
       if (observed.has(unit)) observed.note(unit, { asked: step.generation });
     }
+
     // Until systemd has answered a restart, the previous generation may still run.
     let previous = isRestart ? observed.of(unit).started : undefined;
     observed.note(unit, { started: step.generation, isStarting: true });
+
     const job = (
       isServed ? join(unit, step.generation) : isRestart ? link.restart(unit) : link.start(unit)
     ).then((result) => {
       previous = undefined;
       return result;
     });
+
     follow(unit, step.generation, step.completion ? requests.complete(unit, step.completion, job) : job)
       .catch((error) => callbacks.startFailed(unit, step.generation, error, previous))
       .finally(() => endStart(observed, callbacks, unit, step.generation));
   };
+
   const join = async (unit: string, generation: number): Promise<JobResult> =>
     (await requests.join(unit)) ?? (observed.of(unit).started === generation ? link.start(unit) : "canceled");
+
   /** The start is recorded on the machine last, so that a start that is lost with a connection is repeated. */
   const follow = async (unit: string, generation: number, job: Promise<JobResult>): Promise<void> => {
     const result = await job;
     if (observed.of(unit).started !== generation) return; // It was stopped, or started anew, meanwhile.
+
     if (result === "done") await callbacks.startSucceeded(unit, generation);
-    if (result === "failed" && (await isRefused(link, observed, unit)))
+    if (result === "failed" && (await isRefused(link, observed, unit))) {
       throw stepFailed(unit, "start-refused", "systemd refused to start the unit");
+    }
+
     // A failure counts only once its job has ended, and Restart= may hide it again before the start is recorded on the
     // machine.
     if (result === "failed") endStart(observed, callbacks, unit, generation);
-    if (result === "done" || result === "failed" || result === "skipped")
+    if (result === "done" || result === "failed" || result === "skipped") {
       return markStarted(link, observed, unit, generation);
+    }
+
     throw startFailed(unit, result, observed.of(unit).dropIn);
   };
+
   return start;
 }
 
@@ -187,9 +207,12 @@ function install(
   pushed: Pushed,
 ): Promise<void> {
   const { text, dropIn } = observed.of(unit);
+
   // A final run begins with such a change while its service is down, and each write takes three round trips.
-  if (text === pushed.text && withoutEnvironment(dropIn) === withoutEnvironment(pushed.dropIn))
+  if (text === pushed.text && withoutEnvironment(dropIn) === withoutEnvironment(pushed.dropIn)) {
     return reloads.around(() => link.writeFiles([{ path: dropInPath(unit), text: pushed.dropIn }]));
+  }
+
   return reloads.around(
     () => pushFiles(link, unit, pushed, dropIn, (naming) => observed.note(unit, { dropIn: naming })),
     () => isAsPushed(link, unit),
@@ -203,6 +226,7 @@ async function confirmStop(link: MachineLink, observed: ObservedUnits, unit: str
 function endStart(observed: ObservedUnits, callbacks: StepCallbacks, unit: string, generation: number): void {
   const { started, isStarting } = observed.of(unit);
   if (started !== generation || !isStarting) return;
+
   observed.note(unit, { isStarting: false });
   callbacks.startEnded(unit);
 }
@@ -216,13 +240,16 @@ async function isRefused(link: MachineLink, observed: ObservedUnits, unit: strin
 function startFailed(unit: string, result: JobResult, dropIn = ""): FlotillaError {
   // The source that must exist before systemd mounts it: see storageAsserts.
   const [, source] = /^AssertPathExists=(?!\/run\/flotilla\/)(.+)$/m.exec(dropIn) ?? [];
-  if (result === "assert" && source !== undefined)
+  if (result === "assert" && source !== undefined) {
     return stepFailed(unit, "source-missing", `${source} is missing`, "mount the storage on the machine");
+  }
+
   const type = unit.slice(unit.lastIndexOf(".") + 1);
   const explanations: Partial<Record<JobResult, string>> = {
     unsupported: `: this machine does not support ${type} units (it may be a container)`,
     dependency: ": a required unit did not start (see systemctl --failed on the machine)",
   };
+
   const why = explanations[result] ?? "";
   return stepFailed(unit, `job-${result}`, `systemd start job finished with result "${result}"${why}`);
 }
@@ -252,6 +279,7 @@ async function noteLoaded(link: MachineLink, observed: ObservedUnits, unit: stri
 function forgetRun(observed: ObservedUnits, unit: string): void {
   const { state } = observed.of(unit);
   if (!state?.run) return;
+
   const { run: _, ...rest } = state;
   observed.noteState(rest);
 }
@@ -260,6 +288,7 @@ function forgetRun(observed: ObservedUnits, unit: string): void {
 async function verifyShown(link: MachineLink, unit: string, dropIn: string | undefined): Promise<void> {
   const violations = checkLoadedUnit(unit, await link.show(unit), delayClassIn(dropIn));
   if (violations.length === 0) return;
+
   const message = violations.map((violation) => `${violation.at} ${violation.message}`).join("; ");
   throw stepFailed(unit, "unit-overridden", message, "remove the overriding file from the machine");
 }
@@ -271,6 +300,7 @@ async function expectUp(link: MachineLink, observed: ObservedUnits, unit: string
     throw error;
   });
   if (state?.active === "active") return;
+
   if (state) observed.noteState(state);
   await link.ungate(unit);
   throw stepFailed(unit, "unit-stopped", "the unit was stopped in the meantime");
@@ -285,6 +315,7 @@ export async function areAsPushed(link: MachineLink, units: Iterable<string>): P
       return instances.every(({ needDaemonReload }) => !needDaemonReload);
     }),
   );
+
   return all.every((isSame) => isSame);
 }
 
@@ -294,6 +325,7 @@ export async function areAsPushed(link: MachineLink, units: Iterable<string>): P
  */
 async function isAsPushed(link: MachineLink, unit: string): Promise<boolean> {
   if (isTemplate(unit)) return false; // Its instances may be in memory.
+
   const { fragmentPath, dropInPaths, needDaemonReload, isLoaded } = await link.show(unit);
   const isOurs = fragmentPath === unitFilePath(unit) && dropInPaths.includes(dropInPath(unit));
   return isOurs && isLoaded && !needDaemonReload;
@@ -302,6 +334,7 @@ async function isAsPushed(link: MachineLink, unit: string): Promise<boolean> {
 /** How long to wait for a container to end. Its daemon ends it shortly after the client, and answers late when busy. */
 const GONE_MS_MAX = 5_000;
 const ASK_AGAIN_MS = 200;
+
 /** The maximum number of a mount's users that an error names. */
 const USERS_MAX = 5;
 
@@ -320,54 +353,70 @@ function createStop(
       if (clock.now() >= endMs) return false;
       await sleep(clock, ASK_AGAIN_MS);
     }
+
     return true;
   };
+
   /** A container daemon's client stops its container only if it exits cleanly (lease.md, "What escapes"). */
   const expectGone = async (unit: string): Promise<void> => {
     const wasKilled = await link.wasKilled(unit);
     const why = wasKilled
       ? "the unit was killed with SIGKILL"
       : "its container is still running or has no --name to check it by, or its login session still has processes";
-    if (!(await (wasKilled ? link.isGone(unit, true) : isGone(unit))))
+
+    if (!(await (wasKilled ? link.isGone(unit, true) : isGone(unit)))) {
       throw stepFailed(
         unit,
         "unit-outside",
         `a process that the unit started outside its cgroup may still be running: ${why}`,
         "if the unit uses su or PAMName=, end its session (see loginctl list-sessions); otherwise stop the process and reboot the machine",
       );
+    }
+
     observed.note(unit, { isOutside: false });
   };
+
   /** Stops what systemd started from a template for connections. Instances that the cluster knows have their own files. */
   const stopInstances = async (template: string): Promise<void> => {
     const instances = (await link.instances(template)).filter((unit) => !observed.has(unit));
     await Promise.all(instances.map((unit) => stopJob(link, unit)));
   };
+
   const stop = async (unit: string): Promise<void> => {
     if (isTemplate(unit)) return stopInstances(unit);
+
     await noteStop(link, observed, unit);
     await stopJob(link, unit);
+
     const noteState = ([state]: readonly UnitState[]): UnitState | undefined => {
       if (state) observed.noteState(state);
       return state;
     };
+
     // systemd answers in order, so both questions share one round trip.
     const [state, hasProcesses] = await Promise.all([
       link.states([unit]).then(noteState),
       link.hasProcesses(unit),
     ]);
-    if (state && isRunning(state))
+    if (state && isRunning(state)) {
       throw stepFailed(unit, "unit-not-stopped", `the unit is still ${state.active} after being stopped`);
-    if (hasProcesses)
+    }
+
+    if (hasProcesses) {
       throw stepFailed(unit, "unit-not-stopped", "processes remain after the unit was stopped");
+    }
+
     if (observed.of(unit).isOutside) await expectGone(unit);
-    if (notesSetup(observed.of(unit).dropIn) && !(await link.isGone(unit)))
+    if (notesSetup(observed.of(unit).dropIn) && !(await link.isGone(unit))) {
       throw stepFailed(
         unit,
         "unit-outside",
         "resources that the unit set up may remain, because its ExecStop= or ExecStopPost= failed",
         `see \`journalctl -u ${unit}\` on the machine; clean up manually and confirm with \`echo down >${namesOf(delayClassIn(observed.of(unit).dropIn)).setupDirectory}/${unit}\` there, or reboot the machine`,
       );
+    }
   };
+
   return (unit) =>
     stop(unit).catch(async (error) => {
       throw unit.endsWith(".mount") ? await explainBusy(link, unit, error) : error;
@@ -390,9 +439,11 @@ async function stopJob(link: MachineLink, unit: string): Promise<void> {
 /** Only the users of a busy mount can free it, so the error names them. */
 async function explainBusy(link: MachineLink, unit: string, error: unknown): Promise<unknown> {
   if (!(error instanceof FlotillaError) || error.code !== "job-failed") return error;
+
   const path = unescapePath(unit.slice(0, -".mount".length)) ?? "";
   const users = await link.mountUsers(path);
   if (users.length === 0) return error;
+
   const more = users.length > USERS_MAX ? ` and ${users.length - USERS_MAX} more` : "";
   const named = users.slice(0, USERS_MAX).join(", ");
   return stepFailed(
@@ -438,6 +489,7 @@ export async function pushFiles(
   const path = dropInPath(unit);
   const paths = files.map((file) => file.path);
   const gone = pathsIn(before).filter((old) => !paths.includes(old));
+
   if (paths.length + gone.length > 0) {
     const naming = whileWriting(dropIn, [...paths, ...gone]);
     await link.writeFiles([{ path, text: naming }]);
@@ -445,6 +497,7 @@ export async function pushFiles(
     await link.writeFiles(files);
     await link.removeFiles(gone);
   }
+
   await link.writeFiles([{ path, text: dropIn }]);
   await link.writeFiles([{ path: unitFilePath(unit), text }]);
 }

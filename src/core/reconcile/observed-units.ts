@@ -54,7 +54,8 @@ export async function observeUnits(
   const names = classes.map(([delayS]) => namesOf(delayS));
   const units = [...new Set([...pushed, ...gates.keys(), ...started.keys(), ...requests.keys(), ...outside])];
   const observed = createObservedUnits(clock);
-  for (const unit of units)
+
+  for (const unit of units) {
     observed.note(unit, {
       gate: gates.get(unit),
       asked: starting.get(unit),
@@ -62,15 +63,20 @@ export async function observeUnits(
       request: requests.get(unit),
       isOutside: outside.includes(unit),
     });
+  }
+
   const hostUnits = hooksOf("scripts").flatMap((hooks) => [...(hooks.hostUnits?.keys() ?? [])]);
+
   const isWatched = (unit: string): boolean =>
     observed.has(unit) || isLeaseTarget(unit) || hostUnits.includes(unit);
+
   const hasBeenDown = new Set<string>();
   link.watch(isWatched, (state) => {
     if (isLeaseTarget(state.name) && state.active !== "active") hasBeenDown.add(state.name);
     observed.noteState(state);
     onState(state);
   });
+
   const [files, states] = await Promise.all([
     link.readFiles([
       ...names.map(({ fencedFile }) => fencedFile),
@@ -79,28 +85,40 @@ export async function observeUnits(
     // systemd has no state of a template.
     link.states([...units.filter((unit) => !isTemplate(unit)), ...names.map(({ target }) => target)]),
   ]);
-  for (const unit of units)
+
+  for (const unit of units) {
     observed.note(unit, { text: files.get(unitFilePath(unit)), dropIn: files.get(dropInPath(unit)) });
+  }
+
   // A signal that came meanwhile is newer than the list.
   for (const state of states) if (!observed.of(state.name).state) observed.noteState(state, true);
+
   // A fence removes the gates before it stops the target. So if the target is down, the listed gates may be gone by now. The
   // target may also be up again, after a fence that has ended since the list.
   for (const [delayS, { isLeaseActive, fences }] of classes) {
     const { target, fencedFile } = namesOf(delayS);
     const members = units.filter((unit) => delayClassIn(observed.of(unit).dropIn) === delayS);
     const hasFenced = fencesIn(files.get(fencedFile)) > fences || !isLeaseActive || hasBeenDown.has(target);
-    if (hadLapsed(delayS) || hasFenced || observed.of(target).active !== "active")
-      for (const unit of members)
+
+    if (hadLapsed(delayS) || hasFenced || observed.of(target).active !== "active") {
+      for (const unit of members) {
         if (observed.of(unit).gate !== undefined) observed.note(unit, { gate: STALE_GATE });
-    if (hadLapsed(delayS) || fencesIn(files.get(fencedFile)) > 0)
+      }
+    }
+
+    if (hadLapsed(delayS) || fencesIn(files.get(fencedFile)) > 0) {
       for (const unit of members) {
         const { gate, started: fenced } = observed.of(unit);
+
         // While the gate is still there, the file may list only earlier fences.
         const agoMs = gate === undefined ? sinceLastFenceMs(files.get(fencedFile), link.reading, clock) : 0;
-        if (fenced !== undefined && gate !== fenced)
+        if (fenced !== undefined && gate !== fenced) {
           observed.note(unit, { fenced, fencedAt: Math.floor(clock.wall() - agoMs) });
+        }
       }
+    }
   }
+
   return observed;
 }
 
@@ -118,27 +136,34 @@ export function createObservedUnits(clock: Clock): ObservedUnits {
   const known = new Map<string, Seen>();
   const states = new Map<string, UnitState>();
   const startDropIns = new Map<string, string | undefined>();
+
   /** Caches the results of `of`, which is called far more often than anything changes. */
   const merged = new Map<string, typeof unseen>();
+
   const merge = (unit: string): void => {
     const [seen, state] = [known.get(unit), states.get(unit)];
     if (seen || state) merged.set(unit, { ...(seen ?? unseen), active: state?.active, state });
     else merged.delete(unit);
   };
+
   return {
     of: (unit) => merged.get(unit) ?? unseen,
     note: (unit, change) => {
       const next = { ...(known.get(unit) ?? unseen), ...change };
       if (!isOurs(next) && !next.isOutside) known.delete(unit);
       else known.set(unit, next);
+
       if (!known.has(unit)) for (const map of [states, startDropIns]) map.delete(unit);
       merge(unit);
     },
     noteState: (state, isListed) => {
       const { name, run } = state;
       if (!known.has(name) && !isLeaseTarget(name)) return;
-      if (isRunning(state) && !isRunning({ active: states.get(name)?.active }))
+
+      if (isRunning(state) && !isRunning({ active: states.get(name)?.active })) {
         startDropIns.set(name, isListed ? undefined : known.get(name)?.dropIn);
+      }
+
       // The machine's clock may be ahead, and a run cannot have begun after it was reported.
       const startedAtMs = Math.min(run?.startedAtMs ?? 0, clock.wall());
       states.set(name, run ? { ...state, run: { ...run, startedAtMs } } : state);
@@ -186,18 +211,23 @@ async function rereadUnit(
   const files = await link.readFiles([unitFilePath(unit), dropInPath(unit)]);
   const text = files.get(unitFilePath(unit));
   const dropIn = files.get(dropInPath(unit));
+
   // The files do not show whether systemd has reloaded them, so an interrupted push or removal is always repeated.
   const isUnfinished =
     failed === "remove" ||
     (failed === "push" && text !== undefined) ||
     observed.of(unit).text === UNKNOWN_TEXT;
+
   observed.note(unit, {
     text: isUnfinished ? UNKNOWN_TEXT : text,
     dropIn: dropIn ?? (isUnfinished ? observed.of(unit).dropIn : undefined),
   });
+
   if (isTemplate(unit)) return;
+
   const before = observed.of(unit).state;
   const [state] = await link.states([unit]);
+
   // A signal that came meanwhile is newer. An unchanged state is kept, because it has the result of the last run.
   const hasChanged = state?.active !== before?.active || state?.load !== before?.load;
   if (state && hasChanged && observed.of(unit).state === before) observed.noteState(state, true);

@@ -96,13 +96,18 @@ export function plan(wanted: Wanted, seen: Seen, isPrepared: (unit: string) => b
   if (requested) return { steps: [...stop, ...requested], waitsFor: undefined };
   if (wanted.kind === "loaded") return { steps: [...stop, ...push], waitsFor: undefined };
 
-  if (!needsStart(wanted, seen))
+  if (!needsStart(wanted, seen)) {
     return { steps: [...push, ...planOutside(wanted, seen)], waitsFor: undefined };
+  }
+
   if (keepsRunning(wanted, seen)) return planKeptStart(wanted, seen, push, isPrepared);
+
   // It ran, and its work may be half done. The next leader must not start it again.
   const hasFailed = wanted.runsOnce && seen.asked === wanted.generation && seen.active === "failed";
-  if (hasFailed && (!wanted.exclusive || seen.gate === wanted.generation))
+  if (hasFailed && (!wanted.exclusive || seen.gate === wanted.generation)) {
     return { steps: [...push, markStarted(wanted, "the unit failed")], waitsFor: undefined };
+  }
+
   if (wanted.exclusive) return planExclusive(wanted, seen, push, isPrepared);
   const waitsFor = wanted.after.find((unit) => !isPrepared(unit));
   return { steps: waitsFor === undefined ? planNonExclusive(wanted, seen, push) : push, waitsFor };
@@ -117,9 +122,12 @@ function planAbsence(
 ): Step[] {
   const release: Step[] = generation === undefined ? [] : [{ do: "release", generation, reason }];
   if (!isOurs(seen)) return release;
+
   const stop = planStop(seen, reason);
   if (keepsFiles && isGuarded(seen)) return stop;
+
   const remove: Step = { do: "remove", reason };
+
   // A machine that cannot reload systemd, because /run is full for example, must not hold up a failover.
   if (
     mayRunUnfenced &&
@@ -127,12 +135,15 @@ function planAbsence(
     generation !== undefined &&
     seen.text === UNKNOWN_TEXT &&
     !isGuarded(seen)
-  )
+  ) {
     return [...stop, { do: "release", generation, reason, isLoose: true }, remove];
+  }
+
   // Without its gate the file starts nothing, so a unit that is awaited elsewhere is released before its files are removed. A
   // unit that was not exclusive could be started by anybody while it has a file, also after it became exclusive elsewhere.
   return isAwaited && isGuarded(seen) ? [...stop, ...release, remove] : [...stop, remove, ...release];
 }
+
 type Absent = Extract<Wanted, { kind: "absent" }>;
 
 function planStop(seen: Seen, reason: string): Step[] {
@@ -144,6 +155,7 @@ function planStop(seen: Seen, reason: string): Step[] {
 
 function planPush({ text, dropIn, files }: Present, seen: Seen): Step[] {
   if (seen.text === text && seen.dropIn === dropIn) return [];
+
   return [
     {
       do: "push",
@@ -158,6 +170,7 @@ function planPush({ text, dropIn, files }: Present, seen: Seen): Step[] {
 /** The steps for an open request, unless it is carried out by a start or restart. */
 function planRequest(wanted: Present, seen: Seen, push: readonly Step[]): Step[] | undefined {
   const request = openRequest(wanted.requests, seen);
+
   const note = (reason: string, isInterrupted = false): Step => ({
     do: "note-request",
     note: { ...completionNote(wanted.requests, seen), ...(isInterrupted && { isInterrupted }) },
@@ -236,8 +249,10 @@ function isStartDue(wanted: Present, seen: Seen): boolean {
 
 /** Whether a unit still runs from the start that a rollback has kept. */
 export function keepsRunning({ kind, keptStart, exclusive, generation }: Present, seen: Seen): boolean {
-  if (kind !== "launched" || keptStart === undefined || seen.started !== keptStart || !isUp(seen))
+  if (kind !== "launched" || keptStart === undefined || seen.started !== keptStart || !isUp(seen)) {
     return false;
+  }
+
   return !exclusive || seen.gate === keptStart || seen.gate === generation;
 }
 
@@ -252,8 +267,10 @@ function planKeptStart(
   const reason = "the unit never ran the revision that was rolled back";
   const mark = markStarted(wanted, reason);
   if (!exclusive || seen.gate === generation) return { steps: [...push, mark], waitsFor: undefined };
+
   const leaseTarget = namesOf(wanted.delayS).target;
   if (!isPrepared(leaseTarget)) return { steps: push, waitsFor: leaseTarget };
+
   const gate: Step = { do: "gate", generation, where, outside, isUp: true, reason };
   return { steps: [...push, gate, mark], waitsFor: undefined };
 }
@@ -283,34 +300,42 @@ function planExclusive(
   const leaseTarget = namesOf(wanted.delayS).target;
   const isGated = seen.gate === generation;
   const hasRunBefore = !isGated && seen.started === generation;
+
   // Its stop was refused, and is not wanted any more. Another attempt would only disturb its users.
   if (hasRunBefore && where !== undefined && seen.gate === undefined && isUp(seen) && push.length === 0) {
     if (!isPrepared(leaseTarget)) return { steps: [], waitsFor: leaseTarget };
     const gate = { do: "gate", generation, where, outside, isUp: true } as const;
     return { steps: [{ ...gate, reason: "the unit was not stopped" }], waitsFor: undefined };
   }
+
   const steps: Step[] = [];
-  if (!isGated)
+  if (!isGated) {
     steps.push(
       ...planStop(
         seen,
         hasRunBefore ? "the unit's permission to run was withdrawn" : "a restart is required",
       ),
     );
+  }
+
   if (hasRunBefore) {
     const why =
       seen.fenced === generation
         ? leaseExpired(wanted)
         : "an exclusive unit needs a new generation for each start";
     steps.push({ do: "renew-generation", generation, reason: why });
+
     return { steps, waitsFor: undefined };
   }
+
   steps.push(...push);
   if (!isGated && !isPrepared(leaseTarget)) return { steps, waitsFor: leaseTarget };
+
   if (!isGated) steps.push({ do: "gate", generation, where, outside, reason });
   const isStarted = wanted.kind === "launched" || seen.request?.isInterrupted === true;
   const waitsFor = isStarted ? wanted.after.find((unit) => !isPrepared(unit)) : undefined;
   if (waitsFor === undefined) steps.push(isStarted ? start(wanted, seen) : markStarted(wanted, reason));
+
   return { steps, waitsFor };
 }
 

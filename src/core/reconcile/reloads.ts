@@ -5,6 +5,7 @@ import { type Clock, sleep } from "../../util/clock.ts";
 
 /** How long a reload waits for writers that are still busy, in milliseconds. */
 const GATHER_MS_MAX = 100;
+
 /** With more concurrent writers, one reload is cheaper than asking systemd about each unit, and is worth a longer wait. */
 const BULK_WRITERS = 25;
 const BULK_GATHER_MS_MAX = 3_000;
@@ -28,6 +29,7 @@ export function createReloads(clock: Clock, reload: () => Promise<void>): Reload
     const begun = new Promise<void>((resolve) => {
       begin = resolve;
     });
+
     const cancel = clock.after(isBulk ? BULK_GATHER_MS_MAX : GATHER_MS_MAX, begin);
     let done = begun
       .then(() => current.catch(() => {}))
@@ -37,14 +39,18 @@ export function createReloads(clock: Clock, reload: () => Promise<void>): Reload
         current = reload();
         return current;
       });
+
     let waiters = 0;
+
     /** The waiters continue in batches, so that lease renewals are sent in between. */
     const wait = (): Promise<void> => {
       if (++waiters % BULK_WRITERS === 0) done = done.then(() => sleep(clock, 0));
       return done;
     };
+
     return { isBulk, begin, wait };
   };
+
   return {
     around: async (write, isLoaded) => {
       writing++;
@@ -56,6 +62,7 @@ export function createReloads(clock: Clock, reload: () => Promise<void>): Reload
         if (isDue) next ??= arrange(writing > BULK_WRITERS);
         if (--writing === 0) next?.begin();
       }
+
       if (isDue) await next?.wait();
     },
   };

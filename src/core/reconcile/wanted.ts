@@ -69,6 +69,7 @@ export const finalRuns = (): ScriptHooks["finalRuns"] =>
 function keepsFiles(view: View, unit: string, machineId: string): boolean {
   const { machines, placements, loose } = view.state;
   if (loose.has(machineId)) return false;
+
   const { status, isRemoving } = machines.get(machineId) ?? {};
   const awaitsReboot = status === "draining" && !isRemoving && !placements.has(unit) && isWanted(view, unit);
   return awaitsReboot || finalRuns()?.keepsFiles(view, unit, machineId) === true;
@@ -81,6 +82,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
   const unit = view.catalog.get(name);
   const placement = view.state.placements.get(name);
   const isHere = placement?.machine === machineId && placement.bootId === machine?.bootId;
+
   const absent = (reason: string): Wanted => ({
     kind: "absent",
     generation: isHere ? placement.generation : undefined,
@@ -94,30 +96,42 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
   const last = isHere ? finalRuns()?.pending(view, name, machineId) : undefined;
 
   if (!machine || machine.isRemoving) return absent("the machine is being removed");
-  if (!record || !unit)
+  if (!record || !unit) {
     return (!placement && wantedInstance(view, machine, name)) || absent("the unit was destroyed");
-  if (machine.status === "draining" && !unit.fleet.isGlobal && !last)
+  }
+
+  if (machine.status === "draining" && !unit.fleet.isGlobal && !last) {
     return absent("the machine is shutting down");
+  }
+
   if (unit.isTemplate) return wantedTemplate(view, machineId, record, absent);
+
   if (unit.fleet.isGlobal) {
     if (!isGlobalLoadedOn(view, name, machine)) return absent("the global unit is not loaded here");
-  } else if (!isHere && nextMachineOf(view, name) === machineId)
+  } else if (!isHere && nextMachineOf(view, name) === machineId) {
     return wantedOnTarget(view, record, machineId);
-  else if (!isHere) return absent(placement ? "the unit is placed elsewhere" : "the unit is not placed here");
-  else if (!isWanted(view, name)) return absent("the unit is no longer needed");
-  else if (view.state.moves.has(name) && !last) return absent("the unit is moving to another machine");
-  else if (!isPlacedAs(view, placement))
+  } else if (!isHere) {
+    return absent(placement ? "the unit is placed elsewhere" : "the unit is not placed here");
+  } else if (!isWanted(view, name)) {
+    return absent("the unit is no longer needed");
+  } else if (view.state.moves.has(name) && !last) {
+    return absent("the unit is moving to another machine");
+  } else if (!isPlacedAs(view, placement)) {
     return absent("the unit's exclusivity, devices or failover delay changed since it was placed");
+  }
+
   const group = unit.fleet.isGlobal ? [] : view.catalog.group(name);
   const unfit = unit.fleet.isGlobal
     ? undefined
     : (reasonToLeave(view, name, machine) ?? missingPeer(view, name));
   if (unfit !== undefined) return absent(unfit);
+
   const replacer = replacerOf(view, group, machineId);
   if (replacer !== undefined) return absent(`${replacer} replaces the unit on this machine`);
 
   const exclusive = placement?.exclusive === true;
   const leaseTarget = namesOf(placement?.delayS).target;
+
   const present = {
     ...pushed(view, record, exclusive, machineId, placement?.delayS),
     exclusive,
@@ -128,7 +142,8 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     where: exclusive ? unit.mount?.where : undefined,
     outside: exclusive ? outsideNote(unit.outsiders) : undefined,
   };
-  if (last?.isDue)
+
+  if (last?.isDue) {
     return {
       ...present,
       kind: "launched",
@@ -136,6 +151,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
       after: [leaseTarget],
       reason: `taking the final snapshot of ${last.of}`,
     };
+  }
 
   const after = [...prerequisitesOf(view, unit, machine), ...(exclusive ? [leaseTarget] : [])];
   const necessary = new Set(after);
@@ -173,8 +189,10 @@ function prerequisitesOf(view: View, { name, type }: Unit, machine: MachineRecor
 /** The wanted units and handlers that systemd may start on this machine for a unit. It skips those that are missing. */
 function optionalPrerequisitesOf(view: View, name: string, machine: MachineRecord): string[] {
   const { catalog } = view;
+
   const namedHere = (unit: string): string[] =>
     [...catalog.named(unit)].filter((other) => mayRunOn(view, other, machine));
+
   const reached = closureOf(name, (unit) => [
     ...catalog.requirements(unit),
     ...catalog.triggered(unit),
@@ -243,6 +261,7 @@ function wantedTemplate(
 ): Wanted {
   const socket = spawnerOn(view, record.name, machineId);
   if (socket === undefined) return absent("templates are not placed on machines");
+
   const files = pushed(view, record, false, machineId);
   return {
     ...idle,
@@ -261,23 +280,29 @@ function pushed(view: View, stored: UnitRecord, isExclusive: boolean, machine: s
     ...catalog.installedIn(name, "requiredBy").map((unit) => `Requires=${unit}`),
     ...(catalog.get(name)?.parts ?? []).flatMap((part) => [`Requires=${part}`, `After=${part}`]),
   ];
+
   const environment = name.endsWith(".service") ? loginEnvironment(catalog.get(name)?.outsiders ?? []) : [];
   const steps: string[] = [];
   let record = stored;
+
   for (const hooks of hooksOf("scripts")) {
     const extension = hooks.extendUnit?.(view, record, machine);
     if (!extension) continue;
+
     record = extension.record ?? record;
     additions.push(...(extension.additions ?? []));
     environment.push(...(extension.environment ?? []));
     steps.push(...(extension.steps ?? []));
   }
+
   const { text, files } = record;
   const manifest = manifestOf(record);
   const whole = { text: wholeText(text, files), ...(manifest ? { manifest } : {}), additions, environment };
   const unit = { name, isExclusive, delayS, ...whole, steps, setup: catalog.get(name)?.setup };
   const all = { text, dropIn: dropIn(unit), files: pushedFilesOf(record) };
+
   if (delayS === undefined) return all;
+
   // A container with --cgroup-parent=flotilla.slice has to be fenced together with its unit.
   const inClass = (text: string) => text.replaceAll(leaseSlice, namesOf(delayS).slice);
   const moved = all.files.map((file) =>
@@ -292,6 +317,7 @@ function wantedOnTarget(view: View, record: UnitRecord, machine: string): Wanted
   const placement = view.state.placements.get(name);
   const exclusive = isExclusive(view.catalog, name);
   const files = pushed(view, record, exclusive, machine, exclusive ? delayClassOf(view, name) : undefined);
+
   // No placement records this copy. If the unit became exclusive while the machine is unreachable, nothing would wait for it.
   const dropIn = exclusive ? files.dropIn : requiringGate(name, files.dropIn);
   const reason = `prepared for failover from ${placement ? `machine ${placement.machine}` : "a lost machine"}`;

@@ -21,14 +21,17 @@ export function refuseByCapacity(
     const max = view.catalog.get(name)?.flotilla.maxPerMachine;
     const template = templateOf(name);
     if (max === undefined || template === undefined) continue;
+
     const present = view.tally.instances(template, machine.id);
     const more = coming.filter((other) => templateOf(other) === template).length;
-    if (present + more > max)
+    if (present + more > max) {
       refuse(
         "MaxPerMachine=",
         `${name} allows at most ${max} of ${template} per machine, and this machine has ${present}`,
       );
+    }
   }
+
   const needOf = (name: string) => view.catalog.get(name)?.flotilla.needs ?? nothing;
   const needs = coming.map((name) => ({ name, before: nothing, after: needOf(name) }));
   refuseGrowth(view, needs, machine, refuse);
@@ -50,6 +53,7 @@ export function refuseGrowth(
 ): void {
   const reserved = view.tally.reserved(machine.id);
   const { capacity } = machine;
+
   const check = (
     option: string,
     key: keyof Reservation,
@@ -60,13 +64,18 @@ export function refuseGrowth(
     const sum = (when: "before" | "after") => growths.reduce((sum, growth) => sum + growth[when][key], 0);
     const others = reserved[key] - sum("before");
     if (sum("after") <= sum("before")) return;
+
     const who = growths.filter(({ after }) => after[key] > 0).map(({ name }) => name);
     const demand = `${who.join(", ")} ${who.length > 1 ? "need" : "needs"} ${format(sum("after"))}`;
     const system = forSystem > 0 ? `, and ${format(forSystem)} is kept for the system` : "";
-    if (total === undefined) refuse(option, `${demand}, but the machine's capacity is not known yet`);
-    else if (others + sum("after") + forSystem > total)
+
+    if (total === undefined) {
+      refuse(option, `${demand}, but the machine's capacity is not known yet`);
+    } else if (others + sum("after") + forSystem > total) {
       refuse(option, `${demand}, but ${format(others)} of ${format(total)} is already reserved${system}`);
+    }
   };
+
   const reserve = firstAnswer((hooks) => hooks.memoryReserve?.(view.state));
   check("Memory=", "memoryBytes", capacity?.memoryBytes, formatSize, reserve);
   check("CPU=", "cpuMilli", capacity ? capacity.cpus * 1000 : undefined, formatCpu);

@@ -134,9 +134,12 @@ export function createCatalog(): Catalog {
 
   const mountsOf = (unit: Unit): string[] =>
     unit.mountsFor.flatMap(withAncestors).flatMap((path) => [...mountAt.of(path)]);
+
   const known = knownIn(units);
+
   /** Units can only be installed in targets, which exist for nothing else. */
   const isTarget = (name: string) => units.get(name)?.type === "target";
+
   const installedIn: Catalog["installedIn"] = (target, by) =>
     [...installedBy.of(target)]
       .filter((name) => isTarget(target) && units.get(name)?.[by].includes(target))
@@ -144,48 +147,61 @@ export function createCatalog(): Catalog {
 
   const requirementsOf = (unit: Unit): Set<string> =>
     known([...unit.requires, ...mountsOf(unit), ...installedIn(unit.name, "requiredBy")], unit.name);
+
   const requirements = (name: string): Set<string> => {
     const unit = units.get(name);
     return unit ? requirementsOf(unit) : new Set();
   };
+
   const requirers = (name: string): Set<string> => {
     const unit = units.get(name);
     if (!unit) return new Set();
+
     const users = unit.mount ? pathUsers.of(unit.mount.where) : [];
     return known([...requiredBy.of(name), ...users, ...unit.requiredBy.filter(isTarget)], name);
   };
+
   const triggered = (name: string): Set<string> => {
     const unit = units.get(name);
     return unit ? known([...unit.triggers, ...installedIn(name, "wantedBy")], name) : new Set();
   };
+
   const triggersOf = (name: string): string[] => [...triggeredBy.of(name)];
+
   const wanters = (name: string): Set<string> => {
     const unit = units.get(name);
     if (unit?.isTemplate) return new Set();
+
     const targets = unit ? targetsNamedBy(unit).filter(isTarget) : [];
     return new Set([...requirers(name), ...known([...triggersOf(name), ...targets], name)]);
   };
+
   const sidekicks = (name: string): string[] => {
     const goesWith = (unit: Unit | undefined) =>
       unit?.isTemplate === false && [...unit.fleet.machineOf, ...unit.requires].includes(name);
+
     return isTarget(name) ? [] : [...installedBy.of(name)].filter((one) => goesWith(units.get(one))).sort();
   };
 
   const neighbours = (name: string): string[] => {
     const unit = units.get(name);
     if (!unit || unit.isTemplate) return [];
+
     const others = [...unit.fleet.machineOf, ...triggered(name), ...targetsNamedBy(unit).filter(isTarget)];
     const sharers = unit.sharedResources?.flatMap((resource) => [...indexes.sharers.of(resource)]) ?? [];
     const ties = known([...others, ...sharers, ...tiedBy.of(name)], name);
     return [...requirements(name), ...requirers(name), ...ties].filter((other) => !globals.has(other));
   };
+
   const groups = createGroups(neighbours);
 
   const remove = (name: string): void => {
     groups.forget();
     version = {};
+
     const unit = units.get(name);
     if (!unit) return;
+
     units.delete(name);
     for (const set of [globals, withConflicts, namingInstances]) set.delete(name);
     for (const index of Object.values(indexes)) index.forget(unit);
@@ -197,6 +213,7 @@ export function createCatalog(): Catalog {
       remove(unit.name);
       units.set(unit.name, unit);
       if (unit.isTemplate) return;
+
       if (unit.fleet.isGlobal) globals.add(unit.name);
       if (unit.fleet.conflicts.length + unit.fleet.replaces.length > 0) withConflicts.add(unit.name);
       if (namesInstance(unit)) namingInstances.set(unit.name, unit);
@@ -225,12 +242,15 @@ const targetsNamedBy = ({ wantedBy, requiredBy }: Unit): string[] => [...wantedB
 /** Caches groups until a unit changes, because scheduling looks them up repeatedly. */
 function createGroups(neighbours: (name: string) => Iterable<string>) {
   const groups = new Map<string, readonly string[]>();
+
   const find = (name: string): readonly string[] => {
     const group = closureOf(name, neighbours);
+
     // The relation is symmetric, so all of these units have the same group.
     for (const member of group) groups.set(member, group);
     return group;
   };
+
   return {
     of: (name: string) => groups.get(name) ?? find(name),
     forget: () => groups.clear(),
@@ -264,6 +284,7 @@ export function groupFilter(test: (unit: Unit, catalog: Catalog) => boolean) {
         const unit = catalog.get(member);
         return unit !== undefined && test(unit, catalog);
       });
+
     results.set(group, found);
     return found;
   };

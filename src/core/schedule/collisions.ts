@@ -30,11 +30,13 @@ interface Assumptions {
 export function collisionsOf(view: View, name: string, assumed: Assumptions = {}): MachineCollision[] {
   const { catalog, state } = view;
   if (!catalog.get(name)?.claims.length) return [];
+
   const isOn = (unit: string, machine: Enrolment): boolean => {
     if (!catalog.globals.has(unit)) return view.homeOf(unit) === machine.id;
     const desired = assumed.desired?.get(unit) ?? state.units.get(unit)?.desired ?? "inactive";
     return desired !== "inactive" && refuseGlobal(view, unit, machine) === undefined;
   };
+
   return (assumed.machines ?? [...state.machines.values()])
     .filter((machine) => isOn(name, machine))
     .flatMap((machine) =>
@@ -71,20 +73,27 @@ function isCertain(
 ): boolean {
   const isLaunched = (unit: string): boolean =>
     (desired?.get(unit) ?? state.units.get(unit)?.desired) === "launched";
+
   const keepsRunning = (unit: string): boolean =>
     !catalog.get(unit)?.runsOnce && closureOf(unit, catalog.requirers).some(isLaunched);
+
   return collision.isReserved || [name, collision.unit].every(keepsRunning);
 }
 
 /** Units that may take turns share a machine if both are jobs, or if the arriving one may run on no other. */
 function isTolerated(view: View, name: string, machine: string, collision: Collision): boolean {
   if (isCertain(view, name, collision)) return false;
+
   const { catalog, state } = view;
+
   const isJob = (unit: string): boolean =>
     catalog.get(unit)?.runsOnce === true || [...catalog.wanters(unit)].some((one) => one.endsWith(".timer"));
+
   const rules = catalog.group(name).flatMap((unit) => catalog.get(unit)?.fleet ?? []);
+
   const isAlternative = (other: MachineRecord): boolean =>
     other.id !== machine && rules.every((rule) => admits(other, rule));
+
   return [name, collision.unit].every(isJob) || ![...state.machines.values()].some(isAlternative);
 }
 
@@ -94,16 +103,19 @@ const claimsOn = (view: View, unit: string, machine: string): readonly Claim[] =
 /** The units among `others` that would use something on this machine that `name` claims. */
 function collisionsWith(view: View, name: string, machine: string, others: Iterable<string>): Collision[] {
   const own = claimsOn(view, name, machine);
+
   const firstCollision = (unit: string): Collision | undefined => {
     let found: Collision | undefined;
-    for (const taken of claimsOn(view, unit, machine))
+    for (const taken of claimsOn(view, unit, machine)) {
       for (const claim of own) {
         if (!overlap(claim, taken)) continue;
+
         const common = commonPort(claim, taken);
         if (common && anyFeature((hooks) => hooks.canSharePort?.(view, name, unit, common))) continue;
+
         const port = common && formatPort(common);
         const isReserved = claim.option === "Port=" && taken.option === "Port=";
-        if (!found || (isReserved && !found.isReserved))
+        if (!found || (isReserved && !found.isReserved)) {
           found = {
             unit,
             option: claim.option,
@@ -111,9 +123,13 @@ function collisionsWith(view: View, name: string, machine: string, others: Itera
             port,
             isReserved,
           };
+        }
       }
+    }
+
     return found;
   };
+
   return [...others]
     .flatMap((unit) => firstCollision(unit) ?? [])
     .filter(({ unit }) => !belongTogether(view, name, unit));
@@ -132,6 +148,7 @@ function belongTogether({ catalog }: View, one: string, other: string): boolean 
     catalog.requirements(unit).has(needed) ||
     catalog.triggered(unit).has(needed) ||
     catalog.get(unit)?.fleet.machineOf.includes(needed) === true;
+
   return catalog.group(one).includes(other) || needs(one, other) || needs(other, one);
 }
 
@@ -145,18 +162,23 @@ export function takenClaims(
   const { catalog, state } = view;
   const claims = catalog.get(name)?.claims ?? [];
   if (claims.length === 0 || view.homeOf(name) === machine) return [];
+
   const isReturning = isBoundTo(view, name, machine);
   const isMoving = (unit: string): boolean => state.moves.get(unit) === machine;
+
   // A unit without a machine does not wait for a move that may still be abandoned.
   const isArriving = (unit: string): boolean =>
     isMoving(unit) || (state.placements.has(name) && view.preparing.get(unit) === machine);
+
   const isAwaited = (unit: string): boolean =>
     isBoundTo(view, unit, machine) && (isWanted(view, unit) || assignedMachine(view, unit) !== undefined);
+
   // Two units that both have precedence must not wait for each other.
   const hasPrecedence = isReturning || isMoving(name);
   const claimants = (hasPrecedence ? [] : claims)
     .flatMap(catalog.claimants)
     .filter((unit) => unit !== name && (isArriving(unit) || isAwaited(unit)));
+
   const others = new Set([...view.placedOn(machine), ...catalog.globals, ...claimants]);
   return collisionsWith(view, name, machine, others)
     .filter(({ unit }) => !catalog.globals.has(unit) || isLoaded(unit))
@@ -168,12 +190,14 @@ export function takenClaims(
 function isBoundTo(view: View, unit: string, machine: string): boolean {
   const { catalog, state } = view;
   if (state.stays.get(unit)?.at(-1)?.machine !== machine) return false;
+
   const isBinding = (member: string): boolean =>
     [
       assignedMachine(view, member),
       catalog.get(member)?.fleet.machineId,
       firstAnswer((hooks) => hooks.dataMachine?.(view, member)),
     ].includes(machine);
+
   return (
     catalog.group(unit).some(isBinding) || localData(view, [unit]).some((data) => data.machine === machine)
   );
@@ -183,7 +207,9 @@ function isBoundTo(view: View, unit: string, machine: string): boolean {
 function haveShared({ state, catalog }: View, name: string, other: string, machine: string): boolean {
   const last = state.stays.get(name)?.at(-1);
   const endOf = ({ left }: HistoryEntry): number => left?.at ?? Number.POSITIVE_INFINITY;
+
   const overlaps = (entry: HistoryEntry): boolean =>
     last !== undefined && entry.machine === machine && entry.since < endOf(last) && last.since < endOf(entry);
+
   return catalog.globals.has(other) || (state.stays.get(other) ?? []).some(overlaps);
 }

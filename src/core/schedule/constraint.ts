@@ -18,43 +18,59 @@ import { spawnedBy } from "./wanted.ts";
 /** All reasons that keep `group` off `machine`; empty if it may run there. */
 export function refusals(view: View, group: readonly string[], machine: MachineRecord): Refusal[] {
   if (machine.isWitness) return [witnessRefusal(machine)];
+
   const features = hooksOf("decisions");
   const found: Refusal[] = [];
+
   const refuse = (constraint: string, message: string) =>
     found.push({ machine: machine.id, constraint, message });
 
-  if (machine.isRemoving) refuse("status", "the machine is being removed");
-  else if (machine.status !== "up")
+  if (machine.isRemoving) {
+    refuse("status", "the machine is being removed");
+  } else if (machine.status !== "up") {
     // The recorded reason is that of the first failure, which may have been repaired since.
     refuse(
       "status",
       `the machine is ${machine.status}${machine.status === "draining" ? " (shutting down)" : ""}`,
     );
+  }
+
   const isReturning = () =>
     group.every((name) => view.state.moves.get(name) === machine.id) || mayReturnTo(view, group, machine.id);
-  if (isEmptied(view.state, machine) && !isReturning())
+
+  if (isEmptied(view.state, machine) && !isReturning()) {
     refuse("drain", machine.isDrained ? "the machine is drained" : "the machine is about to reboot");
+  }
+
   const wholeGroup = view.catalog.group(group[0] ?? "");
   const replacer = replacerOf(view, wholeGroup, machine.id);
   if (replacer) refuse("Replaces=", `${replacer} replaces ${group.join(", ")} on this machine`);
+
   const isLoaded = (global: string) => isGlobalLoadedOn(view, global, machine);
   for (const name of group) {
     const unit = view.catalog.get(name);
     if (!unit) continue;
+
     refuseExclusive(view, unit, machine, refuse);
     for (const hooks of features) hooks.checkAssignment?.(view, name, machine.id, refuse);
-    for (const { option, claim, unit: holder } of takenClaims(view, name, machine.id, isLoaded))
+
+    for (const { option, claim, unit: holder } of takenClaims(view, name, machine.id, isLoaded)) {
       refuse(option, `${name} needs ${claim}, which ${holder} uses`);
+    }
+
     for (const hooks of features) hooks.checkUnit?.(view, name, machine.id, refuse);
     refuseByFleet(view, unit, machine, group, refuse);
     refuseByGlobals(view, unit, machine, refuse);
+
     const resources = resourcesOf(view.catalog, name);
     const isForeign = (unit: string, on: string) => on !== machine.id || !wholeGroup.includes(unit);
     const rival = placementUsing(view.state, name, resources, (other) =>
       isForeign(other.unit, other.machine),
     );
+
     if (rival) refuse("What=", `${name} mounts a device that ${rival.unit} holds`);
   }
+
   for (const hooks of features) hooks.checkGroup?.(view, group, machine.id, refuse);
   refuseByCapacity(view, group, machine, refuse);
   return found;
@@ -67,23 +83,29 @@ function refuseExclusive(view: View, unit: Unit, machine: MachineRecord, refuse:
   const unfencedOn = unfencedElsewhere(view.state, name, machine.id);
   if (machine.isExclusiveCapable && !unfenceable && !unfencedOn) return;
   if (!isExclusive(view.catalog, name)) return;
-  if (!machine.isExclusiveCapable)
+
+  if (!machine.isExclusiveCapable) {
     refuse(
       "Exclusive=",
       `${name} is exclusive, but the machine lacks bash, flock or cgroup.kill, which fencing requires`,
     );
+  }
+
   if (unfenceable) refuse("Exclusive=", `${name} is exclusive, but ${unfenceable}`);
-  if (unfencedOn)
+  if (unfencedOn) {
     refuse(
       "takeover",
       `${name} may still be running on machine ${unfencedOn}, where it started before it became exclusive`,
     );
+  }
 }
 
 /** Why the unit cannot be fenced, if so. */
 function whyUnfenceable(view: View, { type, name }: Unit): string | undefined {
-  if (type === "swap")
+  if (type === "swap") {
     return "swap space cannot be fenced: set Exclusive=no in [X-Flotilla], or remove its dependency on an exclusive unit";
+  }
+
   const template = spawnedBy(view, name);
   if (template === undefined) return undefined;
   return `the per-connection instances of ${template} cannot be fenced: set Accept=no`;

@@ -26,28 +26,34 @@ export function* draftOf({ state, catalog, placedOn, ...view }: View): InPieces<
   const inOrder = placed
     .flatMap((name) => state.units.get(name) ?? [])
     .map((unit) => [unit.name, unit] as const);
+
   const copy = copyOf({ ...state, units: new Map([...inOrder, ...state.units]) });
   const own = createCatalog();
   const units = [...copy.state.units.keys()].flatMap((name) => catalog.get(name) ?? []);
   const next = { standby: [...view.standby], preparing: [...view.preparing], arriving: [...view.arriving] };
+
   for (const unit of units) {
     own.set(unit);
     yield;
   }
+
   const never = (name: string): never => {
     throw new Error(`${name} is not in the catalog`);
   };
+
   const draft = createView(copy.state, never, own);
   for (const [unit, ports] of view.listening) draft.listening.set(unit, ports);
   for (const [unit, machines] of view.obstructed) draft.obstructed.set(unit, machines);
   for (const [unit, bytes] of view.memory.units) draft.memory.units.set(unit, bytes);
   for (const [machine, bytes] of view.memory.systems) draft.memory.systems.set(machine, bytes);
+
   const begin = (): void => {
     for (const key of ["standby", "preparing", "arriving"] as const) {
       draft[key].clear();
       for (const [unit, machine] of next[key]) draft[key].set(unit, machine);
     }
   };
+
   begin();
   const changed = new Set<string>();
   return {
@@ -73,6 +79,7 @@ function copyOf(state: ClusterState): { readonly state: ClusterState; undo(): vo
   const maps = Object.entries(state).flatMap(([key, value]) =>
     value instanceof Map ? [[key, new DraftMap(value)] as const] : [],
   );
+
   return {
     state: { ...state, events: [], ...Object.fromEntries(maps) },
     undo: () => {
@@ -97,9 +104,11 @@ class DraftMap<Key, Value> extends Map<Key, Value> {
     return super.delete(key);
   }
   undo(): void {
-    for (const [key, value] of this.#before)
+    for (const [key, value] of this.#before) {
       if (value === undefined) super.delete(key);
       else super.set(key, value);
+    }
+
     this.#before.clear();
   }
   #note(key: Key): void {

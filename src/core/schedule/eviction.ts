@@ -19,10 +19,12 @@ export function reasonToLeave(view: View, name: string, machine: MachineRecord):
   const group = view.catalog.group(name);
   const evicted = firstAnswer((hooks) => hooks.whyEvicted?.(view, name, machine.id));
   if (evicted !== undefined) return evicted;
+
   for (const member of constrainedInGroup(view.catalog, name)) {
     const why = whyUnfit(view, member, group, machine);
     if (why !== undefined && evicts(view, member, name, machine)) return why;
   }
+
   return undefined;
 }
 
@@ -44,12 +46,15 @@ function whyUnfit(
 ): string | undefined {
   const unit = view.catalog.get(name);
   if (!unit) return undefined;
+
   const { machineId, metadata } = unit.fleet;
   const unmatched = unmatchedMetadata(metadata, machine.metadata);
   if (unmatched !== undefined) return `the machine lacks ${unmatched}, which ${name} requires`;
   if (machineId !== undefined && machineId !== machine.id) return `${name} requires machine ${machineId}`;
+
   const violated = firstAnswer((hooks) => hooks.lastingConstraint?.whyViolated(view, name, machine.id));
   if (violated !== undefined) return violated;
+
   const rival = earlierRival(view, name, group, machine.id);
   return rival === undefined ? whySurplus(view, unit, machine.id) : `${name} conflicts with ${rival}`;
 }
@@ -59,11 +64,13 @@ function whySurplus(view: View, { name, hash, flotilla }: Unit, machine: string)
   const { units, placements } = view.state;
   const [max, record, template] = [flotilla.maxPerMachine, units.get(name), templateOf(name)];
   if (max === undefined || (record?.hash === hash && !isUnverified(view, name))) return undefined;
+
   const generation = placements.get(name)?.generation ?? Number.POSITIVE_INFINITY;
   const earlier = [...view.placedOn(machine)].filter(
     (other) =>
       templateOf(other) === template && (placements.get(other)?.generation ?? generation) < generation,
   );
+
   return earlier.length < max ? undefined : `${name} allows at most ${max} of ${template} per machine`;
 }
 
@@ -75,10 +82,13 @@ function whySurplus(view: View, { name, hash, flotilla }: Unit, machine: string)
 function evicts(view: View, unfit: string, name: string, machine: MachineRecord): boolean {
   const isToBePlaced = (unit: string) => isWanted(view, unit) && missingPeer(view, unit) === undefined;
   if (!isToBePlaced(unfit)) return false;
+
   const isHere = view.state.placements.get(unfit)?.machine === machine.id;
   if (isHere && needsOf(view, name).includes(unfit)) return true;
+
   const takes = (units: readonly string[]) => (other: MachineRecord) =>
     other.id !== machine.id && refusals(view, units, other).length === 0;
+
   // The unit alone is checked first, which is cheaper: there may be a hundred units, and as many machines.
   const able = [...view.state.machines.values()].filter(takes([unfit]));
   return able.length > 0 && able.some(takes(view.catalog.group(name).filter(isToBePlaced)));
@@ -92,6 +102,7 @@ function earlierRival(
 ): string | undefined {
   const unit = view.catalog.get(name);
   if (!unit) return undefined;
+
   // A unit without a placement counts as later than all placed units.
   const generation = view.state.placements.get(name)?.generation ?? Number.POSITIVE_INFINITY;
   return [...possibleRivals(view, unit, machine)].find(

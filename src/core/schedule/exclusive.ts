@@ -18,9 +18,11 @@ import type { View } from "./view.ts";
 export function isExclusive(catalog: Catalog, name: string): boolean {
   const stated = statedFor(catalog, name);
   if (stated !== undefined) return stated;
+
   // A unit with Exclusive=no does not make its requirements exclusive.
   const requirers = (unit: string) =>
     [...catalog.requirers(unit)].filter((other) => statedFor(catalog, other) !== false);
+
   return closureOf(name, requirers).some(
     (unit) =>
       statedFor(catalog, unit) === true ||
@@ -80,8 +82,10 @@ export function localData({ state, catalog }: View, units: readonly string[]): L
 export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
   const unit = catalog.get(name);
   if (!unit) return [];
+
   const stated = firstAnswer((hooks) => hooks.resourcesOf?.(unit));
   if (stated) return stated;
+
   const what = unit.mount?.what ?? unit.swapOn;
   return what !== undefined && !unit.fleet.isGlobal && isDevice(what) ? [`device ${what}`] : [];
 }
@@ -94,10 +98,12 @@ export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
 export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: Placement): boolean {
   const { catalog } = view;
   const definition = catalog.get(unit);
+
   // A running process cannot change its slice.
   if (exclusive && definition && anyFeature((hooks) => hooks.hasOwnFencing?.(definition))) return false;
   if (exclusive && delayS !== delayClassOf(view, unit)) return false;
   if (catalog.globals.has(unit) || (!exclusive && isExclusive(catalog, unit))) return false;
+
   const wanted = resourcesOf(catalog, unit);
   return wanted.length === resources.length && wanted.every((resource) => resources.includes(resource));
 }
@@ -113,12 +119,14 @@ export function delayClassOf(view: View, name: string): DelayClass {
     const delays = group.flatMap((unit) => ownDelayS(view, unit) ?? []);
     delayClasses.set(group, { lease, delayS: delays.length === 0 ? undefined : Math.max(...delays) });
   }
+
   return delayClasses.get(group)?.delayS;
 }
 
 function ownDelayS({ catalog, state }: View, name: string): number | undefined {
   const [unit, record] = [catalog.get(name), state.units.get(name)];
   if (isEndless(state.lease.failoverDelayMs)) return unit?.flotilla.failoverDelayS;
+
   return (
     unit?.flotilla.failoverDelayS ??
     (unit && record && firstAnswer((hooks) => hooks.defaultDelayS?.(unit, record)))

@@ -29,12 +29,16 @@ export function refuseByFleet(
   refuse: Refuse,
 ): void {
   const { machineId, metadata } = unit.fleet;
-  if (machineId !== undefined && machineId !== machine.id)
+  if (machineId !== undefined && machineId !== machine.id) {
     refuse("MachineID=", `${unit.name} requires machine ${machineId}`);
+  }
+
   const unmatched = unmatchedMetadata(metadata, machine.metadata);
   if (unmatched) refuse("MachineMetadata=", `${unit.name} requires ${unmatched}`);
-  for (const rival of rivalsOn(view, unit, machine, group))
+
+  for (const rival of rivalsOn(view, unit, machine, group)) {
     refuse("Conflicts=", `${unit.name} conflicts with ${rival}`);
+  }
 }
 
 /** The units that conflict with this one, among the machine's placed and global units and the group that is being placed. */
@@ -46,6 +50,7 @@ function rivalsOn(
 ): ReadonlySet<string> {
   const { globals, withConflicts } = view.catalog;
   if (unit.fleet.conflicts.length + withConflicts.size === 0) return new Set();
+
   const isRival = (other: string) => other !== unit.name && conflicts(view, unit, other);
   const coming = unit.fleet.conflicts.length > 0 ? group : group.filter((other) => withConflicts.has(other));
   return new Set([
@@ -65,10 +70,13 @@ export function possibleRivals({ catalog, placedOn }: View, unit: Unit, machine:
 /** The global units that a unit needs have to be loaded on the machine. */
 export function refuseByGlobals(view: View, unit: Unit, machine: MachineRecord, refuse: Refuse): void {
   if (view.catalog.globals.size === 0) return;
+
   const needed = [...closureOf(unit.name, view.catalog.requirements), ...unit.fleet.machineOf];
-  for (const name of new Set(needed))
-    if (name !== unit.name && view.catalog.globals.has(name) && !isGlobalLoadedOn(view, name, machine))
+  for (const name of new Set(needed)) {
+    if (name !== unit.name && view.catalog.globals.has(name) && !isGlobalLoadedOn(view, name, machine)) {
       refuse("Requires=", `${unit.name} requires global unit ${name}, which is not loaded on this machine`);
+    }
+  }
 }
 
 /** Describes the first unmet metadata requirement. As in fleet, one value of each key must match. */
@@ -80,11 +88,13 @@ export function unmatchedMetadata(
     const values = wanted.filter((pair) => pair.key === key).map((pair) => pair.value);
     if (!values.includes(given[key] ?? "")) return values.map((value) => `${key}=${value}`).join(" or ");
   }
+
   return undefined;
 }
 
 export function isGlobalLoadedOn(view: View, name: string, machine: Enrolment): boolean {
   if ((view.state.units.get(name)?.desired ?? "inactive") === "inactive") return false;
+
   // It was placed before it became global, and that placement must be released first.
   if (view.state.placements.has(name)) return false;
   return view.catalog.get(name) !== undefined && refuseGlobal(view, name, machine) === undefined;
@@ -98,12 +108,16 @@ export function refuseGlobal(view: View, name: string, machine: Enrolment): Refu
   const unit = view.catalog.get(name);
   if (!unit) return undefined;
   if (machine.isWitness) return witnessRefusal(machine);
+
   const refusal = (constraint: string, message: string) => ({ machine: machine.id, constraint, message });
   const unmatched = unmatchedMetadata(unit.fleet.metadata, machine.metadata);
   if (unmatched) return refusal("MachineMetadata=", `${name} requires ${unmatched}`);
+
   const isRival = (other: string) => conflicts(view, unit, other);
+
   const isEarlierRival = (other: string) =>
     other < name && isRival(other) && isGlobalLoadedOn(view, other, machine);
+
   const rival =
     [...possibleRivals(view, unit, machine.id)].find(isRival) ??
     [...view.catalog.globals].find(isEarlierRival);
@@ -116,13 +130,16 @@ export function refuseGlobal(view: View, name: string, machine: Enrolment): Refu
  */
 export function replacerOf(view: View, group: readonly string[], machine: string): string | undefined {
   const patternsOf = (name: string) => view.catalog.get(name)?.fleet.replaces ?? [];
+
   const replaces = (one: string, other: string) =>
     patternsOf(one).some((pattern) => matchGlob(pattern, other));
+
   const isReplacedBy = (by: string, name: string) =>
     replaces(by, name) ||
     closureOf(by, (one) =>
       patternsOf(one).length === 0 ? [] : [...view.state.units.keys()].filter((unit) => replaces(one, unit)),
     ).includes(name);
+
   const here = view.placedOn(machine);
   return [...view.catalog.withConflicts].find(
     (other) =>
@@ -137,6 +154,7 @@ export function replacerOf(view: View, group: readonly string[], machine: string
 export function conflicts(view: Pick<View, "catalog">, unit: Unit, other: string): boolean {
   const matchesAny = (patterns: readonly string[], name: string) =>
     patterns.some((pattern) => matchGlob(pattern, name));
+
   return (
     matchesAny(unit.fleet.conflicts, other) ||
     matchesAny(view.catalog.get(other)?.fleet.conflicts ?? [], unit.name)

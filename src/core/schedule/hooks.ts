@@ -124,6 +124,7 @@ export function firstAnswer<Answer>(ask: (hooks: DecisionHooks) => Answer | unde
     const answer = ask(hooks);
     if (answer !== undefined) return answer;
   }
+
   return undefined;
 }
 

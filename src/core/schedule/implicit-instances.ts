@@ -92,6 +92,7 @@ const indexes = new WeakMap<object, Index>();
 function createIndex(catalog: Catalog): Index {
   const byName = new Map<string, ImplicitInstance>();
   const bySource = new Map<string, string[]>();
+
   const add = (source: string, name: string): void => {
     const names = bySource.get(source) ?? [];
     names.push(name);

@@ -31,41 +31,52 @@ export function planMove(view: View, name: string, to: string | undefined, away:
   const group = view.catalog.group(name);
   const current = placementsByMachine(view, group);
   const wanted = group.filter((unit) => isWanted(view, unit));
+
   const moveTo = (target: string, units = wanted): Move => ({
     to: target,
     from: current.filter(({ machine }) => machine !== target),
     units: units.filter((unit) => view.state.placements.get(unit)?.machine !== target),
   });
+
   const isHome = ({ id }: MachineRecord) => current.some(({ machine }) => machine === id);
   const given = to === undefined ? undefined : view.state.machines.get(to);
   if (to !== undefined && !given) throw new FlotillaError("machine-not-found", `no such machine: ${to}`);
   if (given && current.every(({ machine }) => machine === to)) return moveTo(given.id);
+
   for (const { machine } of current) if (machine !== to) checkReached(view, machine, away);
   const [reservation] = group.flatMap((unit) => whyReserved(view, unit) ?? []);
-  if (reservation !== undefined)
+  if (reservation !== undefined) {
     throw new FlotillaError("move-refused", `cannot move ${name}: ${reservation}`);
+  }
 
   const candidates = given ? [given] : rank(view, group).inOrder.filter((machine) => !isHome(machine));
   const all: Refusal[] = [];
   const placed = wanted.filter((unit) => view.state.placements.has(unit));
+
   // A unit that is not placed yet, and fits nowhere, does not keep the others from moving.
-  for (const units of placed.length < wanted.length ? [wanted, placed] : [wanted])
+  for (const units of placed.length < wanted.length ? [wanted, placed] : [wanted]) {
     for (const machine of candidates) {
       const move = moveTo(machine.id, units);
       const found = against(view, move.units, machine, away);
       if (found.length === 0) return move;
+
       if (units === wanted) all.push(...found);
     }
+  }
+
   const nameOf = (id: string | null) => {
     const machine = view.state.machines.get(id ?? "");
     return machine ? callByAddress(machine) : id;
   };
+
   const lines = all
     .sort(byMachine)
     .map(({ machine, constraint, message }) => `${nameOf(machine)}: ${constraint}: ${message}`);
+
   const why = lines.length > 0 ? lines.join("\n  ") : "there is no other machine";
   const unit = view.catalog.get(name);
   const hint = unit && firstAnswer((hooks) => hooks.moveHint?.(unit));
+
   throw new FlotillaError("move-refused", `cannot move ${name}\n  ${why}`, {
     hint: hint ?? "run flotillactl list-machines to see the machines with their metadata",
   });
@@ -78,30 +89,37 @@ function against(view: View, units: readonly string[], machine: MachineRecord, a
   const found = refusals(view, units, machine);
   const reason = away(machine);
   if (found.length > 0 || reason === undefined) return found;
+
   return [{ machine: machine.id, constraint: "status", message: reason }];
 }
 
 function checkMovable({ catalog, state }: View, name: string): void {
   const refuse = (code: string, message: string, hint: string) =>
     new FlotillaError(code, message, { at: name, hint });
-  if (!state.units.has(name))
+
+  if (!state.units.has(name)) {
     throw refuse(
       "unit-not-found",
       `unit ${name} does not exist`,
       "list the units with flotillactl list-unit-files",
     );
-  if (catalog.globals.has(name))
+  }
+
+  if (catalog.globals.has(name)) {
     throw refuse(
       "unit-global",
       `${name} is a global unit and cannot be moved`,
       "move the units that use it, or select its machines with MachineMetadata=",
     );
-  if (!state.placements.has(name))
+  }
+
+  if (!state.placements.has(name)) {
     throw refuse(
       "unit-not-placed",
       `${name} is not placed on any machine`,
       "place it with flotillactl start or flotillactl load",
     );
+  }
 }
 
 /** The group's placements, by machine. */
@@ -110,10 +128,12 @@ export function placementsByMachine({ state }: View, group: readonly string[]): 
   for (const unit of group) {
     const placement = state.placements.get(unit);
     if (!placement) continue;
+
     const { machine, bootId, generation } = placement;
     const units = [...(byMachine.get(machine)?.units ?? []), { unit, generation }];
     byMachine.set(machine, { machine, bootId, units });
   }
+
   return [...byMachine.values()];
 }
 
@@ -122,6 +142,7 @@ function checkReached({ state }: View, home: string, away: Away): void {
   const machine = state.machines.get(home);
   const reason = machine ? away(machine) : "the machine no longer exists";
   if (reason === undefined) return;
+
   const where = machine ? callByAddress(machine) : home;
   throw new FlotillaError("machine-away", `cannot stop units on ${where} now: ${reason}`, {
     hint: "the machine's units fail over automatically as soon as that is safe",

@@ -32,10 +32,12 @@ type PlacementRule = (view: View, group: readonly string[], machine: string) => 
  */
 export function schedule(view: View, name: string, rule: PlacementRule = () => []): Choice {
   const group = view.catalog.group(name);
+
   // A name may be wanted although no unit of the cluster has it any more.
   const isUnplaced = (unit: string) => view.state.units.has(unit) && !view.state.placements.has(unit);
   const unplaced = group.filter((unit) => isUnplaced(unit) && isWanted(view, unit));
   if (unplaced.length === 0 || view.catalog.globals.has(name)) return { kind: "nothing" };
+
   // A unit without its MachineOf= peer does not keep the rest of its group waiting.
   const missing = unplaced.filter((unit) => missingPeer(view, unit) === undefined);
   if (missing.length === 0) return { kind: "refused", refusals: refusalsOfPeers(view, unplaced) };
@@ -44,16 +46,22 @@ export function schedule(view: View, name: string, rule: PlacementRule = () => [
     ? refusalsOfRestore(view.state)
     : [];
   if (waiting.length > 0) return { kind: "refused", refusals: waiting };
+
   const machines = candidates(view, group);
   if ("refusals" in machines) return { kind: "refused", refusals: machines.refusals };
+
   const found: Refusal[] = [];
-  for (const going of [missing, ...previouslyPlaced(view, missing)])
+  for (const going of [missing, ...previouslyPlaced(view, missing)]) {
     for (const machine of machines.inOrder) {
       const against = [...refusals(view, going, machine), ...rule(view, group, machine.id)];
-      if (against.length === 0)
+      if (against.length === 0) {
         return { kind: "place", decision: decide(view, going, machine, machines.basis) };
+      }
+
       if (going === missing) found.push(...against);
     }
+  }
+
   const none = { machine: null, constraint: "machines", message: "no machine is enrolled" };
   return { kind: "refused", refusals: found.length > 0 ? found.sort(byMachine) : [none] };
 }
@@ -82,20 +90,25 @@ function candidates(view: View, group: readonly string[]): Candidates {
   const homes = new Set(placed.map(({ machine }) => machine));
   const [first] = placed;
   if (!first) return freeCandidates(view, group);
+
   if (homes.size > 1) {
     const where = placed.map(({ unit, machine }) => `${unit} on machine ${machine}`).join(", ");
     const message = `the group is split across machines: ${where}`;
     return { refusals: [{ machine: null, constraint: "group", message }] };
   }
+
   const home = view.state.machines.get(first.machine);
+
   const isLeaving = ({ unit }: Placement, from: MachineRecord) =>
     !isWanted(view, unit) ||
     view.state.moves.has(unit) ||
     (missingPeer(view, unit) ?? reasonToLeave(view, unit, from)) !== undefined;
+
   if (!home || home.bootId !== first.bootId || placed.some((one) => isLeaving(one, home))) {
     const message = `${first.unit} has not left machine ${first.machine} yet`;
     return { refusals: [{ machine: first.machine, constraint: "takeover", message }] };
   }
+
   return { inOrder: [home], basis: { kind: "peer", unit: first.unit } };
 }
 
@@ -104,6 +117,7 @@ function freeCandidates(view: View, group: readonly string[]): Candidates {
   const targets = new Set(group.flatMap((unit) => nextMachineOf(view, unit) ?? []));
   const { inOrder, basis } = rank(view, group);
   if (targets.size === 0) return { inOrder, basis };
+
   const isTarget = ({ id }: MachineRecord) => targets.has(id);
   return {
     inOrder: [...inOrder.filter(isTarget), ...inOrder.filter((machine) => !isTarget(machine))],
@@ -114,6 +128,7 @@ function freeCandidates(view: View, group: readonly string[]): Candidates {
 function describeBasis(basis: PlacementBasis): string {
   if (basis.kind === "peer") return `with ${basis.unit}`;
   if (basis.kind === "metadata") return `spread by ${basis.keys.join(", ")}`;
+
   return {
     move: "planned move",
     failover: "prepared for failover",
@@ -158,6 +173,7 @@ export const placementRefusals: PlacementRule = (view, group, machine) =>
 export function choosePlacement(view: View, unit: string): Choice {
   const choice = schedule(view, unit, placementRefusals);
   if (choice.kind !== "place") return choice;
+
   const names = choice.decision.units.map(({ unit }) => unit);
   const delay = firstAnswer((hooks) => hooks.delayPlacement?.(view, names));
   return delay ? { kind: "refused", refusals: [delay] } : choice;
@@ -173,15 +189,19 @@ export function updateStandby(view: View, machine: MachineRecord): string[] {
     if (machine.status === "lost") return [];
     return placed.filter((unit) => view.standby.delete(unit));
   }
+
   const changed: string[] = [];
   for (const name of placed) {
     const group = view.catalog.group(name).filter((unit) => isWanted(view, unit));
     if (group.length === 0 || group.some((unit) => view.standby.has(unit))) continue;
+
     const target = failoverTargetOf(view, group, machine);
     if (!target) continue;
+
     for (const unit of group) view.standby.set(unit, target.id);
     changed.push(...group);
   }
+
   return changed;
 }
 
@@ -212,6 +232,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
   const [scores, contested] = [scoresOf(view, units), machinesOfRivals(view, units)];
   const obstructed = obstructedMachines(view, units);
   const crowded = firstAnswer((hooks) => hooks.crowdedMachines?.(view, units));
+
   const ranked = [...view.state.machines.values()].map((machine) => ({
     machine,
     failures: failuresOn(view, units, machine.id),
@@ -225,6 +246,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
     // How many units are there, or will be if a suspect machine is lost.
     load: view.placedOn(machine.id).size + (standby.get(machine.id) ?? 0),
   }));
+
   ranked.sort(
     (a, b) =>
       a.failures - b.failures ||
@@ -238,9 +260,11 @@ export function rank(view: View, units: readonly string[]): Ranking {
       a.load - b.load ||
       (a.machine.id < b.machine.id ? -1 : 1),
   );
+
   const { keys } = spread;
   const inOrder = ranked.map(({ machine }) => machine);
   if (keys.length > 0) return { inOrder, basis: { kind: "metadata", keys } };
+
   const [first = { siblings: 0, load: 0 }] = ranked;
   const isSpread = ranked.some(({ siblings, load }) => siblings > first.siblings && load < first.load);
   return { inOrder, basis: { kind: isSpread ? "instances" : "load" } };
@@ -250,6 +274,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
 function obstructedMachines(view: View, units: readonly string[]): ReadonlySet<string> {
   const machines = new Set(units.flatMap((unit) => [...(view.obstructed.get(unit) ?? [])]));
   if (machines.size === 0) return machines;
+
   const withData = units.map((unit) => firstAnswer((hooks) => hooks.dataMachine?.(view, unit)));
   for (const id of [...homesOf(view, units), ...withData]) if (id !== undefined) machines.delete(id);
   return machines;
@@ -267,8 +292,10 @@ export function machinesOfRivals(view: View, units: readonly string[]): Readonly
   const rivals = units
     .flatMap((unit) => catalog.get(unit)?.claims.flatMap(catalog.claimants) ?? [])
     .filter((unit) => !units.includes(unit));
+
   const hasData = (unit: string): boolean =>
     firstAnswer((hooks) => hooks.dataMachine?.(view, unit)) !== undefined;
+
   const groups = [...new Set(rivals.map(catalog.group))].filter((group) => group.some(hasData));
   return new Set(
     groups.flatMap((group) => [...scoresOf(view, group)].flatMap(([id, score]) => (score > 0 ? id : []))),
@@ -287,9 +314,11 @@ function siblings(view: View, units: readonly string[]): (machine: string) => nu
   const instances = units.filter((unit) => spreadsByDefault(view, unit) && templateOf(unit) !== undefined);
   const templates = [...new Set(instances.flatMap((unit) => templateOf(unit) ?? []))];
   if (templates.length === 0) return () => 0;
+
   const targets = [...view.standby].flatMap(([unit, target]) =>
     templates.includes(templateOf(unit) ?? "") && !instances.includes(unit) ? target : [],
   );
+
   return (machine) =>
     templates.reduce((sum, template) => sum + view.tally.instances(template, machine), 0) +
     targets.filter((target) => target === machine).length -
@@ -299,6 +328,7 @@ function siblings(view: View, units: readonly string[]): (machine: string) => nu
 /** A unit that failed on a machine may do so again. */
 function failuresOn({ state }: View, units: readonly string[], machine: string): number {
   if (state.failures.size === 0) return 0;
+
   return units.reduce(
     (sum, unit) =>
       sum + (state.failures.get(unit) ?? []).filter((failure) => failure.machine === machine).length,
@@ -309,10 +339,13 @@ function failuresOn({ state }: View, units: readonly string[], machine: string):
 /** A unit returns to its last machine with Sticky=, during a maintenance, and after a change of its failover delay. */
 function homesOf(view: View, units: readonly string[]): ReadonlySet<string | undefined> {
   const { state, catalog } = view;
+
   const hasNewDelay = (unit: string) =>
     state.stays.get(unit)?.at(-1)?.delayS !== delayClassOf(view, unit) && isExclusive(catalog, unit);
+
   const returns = (unit: string) =>
     catalog.get(unit)?.flotilla.sticky || state.maintenance || hasNewDelay(unit);
+
   return new Set(units.filter(returns).map((unit) => state.homes.get(unit)));
 }
 
@@ -328,15 +361,19 @@ function spreadCounter(view: View, units: readonly string[]) {
     const key = view.catalog.get(unit)?.flotilla.spreadBy;
     const template = templateOf(unit);
     if (key === undefined || template === undefined) return [];
+
     const countAt = new Map<string | undefined, number>();
     for (const { id, metadata } of view.state.machines.values()) {
       const own = units.filter((one) => view.placedOn(id).has(one) && templateOf(one) === template).length;
       const count = view.tally.instances(template, id) - own;
       countAt.set(metadata[key], (countAt.get(metadata[key]) ?? 0) + count);
     }
+
     return [{ key, countAt }];
   });
+
   const of = ({ metadata }: MachineRecord) =>
     terms.reduce((sum, { key, countAt }) => sum + (countAt.get(metadata[key]) ?? 0), 0);
+
   return { keys: [...new Set(terms.map(({ key }) => key))], of };
 }

@@ -63,42 +63,55 @@ export function createView(
   const locate = (name: string): void => {
     const machine = state.placements.get(name)?.machine ?? expected.get(name);
     tally.set(name, machine, catalog.get(name)?.flotilla.needs);
+
     if (machine === undefined) claims.delete(name);
     else claims.set(name, catalog.get(name)?.claims ?? lastClaims(name));
+
     if (machine === undefined && !state.units.has(name)) listening.delete(name);
     if (!state.units.has(name)) {
       obstructed.delete(name);
       memory.units.delete(name);
     }
+
     const before = machineOf.get(name);
     if (before === machine) return;
+
     if (before !== undefined) byMachine.get(before)?.delete(name);
     machineOf.delete(name);
     if (machine === undefined) return;
+
     machineOf.set(name, machine);
     byMachine.set(machine, (byMachine.get(machine) ?? new Set()).add(name));
   };
+
   const isOther = ({ text, files = none }: UnitRecord, unit: Unit | undefined) =>
     unit?.text !== text || (unit.attachments !== files && unit.attachments.length + files.length > 0);
+
   const update = (names: Iterable<string>): void => {
     for (const name of names) {
       const record = state.units.get(name);
       if (!record) catalog.delete(name);
       else if (isOther(record, catalog.get(name))) catalog.set(parse(name, record.text, name, record.files));
+
       const placement = state.placements.get(name);
       locate(name);
+
       // Not before the placement is committed, or the failover target would remove the files again.
       if (placement && state.machines.get(placement.machine)?.status === "up") standby.delete(name);
     }
   };
+
   update(new Set([...state.units.keys(), ...state.placements.keys()]));
   const placedOn = (machine: string) => byMachine.get(machine) ?? new Set<string>();
   const homeOf = (unit: string) => machineOf.get(unit);
+
   const expect: View["expect"] = (unit, machine) => {
     if (machine === undefined) expected.delete(unit);
     else expected.set(unit, machine);
+
     locate(unit);
   };
+
   const [preparing, arriving] = [new Map<string, string>(), new Map<string, string>()];
   return {
     state,
@@ -146,10 +159,12 @@ export function createTally() {
       memoryBytes: sum.memoryBytes + sign * needs.memoryBytes,
       cpuMilli: sum.cpuMilli + sign * needs.cpuMilli,
     });
+
     if (template === undefined) return;
     const here = instances.get(machine) ?? new Map<string, number>();
     instances.set(machine, here.set(template, (here.get(template) ?? 0) + sign));
   };
+
   return {
     instances: (template: string, machine: string) => instances.get(machine)?.get(template) ?? 0,
     reserved: (machine: string) => reserved.get(machine) ?? nothing,
@@ -159,6 +174,7 @@ export function createTally() {
       if (before) count(before, -1);
       shares.delete(unit);
       if (machine === undefined) return;
+
       const template = parseUnitName(unit).template;
       const share = { machine, template, needs: needs ?? before?.needs ?? nothing };
       shares.set(unit, share);

@@ -37,13 +37,15 @@ export function needsOf(view: View, name: string): string[] {
  * the unit leaves its machine, and so does every unit that follows or requires it.
  */
 export function missingPeer(view: View, name: string): string | undefined {
-  for (const unit of closureOf(name, (one) => followed(view, one)))
+  for (const unit of closureOf(name, (one) => followed(view, one))) {
     for (const peer of view.catalog.get(unit)?.fleet.machineOf ?? []) {
       const known = view.catalog.get(peer);
       if (!known) return `${unit} must run with ${peer}, which does not exist in the cluster`;
       if (known.isTemplate) return `${unit} must run with ${peer}, which is a template and is never placed`;
       if (!isWanted(view, peer)) return `${unit} must run with ${peer}, which is neither loaded nor started`;
     }
+  }
+
   return undefined;
 }
 
@@ -62,9 +64,12 @@ export const isAssignedTo = (view: View, [unit = ""]: readonly string[], machine
 export function stopsBefore(view: View, name: string, machine: string): string[] {
   const { catalog, state } = view;
   if (!state.units.has(name)) return [...(state.placements.get(name)?.stopsAfter ?? [])];
+
   const isSomewhere = (other: string) => catalog.globals.has(other) || state.placements.has(other);
+
   const isHere = (other: string) =>
     catalog.globals.has(other) || state.placements.get(other)?.machine === machine;
+
   const after = new Set([...catalog.followers(name), ...[...catalog.successors(name)].filter(isHere)]);
   const allAfter = (unit: string) => [...catalog.followers(unit), ...catalog.successors(unit)];
   return [...after].filter(
@@ -177,18 +182,23 @@ export function possibleStrays({ state }: View, instances: readonly ImplicitInst
 /** The command to destroy units. It includes their stop order, which cannot be derived once their files are gone. */
 export function destroyCommand(view: View, given: readonly string[]): CommandOf<"destroy"> {
   const names = withParts(view, given);
+
   const isOrphaned = ({ template, owners }: ImplicitInstance): boolean =>
     names.includes(template) || owners.every((owner) => names.includes(owner));
+
   const wereGlobal = [
     ...names.filter((name) => view.catalog.globals.has(name)),
     ...possibleStrays(view, [...implicitInstances(view.catalog).values()].filter(isOrphaned)),
   ];
+
   const entries = names.flatMap((name) => {
     const machine = view.state.placements.get(name)?.machine;
     if (machine === undefined) return [];
+
     const first = stopsBefore(view, name, machine).filter((other) => names.includes(other));
     return first.length > 0 ? [[name, first] as const] : [];
   });
+
   return {
     kind: "destroy",
     names,

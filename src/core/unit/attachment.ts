@@ -16,11 +16,13 @@ export interface Attachment {
 }
 
 export const dropInMode = 0o644;
+
 /** Only for root, unless the unit says otherwise. systemd reads EnvironmentFile= and LoadCredential= as root. */
 export const fileMode = 0o600;
 
 /** The limit for one unit, whose files travel in one log entry and are kept in the state. */
 export const attachmentsMax = 64;
+
 /** In bytes, of all attachments of one unit together. */
 export const attachmentBytesMax = 256 * 1024;
 
@@ -34,43 +36,56 @@ const lastDropIn = "zz-flotilla.conf";
 export function checkAttachments(unit: string, attachments: readonly Attachment[]): void {
   for (const each of attachments) checkName(unit, each);
   const keys = new Set(attachments.map(({ kind, name }) => `${kind} ${name}`));
-  if (keys.size < attachments.length)
+  if (keys.size < attachments.length) {
     throw new FlotillaError("attachment-invalid", "the same file is attached twice", { at: unit });
+  }
+
   const bytes = attachments.reduce((sum, { text }) => sum + Buffer.byteLength(text), 0);
-  if (attachments.length > attachmentsMax || bytes > attachmentBytesMax)
+  if (attachments.length > attachmentsMax || bytes > attachmentBytesMax) {
     throw new FlotillaError(
       "attachment-too-large",
       `${unit} has ${attachments.length} attached files with ${bytes} bytes; the limit is ${attachmentsMax} files and ${attachmentBytesMax} bytes`,
       { at: unit, hint: "keep large files on the machines, or on the storage that the unit mounts" },
     );
+  }
 }
 
 function checkName(unit: string, attachment: Attachment): void {
   const { kind, name } = attachment;
+
   const refuse = (message: string, hint: string) => {
     throw new FlotillaError("attachment-invalid", message, { at: placeOfAttachment(unit, attachment), hint });
   };
+
   // systemd ignores hidden drop-ins. On a machine, a file is .NAME.new while it is being written.
   const isReserved = name.startsWith(".") && (kind === "drop-in" || name.endsWith(".new"));
-  if (!isFileName(name) || name.length > 201 || isReserved)
+  if (!isFileName(name) || name.length > 201 || isReserved) {
     refuse(
       `${JSON.stringify(name)} is not a valid file name`,
       "use letters, digits and _ . @ + -; a drop-in must not be hidden, and .NAME.new is reserved",
     );
-  if (attachment.text.includes("\0"))
+  }
+
+  if (attachment.text.includes("\0")) {
     refuse("the file is not a text file", "encode it, for example as base64");
+  }
+
   if (kind !== "drop-in") return;
+
   if (!name.endsWith(".conf")) refuse("systemd reads only drop-ins that end in .conf", "rename the file");
-  if (attachment.isSecret)
+  if (attachment.isSecret) {
     refuse(
       "a drop-in cannot be secret",
       "put the secret in a separate file and list it with Secret= in [X-Flotilla]",
     );
-  if (name >= lastDropIn)
+  }
+
+  if (name >= lastDropIn) {
     refuse(
       `the drop-in would sort after ${lastDropIn}, which must be last`,
       "rename the file, for example to 50-x.conf",
     );
+  }
 }
 
 /** The path for messages, relative to the unit file. */

@@ -31,6 +31,7 @@ export function readRequirements(ctx: ParseContext): string[] {
 /** The units in After= and Before=, each once. systemd stops units in the reverse order of their start. */
 export function readOrder(ctx: ParseContext): { readonly after: string[]; readonly before: string[] } {
   const assignments = assignmentsIn(ctx, "Unit");
+
   const named = (option: string) =>
     wordsOf(
       ctx,
@@ -39,6 +40,7 @@ export function readOrder(ctx: ParseContext): { readonly after: string[]; readon
     )
       .map(({ text }) => instanceFor(ctx.name, text))
       .filter(isUnitName);
+
   return { after: [...new Set(named("After"))], before: [...new Set(named("Before"))] };
 }
 
@@ -83,6 +85,7 @@ export function readWeakRelations(
 function slicesAbove(ctx: ParseContext): string[] {
   const { type, name } = ctx.name;
   if (type === "slice") return name.includes("-", 1) ? [`${name.slice(0, name.lastIndexOf("-"))}.slice`] : [];
+
   const slice = readSlice(ctx);
   return slice === undefined ? [] : [slice.text];
 }
@@ -94,6 +97,7 @@ export function readSlice(ctx: ParseContext): Item | undefined {
   const slice = ["service", "socket", "mount", "swap"].includes(type)
     ? lastOf(ctx, section, "Slice")
     : undefined;
+
   return slice && isUnitName(slice.text) ? slice : undefined;
 }
 
@@ -115,7 +119,9 @@ export function readTriggers(ctx: ParseContext): string[] {
       return unitNames(ctx, wordsOf(ctx, listOf(ctx, "Service", "Sockets"), "keep"));
     case "socket": {
       if (isSet(ctx, "Socket", "Accept")) return [`${name.prefix}@.service`];
+
       const service = lastOf(ctx, "Socket", "Service");
+
       // Only here systemd ignores a template instead of making an instance.
       const isOne = service !== undefined && !service.text.includes("@.");
       return unitNames(ctx, [isOne ? service : sibling(ctx, "service")]);
@@ -133,8 +139,11 @@ function triggeredBy(ctx: ParseContext, section: "Timer" | "Path"): string {
   const items = assignments.flatMap((assignment) => expandItem(ctx, assignment.value, assignment) ?? []);
   const [first, ...others] = validUnits(ctx, items).filter(({ text }) => text !== ctx.name.name);
   if (first === undefined) return sibling(ctx, "service").text;
-  for (const { text, line } of others)
+
+  for (const { text, line } of others) {
     warn(ctx, line, `Unit=${text} has no effect: systemd uses only the first value, ${first.text}`);
+  }
+
   return first.text;
 }
 
@@ -153,6 +162,7 @@ function validUnits(ctx: ParseContext, items: readonly Item[]): Item[] {
   return items.flatMap(({ text, line }) => {
     const name = instanceFor(ctx.name, text);
     if (isUnitName(name)) return { text: name, line };
+
     warn(ctx, line, `${JSON.stringify(text)} is not a unit name: systemd ignores it`);
     return [];
   });
@@ -193,8 +203,9 @@ export function readInstall(ctx: ParseContext, option: "WantedBy" | "RequiredBy"
 export function warnOfInstall(ctx: ParseContext): void {
   for (const { key, value, line } of assignmentsIn(ctx, "Install")) {
     const instead = unmet.get(key);
-    if (instead !== undefined)
+    if (instead !== undefined) {
       warn(ctx, line, `${key}=${value} has no effect, since units are never enabled: ${instead}`);
+    }
   }
 }
 
@@ -203,11 +214,13 @@ export function warnOfInstall(ctx: ParseContext): void {
  * `companions` are the units of which that is known.
  */
 export function warnOfSidekick(ctx: ParseContext, companions: readonly string[]): void {
-  for (const option of ["WantedBy", "RequiredBy"] as const)
+  for (const option of ["WantedBy", "RequiredBy"] as const) {
     for (const name of readInstall(ctx, option)) {
       if (!name.endsWith(".service") || companions.includes(name)) continue;
+
       const line = assignmentsIn(ctx, "Install").find(({ key }) => key === option)?.line ?? 1;
       const way = `add MachineOf=${name} to [X-Fleet], or start both`;
       warn(ctx, line, `${option}=${name} does not start this unit together with ${name}: ${way}`);
     }
+  }
 }

@@ -22,6 +22,7 @@ export interface EnvironmentFile {
 /** A comment, or else a name with `=` and its value: quoted parts, and then a rest in which quotes are ordinary characters. */
 const entry =
   /[ \t\r\n]*(?:([#;][^\r\n]*)|([^ \t\r\n][^=\r\n]*)(?:(=)((?:[ \t]*(?:'[^']*'?|"(?:[^"\\]+|\\.?)*"?))*)[ \t]*((?:[^\\\r\n]+|\\.?)*))?)/gsy;
+
 const quotedPart = /'([^']*)('?)|"((?:[^"\\]+|\\.?)*)("?)/gs;
 
 /** Follows the rules of EnvironmentFile= in systemd.exec(5). */
@@ -29,20 +30,25 @@ export function parseEnvironmentFile(text: string): EnvironmentFile {
   const variables = new Map<string, string>();
   const faults: EnvironmentFault[] = [];
   let next = 1;
+
   for (const [whole, comment, key = "", sign, quoted = "", rest = ""] of text.matchAll(entry)) {
     const line = next + countLines(/^[ \t\r\n]*/.exec(whole)?.[0] ?? "");
     next += countLines(whole);
+
     const name = key.replace(/(?<![ \t])[ \t]+$/, "");
     const isAssignment = sign !== undefined && /^[A-Za-z_]\w*$/.test(name);
     if (isAssignment) variables.set(name, unquote(quoted) + unescapeRest(rest));
+
     const message =
       comment !== undefined
         ? faultOfComment(comment)
         : isAssignment
           ? faultOfValue(quoted, rest)
           : faultOfName(name);
+
     if (message !== undefined) faults.push({ line, message });
   }
+
   return { variables, faults };
 }
 
@@ -62,20 +68,29 @@ const faultOfComment = (comment: string): string | undefined =>
     : undefined;
 
 function faultOfName(name: string): string {
-  if (name.startsWith("\uFEFF"))
+  if (name.startsWith("\uFEFF")) {
     return "systemd ignores the line, because it begins with a byte-order mark; save the file as UTF-8 without BOM";
-  if (/^export[ \t]/.test(name))
+  }
+
+  if (/^export[ \t]/.test(name)) {
     return 'systemd ignores the line, because it begins with "export"; remove that word';
+  }
+
   return "systemd ignores the line; write NAME=VALUE, with only letters, digits and _ in the name";
 }
 
 function faultOfValue(quoted: string, rest: string): string | undefined {
   const [part = "", , singleEnd, , doubleEnd] = [...quoted.matchAll(quotedPart)].at(-1) ?? [];
+
   // A value may have several lines. But text after its last quote suggests that this quote was meant to open another value.
-  if ((singleEnd ?? doubleEnd) === "" || (part.includes("\n") && rest !== ""))
+  if ((singleEnd ?? doubleEnd) === "" || (part.includes("\n") && rest !== "")) {
     return "a quote is not closed, so systemd takes the following lines as part of the value; close the quote";
-  if (rest.includes("\\"))
+  }
+
+  if (rest.includes("\\")) {
     return "systemd removes a backslash outside quotes; to keep it, put the value in single quotes";
+  }
+
   return undefined;
 }
 

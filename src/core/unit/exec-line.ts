@@ -26,6 +26,7 @@ export function parseExecLine(value: string, escapes: "decode" | "keep" | "drop"
     if (escapes === "keep") return `\\\\${whole}`;
     return escapes === "decode" && hex ? `\\${String.fromCharCode(Number.parseInt(hex, 16))}` : whole;
   });
+
   const split = splitWords(line, "drop");
   const words = split ?? line.split(/\s+/);
   return {
@@ -41,13 +42,17 @@ export function splitCommands(value: string): string[] {
   const commands: string[] = [];
   let start = 0;
   let quote: string | undefined;
+
   for (const { 0: token, index } of value.matchAll(/\\.|["']|(?<=\s);(?!\S)/g)) {
-    if (token === quote) quote = undefined;
-    else if (token === '"' || token === "'") quote ??= token;
-    else if (token === ";" && quote === undefined) {
+    if (token === quote) {
+      quote = undefined;
+    } else if (token === '"' || token === "'") {
+      quote ??= token;
+    } else if (token === ";" && quote === undefined) {
       commands.push(value.slice(start, index));
       start = index + 1;
     }
   }
+
   return [...commands, value.slice(start)].flatMap((command) => command.trim() || []);
 }

@@ -19,12 +19,14 @@ export interface Assignment {
   readonly line: number;
   readonly text: string;
 }
+
 /** A section header, a comment, an empty line, or a line before the first section, which systemd ignores. */
 export interface Other {
   readonly kind: "section" | "comment" | "blank" | "stray";
   readonly line: number;
   readonly text: string;
 }
+
 export type Entry = Assignment | Other;
 
 /** A unit file with all of its lines, in order. */
@@ -40,7 +42,7 @@ export interface UnitFile {
  * @throws FlotillaError `unit-file-invalid` or `unit-file-too-large`, with `at` as `source:line`
  */
 export function parseUnitFile(text: string, source: string): UnitFile {
-  if (Buffer.byteLength(text) > maxFileBytes)
+  if (Buffer.byteLength(text) > maxFileBytes) {
     throw new FlotillaError(
       "unit-file-too-large",
       `the unit file exceeds the limit of ${maxFileBytes} bytes`,
@@ -48,26 +50,37 @@ export function parseUnitFile(text: string, source: string): UnitFile {
         at: source,
       },
     );
+  }
+
   const entries: Entry[] = [];
   let section: string | undefined;
   for (const logical of logicalLines(text)) {
     const { line, text, content } = logical;
+
     const refuse = (message: string, hint: string) =>
       new FlotillaError("unit-file-invalid", message, { at: `${source}:${line}`, hint });
-    if (content.includes("\0"))
+
+    if (content.includes("\0")) {
       throw refuse("the line contains a NUL byte", "a unit file must be plain text");
-    if (content === "") entries.push({ kind: "blank", line, text });
-    else if (isComment(content)) entries.push({ kind: "comment", line, text });
-    else if (content.startsWith("[")) {
-      if (!/^\[[^\]]+\]$/.test(content))
+    }
+
+    if (content === "") {
+      entries.push({ kind: "blank", line, text });
+    } else if (isComment(content)) {
+      entries.push({ kind: "comment", line, text });
+    } else if (content.startsWith("[")) {
+      if (!/^\[[^\]]+\]$/.test(content)) {
         throw refuse(`invalid section header ${content}`, "use the form [Section]");
+      }
+
       section = content.slice(1, -1);
       entries.push({ kind: "section", line, text });
-    } else if (section === undefined) entries.push({ kind: "stray", line, text });
-    else {
+    } else if (section === undefined) {
+      entries.push({ kind: "stray", line, text });
+    } else {
       const equals = content.indexOf("=");
       const broken = equals < 0 && entries.slice(-2).findLast(({ text }) => /\\[ \t]+[\r\n]+$/.test(text));
-      if (broken)
+      if (broken) {
         throw new FlotillaError(
           "unit-file-invalid",
           "white space after the backslash keeps the line from being continued",
@@ -76,14 +89,19 @@ export function parseUnitFile(text: string, source: string): UnitFile {
             hint: "make the backslash the last character of the line",
           },
         );
+      }
+
       if (equals < 0) throw refuse(`missing "=" in ${JSON.stringify(content)}`, "use the form Key=value");
+
       const key = strip(content.slice(0, equals));
       if (key === "") throw refuse('missing option name before "="', "use the form Key=value");
+
       const value = strip(content.slice(equals + 1));
       const raw = strip(text.slice(text.indexOf("=") + 1).replace(/\r\n?/g, "\n"));
       entries.push({ kind: "assignment", section, key, value, raw, line, text });
     }
   }
+
   return { source, entries };
 }
 
@@ -94,6 +112,7 @@ export function hasSameValues(one: string, other: string): boolean {
       .entries.flatMap((entry) => (entry.kind === "assignment" ? entry.value : []))
       .sort()
       .join("\n");
+
   return valuesOf(one) === valuesOf(other);
 }
 
@@ -123,27 +142,34 @@ function* logicalLines(text: string): Generator<LogicalLine> {
   let open: LogicalLine | undefined;
   for (const physical of text.match(/[^\r\n]*(?:\r\n|\n|\r)|[^\r\n]+$/g) ?? []) {
     line++;
+
     // Most lines stand alone, and a file may have a hundred thousand.
     if (!open && line > 1 && !physical.includes("\\")) {
       yield { line, text: physical, content: strip(physical) };
       continue;
     }
+
     const content = physical.replace(/[\r\n]+$/, "").replace(line === 1 ? /^\uFEFF/ : "", "");
     const start: LogicalLine = open ?? { line, text: "", content: "" };
     const joined = { ...start, text: start.text + physical };
+
     if (isComment(strip(content))) {
       if (open) open = joined;
       else yield { ...joined, content: strip(content) };
+
       continue;
     }
+
     // The look-behind avoids quadratic time for many backslashes.
     const isContinued = (/(?<!\\)\\+$/.exec(content)?.[0].length ?? 0) % 2 === 1;
     const added = isContinued ? `${content.slice(0, -1)} ` : content;
     open = { ...joined, content: start.content + added };
     if (isContinued) continue;
+
     yield { ...open, content: strip(open.content) };
     open = undefined;
   }
+
   if (open) yield { ...open, content: strip(open.content) };
 }
 
@@ -182,24 +208,32 @@ export function parseWithDropIns(
   const entries: Entry[] = [];
   const parts: Part[] = [];
   let after = 0;
+
   const add = (part: UnitFile): void => {
     parts.push({ source: part.source, after });
-    for (const entry of part.entries)
+    for (const entry of part.entries) {
       entries.push(after === 0 ? entry : { ...entry, line: entry.line + after });
+    }
+
     after = entries.at(-1)?.line ?? after;
+
     // A value with continuation lines ends further down.
     after += entries.at(-1)?.text.split("\n").length ?? 0;
   };
+
   add(parseUnitFile(text, source));
   for (const each of dropInsOf(attachments)) add(parseUnitFile(each.text, placeOfAttachment(name, each)));
+
   const sections = new Map<string, Assignment[]>();
   const lines = new Map<number, Assignment>();
   for (const entry of entries) {
     if (entry.kind !== "assignment") continue;
+
     if (!sections.has(entry.section)) sections.set(entry.section, []);
     sections.get(entry.section)?.push(entry);
     lines.set(entry.line, entry);
   }
+
   return { source, entries, parts, sections, lines };
 }
 
@@ -217,5 +251,6 @@ export function positionIn(
   const index = parts.findLastIndex(({ after }) => after < line);
   const part = parts[index];
   if (!part) return { line };
+
   return { ...(index > 0 ? { dropIn: part.source } : {}), line: line - part.after };
 }

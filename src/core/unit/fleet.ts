@@ -78,6 +78,7 @@ export const fleetOptionTable = [
 ] as const satisfies readonly DocumentedOption[];
 
 const section = "X-Fleet";
+
 /** The names of each option, in the order in which fleet checked them. */
 const machineIdKeys = ["MachineID", "X-ConditionMachineID", "X-ConditionMachineBootID"];
 const machineOfKeys = ["X-ConditionMachineOf", "MachineOf"];
@@ -96,9 +97,11 @@ export function readFleetOptions(ctx: ParseContext): FleetOptions {
   for (const { key, value, line } of assignments) {
     if (!known.includes(key)) warn(ctx, line, `unrecognized requirement in [X-Fleet] section: "${key}"`);
     const [comment] = /(?<=[ \t])#.*/.exec(value) ?? [];
-    if (comment !== undefined)
+    if (comment !== undefined) {
       warn(ctx, line, `"${comment}" is part of the value of ${key}=: a comment must be on its own line`);
+    }
   }
+
   const valuesOf = (keys: readonly string[]): Item[] =>
     keys.flatMap((key) =>
       assignments
@@ -115,17 +118,28 @@ export function readFleetOptions(ctx: ParseContext): FleetOptions {
       .slice(-1)
       .filter(({ text }) => isTrue(text)),
   };
+
   refuseConflicts(ctx, found);
-  for (const { text, line } of valuesOf(globalKeys).slice(-1))
-    if (!isTrue(text) && parseBoolean(text) !== false)
+  for (const { text, line } of valuesOf(globalKeys).slice(-1)) {
+    if (!isTrue(text) && parseBoolean(text) !== false) {
       warn(ctx, line, `Global=${text} is treated as false, as in fleet; use Global=true`);
-  for (const { text, line } of found.machineOf)
-    if (!isUnitName(text))
+    }
+  }
+
+  for (const { text, line } of found.machineOf) {
+    if (!isUnitName(text)) {
       warn(ctx, line, `MachineOf=${text} is not a unit name: the unit can never be placed`);
-  for (const { text, line } of [...found.conflicts, ...found.replaces])
+    }
+  }
+
+  for (const { text, line } of [...found.conflicts, ...found.replaces]) {
     if (isMalformedGlob(text)) warn(ctx, line, `${text} is not a valid glob pattern and matches no unit`);
-  for (const { text, line } of valuesOf(machineIdKeys).slice(1))
+  }
+
+  for (const { text, line } of valuesOf(machineIdKeys).slice(1)) {
     warn(ctx, line, `machine ${text} is ignored: as in fleet, only the first MachineID= is used`);
+  }
+
   return {
     machineId: found.machineId[0]?.text,
     machineOf: textsOf(found.machineOf),
@@ -155,16 +169,19 @@ function refuseConflicts(ctx: ParseContext, found: Found): void {
       hint: "remove one of the options from [X-Fleet]",
     });
   };
+
   for (const peer of found.machineOf) {
     for (const [word, globs] of [
       ["conflict", found.conflicts],
       ["replace", found.replaces],
     ] as const) {
       const glob = globs.find(({ text }) => matchGlob(text, peer.text));
-      if (glob)
+      if (glob) {
         refuse(`unresolvable requirements: peer "${peer.text}" matches ${word} "${glob.text}"`, glob.line);
+      }
     }
   }
+
   const { machineId, machineOf, conflicts, replaces, global } = found;
   for (const [one, nameOfOne, other, nameOfOther] of [
     [machineId, "MachineID", machineOf, "Peers"],
@@ -177,8 +194,9 @@ function refuseConflicts(ctx: ParseContext, found: Found): void {
   ] as const) {
     const [first] = one;
     const [second] = other;
-    if (first && second)
+    if (first && second) {
       refuse(`${nameOfOne} cannot be used with ${nameOfOther}`, Math.max(first.line, second.line));
+    }
   }
 }
 
@@ -197,6 +215,7 @@ function splitOutsideQuotes(text: string): string[] {
     else if (character === " " && !isInside) values.push("");
     else values[values.length - 1] += character;
   }
+
   return values;
 }
 
@@ -211,14 +230,17 @@ function splitFields({ text, line }: Item): Item[] {
 function parseMetadata(ctx: ParseContext, { text, line }: Item): { key: string; value: string }[] {
   const [key, value, ...rest] = text.split("=");
   if (key && value && rest.length === 0) {
-    if (key !== key.trim() || value !== value.trim())
+    if (key !== key.trim() || value !== value.trim()) {
       warn(
         ctx,
         line,
         `MachineMetadata=${text}: the spaces are part of the key or value; use ${key.trim()}=${value.trim()}`,
       );
+    }
+
     return [{ key, value }];
   }
+
   warn(ctx, line, `MachineMetadata=${text} is ignored, as in fleet: expected key=value`);
   return [];
 }

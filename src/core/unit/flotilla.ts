@@ -94,6 +94,7 @@ export function flotillaOptions(): ReadonlyMap<string, FlotillaOption> {
   const hooks = hooksOf("options");
   const known = tables.get(hooks);
   if (known) return known;
+
   const ranked = [coreOptions, ...hooks.map(({ options = [] }) => options)].flatMap((options) => {
     let rank = Number.MAX_SAFE_INTEGER;
     return options.map((option) => {
@@ -101,6 +102,7 @@ export function flotillaOptions(): ReadonlyMap<string, FlotillaOption> {
       return { option, rank };
     });
   });
+
   const table = new Map(ranked.sort((a, b) => a.rank - b.rank).map(({ option }) => [option.name, option]));
   tables.set(hooks, table);
   return table;
@@ -115,13 +117,16 @@ export function readFlotillaOptions(ctx: OptionContext): FlotillaOptions {
   let format = Math.max(firstFormat, ...[...used].map((option) => formatOf(ctx, option)));
   const fields: Partial<FlotillaOptions> = {};
   const implied: WantedFile[] = [];
+
   for (const option of ctx.options.values()) {
     const read = option.read?.(ctx, fields);
     Object.assign(fields, read);
     if (read?.files) implied.push(...read.files);
     format = Math.max(format, read?.format ?? format);
   }
+
   const listed = readFiles(ctx).filter((file) => !implied.some(({ name }) => name === file.name));
+
   // Every field is declared together with the option that reads it.
   return { ...fields, format, files: [...listed, ...implied] } as FlotillaOptions;
 }
@@ -129,6 +134,7 @@ export function readFlotillaOptions(ctx: OptionContext): FlotillaOptions {
 function optionOf(ctx: OptionContext, { key, line }: Assignment): FlotillaOption {
   const option = ctx.options.get(key);
   if (option) return option;
+
   throw new FlotillaError("flotilla-option-unknown", `unknown option ${key}= in [${section}]`, {
     at: placeOf(ctx, line),
     hint: `valid options: ${[...ctx.options.keys()].map((name) => `${name}=`).join(" ")}`,
@@ -143,12 +149,14 @@ function formatOf(ctx: ParseContext, option: FlotillaOption): number {
   const values = listOf(ctx, section, option.name).flatMap(
     ({ value }) => expandSpecifiers(value, ctx.name) ?? [],
   );
+
   const last = values.at(-1);
   const isNewSpan =
     last !== undefined &&
     takesTimeSpan(option) &&
     last !== "infinity" &&
     parseEarlierSpan(last) === undefined;
+
   const isNewSpelling = isNewSpan || option.hasNewSpelling?.(values);
   return Math.max(
     option.format ?? firstFormat,
@@ -173,6 +181,7 @@ export function warnOfMisreadValues(ctx: OptionContext): void {
   const keys = new Set(assignmentsIn(ctx, section).map(({ key }) => key));
   const assignments = [...keys].flatMap((key) => listOf(ctx, section, key)).sort((a, b) => a.line - b.line);
   const seen = new Map<string, number>();
+
   for (const assignment of assignments) {
     const { key, value, line } = assignment;
     const option = ctx.options.get(key);
@@ -180,10 +189,12 @@ export function warnOfMisreadValues(ctx: OptionContext): void {
       describeComment(ctx, assignment) ??
       option?.describeMisread?.(value) ??
       describeMisreadSpan(ctx, assignment);
+
     if (misread !== undefined) warn(ctx, line, misread);
 
     const repeat = option?.isSingleIn?.(ctx) ? undefined : option?.repeat;
     if (repeat === "adds") continue;
+
     const position = positionIn(ctx.file, line);
     const text = expandSpecifiers(value, ctx.name) ?? value;
     for (const name of repeat?.keysOf(text) ?? [key]) {
@@ -192,6 +203,7 @@ export function warnOfMisreadValues(ctx: OptionContext): void {
       const earlier = seen.get(slot);
       seen.set(slot, position.line);
       if (earlier === undefined) continue;
+
       const rule = repeat ? `takes one value for ${name}` : "takes one value";
       warn(ctx, line, `${key}= ${rule}, so this one replaces the one on line ${earlier}; remove one of them`);
     }
@@ -212,6 +224,7 @@ function describeMisreadSpan(ctx: OptionContext, { key, value }: Assignment): st
 }
 
 const DEFAULT_FAILURES_MAX = 3;
+
 const wholeNumber = (text: string): number | undefined =>
   /^[1-9]\d{0,5}$/.test(text) ? Number(text) : undefined;
 
@@ -388,8 +401,10 @@ export const coreOptions: readonly FlotillaOption[] = [
 function readExclusive(ctx: OptionContext): boolean | undefined {
   const item = lastOf(ctx, section, "Exclusive");
   if (!item) return undefined;
+
   const value = parseBoolean(item.text);
   if (value !== undefined) return value;
+
   const hint = "set Exclusive=yes or Exclusive=no, or remove the option";
   throw invalidOption(ctx, item.line, `invalid value: Exclusive=${item.text}`, hint);
 }
@@ -407,6 +422,7 @@ function instancesOnly<T>(
   const value = readOption(ctx, key, parse);
   const { name, template, isTemplate } = ctx.name;
   if (value === undefined || isTemplate || template !== undefined) return value;
+
   const line = lastOf(ctx, section, key)?.line ?? 0;
   const hint = "name the unit NAME@INSTANCE.service, or use Conflicts= in [X-Fleet]";
   throw invalidOption(ctx, line, `${key}= is valid only in template instances, not in ${name}`, hint);
@@ -439,19 +455,27 @@ export function readFiles(ctx: OptionContext): WantedFile[] {
     wordsOf(ctx, listOf(ctx, section, key), "keep").map(({ text, line }) => {
       const [, name = "", mode] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
       const isSecret = key === "Secret";
+
       const refuse = (problem: string, hint: string): never => {
         throw invalidOption(ctx, line, `${key}=${text} ${problem}`, hint);
       };
+
       // In a template, %i.env must not become .env.
-      if (!isFileName(name) || (name.startsWith(".") && !isLiteral(ctx, key, text)))
+      if (!isFileName(name) || (name.startsWith(".") && !isLiteral(ctx, key, text))) {
         refuse(
           "is not a valid file name",
           "name a file in the unit file's directory, without a path, using only letters, digits and _ . @ + -",
         );
-      if (mode !== undefined && isSecret)
+      }
+
+      if (mode !== undefined && isSecret) {
         refuse("has a mode, but only root may read a secret", "pass it to the service with LoadCredential=");
-      if (mode !== undefined && !/^0?[0-7]{3}$/.test(mode))
+      }
+
+      if (mode !== undefined && !/^0?[0-7]{3}$/.test(mode)) {
         refuse("has an invalid mode", `use three octal digits, as in File=${name}:644`);
+      }
+
       return { name, mode: mode === undefined ? fileMode : Number.parseInt(mode, 8), isSecret };
     }),
   );

@@ -10,9 +10,11 @@ type Token = "star" | ((character: string) => boolean);
 export function matchGlob(pattern: string, name: string): boolean {
   const tokens = parsePattern([...pattern]);
   if (tokens === undefined) return false;
+
   const characters = [...name];
   let token = 0;
   let position = 0;
+
   // Only the last star has to be tried again with more characters. This avoids exponential time for `*a*a*a*b`.
   let star = -1;
   let starEnd = 0;
@@ -27,8 +29,11 @@ export function matchGlob(pattern: string, name: string): boolean {
     } else if (star >= 0 && characters[starEnd] !== "/") {
       position = ++starEnd;
       token = star + 1;
-    } else return false;
+    } else {
+      return false;
+    }
   }
+
   return tokens.slice(token).every((rest) => rest === "star");
 }
 
@@ -39,9 +44,11 @@ function parsePattern(pattern: string[]): Token[] | undefined {
   const tokens: Token[] = [];
   while (pattern.length > 0) {
     const next = pattern.shift();
-    if (next === "*") tokens.push("star");
-    else if (next === "?") tokens.push((character) => character !== "/");
-    else if (next === "[") {
+    if (next === "*") {
+      tokens.push("star");
+    } else if (next === "?") {
+      tokens.push((character) => character !== "/");
+    } else if (next === "[") {
       const inside = parseClass(pattern);
       if (inside === undefined) return undefined;
       tokens.push(inside);
@@ -51,24 +58,29 @@ function parsePattern(pattern: string[]): Token[] | undefined {
       tokens.push((character) => character === literal);
     }
   }
+
   return tokens;
 }
 
 function parseClass(pattern: string[]): Token | undefined {
   const isNegated = pattern[0] === "^";
   if (isNegated) pattern.shift();
+
   const ranges: (readonly [number, number])[] = [];
   while (pattern[0] !== "]" || ranges.length === 0) {
     const low = parseBound(pattern);
     if (low === undefined) return undefined;
+
     let high: number | undefined = low;
     if (pattern[0] === "-") {
       pattern.shift();
       high = parseBound(pattern);
     }
+
     if (high === undefined) return undefined;
     ranges.push([low, high]);
   }
+
   pattern.shift();
   return (character) => {
     const point = character.codePointAt(0) ?? 0;
@@ -79,6 +91,7 @@ function parseClass(pattern: string[]): Token | undefined {
 function parseBound(pattern: string[]): number | undefined {
   let next = pattern.shift();
   if (next === "-" || next === "]") return undefined;
+
   if (next === "\\") next = pattern.shift();
   return next?.codePointAt(0);
 }

@@ -12,6 +12,7 @@ const assignmentsOf = ({ name, text, attachments }: Unit): Assignment[] =>
 function filesOf(unit: Unit): string {
   const isUnused = (file: Attachment): boolean =>
     hooksOf("options").some((hooks) => hooks.isUnusedAtRuntime?.(unit, file));
+
   return JSON.stringify(
     unit.attachments.map((file) => (file.kind === "drop-in" || isUnused(file) ? file.name : file)),
   );
@@ -24,6 +25,7 @@ const secretsOf = ({ attachments }: Unit): string =>
 function isCompatible(before: Assignment | undefined, { section, key, value, raw }: Assignment): boolean {
   if (before?.section !== section || before.key !== key) return false;
   if (before.raw === raw) return true;
+
   const options = section === "X-Flotilla" ? hooksOf("options").flatMap((hooks) => hooks.options ?? []) : [];
   return options.some(({ name, changesLive }) => name === key && changesLive?.(before.value, value));
 }
@@ -32,6 +34,7 @@ function isCompatible(before: Assignment | undefined, { section, key, value, raw
 export function isLiveChange(before: Unit | undefined, after: Unit): boolean {
   if (!before || (before.hash === after.hash && secretsOf(before) === secretsOf(after))) return false;
   if (filesOf(before) !== filesOf(after)) return false;
+
   const [old, fresh] = [assignmentsOf(before), assignmentsOf(after)];
   return old.length === fresh.length && fresh.every((one, index) => isCompatible(old[index], one));
 }

@@ -36,14 +36,18 @@ const networkTypes = new Set(
  */
 export function readMount(ctx: ParseContext): Mount | undefined {
   if (ctx.name.type !== "mount") return undefined;
+
   const where = readWhere(ctx, "Mount");
+
   // What only a machine can expand, such as %H, is left to it.
   const what = lastOf(ctx, "Mount", "What")?.text ?? listOf(ctx, "Mount", "What").at(-1)?.value;
-  if (what === undefined)
+  if (what === undefined) {
     throw new FlotillaError("mount-what-missing", `${ctx.name.name} does not specify a source to mount`, {
       at: ctx.file.source,
       hint: "add What= to its [Mount] section",
     });
+  }
+
   const fsType = lastOf(ctx, "Mount", "Type")?.text ?? "";
   return { where, what, fsType, options: lastOf(ctx, "Mount", "Options")?.text ?? "" };
 }
@@ -54,12 +58,15 @@ function readWhere(ctx: ParseContext, section: "Mount" | "Automount"): string {
   const where: Item = lastOf(ctx, section, "Where") ?? { text: named ?? "", line: 1 };
   const path = normalizePath(where.text);
   const at = placeOf(ctx, where.line);
-  if (path === undefined)
+
+  if (path === undefined) {
     throw new FlotillaError("unit-path-invalid", `Where=${where.text} is not a normalized absolute path`, {
       at,
       hint: "use a path that starts with / and has no .. components",
     });
-  if (escapePath(path) !== ctx.name.prefix)
+  }
+
+  if (escapePath(path) !== ctx.name.prefix) {
     throw new FlotillaError(
       "mount-name-mismatch",
       `Where=${path} does not match the unit name ${ctx.name.name}`,
@@ -68,20 +75,25 @@ function readWhere(ctx: ParseContext, section: "Mount" | "Automount"): string {
         hint: `systemd requires them to match: rename the file to ${escapePath(path)}.${ctx.name.type}, or mount on ${named ?? "another path"}`,
       },
     );
+  }
+
   return path;
 }
 
 /** What= of a swap unit, which must be the path in the unit's name. */
 export function readSwap(ctx: ParseContext): string | undefined {
   if (ctx.name.type !== "swap") return undefined;
+
   const what = lastOf(ctx, "Swap", "What");
   const path = what && normalizePath(what.text);
   if (what === undefined || path === undefined || escapePath(path) === ctx.name.prefix) return what?.text;
+
   warn(
     ctx,
     what.line,
     `systemd rejects What=${path} in ${ctx.name.name}: rename the file to ${escapePath(path)}.swap`,
   );
+
   return what.text;
 }
 
@@ -117,6 +129,7 @@ const madeDirectories: readonly (readonly [string, string])[] = [
   ["LogsDirectory", "/var/log"],
   ["ConfigurationDirectory", "/etc"],
 ];
+
 const watched = ["PathExists", "PathExistsGlob", "PathChanged", "PathModified", "DirectoryNotEmpty"];
 const listened = ["ListenStream", "ListenDatagram", "ListenSequentialPacket", "ListenFIFO", "ListenSpecial"];
 
@@ -128,10 +141,13 @@ export function readMountsFor(ctx: ParseContext, mount: Mount | undefined): stri
   const declared = assignmentsIn(ctx, "Unit").filter(({ key }) => key === "RequiresMountsFor");
   const paths = wordsOf(ctx, declared, "drop").flatMap(({ text, line }) => {
     const path = normalizePath(text);
-    if (path === undefined)
+    if (path === undefined) {
       warn(ctx, line, `RequiresMountsFor=${text} is not an absolute path: systemd ignores it`);
+    }
+
     return path ?? [];
   });
+
   const implied = [...ofExecution(ctx), ...ofType(ctx, mount)].flatMap((path) => normalizePath(path) ?? []);
   return [...new Set([...paths, ...implied])];
 }
@@ -158,10 +174,12 @@ function ofType(ctx: ParseContext, mount: Mount | undefined): string[] {
 function ofExecution(ctx: ParseContext): string[] {
   const { type } = ctx.name;
   if (!["service", "socket", "mount", "swap"].includes(type)) return [];
+
   const section = type.charAt(0).toUpperCase() + type.slice(1);
   const made = madeDirectories.flatMap(([key, parent]) =>
     wordsOf(ctx, listOf(ctx, section, key), "drop").map(({ text }) => `${parent}/${text.split(":")[0]}`),
   );
+
   return [
     ...texts(["WorkingDirectory", "RootDirectory", "RootImage"].map((key) => lastOf(ctx, section, key))),
     ...made,

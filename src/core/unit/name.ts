@@ -17,10 +17,12 @@ export const unitTypes = [
   "slice",
   "scope",
 ] as const;
+
 export type UnitType = (typeof unitTypes)[number];
 
 /** In bytes: systemd's UNIT_NAME_MAX without the final zero. */
 const maxLength = 255;
+
 /** Types that have the name of a path or a cgroup, so `@` cannot be in them. */
 const withoutTemplates: readonly UnitType[] = ["device", "mount", "automount", "swap", "slice", "scope"];
 
@@ -43,22 +45,31 @@ export function parseUnitName(name: string): UnitName {
   const suffix = name.slice(dot + 1);
   const type = unitTypes.find((known) => known === suffix);
   const at = stem.indexOf("@");
+
   const refuse = (why: string, hint?: string) =>
     new FlotillaError("unit-name-invalid", `invalid unit name ${JSON.stringify(name)}: ${why}`, { hint });
 
   if (name.length > maxLength) throw refuse(`longer than ${maxLength} characters`);
+
   if (type === undefined) refuseUnplaceable(name);
-  if (dot < 0 || type === undefined)
+  if (dot < 0 || type === undefined) {
     throw refuse("the unit type suffix is missing or unknown", `valid suffixes: .${unitTypes.join(" .")}`);
+  }
+
   if (stem === "" || at === 0) throw refuse(`the name is empty before ${at === 0 ? "@" : "the type suffix"}`);
+
   const strange = /[^a-zA-Z0-9:_.@\\-]/u.exec(stem);
-  if (strange)
+  if (strange) {
     throw refuse(
       `it contains ${JSON.stringify(strange[0])}`,
       "escape the name with systemd-escape(1), or rename the unit",
     );
-  if (at < 0)
+  }
+
+  if (at < 0) {
     return { name, prefix: stem, instance: undefined, type, isTemplate: false, template: undefined };
+  }
+
   if (withoutTemplates.includes(type)) throw refuse(`${type} units cannot be templates or instances`);
 
   const prefix = stem.slice(0, at);
@@ -79,6 +90,7 @@ export function isUnitName(name: string): boolean {
 
 /** podman-systemd.unit(5). */
 const quadletTypes = ["container", "volume", "network", "pod", "kube", "image", "build"] as const;
+
 const quadlet = [
   "it is a Quadlet file, which podman's generator must first convert to a service",
   "pass the path of a .container, .volume, .network or .image file to flotillactl, which converts it on a machine; for other types, submit the output of QUADLET_UNIT_DIRS=DIR /usr/lib/systemd/system-generators/podman-system-generator --dryrun (podman 4.4 or newer)",
@@ -111,6 +123,7 @@ export function refuseUnplaceable(name: string): void {
   const type = name.slice(name.lastIndexOf(".") + 1);
   const [why, hint] = unplaceable.get(type) ?? [];
   if (why === undefined || hint === undefined) return;
+
   throw new FlotillaError("unit-type-unplaceable", `${name} cannot be scheduled: ${why}`, { at: name, hint });
 }
 
@@ -125,17 +138,20 @@ export function escapeName(text: string): string {
     else if (plain.test(character) && !(character === "." && escaped === "")) escaped += character;
     else escaped += `\\x${byte.toString(16).padStart(2, "0")}`;
   }
+
   return escaped;
 }
 
 /** The reverse of escapeName(); undefined for an invalid escape. */
 export function unescapeName(escaped: string): string | undefined {
   if (/\\(?!x[0-9a-fA-F]{2})/.test(escaped)) return undefined;
+
   const bytes = escaped
     .split(/(\\x..)/)
     .map((part) =>
       part.startsWith("\\x") ? Buffer.from(part.slice(2), "hex") : Buffer.from(part.replaceAll("-", "/")),
     );
+
   return Buffer.concat(bytes).toString();
 }
 
@@ -145,10 +161,12 @@ export function unescapeName(escaped: string): string | undefined {
  */
 export function escapePath(path: string): string {
   const normal = normalizePath(path);
-  if (normal === undefined)
+  if (normal === undefined) {
     throw new FlotillaError("unit-path-invalid", `not a normalized absolute path: ${JSON.stringify(path)}`, {
       hint: "use a path that starts with / and has no .. components",
     });
+  }
+
   return normal === "/" ? "-" : escapeName(normal.slice(1));
 }
 
@@ -189,6 +207,7 @@ const constants: ReadonlyMap<string, string> = new Map([
   ["g", "root"],
   ["G", "0"],
 ]);
+
 const machineSpecific = new Set("aAbBdHlmMoqsvwWyY");
 
 /**
@@ -197,6 +216,7 @@ const machineSpecific = new Set("aAbBdHlmMoqsvwWyY");
  */
 export function expandSpecifiers(text: string, unit: UnitName): string | undefined {
   if (!text.includes("%")) return text;
+
   let hasValue = true;
   const expanded = text.replace(/%(.)/gu, (whole, specifier: string) => {
     const ofThisUnit = ofUnit.get(specifier);
@@ -204,6 +224,7 @@ export function expandSpecifiers(text: string, unit: UnitName): string | undefin
     if (value === undefined || machineSpecific.has(specifier)) hasValue = false;
     return value ?? "";
   });
+
   return hasValue ? expanded : undefined;
 }
 

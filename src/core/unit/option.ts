@@ -66,6 +66,7 @@ export function readOption<T>(
 ): T | undefined {
   const item = lastOf(ctx, "X-Flotilla", key);
   if (!item) return undefined;
+
   const value = parse(item.text);
   if (value !== undefined) return value;
   throw notUnderstood(ctx, key, item, ctx.options.get(key)?.example ?? "");
@@ -84,10 +85,12 @@ export function readEach<T>(
 ): T[] {
   const values = items.flatMap((item) => {
     const value = parse(item.text);
+
     // A template's option may be valid only for its instances.
     if (value === undefined && !ctx.name.isTemplate) throw notUnderstood(ctx, key, item, example);
     return value ?? [];
   });
+
   return [...new Map(values.map((value) => [nameOf(value), value])).values()];
 }
 
@@ -106,6 +109,7 @@ export const invalidOption = (
 ): FlotillaError => {
   const assignment = assignmentsIn(ctx, "X-Flotilla").find((one) => one.line === line);
   const hasComment = assignment !== undefined && commentIn(ctx, assignment) !== undefined;
+
   // Options that take a list remove the quotes, and their errors show the item without them.
   const value = assignment?.value ?? "";
   const hasQuotes = /^(["']).*\1$/.test(value) && message.endsWith(value);
@@ -114,6 +118,7 @@ export const invalidOption = (
     ...(hasQuotes ? ["remove the quotes, which are part of the value"] : []),
     hint,
   ];
+
   return new FlotillaError("flotilla-option-invalid", message, {
     at: placeOf(ctx, line),
     hint: hints.join("; "),
@@ -122,6 +127,7 @@ export const invalidOption = (
 
 /** A `#` or `;` at the beginning or the end of a word. */
 const inValue = /(?<!\S)[#;]|[#;](?!\S)/;
+
 /** In a shell command, `a; b`, `;;` and `; then` are ordinary syntax. */
 const inCommand = /(?<!\S)(#|;(?!;|\s*(\}|(then|do|done|elif|else|fi|esac)\b)))/;
 

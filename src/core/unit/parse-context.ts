@@ -51,8 +51,10 @@ export function placeOf(ctx: ParseContext, line: number): string {
 
 export function warn(ctx: ParseContext, line: number, message: string): void {
   const assignment = ctx.file.lines.get(line);
+
   // In a template, a value with instance specifiers can only be judged for the instances.
   if (ctx.name.isTemplate && /%[iInNfjJ]/.test(assignment?.value ?? "")) return;
+
   ctx.warnings.push({
     at: placeOf(ctx, line),
     message: maskUrlCredentials(message),
@@ -88,11 +90,13 @@ export function valuesOf(ctx: ParseContext, section: string, key: string): Item[
 export function wordsOf(ctx: ParseContext, assignments: readonly Assignment[], backslash: Backslash): Item[] {
   return assignments.flatMap((assignment) => {
     const words = splitWords(assignment.value, backslash);
-    if (words === undefined)
+    if (words === undefined) {
       throw new FlotillaError("unit-file-invalid", `unbalanced quotes in ${assignment.key}=`, {
         at: placeOf(ctx, assignment.line),
         hint: "close the quote; systemd would ignore the whole line",
       });
+    }
+
     return words.flatMap((word) => expandItem(ctx, word, assignment) ?? []);
   });
 }
@@ -102,12 +106,15 @@ export function expandItem(ctx: ParseContext, text: string, assignment: Assignme
   const { line, key } = assignment;
   const expanded = expandSpecifiers(text, ctx.name);
   if (expanded !== undefined) return { text: expanded, line };
+
   // The service gets its environment expanded by systemd.
   if (key === "Environment") return undefined;
+
   warn(
     ctx,
     line,
     `${key}=${text} is ignored by the cluster: it contains a specifier that only systemd on the machine can expand`,
   );
+
   return undefined;
 }

@@ -27,8 +27,10 @@ export interface Outsider {
 const slice = "flotilla.slice";
 const runtimes = ["docker", "podman", "nerdctl"];
 const creating = ["run", "create"];
+
 /** Subcommands of container runtimes that leave something running. */
 const starting = [...creating, ..."start restart exec compose stack service play kube pod".split(" ")];
+
 const others: Readonly<Record<string, readonly string[]>> = {
   "systemd-run": [],
   machinectl: ["start", "shell", "login"],
@@ -38,12 +40,14 @@ const others: Readonly<Record<string, readonly string[]>> = {
   at: [],
   batch: [],
 };
+
 /** Programs and keywords that may precede the actual command. */
 const wrappers = new Set(
   "env sudo nice ionice chrt timeout nohup setsid exec command stdbuf flock if then else do while until ! {".split(
     " ",
   ),
 );
+
 /** The most options and values between a wrapper and its command. */
 const wrapperWordsMax = 4;
 
@@ -68,6 +72,7 @@ export function readOutsiders(ctx: ParseContext): readonly Outsider[] {
   const lines = assignmentsIn(ctx, "Service")
     .filter(({ key }) => key.startsWith("Exec"))
     .flatMap(perCommand);
+
   const ownContainers = lines.flatMap(({ value }) => ownContainerOf(value) ?? []);
   const ofCommands = lines
     .filter(({ value }) => !runsIn(ownContainers, value))
@@ -76,6 +81,7 @@ export function readOutsiders(ctx: ParseContext): readonly Outsider[] {
       const started = commands.flatMap((words) => outsiderOf(ctx, assignment, words) ?? []);
       return [...started, ...loginsIn(commands, assignment.line)];
     });
+
   const pam = lastOf(ctx, "Service", "PAMName");
   return pam ? [...ofCommands, loginAt(pam.line, "PAMName=", [pam.text])] : ofCommands;
 }
@@ -144,23 +150,31 @@ function outsiderOf(
 ): Outsider | undefined {
   const at = commandAt(words);
   if (at === undefined) return undefined;
+
   const { line } = assignment;
   const program = baseName(words[at] ?? "");
   const rest = words.slice(at + 1);
+
   if (!runtimes.includes(program)) {
     const subcommands = others[program] ?? [];
     const sub = rest.find((word) => subcommands.includes(word));
     if (subcommands.length > 0 && sub === undefined) return undefined;
+
     const command = [program, ...(sub ? [sub] : [])].join(" ");
     return { line, command, isInSlice: false, container: undefined, remedy: undefined };
   }
+
   // `podman volume create` leaves nothing that runs.
-  if (["volume", "network", "secret"].includes(rest.find((word) => !word.startsWith("-")) ?? ""))
+  if (["volume", "network", "secret"].includes(rest.find((word) => !word.startsWith("-")) ?? "")) {
     return undefined;
+  }
+
   const sub = rest.find((word) => starting.includes(word));
   if (sub === undefined) return undefined;
-  if (program === "podman" && ["split", "disabled"].includes(optionOf(rest, "--cgroups") ?? ""))
+  if (program === "podman" && ["split", "disabled"].includes(optionOf(rest, "--cgroups") ?? "")) {
     return undefined;
+  }
+
   const name = creating.includes(sub) ? optionOf(rest, "--name") : sub === "start" ? rest.at(-1) : undefined;
   return {
     line,
@@ -179,10 +193,12 @@ export function commandAt(words: readonly string[], isSought = startsOutside): n
   let left = 1;
   for (const [i, word] of words.entries()) {
     if (left-- === 0) return undefined;
+
     const program = baseName(word);
     if (isSought(program)) return i;
     if (wrappers.has(program) || /^\w+=/.test(word)) left = wrapperWordsMax;
   }
+
   return undefined;
 }
 
@@ -242,26 +258,34 @@ const harmless = new Set(
  */
 export function readSetup(ctx: ParseContext): Setup | undefined {
   if (ctx.name.type !== "service") return undefined;
+
   const commands = (key: string) => listOf(ctx, "Service", key).flatMap(perCommand);
+
   // With its own root directory nothing could record how the commands end.
   if (["RootDirectory", "RootImage"].some((key) => lastOf(ctx, "Service", key))) return undefined;
+
   const staysUp = isSet(ctx, "Service", "RemainAfterExit");
   const around = [...commands("ExecStartPre"), ...commands("ExecStartPost")];
   if (!staysUp && around.length === 0) return undefined;
+
   const stops = commands("ExecStop").filter(({ value }) => !isHarmless(value));
   const posts = commands("ExecStopPost").filter(({ value }) => !isHarmless(value));
   const [first] = [...stops, ...posts];
   if (!first) return undefined;
+
   const starts = around.length + commands("ExecStart").length;
   return { line: first.line, after: stops.length === 0 ? "post" : starts === 1 ? "one" : "many" };
 }
 
 function isHarmless(line: string): boolean {
   if (/\$\{?MAINPID\b/.test(line)) return true;
+
   // This only corrects the unit's own result.
   if (/^\S+ \S+\.prepare\.sh accept_stop /.test(line)) return true;
+
   // This only waits for a lock.
   if (/^-?flock [\w ./@-]+ true$/.test(line)) return true;
+
   const [words = [], ...scripts] = commandsIn(line);
   const all = scripts.length > 0 ? scripts : [words];
   return all.every(([program = "true"]) => harmless.has(baseName(program)));

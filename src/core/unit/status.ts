@@ -87,17 +87,24 @@ export function unitStatus(facts: StatusFacts): UnitStatus {
   const { systemd, start = "done", rest, stepProblem, health } = facts;
   if (rest) return statusWith(rest);
   if (typeof systemd === "string") return statusWith(systemd);
+
   const process = processCode(systemd);
-  if (stepProblem !== undefined && (start !== "done" || process !== "running"))
+  if (stepProblem !== undefined && (start !== "done" || process !== "running")) {
     return statusWith("step-failed", stepProblem);
+  }
+
   if (start === "due") return statusWith("start-due");
+
   // Until its job has ended, systemd may still report the previous process, or that process's exit status.
   const code = start === "under-way" && process !== "activating" ? "queued" : process;
   if (states[code] === "failed") return statusWith(code);
+
   // The findings about a port may then also be outdated.
   const isStale = code === "queued" && health?.code !== "crash-loop";
-  if (health?.status === "unhealthy" && !isStale)
+  if (health?.status === "unhealthy" && !isStale) {
     return statusWith(health.code ?? "unhealthy", health.reason);
+  }
+
   return code === "running" ? statusOfRunning(facts) : statusWith(code);
 }
 
@@ -107,10 +114,12 @@ export const servingStatus = ({ systemd, rest, health, role }: StatusFacts): Uni
 
 function processCode({ active, sub }: { readonly active: string; readonly sub: string }): StatusCode {
   if (active === "failed") return "process-failed";
+
   // Newer versions of systemd also have auto-restart-queued.
   if (sub.startsWith("auto-restart")) return "restarting";
   if (active === "active" || active === "reloading" || active === "refreshing") return "running";
   if (active === "inactive") return "exited";
+
   return active === "deactivating" ? active : "activating";
 }
 
@@ -118,6 +127,7 @@ function statusOfRunning({ health, role }: StatusFacts): UnitStatus {
   if (health?.code) return statusWith(health.code, health.reason);
   if (role !== undefined && role !== "primary" && role !== "standby") return statusWith("not-in-sync", role);
   if (!health || health.status === "healthy") return statusWith("running");
+
   const isFirst = health.status === "starting" && health.reason === null;
   return statusWith(isFirst ? "first-check" : "not-healthy-yet", health.reason);
 }

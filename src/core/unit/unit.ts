@@ -111,8 +111,10 @@ export function parseUnit(
   attachments: readonly Attachment[] = none,
 ): Unit {
   if (source !== name) return readUnit(name, text, source, attachments);
+
   if (recentHooks !== hooksOf("options")) recent.clear();
   recentHooks = hooksOf("options");
+
   // A submitted unit is parsed both before and after the modes of its files are known.
   const key = attachments.map((file) => `${file.kind} ${file.name} ${file.mode} ${file.isSecret}`).join("\n");
   const variants = recent.get(name) ?? new Map<string, Unit>();
@@ -120,13 +122,16 @@ export function parseUnit(
   if (
     known?.text === text &&
     attachments.every((file, index) => file.text === known.attachments[index]?.text)
-  )
+  ) {
     // A view recognizes the current files of a unit by the identity of their list.
     return attachments.length === 0 ? known : { ...known, attachments };
+  }
+
   const unit = readUnit(name, text, source, attachments);
   recent.set(name, variants.set(key, unit));
   dropOldest(variants, VARIANTS_MAX);
   dropOldest(recent, RECENT_MAX);
+
   return unit;
 }
 
@@ -148,6 +153,7 @@ function dropOldest(cache: Map<string, unknown>, sizeMax: number): void {
  * response.
  */
 const recent = new Map<string, Map<string, Unit>>();
+
 /** The same text means something else when other features are enabled. */
 let recentHooks: readonly OptionHooks[] | undefined;
 const RECENT_MAX = 5_000;
@@ -159,21 +165,27 @@ function readUnit(name: string, text: string, source: string, attachments: reado
   const own = file.entries.filter(({ line }) => line <= (file.parts[1]?.after ?? line));
   const ctx: OptionContext = { file, name: unitName, warnings: [], options: flotillaOptions() };
   const hooks = hooksOf("options");
+
   warnOfIgnored(ctx);
   warnOfInstall(ctx);
+
   const mount = readMount(ctx);
   const stated = readFleetOptions(ctx);
   const added: Partial<Unit> = {};
   for (const one of hooks) Object.assign(added, one.readUnit?.(ctx, { mount, fleet: stated }));
+
   const fleet = added.fleet ?? stated;
   if (fleet.isGlobal) refusePlacingOfGlobal(ctx);
+
   const flotilla = readFlotillaOptions(ctx);
   warnOfMisreadValues(ctx);
   for (const one of hooks) one.warn?.(ctx);
+
   const draft = { name, flotilla, ...added };
   const parts = hooks.flatMap((one) => one.partsOf?.(draft) ?? []);
   const requires = [...readRequirements(ctx), ...parts];
   warnOfSidekick(ctx, [...fleet.machineOf, ...requires]);
+
   const isOneshot = unitName.type === "service" && lastOf(ctx, "Service", "Type")?.text === "oneshot";
   return {
     name,
@@ -228,6 +240,7 @@ function warnOfIgnored(ctx: ParseContext): void {
     const section = kind === "section" ? (/\[(.*)\]/.exec(text)?.[1] ?? "") : "";
     const meant = intendedSection(section);
     if (meant === undefined || meant === section) continue;
+
     const isOnlyCase = meant.toLowerCase() === section.toLowerCase();
     const advice = isOnlyCase
       ? `section names are case-sensitive; use [${meant}]`
@@ -240,6 +253,7 @@ function warnOfIgnored(ctx: ParseContext): void {
 function intendedSection(section: string): string | undefined {
   const name = /^\s*(?:x[-_ ]?)?(f.*)/.exec(section.toLowerCase())?.[1];
   if (name === undefined) return undefined;
+
   const names = ["fleet", "flotilla"];
   const similar = names.find((one) => name.startsWith(one)) ?? mostSimilar(name, names);
   return similar && (similar === "fleet" ? "X-Fleet" : "X-Flotilla");
@@ -253,10 +267,12 @@ export function canonicalText(file: UnitFile): string {
   const sections = new Map<string, string[]>();
   for (const entry of file.entries) {
     if (entry.kind !== "assignment") continue;
+
     const lines = sections.get(entry.section) ?? [];
     lines.push(`${entry.key}=${entry.raw}\n`);
     sections.set(entry.section, lines);
   }
+
   return [...sections].map(([section, lines]) => `[${section}]\n${lines.join("")}`).join("\n");
 }
 
@@ -267,11 +283,16 @@ export function canonicalText(file: UnitFile): string {
  */
 export function unitHash(file: UnitFile, attachments: readonly Attachment[] = []): string {
   const hash = createHash("sha1").update(canonicalText(file));
-  for (const { name, text } of dropInsOf(attachments))
+  for (const { name, text } of dropInsOf(attachments)) {
     hash.update(`\n# ${name}\n${canonicalText(parseUnitFile(text, name))}`);
-  for (const { kind, name, mode, text, isSecret } of sorted(attachments))
-    if (kind === "file")
+  }
+
+  for (const { kind, name, mode, text, isSecret } of sorted(attachments)) {
+    if (kind === "file") {
       hash.update(`\n# ${name} ${mode} ${isSecret ? "secret" : `${text.length}\n${text}`}`);
+    }
+  }
+
   return hash.digest("hex");
 }
 
@@ -287,26 +308,33 @@ export type GivenFile = Pick<Attachment, "kind" | "name" | "text">;
 export function parseUnitWith(name: string, text: string, given: readonly GivenFile[], source = name): Unit {
   const plain = given.map((file) => ({ ...file, mode: dropInMode, isSecret: false }));
   if (given.length === 0) return withoutMissing(parseUnit(name, text, source));
+
   checkAttachments(name, plain);
+
   const wanted = new Map(
     parseUnit(name, text, source, plain).flotilla.files.map((file) => [file.name, file]),
   );
+
   const attachments = plain.map((file): Attachment => {
     if (file.kind === "drop-in") return file;
     const { mode, isSecret } = wanted.get(file.name) ?? refuseUnnamed(name, file.name);
     return { ...file, mode, isSecret };
   });
+
   return withoutMissing(parseUnit(name, text, source, sorted(attachments)));
 }
 
 function withoutMissing(unit: Unit): Unit {
-  for (const { name, isSecret } of unit.flotilla.files)
-    if (!unit.attachments.some((file) => file.kind === "file" && file.name === name))
+  for (const { name, isSecret } of unit.flotilla.files) {
+    if (!unit.attachments.some((file) => file.kind === "file" && file.name === name)) {
       throw new FlotillaError(
         "attachment-missing",
         `${unit.name} has ${isSecret ? "Secret" : "File"}=${name}, but that file was not submitted`,
         { at: unit.name, hint: "put the file in the unit file's directory; flotillactl submits both" },
       );
+    }
+  }
+
   return unit;
 }
 
@@ -331,26 +359,30 @@ const unloadable = (at: string, reason: string, hint: string): FlotillaError =>
 
 /** Call it for new definitions only: a stored unit may be empty. @throws FlotillaError `unit-file-invalid` */
 export function refuseEmpty({ name, text }: Unit, source = name): void {
-  if (text === "")
+  if (text === "") {
     throw unloadable(
       source,
       "the unit file is empty, which systemd treats as masked",
       "restore the file; to stop the unit, run flotillactl stop, or list it under submit in flotilla.toml",
     );
+  }
 }
 
 /** Refuses a definition that no version of systemd loads. @throws FlotillaError `unit-file-invalid` */
 export function refuseIncomplete(unit: Unit, source: string): void {
   refuseEmpty(unit, source);
   const [section, keys, example] = required[unit.type] ?? [];
+
   const isEnough = (one: Entry): boolean =>
     one.kind === "assignment" &&
     one.value !== "" &&
     ((one.section === section && !!keys?.test(one.key)) || one.key === "SuccessAction");
-  if (section !== undefined && !contextOf(unit).file.entries.some(isEnough))
+
+  if (section !== undefined && !contextOf(unit).file.entries.some(isEnough)) {
     throw unloadable(
       source,
       `systemd would reject the unit, because it has no option such as ${example}= in [${section}]`,
       "check that the file is complete, and that its section and option names are spelt correctly",
     );
+  }
 }

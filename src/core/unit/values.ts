@@ -26,9 +26,11 @@ export type Backslash = "keep" | "drop";
 export function splitWords(value: string, backslash: Backslash): string[] | undefined {
   // Most values need no unquoting, and a leader cannot answer its peers while it parses a long unit.
   if (!/["'\\]/.test(value)) return value.match(/[^ \t\r\n]+/g) ?? [];
+
   const words: string[] = [];
   let word: string | undefined;
   let quote: string | undefined;
+
   for (let i = 0; i < value.length; i++) {
     const character = value.charAt(i);
     if (character === "\\" && backslash === "drop") {
@@ -42,8 +44,11 @@ export function splitWords(value: string, backslash: Backslash): string[] | unde
     } else if (quote === undefined && " \t\r\n".includes(character)) {
       if (word !== undefined) words.push(word);
       word = undefined;
-    } else word = (word ?? "") + character;
+    } else {
+      word = (word ?? "") + character;
+    }
   }
+
   if (word !== undefined) words.push(word);
   return quote === undefined ? words : undefined;
 }
@@ -54,6 +59,7 @@ const sizeUnits = ["", "K", "M", "G", "T", "P", "E"] as const;
 export function parseSize(text: string): number | undefined {
   const [, number, unit = ""] = /^(\d{1,15}(?:\.\d{1,6})?)([KMGTPE]?)$/.exec(text) ?? [];
   if (number === undefined) return undefined;
+
   const bytes = Math.round(Number(number) * 1024 ** sizeUnits.indexOf(unit as (typeof sizeUnits)[number]));
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }
@@ -93,6 +99,7 @@ const unitMs: ReadonlyMap<string, number> = new Map(
 /** A number with a unit, or without one if a space or the end follows. */
 const systemdPart =
   /[ \t\r\n]*(\+?\d+(?:\.\d+)?|\.\d+)(?:[ \t\r\n]*([a-zM\u00b5\u03bc]+)|(?=[ \t\r\n]|$))[ \t\r\n]*/gy;
+
 /** The syntax up to release 0.5.0. It ends a number after nine digits or three decimals, and takes the rest for another one. */
 const earlierPart = /(\d{1,9}(?:\.\d{1,3})?)\s*(ms|msec|s|sec|m|min|h|hr|d|day|)(?![a-z])\s*/gy;
 
@@ -100,6 +107,7 @@ function sumOf(part: RegExp, text: string): number | undefined {
   const parts = [...text.matchAll(part)];
   const length = parts.reduce((sum, [whole]) => sum + whole.length, 0);
   if (parts.length === 0 || length !== text.length) return undefined;
+
   const spans = parts.map(([, number, unit]) => Number(number) * (unitMs.get(unit || "s") ?? Number.NaN));
   const ms = Math.round(spans.reduce((sum, span) => sum + span, 0));
   return Number.isSafeInteger(ms) ? ms : undefined;
@@ -176,5 +184,6 @@ export function parsePort(text: string): NamedPort | undefined {
     /^([a-z0-9](?:[a-z0-9-]{0,13}[a-z0-9])?):(\d{1,5})(?:\/(tcp|udp))?$/i.exec(text) ?? [];
   const port = Number(digits);
   if (!(port >= 1 && port <= 65_535)) return undefined;
+
   return { name: name.toLowerCase(), port, protocol: protocol.toLowerCase() === "udp" ? "udp" : "tcp" };
 }

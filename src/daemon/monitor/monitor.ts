@@ -49,6 +49,7 @@ export function createMonitor(
   const reports = new Map<string, MemberReport>();
   let notifier: Notifier | undefined;
   let logged: readonly string[] = [];
+
   const ownReport = (): MemberReport => ({
     member: consensus.id,
     disk: probe.report(),
@@ -60,20 +61,25 @@ export function createMonitor(
   async function measure(): Promise<void> {
     await probe.measure();
     const problems = [...diskProblems(consensus.id, probe.report())];
-    for (const problem of problems)
+    for (const problem of problems) {
       if (!logged.includes(problem.kind)) log("warning", describeProblem(problem));
+    }
+
     logged = problems.map(({ kind }) => kind);
   }
 
   async function poll(member: string): Promise<void> {
     const call = findMember(member);
+
     // Raft reports members that are down. An older version has no such route, or forwards the request to the leader.
     const answer = call
       ? await askMember({ ...call, path: "/v1/member-report" }, REPORT_MS).catch(() => undefined)
       : ownReport();
+
     const { data: report } = memberReport.safeParse(answer);
     if (report?.member === member) reports.set(member, report);
     else reports.delete(member);
+
     notifier?.skipTo(report?.notifiedUpTo);
   }
 
@@ -95,13 +101,16 @@ export function createMonitor(
     start: async () => {
       void repeat(REPORT_MS, measure);
       void repeat(REPORT_MS, () => Promise.all(consensus.members().map(({ id }) => poll(id))));
+
       const logQuorum = createQuorumLog(consensus, clock, log);
       void repeat(NOTIFY_MS, async () => logQuorum());
+
       // A webhook that is configured again later must not receive the events from the time between.
       if (!config.webhook) {
         for (const file of [progressFile, rescuedProgressFile]) {
           await rm(join(config.data_dir, file), { force: true });
         }
+
         return;
       }
 
@@ -115,6 +124,7 @@ export function createMonitor(
 
 /** The median of this many syncs ignores a single stall. */
 const SAMPLES = 5;
+
 /** A sync that has not returned after this time is reported without waiting for it. */
 const HUNG_MS = 5_000;
 
@@ -135,9 +145,11 @@ export function createDiskProbe(
   let sizeBytes: number | undefined;
   let error: string | undefined;
   let startedMs: number | undefined;
+
   return {
     measure: async () => {
       if (startedMs !== undefined) return;
+
       startedMs = clock.now();
       try {
         const { bavail, bfree, blocks, bsize } = await statfs(path);
@@ -149,6 +161,7 @@ export function createDiskProbe(
         freeBytes ??= 0;
         error = describeError(cause);
       }
+
       startedMs = undefined;
     },
     report: () => {

@@ -21,6 +21,7 @@ type History = Pick<ClusterState, "events" | "stays" | "machines">;
 export function alertOfEvent(history: History, event: ClusterEvent, id: EventId): Alert | undefined {
   const { unit = "", at } = event;
   const [previous, current] = (history.stays.get(unit) ?? []).filter(({ since }) => since <= at).slice(-2);
+
   const occurred = (kind: string, severity: Severity, message: string): Alert => ({
     id: formatId(id),
     kind,
@@ -30,21 +31,32 @@ export function alertOfEvent(history: History, event: ClusterEvent, id: EventId)
     at: new Date(at).toISOString(),
     message: nameMachines(message, history.machines).replace(/ \([0-9a-f]{32}\)/g, ""),
   });
-  if ("lostAt" in event && event.files === 0)
+
+  if ("lostAt" in event && event.files === 0) {
     return event.isPartial
       ? occurred("data-loss", "warning", worded(event).message)
       : { ...occurred("data-loss", "info", worded(event).message), status: "resolved" };
+  }
+
   // The very first placement has no earlier writes to lose.
   const missingMs = current ? current.missingMs : (previous?.missingMs ?? 0);
   const lacksWrites = event.kind === "data-restored" && missingMs !== 0;
-  if (lacksWrites || event.kind === "data-stale" || event.kind === "data-left")
+  if (lacksWrites || event.kind === "data-stale" || event.kind === "data-left") {
     return occurred("data-loss", "critical", worded(event).message);
-  if (event.kind === "primary-forced" || event.kind === "writes-compared")
+  }
+
+  if (event.kind === "primary-forced" || event.kind === "writes-compared") {
     return occurred("data-loss", "critical", worded(event).message);
-  if (event.kind === "failed-over" || fencedSince(history, event) !== undefined)
+  }
+
+  if (event.kind === "failed-over" || fencedSince(history, event) !== undefined) {
     return occurred("failover", "warning", worded(event).message);
-  if (event.kind !== "placed" || !previous || !current || !wasForcedOut(history, unit, previous))
+  }
+
+  if (event.kind !== "placed" || !previous || !current || !wasForcedOut(history, unit, previous)) {
     return undefined;
+  }
+
   const action =
     previous.machine === current.machine
       ? `restarting ${unit} on`
@@ -70,18 +82,24 @@ function wasForcedOut(
   { machine, since, leaving, left }: HistoryEntry,
 ): boolean {
   if (!left || left.awayFrom === null) return false;
+
   const reboot = events.findLast(
     (event) =>
       event.machine === machine && event.at <= left.at && ["reboot-turn", "reboot-over"].includes(event.kind),
   );
+
   // A unit that cannot move waits for a planned reboot.
-  if (reboot?.kind === "reboot-turn" && !leaving && ["stopped", "new-boot"].includes(left.proof))
+  if (reboot?.kind === "reboot-turn" && !leaving && ["stopped", "new-boot"].includes(left.proof)) {
     return false;
+  }
+
   if (left.proof !== "stopped" || left.cause === "failed-start") return true;
+
   const during = events.filter(
     (event) => event.machine === machine && event.at >= since && event.at <= left.at,
   );
   if (!leaving) return during.some(({ kind }) => kind === "draining");
+
   const last = during.findLast(
     (event) => event.unit === unit && ["failed", "unhealthy", "healthy", "restarted"].includes(event.kind),
   );
@@ -92,11 +110,16 @@ function wasForcedOut(
 export function downtimeStartOf({ stays, events, downSince }: ClusterState, event: ClusterEvent): number {
   const { unit = "", kind } = event;
   const at = comparedLossAt(event) ?? event.at;
+
   const isOrigin = ({ left }: HistoryEntry): boolean =>
     left !== null && left.at <= at && left.cause !== "failed-start";
-  if (kind === "placed" || kind === "writes-compared")
+
+  if (kind === "placed" || kind === "writes-compared") {
     return stays.get(unit)?.findLast(isOrigin)?.left?.awayFrom ?? at;
+  }
+
   if (kind !== "failed-over") return fencedSince({ stays }, event) ?? at;
+
   const { template } = parseUnitName(unit);
   const election = events.findLast(
     (one) => one.kind === "electing" && one.at <= at && "template" in one && one.template === template,
@@ -130,8 +153,10 @@ export function announce(
 ): Notification[] {
   const [first] = alerts;
   if (!first) return [];
+
   const isMain = ({ kind, subject }: Alert): boolean =>
     kind === first.kind && [name, `${name}.service`].includes(subject);
+
   const lead = (first.status === "occurred" && alerts.find(isMain)) || first;
   const details = inTimeOrder([...new Set([lead, ...alerts])].slice(0, DETAILS_MAX));
   return [
@@ -148,18 +173,21 @@ export function conclude(incident: Incident, occasion: Occasion): Notification[]
   const { name, since, firing, events, held: deferred, healthyAt } = incident;
   const { key, wallMs, isOutage } = occasion;
   const downtimeMs = Math.max(0, (healthyAt ?? wallMs) - since);
+
   const resolve = (alert: Alert): Alert => ({
     ...alert,
     id: `${alert.id}/resolved`,
     status: "resolved",
     at: new Date(wallMs).toISOString(),
   });
+
   // An incident that got worse may have fired the same problem twice.
   const resolved = [...new Map(firing.map((one) => [`${one.kind}/${one.subject}`, resolve(one)])).values()];
   const ends = [
     ...events.filter((event) => isLoss(event) && deferred.includes(event.id)).slice(-1),
     ...resolved,
   ];
+
   const recovered = announce(incident, events, occasion).map((one) => resolve({ ...one, kind: "recovered" }));
   return (ends.length > 0 ? ends : recovered).map((alert) => ({
     ...alert,
@@ -171,6 +199,7 @@ export function conclude(incident: Incident, occasion: Occasion): Notification[]
 
 function describePresent(launched: readonly UnitView[]): string {
   if (launched.length === 0) return "it has been stopped";
+
   const serving = launched.filter(({ replication }) => !replication || replication.role === "primary");
   const [place, ...others] = new Set(serving.flatMap(({ machine }) => (machine ? callMachine(machine) : [])));
   return `it is ${healthWord(launched)} again${place && others.length === 0 ? ` on ${place}` : ""}`;
@@ -183,21 +212,27 @@ function describeOutage(
 ): string {
   const hasReplicas = units.some((unit) => unit.isGlobal || (unit.replicaOf === name && !unit.replication));
   const standbys = units.filter(({ replication }) => replication && replication.role !== "primary");
+
   // After a failover, a present standby may have been the primary.
   const isOfStandbys =
     standbys.length > 0 &&
     failedOverAt < since &&
     [...events, ...firing].every(({ subject }) => standbys.some((unit) => unit.name === subject));
+
   const length = `${undatedOutageEndedAt >= since ? "at least " : ""}${spanWords(downtimeMs)}`;
   const downtime = `${name} ${hasReplicas || isOfStandbys ? "had replicas down" : "was down"} for ${length}`;
   const present = describePresent(units.filter(isLaunched));
+
   const setAside = units.flatMap(({ name: unit, lostWrites = [] }) =>
     lostWrites.filter(({ at }) => Date.parse(at) >= since).map((lost) => ({ unit, lost })),
   );
+
   const losses = events.filter(isLoss).map(({ message }) => message);
   if (losses.length > setAside.length) return `${downtime} and lost data; ${present}. ${losses.join("; ")}`;
-  if (setAside.length === 0)
+  if (setAside.length === 0) {
     return `${downtime}; ${present}${firing[0] ? `. The problem was: ${firing[0].message}` : ""}`;
+  }
+
   const amounts = setAside.map(({ lost }) => describeLostWrites(lost)).join(" and ");
   const commands = setAside.flatMap(({ unit, lost }) => readCommand(unit, lost) ?? []);
   const advice = commands.length > 0 ? `. To read the lost writes, run ${commands.join("; ")}` : "";

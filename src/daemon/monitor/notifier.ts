@@ -56,8 +56,10 @@ export interface Notifier {
 }
 
 export const progressFile = "webhook.json";
+
 /** The progress file of the member that ran here before a rescue. Its alerts still count, but not its position in the events. */
 export const rescuedProgressFile = "webhook-rescued.json";
+
 const progressSchema = z.object({
   sinceMs: z.number(),
   notifiedUpTo: z.string(),
@@ -67,6 +69,7 @@ const progressSchema = z.object({
 
 const BATCH_MAX = 100;
 const RETRY_MS_MAX = 60_000;
+
 /** How long an alert waits to be stored. A disk that hangs must not hold it back. */
 const SAVE_MS_MAX = 2_000;
 
@@ -96,11 +99,13 @@ export async function openNotifier(
   const trackQuorum = createIncidentTracker(consensus.id);
   let trackCluster = createIncidentTracker(consensus.id);
   const sender = createSender((batch) => postWebhook(webhook, consensus.id, batch), clock, log);
+
   const quorum = storeInMemory({
     incidents: new Map(alerts?.incidents),
     outbox: alerts?.outbox ?? [],
     lastAlertId: null,
   });
+
   /** Used while members of an earlier release cannot store the ledger. */
   let unreplicated = storeInMemory();
   let position: EventId = { index: 0, place: 0 };
@@ -109,6 +114,7 @@ export async function openNotifier(
     const id = parseId(text ?? "");
     if (id && isAfter(id, position)) position = id;
   };
+
   const replicated = ({ leader }: Leading): Store => ({
     ledger: state,
     update: async (update) => resultOf(await leader.propose({ kind: "incidents-changed", ...update })),
@@ -141,6 +147,7 @@ export async function openNotifier(
       outbox,
     });
     if (text === saved) return;
+
     await disk.replace(progressFile, Buffer.from(text));
     saved = text;
   }
@@ -156,19 +163,23 @@ export async function openNotifier(
         unreplicated = storeInMemory();
         return;
       }
+
       const cluster = await inTurns(viewCluster(here));
       const store = supports(state, "incidents") ? replicated(here) : unreplicated;
       const { ledger } = store;
       const [nowMs, wallMs] = [clock.now(), clock.wall()];
       const subjects = subjectsOf(cluster, here.leader.view, wallMs);
+
       // An alert about this member's own calls could arrive only when it is no longer true.
       const problems = findProblems(cluster).filter(
         ({ kind, member }) => kind !== "webhook-failing" || member !== consensus.id,
       );
+
       const events = newEvents(ledger);
       const hasUnsent =
         ledger.outbox.length > 0 ||
         [...ledger.incidents.values()].some(({ held: deferred }) => deferred.length > 0);
+
       // An event must not be judged again after the history that explains it has expired.
       if (events.length === 0 && !hasUnsent) skipTo(formatId(numbered(state.events).at(-1)?.id ?? position));
       const { ttlMs } = state.lease;
@@ -177,8 +188,10 @@ export async function openNotifier(
     checkQuorum: () => record(quorum, trackQuorum(quorum.ledger, observeQuorum(state.lease.ttlMs))),
     deliver: async () => {
       // The fence may be about to reboot this machine. The periodic `save` reports a failure.
-      if (quorum.ledger.outbox.length > 0)
+      if (quorum.ledger.outbox.length > 0) {
         await Promise.race([Promise.allSettled([inTurn(save)]), sleep(clock, SAVE_MS_MAX)]);
+      }
+
       const here = leading();
       return sender.flush([quorum, unreplicated, ...(here ? [replicated(here)] : [])]);
     },
@@ -215,18 +228,22 @@ function createSender(
   async function send(store: Store): Promise<void> {
     const batch = store.ledger.outbox.slice(0, BATCH_MAX);
     if (clock.now() < (failure?.retryMs ?? 0)) return;
+
     try {
       await post(batch);
     } catch (cause) {
       const [error, count] = [describeError(cause), failure?.count ?? 0];
       if (count === 0) log("warning", `webhook delivery failed and will be retried: ${error}`);
+
       failure = {
         error,
         count: count + 1,
         retryMs: clock.now() + Math.min(RETRY_MS_MAX, 1_000 * 2 ** count),
       };
+
       return;
     }
+
     failure = undefined;
     await store.update({ delivered: batch.map(({ id }) => id) });
   }
@@ -242,6 +259,7 @@ function createSender(
 }
 
 const TIMEOUT_MS = 10_000;
+
 /** Chat services limit the length of a message. */
 const LINES_MAX = 20;
 
@@ -254,23 +272,27 @@ export function postWebhook(
   const all = notifications.map(
     ({ status, severity, message }) => `[${label}] ${status === "resolved" ? status : severity}: ${message}`,
   );
+
   // The end of an outage resolves each of its alerts with the same message.
   const lines = all.filter((line, index) => line !== all[index - 1]);
   const more = lines.length > LINES_MAX ? [`and ${lines.length - LINES_MAX} more`] : [];
   const text = [...lines.slice(0, LINES_MAX), ...more].join("\n");
   const signal = AbortSignal.timeout(TIMEOUT_MS);
+
   const options = {
     method: "POST",
     agent: false,
     signal,
     headers: { "content-type": "application/json", ...headers },
   };
+
   return new Promise((resolve, reject) => {
     const request = (new URL(url).protocol === "https:" ? https : http).request(url, options, (response) => {
       const { statusCode = 0 } = response.resume();
       if (statusCode >= 200 && statusCode < 300) resolve();
       else reject(new Error(`the receiver responded with status ${statusCode}`));
     });
+
     request.on("error", (error) =>
       reject(signal.aborted ? new Error(`no response within ${TIMEOUT_MS / 1000} s`) : error),
     );

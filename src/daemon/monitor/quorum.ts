@@ -10,8 +10,10 @@ import { memberAlone } from "./subjects.ts";
 
 /** After a planned reboot or an upgrade, a member needs some time to hear from the leader. */
 const STARTUP_MS = 15_000;
+
 /** Longer than an election. */
 const WARN_AFTER_MS = 3_000;
+
 /** Keeps the warning among the last lines of the journal. */
 const WARN_EVERY_MS = 60_000;
 
@@ -22,6 +24,7 @@ function watchQuorum(consensus: Consensus, clock: Clock): () => boolean {
   return () => {
     const { leader, voters } = consensus.status();
     hasSeenLeader ||= leader !== undefined;
+
     // A new member has no leader until it has been added to the cluster.
     return (
       leader === undefined &&
@@ -36,9 +39,11 @@ export function createQuorumObserver(consensus: Consensus, clock: Clock): (ttlMs
   return (ttlMs) => {
     const { leader } = consensus.status();
     const [nowMs, wallMs] = [clock.now(), clock.wall()];
+
     const problems = isLost()
       ? [{ ...noQuorum, summary: `member ${consensus.id} is cut off, and reaches no leader` }]
       : [];
+
     const heardMs = consensus.currentAtMs();
     const subjects = memberAlone(leader !== undefined, heardMs && wallMs - (nowMs - heardMs));
     return { subjects, problems, events: [], nowMs, wallMs, ttlMs };
@@ -50,6 +55,7 @@ export function createQuorumLog(consensus: Consensus, clock: Clock, log: Log): (
   const isLost = watchQuorum(consensus, clock);
   let dueMs: number | undefined;
   let hasWarned = false;
+
   return () => {
     const nowMs = clock.now();
     const { leader, voters } = consensus.status();
@@ -59,10 +65,13 @@ export function createQuorumLog(consensus: Consensus, clock: Clock, log: Log): (
       hasWarned = false;
       return;
     }
+
     dueMs ??= nowMs + WARN_AFTER_MS;
     if (nowMs < dueMs) return;
+
     dueMs = nowMs + WARN_EVERY_MS;
     hasWarned = true;
+
     const majority = `${Math.floor(voters.length / 2) + 1} of the members ${voters.map(nameOf).join(", ")}`;
     log(
       "warning",

@@ -44,13 +44,16 @@ const outageKinds: readonly ProblemKind[] = [
   "unit-restarting",
   "unit-waiting",
 ];
+
 const firstSnapshotKinds: readonly ProblemKind[] = ["data-unprotected", "backup-missing", "backup-late"];
+
 const redundancyKinds: readonly ProblemKind[] = [
   ...firstSnapshotKinds,
   "backup-failed",
   "replication-degraded",
   "volume-degraded",
 ];
+
 /** Successful starts, moves, rollbacks and reboots pass through these states. */
 const transientKinds: readonly ProblemKind[] = [
   ...redundancyKinds,
@@ -63,19 +66,23 @@ const transientKinds: readonly ProblemKind[] = [
 ];
 
 const plannedEvents = ["submitted", "replaced", "desired", "moving", "promoted"];
+
 /** A backup that planned work has interrupted stays failed until its next run. */
 const AFTERMATH_MS = 120_000;
 
 /** Many services end with an error when they are stopped. But another unit may have started one that is only loaded. */
 function isStoppedByUser(unit: UnitView, group: readonly UnitView[]): boolean {
   if (unit.type !== "service" || isLaunched(unit) || unit.runsOnce || unit.isGlobal) return false;
+
   const mayStartIt = (other: UnitView): boolean =>
     isLaunched(other) && !other.partOf && other.type !== "mount";
+
   return projectOf(unit) !== undefined || !group.some(mayStartIt);
 }
 
 function outageStartOf(state: View["state"], { kind, unit = "", machine }: Problem): number | undefined {
   if (kind !== "machine-unavailable" && !outageKinds.includes(kind)) return undefined;
+
   const host = state.machines.get(machine?.id ?? "");
   const suspected = host && !isObeying(host) ? host.suspected : null;
   return state.downSince.get(unit) ?? suspected?.silentSince ?? suspected?.at;
@@ -107,31 +114,39 @@ export function subjectsOf(
   wallMs: number,
 ): Subjects {
   const views = new Map(units.map((unit) => [unit.name, unit]));
+
   const nameOf = (unit: string): string => {
     const owner = views.get(unit)?.partOf ?? views.get(unit)?.backupOf ?? unit;
     const own = views.get(owner);
     if (!own) return owner;
+
     const group = catalog
       .group(owner)
       .toSorted()
       .flatMap((name) => views.get(name) ?? []);
+
     const services = group.filter(({ type, partOf }) => type === "service" && partOf === undefined);
     const main =
       services.find(({ name }) => state.newestData.has(name)) ??
       services.find(({ runsOnce }) => !runsOnce) ??
       services[0] ??
       own;
+
     return projectOf(own) ?? projectOf(main) ?? main.replicaOf ?? main.name;
   };
+
   // Built on demand, because a healthy cluster with thousands of units needs none of it.
   const members = new Map<string, UnitView[]>();
+
   const unitsOf = (name: string): readonly UnitView[] => {
     for (const unit of members.size === 0 ? units : []) {
       const key = nameOf(unit.name);
       if (!members.get(key)?.push(unit)) members.set(key, [unit]);
     }
+
     return members.get(name) ?? [];
   };
+
   const recent = state.events.filter(({ at }) => wallMs - at < AFTERMATH_MS);
   const changed = new Set(recent.filter(({ kind }) => plannedEvents.includes(kind)).map(({ unit }) => unit));
   const rebooting = machines.find(({ isRebooting }) => isRebooting)?.id;
@@ -148,13 +163,17 @@ export function subjectsOf(
           ? { name: callMachine(host), topic: "machine-unavailable" }
           : { name: subjectOf(problem), topic: kind };
       }
+
       const [name, view] = [nameOf(unit), views.get(unit)];
       const isStopped = (): boolean => !unitsOf(name).some((one) => isLaunched(one) && one.type !== "timer");
       if (redundancyKinds.includes(kind)) return isStopped() ? undefined : { name, topic: "redundancy" };
       if (kind === "unit-failed" && view && isStoppedByUser(view, unitsOf(name))) return undefined;
+
       // A failed job is no outage, and a replica set reports its own outages.
-      if (!outageKinds.includes(kind) || (view && !view.isTemplate && !isLaunched(view)))
+      if (!outageKinds.includes(kind) || (view && !view.isTemplate && !isLaunched(view))) {
         return { name, topic: kind };
+      }
+
       return { name, topic: view?.replication && problem.severity !== "critical" ? "redundancy" : OUTAGE };
     },
     beganAt: (problem) => outageStartOf(state, problem),
@@ -167,30 +186,41 @@ export function subjectsOf(
       const view = views.get(unit);
       const isSlowStart = kind === "unit-unhealthy" && view?.health?.code === "slow-start";
       if (!transientKinds.includes(kind) && !isSlowStart) return false;
+
       const own = unitsOf(nameOf(unit));
       const isSaving = own.some(({ backupOf, observed }) => backupOf && observed[0]?.active === "activating");
       if (firstSnapshotKinds.includes(kind) && !view?.backup?.at && isSaving) return true;
+
       const awaited = own.flatMap(({ startsAfter = "" }) => views.get(startsAfter) ?? []);
+
       // Any machine may hold a repository, or a replica of a shared volume.
       const isAffectedBy = (id: string): boolean =>
         redundancyKinds.includes(kind) || [...own, ...awaited].some((one) => usesMachine(state, one, id));
+
       if (rebooting !== undefined && isAffectedBy(rebooting)) return true;
       if (own.some(({ downSince, replication }) => downSince && !replication)) return false;
+
       return (
         rebooted.some(isAffectedBy) || own.some(({ name, move, trial }) => move || trial || changed.has(name))
       );
     },
     isKnownGood: (name, topic) => {
-      if (topic === "site-failing")
+      if (topic === "site-failing") {
         return !units.some(({ siteFaults }) => siteFaults?.some(({ origin }) => origin === name));
+      }
+
       // A new leader reports an obstacle only once it has seen it last.
-      if (topic === "failover-blocked")
+      if (topic === "failover-blocked") {
         return unitsOf(name).every((unit) => failoverObstacles?.has(unit.name) === false);
+      }
+
       const host = machines.find((machine) => callMachine(machine) === name);
-      if (topic !== OUTAGE)
+      if (topic !== OUTAGE) {
         return host
           ? host.status === "ready"
           : unitsOf(name).every(({ observed }) => observed[0]?.active !== "unknown");
+      }
+
       const serving = unitsOf(name).filter((unit) => isLaunched(unit) && !unit.replication);
       return serving.every((unit) => isHealthy(unit) && unit.downSince === undefined);
     },

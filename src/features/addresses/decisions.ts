@@ -29,6 +29,7 @@ const mentions = new WeakMap<Unit, readonly Mention[]>();
 function mentionsIn(unit: Unit): readonly Mention[] {
   const known = mentions.get(unit);
   if (known) return known;
+
   const ctx = contextOf(unit);
   const found = bindingOptions
     .flatMap(([section, key]) => valuesOf(ctx, section, key))
@@ -37,6 +38,7 @@ function mentionsIn(unit: Unit): readonly Mention[] {
       const ip = parseAddress(text)?.ip;
       return ip === undefined ? [] : { ip, port: port === undefined ? undefined : Number(port) };
     });
+
   mentions.set(unit, found);
   return found;
 }
@@ -46,14 +48,18 @@ function bindingOf(view: View, name: string, { port, protocol }: NamedPort): rea
   const virtual = virtualAddressesOf(view, name);
   const isPortable = (ip: string): boolean => virtual.includes(ip) || isWildcard(ip) || isLoopback(ip);
   const unit = view.catalog.get(name);
+
   const published = (unit?.claims ?? [])
     .filter((claim) => claim.address !== undefined && overlap(claim, portClaim({ port, protocol })))
     .map(({ address }) => address || "::");
+
   const observed = protocol === "tcp" ? view.listening.get(name)?.get(port) : undefined;
   const known = published.length > 0 ? published : observed;
+
   // Two units that each listen on the address of their machine would collide on a common one.
   if (known) return known.map((ip) => (isPortable(ip) ? ip : "machine"));
   if (!unit || virtual.length === 0) return undefined;
+
   const named = mentionsIn(unit).flatMap((one) => ((one.port ?? port) === port ? one.ip : []));
   return named.some((ip) => virtual.includes(ip)) ? named.filter(isPortable) : undefined;
 }
@@ -61,6 +67,7 @@ function bindingOf(view: View, name: string, { port, protocol }: NamedPort): rea
 function canSharePort(view: View, unit: string, holder: string, port: NamedPort): boolean {
   const bound = bindingOf(view, holder, port);
   if (!bound || bound.some(isWildcard)) return false;
+
   // A new leader has never seen the units of a lost machine. If this guess is wrong, the start fails, but the holder gets none
   // of the unit's clients.
   const wanted =
@@ -72,11 +79,13 @@ function canSharePort(view: View, unit: string, holder: string, port: NamedPort)
 function preferUnusedPorts(view: View, units: readonly string[], scores: Map<string, number>): void {
   const options = units.flatMap((name) => view.catalog.get(name)?.flotilla ?? []);
   if (options.every(({ addresses }) => addresses.length === 0)) return;
-  for (const port of options.flatMap(({ ports }) => ports))
+
+  for (const port of options.flatMap(({ ports }) => ports)) {
     for (const user of view.catalog.claimants(portClaim(port))) {
       const machine = view.homeOf(user);
       if (machine !== undefined && !units.includes(user) && !scores.has(machine)) scores.set(machine, -1);
     }
+  }
 }
 
 function refuseSecondReservedIp(
@@ -89,19 +98,23 @@ function refuseSecondReservedIp(
     const options = catalog.get(name)?.flotilla;
     return options?.addressHook?.provider === "digitalocean" && options.addresses.length > 0;
   };
+
   const unit = units.find(hasReservedIp);
   const rival = unit && [...units, ...placedOn(machine)].find((name) => name !== unit && hasReservedIp(name));
-  if (rival)
+  if (rival) {
     refuse("Address=", `${unit} and ${rival} each have a Reserved IP, but a Droplet can have only one`);
+  }
 }
 
 /** The programs that a machine needs for a unit's addresses. A shipped hook looks for its own. */
 export function addressProgramsOf({ flotilla: { addresses, addressHook }, attachments }: Unit): string[] {
   if (addresses.length === 0) return [];
+
   const script = addressHook?.provider
     ? undefined
     : attachments.find(({ name }) => name === addressHook?.file);
   const interpreter = /^#![ \t]*(?:\S*\/env[ \t]+(?=[\w.]+\s))?(\S+)/.exec(script?.text ?? "")?.[1];
+
   return interpreter ? ["ip", interpreter] : ["ip"];
 }
 

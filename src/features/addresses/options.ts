@@ -24,11 +24,13 @@ export interface FloatingAddress {
 
 /** Where each machine records the interface of each address. */
 export const addressDirectory = "/run/flotilla-addresses";
+
 /** Where the unit that holds an address leaves a code and a message when it fails. */
 export const addressProblemPath = (ip: string): string => `${addressDirectory}/${ip}.problem`;
 
 /** The unit that holds an address. It is active while the address is on its machine. */
 export const addressUnitName = (ip: string): string => `flotilla-address@${ip}.service`;
+
 export const addressOfUnit = (unit: string): string | undefined =>
   /^flotilla-address@(.+)\.service$/.exec(unit)?.[1];
 
@@ -39,34 +41,44 @@ const example = "for example Address=192.0.2.50/24, or Address=2001:db8::50/64 e
 export function readAddresses(ctx: OptionContext): FloatingAddress[] {
   const items = valuesOf(ctx, section, "Address");
   const [first] = items;
+
   // Only the instances of a template have addresses.
   if (first === undefined || ctx.name.isTemplate) return [];
+
   const refuse = ({ line }: Item, message: string, hint: string) => invalidOption(ctx, line, message, hint);
-  if (ctx.name.type !== "service" && ctx.name.type !== "socket")
+  if (ctx.name.type !== "service" && ctx.name.type !== "socket") {
     throw refuse(
       first,
       `Address= is valid only in service and socket units, not in ${ctx.name.name}`,
       "set it in the service unit",
     );
-  if (isSet(ctx, "Service", "PrivateNetwork"))
+  }
+
+  if (isSet(ctx, "Service", "PrivateNetwork")) {
     throw refuse(
       first,
       "Address= cannot be used with PrivateNetwork=yes",
       "the address is configured in the machine's network namespace",
     );
-  if (parseBoolean(lastOf(ctx, section, "Exclusive")?.text ?? "") === false)
+  }
+
+  if (parseBoolean(lastOf(ctx, section, "Exclusive")?.text ?? "") === false) {
     throw refuse(
       first,
       "Address= cannot be used with Exclusive=no",
       "only one machine can hold an address; remove Exclusive=no",
     );
+  }
+
   const addresses = items.map((item) => {
     const address = parseAddress(item.text);
     if (address === undefined) throw refuse(item, `invalid value: Address=${item.text}`, example);
+
     const why = whyUnusable(address);
     if (why !== undefined) throw refuse(item, `Address=${item.text} ${why}`, example);
     return address;
   });
+
   return [...new Map(addresses.map((address) => [address.ip, address])).values()];
 }
 
@@ -104,8 +116,10 @@ export const bindingOptions = [
 /** @throws FlotillaError `flotilla-option-invalid` */
 function readAddressHook(ctx: OptionContext): AddressHook | undefined {
   const item = lastOf(ctx, section, "AddressHook");
-  if (item && !lastOf(ctx, section, "Address") && !ctx.name.isTemplate)
+  if (item && !lastOf(ctx, section, "Address") && !ctx.name.isTemplate) {
     throw invalidOption(ctx, item.line, "AddressHook= has no effect without Address=", example);
+  }
+
   const hook = readOption(ctx, "AddressHook", parseAddressHook);
   if (item && hook && isTranslated(hook)) checkTranslated(ctx, item, hook);
   return hook;
@@ -114,30 +128,38 @@ function readAddressHook(ctx: OptionContext): AddressHook | undefined {
 function checkTranslated(ctx: OptionContext, { line }: Item, { provider }: AddressHook): void {
   const quiet = { ...ctx, warnings: [] };
   const ips = readAddresses(quiet).map(({ ip }) => ip);
-  if (ips.some((ip) => ip.includes(":")))
+  if (ips.some((ip) => ip.includes(":"))) {
     throw invalidOption(
       ctx,
       line,
       `the ${provider} hook moves only IPv4 addresses`,
       "remove the IPv6 address",
     );
-  if (provider === "digitalocean" && ips.length > 1)
+  }
+
+  if (provider === "digitalocean" && ips.length > 1) {
     throw invalidOption(ctx, line, "a Droplet can have only one Reserved IP", "remove the other addresses");
-  for (const item of bindingOptions.flatMap(([name, key]) => valuesOf(quiet, name, key)))
-    for (const ip of ips.filter((one) => item.text.split(/[^\d.]+/).includes(one)))
+  }
+
+  for (const item of bindingOptions.flatMap(([name, key]) => valuesOf(quiet, name, key))) {
+    for (const ip of ips.filter((one) => item.text.split(/[^\d.]+/).includes(one))) {
       warn(
         ctx,
         item.line,
         `${provider} translates ${ip}, so a socket that is bound to it gets no clients; listen on 0.0.0.0`,
       );
+    }
+  }
 }
 
 /** Parses `192.0.2.50/24 eth1`. The prefix length and the interface are optional. */
 export function parseAddress(text: string): FloatingAddress | undefined {
   const [, given = "", length, card] =
     /^([\da-fA-F:.]+)(?:\/(\d{1,3}))?(?:\s+([^\s/:%]{1,15}))?$/.exec(text) ?? [];
+
   const ip = canonicalIp(given);
   if (ip === undefined) return undefined;
+
   const longest = ip.includes(":") ? 128 : 32;
   const prefixLength = length === undefined ? longest : Number(length);
   return prefixLength >= 1 && prefixLength <= longest ? { ip, prefixLength, card } : undefined;
@@ -147,6 +169,7 @@ export function parseAddress(text: string): FloatingAddress | undefined {
 function canonicalIp(text: string): string | undefined {
   const host = text.includes(":") ? `[${text}]` : text;
   if (!URL.canParse(`http://${host}`)) return undefined;
+
   const { hostname } = new URL(`http://${host}`);
   if (text.includes(":")) return hostname.slice(1, -1);
   return hostname === text && /^\d+(\.\d+){3}$/.test(text) ? text : undefined;
@@ -156,13 +179,16 @@ function canonicalIp(text: string): string | undefined {
 function whyUnusable({ ip, prefixLength }: FloatingAddress): string | undefined {
   if (ip.includes(":")) {
     if (ip === "::" || ip === "::1" || /^ff/.test(ip)) return "is not a host address";
+
     return /^fe[89ab]/.test(ip)
       ? "is a link-local address, which clients cannot use without naming an interface"
       : undefined;
   }
+
   const octets = ip.split(".").map(Number);
   const [first = 0] = octets;
   if (first === 0 || first === 127 || first >= 224) return "is not a host address";
+
   const host = octets.reduce((sum, octet) => sum * 256 + octet, 0) % 2 ** (32 - prefixLength);
   const isReserved = prefixLength < 31 && (host === 0 || host === 2 ** (32 - prefixLength) - 1);
   return isReserved ? `is ${host === 0 ? "the network address" : "the broadcast address"}` : undefined;

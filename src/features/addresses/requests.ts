@@ -21,11 +21,13 @@ export const hooks: RequestHooks = {
     const ip = addressOfUnit(part);
     if (ip === undefined) return;
     if (rival !== undefined) throw addressTaken(unit, ip, rival, `MachineOf=${rival}`);
+
     const machine = [...state.machines.values()].find(({ address }) => address === ip);
     if (machine) throw addressTaken(unit, ip, `machine ${machine.id}`);
   },
   checkSeparate: (part, owner) => {
-    if (owner !== undefined && addressOfUnit(part) !== undefined)
+    if (owner !== undefined && addressOfUnit(part) !== undefined) {
       throw notSeparately("address-part", part, "holds the address", owner);
+    }
   },
 };

@@ -52,20 +52,25 @@ function createApplies(leader: Leader): Applies & Controller {
   const heardMs = new Map<string, number>();
   const requests = new Set<{ readonly id: string; readonly key: string }>();
   const silenceMsOf = (id: string): number => clock.now() - (heardMs.get(id) ?? electedMs);
+
   const hearFrom = (id: string): AdmittedApply => {
     const apply = view.state.applies.get(id);
-    if (!apply)
+    if (!apply) {
       throw new FlotillaError("apply-superseded", "another apply has taken over the units of this one", {
         hint: "this client was silent for too long, or the other used --take-over; flotillactl diff shows what differs now",
       });
+    }
+
     heardMs.set(id, clock.now());
     return apply;
   };
+
   return {
     begin: (apply) =>
       inTurn(async () => {
         const admission = decideAdmission(view.state.applies.values(), apply, silenceMsOf);
         if ("rival" in admission) return admission.rival;
+
         resultOf(await propose({ kind: "apply-begin", apply, ...admission }));
         for (const id of admission.superseded) heardMs.delete(id);
         hearFrom(apply.id);
@@ -86,6 +91,7 @@ function createApplies(leader: Leader): Applies & Controller {
     check: (command, key) => {
       const request = [...requests].find((one) => one.key === key);
       if (!request || hearFrom(request.id).isTakingOver) return;
+
       const facts = factsOf(leader);
       const running = interruptedBy(view, command).find((unit) => isMigrating(facts, unit));
       if (running) throw new FlotillaError("migration-running", "the job is still running", { at: running });

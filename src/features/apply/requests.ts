@@ -45,19 +45,24 @@ export async function dryRun(
   const { view } = copy;
   const leader: Leader = { ...real, view };
   const definitions = new Map(given.map((unit) => [unit.name, unit]));
+
   const definitionOf = (name: string): GivenUnit => {
     const unit = definitions.get(name);
     if (unit) return unit;
     throw new FlotillaError("request-invalid", `${name} is to be submitted, but is missing from units`);
   };
+
   const units: Submitted[] = [];
   let bytes = 0;
   await refuseUnstartable(leader, [], replacedInPlace(view, requests));
+
   for (const { action, names } of requests) {
     await new Promise(setImmediate);
     if (action === "roll" || action === "submit") await refuseUnstartable(leader, names.map(definitionOf));
-    if (action === "destroy") copy.destroy(checkedDestroyCommand(view, names).names);
-    else if (action === "roll") {
+
+    if (action === "destroy") {
+      copy.destroy(checkedDestroyCommand(view, names).names);
+    } else if (action === "roll") {
       const release = await planRelease(leader, names.map(definitionOf), false);
       await copy.submit(release.submitted);
       units.push(...release.units);
@@ -70,12 +75,14 @@ export async function dryRun(
         await copy.submit(parsed, command);
         return outcomes;
       });
+
       units.push(...submitted);
     } else {
       refuseParts(view, names);
       copy.desire(desireCommand(leader, withSidekicks(view, names, action), action).names, action);
     }
   }
+
   if (bytes > 0) expectSpace(bytes);
   return units;
 }
@@ -84,9 +91,12 @@ export async function dryRun(
 function replacedInPlace({ catalog }: View, requests: readonly PlannedRequest[]): string[] {
   const namesFor = (wanted: PlannedRequest["action"]) =>
     requests.flatMap(({ action, names }) => (action === wanted ? names : []));
+
   const destroyed = new Set(namesFor("destroy"));
+
   const staysInPlace = (name: string): boolean =>
     catalog.globals.has(name) || catalog.group(name).some((peer) => !destroyed.has(peer));
+
   return namesFor("inactive").filter(
     (name) => destroyed.has(name) && isContainer(catalog.get(name)?.text ?? "") && staysInPlace(name),
   );
@@ -99,10 +109,12 @@ function createCopy({ state, catalog }: View) {
     { ...state, units, placements },
     (name, ...rest) => catalog.get(name) ?? parseUnit(name, ...rest),
   );
+
   const destroy = (names: readonly string[]): void => {
     for (const name of names) for (const records of [units, placements]) records.delete(name);
     view.update(names);
   };
+
   return {
     view,
     destroy,
@@ -114,6 +126,7 @@ function createCopy({ state, catalog }: View) {
           desired: "inactive",
           generation: 0,
         };
+
         units.set(name, {
           ...known,
           name,
@@ -122,18 +135,22 @@ function createCopy({ state, catalog }: View) {
           files,
           ...delays.get(name),
         });
+
         view.catalog.set(unit);
         view.update([name]);
       });
+
       destroy(orphans(view));
     },
     desire: (names: readonly string[], desired: Desired): void => {
       for (const name of names) {
         const known = units.get(name);
         if (!known) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+
         units.set(name, { ...known, desired });
         if (desired === "inactive") placements.delete(name);
       }
+
       view.update(names);
     },
   };
@@ -154,12 +171,14 @@ export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): P
   const { view } = leader;
   const checked: Checked[] = [];
   await refuseUnloadable(leader, given);
+
   await submitUnits(leader, given, { desired: undefined, replace: true }, async (command, units) => {
     const outcomes = outcomesOf(view.state, command);
     const live = await mapInTurns(
       units,
       (unit) => isLiveChange(view.catalog.get(unit.name), unit) && unit.name,
     );
+
     asIf(view, units, () => {
       for (const { name, outcome } of outcomes) {
         const machine = view.state.machines.get(view.state.placements.get(name)?.machine ?? "");
@@ -172,8 +191,10 @@ export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): P
         });
       }
     });
+
     return outcomes;
   });
+
   const asked = new Set(given.map(({ name }) => name));
   return checked.filter(({ name }) => asked.has(name));
 }

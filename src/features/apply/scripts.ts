@@ -43,6 +43,7 @@ export async function surveyUnits(
   const shown = names.length === 0 ? new Map() : await showUnits(connection, names);
   const read = [...shown.values()].flatMap(({ fragmentPath, dropInPaths }) => [fragmentPath, ...dropInPaths]);
   const paths = new Set([...units.flatMap((unit) => unit.paths), ...read]);
+
   return { shown, files: await sudoFiles(connection).read([...paths].filter((path) => path !== "")) };
 }
 
@@ -53,8 +54,10 @@ async function showUnits(
   const command = ["systemctl", "show", `--property=${properties}`, "--", ...names];
   const argv = asRoot(connection.user, command);
   const { stdout, stderr, exitCode } = await runCommand(connection, argv, { outputBytesMax });
-  if (exitCode !== 0)
+  if (exitCode !== 0) {
     throw new FlotillaError("survey-failed", `systemctl show failed: ${stderr}`, { at: connection.at });
+  }
+
   return parseShown(names, stdout);
 }
 
@@ -69,6 +72,7 @@ export function parseShown(names: readonly string[], output: string): ReadonlyMa
           return [line.slice(0, at), line.slice(at + 1)] as const;
         }),
       );
+
       const value = (property: string) => of.get(property) ?? "";
       return [
         name,

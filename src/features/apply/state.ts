@@ -51,10 +51,12 @@ function keepDefinitions(
 ): Answer {
   const apply = state.applies.get(id);
   if (!apply) return refused("apply-superseded", "another apply has taken over the units of this one");
+
   const kept = [...new Set(names)]
     .flatMap((name) => state.units.get(name) ?? [])
     .map(({ name, text, hash, files = [] }) => ({ name, text, hash, files }));
   state.applies.set(id, { ...apply, kept });
+
   return done();
 }
 

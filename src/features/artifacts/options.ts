@@ -86,25 +86,36 @@ const archiveSuffix = /\.(tar(\.(gz|xz|zst|bz2))?|tgz)$/;
 function readArtifact(ctx: OptionContext): ArtifactOption | undefined {
   const item = listOf(ctx, "X-Flotilla", "Artifact").at(-1);
   if (!item) return undefined;
+
   const refuse = (problem: string, hint: string): never => {
     throw invalidOption(ctx, item.line, `invalid value: Artifact=${item.value}: ${problem}`, hint);
   };
+
   const [, source = "", checksum] = /^(\S+)(?:\s+sha256:([\da-f]{64}))?$/i.exec(item.value) ?? [];
-  if (source === "")
+  if (source === "") {
     refuse(
       "expected a path or URL, and optionally a checksum",
       "a checksum is sha256: and 64 hexadecimal digits",
     );
+  }
+
   const isUrl = /^https?:\/\//.test(source) && URL.canParse(source);
-  if (isUrl && checksum === undefined)
+  if (isUrl && checksum === undefined) {
     refuse("a URL requires a checksum", "append a space, sha256: and the output of sha256sum");
-  if (!isUrl && /^\/|:\/\/|(^|\/)\.\.(\/|$)/.test(source))
+  }
+
+  if (!isUrl && /^\/|:\/\/|(^|\/)\.\.(\/|$)/.test(source)) {
     refuse("expected an HTTP URL or a path below the unit file's directory", "copy or link the file there");
+  }
+
   const file = (isUrl ? new URL(source).pathname : source).split("/").at(-1) ?? "";
   if (file.endsWith(".zip")) refuse("zip archives are not supported", "use a tar archive");
+
   const name = file.replace(archiveSuffix, "");
-  if (!/^\w[\w.+-]{0,200}$/.test(name))
+  if (!/^\w[\w.+-]{0,200}$/.test(name)) {
     refuse("the file name is not valid", "use letters, digits and _ . + -");
+  }
+
   return { source, isUrl, name, isArchive: name !== file, hash: checksum?.toLowerCase() };
 }
 
@@ -119,6 +130,7 @@ export function artifactOf(
 ): Artifact | undefined {
   const option = unit?.flotilla.artifact;
   if (!unit || !option) return undefined;
+
   const hash = option.hash ?? unit.attachments.find(({ name }) => name === checksumFile)?.text.trim() ?? "";
   return /^[\da-f]{64}$/.test(hash) ? { ...option, hash } : undefined;
 }
@@ -166,6 +178,7 @@ const options: readonly FlotillaOption[] = [
 function warnOfCredentials(ctx: ParseContext): void {
   const artifact = listOf(ctx, "X-Flotilla", "Artifact").at(-1);
   if (!artifact || !/^https?:\/\/[^\s/]*@/.test(artifact.value)) return;
+
   const remedy = "download the file first, and give its path";
   warn(ctx, artifact.line, `every user of the machine can read the credentials in Artifact=: ${remedy}`);
 }

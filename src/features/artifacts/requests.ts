@@ -44,30 +44,39 @@ export async function expectRunnableOn(
 ): Promise<void> {
   const [first] = stores.values();
   if (!first) return;
+
   const paths = usedPathsOf(unit);
   const contents = await first.inspect(
     artifact,
     paths.map(({ path }) => path),
   );
+
   /** The path of the program that needs each interpreter. */
   const interpreters = new Map<string, string>();
   for (const [index, used] of paths.entries()) {
     const found = contents[index];
     if (found) expectUsable(unit, artifact, used, found);
     if (found?.kind !== "file" || !used.needsInterpreter) continue;
-    for (const name of interpretersOf(found.head))
+
+    for (const name of interpretersOf(found.head)) {
       if (name.startsWith("/") || !maySetPath(unit)) interpreters.set(name, used.path);
+    }
   }
+
   if (interpreters.size === 0) return;
+
   const inTurn = limitConcurrency(MACHINES_AT_ONCE);
+
   const expectInterpreters = async ([machine, store]: readonly [string, ArtifactStore]): Promise<void> => {
     const [name] = await store.absent([...interpreters.keys()]);
     if (name === undefined) return;
+
     throw cannotRun(unit, interpreters.get(name) ?? "", [
       `needs the interpreter ${name}, which is not installed on machine ${machine}`,
       "install it, or exclude the machine with MachineMetadata=",
     ]);
   };
+
   await Promise.all([...stores].map((entry) => inTurn(() => expectInterpreters(entry))));
 }
 
@@ -81,6 +90,7 @@ export interface Delivery {
 }
 
 const POLL_MS = 50;
+
 /** After a change of leader, the machines have to be listed again. Clients wait 30 s for an answer. */
 const REQUIRE_MS = 20_000;
 
@@ -102,15 +112,20 @@ async function usesOf({ view }: Leader, given: readonly GivenUnit[]): Promise<Ma
     ({ name, text, files, filesOf }) =>
       mayUseStore(text) || files || filesOf || view.state.units.get(name)?.files,
   );
+
   const byHash = new Map<string, ArtifactUse[]>();
   for (const unit of await mapInTurns(units, (one) => readGiven(view, one))) {
-    for (const use of useOf(unit))
+    for (const use of useOf(unit)) {
       byHash.set(use.artifact.hash, [...(byHash.get(use.artifact.hash) ?? []), use]);
-    if (unit.flotilla.artifact && !artifactOf(unit))
+    }
+
+    if (unit.flotilla.artifact && !artifactOf(unit)) {
       throw new FlotillaError("attachment-invalid", `${checksumFile} must contain a SHA-256 checksum`, {
         at: unit.name,
       });
+    }
   }
+
   return byHash;
 }
 
@@ -134,19 +149,24 @@ export async function deliverArtifacts(
   const { artifacts, clock, view } = leader;
   const byHash = await usesOf(leader, given);
   if (byHash.size === 0) return [];
+
   for (const [hash, uses] of byHash) if (!artifacts.uses.isInUse(hash)) artifacts.uses.reserve(hash, uses);
   artifacts.look(view.state.machines.keys(), "machines");
+
   const pause = (): Promise<void> => artifacts.uses.keepReserved(() => sleep(clock, POLL_MS));
   const untilMs = clock.now() + limitMs;
   for (; ; await pause()) {
     await artifacts.uses.keepReserved(() => untilAnyReachable(leader));
+
     // A former leader has no connections either. Its error makes the client ask the next one.
     if ([...leader.controllers.values()].every(({ phase }) => phase === "away")) await leader.confirm();
     const deliveries = [...byHash].flatMap(([hash, uses]) => deliveriesOf(leader, hash, uses));
     const isSettled = deliveries.every(({ pending }) => pending.length === 0);
     if (isSettled) for (const [hash, uses] of byHash) await expectRunnable(leader, hash, uses);
-    if (isSettled || deliveries.some(({ uploadTo }) => uploadTo !== null) || clock.now() >= untilMs)
+
+    if (isSettled || deliveries.some(({ uploadTo }) => uploadTo !== null) || clock.now() >= untilMs) {
       return deliveries;
+    }
   }
 }
 
@@ -157,15 +177,19 @@ async function expectRunnable(
   uses: readonly ArtifactUse[],
 ): Promise<void> {
   if (artifacts.uses.isInUse(hash)) return;
+
   const { artifactsByMachine } = artifacts.facts();
+
   // One instance stands for all that have the same definition.
   for (const { unit, artifact } of new Map(uses.map((one) => [one.unit.hash, one])).values()) {
     if (isBundle(artifact)) continue;
+
     const machines = [...view.state.machines.values()].filter(
       (machine) =>
         artifactsByMachine.get(machine.id)?.get(hash)?.names.includes(artifact.name) &&
         isEligible(view, unit, machine),
     );
+
     const stores = new Map(machines.map(({ id }) => [id, artifacts.storeOf(id)]));
     await expectRunnableOn(stores, { unit, artifact }).catch((error) => {
       artifacts.uses.release(hash);
@@ -185,37 +209,50 @@ function deliveriesOf(
   const reachable = [...view.state.machines.values()].filter(
     ({ id }) => controllers.get(id)?.phase !== "away",
   );
+
   const unlisted = reachable.filter(({ id }) => !facts.artifactsByMachine.has(id)).map(({ id }) => id);
   const [first] = uses;
   const lacking = first ? lackingFiles(facts.artifactsByMachine, first.artifact) : [];
+
   // One full disk must not block a rollback, or a change of the unit's settings.
   if (lacking.length === 0 && artifacts.uses.isInUse(hash)) return [{ hash, uploadTo: null, pending: [] }];
+
   const failed = unlisted.find(artifacts.listProblem);
   if (failed !== undefined) throw refusalOf(artifacts.listProblem(failed), failed);
   if (unlisted.length > 0) return [{ hash, uploadTo: null, pending: unlisted }];
+
   const holders = reachable.filter((machine) => uses.some((use) => mustStore(facts, use, machine)));
   if (lacking.length > 0) {
     const target = holders[0] ?? reachable[0];
     const { nowMs, electedMs } = situation();
-    if (!target && controllers.size > 0 && nowMs - electedMs < CONNECT_MS_MAX)
+    if (!target && controllers.size > 0 && nowMs - electedMs < CONNECT_MS_MAX) {
       return [{ hash, uploadTo: null, pending: [...controllers.keys()] }];
-    if (!target)
+    }
+
+    if (!target) {
       throw new FlotillaError("artifact-missing", "no machine is available to store the artifact", {
         hint: "see flotillactl list-machines, and repeat the command when a machine is ready",
       });
+    }
+
     return lacking.map((file) => ({ hash: file, uploadTo: target.id, pending: holders.map(({ id }) => id) }));
   }
+
   const pending = holders.filter((machine) => uses.some((use) => decideDelivery(facts, use, machine)));
   for (const { id } of pending) {
     const problem = artifacts.problem(id, hash);
     if (!problem) continue;
+
     const refusal = refusalOf(problem, id, first?.unit.name, first?.artifact);
+
     // The client may go on to start the container without a pin, and Podman must not lose the layers in the middle of that pull.
     if (first && isBundle(first.artifact) && isUnfitMachine(refusal)) artifacts.uses.reserve(hash, []);
     else artifacts.uses.release(hash);
+
     artifacts.retry(hash);
     throw refusal;
   }
+
   return [{ hash, uploadTo: null, pending: pending.map(({ id }) => id) }];
 }
 
@@ -229,6 +266,7 @@ export function refusalOf(
     error instanceof FlotillaError && error.code.startsWith("artifact-") ? error.code : "artifact-failed";
   const what = artifact && isBundle(artifact) ? artifact.title : "the artifact";
   const message = `${what} cannot be stored on machine ${machine}: ${describeError(error)}; nothing was changed`;
+
   return new FlotillaError(code, message, { at, hint: hints[code] });
 }
 
@@ -240,11 +278,14 @@ async function requireArtifacts(leader: Leader, given: readonly GivenUnit[]): Pr
   const deliveries = await deliverArtifacts(leader, given, REQUIRE_MS);
   const missing = deliveries.find(({ uploadTo, pending }) => uploadTo !== null || pending.length > 0);
   if (!missing) return;
+
   const where =
     missing.uploadTo === null ? `not on machine ${missing.pending[0]} yet` : "not stored in the cluster";
+
   const use = [...(await usesOf(leader, given)).values()]
     .flat()
     .find(({ artifact }) => filesOf(artifact).includes(missing.hash));
+
   const what = use ? `${titleOf(use.artifact)} of ${use.unit.name}` : `the artifact sha256:${missing.hash}`;
   throw new FlotillaError("artifact-missing", `${what} is ${where}; nothing was changed`, {
     hint:

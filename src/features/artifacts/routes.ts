@@ -13,6 +13,7 @@ import { sourceOf } from "./decisions/delivery.ts";
 import { deliverArtifacts, refusalOf } from "./requests.ts";
 
 const deliveryRequest = z.strictObject({ units: submitRequest.shape.units });
+
 const deliveryAnswer = z.strictObject({
   artifacts: z.array(
     z.strictObject({
@@ -28,6 +29,7 @@ const deliveryAnswer = z.strictObject({
 });
 
 const bytes = z.coerce.number().int().min(0);
+
 const uploadQuery = z.object({
   machine: z.string().describe("the machine ID from `uploadTo`"),
   size: bytes.describe("the size of the whole file"),
@@ -39,6 +41,7 @@ const uploadQuery = z.object({
       "a UUID that all pieces share; the leader then streams them to several machines at once. After the error `upload-lost`, begin again with a new UUID",
     ),
 });
+
 const uploadAnswer = z.strictObject({
   upload: z
     .string()
@@ -71,17 +74,24 @@ const routes = [
     handle: async ({ leading, path, query: { machine, size, offset, upload }, request: { raw } }) => {
       const { artifacts, uploads } = leading.leader;
       const hash = checked(path.hash);
-      if (offset + raw.length > size)
+
+      if (offset + raw.length > size) {
         throw new FlotillaError("request-invalid", "the piece ends after the end of the file");
+      }
+
       artifacts.uses.reserve(hash);
+
       const refuse = async (error: unknown): Promise<never> => {
         // The end of a term closes all connections, and the next leader continues.
         await leading.leader.confirm();
         throw refusalOf(error, machine);
       };
+
       if (upload !== undefined) {
-        if (await uploads.add({ id: upload, hash, size, machine }, offset, raw).catch(refuse))
+        if (await uploads.add({ id: upload, hash, size, machine }, offset, raw).catch(refuse)) {
           return { upload };
+        }
+
         throw new FlotillaError(
           "upload-lost",
           `the leader does not have the pieces before offset ${offset}`,
@@ -90,6 +100,7 @@ const routes = [
           },
         );
       }
+
       await artifacts.storeOf(machine).write(hash, size, offset, raw).catch(refuse);
       if (offset + raw.length === size) artifacts.retry(hash, machine);
       return {};
@@ -121,7 +132,9 @@ function checked(hash: string): string {
 
 async function* piecesOf({ artifacts }: Leader, hash: string): AsyncGenerator<Buffer> {
   const source = sourceOf(artifacts.facts().artifactsByMachine, hash);
-  if (!source)
+  if (!source) {
     throw new FlotillaError("artifact-missing", `no reachable machine has the artifact sha256:${hash}`);
+  }
+
   yield* artifacts.storeOf(source.from).read(hash, source.size);
 }

@@ -34,6 +34,7 @@ declare module "../../core/leader/leader.ts" {
 }
 
 const INTERVAL_MS = 30_000;
+
 /** The interval before the first check, and while something is wrong. */
 const RECHECK_MS = 10_000;
 const PEERS_MAX = 2;
@@ -52,6 +53,7 @@ function settingsOn(view: View, containers: Iterable<string>, id: string): Firew
     )
     .flatMap((name) => definitionOn(view, name, id) ?? []);
   if (units.length === 0) return undefined;
+
   return firewallSettings(
     units,
     [...state.machines.values()].map(({ address }) => address),
@@ -60,17 +62,20 @@ function settingsOn(view: View, containers: Iterable<string>, id: string): Firew
 
 function createFirewalls(leader: Leader): Firewalls {
   const { view, controllers, clock } = leader;
+
   /** With the last machine of each. */
   const containers = new Map<string, string | undefined>();
   const sent = new Map<
     string,
     { link: MachineLink; text: string; dueMs: number; error: string | undefined }
   >();
+
   const queue = createQueue<{ link: MachineLink; settings: FirewallSettings | undefined }>(leader, {
     decide: (machine) => {
       const [link, last] = [controllers.get(machine)?.link, sent.get(machine)];
       const settings = settingsOn(view, containers.keys(), machine);
       if (!link || (!settings && !last)) return {};
+
       const isCurrent = last?.link === link && last.text === JSON.stringify(settings);
       const againMs = isCurrent ? last.dueMs - clock.now() : 0;
       return againMs > 0 ? { againMs } : { task: { link, settings } };
@@ -82,13 +87,16 @@ function createFirewalls(leader: Leader): Firewalls {
       else sent.delete(machine);
     },
   });
+
   /** Records a change of a unit, and returns the machines that it concerns. */
   const track = (name: string): string[] => {
     const homes = [containers.get(name), view.homeOf(name)];
     if (isContainer(view.catalog.get(name)?.text ?? "")) containers.set(name, view.homeOf(name));
     else if (!containers.delete(name)) return [];
+
     return view.catalog.globals.has(name) ? [...controllers.keys()] : homes.flatMap((id) => id ?? []);
   };
+
   return {
     look: (keys, subject) => queue.look(subject === "units" ? new Set([...keys].flatMap(track)) : keys),
     errorOn: (machine) => queue.problem(machine) ?? sent.get(machine)?.error,
@@ -117,15 +125,18 @@ async function probe(
 ): Promise<PortProbe> {
   const connectFrom = (id: string): Promise<string | undefined> =>
     controllers.get(id)?.link?.tryPort(host, port) ?? Promise.reject(new Error("a machine is not connected"));
+
   const others = [...view.state.machines.values()].filter(
     ({ id }) => id !== machine && controllers.get(id)?.phase === "ready",
   );
+
   const peers: PortProbe["peers"][number][] = [];
   for (const other of others.slice(0, PEERS_MAX)) {
     const error = await connectFrom(other.id);
     peers.push({ name: givenName(other) ?? other.address, error });
     if (!error) return { port, peers };
   }
+
   return { port, peers, localError: await connectFrom(machine) };
 }
 
@@ -133,11 +144,15 @@ async function checkPorts(leader: Leader, { unit, machine }: Checks): Promise<Po
   const { view, firewalls } = leader;
   const error = firewalls.errorOn(machine);
   if (error) return unrepaired(error);
+
   const address = view.state.machines.get(machine)?.address ?? "";
   const probes: PortProbe[] = [];
+
   // One at a time, because the checks of starting units use the same connections.
-  for (const target of targetsOf(unit, address, virtualAddressesOf(view, unit.name)))
+  for (const target of targetsOf(unit, address, virtualAddressesOf(view, unit.name))) {
     probes.push(await probe(leader, machine, target));
+  }
+
   return judgeProbes(probes);
 }
 
@@ -160,14 +175,15 @@ function createPublishedPorts(leader: Leader): PublishedPorts {
       if (checks.reported !== before) watchers.touch([name]);
     },
   });
+
   return {
     look: (names) => {
       for (const name of names) {
         const [unit, machine, known] = [view.catalog.get(name), view.homeOf(name), all.get(name)];
         const hasPorts = unit?.compose !== undefined && unit.flotilla.ports.length > 0;
-        if (!hasPorts || !machine || servingStatusOn(situation(), name, machine).state !== "ready")
+        if (!hasPorts || !machine || servingStatusOn(situation(), name, machine).state !== "ready") {
           all.delete(name);
-        else if (known?.machine !== machine || known.unit.hash !== unit.hash) {
+        } else if (known?.machine !== machine || known.unit.hash !== unit.hash) {
           all.set(name, { unit, machine, dueMs: clock.now() + RECHECK_MS });
           queue.look([name]);
         }

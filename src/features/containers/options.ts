@@ -36,6 +36,7 @@ export function serviceOf(name: string): string {
   const [stem, type] = [name.slice(0, dot), name.slice(dot + 1)];
   const at = stem.indexOf("@");
   const suffix = type === "container" ? "" : `-${type}`;
+
   return at < 0 ? `${stem}${suffix}.service` : `${stem.slice(0, at)}${suffix}${stem.slice(at)}.service`;
 }
 
@@ -66,11 +67,16 @@ function withAttachedPaths(file: UnitFile): string {
   const paths = new Map<string, string>();
   for (const entry of file.entries) {
     if (entry.kind !== "assignment" || entry.section !== "X-Flotilla") continue;
-    for (const name of entry.value.split(/\s+/).map((word) => word.replace(/:\d+$/, "")))
-      if (entry.key === "Artifact") paths.set(name, `\${ARTIFACT}`);
-      else if (entry.key === "File" || entry.key === "Secret")
+
+    for (const name of entry.value.split(/\s+/).map((word) => word.replace(/:\d+$/, ""))) {
+      if (entry.key === "Artifact") {
+        paths.set(name, `\${ARTIFACT}`);
+      } else if (entry.key === "File" || entry.key === "Secret") {
         paths.set(name, `%t/flotilla-files/%n/${name}`);
+      }
+    }
   }
+
   const installed = new RegExp(`(?<![\\w./:-])${quadletDirectory}/([\\w.@+-]+)`, "g");
   return serializeUnitFile(file).replace(installed, (path, name: string) => paths.get(name) ?? path);
 }
@@ -87,15 +93,19 @@ export function unitOfGenerated(source: string, { name, text }: QuadletFile, dir
     if (entry.kind === "section") section = entry.text.trim();
     if (section === "[Install]") return [];
     if (entry.kind !== "assignment" || entry.key !== "SourcePath" || section !== "[Unit]") return [entry];
+
     return [{ ...entry, text: `SourcePath=%t/flotilla-files/%n/${source}\n` }];
   });
+
   const kept = withAttachedPaths({ ...file, entries } as UnitFile).trimEnd();
   const relative = kept.split("\n").find((line) => line.includes(directory));
-  if (relative !== undefined)
+  if (relative !== undefined) {
     throw new FlotillaError("quadlet-relative", `the Quadlet file uses a relative path: ${relative}`, {
       at: source,
       hint: "use absolute paths, which are the same on every machine",
     });
+  }
+
   return { name, text: `${kept}\n\n[X-Flotilla]\nFile=${source}\n` };
 }
 
@@ -129,6 +139,7 @@ function parsePin(text: string): PinnedImage | undefined {
   const isValid = isImageReference(reference) && digests.every((one) => /^sha256:[\da-f]{64}$/.test(one));
   const [id, ...layers] = digests.map((digest) => digest.slice("sha256:".length));
   if (!isValid || id === undefined) return undefined;
+
   return { reference, id, layers, ...(volumes.length > 0 && { volumes }) };
 }
 
@@ -182,14 +193,18 @@ function readMembership(ctx: ParseContext): Partial<Unit> {
       ? { project, service: read("X-ComposeService") }
       : membershipOf({ name, description: read("Description") ?? "" });
   if (!compose) return {};
+
   const network = read("X-ComposeNetwork");
   if (network !== undefined) return { compose, sharedResources: [`network ${network}`] };
+
   const values = (key: string): string[] => listOf(ctx, "X-Container", key).map(({ value }) => value);
   const hasPorts =
     values("PublishPort").length > 0 || values("Network").some((one) => /^host$|\.container$/.test(one));
+
   const hasData = ["Volume", "PodmanArgs"]
     .flatMap(values)
     .some((one) => one.includes(dataDirectoryOf(compose.project)));
+
   return {
     compose,
     hasPortsOrData: hasPorts || hasData,

@@ -33,36 +33,46 @@ async function resolve(leader: Leader, given: GivenUnit): Promise<Resolution> {
   const unit = readGiven(view, given);
   const wanted = wantedImageOf(unit);
   if (!wanted) throw new FlotillaError("request-invalid", `${unit.name} has no image that can be pinned`);
+
   const secret = credentialsOf(unit);
+
   // The container may have an auth.json of its own. Podman's message for a malformed file may quote from it.
   const credentials = hasAuths(secret) ? secret : undefined;
+
   // Always the same order, because the machine that has pulled a tag before downloads only what has changed.
   const reachable = [...view.state.machines.values()]
     .filter(({ id }) => controllers.get(id)?.phase !== "away")
     .sort((a, b) => (a.id < b.id ? -1 : 1));
+
   const eligible = reachable.filter((machine) => isEligible(view, unit, machine));
   const reasons: string[] = [];
   let refusal: FlotillaError | undefined;
+
   // A unit may be submitted before any machine can run it.
   for (const { id, address } of eligible.length > 0 ? eligible : reachable) {
     const result = await pullImage(artifacts.storeOf(id), wanted, credentials).catch((error) => {
       reasons.push(`${address}: ${describeError(error)}`);
     });
     if (!result) continue;
+
     if (!("id" in result)) {
       if (!result.isOnMachine && noVariant.test(result.message)) {
         reasons.push(`${address}: ${result.message}`);
         continue;
       }
+
       const isRefused = !result.isOnMachine && !result.isUnreachable;
       if (isRefused && secret !== credentials) throw invalidCredentials(unit);
-      if (isRefused && credentials !== undefined && needsHelper(credentials, wanted.reference))
+      if (isRefused && credentials !== undefined && needsHelper(credentials, wanted.reference)) {
         throw new FlotillaError("image-pull", `cannot pull ${wanted.reference}: ${result.message}`, {
           at: unit.name,
           hint: "nothing was changed; the credentials file has no password, because Docker keeps it in a helper (credsStore or credHelpers). Create the file with podman login --authfile auth.json REGISTRY",
         });
+      }
+
       return { machine: id, result };
     }
+
     try {
       await store(leader, id, unit, { ...result, reference: wanted.reference });
       return { machine: id, result };
@@ -71,7 +81,9 @@ async function resolve(leader: Leader, given: GivenUnit): Promise<Resolution> {
       refusal ??= error;
     }
   }
+
   if (refusal) throw refusal;
+
   throw new FlotillaError(
     "image-pull",
     `no machine can pull ${wanted.reference}\n  ${reasons.join("\n  ") || "no machine is reachable"}`,
@@ -107,9 +119,11 @@ async function store({ artifacts }: Leader, machine: string, unit: Unit, image: 
   const artifact = bundleOf(image);
   const isInUse = artifacts.uses.isInUse(image.id);
   if (!isInUse) for (const hash of filesOf(artifact)) artifacts.uses.reserve(hash);
+
   const stored = artifacts.facts().artifactsByMachine.get(machine);
   const isComplete = filesOf(artifact).every((hash) => stored?.get(hash)?.size !== undefined);
   if (isComplete && isInstalled(stored, artifact)) return;
+
   const store = artifacts.storeOf(machine);
   try {
     await saveImage(store, image);
@@ -117,6 +131,7 @@ async function store({ artifacts }: Leader, machine: string, unit: Unit, image: 
   } catch (error) {
     const refusal = refusalOf(error, machine, unit.name, artifact);
     if (isInUse) throw refusal;
+
     for (const hash of filesOf(artifact)) artifacts.uses.release(hash);
     await imageInstaller.uninstall(store, image.id).catch(() => Promise.reject(refusal));
     throw refusal;

@@ -32,6 +32,7 @@ const quadletRequest = z.strictObject({
     .max(attachmentsMax)
     .describe("Quadlet files that belong together, and their drop-ins"),
 });
+
 const quadletAnswer = z.strictObject({
   machine: machineRef.describe("the machine on which podman generated the units"),
   units: z.array(
@@ -43,6 +44,7 @@ const quadletAnswer = z.strictObject({
   ),
   messages: z.array(z.string()).describe("messages from the generator"),
 });
+
 type QuadletAnswer = Of<typeof quadletAnswer>;
 
 const routes = [
@@ -67,12 +69,14 @@ const machineRequests = (to: ConnectOptionsOf) => ({
     const answer = await generateOn([...view.state.machines.values()], files, (machine) =>
       overSsh(to(machine), (connection) => generateQuadlets(connection, files)),
     );
+
     const units = answer.units.map((unit) => ({
       ...unit,
       text:
         equivalentText(unit, files, view.catalog.get(unit.name)) ??
         inKnownOrder(unit, view.catalog.get(unit.name)),
     }));
+
     return { ...answer, units };
   },
 });
@@ -96,6 +100,7 @@ export async function generateOn(
       isUnknown = true;
       continue;
     }
+
     try {
       const generation = await generate(machine);
       if (generation) return { machine: { id, address }, ...unitsOf(files, generation) };
@@ -106,6 +111,7 @@ export async function generateOn(
       isUnknown ||= !hasCode(error, "podman-too-old");
     }
   }
+
   throw new FlotillaError(
     "quadlet-no-generator",
     `no machine can convert a Quadlet file to a service\n  ${reasons.join("\n  ") || "no machine is enrolled"}`,
@@ -125,7 +131,7 @@ function unitsOf(files: readonly QuadletFile[], { directory, output, messages }:
     .map((source) => {
       // Newer generators let ServiceName= choose another name.
       const made = generated.get(serviceOf(source));
-      if (!made)
+      if (!made) {
         throw new FlotillaError(
           "quadlet-invalid",
           `the generator did not produce ${serviceOf(source)} from this file`,
@@ -138,8 +144,11 @@ function unitsOf(files: readonly QuadletFile[], { directory, output, messages }:
             ].join("; "),
           },
         );
+      }
+
       return { source, ...unitOfGenerated(source, made, directory) };
     });
+
   return { units, messages: [...messages] };
 }
 

@@ -26,6 +26,7 @@ const generators = [
   "/usr/libexec/podman/quadlet",
   "/usr/lib/podman/quadlet",
 ];
+
 const NO_GENERATOR = 69;
 const LIMIT_MS = 15_000;
 
@@ -39,6 +40,7 @@ const script = shellScript("features/containers/scripts/quadlet.sh", {
 /** Before Podman 5.0 the generator ignores drop-ins without a message. These files show whether it reads them. */
 const probeName = "flotilla-probe.volume";
 const probeLine = "Description=drop-in";
+
 const probe: readonly QuadletFile[] = [
   { name: probeName, text: "[Volume]\n" },
   { name: `${probeName}.d/probe.conf`, text: `[Unit]\n${probeLine}\n` },
@@ -63,6 +65,7 @@ export async function generateQuadlets(
   const version = await readVersion(connection);
   const adapted = withPodmanFlags(files, version);
   const dropIn = files.find(({ name }) => name.includes("/"));
+
   const { exitCode, stdout, stderr } = await runScript(connection, {
     shell: "sh",
     text: script,
@@ -70,12 +73,15 @@ export async function generateQuadlets(
     limitMs: LIMIT_MS,
   });
   if (exitCode === NO_GENERATOR) return undefined;
+
   const probed = parseGenerated(stdout).find(({ name }) => name === serviceOf(probeName));
-  if (dropIn && probed && !probed.text.includes(probeLine))
+  if (dropIn && probed && !probed.text.includes(probeLine)) {
     throw new FlotillaError(
       "podman-too-old",
       `Podman on the machine would ignore ${dropIn.name}: drop-ins require Podman 5.0 or later`,
     );
+  }
+
   const end = stdout.indexOf("\n");
   const directory = stdout.slice(0, end);
   const messages = stderr
@@ -84,8 +90,11 @@ export async function generateQuadlets(
       line.replace(/^quadlet-generator\[\d+\]: (Warning: )?/, "").replaceAll(`${directory}/`, ""),
     )
     .filter((line) => line !== "" && !/^(Loading source|writing|Starting quadlet)/.test(line));
-  if (exitCode === 0 && end > 0)
+
+  if (exitCode === 0 && end > 0) {
     return { directory, output: withQuadletKeys(stdout.slice(end + 1), adapted), messages };
+  }
+
   throw new FlotillaError(
     "quadlet-invalid",
     `Podman's Quadlet generator rejected the file: ${messages.join("; ") || `exit status ${exitCode}`}`,
@@ -104,6 +113,7 @@ async function readVersion(connection: Connection): Promise<string | undefined> 
     args: ["version"],
     limitMs: LIMIT_MS,
   });
+
   return /^\d+\.\d+/.exec(stdout)?.[0];
 }
 

@@ -69,6 +69,7 @@ export const volumeCopiesOf = async (leader: Leader, unit: string): Promise<Volu
 export function datasetOf(view: View, unit: string): Dataset {
   const dataset = findDataset(view, unit);
   if (dataset) return dataset;
+
   throw new FlotillaError("dataset-not-found", `no such dataset: ${unit}`, {
     hint: "run flotillactl data list to see the datasets",
   });
@@ -86,6 +87,7 @@ async function expectDataUnreachable(leader: Leader, unit: string, key: string):
 /** Lets a service that waits for its newest data start without them. */
 export async function acceptDataLoss({ leader }: RequestContext, unit: string, key: string): Promise<void> {
   await expectDataUnreachable(leader, unit, key);
+
   await proposeInTurn(
     leader,
     key,
@@ -111,6 +113,7 @@ export const recordImport = (
 function acceptLossCommand(view: View, unit: string, key: string): Command {
   const command: Command = { kind: "accept-data-loss", unit };
   if (view.state.answers.has(key) || whyWaiting(view, unit) !== undefined) return command;
+
   datasetOf(view, unit);
   throw new FlotillaError("data-not-waiting", `${unit} is not waiting for a data loss to be accepted`, {
     hint: `run flotillactl why ${unit} to see its state`,
@@ -120,9 +123,11 @@ function acceptLossCommand(view: View, unit: string, key: string): Command {
 function forgetCommand({ view, controllers }: Leader, unit: string, key: string): Command {
   const command: Command = { kind: "forget-dataset", unit };
   if (view.state.answers.has(key)) return command;
+
   if (view.state.replicaSets.has(unit)) {
     const instance = instancesOf(unit).find((name) => view.state.placements.has(name));
     if (instance === undefined) return command;
+
     throw new FlotillaError(
       "dataset-in-use",
       `${instance} may be running, so its dataset was not forgotten`,
@@ -131,10 +136,12 @@ function forgetCommand({ view, controllers }: Leader, unit: string, key: string)
       },
     );
   }
+
   datasetOf(view, unit);
   const placement = view.state.placements.get(unit);
   const observed = controllers.get(placement?.machine ?? "")?.units?.of(unit);
   if (!placement || (observed && !isRunning(observed))) return command;
+
   throw new FlotillaError("dataset-in-use", `${unit} may be running, so its dataset was not forgotten`, {
     hint: `run flotillactl stop ${unit} first`,
   });
@@ -157,24 +164,30 @@ export function checkReplacement(view: View, units: readonly Unit[], isAccepted:
   const { state, catalog } = view;
   const affected = unitsWithData(view, [...new Set(units.map(({ name }) => catalog.group(name)))].flat());
   if (affected.length === 0) return [];
+
   const losses = asIf(view, units, () =>
     affected.flatMap((unit) => {
       const machine = state.machines.get(view.homeOf(unit) ?? "");
       return machine ? lossesOfEviction(view, [unit], machine) : [];
     }),
   );
-  if (!isAccepted)
+
+  if (!isAccepted) {
     refuseLosses(losses, `${moveFirst}, or use flotillactl start --replace --accept-data-loss`);
+  }
+
   return supports(state, "datasets") ? losses.map(({ unit }) => unit) : [];
 }
 
 /** The cluster has one record of a service's backups, so a service with Data= can have no other backup or restore unit. */
 function refuseSecondBackupUnit(view: View, units: readonly Unit[]): void {
   if (!units.some(({ flotilla }) => flotilla.data ?? flotilla.backup ?? flotilla.restores)) return;
+
   const all = new Map([...storedUnits(view), ...units].map((unit) => [unit.name, unit]));
   for (const { name, flotilla } of all.values()) {
     const service = flotilla.restores ?? flotilla.backup?.of ?? "";
     if (isDerived(name) || !all.get(service)?.flotilla.data) continue;
+
     throw new FlotillaError(
       "backup-ambiguous",
       `${service} declares Data=, but ${name} also manages its data`,
@@ -194,7 +207,9 @@ function refuseSecondBackupUnit(view: View, units: readonly Unit[]): void {
 export function refuseSharedRepositories({ state, catalog }: View, units: readonly Unit[]): void {
   const backupUnits = units.filter((unit) => repositoryOf(unit) !== undefined);
   if (backupUnits.length === 0) return;
+
   const given = new Set(units.map(({ name }) => name));
+
   // An archive unit that its resubmitted service no longer has is about to be destroyed.
   const known = [...state.units.keys()].filter((name) => !given.has(archivedBy(name) ?? name));
   const users = new Map<string | undefined, string[]>();
@@ -202,10 +217,12 @@ export function refuseSharedRepositories({ state, catalog }: View, units: readon
     const repository = repositoryOf(unit);
     if (repository !== undefined) users.set(repository, [...(users.get(repository) ?? []), unit.name]);
   }
+
   for (const unit of backupUnits) {
     const { name } = unit;
     const owner = users.get(repositoryOf(unit))?.find((other) => other !== name);
     if (owner === undefined) continue;
+
     throw new FlotillaError(
       "backup-repository-taken",
       `${owner} already uses the backup repository of ${name}`,
@@ -240,6 +257,7 @@ export const hooks: RequestHooks = {
     const { state } = leader.view;
     const delayReductionS = supports(state, "shortened-delay") ? addedWaitS(state.lease) : 0;
     const fields = dataDelayFields({ hasDataDelay: true, delayReductionS });
+
     return {
       ...command,
       units: command.units.map((unit) => (delayed.has(unit.name) ? { ...unit, ...fields } : unit)),
@@ -250,8 +268,9 @@ export const hooks: RequestHooks = {
     ...warningsOfDelay(view, unit),
   ],
   checkSeparate: (part, owner) => {
-    if (owner !== undefined && isDerived(part))
+    if (owner !== undefined && isDerived(part)) {
       throw notSeparately("data-part", part, "manages the data", owner);
+    }
   },
   beforeDestroy: noteBeforeDestroy,
   checkEviction,
@@ -270,9 +289,12 @@ async function prepare(
     renewal ? new Set() : kept,
     renewal?.intoPool ?? false,
   );
+
   const warnings = new Map(await warningsOfExistingFiles(leader, units));
-  for (const [name, { warning }] of storages)
+  for (const [name, { warning }] of storages) {
     if (warning) warnings.set(name, [warning, warnings.get(name) ?? []].flat().join("; "));
+  }
+
   await mapInTurns(units, (unit) => isChange(leader.view, unit) && refuseMissingPassword(unit));
   return {
     partsFor: (unit) => {

@@ -24,6 +24,7 @@ async function measureUsage(connection: Connection, units: readonly string[]): P
     args: units,
     failure: { code: "usage-failed" },
   });
+
   return parseUsage(stdout, units);
 }
 
@@ -36,10 +37,12 @@ export function parseUsage(output: string, units: readonly string[]): Map<string
     const [unit, key, ...words] = line.trim().split(" ");
     values.set(`${unit} ${key}`, words);
   }
+
   const usageOf = (unit: string): Usage => {
     const number = (key: string, index = 0): number => Number(values.get(`${unit} ${key}`)?.[index]);
     const [, day, time] = values.get(`${unit} started`) ?? [];
     const nowUs = number("after", 1);
+
     // A restart between the samples resets the counter, which makes this negative.
     const cores = (number("after") - number("before")) / (nowUs - number("before", 1));
     return {
@@ -49,6 +52,7 @@ export function parseUsage(output: string, units: readonly string[]): Map<string
       memoryBytes: known(number("memory")),
     };
   };
+
   return new Map(units.map((unit) => [unit, usageOf(unit)]));
 }
 

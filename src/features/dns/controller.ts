@@ -23,6 +23,7 @@ import type { NameService } from "./scripts.ts";
 
 /** How long to wait for one leader's answer, in milliseconds. */
 const ANSWER_MS_MAX = 1_000;
+
 /** How long a lookup is retried while its result is unknown. Resolvers time out after 5 s. */
 const LOOKUP_MS_MAX = 3_500;
 const LOOKUP_RETRY_MS = 100;
@@ -73,6 +74,7 @@ interface NamesOptions {
 export function createNames({ consensus, replica, leading, findMember }: NamesOptions): Names {
   const directory = createDirectory(replica);
   const pending = new Map<string, Promise<Found>>();
+
   /** Set while no leader answers. */
   let silence: { readonly sinceMs: number; readonly lastMs: number } | undefined;
   let ledAtMs = Number.NEGATIVE_INFINITY;
@@ -85,14 +87,18 @@ export function createNames({ consensus, replica, leading, findMember }: NamesOp
     const members = consensus.members().map(({ id, address }) => [apiOf(address).host, id] as const);
     return lookUp(leader, directory, new Map(members), host);
   };
+
   const ask = async (host: string): Promise<Found> => {
     const mine = leading();
     if (mine) return lookUpAsLeader(mine, host);
+
     const call = findMember(consensus.status().leader);
     if (!call) throw new FlotillaError("no-leader", "the cluster has no leader");
+
     const path = `/v1/names/${encodeURIComponent(host)}`;
     return (await askMember({ ...call, path }, ANSWER_MS_MAX)) as Found;
   };
+
   /** If this member is cut off for longer than an election, clients should ask another member at once. */
   const askUntilKnown = async (host: string): Promise<Found> => {
     const beganMs = performance.now();
@@ -101,14 +107,18 @@ export function createNames({ consensus, replica, leading, findMember }: NamesOp
       const found = await Promise.race([ask(host).catch(() => undefined), late]);
       const nowMs = performance.now();
       const isNew = silence === undefined || nowMs - silence.lastMs > LOOKUP_MS_MAX;
+
       silence = found ? undefined : { sinceMs: isNew ? nowMs : (silence?.sinceMs ?? nowMs), lastMs: nowMs };
       if (found && found.kind !== "unknown") return found;
+
       const alone = found ?? lookUpAlone(replica.state, directory, host, nowMs - ledAtMs);
       if (alone.kind !== "unknown") return alone;
       if (nowMs - Math.min(beganMs, silence?.sinceMs ?? beganMs) >= LOOKUP_MS_MAX) return { kind: "unknown" };
+
       await sleep(systemClock, LOOKUP_RETRY_MS);
     }
   };
+
   return {
     find: (host) => {
       const found = pending.get(host) ?? askUntilKnown(host).finally(() => pending.delete(host));
@@ -155,7 +165,9 @@ export function keepDns(
 ): void {
   const at = parseListen(listen);
   if (!at) throw new FlotillaError("config-invalid", `invalid address ${listen}: expected IP:PORT`);
+
   const count = createRate(systemClock, rate);
+
   const admit = (client: string): boolean => {
     try {
       count(client);
@@ -164,20 +176,26 @@ export function keepDns(
       return false;
     }
   };
+
   const upstreams = (query: Query, client: string): readonly Upstream[] =>
     resolved && query.wantsRecursion && !isInZone(query, zone) ? names.upstreams(client) : [];
+
   let problem = "";
+
   const start = (): void => {
     serveDns({ ...at, admit, answered, upstreams, answer: (query) => answer(query, zone, names.find) }).then(
       () => log("notice", `serving DNS for zone ${zone} on ${listen}`),
       (error) => {
-        if (describeError(error) !== problem)
+        if (describeError(error) !== problem) {
           log("error", `could not serve DNS on ${listen}: ${describeError(error)}`);
+        }
+
         problem = describeError(error);
         systemClock.after(BIND_RETRY_MS, start);
       },
     );
   };
+
   start();
 }
 
@@ -187,6 +205,7 @@ export function nameServiceOf(
   consensus: Pick<Consensus, "members">,
 ): NameService | undefined {
   if (!dns?.resolved) return undefined;
+
   const { port = 53 } = parseListen(dns.listen) ?? {};
   const hosts = () => consensus.members().map(({ address }) => apiOf(address).host);
   return {

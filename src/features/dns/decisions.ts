@@ -27,27 +27,34 @@ interface Directory {
 export function createDirectory({ state, onChange }: Pick<Replica, "state" | "onChange">): Directory {
   /** For each name, the units that have it and their ranks. */
   const ranks = new Map<string, Map<string, number>>();
+
   const update = (units: Iterable<string>): void => {
-    for (const unit of units)
+    for (const unit of units) {
       for (const { host, rank } of namesOf(unit)) {
         const named = ranks.get(host) ?? new Map<string, number>();
         if (state.units.has(unit)) named.set(unit, rank);
         else named.delete(unit);
+
         if (named.size > 0) ranks.set(host, named);
         else ranks.delete(host);
       }
+    }
   };
+
   update(state.units.keys());
   onChange((changes) => {
     if (changes === "all") ranks.clear();
     update(changes === "all" ? state.units.keys() : changes.units);
   });
+
   return {
     units: (host) => {
       const found = ranks.get(host);
       if (!found) return undefined;
+
       const best = Math.min(...found.values());
       const units = [...found].flatMap(([unit, rank]) => (rank === best ? [unit] : []));
+
       // If two units claim a name that belongs to one unit, it resolves to nothing rather than to the wrong one.
       return best < 2 && units.length > 1 ? [] : units;
     },
@@ -65,6 +72,7 @@ const LABEL_LENGTH_MAX = 63;
 export function namesOf(unit: string): readonly UnitLabel[] {
   const { type, prefix, instance, isTemplate } = parseUnitName(unit);
   if (type !== "service" || isTemplate) return [];
+
   const all: UnitLabel[] =
     instance === undefined
       ? [{ host: labelOf(prefix), rank: 0 }]
@@ -73,6 +81,7 @@ export function namesOf(unit: string): readonly UnitLabel[] {
           { host: join(labelOf(instance), labelOf(prefix)), rank: 1 },
           { host: labelOf(prefix), rank: 2 },
         ];
+
   return all.filter(({ host }) => host !== "");
 }
 
@@ -114,6 +123,7 @@ export type Found =
 
 /** All names below this one are machines. */
 const machinesHost = "machines";
+
 /** The maximum number of addresses in one answer. */
 const PLACES_MAX = 100;
 const SHORT_ID_LENGTH = 8;
@@ -124,15 +134,19 @@ type MemberNames = ReadonlyMap<string, string>;
 /** Looks up `host`, in lower case and without the zone, in the cluster as the leader sees it now. */
 export function lookUp(leader: Leader, directory: Directory, members: MemberNames, host: string): Found {
   if (host === machinesHost) return { kind: "found", places: [], ports: [] };
+
   if (host.endsWith(`.${machinesHost}`)) {
     const name = host.slice(0, -machinesHost.length - 1);
     const [machine, duplicate] = machinesNamed([...leader.view.state.machines.values()], members, name);
+
     // If two machines have the name, it resolves to neither.
     if (duplicate) return noPlace;
     return machine ? machinePlace(leader, machine) : { kind: "none" };
   }
+
   const units = directory.units(host);
   if (!units) return lookUpRole(leader, directory, host);
+
   return combineLocations(
     leader,
     units,
@@ -146,18 +160,22 @@ function lookUpRole(leader: Leader, directory: Directory, host: string): Found {
     const instances = (directory.units(name) ?? []).filter(
       (unit) => leader.view.catalog.get(unit)?.flotilla.primary,
     );
-    if (instances.length > 0 && (role === "primary" || role === "standby"))
+    if (instances.length > 0 && (role === "primary" || role === "standby")) {
       return combineLocations(
         leader,
         instances,
         instances.map((unit) => locateInstance(leader, unit, role)),
       );
+    }
+
     const units = (directory.units(name) ?? []).filter((unit) =>
       leader.view.catalog.get(unit)?.flotilla.roles.some((one) => one.name === role),
     );
     if (units.length === 0) continue;
+
     return combineLocations(leader, units, locationsWithRole(leader, units, role));
   }
+
   return { kind: "none" };
 }
 
@@ -171,7 +189,9 @@ function locationsWithRole(leader: Leader, units: readonly string[], role: strin
     if (tenure === undefined) return [];
     return [{ sinceMs: tenure === "unknown" ? -1 : tenure.sinceMs, ...locateInRole(leader, unit, tenure) }];
   });
+
   if (!singularRoles.includes(role)) return found;
+
   const up = found.filter(({ places }) => places.length > 0);
   const [last] = up.sort((a, b) => b.sinceMs - a.sinceMs);
   return last ? [last] : found;
@@ -183,6 +203,7 @@ function locateInstance(leader: Leader, unit: string, role: "primary" | "standby
   const set = leader.view.state.replicaSets.get(status?.template ?? "");
   const isRecorded = role === "primary" && set?.phase === "active" && set.primary === unit;
   if (status?.role === role || (isRecorded && status?.role === "unknown")) return locate(leader, unit);
+
   return { places: [], isKnown: status?.noPrimary === undefined };
 }
 
@@ -198,6 +219,7 @@ function rolesIn(host: string): readonly { readonly name: string; readonly role:
   const below = dot < 0 ? [] : [{ role: host.slice(0, dot), name: host.slice(dot + 1) }];
   const parts = host.split("-");
   const hyphens = dot >= 0 ? [] : parts.slice(1).map((_, index) => parts.length - 1 - index);
+
   const behind = hyphens.map((at) => ({
     name: parts.slice(0, at).join("-"),
     role: parts.slice(at).join("-"),
@@ -210,7 +232,9 @@ function combineLocations(leader: Leader, units: readonly string[], found: reado
   const withdrawn = found.flatMap(({ withdrawn = [] }) => withdrawn);
   const places = (serving.length > 0 ? serving : withdrawn).slice(0, PLACES_MAX);
   if (places.length === 0 && found.some(({ isKnown }) => !isKnown)) return { kind: "unknown" };
+
   const ports = units.flatMap((unit) => leader.view.catalog.get(unit)?.flotilla.ports ?? []);
+
   // Instances of a template serve the same ports.
   const unique = new Map(ports.map((port) => [JSON.stringify(port), port]));
   return { kind: "found", places, ports: [...unique.values()] };
@@ -254,15 +278,20 @@ function locate(leader: Leader, unit: string): Location {
   const now = { view: leader.view, machines: leader.controllers };
   const statusOn = ({ id }: MachineRecord) => servingStatusOn(now, unit, id, leader.healthChecks.direct);
   const isUnchecked = machines.some((machine) => statusOn(machine).code === "first-check");
+
   const isUp = (machine: MachineRecord) => {
-    if (isUnobserved(leader, machine) || (machine.status === "lost" && isNeverFenced(state, unit)))
+    if (isUnobserved(leader, machine) || (machine.status === "lost" && isNeverFenced(state, unit))) {
       return unattendedServiceMs(state, catalog.get(unit), machine) > 0;
+    }
+
     return statusOn(machine).state === "ready";
   };
+
   const placesOf = (isWithdrawn: boolean): Place[] =>
     machines
       .filter((machine) => isUp(machine) && leader.rollouts.isWithdrawn(unit, machine.id) === isWithdrawn)
       .flatMap((machine) => placeOn(machine, ports));
+
   return {
     places: placesOf(false),
     withdrawn: placesOf(true),
@@ -291,13 +320,17 @@ function unattendedServiceMs(state: ClusterState, parsed: Unit | undefined, mach
   const unit = parsed?.name ?? "";
   const placement = state.placements.get(unit);
   if (!placement || !isMeantToServe(state, unit)) return 0;
+
   // If it has been replaced meanwhile, it can acknowledge no write.
   const set = state.replicaSets.get(parsed?.flotilla.primary?.template ?? "");
   if (set?.primary === unit && !placement.exclusive) return Number.POSITIVE_INFINITY;
+
   // Clients of a replica are better off with the other replicas.
   if (!placement.exclusive && !isObeying(machine) && unit.includes("@")) return 0;
+
   const ownS = placement.exclusive ? undefined : parsed?.flotilla.failoverDelayS;
   const { until = 0, since = 0 } = state.maintenance ?? {};
+
   // With the short lease, a query rather waits for the failover.
   const leaseMs = Math.max(0, state.lease.ttlMs - defaultLease.ttlMs);
   return leaseMs + until - since + (ownS === undefined ? leaseDelayMs(state, placement) : ownS * 1000);
@@ -310,10 +343,13 @@ const ELECTION_MS = 2_000;
 function lastKnownMachines(state: ClusterState, { name, fleet }: Unit): MachineRecord[] {
   const placement = state.placements.get(name);
   if (!isMeantToServe(state, name) || (placement?.exclusive && !isNeverFenced(state, name))) return [];
+
   // Only the leader resolves conflicts.
   const isEverywhere = fleet.isGlobal && fleet.conflicts.length === 0;
+
   const isHost = (machine: MachineRecord): boolean =>
     isEverywhere ? admits(machine, fleet) : machine.id === placement?.machine;
+
   const hosts = [...state.machines.values()].filter(isHost);
   return fleet.isGlobal || name.includes("@") ? hosts.filter(isObeying) : hosts;
 }
@@ -333,22 +369,27 @@ export function lookUpAlone(
     const [machine, duplicate] = machinesNamed([...state.machines.values()], new Map(), name);
     if (machine && !duplicate) return { kind: "found", places: placeOn(machine, []), ports: [] };
   }
+
   const primaries = rolesIn(host)
     .flatMap(({ name, role }) => (role === "primary" ? (directory.units(name) ?? []) : []))
     .filter((unit) =>
       [...state.replicaSets.values()].some(({ phase, primary }) => phase === "active" && primary === unit),
     );
+
   const places = (directory.units(host) ?? primaries).flatMap((unit) => {
     const record = state.units.get(unit);
     const machine = state.machines.get(state.placements.get(unit)?.machine ?? "");
     if (!record) return [];
+
     const parsed = parseUnit(unit, record.text, unit, record.files);
     const { ports } = parsed.flotilla;
     if (machine && unattendedServiceMs(state, parsed, machine) > silentMs) return placeOn(machine, ports);
+
     return silentMs < ELECTION_MS
       ? []
       : lastKnownMachines(state, parsed).flatMap((one) => placeOn(one, ports));
   });
+
   const [first] = places;
   return first
     ? { kind: "found", places: places.slice(0, PLACES_MAX), ports: first.ports }

@@ -12,6 +12,7 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
 
 const directory = "/run/flotilla-names";
+
 /** Runs the script again whenever networkd or resolved records something new about links. */
 const linkWatch = "flotilla-names.path";
 const relayLink = "flotilla-dns";
@@ -57,6 +58,7 @@ export async function askResolver(connection: Connection): Promise<ResolverState
     if (!(error instanceof FlotillaError) || error.code !== "timeout") throw error;
     throw new FlotillaError("resolver-silent", "resolvectl is not responding", { at: connection.at });
   });
+
   return parseResolver(stdout);
 }
 
@@ -68,18 +70,20 @@ export function parseResolver(text: string): ResolverState {
   const values = new Map<string, readonly string[]>();
   const sections = new Set<string>();
   let section = "";
+
   for (const line of text.split("\n")) {
     const [, scope, rest = ""] = /^(Global|Link \d+ \([^)]*\)):(.*)$/.exec(line) ?? [];
-    if (scope !== undefined)
+    if (scope !== undefined) {
       values.set(
         `${section} ${scope}`,
         rest.split(" ").filter((word) => word !== ""),
       );
-    else if (/^[a-z-]+$/.test(line)) {
+    } else if (/^[a-z-]+$/.test(line)) {
       section = line;
       sections.add(line);
     }
   }
+
   const links = [...values].filter(([key, servers]) => key.startsWith("dns Link") && servers.length > 0);
   return {
     servers: (values.get("dns Global") ?? []).map(plainServer),
@@ -144,6 +148,7 @@ async function relayZone(connection: Connection, names: NameService | undefined)
     args: names ? [names.zone, ...names.servers()] : [],
     failure: { code: "resolver-failed", message: (stderr) => `cannot configure the DNS relay: ${stderr}` },
   });
+
   return stdout.trim() === "started";
 }
 
@@ -193,11 +198,14 @@ export function chooseRoute(state: ResolverState, wanted: readonly string[], pre
   // resolvectl lists a link's server as global too, if it is on loopback.
   const own = [...wanted, ...serversIn(present), relayListener];
   const hasOthers = state.servers.some((server) => !own.includes(server));
+
   // Any server of ours would disable the fallback servers.
   if (!hasOthers && !state.isServedByLinks) return { kind: "none", reason: "the machine has no DNS server" };
+
   const isListFull = state.isBypassed && wanted.length >= LISTED_SERVERS_MAX;
   if (!hasOthers && !isListFull && !state.domains.includes("~.")) return { kind: "global" };
   if (state.isQueried) return { kind: "relay" };
+
   return { kind: "none", reason: "/etc/resolv.conf lists the DNS servers directly" };
 }
 
@@ -216,17 +224,21 @@ export async function pointResolver(
   const [unit] = await link.states([resolverUnit]);
   const wanted = names.servers().map(plainServer);
   if (unit?.active !== "active" || wanted.length === 0) return false;
+
   const present = (await link.readFiles([dropIn])).get(dropIn);
   const state = await link.askResolver();
   const route = chooseRoute(state, wanted, present);
   if (route.kind !== "relay" && state.hasRelay) await link.relayZone(undefined);
+
   if (route.kind !== "global") {
     if (present !== undefined) {
       await link.removeFiles([dropIn]);
       await restart(link);
     }
+
     if (state.isKeptToLinks) await link.keepToLinks(false);
     if (route.kind !== "none") return link.relayZone(names);
+
     throw new FlotillaError(
       "resolver-taken",
       `adding the members as DNS servers would break other lookups: ${route.reason}`,
@@ -235,12 +247,16 @@ export async function pointResolver(
       },
     );
   }
+
   if (!state.isKeptToLinks) await link.keepToLinks(true);
   const text = resolverFile(names);
+
   const isInEffect =
     wanted.every((server) => state.servers.includes(server)) && state.domains.includes(`~${names.zone}`);
+
   // The connection may have been lost between the file and the restart. A service that has just started has read the file.
   if (present === text && (isInEffect || hasJustStarted)) return false;
+
   if (present !== text) await link.writeFiles([{ path: dropIn, text }]);
   await restart(link);
   return true;
@@ -248,8 +264,9 @@ export async function pointResolver(
 
 async function restart(link: Pick<MachineLink, "restart">): Promise<void> {
   const result = await link.restart(resolverUnit);
-  if (result !== "done")
+  if (result !== "done") {
     throw new FlotillaError("resolver-failed", `could not restart ${resolverUnit}: ${result}`);
+  }
 }
 
 /** A failure is only logged, because the machine can run units without the cluster's names. */
@@ -260,6 +277,7 @@ function updateResolver(
   hasJustStarted = false,
 ): void {
   if (!names) return;
+
   const servers = () => names.servers(view.state.machines.get(machine)?.address);
   pointResolver(link, { ...names, servers }, hasJustStarted).then(
     (isNew) =>

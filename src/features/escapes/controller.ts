@@ -42,6 +42,7 @@ function watchEscapes(leader: Leader): EscapeWatch {
     decide: (machine) => {
       const last = searches.get(machine);
       if (!last) return {};
+
       const againMs = last.nextMs - clock.now();
       return againMs > 0 ? { againMs } : { task: last };
     },
@@ -49,21 +50,27 @@ function watchEscapes(leader: Leader): EscapeWatch {
       const { link, units } = controllers.get(machine) ?? {};
       const claiming = [...(units?.units() ?? [])].filter((unit) => hasClaims(units?.of(unit).dropIn));
       const found = link && claiming.length > 0 ? await link.findEscapes(claiming) : [];
+
       const confirmed = found.filter(({ unit, cgroup }) =>
         last.found.some((one) => one.unit === unit && one.cgroup === cgroup),
       );
+
       const nextMs = clock.now() + (found.length > 0 ? RECHECK_MS : INTERVAL_MS);
       if (claiming.length > 0) searches.set(machine, { nextMs, found, confirmed });
       else searches.delete(machine);
-      if (JSON.stringify(confirmed) !== JSON.stringify(last.confirmed))
+
+      if (JSON.stringify(confirmed) !== JSON.stringify(last.confirmed)) {
         watchers.touch([...last.confirmed, ...confirmed].map(({ unit }) => unit));
+      }
     },
   });
+
   return {
     look: (units) => {
       for (const unit of units) {
         const machine = view.homeOf(unit) ?? "";
         if (searches.has(machine) || !hasClaims(controllers.get(machine)?.units?.of(unit).dropIn)) continue;
+
         searches.set(machine, { nextMs: clock.now() + INTERVAL_MS, found: [], confirmed: [] });
         queue.look([machine]);
       }
@@ -85,13 +92,16 @@ async function refuseForeignProcesses(
     const { link, units } = controllers.get(machine) ?? {};
     const claiming = placed.map(({ unit }) => unit).filter((unit) => hasClaims(units?.of(unit).dropIn));
     if (!link || claiming.length === 0) continue;
+
     const first = (await link.findEscapes(claiming)).filter((one) => isForeign(view.catalog, one));
     if (first.length === 0) continue;
+
     await sleep(clock, RECHECK_MS);
+
     const lasting = (await link.findEscapes(claiming)).filter(({ pid }) =>
       first.some((one) => one.pid === pid),
     );
-    if (lasting[0])
+    if (lasting[0]) {
       throw new FlotillaError(
         "move-refused",
         `cannot move ${lasting[0].unit}; nothing was stopped: ${describeEscapes(lasting)}`,
@@ -99,6 +109,7 @@ async function refuseForeignProcesses(
           hint: `end that process on ${view.state.machines.get(machine)?.address ?? machine}, and repeat the command`,
         },
       );
+    }
   }
 }
 

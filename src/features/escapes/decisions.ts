@@ -24,6 +24,7 @@ export const isForeign = (catalog: Catalog, { unit, cgroup }: Escape): boolean =
 export function claimsOf(catalog: Catalog, name: string): string[] {
   const unit = catalog.get(name);
   if (!unit) return [];
+
   const { directory, mounts } = specOf(catalog, name);
   const directories = [
     ...unit.ownState.filter(({ kind }) => kind === "plain" || kind === "data").map(({ text }) => text),
@@ -33,9 +34,11 @@ export function claimsOf(catalog: Catalog, name: string): string[] {
     (path = ""): path is string =>
       /^\/[^\p{Cc}\\]+$/u.test(path) && mayContainState(path) && !isSystemDirectory(path),
   );
+
   const claims = [
     ...new Set([...directories, ...unit.flotilla.ports.map(({ port, protocol }) => `${port}/${protocol}`)]),
   ];
+
   // Where the unit files show processes outside the cgroup, those are expected, and have a proof and a fence of their own.
   return claims.length > 0 && isExclusive(catalog, name) && withOutsiders(catalog, name).length === 0
     ? claims

@@ -26,6 +26,7 @@ async function findEscapes(connection: Connection, units: readonly string[]): Pr
       message: (stderr) => `cannot search for processes outside their units: ${stderr}`,
     },
   });
+
   return [...new Set(stdout.split("\n"))].filter(Boolean).map((line) => {
     const [unit = "", pid, cgroup = "", ...claim] = line.split(" ");
     return { unit, pid: Number(pid), cgroup, claim: claim.join(" ") };
@@ -44,11 +45,13 @@ export const hooks: ScriptHooks = {
   confirmStop: async (link, unit, dropIn) => {
     // A mount that is in use cannot stop, and the session looks for it in other namespaces.
     if (unit.endsWith(".mount") || !hasClaims(dropIn)) return;
+
     const escapes = await link.findEscapes([unit]);
-    if (escapes.length > 0)
+    if (escapes.length > 0) {
       throw new FlotillaError("unit-outside", `the unit has stopped, but ${describeEscapes(escapes)}`, {
         at: unit,
         hint: ESCAPE_HINT,
       });
+    }
   },
 };

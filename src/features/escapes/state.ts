@@ -17,6 +17,7 @@ export function describeEscapes(escapes: readonly Escape[]): string {
       ({ pid, cgroup, claim }) =>
         `process ${pid} in ${cgroup} ${claim.startsWith("/") ? "writes to" : "holds port"} ${claim}`,
     );
+
   return [...named, ...(escapes.length > NAMED_MAX ? [`and ${escapes.length - NAMED_MAX} more`] : [])].join(
     ", ",
   );

@@ -42,6 +42,7 @@ function watchActivations(
 ): LeaderComponent & { of(unit: string): CheckedHealth | undefined } {
   const { view, clock, situation } = context;
   const watches = new Map<string, { lateAfterMs?: number; cancel(): void }>();
+
   const look = (unit: string): void => {
     const periodMs = activationPeriodMs(situation(), unit);
     if (periodMs === undefined) {
@@ -55,6 +56,7 @@ function watchActivations(
       watches.set(unit, { cancel });
     }
   };
+
   return {
     look: (units) => {
       for (const unit of units) look(unit);
@@ -62,6 +64,7 @@ function watchActivations(
     of: (name) => {
       const { lateAfterMs } = watches.get(name) ?? {};
       if (lateAfterMs === undefined || activationPeriodMs(situation(), name) === undefined) return undefined;
+
       const reason = `it has not become ready within ${lateAfterMs / 1000} s`;
       return view.catalog.get(name)?.rollsBackWhenLate
         ? { health: "unhealthy", reason }
@@ -94,6 +97,7 @@ function createHealthChecks(context: Leader): HealthChecks {
     const { generation, machine } = placement;
     const known = answers.get(unit);
     const isKnown = known?.generation === generation && known.options === options;
+
     const before = isKnown
       ? known
       : {
@@ -104,11 +108,14 @@ function createHealthChecks(context: Leader): HealthChecks {
           fromMs: clock.now(),
           atMs: 0,
         };
+
     answers.set(unit, before);
+
     const result = await unlessCutOff(context, machine, (link) =>
       link.checkHealth(options.check, options.timeoutMs, pauseLocksOf(view, unit)),
     );
     if (!result || answers.get(unit) !== before) return;
+
     const atMs = clock.now();
     const isPaused = result.kind === "bad" && result.isPaused;
     const after = {
@@ -122,10 +129,12 @@ function createHealthChecks(context: Leader): HealthChecks {
       ),
       atMs,
     };
+
     answers.set(unit, after);
     const now = situation();
     if (currentHealth(now, unit, before) !== currentHealth(now, unit, after)) context.observed([unit]);
   };
+
   const queue = createQueue<HealthTask>(context, {
     decide: (unit) => {
       const verdict = decideHealth(situation(), unit, answers.get(unit));
@@ -134,27 +143,34 @@ function createHealthChecks(context: Leader): HealthChecks {
     perform: async (unit, task) =>
       task.do === "check" ? check(unit, task) : void resultOf(await propose(task.command)),
   });
+
   const healthCheckOf = (unit: string): CheckedHealth | undefined => {
     const late = activations.of(unit);
     if (late || !view.catalog.get(unit)?.flotilla.health) return late;
+
     const now = situation();
     if (hasCompleted(now, unit)) return undefined;
+
     const known = answers.get(unit);
     const reason = known?.history.reason ?? healthFailureOf(view.state, unit)?.reason ?? null;
     const isKnown = known !== undefined && runningPlacement(now, unit)?.generation === known.generation;
     if (!isKnown) return { health: "unknown", reason };
+
     const health = currentHealth(now, unit, known);
     return health === "unhealthy" && isStarting(view, unit, known)
       ? lateHealth(view, unit, reason)
       : { health, reason };
   };
+
   const healthWith = (unit: string, ofPorts: CheckedHealth | undefined): CheckedHealth | undefined =>
     // The ports come first: an answer to HealthCheck= means nothing until the port is known to be the unit's.
     ofPorts ? worstHealth([ofPorts, healthCheckOf(unit)]) : healthCheckOf(unit);
+
   const directHealth = (unit: string, machine?: string): CheckedHealth | undefined => {
     const ofPorts = ports.of(unit, machine);
     return healthWith(unit, ofPorts?.concernsOnlyProxies ? undefined : ofPorts);
   };
+
   const checkedHealth: HealthChecks["of"] = (unit, machine) => healthWith(unit, ports.of(unit, machine));
   const releases = watchIdleReleases(context, { healthChecks: { of: checkedHealth } });
   return {

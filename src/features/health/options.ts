@@ -49,10 +49,12 @@ function readHealth(ctx: OptionContext, names: readonly string[]): HealthOptions
   // A template's option may be valid only for its instances.
   const hasSpecifier = ctx.name.isTemplate && listOf(ctx, section, "HealthCheck").at(-1)?.value.includes("%");
   const check = hasSpecifier ? undefined : readOption(ctx, "HealthCheck", parseCheck);
+
   const span = (min: number, max: number) => (text: string) => {
     const ms = parseTimeSpan(text);
     return ms !== undefined && ms >= min && ms <= max ? ms : undefined;
   };
+
   const startPeriodMs = readOption(ctx, "HealthStartPeriod", span(0, INTERVAL_MS_MAX));
   const rest = {
     intervalMs: readOption(ctx, "HealthInterval", span(500, INTERVAL_MS_MAX)) ?? 5_000,
@@ -63,9 +65,12 @@ function readHealth(ctx: OptionContext, names: readonly string[]): HealthOptions
     verificationPeriodMs: startPeriodMs ?? 30_000,
     onUnhealthy: readOption(ctx, "OnUnhealthy", oneOf("restart", "move", "none")) ?? "none",
   };
+
   if (check) return { check, ...rest };
+
   const stray = names.flatMap((key) => lastOf(ctx, section, key) ?? [])[0];
   if (stray === undefined || hasSpecifier) return undefined;
+
   const hint = `add a check, for example ${ctx.options.get("HealthCheck")?.example}`;
   throw invalidOption(ctx, stray.line, "health options have no effect without HealthCheck=", hint);
 }
@@ -74,10 +79,12 @@ function readHealth(ctx: OptionContext, names: readonly string[]): HealthOptions
 export function parseCheck(text: string): HealthCheck | undefined {
   const [, kind, rest = ""] = /^(tcp|http|redis|exec):(.+)$/s.exec(text) ?? [];
   if (kind === "exec") return rest.length > COMMAND_LENGTH_MAX ? undefined : { kind, command: rest.trim() };
+
   const [, digits, path = ""] = /^(\d{1,5})(\/[\x21-\x7e]*)?$/.exec(rest) ?? [];
   const port = Number(digits);
   if (!(port >= 1 && port <= 65_535)) return undefined;
   if (kind === "http") return path.length > PATH_LENGTH_MAX ? undefined : { kind, port, path: path || "/" };
+
   return path === "" && (kind === "tcp" || kind === "redis") ? { kind, port } : undefined;
 }
 
@@ -102,6 +109,7 @@ export function parseRole(text: string): Role | undefined {
   const check = parseCheck(how);
   if (!check || check.kind === "tcp") return undefined;
   if (check.kind !== "redis") return { name, check };
+
   return name === "master" || name === "replica" ? { name, check: { ...check, role: name } } : undefined;
 }
 
@@ -217,6 +225,7 @@ function readStartLimits(ctx: ParseContext): Pick<Unit, "hasStartPeriod" | "hasD
   const type = listOf(ctx, "Service", "Type").at(-1)?.value ?? "";
   const takesTime =
     /^(notify|forking|dbus)/.test(type) || (type !== "oneshot" && has("ExecStartPre", "ExecStartPost"));
+
   return {
     ...(listOf(ctx, section, "HealthStartPeriod").length > 0 && { hasStartPeriod: true }),
     ...(takesTime && !has("TimeoutStartSec", "TimeoutSec") && { hasDefaultTimeout: true }),

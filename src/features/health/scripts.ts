@@ -28,6 +28,7 @@ export type CheckResult =
   | { readonly kind: "unable"; readonly reason: string };
 
 const ANSWER_BYTES_MAX = 4_096;
+
 /** What sshd needs to start a command and to report its end, in milliseconds. */
 const COMMAND_GRACE_MS = 1_000;
 
@@ -42,6 +43,7 @@ export async function checkHealth(
 ): Promise<CheckResult> {
   const result = await ask(connection, check, limitMs);
   if (result.kind !== "bad" || pauseLocks.length === 0) return result;
+
   // Only a pause at the end of the check counts, or frequent snapshots would excuse every timeout of a unit that hangs.
   const command = `find ${pauseLocks.map(quote).join(" ")} -newermt '-1 second' ! -newermt '61 seconds' | grep -q .`;
   const answer = await ask(connection, { kind: "exec", command }, PAUSE_QUESTION_MS);
@@ -54,9 +56,11 @@ async function ask(connection: Connection, check: HealthCheck, limitMs: number):
     return await askPort(connection, check, limitMs);
   } catch (error) {
     if (connection.life.reason) return { kind: "unable", reason: connection.life.reason.message };
+
     const reason = describeRefusal(error);
     if (!(error instanceof FlotillaError)) return { kind: "unable", reason };
     if (error.code === "timeout") return { kind: "bad", reason, isSilent: true };
+
     return { kind: refusalIn(error) === CONNECT_FAILED ? "bad" : "unable", reason };
   }
 }
@@ -68,6 +72,7 @@ const withoutForwarding = new WeakSet<Connection>();
 
 async function askPort(connection: Connection, check: PortCheck, limitMs: number): Promise<CheckResult> {
   if (withoutForwarding.has(connection)) return askByCommand(connection, check, limitMs);
+
   try {
     return await askByForwarding(connection, check, limitMs);
   } catch (error) {
@@ -82,17 +87,23 @@ async function askByCommand(connection: Connection, check: PortCheck, limitMs: n
   const { port } = check;
   const script = ["bash", "-c", shellScript("features/health/scripts/ask-port.sh"), "bash"];
   const argv = ["timeout", String(limitMs / 1000), ...script, String(port), questionOf(check) ?? ""];
+
   const { exitCode, bytes, stderr } = await runCommand(connection, argv, {
     limitMs: limitMs + COMMAND_GRACE_MS,
   });
-  if (exitCode === 124)
+  if (exitCode === 124) {
     return { kind: "bad", reason: `port ${port}: timed out after ${limitMs} ms`, isSilent: true };
-  if (exitCode === 3)
+  }
+
+  if (exitCode === 3) {
     return { kind: "bad", reason: `cannot open port ${port}: ${stderr.split(": ").at(-1)}` };
+  }
+
   if (exitCode !== 0) {
     const reason = `sshd forbids forwarding (AllowTcpForwarding), and bash cannot check the port: ${stderr}`;
     return { kind: "unable", reason };
   }
+
   if (check.kind === "tcp") return { kind: "good" };
   return judgeAnswer(check, bytes.toString("latin1")) ?? unanswered(check);
 }
@@ -105,6 +116,7 @@ async function askByForwarding(
   const { clock, at } = connection;
   const opening = openTcp(connection, check.port);
   const asking = opening.then((channel) => connection.life.during(exchange(channel, check)));
+
   try {
     return await withDeadline(asking, { clock, limitMs, what: `port ${check.port}`, at });
   } finally {
@@ -117,17 +129,21 @@ async function askByForwarding(
 function exchange(channel: Duplex, check: PortCheck): Promise<CheckResult> {
   const question = questionOf(check);
   if (question === undefined) return Promise.resolve({ kind: "good" });
+
   return new Promise((resolve) => {
     let answer = "";
     const ended = () => resolve(unanswered(check));
     channel.on("end", ended).on("close", ended);
+
     channel.on("data", (chunk: Buffer) => {
       if (answer.length >= ANSWER_BYTES_MAX) return;
+
       answer += chunk.toString("latin1");
       const verdict = judgeAnswer(check, answer);
       if (verdict) resolve(verdict);
       else if (answer.length >= ANSWER_BYTES_MAX) resolve(invalidResponse(check));
     });
+
     channel.write(question);
   });
 }
@@ -143,14 +159,18 @@ export function questionOf(check: PortCheck): string | undefined {
 export function judgeAnswer(check: PortCheck, answer: string): CheckResult | undefined {
   const end = answer.indexOf("\n");
   if (end < 0) return undefined;
+
   const line = answer.slice(0, end).trim();
   if (check.kind === "redis" && check.role) return judgeRole(check.role, answer);
+
   if (check.kind === "redis") {
     if (line === "+PONG" || line.startsWith("-NOAUTH")) return { kind: "good" };
+
     return line.startsWith("-")
       ? { kind: "bad", reason: `redis: ${line.slice(1, 200)}` }
       : invalidResponse(check);
   }
+
   const status = Number(/^HTTP\/1\.[01] (\d{3})\b/.exec(line)?.[1]);
   if (Number.isNaN(status)) return invalidResponse(check);
   return status >= 200 && status < 400 ? { kind: "good" } : { kind: "bad", reason: `HTTP ${status}` };
@@ -158,13 +178,18 @@ export function judgeAnswer(check: PortCheck, answer: string): CheckResult | und
 
 /** The answer to ROLE is an array; its first element is a word, `master` or `slave`. */
 function judgeRole(wanted: "master" | "replica", answer: string): CheckResult | undefined {
-  if (answer.startsWith("-"))
+  if (answer.startsWith("-")) {
     return { kind: "bad", reason: `redis: ${answer.split("\r\n")[0]?.slice(1, 200)}` };
+  }
+
   const [array, , word, rest] = answer.split("\r\n");
+
   // The last line may be incomplete.
   if (rest === undefined) return undefined;
-  if (!array?.startsWith("*") || !["master", "slave", "sentinel"].includes(word ?? ""))
+  if (!array?.startsWith("*") || !["master", "slave", "sentinel"].includes(word ?? "")) {
     return { kind: "bad", reason: "the response is not from a Redis server" };
+  }
+
   const role = word === "slave" ? "replica" : word;
   return role === wanted ? { kind: "good" } : { kind: "bad", reason: `the Redis role is ${role}` };
 }
@@ -190,6 +215,7 @@ export const checkedContainer = (command: string): string | undefined =>
 function withCleanup(command: string, limitMs: number): [script: string, limitMs: number] {
   const container = checkedContainer(command);
   if (container === undefined) return [command, limitMs];
+
   const functions = shellScript("features/health/scripts/container-check.sh", {
     TIME_LIMIT: shellScript("core/machine/time-limit.sh"),
   });
@@ -204,6 +230,7 @@ async function runCheck(connection: Connection, command: string, limitMs: number
     outputBytesMax: ANSWER_BYTES_MAX,
   });
   if (exitCode === 0) return { kind: "good" };
+
   const isKilled = exitCode === undefined || exitCode === 137;
   const reason = isKilled ? `timed out after ${limitMs / 1000} s` : `exit status ${exitCode}`;
   return {
@@ -232,6 +259,7 @@ export const failuresCheck = (unit: string, times: number, seconds: number): Hea
 /** RFC 4254, 5.1: the machine tried to connect to the port and could not. Any other reason concerns sshd itself. */
 const CONNECT_FAILED = 2;
 const PROHIBITED = 1;
+
 const refusalIn = ({ code, cause }: FlotillaError): unknown =>
   code === "channel-refused" ? (cause as { readonly reason?: unknown } | undefined)?.reason : undefined;
 
@@ -260,8 +288,10 @@ export interface Listener {
 }
 
 const LIST_LIMIT_MS = 10_000;
+
 /** TCP repeats a lost SYN after one second. */
 const CONNECT_LIMIT_S = 2;
+
 /** 127.0.0.0/8, the same mapped to IPv6, and ::1, in little-endian words. */
 const LOOPBACK = /^(?:(?:0{16}FFFF0000)?\w{6}7F|0{24}01000000)$/;
 
@@ -278,6 +308,7 @@ async function findListeners(
     killAfterS: LIST_LIMIT_MS / 1000,
     limitMs: LIST_LIMIT_MS,
   });
+
   return parseListeners(outputOf(result));
 }
 
@@ -287,17 +318,21 @@ export function parseListeners(output: string): Listener[] {
   for (const line of output.split("\n")) {
     const [kind, first, second = "", cgroup = "", ...name] = line.split(" ");
     if (kind === "main") mainStart = Number(first);
-    if (kind === "socket")
+
+    if (kind === "socket") {
       listeners.push({
         port: Number(first),
         address: second,
         isLoopback: LOOPBACK.test(second),
         holders: [],
       });
+    }
+
     if (kind !== "holder") continue;
     const isOlder = Number(second) < mainStart;
     listeners.at(-1)?.holders.push({ pid: Number(first), name: name.join(" "), cgroup, isOlder });
   }
+
   return listeners;
 }
 
@@ -313,6 +348,7 @@ async function tryPort(connection: Connection, host: string, port: number): Prom
     asUser: true,
     limitMs: (CONNECT_LIMIT_S + 3) * 1000,
   });
+
   return /^closed (.*)$/m.exec(outputOf(result))?.[1];
 }
 
@@ -337,17 +373,21 @@ async function readActivity(
     limitMs: ACTIVITY_LIMIT_S * 1000,
     failure: { code: "activity-unknown" },
   });
+
   const activity = new Map<string, UnitActivity>();
   let processes = new Map<string, ProcessCounters>();
   for (const line of stdout.split("\n")) {
     const [kind, name = "", detail = "", ...counters] = line.split(" ");
     const [cpuMs = 0, readBytes = 0, writtenBytes = 0] = counters.map(Number);
-    if (kind === "process")
+    if (kind === "process") {
       processes.set(name, { isBlocked: detail === "D", cpuMs, readBytes, writtenBytes });
+    }
+
     if (kind !== "unit") continue;
     processes = new Map();
     activity.set(name, { logCursor: detail, processes });
   }
+
   return activity;
 }
 

@@ -47,6 +47,7 @@ export function healthFailureOf(state: ClusterState, unit: string): HealthFailur
   const failure = healthFailures(state).get(unit);
   const start = state.placements.get(unit) ?? state.units.get(unit);
   if (!failure || !state.machines.has(failure.machine)) return undefined;
+
   return failure.generation === start?.generation ? failure : undefined;
 }
 
@@ -59,6 +60,7 @@ export const isEarlierDefinition = (state: ClusterState, unit: string): boolean 
 function areGlobalUnitsCurrent(state: ClusterState, { machine, bootId, units }: PlacementRefs): boolean {
   const isCurrent = ({ unit, generation }: PlacementRefs["units"][number]) =>
     !state.placements.has(unit) && state.units.get(unit)?.generation === generation;
+
   return state.machines.get(machine)?.bootId === bootId && units.every(isCurrent);
 }
 
@@ -77,8 +79,13 @@ interface HealthChange {
 /** A unit has become unhealthy, or is healthy again. Counted failures are remembered like those of OnFailure=. */
 function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
   const { held: placed, isHealthy, reason, counts, isRestarting, steadyMs, isStarting } = command;
-  if (!arePlacementsCurrent(ctx.state, placed) && !(isRestarting && areGlobalUnitsCurrent(ctx.state, placed)))
+  if (
+    !arePlacementsCurrent(ctx.state, placed) &&
+    !(isRestarting && areGlobalUnitsCurrent(ctx.state, placed))
+  ) {
     return placementsChanged(placed);
+  }
+
   const { machine } = placed;
   for (const { unit, generation } of placed.units) {
     ctx.changes.units.add(unit);
@@ -87,16 +94,20 @@ function noteHealth(ctx: ApplyContext, command: HealthChange): Answer {
       ctx.tell({ kind: "healthy", unit, machine });
       continue;
     }
+
     const failure = { machine, generation, at: ctx.at, reason, ...(isStarting && { isStarting }) };
     healthFailures(ctx.state).set(
       unit,
       isRestarting ? { ...failure, isRestarting, ...(steadyMs && { steadyMs }) } : failure,
     );
+
     ctx.tell({ kind: "unhealthy", unit, machine, reason });
     const before = ctx.state.failures.get(unit) ?? [];
     if (!counts || before.at(-1)?.generation === generation) continue;
+
     ctx.state.failures.set(unit, [...before, { machine, generation, at: ctx.at }].slice(-FAILURES_MAX));
   }
+
   return done();
 }
 
@@ -156,8 +167,10 @@ export const hooks: StateHooks = {
   },
   formatRaised: ({ state }, format) => {
     if (supports({ format }, "earlier-definitions") || !supports(state, "earlier-definitions")) return;
-    for (const { name, hash, text, files = [] } of state.units.values())
+
+    for (const { name, hash, text, files = [] } of state.units.values()) {
       if (/^\s*Port\s*=/m.test(wholeText(text, files))) state.earlierDefinitions.set(name, hash);
+    }
   },
   destroyed: ({ state }, unit) => void state.earlierDefinitions.delete(unit),
   noLongerGlobal: ({ state }, units) => {

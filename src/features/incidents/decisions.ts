@@ -32,9 +32,12 @@ export function rebootCauseIn(note: string, bootId: string): RebootCause | undef
 export function decideOutageEnd(now: Situation, checks: Checks, unit: string): Verdict<Command> {
   const { state, catalog } = now.view;
   if (!state.downSince.has(unit)) return {};
+
   const machine = now.view.homeOf(unit);
   const { code } = statusOn(now, unit, machine, checks);
-  if (state.units.get(unit)?.desired !== "launched" || catalog.globals.has(unit) || code === "done")
+  if (state.units.get(unit)?.desired !== "launched" || catalog.globals.has(unit) || code === "done") {
     return { task: { kind: "outage-ended", unit, machine: null } };
+  }
+
   return machine !== undefined && code === "running" ? { task: { kind: "outage-ended", unit, machine } } : {};
 }

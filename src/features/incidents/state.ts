@@ -85,9 +85,11 @@ export const OUTBOX_MAX = 1_000;
 
 export function updateLedger(ledger: Ledger, update: LedgerUpdate): Answer {
   const { incidents = [], notifications = [], delivered = [], lastAlertId = ledger.lastAlertId } = update;
-  for (const { key, incident } of incidents)
+  for (const { key, incident } of incidents) {
     if (incident) ledger.incidents.set(key, incident);
     else ledger.incidents.delete(key);
+  }
+
   const waiting = ledger.outbox.filter(({ id }) => !delivered.includes(id));
   ledger.outbox = [...waiting, ...notifications].slice(-OUTBOX_MAX);
   ledger.lastAlertId = lastAlertId;
@@ -107,7 +109,9 @@ function beginFencedOutage({ state, at }: ApplyContext, unit: string, fencedAt: 
   const current = history.at(-1);
   const isToRun = state.units.get(unit)?.desired === "launched" && !state.rests.has(unit);
   if (!current || !isToRun || !unit.endsWith(".service") || state.downSince.has(unit)) return;
+
   const earlier = current.outages ?? [];
+
   // The service has run since that fence, so something else has just stopped it.
   const since = fencedAt < (earlier.at(-1)?.until ?? current.since) ? at : fencedAt;
   const outages = [...earlier, { since, until: null }].slice(-HISTORY_MAX);
@@ -120,6 +124,7 @@ function endFencedOutage({ state, at }: ApplyContext, unit: string): void {
   const history = state.stays.get(unit) ?? [];
   const entry = history.find(({ outages }) => outages?.at(-1)?.until === null);
   if (!entry?.outages) return;
+
   const outages = entry.outages.map(({ since, until }) => ({ since, until: until ?? at }));
   state.stays.set(unit, history.with(history.indexOf(entry), { ...entry, outages }));
 }
@@ -127,12 +132,15 @@ function endFencedOutage({ state, at }: ApplyContext, unit: string): void {
 /** Without a machine, the service has not recovered, but is no longer meant to run. */
 function endOutage(ctx: ApplyContext, { unit, machine }: { unit: string; machine: string | null }): Answer {
   const since = ctx.state.downSince.get(unit);
-  if (since === undefined || (machine !== null && ctx.state.placements.get(unit)?.machine !== machine))
+  if (since === undefined || (machine !== null && ctx.state.placements.get(unit)?.machine !== machine)) {
     return refused("stale-decision", `the placement of ${unit} has changed`);
+  }
+
   ctx.state.downSince.delete(unit);
   endFencedOutage(ctx, unit);
   ctx.changes.units.add(unit);
   if (machine === null) return done();
+
   const downMs = Math.max(0, ctx.at - since);
   const isLowerBound = supports(ctx.state, "undated-outages") && failedUnobserved(ctx.state, unit, since);
   ctx.tell({ kind: "recovered", unit, machine, downMs, ...(isLowerBound && { isLowerBound }) });

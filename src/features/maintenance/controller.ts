@@ -82,6 +82,7 @@ function createReboots(context: Leader): Reboots {
   let cancel: (() => void) | undefined;
 
   const wasSent = ({ machine, bootId }: RebootSlot) => sent?.machine === machine && sent.bootId === bootId;
+
   const facts = (): RebootFacts => ({
     voters: votersOf(context),
     checks: context,
@@ -90,52 +91,67 @@ function createReboots(context: Leader): Reboots {
     pendingWithdrawal: () => pendingWithdrawal(context),
     wasSent,
   });
+
   const perform = async (task: RebootTask): Promise<void> => {
     if (task.do === "propose") return void resultOf(await propose(task.command));
     if (task.do === "hand-over") return context.handOver();
+
     // A prepared volume cannot fail over, so the machine is first asked whether it would reboot. An update agent decides that itself.
     const isDryRun = task.do === "prepare-volumes";
     if (isDryRun && task.slot.isLock) return volumes.prepare();
+
     const { machine, bootId } = task.slot;
     const { link } = controllers.get(machine) ?? {};
     if (!link) throw new FlotillaError("machine-away", "the machine is not connected", { at: machine });
+
     const refusal = await link.reboot(bootId, { isDryRun });
     if (refusal?.includes(inhibited)) {
       if (blocked?.slot !== task.slot) blocked = { slot: task.slot, sinceMs: clock.now() };
+
       // The queue retries a failed task.
-      if (clock.now() - blocked.sinceMs < BUSY_MS_MAX)
+      if (clock.now() - blocked.sinceMs < BUSY_MS_MAX) {
         throw new FlotillaError("not-well", inhibited, { at: machine });
+      }
     }
+
     blocked = undefined;
     if (refusal !== undefined) {
       const reason = `machine ${machine} refused to reboot: ${refusal}`;
       return void resultOf(await propose({ kind: "reboots-stopped", reason }));
     }
+
     if (isDryRun) return volumes.prepare();
     sent = task.slot;
     log("notice", "rebooting the machine", { machine });
   };
+
   const queue = createQueue<RebootTask>(context, {
     decide: () => decideReboot(situation(), facts()),
     perform: (_, task) => perform(task),
   });
+
   const look = (): void => {
     if (cancel || (!state.rebootTurn && !isRollingRebootOn(state))) return;
+
     cancel = clock.after(POLL_MS, () => {
       cancel = undefined;
       queue.look(["reboots"]);
       look();
     });
   };
+
   const obstacle = (machine: MachineRecord) => rebootObstacle(situation(), facts(), machine);
+
   const hasReturned = ({ id }: MachineRecord): boolean =>
     state.rebootTurn?.machine === id && !isRebooting(state, id);
+
   const waitsFor = (machine: MachineRecord) =>
     obstacle(machine) ??
     volumes.obstacle(hasReturned(machine) ? undefined : machine.id) ??
     runningJob(situation(), machine) ??
     pendingWithdrawal(context) ??
     (blocked?.slot === state.rebootTurn ? inhibited : undefined);
+
   look();
   return {
     ...createRebootLocks(context, waitsFor, (slot) => slotObstacle(situation(), facts(), slot)),
@@ -152,6 +168,7 @@ function createReboots(context: Leader): Reboots {
             .length,
         })),
       );
+
       return inRebootOrder(planned.filter(({ need }) => !isIfNeeded || need !== undefined));
     },
     stepOf: (slot) => {
@@ -172,6 +189,7 @@ function createReboots(context: Leader): Reboots {
 async function needOf({ controllers }: LeaderContext, machine: MachineRecord): Promise<string | undefined> {
   const { link, problem } = controllers.get(machine.id) ?? {};
   if (link) return link.askForReboot();
+
   throw new FlotillaError(
     "not-well",
     `cannot check whether the machine needs a reboot: ${problem ?? machine.status}`,
@@ -203,6 +221,7 @@ function createRebootLocks(
 ): RebootLocks {
   const own = ({ id }: MachineRecord) =>
     state.rebootTurn?.isLock && state.rebootTurn.machine === id ? state.rebootTurn : undefined;
+
   const take = async (machine: MachineRecord): Promise<void> => {
     const { rebootTurn: slot } = state;
     if (slot || isRollingRebootOn(state)) {
@@ -211,11 +230,14 @@ function createRebootLocks(
         : "a rolling reboot is already in progress";
       throw new FlotillaError("reboot-turn-taken", who);
     }
+
     const problem = obstacle(machine);
     if (problem !== undefined) throw new FlotillaError("not-well", `cannot reboot a machine now: ${problem}`);
+
     const { id, bootId } = machine;
     resultOf(await propose({ kind: "reboot-turn", machine: id, bootId: bootId ?? "", isLock: true }));
   };
+
   return {
     lock: async (machine) => {
       if (own(machine)?.bootId !== machine.bootId) await take(machine);
@@ -226,10 +248,13 @@ function createRebootLocks(
           const stop = state.events.findLast(({ kind }) => kind === "reboots-stopped");
           throw new FlotillaError("not-well", stop ? worded(stop).message : "the reboot slot was revoked");
         }
+
         const why = slotObstacle(slot);
         if (why === undefined) return;
-        if (clock.now() >= giveUpAtMs)
+        if (clock.now() >= giveUpAtMs) {
           throw new FlotillaError("units-moving", `the machine holds the reboot slot, but must wait: ${why}`);
+        }
+
         await sleep(clock, LOCK_POLL_MS);
       }
     },

@@ -63,10 +63,13 @@ export type RebootTask =
 
 /** How long a reboot waits for the cluster to become healthy. */
 const HEALTHY_MS_MAX = 120_000;
+
 /** How long a reboot waits for units that no machine can take. A refusal can be transient. */
 const STUCK_MS_MAX = 5_000;
+
 /** How long the cluster may take to become healthy after a reboot. Large servers test their memory first. */
 const RECOVERY_MS_MAX = 900_000;
+
 /** How long a reboot waits for a job or an inhibitor lock, in milliseconds. */
 export const BUSY_MS_MAX = 3_600_000;
 
@@ -75,20 +78,28 @@ export function decideReboot(now: Situation, facts: RebootFacts): Verdict<Reboot
   const { state } = now.view;
   const { rebootTurn: slot, rebootRound: round } = state;
   if (slot) return decideWithSlot(now, facts, slot);
+
   const next = isRollingRebootOn(state) ? round?.left[0] : undefined;
   if (!next) return {};
+
   const machine = state.machines.get(next.machine);
   if (!machine) return stop(`machine ${next.machine} was removed`);
+
   // The machine has been rebooted by other means.
-  if (machine.bootId !== next.bootId && machine.status === "up")
+  if (machine.bootId !== next.bootId && machine.status === "up") {
     return propose({ kind: "reboot-over", machine: next.machine, bootId: next.bootId });
+  }
+
   const job = state.rebootRound?.mayInterrupt ? undefined : runningJob(now, machine);
   if (job !== undefined) return { ...stop(job), stableForMs: BUSY_MS_MAX };
+
   const problem = rebootObstacle(now, facts, machine);
   if (problem !== undefined) return { ...stop(problem), stableForMs: HEALTHY_MS_MAX };
+
   const wait = awaitCopies(facts, HEALTHY_MS_MAX, machine.id);
   if (wait) return wait;
   if (isLeadersMachine(facts, machine)) return { task: { do: "hand-over" } };
+
   return propose({ kind: "reboot-turn", machine: next.machine, bootId: next.bootId, isLock: false });
 }
 
@@ -96,39 +107,51 @@ function decideWithSlot(now: Situation, facts: RebootFacts, slot: RebootSlot): V
   const { state } = now.view;
   const machine = state.machines.get(slot.machine);
   if (!machine) return stop(`machine ${slot.machine} was removed`);
+
   if (machine.bootId !== slot.bootId) {
     const regression = facts.volumes.regression(machine.id);
     if (regression !== undefined) return stop(`after its reboot, ${regression}`);
+
     const problem = clusterProblem(now, facts);
-    if (problem === undefined)
+    if (problem === undefined) {
       return (
         awaitCopies(facts, RECOVERY_MS_MAX) ??
         propose({ kind: "reboot-over", machine: slot.machine, bootId: slot.bootId })
       );
+    }
+
     return { ...stop(`after the reboot of machine ${machine.id}: ${problem}`), stableForMs: RECOVERY_MS_MAX };
   }
-  if (machine.status !== "up" || facts.wasSent(slot))
+
+  if (machine.status !== "up" || facts.wasSent(slot)) {
     return {
       ...stop(`machine ${machine.id} did not come back after its reboot`),
       stableForMs: RECOVERY_MS_MAX,
     };
+  }
+
   // An update agent gets the slot without a prior transfer of leadership.
   if (isLeadersMachine(facts, machine)) return { task: { do: "hand-over" } };
+
   const drain = facts.drainOf(machine.id);
   if (drain && drain.left > 0) {
     const [stuck] = drain.stuck;
     if (!stuck || drain.moving !== null || drain.stuck.length < drain.left) return {};
-    if (slot.isLock || !state.rebootRound?.mayInterrupt)
+    if (slot.isLock || !state.rebootRound?.mayInterrupt) {
       return {
         ...stop(`cannot move ${stuck.unit} off machine ${machine.id}: ${stuck.reason}`),
         stableForMs: STUCK_MS_MAX,
       };
+    }
   }
+
   const problem = rebootObstacle(now, facts, machine);
   if (problem !== undefined) return { ...stop(problem), stableForMs: HEALTHY_MS_MAX };
+
   const wait = awaitCopies(facts, HEALTHY_MS_MAX, machine.id);
   if (wait) return wait;
   if (facts.pendingWithdrawal() !== undefined) return {};
+
   const preparation = facts.volumes.preparation();
   if (preparation === "needed") return { task: { do: "prepare-volumes", slot } };
   return slot.isLock || preparation === "pending" ? {} : { task: { do: "reboot", slot } };
@@ -159,8 +182,10 @@ export function slotObstacle(
 ): string | undefined {
   const machine = now.view.state.machines.get(id);
   if (!machine || isLeadersMachine(facts, machine)) return "leadership must move to another member first";
+
   const left = facts.drainOf(id)?.left ?? 0;
   if (left > 0) return `units still on the machine: ${left}`;
+
   const unprepared = facts.volumes.preparation() === "done" ? undefined : "its volumes are being prepared";
   return (
     rebootObstacle(now, facts, machine) ??
@@ -174,14 +199,18 @@ export function slotObstacle(
 export function runningJob({ view, machines }: Situation, { id }: MachineRecord): string | undefined {
   const { catalog, state } = view;
   if (isUnobserved({ view, machines }, id)) return `machine ${id} is not connected`;
+
   const observed = machines.get(id)?.units;
   const job = [...(observed?.units() ?? [])].find((unit) => {
     const { active, sub = "" } = observed?.of(unit).state ?? {};
     const isActive = sub === "running" || (active === "activating" && !sub.startsWith("auto-restart"));
-    if (!isActive || state.units.get(unit)?.desired === "launched" || catalog.get(unit)?.flotilla.backup)
+    if (!isActive || state.units.get(unit)?.desired === "launched" || catalog.get(unit)?.flotilla.backup) {
       return false;
+    }
+
     return [...catalog.wanters(unit)].some((other) => other.endsWith(".timer"));
   });
+
   return job && `job ${job} is still running on machine ${id}`;
 }
 
@@ -193,8 +222,10 @@ export function rebootObstacle(
 ): string | undefined {
   const others = facts.voters.filter(({ host }) => host !== machine.address);
   const needed = Math.floor(facts.voters.length / 2) + 1;
-  if (others.length < facts.voters.length && others.length < needed)
+  if (others.length < facts.voters.length && others.length < needed) {
     return `the cluster would lose quorum without the member on machine ${machine.id}`;
+  }
+
   return clusterProblem(now, facts);
 }
 
@@ -203,14 +234,17 @@ function clusterProblem(now: Situation, facts: RebootFacts): string | undefined 
   const { state } = now.view;
   const member = facts.voters.find(({ status }) => status !== "up");
   if (member) return `member ${member.id} is ${member.status}`;
+
   for (const { id, status } of state.machines.values()) {
     if (status !== "up") return `machine ${id} is ${status}`;
     if (now.machines.get(id)?.phase !== "ready") return `machine ${id} is not connected`;
   }
+
   for (const unit of state.units.keys()) {
     const problem = unitProblem(now, facts, unit);
     if (problem !== undefined) return `${unit} ${problem}`;
   }
+
   return undefined;
 }
 
@@ -219,9 +253,11 @@ function unitProblem(now: Situation, { checks }: RebootFacts, name: string): str
   const unit = catalog.get(name);
   if (state.units.get(name)?.desired !== "launched" || !unit || unit.isTemplate) return undefined;
   if (unit.fleet.isGlobal) return globalUnitProblem(now, checks, name);
+
   const status = statusOn(now, name, state.placements.get(name)?.machine, checks);
   if (status.code === "done") return undefined;
   if (movingTo(now.view, name) !== undefined) return "is being moved";
+
   return status.state === "ready" ? undefined : describeStatus(status);
 }
 
@@ -229,10 +265,13 @@ function unitProblem(now: Situation, { checks }: RebootFacts, name: string): str
 function globalUnitProblem(now: Situation, checks: Checks, name: string): string | undefined {
   for (const machine of now.view.state.machines.values()) {
     if (!isGlobalLoadedOn(now.view, name, machine)) continue;
+
     const status = statusOn(now, name, machine.id, checks);
-    if (status.state !== "ready" && status.state !== "completed")
+    if (status.state !== "ready" && status.state !== "completed") {
       return describeStatus(status, `machine ${machine.id}`);
+    }
   }
+
   return undefined;
 }
 
@@ -253,12 +292,14 @@ interface RebootCandidate {
 export function inRebootOrder<Each extends RebootCandidate>(candidates: readonly Each[]): Each[] {
   const left = new Map(candidates.map((one) => [one.id, one]));
   const secondMoves = ({ standbys = [] }: Each): number => standbys.filter((id) => left.has(id)).length;
+
   const compare = (a: Each, b: Each): number =>
     Number(a.hasPrimary === true) - Number(b.hasPrimary === true) ||
     secondMoves(a) - secondMoves(b) ||
     a.exclusive - b.exclusive ||
     Number(a.hasLeader) - Number(b.hasLeader) ||
     (a.id < b.id ? -1 : 1);
+
   return candidates.map(() => {
     const next = [...left.values()].reduce((best, one) => (compare(one, best) < 0 ? one : best));
     left.delete(next.id);
@@ -284,10 +325,13 @@ export const standbysOf = (view: View, machine: string): string[] =>
 /** An exclusive group is down during each move, so it avoids the machines that have yet to reboot. Its data weigh more. */
 function preferRebooted({ state }: View, units: readonly string[], scores: Map<string, number>): void {
   if (!isRollingRebootOn(state) || !units.some((unit) => state.placements.get(unit)?.exclusive)) return;
+
   // Instances must stay spread.
   if (units.some((unit) => !isPart(unit) && templateOf(unit) !== undefined)) return;
-  for (const { machine } of state.rebootRound?.left ?? [])
+
+  for (const { machine } of state.rebootRound?.left ?? []) {
     scores.set(machine, (scores.get(machine) ?? 0) - 0.5);
+  }
 }
 
 export const hooks: DecisionHooks = { scoreMachines: preferRebooted };
@@ -308,10 +352,12 @@ export function* planRebootMoves(
 ): InPieces<RebootMove[]> {
   const { view: draft } = yield* draftOf(view);
   if (view.volumeSurveyOf) draft.volumeSurveyOf = view.volumeSurveyOf;
+
   const moves: RebootMove[] = [];
   for (const [index, from] of machines.entries()) {
     const left = machines.slice(index).map((machine) => ({ machine, bootId: "" }));
     draft.state.rebootRound = { startedAt: 0, left, done: [], mayInterrupt: false, stopped: null };
+
     for (const units of groupsOn(draft, from)) {
       try {
         const { to } = planMove(draft, units[0] ?? "", undefined, whyAway);
@@ -320,8 +366,10 @@ export function* planRebootMoves(
       } catch (error) {
         moves.push({ units, from, reason: describeError(error) });
       }
+
       yield;
     }
   }
+
   return moves;
 }

@@ -34,19 +34,25 @@ function rebootCommand(
   const machines = ids.map((id) => {
     const machine = state.machines.get(id);
     if (!machine) throw new FlotillaError("machine-not-found", `no such machine: ${id}`);
+
     // A retry gets the stored answer, regardless of the current state.
     const obstacle = state.answers.has(key) ? undefined : reboots.obstacle(machine);
     if (obstacle === undefined) return { machine: id, bootId: machine.bootId ?? "" };
+
     throw new FlotillaError("not-well", `cannot reboot a machine now: ${obstacle}`, {
       hint: "see flotillactl cluster status; with fewer than three members, reboot a member with systemctl reboot, which stops its units and starts them again",
     });
   });
+
   if (acceptsDataLoss) return { kind: "reboot", machines, mayInterrupt, acceptsDataLoss };
-  if (!mayInterrupt && !state.answers.has(key))
+
+  if (!mayInterrupt && !state.answers.has(key)) {
     refuseLosses(
       ids.flatMap((id) => lossesOfMove(view, view.placedOn(id))),
       "use --interrupt to keep the service down until its machine is back, or --accept-data-loss to move it",
     );
+  }
+
   return { kind: "reboot", machines, mayInterrupt };
 }
 

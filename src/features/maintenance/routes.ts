@@ -51,6 +51,7 @@ const rebalanceQuery = z.object({
     .describe("the maximum number of groups to move"),
   acceptDataLoss: flag.default(false).describe("1: also plan moves that lose data"),
 });
+
 export const rebalanceAnswer = z.strictObject({
   revision,
   moves: z
@@ -71,6 +72,7 @@ export const rebalanceAnswer = z.strictObject({
       "why services were excluded from the plan; with `acceptDataLoss`, the data that the plan loses",
     ),
 });
+
 export type RebalanceAnswer = Of<typeof rebalanceAnswer>;
 
 const rebalanceRoutes = [
@@ -82,12 +84,14 @@ const rebalanceRoutes = [
       afterOthers(async () => {
         const { view, controllers } = leading.leader;
         await untilObserved(leading.leader);
+
         // The plan is for the state at this revision, even if the state changes while the plan is made.
         const now = revisionOf(leading);
         const isReady = ({ id }: { readonly id: string }) => controllers.get(id)?.phase === "ready";
         const losses = lossesOfMove(view, view.state.placements.keys());
         const pinned = new Set(acceptDataLoss ? [] : losses.map(({ unit }) => unit));
         const plan = await inTurns(planRebalance(view, max, isReady, pinned), signal);
+
         const moves = plan.map(({ units, from, to, reason }) => ({
           units: [...units],
           from: machineRefOf(leading, from),
@@ -95,6 +99,7 @@ const rebalanceRoutes = [
           reason,
           ...leftBehindField(directoriesLeft(leading, units, from)),
         }));
+
         const isShown = (unit: string) => pinned.has(unit) || plan.some(({ units }) => units.includes(unit));
         const dataLoss = losses.filter(({ unit }) => isShown(unit)).map(({ reason }) => reason);
         return { ...now, moves, ...(dataLoss.length > 0 ? { dataLoss } : {}) };
@@ -106,6 +111,7 @@ export const rebootPlanQuery = z.object({
   machines: z.string().optional().describe("comma-separated machine IDs; default: all machines"),
   needed: flag.default(false).describe("1: only machines that report that they need a reboot"),
 });
+
 const rebootPlanAnswer = z.strictObject({
   revision,
   obstacle: z
@@ -135,6 +141,7 @@ const rebootPlanAnswer = z.strictObject({
     )
     .describe("the machines, in reboot order"),
 });
+
 export const rebootRequest = z.strictObject({
   machines: z.array(z.string()).min(1).describe("machine IDs, in reboot order"),
   mayInterrupt: z
@@ -145,6 +152,7 @@ export const rebootRequest = z.strictObject({
     ),
   acceptDataLoss,
 });
+
 const rebootsAnswer = z.strictObject({
   revision,
   turn: z
@@ -195,9 +203,12 @@ const rebootRoutes = [
       const ids = machines?.split(",") ?? [...view.state.machines.keys()];
       const gone = ids.find((id) => !view.state.machines.has(id));
       if (gone !== undefined) throw new FlotillaError("machine-not-found", `no such machine: ${gone}`);
+
       const planned = await reboots.plan(ids, needed);
+
       const whyAway = ({ id }: MachineRecord): string | undefined =>
         leading.leader.controllers.get(id)?.phase === "ready" ? undefined : "not connected";
+
       const moves = await inTurns(
         planRebootMoves(
           view,
@@ -206,6 +217,7 @@ const rebootRoutes = [
         ),
         signal,
       );
+
       return {
         ...revisionOf(leading),
         obstacle: named(
@@ -244,6 +256,7 @@ function viewMove(
 ): RebootPlanAnswer["machines"][number]["groups"][number] {
   const { view } = leading.leader;
   if (to === undefined) return { units: [...units], to: null, reason: reason ?? null };
+
   // A group's first move already names what it loses.
   const present = units.filter((unit) => view.placedOn(from).has(unit));
   const dataLoss = lossesOfMove(view, present).map((loss) => loss.reason);
@@ -262,6 +275,7 @@ function viewReboots(leading: Leading): RebootsAnswer {
   const referAll = (ids: readonly string[]) => ids.map((id) => machineRefOf(leading, id));
   const isOn = isRollingRebootOn(view.state);
   const next = view.state.machines.get(turn?.machine ?? (isOn ? round?.left[0]?.machine : undefined) ?? "");
+
   return {
     ...revisionOf(leading),
     turn: turn && {

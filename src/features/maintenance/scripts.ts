@@ -48,6 +48,7 @@ async function reboot(
     name: "reboot",
     args: [bootId, isDryRun ? "dry-run" : "reboot"],
   });
+
   return exitCode === 0 ? undefined : stderr.trim() || `systemctl reboot exited with status ${exitCode}`;
 }
 

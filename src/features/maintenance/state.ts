@@ -86,10 +86,13 @@ interface StartReboots {
 /** Reboots machines one after the other, in this order. */
 function startReboots(ctx: ApplyContext, command: StartReboots): Answer {
   const { machines, mayInterrupt, acceptsDataLoss } = command;
-  if (isRollingRebootOn(ctx.state))
+  if (isRollingRebootOn(ctx.state)) {
     return refused("reboots-under-way", "a rolling reboot is already in progress");
+  }
+
   const gone = machines.find(({ machine }) => !ctx.state.machines.has(machine));
   if (gone) return refused("machine-not-found", `no such machine: ${gone.machine}`);
+
   ctx.state.rebootRound = {
     startedAt: ctx.at,
     left: machines,
@@ -98,6 +101,7 @@ function startReboots(ctx: ApplyContext, command: StartReboots): Answer {
     stopped: null,
     ...(acceptsDataLoss ? { acceptsDataLoss } : {}),
   };
+
   for (const { machine } of machines) ctx.changes.machines.add(machine);
   ctx.tell({ kind: "reboots", machines: machines.map(({ machine }) => machine) });
   return done({ startedAt: ctx.at });
@@ -112,8 +116,10 @@ function cancelReboots(ctx: ApplyContext): Answer {
       left: [],
       stopped: earlierTexts(ctx.state).cancelled ?? "cancelled by an operator",
     };
+
     ctx.tell({ kind: "reboots-stopped", reason: null });
   }
+
   return slot?.isLock ? releaseSlot(ctx, slot, "cancelled") : done();
 }
 
@@ -122,15 +128,19 @@ function grantSlot(ctx: ApplyContext, { machine: id, bootId, isLock }: Boot & { 
   const { rebootTurn: slot, rebootRound: round, machines } = ctx.state;
   if (slot?.machine === id && slot.bootId === bootId && slot.isLock === isLock) return done();
   if (slot) return refused("reboot-turn-taken", `machine ${slot.machine} holds the reboot slot`);
+
   const away = [...machines.values()].find(({ status }) => status !== "up");
   if (away) return refused("stale-decision", `machine ${away.id} is ${away.status}`);
   if (machines.get(id)?.bootId !== bootId) return refused("stale-decision", `machine ${id} has rebooted`);
-  if (!isLock && !(round && isRollingRebootOn(ctx.state) && round.left[0]?.machine === id))
+  if (!isLock && !(round && isRollingRebootOn(ctx.state) && round.left[0]?.machine === id)) {
     return refused("stale-decision", `machine ${id} is not next in the rolling reboot`);
+  }
+
   ctx.state.rebootTurn = { machine: id, bootId, isLock };
   if (round && !isLock) ctx.state.rebootRound = { ...round, left: round.left.slice(1) };
   ctx.changes.machines.add(id);
   ctx.tell({ kind: "reboot-turn", machine: id, isLock });
+
   return done();
 }
 
@@ -138,12 +148,14 @@ function grantSlot(ctx: ApplyContext, { machine: id, bootId, isLock }: Boot & { 
 function recordReboot(ctx: ApplyContext, { machine: id, bootId }: Boot): Answer {
   const { rebootTurn: slot, rebootRound: round } = ctx.state;
   const matches = (boot: Boot | null) => boot?.machine === id && boot.bootId === bootId;
-  if (round && (round.left.some(matches) || (matches(slot) && !slot?.isLock)))
+  if (round && (round.left.some(matches) || (matches(slot) && !slot?.isLock))) {
     ctx.state.rebootRound = {
       ...round,
       left: round.left.filter((boot) => !matches(boot)),
       done: [...round.done, id],
     };
+  }
+
   const outcome = ctx.state.machines.get(id)?.bootId === bootId ? "released" : "rebooted";
   return slot && matches(slot) ? releaseSlot(ctx, slot, outcome) : done();
 }

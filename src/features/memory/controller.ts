@@ -22,10 +22,13 @@ import {
 
 /** A slow leak must be noticed before its machine stops responding. */
 const INTERVAL_MS = 20_000;
+
 /** Measuring the services costs more than reading the machine's totals. */
 const SERVICES_INTERVAL_MS = 60_000;
+
 /** The delay of the first reading, and of one after a failure. The setup of machines and restarts go first. */
 const SOON_MS = 3_000;
+
 /** How long a request waits for a machine's reading. */
 const REFRESH_MS_MAX = 10_000;
 const REFRESHES_AT_ONCE = 10;
@@ -88,6 +91,7 @@ function monitorMemory(leader: Leader): MemoryMonitor {
       calmSinceMs: nowMs,
       knownKills: 0,
     };
+
     schedules.set(link, schedule);
     return schedule;
   };
@@ -96,6 +100,7 @@ function monitorMemory(leader: Leader): MemoryMonitor {
     const schedule = scheduleOf(link);
     const hasServices = clock.now() >= schedule.servicesDueMs;
     schedule.dueMs = clock.now() + INTERVAL_MS;
+
     const reading = await (hasServices
       ? measureServices(view, id, link, schedule)
       : link.readMemory([], schedule.knownKills));
@@ -103,6 +108,7 @@ function monitorMemory(leader: Leader): MemoryMonitor {
     if (hasServices) {
       schedule.servicesDueMs = clock.now() + SERVICES_INTERVAL_MS;
     }
+
     if (showsShortage(reading)) {
       schedule.calmSinceMs = clock.now();
     }
@@ -113,6 +119,7 @@ function monitorMemory(leader: Leader): MemoryMonitor {
         ...decideKills(state, id, reading, clock.wall()),
         ...decideUse(state, reading),
       ];
+
       await Promise.all(decisions.map(async (decision) => resultOf(await leader.propose(decision))));
       schedule.knownKills = reading.killCount;
     }
@@ -150,6 +157,7 @@ function monitorMemory(leader: Leader): MemoryMonitor {
     const problems = new Map<string, string>();
     const inTurn = limitConcurrency(REFRESHES_AT_ONCE);
     const deadline = { clock, limitMs: REFRESH_MS_MAX, what: "measuring" };
+
     const work = [...controllers].map(
       ([id, { link }]) =>
         link &&

@@ -21,6 +21,7 @@ function warnOfFullMachine(view: View, { name, text, flotilla }: Unit): UnitWarn
 
     return capacity.memoryBytes - view.tally.reserved(id).memoryBytes - (home === id ? 0 : ownBytes);
   });
+
   const mostBytes = Math.max(...leftBytes);
   if (mostBytes < 0 || mostBytes >= STANDARD_RESERVE_BYTES) {
     return [];
@@ -30,6 +31,7 @@ function warnOfFullMachine(view: View, { name, text, flotilla }: Unit): UnitWarn
   const message =
     `Memory= leaves only ${formatSize(mostBytes)} of its machine for the system, which needs about ${reserve}; ` +
     `to keep that free, set memory_reserve = "${reserve}" in cluster.toml, and run bootstrap`;
+
   const line = text.split("\n").findLastIndex((one) => /^\s*Memory\s*=/.test(one)) + 1;
   return [{ line: Math.max(line, 1), message }];
 }

@@ -36,10 +36,12 @@ function recordOwners(leader: Leader): LeaderComponent {
       const placement = view.state.placements.get(unit);
       const account = accountOf(view, unit);
       const { link, units } = controllers.get(placement?.machine ?? "") ?? {};
+
       if (!account || !link || !units) {
         answered.delete(unit);
         return {};
       }
+
       // The start may create the account.
       const occasion = JSON.stringify([account, placement?.generation, units.of(unit).active === "active"]);
       return answered.get(unit) === occasion ? {} : { task: { link, account, occasion } };
@@ -48,8 +50,11 @@ function recordOwners(leader: Leader): LeaderComponent {
       const known = dataOwnerOf(view, unit);
       const [uid, gid] = await link.readAccountIds(account);
       const owner = { ...account, uids: including(known?.uids, uid), gids: including(known?.gids, gid) };
-      if (owner.uids !== known?.uids || owner.gids !== known.gids)
+
+      if (owner.uids !== known?.uids || owner.gids !== known.gids) {
         resultOf(await propose({ kind: "data-owner", unit, owner }));
+      }
+
       answered.set(unit, occasion);
     },
   });

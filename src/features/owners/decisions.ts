@@ -12,10 +12,13 @@ import type { Account, DataOwner } from "./state.ts";
 export function accountOf({ state, catalog }: View, service: string): Account | undefined {
   const unit = catalog.get(service);
   const { protection } = specOf(catalog, service);
-  if (!unit || !supports(state, "data-owners") || (protection !== "snapshots" && protection !== "sync"))
+  if (!unit || !supports(state, "data-owners") || (protection !== "snapshots" && protection !== "sync")) {
     return undefined;
+  }
+
   const restore = catalog.get(requiredRestoreUnitOf(catalog, service) ?? "");
   if (restore?.flotilla.backupDirectory === undefined) return undefined;
+
   if (!accounts.has(unit)) accounts.set(unit, readAccount(unit));
   return accounts.get(unit);
 }
@@ -24,12 +27,15 @@ const accounts = new WeakMap<Unit, Account | undefined>();
 
 function readAccount(unit: Unit): Account | undefined {
   const ctx = contextOf(unit);
+
   // systemd itself gives a dynamic user its directories.
   if (isSet(ctx, "Service", "DynamicUser")) return undefined;
+
   const nameIn = (key: string): string => {
     const name = expandSpecifiers(listOf(ctx, "Service", key).at(-1)?.value ?? "", ctx.name) ?? "";
     return /^\w[\w.@-]*$/.test(name) ? name : "";
   };
+
   const account = { user: nameIn("User"), group: nameIn("Group") };
   return Object.values(account).every((name) => /^(\d*|root)$/.test(name)) ? undefined : account;
 }
@@ -39,6 +45,7 @@ export function dataOwnerOf(view: View, service: string): DataOwner | undefined 
   const known = view.state.dataOwners.get(service);
   const account = known && accountOf(view, service);
   if (!known || !account) return undefined;
+
   const isSameUser = known.user === account.user;
   const isSameGroup = known.group === account.group && (account.group !== "" || isSameUser);
   return { ...account, uids: isSameUser ? known.uids : [], gids: isSameGroup ? known.gids : [] };

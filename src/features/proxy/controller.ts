@@ -83,14 +83,17 @@ const hasUpstream = ({ view }: Leader, proxy: string, unit: string): boolean =>
 async function ensureAuthority({ view: { state }, clock, propose }: Leader): Promise<string | undefined> {
   if (state.proxyAuthority === null) {
     const { createAuthority } = await import("../../util/certificates.ts");
+
     // Each proxy signs with an intermediate CA of its own.
     const { cert, key } = await createAuthority(
       `Flotilla proxies ${state.cluster}`,
       1,
       new Date(clock.wall()),
     );
+
     resultOf(await propose({ kind: "proxy-authority", pem: `${cert}\n${key}` }));
   }
+
   return state.proxyAuthority ?? undefined;
 }
 
@@ -106,6 +109,7 @@ function isCached(leader: Leader, unit: string, ageOf: (key: string) => number):
   const { catalog, state } = leader.view;
   const ttlMs = catalog.get(unit)?.flotilla.upstreamTtlMs;
   if (ttlMs === undefined || state.units.get(unit)?.desired !== "launched") return false;
+
   return keysOf(leader, [unit]).some((key) => ageOf(key) < ttlMs);
 }
 
@@ -119,35 +123,46 @@ function createUpstreams(leader: Leader): Upstreams {
   const draining = new Map<string, Drain>();
   const drainingAt = (key: string): readonly string[] => unitsIn(draining.get(key), clock.now());
   const outdated = new Set<string>();
+
   const setOutdated = (key: string, isOutdated: boolean): void => {
     if (outdated.has(key) === isOutdated) return;
+
     if (isOutdated) outdated.add(key);
     else outdated.delete(key);
+
     watchers.touch([key.split(" ")[0] ?? ""]);
   };
 
   const isServed = (unit: string): boolean =>
     routed.has(unit) || [...proxies].some((proxy) => hasUpstream(leader, proxy, unit));
+
   const keys = (): string[] => keysOf(leader, proxies);
+
   /** The update that a proxy lacks on a machine. */
   const updateOf = (key: string) => {
     const [unit = "", machine = ""] = key.split(" ");
     const [link, last] = [controllers.get(machine)?.link, written.get(key)];
     const proxy = definitionOn(view, unit, machine);
-    if (!link || !proxy || !isProxy(proxy) || wantedOn(view, machine, unit).kind === "absent")
+    if (!link || !proxy || !isProxy(proxy) || wantedOn(view, machine, unit).kind === "absent") {
       return undefined;
+    }
+
     const upstreams = describeUpstreams(facts, proxy, routed, last?.listed ?? new Set());
     const file = leader.publicAddresses.addTo(proxy, upstreams);
     const hasAuthority = usesAuthority(proxy) && supports(view.state, "proxy-authority");
     const isCurrent = last?.link === link && last.text === file.text && last.hasAuthority === hasAuthority;
+
     return isCurrent ? undefined : { unit, link, file, hasAuthority };
   };
+
   const queue = createQueue<NonNullable<ReturnType<typeof updateOf>>>(leader, {
     decide: (key) => {
       const update = updateOf(key);
       if (update) return update.file.isFinal ? { task: update } : { againMs: RECHECK_MS };
+
       setOutdated(key, false);
       onProgress();
+
       const againMs = (draining.get(key)?.untilMs ?? 0) - clock.now();
       return againMs > 0 ? { againMs } : {};
     },
@@ -156,43 +171,54 @@ function createUpstreams(leader: Leader): Upstreams {
       const units = [...drainingAt(key), ...droppedUnits(written.get(key), file)];
       written.set(key, file);
       draining.set(key, { units, untilMs: Number.POSITIVE_INFINITY });
+
       await link.setUpstreams(unit, file.text, authority).catch((error: unknown) => {
         setOutdated(key, hasCode(error, "reload-failed"));
         draining.delete(key);
         throw error;
       });
+
       setOutdated(key, false);
       written.set(key, { ...file, link, hasAuthority, acceptedMs: clock.now() });
       draining.set(key, { units, untilMs: units.length > 0 ? clock.now() + DRAIN_MS : 0 });
     },
     onProblem: onProgress,
   });
+
   const isDue = (key: string): boolean => updateOf(key) !== undefined && queue.problem(key) === undefined;
+
   const isToBeDropped = (unit: string, key: string): boolean => {
     const last = written.get(key);
     if (!listsUnit(last, unit) || queue.problem(key) !== undefined) return false;
+
     const update = updateOf(key);
     return update !== undefined && droppedUnits(last, update.file).includes(unit);
   };
+
   const isDraining = (unit: string, machine: string): boolean =>
     servingStatusOn(facts, unit, machine).state === "ready" &&
     keys().some((key) => drainingAt(key).includes(unit) || isToBeDropped(unit, key));
+
   const ageOf = (key: string): number =>
     updateOf(key) ? -1 : clock.now() - (written.get(key)?.acceptedMs ?? -Infinity);
+
   // The health checks and the rollouts must have seen the change first.
   const checkAll = (): void => void (proxies.size > 0 && queueMicrotask(() => queue.look(keys())));
   return {
     look: (changed, subject?: WatchSubject) => {
       const names = [...changed];
       if (subject === "machines") return void (names.length > 0 && checkAll());
+
       const wasRouted = names.some((name) => routed.has(name));
       for (const name of names) {
         const unit = view.catalog.get(name);
         if (isProxy(unit)) proxies.add(name);
         else proxies.delete(name);
+
         if (unit?.flotilla.routes.length) routed.add(name);
         else routed.delete(name);
       }
+
       if (wasRouted || names.some((name) => proxies.has(name) || isServed(name))) checkAll();
     },
     isBusy: () => keys().some(isDue),

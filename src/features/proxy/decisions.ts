@@ -77,30 +77,37 @@ export function describeUpstreams(
   const { upstreams, proxy } = unit.flotilla;
   const listed = new Set<string>();
   let isFinal = true;
+
   const addressesOf = (endpoints: readonly Endpoint[]): string[] => {
     const chosen = ofOneService(choose(endpoints, before), before);
     for (const endpoint of chosen) listed.add(keyOf(endpoint));
     isFinal &&= endpoints.every(({ readiness }) => readiness !== "unchecked");
     return chosen.map(({ address }) => address).sort();
   };
+
   const own = new Map(
     upstreams.map((upstream) => {
       const names = [...facts.view.state.units.keys()].filter((name) => isUpstreamOf(upstream, name));
       return [upstream.variable, addressesOf(endpointsOf(facts, names, () => upstream))];
     }),
   );
+
   const lines = [...own].map(([variable, addresses]) => `${variable}="${addresses.join(" ")}"\n`);
   if (proxy) {
     const routes = declaredRoutes(facts.view, proxy.isShared ? routed : []).map(({ route, names }) => {
       const routeIn = ({ routes }: FlotillaOptions) =>
         routes.find((own) => urlOf(own) === urlOf(route)) ??
         routes.find((own) => claimOf(own) === claimOf(route));
+
       return { ...route, addresses: addressesOf(endpointsOf(facts, names, routeIn)) };
     });
+
     const peers = peersOf(facts.view, unit);
-    for (const [variable, text] of caddyVariables(proxy, own, routes, peers))
+    for (const [variable, text] of caddyVariables(proxy, own, routes, peers)) {
       lines.push(`${variable}="${text}"\n`);
+    }
   }
+
   return { text: lines.join(""), isFinal, listed };
 }
 
@@ -126,6 +133,7 @@ function choose(endpoints: readonly Endpoint[], before: ReadonlySet<string>): re
   const tiers = (["serving", "leaving", "unhealthy", "idle"] as const).map((tier) =>
     endpoints.filter(({ readiness }) => readiness === tier),
   );
+
   return (
     tiers.find(({ length }) => length > 0) ??
     endpoints.filter((endpoint) => endpoint.readiness === "interrupted" && before.has(keyOf(endpoint)))
@@ -142,13 +150,15 @@ function ofOneService(endpoints: readonly Endpoint[], before: ReadonlySet<string
 function declaredRoutes({ catalog }: View, routed: Iterable<string>): { route: Route; names: string[] }[] {
   const found = new Map<string, { route: Route; names: string[] }>();
   const units = new Map<string, string[]>();
-  for (const name of withoutOutdatedTemplates([...routed]).sort())
+  for (const name of withoutOutdatedTemplates([...routed]).sort()) {
     for (const route of catalog.get(name)?.flotilla.routes ?? []) {
       const names = units.get(claimOf(route)) ?? [];
       if (!names.includes(name)) names.push(name);
       units.set(claimOf(route), names);
       found.set(urlOf(route), { route, names });
     }
+  }
+
   return [...found.values()];
 }
 
@@ -165,11 +175,13 @@ function endpointsOf(
       const hosts = view.catalog.globals.has(name)
         ? [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine))
         : [machines.get(placements.get(name)?.machine ?? "") ?? []].flat();
+
       return hosts.flatMap((machine) => {
         const options = definitionOn(view, name, machine.id)?.flotilla;
         const target = options && targetIn(options);
         const port = target && portFor(target, options.ports);
         if (port === undefined) return [];
+
         return {
           unit: name,
           address: addressOn(machine, port),
@@ -181,12 +193,17 @@ function endpointsOf(
 
 function readinessWithoutProcess(facts: UpstreamFacts, unit: string, machine: string): Readiness {
   const { state, catalog } = facts.view;
+
   const isListening = (name: string): boolean =>
     name.endsWith(".socket") && servingStatusOn(facts, name, machine).state === "ready";
+
   if ([...catalog.wanters(unit)].some(isListening)) return "idle";
+
   // It may keep crashing because its port is taken.
-  if (firstAnswer((hooks) => hooks.healthOf?.(state, facts, unit, machine, false))?.code === "crash-loop")
+  if (firstAnswer((hooks) => hooks.healthOf?.(state, facts, unit, machine, false))?.code === "crash-loop") {
     return "down";
+  }
+
   const observed = facts.machines.get(machine)?.units?.of(unit);
   return !observed || isRunning(observed) || observed.isStarting || facts.isWithdrawn(unit, machine)
     ? "interrupted"
@@ -196,14 +213,20 @@ function readinessWithoutProcess(facts: UpstreamFacts, unit: string, machine: st
 function readinessOf(facts: UpstreamFacts, unit: string, machine: MachineRecord): Readiness {
   const { state } = facts.view;
   const controller = facts.machines.get(machine.id);
+
   // A new leader has not observed the unit yet, and must not take it away from a proxy that uses it.
-  if (controller?.phase === "connecting" && machine.status === "up" && !state.ailments.has(unit))
+  if (controller?.phase === "connecting" && machine.status === "up" && !state.ailments.has(unit)) {
     return isEmptied(state, machine) ? "leaving" : "serving";
-  if (servingStatusOn(facts, unit, machine.id).state !== "ready")
+  }
+
+  if (servingStatusOn(facts, unit, machine.id).state !== "ready") {
     return readinessWithoutProcess(facts, unit, machine.id);
+  }
+
   const { state: checked, code } = servingStatusOn(facts, unit, machine.id, facts);
   if (code === "port-taken") return "down";
   if (checked !== "ready") return code === "first-check" ? "unchecked" : "unhealthy";
+
   const isLeaving = isEmptied(state, machine) || machine.status === "draining" || state.moves.has(unit);
   const isRestarting = facts.isWithdrawn(unit, machine.id) || isRestartDue(facts, unit, machine.id);
   return isLeaving || isRestarting ? "leaving" : "serving";

@@ -83,6 +83,7 @@ function parseSite(text: string): Site | undefined {
   const [whole, scheme, host = "", port, path = ""] =
     /^(?:(https?):\/\/)?([^:/]*)(?::(\d+))?(\/.*)?$/.exec(text.toLowerCase()) ?? [];
   if (!whole) return undefined;
+
   const isSecure = scheme ? scheme === "https" : port === "443" || (host !== "" && port !== "80");
   return { isSecure, host, port: Number(port ?? (isSecure ? 443 : 80)), prefix: path.replace(/\/$/, "") };
 }
@@ -112,19 +113,25 @@ function readSites<T extends Site>(
   hint: string,
 ): T[] {
   const sites = new Map<string, T>();
+
   // A template would expand %i to nothing, which can leave a valid host name that none of its instances has.
   const assignments = listOf(ctx, "X-Flotilla", key).map((one) =>
     ctx.name.isTemplate ? { ...one, value: one.value.replace(/%[iI]/g, "*") } : one,
   );
+
   for (const { text, line } of wordsOf(ctx, assignments, "keep")) {
     const site = parse(text);
+
     // A template's option may be valid only for its instances.
     if (ctx.name.isTemplate && (!site || sites.has(urlOf(site)))) continue;
     if (!site) throw invalidOption(ctx, line, `invalid value: ${key}=${text}`, hint);
-    if (sites.has(urlOf(site)))
+    if (sites.has(urlOf(site))) {
       throw invalidOption(ctx, line, `${urlOf(site)} is routed twice`, "remove one of the routes");
+    }
+
     sites.set(urlOf(site), site);
   }
+
   return [...sites.values()];
 }
 
@@ -132,9 +139,11 @@ function readSites<T extends Site>(
 function readRoutes(ctx: OptionContext, ports: readonly NamedPort[]): Route[] {
   const hint =
     "separate several routes with spaces, as in Route=example.org http://www.example.org/api; wildcards and port numbers are not supported";
+
   const routes = readSites(ctx, "Route", parseRoute, hint);
   const portless = ctx.name.isTemplate ? undefined : routes.find((route) => !portFor(route, ports));
   if (!portless) return routes;
+
   throw invalidOption(
     ctx,
     listOf(ctx, "X-Flotilla", "Route")[0]?.line ?? 0,
@@ -148,12 +157,15 @@ function readProxy(ctx: OptionContext): ProxyOptions | undefined {
   const isShared = readOption(ctx, "Proxy", (text) =>
     text === "shared" || text === "private" ? text === "shared" : undefined,
   );
+
   if (isShared === undefined) {
     const [stray] = ["ProxyRoute", "ProxyCertificate"].flatMap((key) => listOf(ctx, "X-Flotilla", key));
     if (!stray) return undefined;
+
     const hint = "a service declares its host names with Route=";
     throw invalidOption(ctx, stray.line, `${stray.key}= has no effect without Proxy=`, hint);
   }
+
   const routes = readSites(ctx, "ProxyRoute", parseProxyRoute, "for example www.example.org=web@.service");
   const certificate = readOption(ctx, "ProxyCertificate", (text) =>
     /^[\w@+-][\w.@+-]*$/.test(text) ? text : undefined,
@@ -191,6 +203,7 @@ export const isProxy = (unit: Unit | undefined): boolean =>
 /** The template dns-records.service passes its hosts in a variable. */
 function readPublishedHosts(ctx: OptionContext): string[] {
   if (listOf(ctx, "X-Flotilla", "UpstreamTTL").length === 0) return [];
+
   const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop");
   const assignment = words.findLast(({ text }) => text.startsWith("HOSTS="))?.text ?? "";
   return assignment.slice("HOSTS=".length).toLowerCase().match(/\S+/g) ?? [];

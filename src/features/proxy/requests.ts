@@ -50,24 +50,31 @@ function checkRoutes(
 ): void {
   const given = new Set(units.filter(({ flotilla }) => flotilla.routes.length > 0 || flotilla.proxy));
   if (given.size === 0) return;
+
   const replaced = new Set(units.map(({ name }) => name));
   const before = routingUnits(view);
   const kept = before.filter(({ name }) => !replaced.has(name) && !predecessors.has(serviceOf(name)));
   const all = [...kept, ...given];
+
   for (const unit of given) refuseBadPunycode(unit);
   for (const [name, route] of newRoutes(view, before, given)) refuseConflicts(name, route, all);
   refuseOversizedProxy(view, before, all);
+
   for (const proxy of all.filter(({ flotilla }) => flotilla.proxy)) {
     const isGiven = given.has(proxy);
     const services = proxy.flotilla.proxy?.isShared ? all.filter((unit) => isGiven || given.has(unit)) : [];
     if (isGiven) refuseHostsOfOthers(proxy, services, proxy.name);
     else for (const service of services) refuseHostsOfOthers(proxy, [service], service.name);
+
     const certificate = certificateOf(proxy);
     if (!certificate) continue;
+
     if (isGiven && !isInUse(view, proxy.name, certificate)) refuseOutdated(proxy.name, certificate, nowMs);
     if (isGiven) refuseUncovered(proxy.name, certificate, proxy.flotilla.proxy?.routes ?? [], proxy.name);
-    for (const { name, flotilla } of services)
+
+    for (const { name, flotilla } of services) {
       refuseUncovered(proxy.name, certificate, flotilla.routes, name);
+    }
   }
 }
 
@@ -76,6 +83,7 @@ function routingUnits(view: View): Unit[] {
   const stored = storedUnits(view);
   const names = stored.filter(({ flotilla }) => flotilla.routes.length > 0).map(({ name }) => name);
   const routed = new Set(withoutOutdatedTemplates(names));
+
   return stored.filter(
     ({ name, flotilla, isTemplate }) => routed.has(name) || (flotilla.proxy && !isTemplate),
   );
@@ -87,8 +95,10 @@ function routingUnits(view: View): Unit[] {
  */
 function newRoutes({ state }: View, before: readonly Unit[], given: Iterable<Unit>): [string, Route][] {
   const keyOf = (name: string, route: Route): string => `${serviceOf(name)} ${urlOf(route)}`;
+
   const routesOf = ({ name, flotilla }: Unit) =>
     flotilla.routes.map((route): [string, Route] => [name, route]);
+
   const rolling = new Set([...state.rollouts.values()].filter(isUnderWay).flatMap(({ units }) => units));
   const gained = new Map(
     [...given]
@@ -96,7 +106,9 @@ function newRoutes({ state }: View, before: readonly Unit[], given: Iterable<Uni
       .flatMap(routesOf)
       .map((entry) => [keyOf(...entry), entry]),
   );
+
   for (const entry of before.flatMap(routesOf)) gained.delete(keyOf(...entry));
+
   // Of two conflicting routes in one request, the later one is refused.
   return [...gained.values()].reverse();
 }
@@ -110,7 +122,7 @@ function isDecodable(host: string): boolean {
 /** Caddy would reject the configuration of all sites. The parser cannot check this, since the result depends on Node's version. */
 function refuseBadPunycode({ name, flotilla }: Unit): void {
   const bad = flotilla.routes.find(({ host }) => host.includes("xn--") && !isDecodable(host));
-  if (bad)
+  if (bad) {
     throw new FlotillaError(
       "flotilla-option-invalid",
       `the host name ${bad.host} in Route= is not valid Punycode`,
@@ -119,6 +131,7 @@ function refuseBadPunycode({ name, flotilla }: Unit): void {
         hint: "copy the name from its DNS record",
       },
     );
+  }
 }
 
 function refuseConflicts(name: string, route: Route, all: readonly Unit[]): void {
@@ -128,20 +141,24 @@ function refuseConflicts(name: string, route: Route, all: readonly Unit[]): void
     );
     return rival && serviceOf(rival.name);
   };
+
   const owner = serviceWith((other) => claimOf(other) === claimOf(route));
-  if (owner)
+  if (owner) {
     throw new FlotillaError("route-taken", `${claimOf(route)} is already routed to ${owner}`, {
       at: name,
       hint: `choose another host or path prefix, or remove the route from ${owner}; to rename a service, use apply --prune`,
     });
+  }
+
   // The paths of the one service would reach the other one when a client uses the other scheme.
   const neighbor = serviceWith(({ host, isSecure }) => host === route.host && isSecure !== route.isSecure);
-  if (neighbor)
+  if (neighbor) {
     throw new FlotillaError(
       "route-taken",
       `${neighbor} serves ${route.host} ${route.isSecure ? "without" : "with"} TLS`,
       { at: name, hint: "begin all routes of this host with http://, or none" },
     );
+  }
 }
 
 /** A service may repeat the proxy's route to itself, so that the route can move into its unit file without a gap. */
@@ -151,7 +168,7 @@ function refuseHostsOfOthers(proxy: Unit, services: readonly Unit[], at: string)
       ({ name, flotilla }) =>
         !isUpstreamOf(own, name) && flotilla.routes.some(({ host }) => host === own.host),
     );
-    if (rival)
+    if (rival) {
       throw new FlotillaError(
         "route-taken",
         `${serviceOf(rival.name)} declares ${own.host}, which ${proxy.name} routes to ${own.unit}`,
@@ -160,6 +177,7 @@ function refuseHostsOfOthers(proxy: Unit, services: readonly Unit[], at: string)
           hint: `to share the host, add Route=${urlOf(own)} to ${own.unit}, and then remove it from the proxy's routes`,
         },
       );
+    }
   }
 }
 
@@ -171,20 +189,23 @@ function isInUse({ state }: View, proxy: string, { pem }: Certificate): boolean 
 }
 
 function refuseOutdated(proxy: string, { file, validFromMs, validToMs }: Certificate, nowMs: number): void {
-  if (validToMs <= nowMs)
+  if (validToMs <= nowMs) {
     throw invalidCertificate(
       proxy,
       file,
       `expired at ${new Date(validToMs).toISOString()}`,
       "renew the certificate",
     );
-  if (validFromMs > nowMs + CLOCK_SKEW_MS)
+  }
+
+  if (validFromMs > nowMs + CLOCK_SKEW_MS) {
     throw invalidCertificate(
       proxy,
       file,
       `is not valid before ${new Date(validFromMs).toISOString()}`,
       "submit it after that time, or correct the leader's clock",
     );
+  }
 }
 
 function refuseUncovered(
@@ -194,13 +215,14 @@ function refuseUncovered(
   unit: string,
 ): void {
   const site = sites.find(({ isSecure, host }) => isSecure && host !== "" && !certificate.covers(host));
-  if (site)
+  if (site) {
     throw invalidCertificate(
       proxy,
       certificate.file,
       `is not valid for ${site.host}, a host of ${serviceOf(unit)}`,
       "give the proxy a certificate that includes this host name, or first remove the route",
     );
+  }
 }
 
 /** The sites reach Caddy in environment variables, and Linux starts no program that has one longer than 128 KiB. */
@@ -214,6 +236,7 @@ const VARIABLE_BYTES_MAX = 127 * 1024;
 function refuseOversizedProxy(view: View, before: readonly Unit[], after: readonly Unit[]): void {
   const bytes = bytesOfSites(view, after);
   if (bytes <= VARIABLE_BYTES_MAX || bytes <= bytesOfSites(view, before)) return;
+
   throw new FlotillaError(
     "too-many-routes",
     `the routes would need ${Math.ceil(bytes / 1024)} KiB of the proxy's configuration, and the limit is ${VARIABLE_BYTES_MAX / 1024} KiB`,
@@ -229,12 +252,15 @@ function bytesOfSites(view: View, units: readonly Unit[]): number {
   const hostLength = Math.max(0, ...[...state.machines.values()].map(({ address }) => address.length));
   const address = "x".repeat(hostLength + "[]:65535".length);
   const routes = new Map<string, ServedRoute>();
-  for (const { flotilla, fleet, isTemplate } of units)
+
+  for (const { flotilla, fleet, isTemplate } of units) {
     for (const route of flotilla.routes) {
       const count = isTemplate ? 0 : fleet.isGlobal ? state.machines.size : 1;
       const known = routes.get(urlOf(route))?.addresses ?? [];
       routes.set(urlOf(route), { ...route, addresses: [...known, ...Array<string>(count).fill(address)] });
     }
+  }
+
   const variables = units.flatMap((unit) =>
     unit.flotilla.proxy?.isShared
       ? [
@@ -247,20 +273,24 @@ function bytesOfSites(view: View, units: readonly Unit[]): number {
         ]
       : [],
   );
+
   return Math.max(0, ...variables.map(({ length }) => length));
 }
 
 function warningsOfUpstreams({ state, catalog }: View, { flotilla }: Unit): UnitWarning[] {
   return flotilla.upstreams.flatMap((upstream) => {
-    if (flotilla.upstreamTtlMs !== undefined && !catalog.get(upstream.unit))
+    if (flotilla.upstreamTtlMs !== undefined && !catalog.get(upstream.unit)) {
       return {
         line: 1,
         message: `no address is published until ${upstream.unit} exists; check the parameter proxy`,
       };
+    }
+
     const lacksPort = (name: string): boolean =>
       isUpstreamOf(upstream, name) &&
       !parseUnitName(name).isTemplate &&
       !portFor(upstream, catalog.get(name)?.flotilla.ports ?? []);
+
     const unit = [...state.units.keys()].find(lacksPort);
     const message = `${unit} gets no requests, because it lacks Port=${upstream.portName ?? "NAME"}:PORT in [X-Flotilla]`;
     return unit === undefined ? [] : { line: 1, message };
@@ -268,8 +298,10 @@ function warningsOfUpstreams({ state, catalog }: View, { flotilla }: Unit): Unit
 }
 
 function warningsOfRoutes(view: View, { flotilla }: Unit): UnitWarning[] {
-  if (flotilla.routes.length === 0 || storedUnits(view).some((unit) => unit.flotilla.proxy?.isShared))
+  if (flotilla.routes.length === 0 || storedUnits(view).some((unit) => unit.flotilla.proxy?.isShared)) {
     return [];
+  }
+
   const message = "no proxy serves Route= yet; docs/guides/ingress.md shows how to start one";
   return [{ line: 1, message }];
 }

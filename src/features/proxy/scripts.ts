@@ -45,6 +45,7 @@ declare module "../../core/machine/link.ts" {
 function withSuppliedScript(record: UnitRecord): UnitRecord {
   const [, name, source] = /%n\/(flotilla-(certificates|dns-records)\.sh) /.exec(record.text) ?? [];
   if (name === undefined) return record;
+
   const text = shellScript(`features/proxy/scripts/${source}.sh`);
   const script: Attachment = { kind: "file", name, text, mode: 0o644, isSecret: false };
   const { files = [], filesVersion = 0 } = record;

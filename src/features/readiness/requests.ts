@@ -18,6 +18,7 @@ import { certainCheckOf, type StartCheck } from "./decisions/start.ts";
 function machinesServing({ view, controllers }: Leader, unit: string): string[] {
   const { state, catalog } = view;
   if (state.units.get(unit)?.desired !== "launched") return [];
+
   const isGlobal = catalog.globals.has(unit);
   return [...state.machines.values()]
     .filter(({ id }) => isGlobal || id === view.homeOf(unit))
@@ -35,11 +36,13 @@ async function checkRestart(
   const { view } = leader;
   const restarted = [...new Set([...names, ...withUsers(view, names)])];
   const checks = new Map<string, StartCheck[]>();
+
   const addCheck = (unit: string): void => {
     const machines = machinesServing(leader, unit);
     const check = machines.length > 0 && certainCheckOf(view, unit, nestedMountsOf(view, unit));
     if (check) for (const id of machines) checks.set(id, [...(checks.get(id) ?? []), check]);
   };
+
   for (let index = 0; index < restarted.length; index += TURN_UNITS) {
     if (index > 0) await new Promise(setImmediate);
     const batch = restarted.slice(index, index + TURN_UNITS);
@@ -49,6 +52,7 @@ async function checkRestart(
       () => batch.forEach(addCheck),
     );
   }
+
   await refuseFailingStarts(leader, checks, "start-impossible", (unit) =>
     view.catalog.globals.has(unit)
       ? "exclude the machine with MachineMetadata="

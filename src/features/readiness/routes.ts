@@ -67,9 +67,12 @@ const presentOf = ({ units }: ClusterView, failing: ReadyAnswer["failing"], wall
 function replicasLeft({ units, replicas }: Present, group: readonly string[]): GroupLossView["replicas"] {
   const views = group.flatMap((name) => units.get(name) ?? []);
   const own = views.find(({ replicaOf }) => replicaOf !== undefined);
+
   const isUnique = (unit: UnitView) =>
     isLaunched(unit) && (unit.isExclusive || parseUnitName(unit.name).template === undefined);
+
   if (!own || views.some(isUnique)) return undefined;
+
   const all = replicas.filter(({ replicaOf }) => replicaOf === own.replicaOf);
   return {
     left: all.filter((unit) => unit.machine?.id !== own.machine?.id && isHealthy(unit)).length,
@@ -88,10 +91,12 @@ function viewSetLoss(
   const instances = [...present.units.values()].filter(
     ({ replication }) => replication?.template === template,
   );
+
   const others = instances.filter(({ machine }) => machine?.id !== from);
   const left = others.filter(isInSync).length;
   const message = `${template} needs two instances in sync, and would have ${left}`;
   const reasons = left >= 2 ? [] : [refusalOf("PrimaryHook=", message)];
+
   return {
     units,
     survives: left >= 2 && data.every(isAcceptableLoss),
@@ -108,6 +113,7 @@ function votesWithout({ consensus }: Leading, { address }: MachineRecord): Machi
   const voters = consensus.members().filter(({ isVoter }) => isVoter);
   const others = voters.filter((member) => hostOf(member) !== address);
   if (others.length === voters.length) return null;
+
   const isUp = (id: string) => id === consensus.id || consensus.health(id)?.status !== "down";
   return { left: others.filter(({ id }) => isUp(id)).length, needed: Math.floor(voters.length / 2) + 1 };
 }
@@ -125,6 +131,7 @@ function viewLoss(
   const votes = votesWithout(leading, machine);
   const isLeaderless = votes !== null && votes.left < votes.needed;
   const without = `the cluster would lose quorum: ${votes?.left} of the members would remain, and ${votes?.needed} are required`;
+
   const view = (group: GroupLoss): Omit<GroupLossView, "startMs"> =>
     isLeaderless
       ? {
@@ -138,6 +145,7 @@ function viewLoss(
           ...(votes.left > 0 && viewRescue(leading, group.units, machine.id, present)),
         }
       : viewGroup(leading, group, present, machine.id, inspections);
+
   const startOf = ({ units }: GroupLoss) => inspections?.startMs(units, machine.id) ?? null;
   return {
     machine: refer(machine),
@@ -206,28 +214,36 @@ function viewGroup(
 ): Omit<GroupLossView, "startMs"> {
   const { view } = leading.leader;
   const [template] = units.flatMap((unit) => replicaSetOf(view, unit) ?? []);
+
   const isSuspended = refusals.some(
     ({ constraint }) => constraint === "members" || constraint === "maintenance",
   );
+
   const losses = units.flatMap((unit) => dataLossesOf(view, unit, present.wallMs));
   if (template !== undefined && !isSuspended) {
     const directories = losses.filter(({ kind }) => kind === "state");
     const loss = viewSetLoss(present, template, units, from, directories);
     const findings = inspections?.routing(units) ?? [];
+
     const refused = findings.flatMap(({ isObstacle, machine, message }) =>
       isObstacle ? nameReason(view.state, { machine, constraint: "AddressHook=", message }) : [],
     );
-    if (refused.length > 0)
+    if (refused.length > 0) {
       return { ...loss, survives: false, replicas: undefined, reasons: [...loss.reasons, ...refused] };
+    }
+
     return findings.length > 0 ? { ...loss, unchecked: findings.map(({ message }) => message) } : loss;
   }
+
   const data = to === undefined ? [] : losses;
   const problems = inspections?.problems(units, to ?? "") ?? new Map<string, string>();
   const start = to === undefined ? undefined : inspections?.start(units, from, to);
   const unchecked = data.flatMap(({ kind, unit }) => (kind === "writes" && whyUnchecked(view, unit)) || []);
+
   const withoutRoom = data.flatMap(
     ({ kind, unit }) => (kind === "writes" && whyNoRoom(leading.leader.situation(), unit)) || [],
   );
+
   const obstacles = [...(start?.obstacles ?? []), ...unchecked, ...withoutRoom];
   const replicas = to === undefined ? replicasLeft(present, units) : undefined;
   const loss = {
@@ -240,6 +256,7 @@ function viewGroup(
     data,
     mounts: [...problems].map(([unit, problem]) => ({ unit, problem })),
   };
+
   const isFailing = units.some((unit) => present.failing.has(unit));
   const staysUp = (failsOver(loss) && overload === undefined) || (replicas?.left ?? 0) > 0;
   return { units, survives: staysUp && !isFailing, ...loss };
@@ -256,13 +273,16 @@ const exclusiveElsewhere = (state: ClusterState, machine: string): string[] =>
 /** Launched groups that are on no machine now. */
 function waitingGroups({ leader }: Leading): ReadyAnswer["waiting"] {
   const { state, catalog } = leader.view;
+
   const isWaiting = (unit: string) => {
     const { isTemplate, fleet } = catalog.get(unit) ?? {};
     return !isTemplate && !fleet?.isGlobal && !state.placements.has(unit);
   };
+
   const launched = [...state.units.values()].filter(
     ({ name, desired }) => desired === "launched" && isWaiting(name),
   );
+
   const groups = new Set(launched.map(({ name }) => catalog.group(name)));
   return [...groups].map((group) => {
     const units = group.filter(isWaiting);
@@ -295,13 +315,17 @@ function failingGroups(leading: Leading, problems: readonly Problem[]): ReadyAns
   const { state, catalog } = leading.leader.view;
   const byGroup = new Map<readonly string[], ReadyAnswer["failing"][number]>();
   const explained = new Set<readonly string[]>();
+
   for (const { kind, unit = "", machine, detail } of problems) {
     if (!failures.includes(kind) || !machine || state.units.get(unit)?.desired !== "launched") continue;
+
     const group = catalog.group(unit);
     if (explained.has(group)) continue;
+
     const rest = state.rests.get(unit);
     const code = leading.leader.controllers.get(machine.id)?.unitProblemCode(unit);
     const hasOwnReason = rest?.kind === "given-up" || kind === "unit-unhealthy" || kind === "unit-restarting";
+
     // A unit that failed only because of its dependency explains the least.
     if (hasOwnReason || code !== "job-dependency") explained.add(group);
     const reason = rest?.kind === "given-up" ? rest.reason : detail;
@@ -313,6 +337,7 @@ function failingGroups(leading: Leading, problems: readonly Problem[]): ReadyAns
       problem: reason || (kind === "unit-stopped" ? "the unit is not running" : "the unit failed"),
     });
   }
+
   return [...byGroup.values()];
 }
 
@@ -333,14 +358,19 @@ const readyRoutes = [
     answer: readyAnswer,
     handle: async ({ leading, query: { machine, look }, signal }) => {
       const { view, controllers, syncVolumes, memory, clock } = leading.leader;
-      if (machine !== undefined && !view.state.machines.has(machine))
+      if (machine !== undefined && !view.state.machines.has(machine)) {
         throw new FlotillaError("machine-not-found", `no such machine: ${machine}`);
-      if (look && view.state.syncVolumes.size > 0)
+      }
+
+      if (look && view.state.syncVolumes.size > 0) {
         await Promise.race([syncVolumes.surveyAll(), sleep(clock, SURVEY_MS_MAX)]);
+      }
+
       const unmeasured = look ? await memory.refresh() : new Map<string, string>();
       const { present, losses, ...now } = await afterOthers(() =>
         inTurns(simulateLosses(leading, machine), signal),
       );
+
       const inspections = look ? await inspectTargets(view, controllers, losses) : undefined;
       const machines = await inTurns(viewLosses(leading, losses, inspections, present, unmeasured), signal);
       return { ...now, machines, silent: (inspections?.silent ?? []).map((id) => machineRefOf(leading, id)) };
@@ -354,6 +384,7 @@ function* simulateLosses(leading: Leading, only: string | undefined) {
   const problems = findProblems(cluster);
   const failing = failingGroups(leading, problems);
   const situation = leading.leader.situation();
+
   const now = {
     ...revisionOf(leading),
     present: presentOf(cluster, failing, situation.wallMs),
@@ -363,6 +394,7 @@ function* simulateLosses(leading: Leading, only: string | undefined) {
     lateBackups: lateBackups(situation.view.state),
     badBackups: badBackups(situation.view.state),
   };
+
   const draft = yield* draftOf(situation.view);
   const losses = new Map<string, Loss>();
   for (const machine of [...draft.view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
@@ -370,6 +402,7 @@ function* simulateLosses(leading: Leading, only: string | undefined) {
     const hasLeader = isLeadersMachine(leading, machine);
     losses.set(machine.id, yield* simulateLoss(situation, draft, machine.id, hasLeader));
   }
+
   return { ...now, losses };
 }
 
@@ -392,10 +425,13 @@ function* viewLosses(
   const views: MachineLossView[] = [];
   for (const [id, loss] of losses) {
     const machine = leading.leader.view.state.machines.get(id);
-    if (machine)
+    if (machine) {
       views.push(noteUnmeasured(viewLoss(leading, machine, loss, inspections, present), unmeasured));
+    }
+
     yield;
   }
+
   return views;
 }
 

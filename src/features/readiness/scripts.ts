@@ -43,11 +43,13 @@ export async function lookAhead(
     isShared ? "yes" : "no",
     ...[source, helper, server, port],
   ]);
+
   const limited = {
     shell: "bash",
     killAfterS: limitS,
     limitMs: limitS * 1_000 + GRACE_MS,
   } as const;
+
   const endsMs = connection.clock.now() + limited.limitMs;
   try {
     const hasOnlyQuestions = mounts.length + units.length === 0 && questions.length > 0;
@@ -60,26 +62,34 @@ export async function lookAhead(
           args: [...words, "--", ...units],
         });
     if (exitCode !== 0) return undefined;
+
     const { problems, startMs } = parseMountCheck(stdout, mounts);
     const all = new Map(problems);
+
     // One after the other: sshd allows few sessions at once.
     for (const { unit, driver } of mounts) {
       if (driver === undefined) continue;
       if (connection.clock.now() > endsMs) return undefined;
+
       const question = { mount: unit, driver, limitS };
       const answer = await callDriver(connection, question, { verb: "owner" });
       if (answer.kind === "failed") all.set(unit, answer.message);
     }
+
     if (questions.length === 0) return { problems: all, startMs };
+
     const text = shellScript("features/readiness/scripts/start-check.sh");
     const links = questions.filter((question) => question.startsWith("link "));
     const stdin = `${questions.filter((question) => !links.includes(question)).join("\n")}\n`;
     const results = [await runScript(connection, { ...limited, text, stdin })];
+
     if (links.length > 0) {
       const args = ["check_links", ...links];
       results.push(await runScript(connection, { ...limited, text: composeScript(), isPiped: true, args }));
     }
+
     if (results.some((result) => result.exitCode !== 0)) return undefined;
+
     return {
       problems: all,
       startMs,

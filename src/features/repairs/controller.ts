@@ -29,8 +29,10 @@ interface RepairWatch extends LeaderComponent {
 }
 
 const POLL_MS = 2_000;
+
 /** How long a client may take to log in and start its command. */
 const LOGIN_MS_MAX = 60_000;
+
 /** How long the final snapshot waits for the files and gates of its units: if their installation fails, and if it is only slow. */
 const FAILING_PREPARATION_MS_MAX = 60_000;
 const PREPARATION_MS_MAX = 900_000;
@@ -43,8 +45,10 @@ const SNAPSHOT_S_MAX = 3_600;
  */
 function followRepairs(leader: Leader): RepairWatch {
   const { view, clock, controllers, propose } = leader;
+
   /** Until when the absence of each service's command means that it has not started yet. */
   const awaited = new Map<string, { readonly id: string; readonly untilMs: number }>();
+
   const keepAlive = (unit: string, id: string): void =>
     void awaited.set(unit, { id, untilMs: clock.now() + LOGIN_MS_MAX });
 
@@ -55,21 +59,30 @@ function followRepairs(leader: Leader): RepairWatch {
     nextPollMs.set(unit, clock.now() + POLL_MS);
     if (awaited.get(unit)?.id !== id) keepAlive(unit, id);
     if (!link || !units) return;
+
     if ((await link.states([`${commandPrefix}${id}-watch.service`])).some(isRunning)) {
       awaited.set(unit, { id, untilMs: 0 });
+
       // The command may be the first to write here, which a failover must know.
       await noteLastPlacement(leader, link, units, unit);
-    } else if (clock.now() >= (awaited.get(unit)?.untilMs ?? 0))
+    } else if (clock.now() >= (awaited.get(unit)?.untilMs ?? 0)) {
       resultOf(await propose({ kind: "repair-save", unit, id }));
+    }
   };
+
   const finish = async (unit: string, { id, units }: Repair): Promise<void> => {
     const problems: string[] = [];
-    for (const owner of units.filter((one) => specOf(view.catalog, one).isManaged))
+    for (const owner of units.filter((one) => specOf(view.catalog, one).isManaged)) {
       await saveAcrossConnections(leader, unit, owner).catch((error) => problems.push(describeError(error)));
-    for (const problem of problems)
+    }
+
+    for (const problem of problems) {
       leader.log("warning", `the writes of a command were not saved: ${problem}`, { unit });
+    }
+
     resultOf(await propose({ kind: "repair-end", unit, id, problems }, outcomeKey(id)));
   };
+
   const queue = createQueue<Repair>(leader, {
     backoffMs: [POLL_MS, 5_000],
     decide: (unit) => {
@@ -78,11 +91,13 @@ function followRepairs(leader: Leader): RepairWatch {
         for (const map of [awaited, nextPollMs]) map.delete(unit);
         return {};
       }
+
       const againMs = task.phase === "running" ? (nextPollMs.get(unit) ?? 0) - clock.now() : 0;
       return againMs > 0 ? { againMs } : { task };
     },
     perform: (unit, repair) => (repair.phase === "running" ? watchCommand : finish)(unit, repair),
   });
+
   return { ...queue, keepAlive };
 }
 
@@ -106,33 +121,46 @@ async function saveData(leader: Leader, service: string, owner: string): Promise
   const { view, clock } = leader;
   const machine = view.state.machines.get(view.homeOf(service) ?? "");
   const notSaved = (message: string): FlotillaError => new FlotillaError("repair-not-saved", message);
+
   const untilPrepared = async () => {
     for (const sinceMs = clock.now(); ; await sleep(clock, 100)) {
       if (!machine || !view.state.repairs.has(service)) throw notSaved(`${service} has left its machine`);
+
       const unprepared = unpreparedUnit(leader.situation(), service);
       const { link, units } = leader.controllers.get(machine.id) ?? {};
       if (unprepared === undefined && link && units) return { machine, link, units };
+
       const problem = leader.controllers.get(machine.id)?.unitProblem(unprepared ?? service);
-      if (clock.now() - sinceMs >= (problem ? FAILING_PREPARATION_MS_MAX : PREPARATION_MS_MAX))
+      if (clock.now() - sinceMs >= (problem ? FAILING_PREPARATION_MS_MAX : PREPARATION_MS_MAX)) {
         throw notSaved(
           `${unprepared ?? service} is not ready on its machine${problem ? `: ${problem}` : ""}`,
         );
+      }
     }
   };
+
   const home = await untilPrepared();
   await noteLastPlacement(leader, home.link, home.units, owner);
+
   const dataset = view.state.newestData.get(owner);
+
   // An empty directory has no record.
   if (!dataset) return;
+
   const { directory, protection, backupUnit, finalBackupUnits, standby } = specOf(view.catalog, owner);
-  if (protection === "snapshots" && !isCurrent(view, owner, dataset))
+  if (protection === "snapshots" && !isCurrent(view, owner, dataset)) {
     throw notSaved(`the latest data of ${owner} were not restored`);
+  }
+
   if (directory !== undefined) await home.link.flushData(directory);
   if (protection !== "snapshots") return;
+
   const by = owner === service ? finalBackupUnits[0] : backupUnit;
   if (by === undefined) throw notSaved(`${owner} can be saved only while it runs`);
+
   await awaitFirstStandby(leader, owner);
   if (standby && !view.state.newestData.get(owner)?.copy) throw notSaved(`${owner} has no standby`);
+
   await untilPrepared();
   await leader.backup(home.machine, by, { do: "run" }, SNAPSHOT_S_MAX);
 }

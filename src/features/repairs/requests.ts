@@ -30,6 +30,7 @@ export async function beginRepair(
 ): Promise<"unneeded" | "preparing" | "ready"> {
   const { view, clock, watchers, situation } = leader;
   const { repairs, answers, placements } = view.state;
+
   const until = async <T>(check: () => T | undefined): Promise<T | undefined> => {
     // The passing of time can also change the answer.
     for (const endMs = clock.now() + WAIT_MS; ; ) {
@@ -37,25 +38,31 @@ export async function beginRepair(
       if (found !== undefined || clock.now() >= endMs) return found;
     }
   };
+
   await untilObserved(leader);
   const earlier = answers.get(beginKey(id));
-  if (earlier) resultOf(earlier);
-  else {
+  if (earlier) {
+    resultOf(earlier);
+  } else {
     const placement = (await until(() => needsRepair(situation(), unit))) && placements.get(unit);
     if (!placement) return "unneeded";
+
     signal.throwIfAborted();
     resultOf(await leader.propose(beginCommand(view, placement, id), beginKey(id)));
   }
+
   await until(() => unpreparedUnit(situation(), unit) === undefined || undefined);
   const unprepared = unpreparedUnit(situation(), unit);
   const problem =
     repairs.get(unit)?.id === id && repairs.get(unit)?.phase === "running"
       ? unprepared && leader.controllers.get(view.homeOf(unit) ?? "")?.unitProblem(unprepared)
       : "it was stopped, or has left its machine";
-  if (problem)
+  if (problem) {
     throw new FlotillaError("repair-failed", `cannot prepare ${unit} for the command: ${problem}`, {
       hint: `run flotillactl why ${unprepared ?? unit} for details`,
     });
+  }
+
   leader.repairs.keepAlive(unit, id);
   return unprepared === undefined ? "ready" : "preparing";
 }
@@ -65,8 +72,11 @@ export async function endRepair(leader: Leader, { unit, id, signal }: Request): 
   const { clock, watchers } = leader;
   const { repairs, answers } = leader.view.state;
   const isOver = (): true | undefined => repairs.get(unit)?.id !== id || undefined;
-  if (!isOver() && repairs.get(unit)?.phase === "running")
+
+  if (!isOver() && repairs.get(unit)?.phase === "running") {
     resultOf(await leader.propose({ kind: "repair-save", unit, id }));
+  }
+
   if (!(await awaitChange({ clock, watchers, signal }, [unit], WAIT_MS, isOver))) return null;
   const outcome = answers.get(outcomeKey(id));
   return outcome ? (resultOf(outcome) as string[]) : [`${unit} has left its machine`];

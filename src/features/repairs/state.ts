@@ -54,17 +54,23 @@ function begin(ctx: ApplyContext, { unit, id, held: placed, again }: Begin): Ans
   const { state } = ctx;
   const units = placed.units.map((one) => one.unit);
   if (!arePlacementsCurrent(state, placed)) return placementsChanged(placed);
-  if (units.some((one) => state.moves.has(one)))
+  if (units.some((one) => state.moves.has(one))) {
     return refused("units-moving", `${unit} is moving to another machine; repeat the command afterwards`);
+  }
+
   // A rollback would interrupt the command.
   const unverified = units.find((one) => state.units.get(one)?.trial);
-  if (unverified !== undefined)
+  if (unverified !== undefined) {
     return refused(
       "rollout-under-way",
       `a new revision of ${unverified} is being verified; wait for the result, or run flotillactl stop ${unverified}`,
     );
-  for (const [other, repair] of state.repairs)
+  }
+
+  for (const [other, repair] of state.repairs) {
     if (units.includes(other) || repair.units.includes(unit)) return underWay(other, repair);
+  }
+
   startAgain(ctx, again);
   state.repairs.set(unit, { id, phase: "running", units });
   ctx.changes.units.add(unit);
@@ -75,6 +81,7 @@ function begin(ctx: ApplyContext, { unit, id, held: placed, again }: Begin): Ans
 function endCommand({ state, changes }: ApplyContext, unit: string): void {
   const repair = state.repairs.get(unit);
   if (repair?.phase !== "running") return;
+
   state.repairs.set(unit, { ...repair, phase: "saving" });
   changes.units.add(unit);
 }
@@ -102,6 +109,7 @@ function interferes(command: Command, unit: string, { phase, units }: Repair): b
   const restarts = (names: readonly string[]): boolean => names.some((name) => units.includes(name));
   if (command.kind === "move") return command.from.some(includesService);
   if (phase === "saving") return false;
+
   switch (command.kind) {
     case "submit":
     case "set-desired":

@@ -49,6 +49,7 @@ interface HookCaller {
 
 function createHookCaller(context: LeaderContext): HookCaller {
   const { view, clock, controllers, log } = context;
+
   /** An entry is replaced when its instance stops, so that the answer to an earlier call is dropped. */
   const entries = new Map<string, { lastCall?: HookResult }>();
 
@@ -58,22 +59,28 @@ function createHookCaller(context: LeaderContext): HookCaller {
     set: view.state.replicaSets.get(template),
     lastCall: (unit) => entries.get(unit)?.lastCall,
   });
+
   const ask = async (unit: string, verb: HookVerb): Promise<HookReport> => {
     const options = view.catalog.get(unit)?.flotilla.primary;
     const link = controllers.get(view.state.placements.get(unit)?.machine ?? "")?.link;
     if (!options || !link) throw new FlotillaError("machine-away", "the machine is not connected");
+
     const { epoch = 0, data, secret = "", seats } = view.state.replicaSets.get(options.template) ?? {};
     const environment = { unit, epoch, data: data ?? "", secret, disk: seats?.[unit]?.disk ?? "" };
     return link.callHook({ ...verb, ...environment, command: hookCommandOf(unit, options.hook) });
   };
+
   const noteConnections = (now: SetSituation): void => {
     const primary = now.lastCall(now.set?.primary ?? "");
+
     // The list of a primary that does not answer is old.
     if (primary?.failure !== undefined || primary?.report?.isClosed) return;
+
     for (const unit of instancesOf(now.template)) {
       const entry = entries.get(unit);
-      if (entry?.lastCall && connectionOf(now, unit))
+      if (entry?.lastCall && connectionOf(now, unit)) {
         entry.lastCall = { ...entry.lastCall, connectedMs: now.nowMs };
+      }
     }
   };
 
@@ -83,19 +90,26 @@ function createHookCaller(context: LeaderContext): HookCaller {
       const template = view.catalog.get(unit)?.flotilla.primary?.template ?? "";
       const entry = entries.get(unit) ?? {};
       entries.set(unit, entry);
+
       const [set, beganMs] = [view.state.replicaSets.get(template), clock.now()];
       const answer = await ask(unit, verb).catch((error: unknown) => describeError(error));
       if (entries.get(unit) !== entry) return;
+
       const before = entry.lastCall;
       entry.lastCall = nextHookResult(before, answer, { verb: verb.verb, set, beganMs, atMs: clock.now() });
       noteConnections(situation(template));
-      if (entry.lastCall.failure !== undefined && entry.lastCall.failure !== before?.failure)
+
+      if (entry.lastCall.failure !== undefined && entry.lastCall.failure !== before?.failure) {
         log("warning", entry.lastCall.failure, { unit });
+      }
+
       context.observed(instancesOf(template));
       const isRebuilding = verb.verb === "follow" && entry.lastCall.report?.role === "rebuilding";
+
       // Only the first attempt makes an event.
-      if (isRebuilding && entry.lastCall.report?.problem === undefined)
+      if (isRebuilding && entry.lastCall.report?.problem === undefined) {
         await context.propose({ kind: "replica-rebuilding", template, unit, method: verb.method });
+      }
     },
     flush: async (unit) => {
       await ask(unit, { verb: "flush" }).catch((error) => log("info", describeError(error), { unit }));
@@ -123,17 +137,21 @@ function createReplicaSets(context: LeaderContext): ReplicaSets {
   const { view, propose } = context;
   const templateOf = (unit: string) => view.catalog.get(unit)?.flotilla.primary?.template;
   const caller = createHookCaller(context);
+
   const situation = (template: string): SetSituation => ({
     ...caller.situation(template),
     seedFailure: elections.problem(template),
   });
+
   const ofInstance = <T>(unit: string, read: (now: SetSituation, unit: string) => T): T | undefined => {
     const template = templateOf(unit);
     return template === undefined || template === unit ? undefined : read(situation(template), unit);
   };
+
   const prepareElection = async (template: string, { seed, ...request }: Request): Promise<Decision> => {
     const { set, lastCall } = situation(template);
     if (set?.primary && request.target && !seed && !request.acceptsLoss) await caller.flush(set.primary);
+
     const promised = Math.max(...instancesOf(template).map((unit) => lastCall(unit)?.report?.promised ?? 0));
     const drawn = seed && { seed: { from: seed, data: randomHex(8), secret: randomHex(32) } };
     return {
@@ -144,18 +162,23 @@ function createReplicaSets(context: LeaderContext): ReplicaSets {
       request: { ...request, ...drawn },
     };
   };
+
   const seed = async (template: string, target: string): Promise<void> => {
     const [instance, placement] = [view.catalog.get(target), view.state.placements.get(target)];
     const link = context.controllers.get(placement?.machine ?? "")?.link;
-    if (!instance || !placement || !link)
+    if (!instance || !placement || !link) {
       throw new FlotillaError("machine-away", "the machine is not connected");
+    }
+
     const isWanted = (): boolean =>
       view.state.placements.get(target)?.generation === placement.generation &&
       decideReplicaSet(situation(template)).task?.do === "seed";
+
     while (isWanted()) {
       const { isDone, snapshot } = await link.stageLatest(instance, placement.generation);
-      if (isDone && isWanted())
+      if (isDone && isWanted()) {
         return void resultOf(await propose(await prepareElection(template, firstElection(target, snapshot))));
+      }
     }
   };
 
@@ -164,10 +187,12 @@ function createReplicaSets(context: LeaderContext): ReplicaSets {
     perform: caller.call,
     backoffMs: BACKOFF_MS,
   });
+
   const elections = createQueue<SetTask>(context, {
     decide: (template) => decideReplicaSet(situation(template)),
     perform: async (template, task) => {
       if (task.do === "seed") return seed(template, task.target);
+
       resultOf(
         await propose(task.do === "agree" ? task.command : await prepareElection(template, task.request)),
       );
@@ -175,6 +200,7 @@ function createReplicaSets(context: LeaderContext): ReplicaSets {
     onProblem: (template) => context.observed(instancesOf(template)),
     backoffMs: BACKOFF_MS,
   });
+
   const recordedMs = new Map<string, number>();
   const progress = createQueue<Decision>(context, {
     decide: (template) => decideProgress(situation(template), recordedMs.get(template)),
@@ -184,10 +210,12 @@ function createReplicaSets(context: LeaderContext): ReplicaSets {
     },
     backoffMs: BACKOFF_MS,
   });
+
   const primaryUnits = createQueue(
     context,
     agreeOn(context, (now, template) => decidePrimaryUnits(now.view, template)),
   );
+
   return {
     situation,
     prepareElection,
@@ -226,19 +254,25 @@ function decidePrimaryUnits(view: View, template: string): Verdict<RequestComman
   const instances = instancesOf(template).filter((unit) => view.catalog.get(unit)?.flotilla.primary);
   const left = instances.length === 0 && units.has(name) ? [name] : orphans(view);
   if (left.length > 0) return { task: destroyCommand(view, left) };
+
   const primary = replicaSets.get(template)?.primary;
   const source = view.catalog.get(instances.find((unit) => unit === primary) ?? instances[0] ?? "");
   if (!source || units.get(source.name)?.trial) return {};
+
   const wanted = derived.get(source) ?? primaryUnitsFor(source);
   derived.set(source, wanted);
+
   const desired = instances.some((unit) => units.get(unit)?.desired === "launched") ? "launched" : "inactive";
+
   const isChanged = ({ name, text, hash, attachments: files }: Unit): boolean => {
     const known = units.get(name);
     return !known || !isSameDefinition(known, { text, hash, files });
   };
+
   // The address script of a new release alone is no reason to interrupt an address.
   const isKept = (unit: Unit) =>
     units.has(unit.name) && !isDerived(unit.name) && !wanted.slice(0, 1).some(isChanged);
+
   const changed = wanted.filter((unit) => isChanged(unit) && !isKept(unit));
   if (changed.length > 0) {
     const submitted = changed.map(({ name, text, hash, attachments: files }) => ({
@@ -247,12 +281,14 @@ function decidePrimaryUnits(view: View, template: string): Verdict<RequestComman
       hash,
       files,
     }));
+
     const again = withUsers(
       view,
       changed.map((unit) => unit.name),
     );
     return { task: { kind: "submit", units: submitted, desired, replace: true, again, wereGlobal: [] } };
   }
+
   const names = wanted
     .map((unit) => unit.name)
     .filter((unit) => !isDerived(unit) && units.get(unit)?.desired !== desired);

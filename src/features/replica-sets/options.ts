@@ -37,32 +37,41 @@ const section = "X-Flotilla";
 /** @throws FlotillaError `flotilla-option-invalid` */
 function readPrimary(ctx: OptionContext): PrimaryOptions | undefined {
   const hook = lastOf(ctx, section, "PrimaryHook");
+
   const refuseOption = (key: string, message: string, hint: string): void => {
     const item = lastOf(ctx, section, key);
     if (item) throw invalidOption(ctx, item.line, message, hint);
   };
+
   if (!hook) {
     refuseOption("PrimaryFencing", "PrimaryFencing= has no effect without PrimaryHook=", "add PrimaryHook=");
     return undefined;
   }
+
   const { name, isTemplate, template = name } = ctx.name;
-  if (!/^[\w.-]{1,150}@\.service$/.test(template) || !(isTemplate || instancesOf(template).includes(name)))
+  if (!/^[\w.-]{1,150}@\.service$/.test(template) || !(isTemplate || instancesOf(template).includes(name))) {
     throw invalidOption(
       ctx,
       hook.line,
       `PrimaryHook= is not valid in ${name}`,
       "a replica set consists of exactly NAME@1.service, NAME@2.service and NAME@3.service",
     );
+  }
+
   refuseOption("Exclusive", "Exclusive= cannot be used with PrimaryHook=", "use PrimaryFencing= instead");
-  if (parseBoolean(lastOf(ctx, section, "DataStandby")?.text ?? "") !== false)
+  if (parseBoolean(lastOf(ctx, section, "DataStandby")?.text ?? "") !== false) {
     refuseOption(
       "DataStandby",
       "DataStandby= cannot be used with PrimaryHook=",
       "the instances are the standbys",
     );
+  }
+
   const data = readReplicatedData(ctx);
-  if (!data)
+  if (!data) {
     throw invalidOption(ctx, hook.line, "PrimaryHook= requires Data=", "for example Data=/var/lib/db-data");
+  }
+
   const fencing = readOption(ctx, "PrimaryFencing", oneOf("lease", "standbys"));
   return { template, hook: hook.text, fencing: fencing ?? "lease", addresses: readAddresses(ctx), data };
 }
@@ -89,6 +98,7 @@ const options: readonly FlotillaOption[] = [
     read(ctx) {
       const primary = readPrimary(ctx);
       if (!primary) return { primary };
+
       return {
         primary,
         exclusive: primary.fencing === "lease",
@@ -115,6 +125,7 @@ export const hooks: OptionHooks = {
   alsoOwnedBy({ name, requires }) {
     const template = templateOfPrimaryUnit(name);
     if (!template) return [];
+
     const { timer, backup } = derivedNames(singleServiceOf(template));
     return requires.includes(timer) ? [timer, backup] : [];
   },

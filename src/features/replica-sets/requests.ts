@@ -37,6 +37,7 @@ import type { ReplicaSetRecord } from "./state/replica-sets.ts";
 /** @throws FlotillaError `replica-set-not-found` */
 function recordOf({ set, template }: SetSituation): ReplicaSetRecord {
   if (set) return set;
+
   throw new FlotillaError("replica-set-not-found", `no such replica set: ${template}`, {
     hint: "a replica set exists once an instance with PrimaryHook= has started",
   });
@@ -67,25 +68,32 @@ export function switchoverRequest(
 ): Request | undefined {
   const set = recordOf(now);
   const { template } = now;
-  if (to !== undefined && !instancesOf(template).includes(to))
+  if (to !== undefined && !instancesOf(template).includes(to)) {
     throw refusal(
       `${to} is not an instance of ${template}`,
       `name one of ${instancesOf(template).join(", ")}`,
     );
+  }
+
   if (!primaryReport(now)) {
     if (acceptsLoss && to !== undefined) return forcedRequest(now, set, to);
     const why = decideReplicaSet(now).note ?? "an election is under way";
     throw refusal(`${template} has no primary: ${why}`, "a switchover needs a running primary");
   }
+
   if (to === set.primary) return undefined;
+
   const targets = switchoverTargets(now, set);
   const target = to ?? targets[0];
   if (target !== undefined && targets.includes(target)) return { reason: "requested by an operator", target };
+
   for (const unit of to === undefined ? instancesOf(template) : [to]) {
     const warning = slotWarning(now, unit);
-    if (warning)
+    if (warning) {
       throw refusal(`${unit} has ${warning}`, "wait for the consumer, or drop the slot on the primary");
+    }
   }
+
   const which =
     to === undefined
       ? `${template} has no standby in sync`
@@ -96,17 +104,21 @@ export function switchoverRequest(
 function forcedRequest(now: SetSituation, set: ReplicaSetRecord, target: string): Request {
   const reason = "an operator accepted the loss of data";
   const role = reportOf(now, target)?.role;
-  if (role === undefined || ["empty", "rebuilding", "starting"].includes(role))
+  if (role === undefined || ["empty", "rebuilding", "starting"].includes(role)) {
     throw refusal(
       `${target} has no usable data now (${roleOf(now, target)})`,
       "choose a running instance that has data",
     );
+  }
+
   // Unless both standbys are sealed, a former primary that still runs could acknowledge writes.
-  if (set.primary !== null && !reachedPlacement(now, set.primary) && !hasFormerPrimaryStopped(now, set))
+  if (set.primary !== null && !reachedPlacement(now, set.primary) && !hasFormerPrimaryStopped(now, set)) {
     throw refusal(
       `${set.primary} may still be running as the primary`,
       `power off its machine, then run flotillactl machine confirm-dead ${set.seats[set.primary]?.machine}`,
     );
+  }
+
   return sealedLog(now, set, target)
     ? { reason, target, acceptsLoss: true }
     : { reason, target, seed: "adopt" };
@@ -116,8 +128,10 @@ function forcedRequest(now: SetSituation, set: ReplicaSetRecord, target: string)
 export function restoreRequest(now: SetSituation, machine: string, snapshot: string): Request {
   const set = recordOf(now);
   const target = instancesOf(now.template).find((unit) => set.seats[unit]?.machine === machine);
-  if (target === undefined || !reportOf(now, target))
+  if (target === undefined || !reportOf(now, target)) {
     throw refusal(`${now.template} has no running instance on machine ${machine}`, "run the command again");
+  }
+
   return { reason: `restoring snapshot ${snapshot}`, target, seed: "staged" };
 }
 
@@ -129,8 +143,9 @@ function checkReplicaSets(view: View, units: readonly Unit[]): void {
     const { name, flotilla, isTemplate } = unit;
     const template =
       flotilla.primary?.template ?? parseUnitName(name).template ?? name.replace(/\.service$/, "@.service");
+
     if (!flotilla.primary) {
-      if (template !== name && (state.replicaSets.has(template) || catalog.get(primaryUnitOf(template))))
+      if (template !== name && (state.replicaSets.has(template) || catalog.get(primaryUnitOf(template)))) {
         throw new FlotillaError(
           "replica-set-exists",
           `${name} could start on the data of the replica set ${template}`,
@@ -139,10 +154,13 @@ function checkReplicaSets(view: View, units: readonly Unit[]): void {
             hint: `choose another name, or destroy the instances and run flotillactl data forget ${template}`,
           },
         );
+      }
+
       continue;
     }
+
     if (isTemplate) continue;
-    if (exists(singleServiceOf(template)))
+    if (exists(singleServiceOf(template))) {
       throw new FlotillaError(
         "replica-set-exists",
         `${singleServiceOf(template)} must be destroyed before ${name} can replace it`,
@@ -151,6 +169,8 @@ function checkReplicaSets(view: View, units: readonly Unit[]): void {
           hint: `flotillactl destroy ${singleServiceOf(template)} keeps the data, which the replica set then takes over`,
         },
       );
+    }
+
     const derived = primaryUnitsFor(unit);
     refuseTaken(view, derived);
     refuseSharedRepositories(view, derived);
@@ -169,12 +189,15 @@ function refuseDiskRemoval(view: View, machine: string): void {
 function warningsOfAccess(view: View, unit: Unit): UnitWarning[] {
   const { primary } = unit.flotilla;
   if (!primary || unit.name !== instancesOf(primary.template)[0]) return [];
+
   const denial = listOf(contextOf(unit), "Service", "IPAddressDeny").at(-1);
   if (denial?.value !== "any") return [];
+
   const machines = [...view.state.machines.values()].filter((machine) => isEligible(view, unit, machine));
   const addresses = machines.map(({ address }) => address);
   const missing = unlistedAmong(unit, addresses);
   const message = `IPAddressAllow= lacks ${missing.join(", ")}, so instances on these machines cannot replicate; add them to the template's clients parameter`;
+
   return missing.length === 0 ? [] : [{ line: denial.line, message }];
 }
 
@@ -184,6 +207,7 @@ export const hooks: RequestHooks = {
   checkSeparate: (part) => {
     const template = templateOfPrimaryUnit(part);
     if (template === undefined) return;
+
     throw new FlotillaError(
       "data-part",
       `${part} follows the primary of ${template} and cannot be managed separately`,

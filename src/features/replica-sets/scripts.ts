@@ -37,8 +37,10 @@ const counter = z
   .int()
   .min(0)
   .max(2 ** 52);
+
 const id = z.string().regex(/^[0-9a-f]{8,32}$/);
 const message = z.string().max(500);
+
 const reportSchema = z.object({
   role: z.enum(["empty", "foreign", "rebuilding", "starting", "detached", "sealed", "standby", "primary"]),
   disk: id,
@@ -92,6 +94,7 @@ function argumentsOf(call: HookVerb): readonly string[] {
 export async function callHook(connection: Connection, call: HookCall): Promise<HookReport> {
   const { command, unit, verb, epoch, disk, data, secret } = call;
   const limitS = limitOf(call);
+
   // Hardened logins have a strict umask, with which the service could not read the files that its hook writes.
   const script = `umask 022; ${command} "$@"`;
   const argv = [
@@ -105,11 +108,14 @@ export async function callHook(connection: Connection, call: HookCall): Promise<
     ...[...killedAfter(limitS), "sh", "-c", script, "flotilla-hook"],
     ...[verb, ...argumentsOf(call)],
   ];
+
   const stdin = ["init", "follow", "promote", "require"].includes(verb) ? `${secret}\n` : undefined;
   const limits = { limitMs: 1000 * (limitS + 1), outputBytesMax: 16_384 };
   const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, { stdin, ...limits });
   if (exitCode === 0) return parseReport(stdout, verb);
+
   const isKilled = exitCode === undefined || exitCode === 137;
+
   // A hook that traces its commands prints the secret.
   const redacted = secret ? stderr.replaceAll(secret, "***") : stderr;
   const reason = isKilled ? `timed out after ${limitS} s` : redacted.trim().split("\n").at(-1);
@@ -120,12 +126,14 @@ export async function callHook(connection: Connection, call: HookCall): Promise<
 export function parseReport(output: string, verb: string): HookReport {
   const invalid = (why: string) =>
     new FlotillaError("hook-failed", `the hook's ${verb} printed an invalid report: ${why}`);
+
   let json: unknown;
   try {
     json = JSON.parse(output);
   } catch {
     throw invalid("expected one JSON object");
   }
+
   const parsed = reportSchema.safeParse(json);
   if (parsed.success) return parsed.data;
   throw invalid(faultsIn(parsed.error).join("; "));
@@ -134,10 +142,12 @@ export function parseReport(output: string, verb: string): HookReport {
 /** The units that run beside the primary of an instance's replica set: the primary unit first, then its addresses and backups. */
 export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
   if (!flotilla.primary) return [];
+
   const { template, addresses, data } = flotilla.primary;
   const backups = backupUnitsOfPrimary(template, data, attachments);
   const { addressHook } = flotilla;
   const hook = attachments.filter(({ name }) => name === addressHook?.file);
+
   const lines = [
     `# Derived by Flotilla from PrimaryHook= of ${template}: change its instances.`,
     "[Unit]",
@@ -151,6 +161,7 @@ export function primaryUnitsFor({ flotilla, attachments }: Unit): Unit[] {
     ...addresses.map(({ ip, prefixLength, card = "" }) => `Address=${ip}/${prefixLength} ${card}`.trimEnd()),
     ...(addressHook && hook.length > 0 ? [`AddressHook=${formatAddressHook(addressHook)}`] : []),
   ];
+
   const primary = parseUnitWith(primaryUnitOf(template), `${lines.join("\n")}\n`, hook);
   return [primary, ...addressUnitsFor(primary), ...backups];
 }
@@ -171,6 +182,7 @@ async function stageLatest(
   generation: number,
 ): Promise<Staging> {
   if (!primary) throw new Error(`${name} is not an instance of a replica set`);
+
   const { template, data } = primary;
   const { variables } = toRepository(singleServiceOf(template), replicated(data), [], "backup");
   const settings = assignments({
@@ -180,6 +192,7 @@ async function stageLatest(
     BACKUP_DIRECTORY: data.directory,
     RESTORE_AFTER: data.hooks.restore,
   });
+
   const { exitCode, stdout, stderr } = await runScript(connection, {
     shell: "bash",
     text: shellScript("features/replica-sets/scripts/seed.sh"),
@@ -192,9 +205,12 @@ async function stageLatest(
     ],
     limitMs: 60_000,
   });
+
   const answer = stdout.trim();
-  if (exitCode === 0)
+  if (exitCode === 0) {
     return { isDone: answer !== "running", ...(/^[0-9a-f]+$/.test(answer) && { snapshot: answer }) };
+  }
+
   // Every reader of the API sees this message, and the output may hold data or credentials.
   const { code, message } = explainBackup(stdout, connection.at);
   throw new FlotillaError(
@@ -206,12 +222,14 @@ async function stageLatest(
 /** The backup unit and timer that run beside the primary of a replica set; none without a repository. */
 function backupUnitsOfPrimary(template: string, declared: DataOptions, files: Unit["attachments"]): Unit[] {
   if (declared.secret === undefined) return [];
+
   const data = replicated(declared);
   const [service, secret] = [singleServiceOf(template), files.filter(({ name }) => name === data.secret)];
   const store = toRepository(service, data, secret, "backup");
   const backup = `${environment({ RESTORE_AFTER: data.hooks.restore, RESTORE_VERIFY: "yes" })}\n${store.backup}`;
   const text = backupText(primaryUnitOf(template), template, data, data.intervalMs, { ...store, backup });
   const names = derivedNames(service);
+
   return [
     // Each leader derives this unit again, whichever release it has.
     withEmbeddedPrograms(parseUnitWith(names.backup, text, secret)),
@@ -240,6 +258,7 @@ let builtIn: { readonly text: string; readonly version: number } | undefined;
 /** The script of the built-in hook, and a number that changes with it. */
 export function builtInHookScript(): NonNullable<typeof builtIn> {
   if (builtIn) return builtIn;
+
   const parts = HOOK_PARTS.map((part) => shellScript(`features/replica-sets/scripts/postgresql/${part}.sh`));
   const text = [...programScripts("postgresql-start"), ...parts].join("\n");
   builtIn = { text, version: scriptVersion(text) };
@@ -250,13 +269,16 @@ export function builtInHookScript(): NonNullable<typeof builtIn> {
 function withBuiltInHook({ catalog, state }: View, record: UnitRecord, machine: string): UnitRecord {
   const primary = catalog.get(record.name)?.flotilla.primary;
   if (primary?.hook !== builtInHook) return record;
+
   const { text, version } = builtInHookScript();
   const single = state.newestData.get(singleServiceOf(primary.template));
   const pooled = single?.machine === machine && single.paths?.mounts ? [single.paths.directory] : [];
+
   const files = [{ name: HOOK_FILE, text }, ...pooled.map((text) => ({ name: "pool-dataset", text }))].map(
     (file) => ({ kind: "file", ...file, mode: 0o600, isSecret: false }) as const,
   );
   const filesVersion = (record.filesVersion ?? 0) + version + pooled.length;
+
   return { ...record, files: [...(record.files ?? []), ...files], filesVersion };
 }
 

@@ -54,13 +54,16 @@ type StepCommand = CommandOf<"rollout-advance">["order"];
 
 function createRollouts(leader: Leader): Rollouts {
   const { view, clock } = leader;
+
   /** The rollouts in progress, each with its last decision and the time at which that was first made. */
   const followed = new Map<string, { readonly decision: string; readonly sinceMs: number } | undefined>();
+
   const facts = (): RolloutFacts => ({
     view,
     conditionOf: (unit, machine) => conditionOf(leader, unit, machine),
     isRerouting: () => leader.upstreams.isBusy(),
   });
+
   const queue = createQueue<{ rollout: Rollout; advance: Advance }>(leader, {
     backoffMs: [POLL_MS, 2_000],
     decide: (name) => {
@@ -69,10 +72,12 @@ function createRollouts(leader: Leader): Rollouts {
         followed.delete(name);
         return {};
       }
+
       const advance = decideRollout(facts(), rollout);
       const decision = JSON.stringify([rollout.id, rollout.serial, advance?.progress]);
       const last = followed.get(name);
       const sinceMs = last?.decision === decision ? last.sinceMs : clock.now();
+
       followed.set(name, { decision, sinceMs });
       const isDue = advance && !advance.isBlocked && clock.now() - sinceMs >= advance.stableForMs;
       return isDue ? { task: { rollout, advance } } : { againMs: POLL_MS };
@@ -83,11 +88,14 @@ function createRollouts(leader: Leader): Rollouts {
       else await leader.inTurn(() => proposeAdvance(leader, rollout, progress));
     },
   });
+
   return {
     look: () => {
       // A rollout is named after a template, which need not be stored, so the changed units do not reveal it.
-      for (const [name, rollout] of view.state.rollouts)
+      for (const [name, rollout] of view.state.rollouts) {
         if (isUnderWay(rollout) && !followed.has(name)) followed.set(name, undefined);
+      }
+
       // The other controllers must see the change first.
       if (followed.size > 0) queueMicrotask(() => queue.look([...followed.keys()]));
     },
@@ -100,10 +108,12 @@ function createRollouts(leader: Leader): Rollouts {
       leader.inTurn(async () => {
         const rollout = view.state.rollouts.get(name);
         if (view.state.answers.has(key)) return;
-        if (!rollout || !isUnderWay(rollout))
+        if (!rollout || !isUnderWay(rollout)) {
           throw new FlotillaError("rollout-not-found", `no rollout of ${name} is in progress`, {
             hint: "list the rollouts with flotillactl rollout status",
           });
+        }
+
         const reason =
           rollout.reason === null ? "cancelled" : `${rollout.reason}; the rollback was cancelled`;
         await proposeAdvance(leader, rollout, reversal(facts(), rollout, reason), undefined, key);
@@ -133,13 +143,16 @@ function conditionOf(leader: Leader, unit: string, onMachine?: string): Conditio
   const { state } = view;
   const record = state.units.get(unit);
   if (record?.desired !== "launched") return undefined;
+
   if (onMachine !== undefined) {
     const machine = state.machines.get(onMachine);
     if (!machine) return undefined;
     if (machine.status === "draining") return unreachable(leader, unit, onMachine);
+
     const finding = findingOn(leader, unit, onMachine);
     return finding.code === "unreachable" || isGlobalLoadedOn(view, unit, machine) ? finding : undefined;
   }
+
   const finding = worstFinding(judgeUnit(leader, record, [record]));
   const isWaiting = finding.code === "unplaced" && finding.state === "pending";
   return isWaiting && isUnplaceable(placer.refusals(unit)) ? undefined : finding;
@@ -154,21 +167,28 @@ async function beginStep(
 ): Promise<void> {
   const { view, controllers, inTurn, propose } = leader;
   const { units = [], machine } = rollout.steps[rollout.position] ?? {};
+
   // A global unit has one generation for all machines, so a restart on a single machine is not recorded.
-  if (isRestart(rollout) && machine !== undefined && !progress.steps?.[rollout.position]?.isSkipped)
-    for (const unit of units.filter((one) => facts.conditionOf(one, machine)))
+  if (isRestart(rollout) && machine !== undefined && !progress.steps?.[rollout.position]?.isSkipped) {
+    for (const unit of units.filter((one) => facts.conditionOf(one, machine))) {
       await controllers.get(machine)?.link?.restart(unit);
+    }
+  }
+
   await inTurn(async () => {
     let command: StepCommand;
     try {
       command = await stepCommand(leader, rollout, units, machine !== undefined);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      if (rollout.phase === "updating")
+      if (rollout.phase === "updating") {
         return proposeAdvance(leader, rollout, reversal(facts, rollout, describeError(error)));
+      }
+
       const reason = `${rollout.reason}; ${units.join(", ")} could not be rolled back: ${describeError(error)}`;
       return proposeAdvance(leader, rollout, { position: rollout.position + 1, reason });
     }
+
     await proposeAdvance(leader, rollout, progress, command);
     const left = orphans(view);
     if (left.length > 0) resultOf(await propose(destroyCommand(view, left)));
@@ -186,20 +206,26 @@ async function stepCommand(
     const names = units.filter((unit) => (view.state.units.get(unit)?.desired ?? "inactive") !== "inactive");
     return isGlobal || names.length === 0 ? undefined : restartCommand(view, names);
   }
+
   const given = units.flatMap((name) => {
     const target = targetOf(view, rollout, name);
     return target ? [{ name, text: target.text, files: target.files ?? [] }] : [];
   });
+
   let command: StepCommand;
   const options = { desired: undefined, replace: true, acceptsDataLoss: rollout.acceptsDataLoss };
-  if (given.length > 0)
+  if (given.length > 0) {
     await submitUnits(leader, given, options, async (submission) => {
       const { onTrial: _, ...unverified } = submission;
+
       // The verifier and `again` would affect all machines of a global unit at once.
       if (isGlobal) command = { ...unverified, again: [] };
       else command = rollout.phase === "reverting" ? unverified : submission;
+
       return [];
     });
+  }
+
   return command;
 }
 

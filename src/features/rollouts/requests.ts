@@ -49,6 +49,7 @@ export async function requestRollback(
   key: string,
 ): Promise<void> {
   const { view } = context.leader;
+
   // A retry would select other revisions, because the previous ones are current by then. It gets the stored answer.
   const given = view.state.answers.has(key) ? [] : units.map((unit) => formerUnit(view, unit));
   await requestSubmission(context, given, { desired: undefined, replace: true }, key);
@@ -61,9 +62,11 @@ export async function requestRollback(
 function formerUnit({ state }: View, { name, to, of = name }: Rollback): GivenUnit {
   const record = state.units.get(of);
   if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${of}`);
+
   const revisions = revisionsOf(state, record);
   const found = to === undefined ? previousOf(revisions) : revisions.find(({ number }) => number === to);
   if (!found) throw revisionNotFound(of, to, revisions);
+
   const { text, files = [] } = found.contents;
   return { name, text, files };
 }
@@ -86,9 +89,11 @@ export async function requestRollout(
 ): Promise<BegunRollout> {
   const { view, propose, inTurn } = leader;
   const nameIn = (answer: Answer): string => resultOf(answer) as string;
+
   // A retry would select other revisions, because the rollout has already changed some units.
   const first = view.state.answers.get(key);
   if (first) return { name: nameIn(first), units: [] };
+
   if ("units" in request) expectSpace(0);
   if ("restart" in request) {
     await refuseUnstartable(leader, [], request.restart);
@@ -97,16 +102,19 @@ export async function requestRollout(
       units: [],
     }));
   }
+
   const given = "units" in request ? request.units : request.rollback.map((unit) => formerUnit(view, unit));
   await refuseUnloadable(leader, given);
   for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
   await refuseUnstartable(leader, given);
+
   return inTurn(async () => {
     const { command, units } = await planRelease(
       leader,
       given,
       "units" in request && !!request.acceptDataLoss,
     );
+
     return { name: command && nameIn(await propose(command, key)), units };
   });
 }
@@ -132,30 +140,37 @@ export async function planRelease(
   const { view } = leader;
   const options = { desired: undefined, replace: true, acceptsDataLoss };
   let submitted: readonly Unit[] = [];
+
   await submitUnits(leader, given, options, async (_, units) => {
     submitted = units;
     return [];
   });
+
   const units = (await mapInTurns(given, (unit) => readGiven(view, unit))).filter((unit) =>
     isChange(view, unit),
   );
+
   const indexes = new Map<string, number>();
   const contents: Definition[] = [];
+
   const indexOf = ({ text, hash, files = [] }: Definition): number => {
     const key = JSON.stringify([text, files]);
     const index = indexes.get(key) ?? contents.push({ text, hash, ...(files.length > 0 && { files }) }) - 1;
     indexes.set(key, index);
     return index;
   };
+
   const changes = await mapInTurns(units, ({ name, text, hash, attachments: files }) => {
     const known = view.state.units.get(name);
     return [name, { ...(known && { from: indexOf(known) }), to: indexOf({ text, hash, files }) }] as const;
   });
+
   const plan = {
     changes: Object.fromEntries(changes),
     contents,
     ...(acceptsDataLoss && { acceptsDataLoss }),
   };
+
   const wereGlobal = new Set(view.catalog.globals);
   const release = asIf(view, units, () => ({
     command: units.length > 0 ? beginCommand(leader, units, plan, wereGlobal) : undefined,
@@ -167,6 +182,7 @@ export async function planRelease(
       }),
     ),
   }));
+
   return { ...release, submitted, bytes: release.command ? await checkSize(release.command, submitted) : 0 };
 }
 
@@ -174,12 +190,14 @@ export async function planRelease(
 async function checkSize(command: CommandOf<"rollout-begin">, submitted: readonly Unit[]): Promise<number> {
   const bytes = bytesOf(command);
   refuseOversized(bytes, `the rollout of ${command.plan.name}`, SHRINK_HINT);
+
   const byName = new Map(submitted.map((unit) => [unit.name, unit]));
   await mapInTurns(command.steps, ({ units }) => {
     const names = units.flatMap((name) => [name, ...ownedBy(byName.get(name))]);
     const definitions = names.map((name) => [byName.get(name)?.text, byName.get(name)?.attachments]);
     refuseOversized(bytesOf(definitions), `the change of ${listBriefly(units)}`, SHRINK_HINT);
   });
+
   return bytes;
 }
 
@@ -187,6 +205,7 @@ async function checkSize(command: CommandOf<"rollout-begin">, submitted: readonl
 function rollingRestartCommand(leader: Leader, names: readonly string[]): Command {
   const { view } = leader;
   restartCommand(view, names);
+
   const units = names.flatMap((name) => view.catalog.get(name) ?? []);
   return beginCommand(leader, units, { changes: {}, contents: [] }, view.catalog.globals);
 }
@@ -200,12 +219,15 @@ function beginCommand(
   const { state } = leader.view;
   const names = units.map(({ name }) => name);
   const launched = units.filter(({ name }) => state.units.get(name)?.desired === "launched");
+
   const prerequisites = [...new Set(launched.flatMap(({ name }) => awaitedBy(leader.view, name)))]
     .filter((unit) => !names.includes(unit))
     .map((unit) => ({ unit, hash: state.units.get(unit)?.hash ?? "" }));
+
   const templates = names
     .map(parseUnitName)
     .flatMap(({ name, isTemplate, template }) => (isTemplate ? name : (template ?? [])));
+
   const name = templates[0] ?? names[0] ?? "";
   return {
     kind: "rollout-begin",
@@ -221,17 +243,21 @@ function stepsOf(
   wereGlobal: ReadonlySet<string>,
 ): RolloutStep[] {
   const { state, catalog } = view;
+
   const isDownOn = (unit: string, machine = state.placements.get(unit)?.machine ?? ""): boolean => {
     const status = servingStatusOn(situation(), unit, machine);
+
     // A machine that a new leader has not reached yet may well run the unit.
     if (status.state === "unknown") return controllers.get(machine)?.phase !== "connecting";
     return status.state === "failed" || status.state === "completed" || state.ailments.has(unit);
   };
+
   const step = (names: readonly string[], machine?: string): RolloutStep => ({
     units: names,
     ...(machine !== undefined && { machine }),
     ...(names.every((name) => isDownOn(name, machine)) && { wasDown: true }),
   });
+
   const groups = new Map<string, string[]>();
   const steps: RolloutStep[] = [];
   for (const { name, fleet, flotilla, isTemplate, runsOnce } of units) {
@@ -240,14 +266,18 @@ function stepsOf(
       ? [...state.machines.values()].filter((on) => isGlobalLoadedOn(view, name, on))
       : [];
     steps.push(...machines.map(({ id }) => step([name], id)));
+
     // The instances of a replica set restart in their own order.
     const key = isTemplate ? "" : (flotilla.primary?.template ?? catalog.group(name)[0] ?? name);
     if (machines.length === 0) groups.set(key, [...(groups.get(key) ?? []), name]);
   }
+
   const rankOf = ({ units: [first = ""], wasDown }: RolloutStep): number =>
     catalog.get(first)?.isTemplate ? 0 : wasDown ? 1 : 2;
+
   const all = [...[...groups.values()].map((names) => step(names)), ...steps];
   all.sort((a, b) => rankOf(a) - rankOf(b));
+
   // If every unit is down, their failures are the only evidence about the new revision.
   return all.every(({ wasDown }) => wasDown) ? all.map(({ wasDown: _, ...plain }) => plain) : all;
 }
@@ -263,20 +293,25 @@ function unitsToVerify(
 ): string[] {
   const runsOn = (name: string, machine: string): boolean =>
     isRunning({ active: controllers.get(machine)?.units?.of(name).active });
+
   const canRollBack = ({ name, fleet, parts }: Unit): boolean => {
     const record = view.state.units.get(name);
     if (record?.desired !== "launched" || (desired ?? "launched") !== "launched") return false;
+
     const isGlobal = view.catalog.globals.has(name);
     if (isGlobal !== fleet.isGlobal) return false;
     if (view.catalog.get(name)?.parts.join() !== parts.join()) return false;
+
     // A rollback would leave the derived units with the new declaration.
     const derived = ownedBy(view.catalog.get(name)).filter(isDerived);
     if (derived.some((part) => changed.some((unit) => unit.name === part))) return false;
     if (record.trial !== undefined) return true;
     if (isGlobal) return [...view.state.machines.keys()].some((machine) => runsOn(name, machine));
+
     const placement = view.state.placements.get(name);
     return placement !== undefined && runsOn(name, placement.machine);
   };
+
   return changed.filter(canRollBack).map(({ name }) => name);
 }
 

@@ -35,31 +35,38 @@ async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): 
       !kept.has(unit) &&
       (unit.flotilla.data?.volumeBytes ? !isInVolume(unit) : declaredVolume(view, unit.name)),
   );
+
   const resized = units.filter(
     (unit) =>
       unit.flotilla.data?.volumeBytes &&
       unit.flotilla.data.volumeBytes !== declaredBytes(view, unit.name) &&
       isInVolume(unit),
   );
+
   if (changed.length + resized.length > 0) {
     await untilConnected(
       leader,
       () => [...view.state.machines.values()],
       leader.clock.now() + CONNECT_MS_MAX,
     );
+
     await syncVolumes.surveyAll();
   }
+
   const warnings = new Map<string, string>();
   for (const unit of changed) {
     const bytes = unit.flotilla.data?.volumeBytes;
     if (bytes === undefined) checkExport(leader, unit.name);
+
     const warning = bytes && (await checkImport(leader, unit, bytes));
     if (warning) warnings.set(unit.name, warning);
   }
+
   for (const unit of resized) {
     const warning = await checkResize(leader, unit);
     if (warning) warnings.set(unit.name, warning);
   }
+
   return { partsFor: () => [], unitsPerTurn: TURN_UNITS, warnings };
 }
 
@@ -72,25 +79,33 @@ async function checkResize(leader: Leader, unit: Unit): Promise<string | undefin
   const name = formerVolume(view, unit) ?? "";
   const volume = view.state.syncVolumes.get(name);
   const bytes = roundSize(unit.flotilla.data?.volumeBytes ?? 0);
+
   if (!volume || volume.contents === "outside") return checkImport(leader, unit, bytes);
   if (bytes === volume.bytes) return undefined;
-  if (bytes < volume.bytes)
+  if (bytes < volume.bytes) {
     return `the volume keeps its ${formatSize(volume.bytes)}; to recover space, apply DataStandby=yes and then this size, and delete the former copies with flotillactl data delete`;
+  }
+
   const seen = syncVolumes.observe(name);
   let warning: string | undefined;
   for (const copy of [volume.primary, volume.secondary ?? []].flat()) {
     const most = largestSize(name, copy, seen);
-    if (most === undefined)
+    if (most === undefined) {
       warning = `the room on machine ${copy.machine} is unknown, because it does not respond; without that room, it cannot keep its copy`;
+    }
+
     if (most === undefined || most >= bytes) continue;
+
     const lack = `machine ${copy.machine} has room for ${formatSize(Math.max(most, volume.bytes))} in /var/lib`;
     const other = copy === volume.secondary ? largerSecondary(view, volume, bytes, seen) : undefined;
     if (other !== undefined) return `${lack}, so the second copy is rebuilt on machine ${other}`;
+
     throw new FlotillaError("volume-unavailable", `the volume cannot grow to ${formatSize(bytes)}: ${lack}`, {
       at: unit.name,
       hint: "nothing was changed; choose a smaller size, or free some space",
     });
   }
+
   return warning;
 }
 
@@ -100,21 +115,24 @@ async function checkImport(leader: Leader, unit: Unit, leastBytes: number): Prom
   const { name } = unit;
   const { machine: home, paths } = view.state.newestData.get(name) ?? {};
   const listed = paths && (await controllers.get(home ?? "")?.link?.listData(paths));
+
   const bytes = Math.max(
     leastBytes,
     1.2 * (listed?.find(({ path }) => path === paths?.directory)?.bytes ?? 0),
   );
+
   const obstacleOn = (id: string): string[] => {
     const survey = syncVolumes.surveyOf(id);
     const isFound = home === undefined && survey?.copies.some((copy) => copy.name === name);
     return [whyUnable(id, survey, isFound ? Number.NEGATIVE_INFINITY : bytes) ?? []].flat();
   };
+
   const eligible = eligibleFor(leader, unit);
   const obstacles = eligible.flatMap(({ id }) => obstacleOn(id));
   const able = eligible.length - obstacles.length;
   const reasons = obstacles.slice(0, 3).join("; ") || "too few machines match the service";
   const [atHome] = home === undefined ? [] : obstacleOn(home);
-  if (able === 0 || atHome !== undefined)
+  if (able === 0 || atHome !== undefined) {
     throw new FlotillaError(
       "volume-unavailable",
       `cannot create a synchronous volume: ${atHome ?? reasons}`,
@@ -123,16 +141,21 @@ async function checkImport(leader: Leader, unit: Unit, leastBytes: number): Prom
         hint: "nothing was changed; flotillactl bootstrap installs the packages that cluster.toml lists",
       },
     );
+  }
+
   return able === 1 ? `the volume will have only one copy: ${reasons}` : undefined;
 }
 
 function checkExport({ view, syncVolumes }: Leader, unit: string): void {
   const volume = useOf(view, unit)?.volume;
   if (volume?.contents !== "inside") return;
+
   const { machine } = volume.primary;
   const [survey, usedBytes] = [syncVolumes.surveyOf(machine), syncVolumes.statusOf(unit)?.usedBytes ?? 0];
+
   // This may use the machine's reserve, because it is the way to remove a volume that has taken all other room.
   if (survey && survey.freeBytes >= usedBytes) return;
+
   const reason = survey ? `lacks the room for ${formatSize(usedBytes)}` : "does not respond";
   throw new FlotillaError(
     "volume-unavailable",
@@ -147,13 +170,17 @@ function checkExport({ view, syncVolumes }: Leader, unit: string): void {
 function acceptVolumeLoss({ view, syncVolumes, clock }: Leader, unit: string): Command | undefined {
   const { name = "", volume } = useOf(view, unit) ?? {};
   if (!volume) return undefined;
+
   const seen = syncVolumes.observe(name);
   if (whyWaiting(view, name, volume, seen) === undefined) return undefined;
+
   const copy = lastResort(name, volume, seen);
-  if (!copy && view.catalog.get(unit)?.flotilla.data?.secret === undefined)
+  if (!copy && view.catalog.get(unit)?.flotilla.data?.secret === undefined) {
     throw new FlotillaError("backup-none", `${unit} has neither an intact copy within reach nor a backup`, {
       hint: `to start without data, destroy the service, delete each reachable copy with flotillactl data delete ${unit} MACHINE PATH, run data forget, and apply it again`,
     });
+  }
+
   // An unreachable machine may have later epochs than an unconfirmed record.
   const epoch = Math.max(volume.epoch + 1, Math.floor(clock.wall()));
   return {
@@ -169,6 +196,7 @@ const DOWN_MS_MAX = 60_000;
 /** A volume goes down some time after its service was destroyed. */
 async function deleteWhenDown({ view, syncVolumes, clock }: Leader, copy: StoredCopy): Promise<void> {
   const { name, machine, id } = copy;
+
   const isInUse = (): boolean => {
     const volume = view.state.syncVolumes.get(name);
     return (
@@ -176,8 +204,9 @@ async function deleteWhenDown({ view, syncVolumes, clock }: Leader, copy: Stored
       findCopy(syncVolumes.observe(name), name, copy)?.isUp === true
     );
   };
-  for (const endsMs = clock.now() + DOWN_MS_MAX; isInUse(); await sleep(clock, 250))
-    if (clock.now() > endsMs)
+
+  for (const endsMs = clock.now() + DOWN_MS_MAX; isInUse(); await sleep(clock, 250)) {
+    if (clock.now() > endsMs) {
       throw new FlotillaError(
         "dataset-in-use",
         `${imagePath(copy)} on machine ${machine} is still in use and was not deleted`,
@@ -185,6 +214,9 @@ async function deleteWhenDown({ view, syncVolumes, clock }: Leader, copy: Stored
           hint: "try again when the service has stopped; see flotillactl cluster status",
         },
       );
+    }
+  }
+
   await syncVolumes.deleteCopy(copy);
 }
 
@@ -192,19 +224,24 @@ async function volumeCopies(leader: Leader, unit: string): Promise<VolumeCopy[]>
   const { view, syncVolumes } = leader;
   const name = volumeNameOf(view, unit);
   if (name === undefined) return [];
+
   await syncVolumes.surveyAll();
   const { primary, secondary, retired = [] } = useOf(view, unit)?.volume ?? {};
+
   const roleOf = (id: string): VolumeCopy["role"] => {
     if (id === primary?.id) return "newest";
     if (id === secondary?.id) return "replica";
     return retired.some((copy) => copy.id === id) ? "superseded" : "set-aside";
   };
+
   const found = [...view.state.machines.keys()]
     .flatMap((id) => syncVolumes.surveyOf(id)?.copies ?? [])
     .filter((copy) => copy.name === name);
+
   const absent = [primary ?? [], secondary ?? []]
     .flat()
     .filter(({ id }) => !found.some((copy) => copy.id === id));
+
   return [...found, ...absent].map(({ machine, id }, index) => {
     const stored = found[index];
     return {

@@ -54,6 +54,7 @@ export function encodeOrder(
   const { epoch, unit, number, bytes, secret, isEncrypted } = volume;
   const { role, mode, copy, isMounted } = order;
   const peer = machines.get(order.peer?.machine ?? "")?.address;
+
   const fields = {
     ...{ epoch, unit, number, bytes, secret, role, mode },
     copy: copy.id,
@@ -65,6 +66,7 @@ export function encodeOrder(
     ...(volume.tunnelPrefix && { tunnel: volume.tunnelPrefix }),
     record: Buffer.from(JSON.stringify(volume)).toString("base64"),
   };
+
   return Object.entries(fields)
     .map(([key, value]) => `${key} ${value}\n`)
     .join("");
@@ -79,11 +81,13 @@ export function parseReport(output: string): FullReport {
   const count = (key: string): number => Number(value(key)) || 0;
   const disk = diskState(value("disk"));
   const mount = (["yes", "no", "broken"] as const).find((word) => word === value("mount"));
-  if (!disk || !mount)
+  if (!disk || !mount) {
     throw new FlotillaError(
       "volume-unavailable",
       value("problem") ?? `the machine has a later order for the volume (epoch ${value("epoch")})`,
     );
+  }
+
   return {
     epoch: count("epoch"),
     disk,
@@ -137,9 +141,11 @@ function withFormerDataset(view: View, restoreUnit: string): UnitExtension {
   const unit = view.catalog.get(restoreUnit)?.flotilla.restores;
   const use = unit === undefined ? undefined : useOf(view, unit);
   if (!use) return {};
+
   const { directory, mounts } = view.state.newestData.get(use.unit)?.paths ?? {};
   const outside = mounts && volumeNameIn(directory) === undefined ? directory : undefined;
   const former = declaredVolume(view, use.unit) === undefined ? datasetInVolume(use.name) : outside;
+
   return {
     additions: ["After=flotilla-sync.service"],
     environment: former ? [`BACKUP_FORMER=${former}`] : [],

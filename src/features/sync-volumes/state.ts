@@ -86,24 +86,31 @@ function change(ctx: ApplyContext, { name, expected, volume, paths }: Change): A
   const { unit } = volume;
   const before = state.syncVolumes.get(name);
   if ((before?.epoch ?? 0) !== expected.epoch || homeOf(state, unit) !== expected.home) return outdated(name);
+
   state.syncVolumes.set(name, volume);
   ctx.changes.units.add(unit);
-  for (const [step, { machine }] of stepsBetween(before, volume))
+
+  for (const [step, { machine }] of stepsBetween(before, volume)) {
     ctx.tell({ kind: "sync-volume", unit, machine, step, bytes: volume.bytes });
+  }
+
   if (volume.phase === "creating") return done();
 
   const { machine, address } = placeOf(state, volume.primary);
   const unused = { stay: 0, machine, address, isMarked: false, staleStay: null };
   const dataset = state.newestData.get(unit) ?? state.newestData.get(before?.unit ?? unit) ?? unused;
   if (before) state.newestData.delete(before.unit);
+
   // A former standby receives no more snapshots.
   const { copy: _copy, fallback: _fallback, ...kept } = { copy: undefined, fallback: undefined, ...dataset };
+
   // Data leave the volume on its primary, even if the service last ran elsewhere.
   const isLeaving = before?.contents === "inside" && volume.contents === "moving";
   state.newestData.set(
     unit,
     paths ? { ...kept, paths } : { ...dataset, ...(isLeaving && { machine, address }) },
   );
+
   return done();
 }
 
@@ -116,16 +123,20 @@ function acceptLoss(
   const before = syncVolumes.get(name);
   const dataset = newestData.get(before?.unit ?? "");
   if (before?.epoch !== epoch || !dataset) return outdated(name);
+
   const { unit } = before;
   if (volume) {
     syncVolumes.set(name, volume);
+
     // Otherwise the restore unit would set the stale data aside. Data that were moving may be absent, so their check stays.
     if (volume.contents === "inside") newestData.set(unit, { ...dataset, isMarked: false });
   } else {
     syncVolumes.delete(name);
     grantConsent(ctx, [unit]);
   }
+
   ctx.changes.units.add(unit);
+
   // The copy that is kept may be on the machine where the service last ran.
   const other = [before.primary, before.secondary].find((copy) => copy?.id !== volume?.primary.id);
   const place = other && supports(ctx.state, "volume-disk-errors") && placeOf(ctx.state, other);
@@ -137,10 +148,14 @@ type Step = "degraded" | "rebuilding" | "mirrored" | "faulty" | "grown" | "full"
 
 function* stepsBetween(before: SyncVolume | undefined, after: SyncVolume): Iterable<[Step, Copy]> {
   if (!before || after.phase === "creating") return;
+
   const { phase, primary, secondary } = after;
   if (before.phase === "mirrored" && phase === "alone") yield ["degraded", primary];
-  if (secondary && phase === "alone" && secondary.id !== before.secondary?.id)
+
+  if (secondary && phase === "alone" && secondary.id !== before.secondary?.id) {
     yield ["rebuilding", secondary];
+  }
+
   if (secondary && phase === "mirrored" && before.phase !== phase) yield ["mirrored", secondary];
   if (after.isFaulty && !before.isFaulty) yield ["faulty", primary];
   if (after.bytes > before.bytes) yield ["grown", primary];
@@ -163,6 +178,7 @@ const wording: Wording<"sync-volume"> = {
       grown: `grows to ${formatSize(bytes)}`,
       full: `is nearly full at ${formatSize(bytes)}, and cannot grow`,
     };
+
     return `the volume of ${unit} ${predicates[step]}`;
   },
 };

@@ -65,6 +65,7 @@ function newVolumeOf({ state, catalog }: View, mount: string): NewVolume | undef
 export function decideCreation(view: View, mount: string): Verdict<NewVolume & { readonly machine: string }> {
   const volume = newVolumeOf(view, mount);
   if (!volume) return {};
+
   const choice = schedule(view, mount, placementRefusals);
   const isChosen = choice.kind === "place" && choice.decision.units.some(({ unit }) => unit === mount);
   const machine = isChosen ? choice.decision.machine : view.state.placements.get(mount)?.machine;
@@ -74,6 +75,7 @@ export function decideCreation(view: View, mount: string): Verdict<NewVolume & {
 function awaitedCreation(view: View, units: readonly string[]): Refusal | undefined {
   const [volume] = units.flatMap((unit) => newVolumeOf(view, unit)?.driver.volume ?? []);
   if (volume === undefined) return undefined;
+
   const { problem } = volumeOf(view.state, volume);
   return problem
     ? { machine: null, constraint: "VolumeSize=", message: `${problem.code}: ${problem.message}` }
@@ -83,11 +85,13 @@ function awaitedCreation(view: View, units: readonly string[]): Refusal | undefi
 /** Why a machine does not have the storage that a unit needs; undefined: no reason is known. */
 function lacksStorage(view: View, unit: string, machine: string): string | undefined {
   if (view.state.storages.size === 0) return undefined;
+
   for (const { mount, what } of bindsBelow(view, unit)) {
     // systemd checks the mark only before it mounts, and a global mount may be older than the mark.
     const problem = storageProblem(view.state, what, machine, view.catalog.globals.has(mount));
     if (problem !== undefined) return problem;
   }
+
   return undefined;
 }
 
@@ -95,6 +99,7 @@ function lacksStorage(view: View, unit: string, machine: string): string | undef
 function lostStorage(view: View, unit: string, machine: string): string | undefined {
   const { storages } = view.state;
   if (storages.size === 0) return undefined;
+
   const lost = bindsBelow(view, unit).find(({ what }) =>
     ["other", "missing"].includes(storages.get(what)?.machines[machine] ?? ""),
   );
@@ -117,6 +122,7 @@ const unprovenStorage = (view: View, units: readonly string[]): string | undefin
 export function storageAsserts({ state, catalog }: View, mount: string): string[] {
   const unit = catalog.get(mount);
   if (!supports(state, "shared-storage") || !unit?.mount || !isBind(unit.mount)) return [];
+
   const { what } = unit.mount;
   const mark = state.storages.get(what)?.mark ?? null;
   return [`AssertPathExists=${what}${mark === null ? "" : `/${mark}`}`];
@@ -126,6 +132,7 @@ export function storageAsserts({ state, catalog }: View, mount: string): string[
 function refuseByLocalData(view: View, units: readonly string[], on: string, refuse: Refuse): void {
   for (const { mount, machine } of localData(view, units)) {
     if (machine === on) continue;
+
     const where = view.state.machines.get(machine)?.address ?? "no longer in the cluster";
     refuse(
       "Access=",
@@ -154,6 +161,7 @@ export function referenceOf(
       Number(other.isMounted) - Number(one.isMounted) ||
       (a < b ? -1 : 1),
   );
+
   return first?.[0];
 }
 
@@ -166,18 +174,22 @@ export function judgeStorage(record: StorageRecord, observations: Observations):
   const witnesses = presentIn(observations).filter(
     ([id, seen]) => known[id] === "same" && seen.inode === record.inode,
   );
+
   const isSame = (seen: StorageObservation): seen is Present => {
     if (seen.kind === "missing") return false;
     return record.mark === null ? witnesses.some(([, other]) => isAlike(seen, other)) : seen.isMarked;
   };
+
   // A local disk cannot be shared, so the other machines have copies of the directory.
   const owners = [...observations].flatMap(([id, seen]) => (isSame(seen) && seen.isOwn ? [id] : [])).sort();
   const owner = owners.find((id) => known[id] === "same") ?? owners[0];
+
   const judge = (id: string, seen: StorageObservation): Finding => {
     if (seen.kind === "missing") return "missing";
     if (isSame(seen) && (!seen.isOwn || id === owner)) return "same";
     return seen.isMounted ? "apart" : "other";
   };
+
   const found = Object.fromEntries([...observations].map(([id, seen]) => [id, judge(id, seen)]));
   return { ...record, machines: { ...known, ...found } };
 }
@@ -200,8 +212,10 @@ export const hooks: DecisionHooks = {
   isLocalMount: ({ volume }) => volume?.access === "local",
   checkUnit: (view, name, machine, refuse) => {
     const leaving = detachedFrom(view.state, name, machine);
-    if (leaving)
+    if (leaving) {
       refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);
+    }
+
     const lacking = lacksStorage(view, name, machine);
     if (lacking !== undefined) refuse("What=", lacking);
   },
@@ -210,6 +224,7 @@ export const hooks: DecisionHooks = {
   delayPlacement: (view, units) => {
     const what = unprovenStorage(view, units);
     if (what === undefined) return awaitedCreation(view, units);
+
     const message = `verifying that ${what} is shared by all machines`;
     return { machine: null, constraint: storageConstraint, message };
   },

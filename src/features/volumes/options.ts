@@ -43,14 +43,17 @@ export const volumePath = (volume: string): string => `${volumeDirectory}/${volu
 
 /** The unit that attaches the volume. It is active while the volume is attached. */
 export const attachUnitName = (volume: string): string => `flotilla-attach@${volume}.service`;
+
 export const volumeOfUnit = (unit: string): string | undefined =>
   /^flotilla-attach@(.+)\.service$/.exec(unit)?.[1];
 
 const section = "X-Flotilla";
 const accesses: readonly Access[] = ["shared", "exclusive", "local"];
 const LIMIT_S_DEFAULT = 60;
+
 /** In seconds. Attaching rarely takes longer than a minute, so more than an hour is a mistake. */
 const LIMIT_S_MAX = 3600;
+
 /** A smaller size probably lacks its suffix. */
 const SIZE_BYTES_MIN = 16 * 1024 * 1024;
 
@@ -69,34 +72,46 @@ function readVolume(
   const driver = mount && isServed(mount.what) ? undefined : named;
   const size = readSize(ctx, mount, driver);
   const first = stated ?? lastOf(ctx, section, "Driver");
+
   const refuse = (message: string, hint: string) =>
     new FlotillaError("volume-access-invalid", message, { at: placeOf(ctx, first?.line ?? 0), hint });
+
   if (mount === undefined) {
     if (first === undefined) return undefined;
+
     const option = stated ? "Access=" : "Driver=";
     throw refuse(
       `${option} is valid only in mount units, not in ${ctx.name.name}`,
       "set it in the mount unit",
     );
   }
+
   const access = accesses.find((word) => word === stated?.text) ?? (driver ? "exclusive" : undefined);
-  if (stated !== undefined && !accesses.some((word) => word === stated.text))
+  if (stated !== undefined && !accesses.some((word) => word === stated.text)) {
     throw refuse(
       `invalid value: Access=${stated.text}`,
       "use Access=shared, Access=exclusive or Access=local",
     );
-  if (isGlobal && access !== undefined && access !== "shared")
+  }
+
+  if (isGlobal && access !== undefined && access !== "shared") {
     throw refuse(
       `${stated ? `Access=${access}` : "Driver="} cannot be used with Global=`,
       "a global mount is available on every machine; remove one of the options",
     );
-  if (driver && access !== "exclusive")
+  }
+
+  if (driver && access !== "exclusive") {
     throw refuse(
       `Driver= cannot be used with Access=${access}`,
       "a driver attaches the volume to one machine; remove Access=",
     );
-  if (named && access === "local")
+  }
+
+  if (named && access === "local") {
     throw refuse("Driver= cannot be used with Access=local", "local storage does not use a driver");
+  }
+
   return {
     access: access ?? (isGlobal ? "shared" : "exclusive"),
     isStated: access !== undefined,
@@ -117,32 +132,43 @@ function readDriver(ctx: ParseContext): Driver | undefined {
   const [driver, volume, limit] = ["Driver", "Volume", "DriverTimeout"].map((key) =>
     lastOf(ctx, section, key),
   );
+
   const given = driver ?? volume ?? limit;
   if (given === undefined) return undefined;
+
   const refuse = ({ line }: Item, message: string, hint: string) =>
     new FlotillaError("volume-driver-invalid", message, { at: placeOf(ctx, line), hint });
-  if (driver === undefined || volume === undefined)
+
+  if (driver === undefined || volume === undefined) {
     throw refuse(
       given,
       "Driver= and Volume= must be used together",
       "set both, for example Driver=loop and Volume=db, or remove both",
     );
-  if (!/^[a-z0-9][a-z0-9_-]{0,30}$/.test(driver.text))
+  }
+
+  if (!/^[a-z0-9][a-z0-9_-]{0,30}$/.test(driver.text)) {
     throw refuse(
       driver,
       `Driver=${driver.text} is not a valid driver name`,
       "use lower-case letters, digits, - and _",
     );
+  }
+
   // The id becomes part of a unit's name and of paths.
-  if (!/^[A-Za-z0-9][A-Za-z0-9_.:-]{0,126}$/.test(volume.text))
+  if (!/^[A-Za-z0-9][A-Za-z0-9_.:-]{0,126}$/.test(volume.text)) {
     throw refuse(volume, `Volume=${volume.text} is not a valid volume ID`, "use letters, digits and _ . : -");
+  }
+
   const limitS = limit === undefined ? LIMIT_S_DEFAULT : Number(limit.text);
-  if (!(/^\d+$/.test(limit?.text ?? "1") && limitS >= 1 && limitS <= LIMIT_S_MAX))
+  if (!(/^\d+$/.test(limit?.text ?? "1") && limitS >= 1 && limitS <= LIMIT_S_MAX)) {
     throw refuse(
       limit ?? driver,
       `invalid value: DriverTimeout=${limit?.text}`,
       `specify whole seconds, from 1 to ${LIMIT_S_MAX}`,
     );
+  }
+
   return { name: driver.text, volume: volume.text, limitS };
 }
 
@@ -153,24 +179,34 @@ function readSize(
 ): Pick<Volume, "sizeBytes"> {
   const size = lastOf(ctx, section, "VolumeSize");
   if (size === undefined) return {};
+
   const refuse = (message: string, hint: string) =>
     new FlotillaError("volume-driver-invalid", message, { at: placeOf(ctx, size.line), hint });
+
   const byHand = "remove VolumeSize= and create the volume yourself";
-  if (!mount || (driver?.name !== "loop" && driver?.name !== "ebs"))
+  if (!mount || (driver?.name !== "loop" && driver?.name !== "ebs")) {
     throw refuse(
       "VolumeSize= requires Driver=loop or Driver=ebs in a mount unit",
       `set Driver= and Volume=, or ${byHand}`,
     );
-  if (driver.name === "ebs" && driver.volume.startsWith("vol-"))
+  }
+
+  if (driver.name === "ebs" && driver.volume.startsWith("vol-")) {
     throw refuse(
       `VolumeSize= cannot be used with Volume=${driver.volume}, because EC2 chooses the ID of a new volume`,
       "use a name, such as Volume=db, or remove VolumeSize=",
     );
-  if (!["", "auto", "ext4"].includes(mount.fsType))
+  }
+
+  if (!["", "auto", "ext4"].includes(mount.fsType)) {
     throw refuse(`VolumeSize= cannot be used with Type=${mount.fsType}`, `set Type=ext4, or ${byHand}`);
+  }
+
   const sizeBytes = parseSize(size.text) ?? 0;
-  if (sizeBytes < SIZE_BYTES_MIN)
+  if (sizeBytes < SIZE_BYTES_MIN) {
     throw refuse(`invalid value: VolumeSize=${size.text}`, "specify at least 16M, for example 512M or 20G");
+  }
+
   return { sizeBytes };
 }
 
@@ -235,8 +271,10 @@ const options: readonly FlotillaOption[] = [
 /** A shared mount is on every machine, so no option may choose one. */
 function asGlobal(ctx: ParseContext, fleet: FleetOptions): FleetOptions {
   const { machineId, machineOf, replaces } = fleet;
-  if (machineId === undefined && machineOf.length + replaces.length === 0)
+  if (machineId === undefined && machineOf.length + replaces.length === 0) {
     return { ...fleet, isGlobal: true };
+  }
+
   throw new FlotillaError(
     "volume-access-invalid",
     "Access=shared cannot be used with MachineID=, MachineOf= or Replaces=",

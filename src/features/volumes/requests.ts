@@ -21,6 +21,7 @@ export function checkVolume({ name, isTemplate, mount, volume }: Unit): void {
   const what = mount?.what ?? "";
   const own = volume?.driver && volumePath(volume.driver.volume);
   if (isTemplate || own === undefined || !what.startsWith(volumePath("")) || what === own) return;
+
   throw new FlotillaError("volume-what", `What=${what} does not match Volume=${volume?.driver?.volume}`, {
     at: name,
     hint: `set What=${own}`,
@@ -32,12 +33,14 @@ export function checkVolume({ name, isTemplate, mount, volume }: Unit): void {
  * @throws FlotillaError `volume-not-found`, `volume-not-held`
  */
 export function releaseCommand({ state }: View, volume: string, owner: string, operator: string): Command {
-  if (!state.volumes.has(volume) && !state.units.has(attachUnitName(volume)))
+  if (!state.volumes.has(volume) && !state.units.has(attachUnitName(volume))) {
     throw new FlotillaError("volume-not-found", `no such volume: ${volume}`, {
       hint: "run flotillactl list-volumes to see the volumes that have a driver",
     });
+  }
+
   const { problem } = volumeOf(state, volume);
-  if (problem?.owner !== owner)
+  if (problem?.owner !== owner) {
     throw new FlotillaError(
       "volume-not-held",
       `no unit is waiting for ${owner} to release volume ${volume}`,
@@ -45,6 +48,8 @@ export function releaseCommand({ state }: View, volume: string, owner: string, o
         hint: "run flotillactl list-volumes to see the volume's owner",
       },
     );
+  }
+
   return { kind: "release-volume", volume, owner, operator };
 }
 
@@ -60,16 +65,18 @@ export function releaseVolume(
   return leader.inTurn(async () => {
     const command = releaseCommand(view, volume, owner, operator);
     await expectSilence(leader, machineNamed(view.state, owner) ?? owner);
+
     await proposeRequest(leader, command, key);
     const waiting = closureOf(mountOfVolume(view, volume) ?? "", view.catalog.requirers);
-    for (const unit of [attachUnitName(volume), ...waiting])
+    for (const unit of [attachUnitName(volume), ...waiting]) {
       for (const { id } of view.state.machines.values()) controllers.get(id)?.hurry(unit);
+    }
   });
 }
 
 function refuseGlobalDevice(unit: Unit): void {
   const isIntended = unit.volume?.isStated || unit.flotilla.exclusive === false;
-  if (unit.fleet.isGlobal && unit.mount && isDevice(unit.mount.what) && !isIntended)
+  if (unit.fleet.isGlobal && unit.mount && isDevice(unit.mount.what) && !isIntended) {
     throw new FlotillaError(
       "global-device",
       `${unit.name} would mount the block device ${unit.mount.what} on every machine at once`,
@@ -78,6 +85,7 @@ function refuseGlobalDevice(unit: Unit): void {
         hint: "remove Global=true, or set Access=shared in [X-Flotilla] for a cluster file system",
       },
     );
+  }
 }
 
 const volumeTaken = (at: string, part: string, rival: string): FlotillaError =>
@@ -94,8 +102,9 @@ export const hooks: RequestHooks = {
     if (rival !== undefined && volumeOfUnit(part) !== undefined) throw volumeTaken(unit, part, rival);
   },
   checkSeparate: (part, owner) => {
-    if (owner !== undefined && volumeOfUnit(part) !== undefined)
+    if (owner !== undefined && volumeOfUnit(part) !== undefined) {
       throw notSeparately("volume-part", part, "attaches the volume", owner);
+    }
   },
   refresh: ({ storages }, unit) => storages.renew(unit),
 };

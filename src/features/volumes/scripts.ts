@@ -40,6 +40,7 @@ export const hooks: ScriptHooks = {
   failureFile: (_view, unit) => {
     const volume = volumeOfUnit(unit);
     if (volume === undefined) return undefined;
+
     // Without its volume, other units of the service fail as well.
     return { path: problemPath(volume), rank: -1, parse: (text) => parseVolumeProblem(volume, text) };
   },

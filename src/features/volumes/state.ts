@@ -69,20 +69,28 @@ export const volumeWording: Wording<keyof VolumeEvents> = {
   volume: (event) => {
     const { volume, unit, machine, problem } = event;
     const why = problem === null ? "" : `: ${problem.code}: ${problem.message}`;
-    if (event.step === "unit")
+    if (event.step === "unit") {
       return `volume ${volume}: ${unit} is ${event.state} on machine ${machine}${why}`;
-    if (event.step === "created")
+    }
+
+    if (event.step === "created") {
       return `volume ${volume} ${problem ? "could not be" : "was"} created by machine ${event.by}${why}`;
-    if (event.step === "detaching")
+    }
+
+    if (event.step === "detaching") {
       return `volume ${volume} is unused: machine ${event.by} is detaching it from ${machine}`;
+    }
+
     if (problem !== null) return `volume ${volume} could not be detached${why}`;
     return `volume ${volume} detached from machine ${machine} by machine ${event.by}`;
   },
   "volume-released": ({ volume, owner, operator }) =>
     `${operator} confirmed that ${owner}, the owner of volume ${volume}, is dead`,
   copies: (event) => {
-    if ("problem" in event)
+    if ("problem" in event) {
       return `volume ${event.volume}: replica state is unknown: ${event.problem.code}: ${event.problem.message}`;
+    }
+
     const change = event.replica ? `${describeReplica(event.replica)}: ` : "";
     return `volume ${event.volume}: ${change}${event.inSync} of ${event.total} replicas in sync`;
   },

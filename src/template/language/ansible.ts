@@ -31,12 +31,17 @@ function patternOf(
 ): RegExp {
   const [prefix = "", inline = ""] = /^\(\?([ims]+)\)/.exec(stringOf(pattern)) ?? [];
   const flags = new Set(mode + inline + (isTrue(ignoresCase) ? "i" : "") + (isTrue(isMultiline) ? "m" : ""));
+
   for (const [sequence] of stringOf(pattern).matchAll(/\\./g)) {
-    if (/(?![AZbBdDsSwWfnrtuvx])[a-zA-Z]/.test(sequence))
+    if (/(?![AZbBdDsSwWfnrtuvx])[a-zA-Z]/.test(sequence)) {
       refuse(`unknown escape ${sequence} in the pattern`, "double the backslash");
-    if (/[bw]/i.test(sequence) && /(?!\w)[\p{L}\p{N}]/u.test(text))
+    }
+
+    if (/[bw]/i.test(sequence) && /(?!\w)[\p{L}\p{N}]/u.test(text)) {
       refuse(`${sequence} works only with ASCII letters`, "list the characters, as in [a-z] or [^ ]");
+    }
   }
+
   const translations = {
     "\\A": "(?<![^])",
     "\\Z": "(?![^])",
@@ -44,12 +49,14 @@ function patternOf(
     "{,": "{0,",
     $: flags.has("m") ? "$" : "(?=\\n?$)",
   };
+
   const source = stringOf(pattern)
     .slice(prefix.length)
     .replace(
       /\\.|\$|\(\?P<|\{,(?=\d+\})|\[\^?\]?(\\.|[^\\\]])*\]/g,
       (part) => own(translations, part) ?? part.replace(/(?<=^\[\^?)\]/, "\\]"),
     );
+
   try {
     return new RegExp(source, [...flags].join(""));
   } catch (error) {
@@ -68,16 +75,19 @@ function groupOf(match: RegExpMatchArray, name: string): string | null {
 
 const expand = (replacement: string, match: RegExpMatchArray): string =>
   substitute(replacement, /\\(?:([1-9]\d?)|g<(\w+)>|[\\a-zA-Z0])/g, ([all, number, name = number]) => {
-    if (name === undefined)
+    if (name === undefined) {
       return (
         own({ "\\\\": "\\", "\\n": "\n", "\\t": "\t" }, all) ??
         refuse(`unknown escape ${all} in the replacement`, "double the backslash")
       );
+    }
+
     return groupOf(match, name) ?? "";
   });
 
 function search(text: string, args: unknown[]): unknown {
   const [[pattern, ...groups], keywords] = splitArguments(args);
+
   const find = (_: string, ignoresCase: unknown = false, isMultiline: unknown = false): unknown => {
     const match = patternOf(text, pattern, "", ignoresCase, isMultiline).exec(text);
     return (
@@ -87,6 +97,7 @@ function search(text: string, args: unknown[]): unknown {
         : groups.map((one) => groupOf(match, stringOf(one).replace(/^\\(g<)?|>$/g, ""))))
     );
   };
+
   return invoke("regex_search", ["ignorecase multiline", find], text, [keywords]);
 }
 
@@ -100,8 +111,10 @@ function merge(base: Settings, other: Settings, isRecursive: boolean): Settings 
 
 function combine(...args: unknown[]): unknown {
   const [tables, keywords] = splitArguments(args);
+
   const mergeAll = (all: Settings[], isRecursive: unknown = false): Settings =>
     all.reduce((base, other) => merge(base, other, isTrue(isRecursive)), {});
+
   return invoke(
     "combine",
     ["recursive", mergeAll],
@@ -191,6 +204,7 @@ export function ansibleTests(dialect: Dialect): Builtins {
       .split(/(\d+|[a-z]+)|\./)
       .filter(Boolean)
       .map((part) => (/^\d/.test(part) ? Number(part) : part));
+
   const version: Builtin = [
     "version operator",
     (value, other, name = "eq") => {
@@ -202,11 +216,13 @@ export function ansibleTests(dialect: Dialect): Builtins {
       );
     },
   ];
+
   const matching = (flags: string): Builtin => [
     "pattern ignorecase multiline",
     (value, pattern, ignoresCase = false, isMultiline = false) =>
       patternOf(dialect.text(value), pattern, flags, ignoresCase, isMultiline).test(dialect.text(value)),
   ];
+
   return {
     all: (list) => itemsOf(list).every(isTrue),
     any: (list) => itemsOf(list).some(isTrue),

@@ -40,16 +40,20 @@ export function invoke<Input>(
 ): unknown {
   const [signature, implementation] = typeof builtin === "function" ? ["", builtin] : builtin;
   if (signature === "*") return implementation(input, ...args);
+
   const names: string[] = signature.match(/\w+/g) ?? [];
   const [positional, keywords] = splitArguments(args);
   const values = names.map((one, index) =>
     index < positional.length ? positional[index] : keywords.get(one),
   );
+
   if (
     positional.length > names.length ||
     [...keywords.keys()].some((one) => names.indexOf(one) < positional.length) ||
     values.slice(0, implementation.length - 1).includes(undefined)
-  )
+  ) {
     refuse(`wrong arguments for ${name}`, `write ${name}(${names.join(", ")})`);
+  }
+
   return implementation(input, ...values);
 }

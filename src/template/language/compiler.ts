@@ -19,6 +19,7 @@ type Code = string | Node | readonly Code[];
 const literal = (value: unknown): string => JSON.stringify(value) ?? "undefined";
 const list = (items: readonly Code[]): Code => ["[", items.map((item) => [item, ","]), "]"];
 const lazy = (node: Node | undefined): Code => (node ? ["(scope) => ", node] : "undefined");
+
 /** A function that returns what the statements print. */
 const block = (body: Node | undefined): Code => [
   '(scope) => { let output = "";',
@@ -50,14 +51,17 @@ const runnerFor =
 function statementCode(node: Node): Code | undefined {
   const { args, body, children, cond, else_, name, target } = node;
   const run = runnerFor(node);
+
   const macro = (): Code => {
     const parameters = args.children
       .flatMap((one) => (one.typename === "KeywordArgs" ? one.children : one))
       .map(({ key, value }) =>
         list(key ? [literal(String(key.value)), lazy(value as Node)] : [literal(String(value))]),
       );
+
     return run("macro", "scope", list(parameters), block(body));
   };
+
   switch (node.typename) {
     case "Root":
       return ["return ", block(nodeOf("NodeList", node, { children }))];
@@ -142,6 +146,7 @@ function expressionCode(node: Node): Code | undefined {
       return run("filter", literal(name.value), list(args.children));
     case "FunCall":
       if (name.typename === "LookupVal") return run("method", name.target, name.val, list(args.children));
+
       return run(
         "call",
         name.typename === "Symbol" ? run("callee", "scope", literal(name.value)) : name,
@@ -157,12 +162,15 @@ function expressionCode(node: Node): Code | undefined {
 class Compiler extends compiler.Compiler {
   override compile(node: Node): void {
     const code = statementCode(node) ?? expressionCode(node);
-    if (code !== undefined) this.emit(code);
-    else if (node.typename !== "Switch") super.compile(node);
-    else
+    if (code !== undefined) {
+      this.emit(code);
+    } else if (node.typename !== "Switch") {
+      super.compile(node);
+    } else {
       super.compile(
         nodeOf("Switch", node, { ...node, expr: nodeOf("Subject", node, { target: node.expr }) }),
       );
+    }
   }
 
   private emit(code: Code): void {
@@ -180,8 +188,10 @@ const programs = new WeakMap<Node, Program>();
 export function compile(root: Node): Program {
   const known = programs.get(root);
   if (known) return known;
+
   const instance = new Compiler();
   instance.compile(root);
+
   const program = new Function("runtime", `"use strict"; ${instance.getCode()}`) as Program;
   programs.set(root, program);
   return program;

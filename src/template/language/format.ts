@@ -19,14 +19,17 @@ import {
 } from "./values.ts";
 
 const isNegative = (number: number): boolean => number < 0 || Object.is(number, -0);
+
 const hex = (character: string, width: number): string =>
   Number(character.codePointAt(0)).toString(16).padStart(width, "0");
 
 function floatText(number: number): string {
   if (!Number.isFinite(number)) refuse("the value is not a finite number", "put it in quotes");
   if (isNegative(number)) return `-${floatText(-number)}`;
-  if (number >= 1e16 || (number > 0 && number < 1e-4))
+  if (number >= 1e16 || (number > 0 && number < 1e-4)) {
     return number.toExponential().replace(/(?<=e.)\d$/, "0$&");
+  }
+
   return Number.isInteger(number) ? `${number}.0` : String(number);
 }
 
@@ -36,6 +39,7 @@ function quoted(text: string): string {
     if ("\\\n\r\t".includes(one)) return JSON.stringify(one).slice(1, -1);
     return one <= "\xff" ? `\\x${hex(one, 2)}` : `\\u${hex(one, 4)}`;
   });
+
   return mark + escaped.replaceAll(mark, `\\${mark}`) + mark;
 }
 
@@ -48,6 +52,7 @@ export function represent(value: unknown): string {
   if (isNumber(value)) return isFloat(value) ? floatText(Number(value)) : String(integer(Number(value)));
   if (isTuple(value)) return `(${value.map(represent).join(", ")}${value.length === 1 ? "," : ""})`;
   if (Array.isArray(value)) return `[${value.map(represent).join(", ")}]`;
+
   if (!isTable(value)) refuse("a function cannot be printed", "call it, as in NAME()");
   return `{${Object.entries(value)
     .map((pair) => pair.map(represent).join(": "))
@@ -62,15 +67,19 @@ export function toJson(value: unknown, isSorted: boolean): string {
   if (typeof value === "string") return escapeInJson(JSON.stringify(value), /[^ -~]/g);
   if (Array.isArray(value)) return `[${value.map(convert).join(", ")}]`;
   if (!isTable(value)) return value === null ? "null" : represent(value).toLowerCase();
+
   const keys = isSorted ? Object.keys(value).sort(order) : Object.keys(value);
   return `{${keys.map((key) => `${convert(key)}: ${convert(value[key])}`).join(", ")}}`;
 }
 
 /** Like `toFixed`, but a tie goes to the even digit. */
 export function toFixed(number: number, digits: number): string {
-  if (digits < 0 || digits > 50 || Math.abs(number) >= 1e21)
+  if (digits < 0 || digits > 50 || Math.abs(number) >= 1e21) {
     refuse("cannot round to this precision", "specify 0 to 50 digits");
+  }
+
   if (isNegative(number)) return `-${toFixed(-number, digits)}`;
+
   const exact = number.toFixed(100);
   const kept = exact.slice(0, digits - 100).replace(/\.$/, "");
   return /^50*$/.test(exact.slice(digits - 100)) && /[02468]$/.test(kept) ? kept : number.toFixed(digits);
@@ -86,18 +95,23 @@ function convert(dialect: Dialect, value: unknown, specification: string): strin
       "use s, d, f, o or x, as in %03d or %.2f, and %% for a percent sign",
     );
   expectSize(Number(width));
+
   const pad = (text: string): string =>
     flags.includes("-") ? text.padEnd(Number(width)) : text.padStart(Number(width));
+
   if (type === "r") return pad(represent(value));
   if (type === "s") return pad(dialect.text(value).slice(0, Number(precision ?? Infinity)));
+
   // --set gives a number as text.
   const given = typeof value === "string" && isDecimal(value) ? Number(value) : numberOf(value);
   const number = type === "f" ? given : integer(radixes[type] === 10 ? Math.trunc(given) : integerOf(given));
   const sign = isNegative(number) ? "-" : (["+", " "].find((one) => flags.includes(one)) ?? "");
+
   const digits =
     type === "f"
       ? toFixed(Math.abs(number), Number(precision ?? 6))
       : Math.abs(number).toString(radixes[type]);
+
   const zeros = flags.includes("0") && !flags.includes("-") ? Number(width) - sign.length : 0;
   return pad(sign + (type === "X" ? digits.toUpperCase() : digits).padStart(zeros, "0"));
 }
@@ -114,6 +128,7 @@ export function substitute(
     result = bounded(result + text.slice(copied, match.index) + replace(match));
     copied = match.index + match[0].length;
   }
+
   return result + text.slice(copied);
 }
 
@@ -128,11 +143,14 @@ export function formatPercent(dialect: Dialect, format: string, values: unknown)
       ? "%"
       : convert(dialect, present(key ? own(tableOf(values), key) : rest.shift()), specification),
   );
-  if (rest.length > 0 && !isTable(values))
+
+  if (rest.length > 0 && !isTable(values)) {
     refuse(
       "the format does not use all values",
       "write one %s for each; for a remainder, convert the text with | int",
     );
+  }
+
   return result;
 }
 
@@ -144,9 +162,12 @@ export function formatBraces(dialect: Dialect, format: string, args: readonly un
     format,
     /\{\{|\}\}|\{(\w*)(?::(\d*(?:\.\d+)?[dfoxX]))?\}|[{}]/g,
     ([all, key, specification = "s"]) => {
-      if (all.length === 1)
+      if (all.length === 1) {
         refuse("the format is not supported", 'use {}, {NAME} or {:03d}, or write "%-5s" % VALUE');
+      }
+
       if (key === undefined) return all.charAt(0);
+
       return convert(
         dialect,
         present(/^\d*$/.test(key) ? positional[Number(key || next++)] : keywords.get(key)),

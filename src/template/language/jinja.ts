@@ -40,6 +40,7 @@ function toInteger(value: unknown, fallback: unknown = 0, base: unknown = 10): u
     new RegExp(`^\\s*([-+]?)(?:${prefix})?(\\w+)\\s*$`, "i").exec(
       typeof value === "string" ? value.replace(/(?<=[^\W_])_(?=[^\W_])/g, "") : "",
     ) ?? [];
+
   const isInBase = digits && [...digits].every((digit) => Number.parseInt(digit, 36) < radix);
   const number = isInBase ? Number.parseInt(sign + digits, radix) : readNumber(value);
   return number === undefined ? fallback : integer(Math.trunc(number));
@@ -47,8 +48,10 @@ function toInteger(value: unknown, fallback: unknown = 0, base: unknown = 10): u
 
 function round(value: unknown, precision: unknown = 0, method: unknown = "common"): unknown {
   const digits = integerOf(precision);
-  if (method === "ceil" || method === "floor")
+  if (method === "ceil" || method === "floor") {
     return float(integer(Math[method](numberOf(value) * 10 ** digits)) / 10 ** digits);
+  }
+
   if (method !== "common") refuse("unknown method of rounding", "specify common, ceil or floor");
   const rounded = Number(toFixed(numberOf(value), digits));
   return isFloat(value) ? float(rounded) : rounded;
@@ -95,6 +98,7 @@ function columns(value: unknown, count: unknown, filler: unknown = null): unknow
   const length = countOf(count);
   const size = Math.floor(items.length / length);
   const longer = items.length % length;
+
   return Array.from({ length }, (_, index) =>
     index < longer
       ? items.splice(0, size + 1)
@@ -109,18 +113,22 @@ const entities: Readonly<Record<string, string>> = {
   '"': "#34",
   "'": "#39",
 };
+
 const firstOf = (items: readonly unknown[]): unknown =>
   items.length > 0 ? items[0] : new Missing("an item of an empty list", { isExpected: true });
 
 function textFilters(dialect: Dialect): Builtins {
   const text = (value: unknown): string => dialect.text(value);
+
   const escapeHtml = (value: unknown): string =>
     text(value).replace(/[&<>"']/g, (one) => `&${entities[one]};`);
+
   const encode = (value: unknown): string =>
     encodeURIComponent(text(value)).replace(
       /[!'()*]/g,
       (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`,
     );
+
   return {
     capitalize: (value) => capitalize(text(value)),
     center: ["width", (value, width = 80) => center(text(value), widthOf(width))],
@@ -151,9 +159,12 @@ function textFilters(dialect: Dialect): Builtins {
     upper: (value) => text(value).toUpperCase(),
     urlencode: (value) => {
       if (!isTable(value) && !Array.isArray(value)) return encode(value).replaceAll("%2F", "/");
+
       const pairs = isTable(value) ? pairsOf(value) : value.map(itemsOf);
-      if (pairs.some(({ length }) => length !== 2))
+      if (pairs.some(({ length }) => length !== 2)) {
         refuse("urlencode needs text, a table or pairs", 'write map("urlencode")');
+      }
+
       return pairs
         .map((pair) => pair.map(encode).join("="))
         .join("&")
@@ -172,6 +183,7 @@ const pickerOf =
       (part, key) => dialect.member(part, /^-?\d+$/.test(key) ? Number(key) : key, `the key ${path}`),
       item,
     );
+
     return value instanceof Missing ? (fallback ?? value) : value;
   };
 
@@ -189,11 +201,13 @@ const groupsOf = (value: unknown, keyOf: (item: unknown) => unknown): unknown[][
     if (group) group.items.push(item);
     else groups.push({ key, items: [item] });
   }
+
   return groups.map(({ items }) => items);
 };
 
 function sortingFilters(dialect: Dialect): Builtins {
   const pick = pickerOf(dialect);
+
   const sort = (
     value: unknown,
     isReversed: unknown = false,
@@ -203,6 +217,7 @@ function sortingFilters(dialect: Dialect): Builtins {
     sortBy(value, isReversed, (item) =>
       (typeof paths === "string" ? paths.split(",") : [paths]).map((path) => fold(pick(item, path), hasCase)),
     );
+
   return {
     dictsort: [
       "case_sensitive by reverse",
@@ -243,10 +258,12 @@ function sortingFilters(dialect: Dialect): Builtins {
 
 function listFilters(dialect: Dialect): Builtins {
   const pick = pickerOf(dialect);
+
   const select = (isKept: boolean, value: unknown, path: unknown, [name, ...args]: unknown[]): unknown[] =>
     (isTrue(value) ? itemsOf(value) : []).filter(
       (item) => dialect.test(stringOf(name ?? "truthy"), [pick(item, path), ...args]) === isKept,
     );
+
   const map = (value: unknown, ...args: unknown[]): unknown[] => {
     const [[name]] = splitArguments(args);
     let size = 0;
@@ -260,6 +277,7 @@ function listFilters(dialect: Dialect): Builtins {
       return result;
     });
   };
+
   return {
     batch: ["linecount fill_with", batch],
     count: (value) => itemsOf(value).length,
@@ -334,11 +352,13 @@ export const comparisons: Readonly<Record<string, string>> = {
 export function jinjaTests(dialect: Dialect): Builtins {
   const hasRemainder = (value: unknown, divisor: unknown, rest: number): boolean =>
     isEqual(calculate("%", value, divisor), rest);
+
   const isIterable = (value: unknown): boolean => isSequence(value) || isTable(value);
   const operators = Object.entries(comparisons).map(([name, operator]): [string, Builtin] => [
     name,
     ["other", (value, other) => dialect.compare(operator, value, other)],
   ]);
+
   return {
     ...Object.fromEntries(operators),
     boolean: (value) => typeof value === "boolean",

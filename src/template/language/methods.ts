@@ -8,20 +8,26 @@ import { formatBraces, substitute } from "./format.ts";
 import { integerOf, isEqual, isTuple, itemsOf, pairsOf, refuse, setKey, stringOf } from "./values.ts";
 
 export const escapePattern = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+
 export const capitalize = (text: string): string =>
   text.charAt(0).toUpperCase() + text.slice(1).toLowerCase();
+
 export const isLower = (text: string): boolean => text === text.toLowerCase() && text !== text.toUpperCase();
 export const isUpper = (text: string): boolean => text === text.toUpperCase() && text !== text.toLowerCase();
 const reversed = (text: string): string => [...text].reverse().join("");
 const alternatives = (value: unknown): string[] => (isTuple(value) ? value : [value]).map(stringOf);
+
 const found = (index: number): number =>
   index < 0 ? refuse("the item does not exist", "test for it with in") : index;
 
 export function strip(text: string, characters: unknown, side?: "start" | "end"): string {
   const all = [...text];
+
   const isKept = (one: string): boolean =>
     characters === null ? /\S/.test(one) : !stringOf(characters).includes(one);
+
   if (!all.some(isKept)) return "";
+
   return all
     .slice(
       side === "end" ? 0 : all.findIndex(isKept),
@@ -32,10 +38,12 @@ export function strip(text: string, characters: unknown, side?: "start" | "end")
 
 export function split(text: string, separator: unknown = null, limit: unknown = -1): string[] {
   if (separator === "") refuse("the separator is empty", "use | list for the characters");
+
   const pieces =
     separator === null
       ? text.trimStart().split(/(\s+)/)
       : text.split(new RegExp(`(${escapePattern(stringOf(separator))})`));
+
   const rest = integerOf(limit) < 0 ? [] : pieces.splice(2 * integerOf(limit));
   const parts = pieces.filter((_, index) => index % 2 === 0).concat(rest.length > 0 ? rest.join("") : []);
   return parts.filter((part) => separator !== null || part !== "");

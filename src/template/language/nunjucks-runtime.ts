@@ -19,6 +19,7 @@ const functions = standardFunctions(environment);
 /** The filters and tests whose results in nunjucks are reasonable, but not always those of Jinja2. */
 const keptFilters =
   /^(center|dictsort|e|escape|float|forceescape|groupby|indent|int|list|round|title|truncate|urlencode)$/;
+
 const keptTests = /^(iterable|lower|number|upper)$/;
 const RENAME = "a .j2 file gets Jinja2's meaning";
 
@@ -46,6 +47,7 @@ function attempt(work: () => unknown): unknown {
 function isNonsense(result: unknown, args: readonly unknown[]): boolean {
   if (typeof result === "number") return !Number.isFinite(result);
   if (typeof result !== "string") return result instanceof Error;
+
   const words = result.match(/undefined|NaN|\[native code|\[object \w+/g) ?? [];
   return words.some((word) => !textsIn(args).join().toLowerCase().includes(word.toLowerCase()));
 }
@@ -54,6 +56,7 @@ function compareLoosely(operator: string, left: unknown, right: unknown): boolea
   if (operator === "in") return String(right).includes(String(left));
   // biome-ignore lint/suspicious/noDoubleEquals: this is the comparison of nunjucks
   if (/^[=!]=$/.test(operator)) return (left == right) === (operator === "==");
+
   const [low, high] = (operator.startsWith("<") ? [left, right] : [right, left]) as [number, number];
   return operator.endsWith("=") ? low <= high : low < high;
 }
@@ -69,19 +72,24 @@ export class NunjucksRuntime extends Runtime {
   override text(given: unknown): string {
     const value = unboxed(required(given));
     if (value === null) return this.printNone();
-    if (isTable(value) || (typeof value === "string" && value.includes("[object Object]")))
+
+    if (isTable(value) || (typeof value === "string" && value.includes("[object Object]"))) {
       refuse(
         "a table cannot be printed",
         "print one of its keys, or use {% for key, value in TABLE.items() %}",
       );
+    }
+
     if (typeof value === "boolean" || Number.isFinite(value) || value instanceof RegExp) return String(value);
     if (!Array.isArray(value)) return super.text(value);
+
     this.warn("a list is printed with commas, unlike in Jinja2", 'write | join(",")');
     return value.map((item) => this.text(this.optional(item) ?? "")).join();
   }
 
   override optional(value: unknown): unknown {
     if (!(value instanceof Missing)) return value;
+
     const { substitute, isExpected } = value.leniency;
     if (substitute === undefined && !isExpected) this.warn(value.error.message, value.error.hint);
     return substitute;
@@ -98,11 +106,13 @@ export class NunjucksRuntime extends Runtime {
 
   override member(given: unknown, name: unknown, label: string): unknown {
     if (given instanceof Missing && given.leniency.substitute !== "") return given;
+
     const target = required(given);
     const key = this.optional(name);
     const value =
       isSequence(target) && isNumber(key) ? super.member(target, key, label) : lookUp(target, key);
     if (value !== undefined && !(value instanceof Missing)) return value;
+
     return new Missing(
       label,
       wasNull(target, String(key)) ? { substitute: null } : { isExpected: isNumber(key) },
@@ -115,8 +125,10 @@ export class NunjucksRuntime extends Runtime {
 
   override calculate(operator: string, ...operands: [unknown, unknown]): unknown {
     const [left, right] = operands.map(required);
-    if (operator === "~" || (isNumber(left) && isNumber(right)))
+    if (operator === "~" || (isNumber(left) && isNumber(right))) {
       return super.calculate(operator, left, right);
+    }
+
     if (operator === "+" && (typeof left === "string") !== (typeof right === "string")) {
       this.warn(
         `+ joins ${kindOf(left)} and ${kindOf(right)} as text`,
@@ -124,66 +136,90 @@ export class NunjucksRuntime extends Runtime {
       );
       return this.text(left) + this.text(right);
     }
+
     // Spaces are repeated, although JavaScript reads them as 0.
     const areNumbers = [left, right].every(
       (one) => isNumber(one) || (isNumeric(one) && !/^\s+$/.test(String(one))),
     );
     if (operator === "+" || !areNumbers) return super.calculate(operator, left, right);
-    if (operator === "*")
+
+    if (operator === "*") {
       this.warn("* reads text as a number, unlike in Jinja2", "convert it with | int or | float");
+    }
+
     return super.calculate(operator, Number(left), Number(right));
   }
 
   override compare(operator: string, ...operands: [unknown, unknown]): boolean {
     const [left, right] = this.list(operands);
     if (operator === "in" && right === undefined) required(operands[1]);
+
     const result = (): boolean => super.compare(operator, left, right);
     const isStrict = operator.length === 3;
-    if (operator === "in" ? typeof right !== "string" : [left, right].every((one) => one instanceof Object))
+
+    if (operator === "in" ? typeof right !== "string" : [left, right].every((one) => one instanceof Object)) {
       return result();
+    }
+
     const loose = isStrict
       ? (left === right) === (operator === "===")
       : compareLoosely(operator, left, right);
+
     const isOrderOfNumbers =
       /[<>]/.test(operator) && [left, right].every((one) => isNumber(one) || isNumeric(one));
-    if (left !== undefined && right !== undefined && !isOrderOfNumbers && attempt(result) !== loose)
+
+    if (left !== undefined && right !== undefined && !isOrderOfNumbers && attempt(result) !== loose) {
       this.warn(
         `${kindOf(left)} is compared with ${kindOf(right)} as in JavaScript`,
         "convert one of them with | int, | string or | bool",
       );
+    }
+
     return loose;
   }
 
   override filter(name: string, args: unknown[]): unknown {
     if (name === "quote") return this.systemdFilter(name, args);
+
     const [input, option] = args;
+
     // An item of a list or a group of a match can be undefined.
-    if (input === undefined)
+    if (input === undefined) {
       return this.filter(name, [new Missing("an item", { isExpected: true }), ...args.slice(1)]);
-    if (input instanceof Missing && input.leniency.substitute === 0 && /^(d|default)$/.test(name))
+    }
+
+    if (input instanceof Missing && input.leniency.substitute === 0 && /^(d|default)$/.test(name)) {
       this.warn(
         "default replaces text that is no number, unlike in Jinja2",
         "write int(VALUE) or float(VALUE)",
       );
+    }
+
     const result = (): unknown => super.filter(name, args);
     const filter = own(standard.filters, name);
+
     // nunjucks ignores most named arguments, and the tests of selectattr.
     if (
       !filter ||
       (args.at(-1) instanceof Keywords && !/^(int|sort)$/.test(name)) ||
       /^(select|reject)attr$/.test(name)
-    )
+    ) {
       return result();
+    }
+
     const original = (): unknown =>
       boundedCall(name, args, () =>
         filter.apply({ env: environment }, this.list(args).map(withStandardKeywords)),
       );
+
     if (!own(this.filters, name) || option instanceof RegExp) return this.checked(name, args, original);
+
     // `text | int | default(1)` has been the way to handle text that is no number.
     if (/^(int|float)$/.test(name) && typeof input !== "boolean" && attempt(original) === undefined) {
       if (input instanceof Missing && input.leniency.substitute === undefined) return input;
       return new Missing("the number", { substitute: 0 });
     }
+
     return this.reconcile(
       `the filter ${name}`,
       args,
@@ -194,13 +230,16 @@ export class NunjucksRuntime extends Runtime {
   }
 
   override test(name: string, given: unknown[]): boolean {
-    if (/^(un)?defined$/.test(name))
+    if (/^(un)?defined$/.test(name)) {
       return super.test(name, [given[0] === undefined ? this.omitted() : given[0]]);
+    }
+
     const args = this.list(given);
     const test = own(standard.tests, name);
     const result = (): boolean => super.test(name, args);
     if (!test) return result();
     if (!own(this.tests, name)) return test(...args) === true;
+
     return (
       this.reconcile(`the test ${name}`, args, result, () => test(...args), keptTests.test(name)) === true
     );
@@ -209,11 +248,16 @@ export class NunjucksRuntime extends Runtime {
   override callee(scope: Scope, name: string): unknown {
     const original = functions.get(name);
     if (!original || this.find(scope, name) !== undefined) return super.callee(scope, name);
+
     return (...args: unknown[]): unknown => {
-      if (name === "range" && !args.map(required).every((one) => isNumber(one) || isNumeric(one)))
+      if (name === "range" && !args.map(required).every((one) => isNumber(one) || isNumeric(one))) {
         this.objectTo("range needs numbers", "check its arguments");
-      if (name === "joiner" && args.length === 0)
+      }
+
+      if (name === "joiner" && args.length === 0) {
         this.warn("joiner() puts no space after the comma, unlike in Jinja2", 'write joiner(",")');
+      }
+
       return original(...this.list(args));
     };
   }
@@ -223,15 +267,18 @@ export class NunjucksRuntime extends Runtime {
     const name = String(key);
     const method = lookUp(target, name);
     const result = (): unknown => super.method(target, name, args);
+
     // JavaScript's split() splits nothing, and its pop(0) ignores the index.
     const isPython = name === (args.length === 0 ? "split" : "pop") || args.at(-1) instanceof Keywords;
     if (typeof method !== "function" || isPython) return result();
+
     const original = (): unknown => method(...this.list(args));
     const isShared =
       typeof target === "string" &&
       own(methodsOf(this, target), name) &&
       args.every(isScalar) &&
       args[0] !== "";
+
     return isShared
       ? this.reconcile(`${name}()`, [target, args], result, original, true)
       : this.checked(name, [target, ...args], original);
@@ -242,6 +289,7 @@ export class NunjucksRuntime extends Runtime {
       super.assign(scope, target, value);
       return;
     }
+
     this.warn("each name gets the whole value, unlike in Jinja2", "set the names separately");
     for (const one of target) super.assign(scope, one, value);
   }
@@ -277,6 +325,7 @@ export class NunjucksRuntime extends Runtime {
     while (!holder.names.has(name) && holder.previous && holder.parent) holder = holder.parent;
     this.inherited.get(scope)?.delete(name);
     if (holder === scope || !holder.names.has(name)) return scope;
+
     this.warnOfScope(name);
     return holder;
   }
@@ -288,6 +337,7 @@ export class NunjucksRuntime extends Runtime {
       scope.names.set(name, value);
       this.inherited.set(scope, (this.inherited.get(scope) ?? new Set<string>()).add(name));
     });
+
     return body(scope);
   }
 
@@ -295,23 +345,27 @@ export class NunjucksRuntime extends Runtime {
     const source = this.optional(given) || [];
     if (Array.isArray(target) && isTable(source)) return Object.entries(source);
     if (!isNumber(source)) return super.itemsFor(target, source);
+
     this.warn(`a loop over ${kindOf(source)} does nothing`, "write range(COUNT) or [VALUE]");
     return [];
   }
 
   private warnOfScope(name: string): void {
-    if (name !== "_")
+    if (name !== "_") {
       this.warn(
         `the value of ${name} outlasts the block that sets it, unlike in Jinja2`,
         "use a namespace() or another name",
       );
+    }
   }
 
   /** Runs a filter or method that Jinja2 lacks. */
   private checked(name: string, args: unknown[], original: () => unknown): unknown {
     const result = attempt(original);
-    if (!isNonsense(result, args))
+    if (!isNonsense(result, args)) {
       return result === undefined ? new Missing(`the result of ${name}`, { isExpected: true }) : result;
+    }
+
     return refuse(
       `${name} does not work with ${args.map(kindOf).join(" and ")}`,
       "check its arguments, and convert them with | string or | int",
@@ -329,14 +383,19 @@ export class NunjucksRuntime extends Runtime {
     const result = attempt(ofJinja);
     const hasFailed = result instanceof Error;
     const original = hasFailed || isPreferred ? attempt(ofNunjucks) : undefined;
+
     // A later `default` or test can handle the lack of a result.
     if (original === undefined && result instanceof FlotillaError) return new Missing(() => result);
+
     if (original === undefined || isNonsense(original, args)) {
       if (hasFailed) throw result;
       return result;
     }
-    if (!hasFailed && (isEqual(result, original) || JSON.stringify(result) === JSON.stringify(original)))
+
+    if (!hasFailed && (isEqual(result, original) || JSON.stringify(result) === JSON.stringify(original))) {
       return result;
+    }
+
     this.warn(
       `${what} keeps the result of nunjucks, which Jinja2 ${hasFailed ? "refuses" : "does not give"}`,
       (hasFailed && (result as FlotillaError).hint) || RENAME,

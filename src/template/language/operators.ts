@@ -37,12 +37,16 @@ function compute(operator: string, left: number, right: number): number {
   if (operator === "+") return left + right;
   if (operator === "-") return left - right;
   if (operator === "*") return left * right;
+
   // JavaScript's negative powers of integers are less exact.
-  if (operator === "**")
+  if (operator === "**") {
     return right < 0 && Number.isSafeInteger(left ** -right) ? 1 / left ** -right : left ** right;
+  }
+
   if (right === 0) refuse("division by zero", "test the divisor first");
   if (operator === "/") return left / right;
   if (operator === "%") return remainder(left, right);
+
   return Math.round((left - remainder(left, right)) / right) || 0 * (left / right);
 }
 
@@ -52,13 +56,18 @@ export function calculate(operator: string, left: unknown, right: unknown): unkn
     const isFraction = operator === "/" || (operator === "**" && Number(right) < 0);
     return isFraction || isFloat(left) || isFloat(right) ? float(result) : integer(result);
   }
+
   if (operator === "+" && typeof left === "string" && typeof right === "string") return left + right;
-  if (operator === "+" && Array.isArray(left) && kindOf(left) === kindOf(right))
+  if (operator === "+" && Array.isArray(left) && kindOf(left) === kindOf(right)) {
     return sequenceLike(left, [...left, ...itemsOf(right)]);
+  }
+
   if (operator === "*" && isNumber(left) && isSequence(right)) return calculate("*", right, left);
+
   if (operator === "*" && isSequence(left)) {
     const count = Math.max(0, integerOf(right));
     expectSize((sizeOf(left) || 1) * count);
+
     return sequenceLike(
       left,
       Array(count)
@@ -66,6 +75,7 @@ export function calculate(operator: string, left: unknown, right: unknown): unkn
         .flat(),
     );
   }
+
   return refuse(
     `cannot apply ${operator} to ${kindOf(left)} and ${kindOf(right)}`,
     "convert text with | int, join text with ~, or add an item with + [ITEM]",
@@ -76,6 +86,7 @@ export function compare(operator: string, left: unknown, right: unknown): boolea
   if (operator === "in") return contains(right, left);
   if (operator.startsWith("==")) return isEqual(left, right);
   if (operator.startsWith("!=")) return !isEqual(left, right);
+
   const difference = order(left, right);
   return difference === 0 ? operator.endsWith("=") : difference < 0 === operator.startsWith("<");
 }
@@ -88,10 +99,12 @@ export function slice(
   if (!isSequence(target)) refuse(`cannot slice ${kindOf(target)}`, "convert it with | string or | list");
   const step = integerOf(stride ?? 1) || refuse("the step of a slice is zero", "specify another step");
   const items = step > 0 ? [...target] : [...target].reverse();
+
   const [from, to] = [start, stop].map((index) => {
     if (index === null) return undefined;
     return step > 0 ? integerOf(index) : -1 - integerOf(index);
   });
+
   return sequenceLike(
     target,
     items.slice(from, to).filter((_, index) => index % step === 0),

@@ -60,6 +60,7 @@ export const nodeOf = (typename: string, { lineno }: Place, fields: object): Nod
 const constants = new Map(Object.entries({ True: true, False: false, None: null }));
 const comparisons = ["==", "!=", "<", ">", "<=", ">=", "===", "!==", "in", "not"];
 const products = [["*", "/", "//", "%"], ["**"]];
+
 /** Operators by rising precedence. In a .njk file, `1 + 2 ~ "s"` is "3s", which Jinja2 refuses. */
 const precedence = { jinja: [["+", "-"], ["~"], ...products], nunjucks: [["+", "-", "~"], ...products] };
 
@@ -78,19 +79,23 @@ class Parser extends parser.Parser {
 
   override parseStatement(): Node | null {
     if (!this.isAt("with")) return super.parseStatement();
+
     const tag = this.nextToken();
     const children = this.listUntil(["%}", "-%}"], () => {
       const target = this.parseTarget();
       this.demand("=");
       return nodeOf("Set", tag, { target, value: this.parseExpression() });
     });
+
     return nodeOf("With", tag, { children, body: this.parseBody("with") });
   }
 
   override parseRaw(name?: string): Node {
     if (!this.tokenizer.isJinja) return super.parseRaw(name);
+
     const tag = this.advanceAfterBlockEnd();
     this.dropLeadingWhitespace = false;
+
     return nodeOf("Output", tag, {
       children: [nodeOf("TemplateData", tag, { value: this.tokenizer.readRaw() })],
     });
@@ -101,13 +106,16 @@ class Parser extends parser.Parser {
     const end = `end${tag.value.replace("async", "").toLowerCase()}`;
     const target = this.parseTuple(() => this.parseTarget());
     this.demand("in");
+
     const items = this.parseTuple(() => this.parseOr());
     const cond = this.accept("if") && this.parseOr();
     const selection = this.accept("else")
       ? { arr: nodeOf("InlineIf", tag, { cond, body: items, else_: this.parseExpression() }) }
       : { arr: items, cond };
+
     if (this.isAt("recursive")) refuse("a loop cannot be recursive", "use a macro that calls itself");
     this.advanceAfterBlockEnd(tag.value);
+
     const body = this.parseUntilBlocks(end, "else");
     const else_ = this.isAt("else") && this.advanceAfterBlockEnd() && this.parseUntilBlocks(end);
     this.advanceAfterBlockEnd();
@@ -118,6 +126,7 @@ class Parser extends parser.Parser {
     const tag = this.nextToken();
     const target = this.parseTuple(() => this.parsePostfix(this.parseTarget()));
     if (!this.accept("=")) return nodeOf("Set", tag, { target, value: this.parseCapture(tag) });
+
     const value = this.parseTuple(() => this.parseExpression());
     this.advanceAfterBlockEnd("set");
     return nodeOf("Set", tag, { target, value });
@@ -125,12 +134,14 @@ class Parser extends parser.Parser {
 
   parseExpression(): Node {
     let body = this.parseOr();
-    while (this.accept("if"))
+    while (this.accept("if")) {
       body = nodeOf("InlineIf", body, {
         body,
         cond: this.parseOr(),
         else_: this.accept("else") && this.parseExpression(),
       });
+    }
+
     return body;
   }
 
@@ -144,9 +155,11 @@ class Parser extends parser.Parser {
       const right = this.parseBinary(0);
       const target = nodeOf("Compare", left, { operator, left, right });
       const link = isNegated ? nodeOf("Not", left, { target }) : target;
+
       chain = chain ? nodeOf("And", chain, { left: chain, right: link }) : link;
       left = right;
     }
+
     return chain ?? left;
   }
 
@@ -156,12 +169,16 @@ class Parser extends parser.Parser {
   }
 
   parsePostfix(target: Node): Node {
-    if (this.isAt("("))
+    if (this.isAt("(")) {
       return this.parsePostfix(nodeOf("FunCall", target, { name: target, args: this.parseSignature() }));
+    }
+
     if (this.accept("[")) return this.parsePostfix(this.parseSubscript(target));
     if (!this.accept(".")) return target;
+
     const { type, value } = this.peek();
     if (!/^(symbol|int|boolean|none)$/.test(type)) refuse(`expected a name after the dot, got ${value}`);
+
     const val = nodeOf("Literal", this.nextToken(), { value: type === "int" ? Number(value) : value });
     return this.parsePostfix(nodeOf("LookupVal", val, { target, val }));
   }
@@ -170,31 +187,39 @@ class Parser extends parser.Parser {
   parseSignature(): Node {
     const place = this.peek();
     if (!this.accept("(")) return nodeOf("NodeList", place, { children: [] });
+
     const all = this.listUntil([")"], () => {
       if (this.isAt("*", "**")) refuse("arguments cannot be unpacked", "write each argument separately");
       const key = this.parseExpression();
       return this.accept("=") ? nodeOf("Pair", key, { key, value: this.parseExpression() }) : key;
     });
+
     this.demand(")");
     const pairs = all.filter(({ typename }) => typename === "Pair");
     const children = all.filter((one) => !pairs.includes(one));
     if (pairs.length > 0) children.push(new nodes.KeywordArgs(place.lineno, 0, pairs));
+
     return nodeOf("NodeList", place, { children });
   }
 
   private parseBinary(level: number): Node {
     const operators = precedence[this.tokenizer.isJinja ? "jinja" : "nunjucks"][level];
     if (!operators) return this.parseFilters(this.parseSigned());
+
     let left = this.parseBinary(level + 1);
-    while (this.isAt(...operators))
+    while (this.isAt(...operators)) {
       left = this.combine(left, this.nextToken().value, this.parseBinary(level + 1));
+    }
+
     return left;
   }
 
   /** In a .njk file, `a + b is even` tests the sum. */
   private combine(left: Node, operator: string, right: Node): Node {
-    if (this.tokenizer.isJinja || !/^(Is|Not)$/.test(right.typename))
+    if (this.tokenizer.isJinja || !/^(Is|Not)$/.test(right.typename)) {
       return nodeOf("Binary", left, { operator, left, right });
+    }
+
     this.tokenizer.warnings.push(
       `line ${left.lineno + 1}: the test applies to the result of ${operator}, unlike in Jinja2; add parentheses`,
     );
@@ -215,16 +240,21 @@ class Parser extends parser.Parser {
       const args = nodeOf("NodeList", name, { children: [target, ...this.parseSignature().children] });
       return this.parseFilters(nodeOf("Filter", name, { name, args }));
     }
+
     if (!this.accept("is")) return target;
+
     const isNegated = this.accept("not");
     const name = this.parseName();
+
     const hasBareArgument =
       /^(symbol|string|int|float|boolean|none|left-bracket|left-curly)$/.test(this.peek().type) &&
       !this.isAt("and", "or", "if", "else", "in", "not", "is");
+
     const args = hasBareArgument
       ? nodeOf("NodeList", name, { children: [this.parsePrimary()] })
       : this.parseSignature();
     const test = nodeOf("Is", name, { target, name, args });
+
     return this.parseFilters(isNegated ? nodeOf("Not", name, { target: test }) : test);
   }
 
@@ -236,25 +266,35 @@ class Parser extends parser.Parser {
   private parseAtom(): Node {
     const token = this.peek();
     const { type, value } = token;
-    if (this.isAt(...constants.keys()))
+    if (this.isAt(...constants.keys())) {
       return nodeOf("Literal", this.nextToken(), { value: constants.get(value) });
-    if (type === "float")
+    }
+
+    if (type === "float") {
       return nodeOf("Float", this.nextToken(), { value: Number(value.replaceAll("_", "")) });
-    if (type === "int")
+    }
+
+    if (type === "int") {
       return nodeOf("Literal", this.nextToken(), { value: integer(Number(value.replaceAll("_", ""))) });
+    }
+
     if (type === "string") {
       let text = "";
       while (this.peek().type === "string") text += this.nextToken().value;
       return nodeOf("Literal", token, { value: text });
     }
+
     if (!this.accept("(", "[", "{")) return super.parsePrimary(true);
+
     const end = { "(": ")", "[": "]" }[value] ?? "}";
     const children = this.listUntil([end], () => (end === "}" ? this.parsePair() : this.parseExpression()));
+
     // In nunjucks, `(list.push(item), list)` is the usual way to discard a result.
     const isGroup =
       children.length === 1
         ? this.tokenizer.tokens.at(-2)?.type !== "comma"
         : !this.tokenizer.isJinja && children.slice(0, -1).some(changesTarget);
+
     this.demand(end);
     return nodeOf({ "(": isGroup ? "Group" : "Tuple", "[": "Array" }[value] ?? "Dict", token, { children });
   }
@@ -269,11 +309,12 @@ class Parser extends parser.Parser {
 
   private parseSubscript(target: Node): Node {
     const children: Node[] = [];
-    do
+    do {
       children.push(
         this.isAt(":", "]") ? nodeOf("Literal", target, { value: null }) : this.parseExpression(),
       );
-    while (children.length < 3 && this.accept(":"));
+    } while (children.length < 3 && this.accept(":"));
+
     this.demand("]");
     return children.length > 1
       ? nodeOf("Slice", target, { target, children })
@@ -282,6 +323,7 @@ class Parser extends parser.Parser {
 
   private parseTarget(): Node {
     if (this.peek().type === "symbol") return super.parsePrimary(true);
+
     if (!this.accept("(")) refuse("expected the name of a variable");
     const targets = this.parseTuple(() => this.parseTarget());
     this.demand(")");
@@ -292,6 +334,7 @@ class Parser extends parser.Parser {
   private parseTuple(parseItem: () => Node): Node {
     const first = parseItem();
     if (!this.accept(",")) return first;
+
     return nodeOf("Tuple", first, {
       children: [first, ...this.listUntil(["in", "=", ")", "%}", "-%}"], parseItem)],
     });
@@ -306,6 +349,7 @@ class Parser extends parser.Parser {
 
   private parseBody(name: string): Node {
     this.advanceAfterBlockEnd(name);
+
     // nunjucks ignores the hyphen of {% set name -%}. In a .j2 file, the tokenizer has acted on it.
     if (name === "set") this.dropLeadingWhitespace = false;
     const body = this.parseUntilBlocks(`end${name}`);
@@ -319,6 +363,7 @@ class Parser extends parser.Parser {
       items.push(parseItem());
       if (!this.accept(",")) break;
     }
+
     return items;
   }
 
@@ -347,6 +392,7 @@ export function parseSyntax(text: string, source: string): Syntax {
   const key = `${isJinjaFile(source)} ${text}`;
   const known = parsed.get(key);
   if (known) return known;
+
   const tokenizer = new Tokenizer(text, isJinjaFile(source));
   const { tokens, warnings } = tokenizer;
   try {
@@ -357,6 +403,7 @@ export function parseSyntax(text: string, source: string): Syntax {
     const message = describeError(error);
     const tag = tokens.findLast(({ type }) => type.endsWith("-start"));
     const { start } = message.includes("end of comment") ? tokenizer : (tag ?? tokenizer);
+
     throw new FlotillaError("template-render", message.replace(/^parse\w+: /, ""), {
       at: `${source}:${text.slice(0, start).split("\n").length}`,
       hint:

@@ -63,6 +63,7 @@ const childScope = (parent: Scope): Scope => ({ names: new Map(), parent });
 function range(...args: unknown[]): number[] {
   const [start = 0, stop = 0, step = 1] = (args.length === 1 ? [0, ...args] : args).map(integerOf);
   if (step === 0) refuse("the step of a range is zero", "specify another step");
+
   const length = Math.ceil((stop - start) / step);
   expectIterations(length);
   return Array.from({ length }, (_, index) => start + index * step);
@@ -92,11 +93,13 @@ const cycle = (index: number, ...values: unknown[]): unknown => values[index % v
 function loopVariables(items: readonly unknown[]): (index: number) => object {
   const { length } = items;
   let last: unknown = null;
+
   const changed = (...values: unknown[]): boolean => {
     const isSame = isEqual(last, values);
     last = values;
     return !isSame;
   };
+
   return (index) => ({
     index: index + 1,
     index0: index,
@@ -136,6 +139,7 @@ export class Runtime implements Dialect {
     const text = value === null ? this.printNone() : this.text(value);
     this.printed += text.length;
     expectSize(this.printed);
+
     this.host.onOutput(text, this.line);
     return text;
   }
@@ -191,15 +195,19 @@ export class Runtime implements Dialect {
 
   member(target: unknown, given: unknown, label: string): unknown {
     if (target instanceof Missing) return unlessFailed(target);
+
     const key = required(given);
     let value: unknown;
-    if (isSequence(target) && isNumber(key) && !isFloat(key))
+    if (isSequence(target) && isNumber(key) && !isFloat(key)) {
       value = (Array.isArray(target) ? target : [...target]).at(Number(key));
-    else if (isTable(target) ? isKey(key) : key === "grouper" || key === "list")
+    } else if (isTable(target) ? isKey(key) : key === "grouper" || key === "list") {
       value = own(Object(target), String(key));
-    else if (isSequence(target) && key === "length") refuse(`${label} is JavaScript`, "write | length");
-    else if (isKey(key) && own(methodsOf(this, target), String(key)))
+    } else if (isSequence(target) && key === "length") {
+      refuse(`${label} is JavaScript`, "write | length");
+    } else if (isKey(key) && own(methodsOf(this, target), String(key))) {
       refuse(`${label} is a method`, "add parentheses, or test the type with is string");
+    }
+
     return value === undefined ? new Missing(label) : unlessFailed(value);
   }
 
@@ -225,9 +233,11 @@ export class Runtime implements Dialect {
   filter(name: string, [input, ...args]: unknown[]): unknown {
     if (name === "quote") return quoteForShell(this.text(input ?? ""));
     if (own(systemdFilters, name)) return this.systemdFilter(name, [input, ...args]);
+
     const filter =
       own(this.filters, name) ?? this.notFound("filter", name, { ...this.filters, ...systemdFilters });
     if (/^(d|default|ternary)$/.test(name)) return invoke(name, filter, unlessFailed(input), args);
+
     return invoke(name, filter, name === "length" ? input : this.inOrder(required(input)), args);
   }
 
@@ -250,6 +260,7 @@ export class Runtime implements Dialect {
     const target = required(given);
     const name = stringOf(key);
     if (isTable(target) && typeof own(target, name) === "function") return this.call(target[name], args);
+
     const methods = methodsOf(this, target);
     const method =
       own(methods, name) ??
@@ -257,16 +268,19 @@ export class Runtime implements Dialect {
         `${kindOf(target)} has no method ${name}`,
         ["use a filter", ...Object.keys(methods).map((one) => `${one}()`)].join(", "),
       );
+
     if (name !== "get") this.inOrder(target);
     else required(args[0]);
+
     const result = invoke(name, method, target, args);
     bounded(target);
     return result ?? null;
   }
 
   assign(scope: Scope, target: Target, value: unknown): void {
-    for (const [name, item] of this.bindings(scope, target, value))
+    for (const [name, item] of this.bindings(scope, target, value)) {
       this.scopeToAssign(scope, name).names.set(name, item);
+    }
   }
 
   within(scope: Scope, assignments: [Target, unknown][], body: Block): string {
@@ -289,12 +303,15 @@ export class Runtime implements Dialect {
     const all = this.itemsFor(target, this.inOrder(source));
     this.iterations += all.length;
     expectIterations(this.iterations);
+
     const namesFor = (item: unknown): Map<string, unknown> => new Map(this.bindings(scope, target, item));
     const items = condition
       ? all.filter((item) => this.isTrue(condition({ names: namesFor(item), parent: scope })))
       : all;
+
     let previous = new Map<string, unknown>();
     if (items.length === 0) return otherwise({ ...childScope(scope), previous });
+
     const variablesAt = loopVariables(items);
     let output = "";
     for (const [index, item] of items.entries()) {
@@ -302,6 +319,7 @@ export class Runtime implements Dialect {
       output = bounded(output + this.iterate({ names, parent: scope, previous }, body));
       previous = names;
     }
+
     return output;
   }
 
@@ -310,21 +328,30 @@ export class Runtime implements Dialect {
       const [positional, keywords] = splitArguments(args);
       const scope = childScope(definition);
       const names = [...parameters.map(([name]) => name).slice(positional.length), "caller"];
-      if (positional.length > parameters.length || [...keywords.keys()].some((name) => !names.includes(name)))
+
+      if (
+        positional.length > parameters.length ||
+        [...keywords.keys()].some((name) => !names.includes(name))
+      ) {
         this.objectTo(
           "the macro has no parameter for an argument",
           "declare the parameter, or remove the argument",
         );
+      }
+
       if (keywords.has("caller")) scope.names.set("caller", keywords.get("caller"));
       for (const [index, [name, fallback]] of parameters.entries()) {
         const value = index < positional.length ? positional[index] : keywords.get(name);
-        if (value !== undefined) scope.names.set(name, value);
-        else
+        if (value !== undefined) {
+          scope.names.set(name, value);
+        } else {
           scope.names.set(
             name,
             fallback ? fallback(scope) : new Missing(`the argument ${name}`, { isExpected: true }),
           );
+        }
       }
+
       return this.withoutPrinting(scope, body);
     };
   }
@@ -368,8 +395,10 @@ export class Runtime implements Dialect {
 
   protected itemsFor(target: Target, source: unknown): unknown[] {
     const items = itemsOf(source);
-    if (Array.isArray(target) && isTable(source) && items.length > 0)
+    if (Array.isArray(target) && isTable(source) && items.length > 0) {
       refuse("a loop over a table visits only its keys", "write TABLE.items()");
+    }
+
     return items;
   }
 
@@ -388,8 +417,10 @@ export class Runtime implements Dialect {
 
   /** Returns the names that an assignment sets. The key of a namespace is set at once. */
   private bindings(scope: Scope, target: Target, value: unknown): [string, unknown][] {
-    if (typeof target === "string")
+    if (typeof target === "string") {
       return [[target, value === undefined ? new Missing(target, { isExpected: true }) : value]];
+    }
+
     if (!Array.isArray(target)) {
       setKey(
         tableOf(
@@ -402,24 +433,30 @@ export class Runtime implements Dialect {
         target.key,
         value,
       );
+
       return [];
     }
+
     const items = itemsOf(value);
-    if (items.length !== target.length)
+    if (items.length !== target.length) {
       this.objectTo(
         `${items.length} values are assigned to ${target.length} names`,
         "write one name for each value",
       );
+    }
+
     return target.flatMap((one, index) => this.bindings(scope, one, items[index]));
   }
 
   /** JavaScript keeps neither the type of a key, nor the order of keys that are numbers. */
   private inOrder(value: unknown): unknown {
-    if (isTable(value) && Object.keys(value).some((key) => /^(-?\d+(\.\d+)?|true|false)$/.test(key)))
+    if (isTable(value) && Object.keys(value).some((key) => /^(-?\d+(\.\d+)?|true|false)$/.test(key))) {
       this.warn(
         "keys that are numbers or booleans become text, and integers come first, in rising order",
         "use a list if their type or order matters",
       );
+    }
+
     return value;
   }
 

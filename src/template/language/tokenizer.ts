@@ -80,6 +80,7 @@ export class Tokenizer {
     const contents = this.readData(/.*?(?=\{%[-+]?\s*endraw\s*[-+]?%\})/sy) ?? refuse("expected endraw");
     const tag = this.take(/.*?%\}/sy) ?? "";
     this.trimAfter(tag);
+
     return tag[2] === "-" ? contents.trimEnd() : contents;
   }
 
@@ -87,15 +88,19 @@ export class Tokenizer {
     if (this.isJinja && this.lexer.index === 0) this.readOptions();
     const { index: start, lineno, in_code } = this.lexer;
     this.start = start;
+
     const lexeme = (in_code ? this.readCode() : this.readText()) ?? this.readStandard();
     if (!lexeme) return null;
+
     // After an indentation, nunjucks calls this method again.
     if (this.start !== start) return lexeme as Token;
+
     const token = { ...lexeme, start, lineno };
     const { type, value } = token;
     if (type === "left-curly") this.openBraces++;
     if (type === "right-curly") this.openBraces--;
     if (type === "string") token.value = this.stringOf(token);
+
     const isRaw = this.tokens.at(-1)?.value === "raw" && this.tokens.at(-2)?.type === "block-start";
     if (this.isJinja && !isRaw && /^(block-end|comment)$/.test(type)) this.trimAfter(value);
     if (type !== "whitespace") this.tokens.push(token);
@@ -105,10 +110,13 @@ export class Tokenizer {
   private stringOf({ start, value, lineno }: Token): string {
     const decoded = decode(this.text.slice(start, this.lexer.index));
     if (this.isJinja) return decoded;
-    if (decoded !== value)
+
+    if (decoded !== value) {
       this.warnings.push(
         `line ${lineno + 1}: a backslash in a string is dropped, unlike in Jinja2; double it or remove it`,
       );
+    }
+
     return value;
   }
 
@@ -118,8 +126,11 @@ export class Tokenizer {
       .split(",") ?? []) {
       const [, name, value] =
         /^\s*(trim_blocks|lstrip_blocks)\s*:\s*(False|["']?[Tt]rue["']?)\s*$/.exec(option) ?? [];
-      if (!name)
+
+      if (!name) {
         refuse("#jinja2: can only set trim_blocks and lstrip_blocks", "write #jinja2: lstrip_blocks: True");
+      }
+
       Object.assign(this.options, { [name]: value !== "False" });
     }
   }
@@ -127,6 +138,7 @@ export class Tokenizer {
   private readCode(): Lexeme | undefined {
     const end = this.lexeme("block-end", /\+%\}/y);
     if (end) this.lexer.in_code = false;
+
     return (
       end ??
       this.lexeme("whitespace", /:\s*(?=[-+]?%\})/y) ??
@@ -141,11 +153,13 @@ export class Tokenizer {
 
   private readText(): Lexeme | undefined {
     if (!this.isJinja) return undefined;
+
     const start = this.lexeme("block-start", /\{%\+/y);
     if (start) {
       this.lexer.in_code = true;
       return start;
     }
+
     const value = this.readData(/(?!\{[{%#]).+?(?=\{[{%#]|$)/sy);
     return value === undefined ? undefined : { type: "data", value };
   }

@@ -32,6 +32,7 @@ export class Missing {
 
   get error(): FlotillaError {
     if (typeof this.#cause !== "string") return this.#cause();
+
     return new FlotillaError("template-key-undefined", `${this.#cause} does not exist`, {
       hint: "check the spelling; if it is optional, add | default(VALUE), or test it with is defined",
     });
@@ -86,6 +87,7 @@ export function kindOf(given: unknown): string {
   if (typeof value === "boolean") return "a boolean";
   if (isNumber(value)) return isFloat(value) ? "a decimal number" : "an integer";
   if (Array.isArray(value)) return isTuple(value) ? "a tuple" : "a list";
+
   return isTable(value) ? "a table" : "a function";
 }
 
@@ -110,6 +112,7 @@ export const pairsOf = (value: unknown): unknown[][] => Object.entries(tableOf(v
 export function itemsOf(given: unknown): unknown[] {
   const value = required(given);
   if (Symbol.iterator in Object(value)) return [...(value as Iterable<unknown>)];
+
   return isTable(value)
     ? Object.keys(value)
     : mismatch("a list", value, "write [VALUE] for one item, or add | default([], true)");
@@ -130,10 +133,14 @@ export function isEqual(left: unknown, right: unknown): boolean {
   if (typeof left === "string" && typeof right === "string") return left === right;
   if (isNumber(left) && isNumber(right)) return Number(left) === Number(right);
   if (kindOf(left) !== kindOf(right)) return false;
+
   const other = Object(right);
-  if (Array.isArray(left))
+  if (Array.isArray(left)) {
     return left.length === other.length && left.every((item, index) => isEqual(item, other[index]));
+  }
+
   if (!isTable(left)) return left === right;
+
   return (
     Object.keys(left).length === Object.keys(other).length &&
     Object.entries(left).every(([key, item]) => Object.hasOwn(other, key) && isEqual(item, other[key]))
@@ -143,19 +150,24 @@ export function isEqual(left: unknown, right: unknown): boolean {
 /** Negative if `left` comes first. */
 export function order(left: unknown, right: unknown): number {
   if (isNumber(left) && isNumber(right)) return Number(left) - Number(right);
-  if (typeof left === "string" && typeof right === "string")
+  if (typeof left === "string" && typeof right === "string") {
     return Buffer.compare(Buffer.from(left), Buffer.from(right));
-  if (!Array.isArray(left) || !Array.isArray(right) || isTuple(left) !== isTuple(right))
+  }
+
+  if (!Array.isArray(left) || !Array.isArray(right) || isTuple(left) !== isTuple(right)) {
     refuse(
       `cannot compare ${kindOf(left)} with ${kindOf(right)}`,
       "convert one of them with | int or | string",
     );
+  }
+
   const index = left.slice(0, right.length).findIndex((item, at) => !isEqual(item, right[at]));
   return index < 0 ? left.length - right.length : order(left[index], right[index]);
 }
 
 export function contains(container: unknown, item: unknown): boolean {
   if (typeof container === "string") return container.includes(stringOf(item));
+
   // The keys of a table are text, even those that YAML gave as numbers.
   const sought = isTable(container) && typeof item === "number" ? String(item) : item;
   return itemsOf(container).some((one) => isEqual(one, sought));

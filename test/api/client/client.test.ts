@@ -55,12 +55,16 @@ test("a member that is gone, or has no leader: the next one is asked, under the 
     const client = createClient({ endpoint: gone, others: [{ kind: "unix", path }], clock: systemClock });
     assert.is((await client.submit({ units: [unit] })).units.length, 1);
     assert.is((await client.units()).units.length, 1);
+
     cluster.outages.push(refusal("no-leader"));
     await client.submit({ units: [unit] });
+
     const keys = cluster.requests.flatMap(({ key }) => key ?? []);
     assert.equal([keys.length, new Set(keys).size], [3, 2]);
+
     const nobody = createClient({ endpoint: gone, others: [gone], clock: systemClock });
     assert.is(await codeOf(nobody.units()), "endpoint-unreachable");
+
     cluster.outages.push(...Array.from({ length: 20 }, () => refusal("no-leader")));
     const leaderless = { endpoint: gone, others: [{ kind: "unix", path } as const, gone], retryForMs: 300 };
     const lost = createClient({ ...leaderless, clock: systemClock });
@@ -79,11 +83,13 @@ test("a caller may be more patient than usual while no leader stays", async () =
         return systemClock.after(0, call);
       },
     };
+
     const endpoint = { kind: "unix", path: cluster.endpoint.slice("unix://".length) } as const;
     const outage = Array.from({ length: 20 }, () => refusal("not-leader"));
     cluster.outages.push(...outage);
     assert.is(await codeOf(createClient({ endpoint, clock }).units()), "not-leader");
     assert.ok(now <= 6_000 && cluster.outages.length > 0);
+
     cluster.outages.splice(0, Infinity, ...outage);
     assert.equal((await createClient({ endpoint, clock, retryForMs: 30_000 }).units()).units, []);
   });
@@ -94,6 +100,7 @@ test("two changes have two keys, a read has none", () =>
     await client.submit({ units: [unit] });
     await client.submit({ units: [unit] });
     await client.units();
+
     const keys = cluster.requests.map(({ key }) => key);
     assert.is.not(keys[0], keys[1]);
     assert.is(keys[2], undefined);
@@ -112,6 +119,7 @@ test("what a leader of an older version does not have is said to be that", () =>
   withCluster(async (cluster, client) => {
     const message = "no such resource: POST /v1/restart";
     cluster.outages.push({ status: 404, body: { error: { code: "not-found", message } } });
+
     const error: FlotillaError = await client.restart({ names: ["a.service"] }).then(
       () => assert.unreachable(),
       (error) => error,
@@ -131,10 +139,12 @@ test("a long poll answers at the change", () =>
 test("more names than fit into a URL are asked for as all of them", () =>
   withCluster(async (_, client) => {
     await client.submit({ units: [unit, { ...unit, name: "b.service" }] });
+
     const names = [
       "b.service",
       ...Array.from({ length: 1000 }, (_, index) => `some-instance@${index}.service`),
     ];
+
     const { units } = await client.units({ names });
     assert.equal(
       units.map(({ name }) => name),
@@ -152,12 +162,14 @@ test("an answer that is no JSON, or no answer of flotillad", () =>
 test("nobody there is told at once; a Ctrl-C ends a poll", async () => {
   const nobody = createClient({ endpoint: { kind: "unix", path: "/nonexistent.sock" }, clock: systemClock });
   assert.is(await codeOf(nobody.units()), "endpoint-unreachable");
+
   await withCluster(async (cluster) => {
     const interruption = new AbortController();
     const path = cluster.endpoint.slice("unix://".length);
     const { signal } = interruption;
     const client = createClient({ endpoint: { kind: "unix", path }, clock: systemClock, signal });
     const { revision } = await client.units();
+
     setTimeout(() => interruption.abort(), 30);
     assert.is(await codeOf(client.units({ after: revision, waitSeconds: 10 })), "interrupted");
   });
@@ -169,6 +181,7 @@ function makeIdentity(): { cert: string; key: string } {
   const out = "-addext subjectAltName=IP:127.0.0.1 -keyout - -out -";
   const { status, stdout } = spawnSync("openssl", `${args} ${out}`.split(" "), { encoding: "utf8" });
   assert.is(status, 0);
+
   const [key = "", cert = ""] = stdout.split(/(?=-----BEGIN CERTIFICATE)/);
   return { cert, key };
 }
@@ -184,12 +197,16 @@ testUnless(missing("openssl"))(
         response.end('{"members":[]}');
       },
     );
+
     server.listen(0, "127.0.0.1");
     await once(server, "listening");
+
     const address = server.address();
     const port = typeof address === "object" && address !== null ? address.port : 0;
+
     const connect = (part: Partial<typeof tls>) =>
       createClient({ endpoint: { kind: "https", host: "127.0.0.1", port, tls: part }, clock: systemClock });
+
     try {
       assert.equal(await connect(tls).call("GET /v1/members"), { members: [] });
       let attempts = 0;

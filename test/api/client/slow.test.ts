@@ -8,19 +8,25 @@ import { systemClock } from "../../../src/util/clock.ts";
 /** Sends `calls` to a member that gives these answers, each as [virtual seconds, error code], and then succeeds. */
 async function outcomeOf(calls, answers, options = {}) {
   let nowMs = 0;
+
   const after = (ms, run) => {
     nowMs += ms;
     return systemClock.after(0, run);
   };
+
   const server = createServer((_, response) => {
     const [seconds, code] = answers.shift() ?? [0];
     nowMs += seconds * 1_000;
-    if (code !== "silence")
+
+    if (code !== "silence") {
       response.writeHead(code ? 503 : 200).end(JSON.stringify({ error: { code, message: code } }));
+    }
   });
+
   await once(server.listen(0, "127.0.0.1"), "listening");
   const endpoint = { kind: "http", host: "127.0.0.1", port: server.address().port } as const;
   const { send } = createSender({ endpoint, clock: { ...systemClock, now: () => nowMs, after }, ...options });
+
   try {
     for (const call of calls) await Promise.all([call].flat().map(send));
     return "done";
@@ -30,6 +36,7 @@ async function outcomeOf(calls, answers, options = {}) {
     server.close().closeAllConnections();
   }
 }
+
 const change = { method: "POST", path: "/v1/units" };
 const poll = { method: "GET", path: "/v1/units", serverWaitMs: 25_000 };
 const election = (seconds) => Array(seconds / 4).fill([3, "no-leader"]);

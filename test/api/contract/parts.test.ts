@@ -10,6 +10,7 @@ test("a list is split by number and by length, in order, and none of it is lost"
     [1_000, 1_000, 500],
   );
   assert.equal(parts.flat(), numbers);
+
   const long = 6 * 2 ** 20;
   assert.equal(
     inParts([1, 2, 3, 4, 5], () => long).map(({ length }) => length),

@@ -15,14 +15,18 @@ function listening(after: string | undefined, before: readonly number[] = []) {
   const listeners = new Set<() => void>();
   const over = new AbortController();
   const member = { applied: 0, isCurrent: true };
+
   const add = (...indices: readonly number[]) => {
     for (const index of indices) {
       record(state, { index, at: 0, kind: "k", message: `event of ${index}\n` });
       member.applied = index;
     }
+
     for (const listener of listeners) listener();
   };
+
   add(...before);
+
   const history: History = {
     state,
     applied: () => member.applied,
@@ -32,20 +36,24 @@ function listening(after: string | undefined, before: readonly number[] = []) {
       return () => listeners.delete(listener);
     },
   };
+
   const messages: StreamMessage[] = [];
   const reader = createEventReader();
   let text = "";
+
   const ended = (async () => {
     for await (const chunk of streamEvents(history, { after, clock, signal: over.signal })) {
       text += chunk;
       messages.push(...reader.read(chunk));
     }
   })().catch((error: unknown) => (error as FlotillaError).code);
+
   const pass = async (ms: number) => {
     await new Promise(setImmediate);
     await clock.advance(clock.now() + ms);
     await new Promise(setImmediate);
   };
+
   const ids = () => messages.map(({ id, event }) => id ?? event);
   return { add, member, messages, ids, pass, ended, over, listeners, text: () => text };
 }
@@ -55,14 +63,17 @@ test("a stream goes on after the last event that the client has, on whichever me
   await one.pass(0);
   assert.equal(one.ids(), ["5.1", "5.2", "8.0"]);
   assert.equal(JSON.parse(one.messages[2]?.data ?? "").message, "event of 8\n");
+
   one.add(9, 9);
   await one.pass(0);
   assert.equal(one.ids().slice(3), ["9.0", "9.1"]);
+
   const fresh = listening(undefined, [3, 5]);
   await fresh.pass(0);
   fresh.add(6);
   await fresh.pass(0);
   assert.equal(fresh.ids(), ["6.0"]);
+
   for (const { over, ended, listeners } of [one, fresh]) {
     over.abort();
     await ended;
@@ -75,9 +86,11 @@ test("what was forgotten meanwhile shows as a gap, and nothing else does", async
   const late = listening("5.0", many);
   await late.pass(0);
   assert.equal([late.ids()[0], late.messages[0]?.data, late.ids()[1]], ["gap", '{"oldest":"11.0"}', "11.0"]);
+
   const intime = listening("900.0", many);
   await intime.pass(0);
   assert.is(intime.ids()[0], "901.0");
+
   // Nothing is forgotten before the history is full.
   const early = listening("0.0", [7, 9]);
   await early.pass(0);
@@ -89,6 +102,7 @@ test("an event keeps its id while others of its entry are there", async () => {
   const resumed = listening("10.299", [...half(10), ...half(11)]);
   await resumed.pass(0);
   assert.equal([resumed.ids()[0], resumed.ids().length], ["10.300", 900]);
+
   const later = listening("10.299", [...half(10), ...half(11), ...half(12)]);
   await later.pass(0);
   assert.equal([later.ids()[0], later.ids()[1], later.ids().length], ["gap", "11.0", 1201]);
@@ -98,9 +112,11 @@ test("a member that is behind catches up first; an id that nobody knows is a gap
   const behind = listening("9.0", [3]);
   await behind.pass(1_000);
   assert.equal(behind.ids(), []);
+
   behind.add(9, 12);
   await behind.pass(0);
   assert.equal(behind.ids(), ["12.0"]);
+
   const foreign = listening("900.0", [3]);
   await foreign.pass(6_000);
   assert.equal(foreign.ids(), ["gap", "3.0"]);
@@ -111,6 +127,7 @@ test("it shows that it lives, and ends where nothing is heard any more", async (
   const stream = listening(undefined);
   await stream.pass(25_000);
   assert.is(stream.text().split(": heartbeat").length, 3);
+
   stream.member.isCurrent = false;
   await stream.pass(10_000);
   assert.is(await stream.ended, undefined);

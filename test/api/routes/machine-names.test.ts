@@ -8,6 +8,7 @@ test("reasons and places have the names of machines", async () => {
   const { leader, requests, pass, start } = await leading("m1", "m2");
   await requests.enrol({ ...machine("m1"), name: "w1" }, "enrol");
   await start({ "a.service": "[Service]\nExecStart=/bin/a\n[X-Fleet]\nMachineMetadata=disk=ssd\n" });
+
   const reasons = viewUnit(leader, "a.service")?.reasons;
   assert.equal(
     reasons?.map(({ machine, machineName }) => [machine, machineName]),
@@ -16,6 +17,7 @@ test("reasons and places have the names of machines", async () => {
       ["m2", undefined],
     ],
   );
+
   await start({ "b.service": "[Service]\nExecStart=/bin/b\n[X-Fleet]\nMachineID=m1\n" });
   await pass(500);
   assert.is(viewUnit(leader, "b.service")?.machine?.name, "w1");

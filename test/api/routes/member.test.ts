@@ -10,8 +10,10 @@ test("no member is added at what is no address: every member would go on diallin
   Object.assign(cluster.consensus, {
     addLearner: async (id: string, address: string) => void added.push(`${id} ${address}`),
   });
+
   const add = (address: string) =>
     cluster.ask("POST", "/v1/members", { body: { id: "m2.0123456789abcdef", address } });
+
   const refused = await add("bar");
   assert.equal([refused.status, refused.json.error.code], [400, "member-address-invalid"]);
   assert.is((await add("m2:7400")).status, 200);
@@ -24,9 +26,11 @@ test("a member that cannot be removed keeps its keys: without them the only one 
   const member = "m1.0123456789abcdef";
   const keys = { certificate: "AB:CD", sshKey: "ssh-ed25519 AAAA" };
   await cluster.leader.propose({ kind: "member-keys", member, keys });
+
   const refuse = async () => {
     throw new FlotillaError("last-member", "the last voting member cannot be removed");
   };
+
   Object.assign(cluster.consensus, { remove: refuse, checkRemoval: refuse });
   const refused = await cluster.ask("DELETE", `/v1/members/${member}?revoke=1`);
   assert.is(refused.json.error.code, "last-member");

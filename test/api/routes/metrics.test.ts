@@ -11,8 +11,10 @@ test("machines, units, leases, takeovers and requests are counted, under labels 
   await cluster.requests.desire(["a.service"], "inactive", "k1");
   await cluster.pass(1_000);
   await new Promise((resolve) => setTimeout(resolve, 20));
+
   const { text, headers } = await cluster.ask("GET", "/metrics");
   assert.match(String(headers["content-type"]), "text/plain");
+
   const values = new Map(text.split("\n").map((line) => line.split(/ (?=[^ ]+$)/) as [string, string]));
   assert.is(values.get("flotilla_raft_leader"), "1");
   assert.is(values.get("flotilla_raft_term"), "2");
@@ -25,6 +27,7 @@ test("machines, units, leases, takeovers and requests are counted, under labels 
   assert.is(values.get('flotilla_api_requests_total{method="GET",route="/v1/units",status="200"}'), "2");
   assert.ok(Number(values.get("process_resident_memory_bytes")) > 0);
   assert.ok(Number(values.get("nodejs_eventloop_lag_mean_seconds")) > 0);
+
   const routes = [...values.keys()].filter((name) => name.startsWith("flotilla_api_requests_total"));
   assert.ok(routes.every((name) => !/frob|FF/.test(name)));
   await cluster.end();

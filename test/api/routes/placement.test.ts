@@ -10,6 +10,7 @@ test("what belongs together is a group, where it is, and why not; a placement sa
     "db.service": "[Unit]\nRequiresMountsFor=/mnt/disk\n[Service]\nExecStart=/bin/db\n",
     "away.service": "[Service]\nExecStart=/bin/away\n[X-Fleet]\nMachineMetadata=zone=b\n",
   });
+
   const { groups } = groupsAnswer.parse((await cluster.ask("GET", "/v1/groups")).json);
   const [away, disk, ...others] = groups;
   assert.equal(others, []);
@@ -29,6 +30,7 @@ test("what belongs together is a group, where it is, and why not; a placement sa
       ["mnt-disk.mount", "m1", ["device /dev/disk/by-label/disk"]],
     ],
   );
+
   await cluster.end();
 });
 

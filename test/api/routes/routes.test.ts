@@ -126,6 +126,7 @@ test("every route has the role that it needs", () => {
   // fleet's API has two names.
   const once = routes.filter(({ path }) => !path.startsWith("/v1-alpha/"));
   assert.is(routes.length - once.length, 9);
+
   const lines = once.map(({ role, method, path }) => `${role.padEnd(8)} ${method.padEnd(6)} ${path}`);
   assert.equal(lines.sort(), table.trim().split("\n").sort());
 });

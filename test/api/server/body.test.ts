@@ -16,6 +16,7 @@ test("every route that reads JSON refuses too many values before it parses them"
   const isFleet = ({ method, path }) => path.startsWith("/fleet/") && /PUT|PATCH/.test(method);
   const routes = cluster.routes.filter((route) => route.body || isFleet(route));
   assert.ok(routes.length > 30);
+
   for (const { method, path } of routes) {
     const { text } = await cluster.ask(method, path.replace(/:\w+/g, "a.service"), { raw });
     assert.match(text, "exceeds the limit of 300000 JSON values", path);
@@ -25,6 +26,7 @@ test("every route that reads JSON refuses too many values before it parses them"
 test("values are counted as the parser sees them, whatever the strings contain", () => {
   const count = (value) =>
     value instanceof Object ? 1 + (Object.values(value).reduce((sum, one) => sum + count(one), 0) || 1) : 1;
+
   fc.assert(
     fc.property(fc.jsonValue({ stringUnit: fc.constantFrom(...'"\\,[{ä') }), (value) =>
       assert.is(countValues(Buffer.from(JSON.stringify(value))), count(value)),
@@ -50,12 +52,14 @@ test("a request with countless faults gets a short answer", async () => {
 test("an anonymous caller is refused before it has sent its body", async () => {
   const server = createServer((...args) => cluster.handle(...args, "loopback")).listen(0, "127.0.0.1");
   await once(server, "listening");
+
   try {
     for (const { method, path } of cluster.routes.filter(({ method }) => method !== "GET")) {
       const headers = { "Content-Length": 1_000_000 };
       const signal = AbortSignal.timeout(30_000);
       const sent = request({ host: "127.0.0.1", port: server.address().port, method, path, headers, signal });
       sent.write("[");
+
       const [response] = await once(sent, "response");
       sent.destroy();
       assert.is(response.statusCode, 403, path);

@@ -6,14 +6,17 @@ import { served } from "../served.ts";
 test("a change that is sent again is applied once; its key with another request is refused", async () => {
   const cluster = await served(["m1"]);
   const headers = { "Idempotency-Key": crypto.randomUUID() };
+
   const submit = (name: string) =>
     cluster.ask("POST", "/v1/units", {
       headers,
       body: { units: [{ name, text: "[Service]\nExecStart=/bin/true\n" }] },
     });
+
   const first = await submit("a.service");
   const again = await submit("a.service");
   assert.equal([first.json.units[0].outcome, again.json.units[0].outcome], ["created", "created"]);
+
   const other = await submit("b.service");
   assert.equal([other.status, other.json.error.code], [422, "key-reused"]);
   assert.is(cluster.replica.state.units.has("b.service"), false);
@@ -28,9 +31,11 @@ test("also while the first is under way", async () => {
   const first = ring.use(given("1"), known, () => new Promise<string>((done) => (finish = () => done("1"))));
   const codes = await ring.use(given("2"), known, async () => "2").catch((error) => error.code);
   assert.is(codes, "key-reused");
+
   finish();
   assert.is(await first, "1");
   assert.is(await ring.use(given("2"), known, async () => "2"), "2");
+
   // What else the first one brought about has an answer of its own.
   const pinned = await ring.use(given("1"), known, async (key) => key);
   const more = new Map([pinned, `${pinned}/orphans`].map((key) => [key, null]));

@@ -129,6 +129,7 @@ test("every route admits exactly the callers in the table", async () => {
   const server = createServer((request, response) =>
     cluster.handle(request, response, request.headers["test-caller"] === "local" ? "loopback" : "anybody"),
   );
+
   const isAdmitted = async (caller, method, path) => {
     const response = await fetch(`http://127.0.0.1:${server.address().port}${path.replace(/:\w+/g, "x")}`, {
       method,
@@ -144,25 +145,31 @@ test("every route admits exactly the callers in the table", async () => {
             ? '{"units":[],"requests":[]}'
             : '{"units":[{"name":"a.service","text":""}]}',
     });
+
     await response.body?.cancel();
     return ![401, 403].includes(response.status);
   };
+
   try {
     await once(server.listen(0, "127.0.0.1"), "listening");
     for (const role of roles) {
       const sha256 = createHash("sha256").update(role).digest("hex");
       cluster.replica.state.tokens.set(role, { name: role, role, sha256, createdAt: 0, expiresAt: null });
     }
+
     const stale = ["/v1/units?stale=1", "/v1/machines?stale=1"].map((path) => ({ method: "GET", path }));
     const found = new Set();
     for (const { method, path } of [...cluster.routes, ...stale]) {
       const admitted = [];
-      for (const caller of ["stranger", "local", ...roles])
+      for (const caller of ["stranger", "local", ...roles]) {
         if (await isAdmitted(caller, method, path)) admitted.push(caller);
+      }
+
       found.add(
         `${method} ${path.replace("/v1-alpha", "/fleet/v1").replace("?stale=1", "")}: ${admitted.join(" ")}`,
       );
     }
+
     const expected = Object.entries(access).flatMap(([callers, routes]) =>
       routes.map((route) => `${route}: ${callers}`),
     );

@@ -5,10 +5,12 @@ import type { ClusterState } from "../../../src/core/cluster/state.ts";
 import { machine } from "../../core/cluster/state.ts";
 
 const id = "a".repeat(32);
+
 const stateWith = (name?: string): Pick<ClusterState, "machines"> => {
   const enrolled = { ...machine(id), ...(name === undefined ? {} : { name }) };
   return { machines: new Map([[id, enrolled as never]]) };
 };
+
 const event = { index: 7, at: 0, kind: "machine-up", message: `machine ${id} is up`, machine: id };
 
 test("an event keeps its fields, and has the machine's name of now beside them", () => {

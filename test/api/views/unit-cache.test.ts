@@ -20,20 +20,24 @@ async function adventure(seed: number) {
   const { leader, pass } = cluster;
   const { units, next, random } = createRandomCourse(cluster, seed);
   let kept = 0;
+
   const compare = (after: string) => {
     const names = [...new Set([...leader.view.state.units.keys(), ...leader.view.state.placements.keys()])];
     assert.equal(unitNames(leader), names.sort(), after);
+
     for (const name of units) {
       const fresh = viewUnit(leader, name);
       const seen = cachedUnitView(leader, name);
       assert.equal(seen, fresh, `${name} after ${after}, seed ${seed}`);
       if (seen && cachedUnitView(leader, name) === seen) kept++;
     }
+
     for (const form of [undefined, withText]) {
       const fresh = names.map((name) => ({
         ...viewUnit(leader, name),
         ...(form ? textOf(leader.view, name) : {}),
       }));
+
       const list = finish(writeUnits(leader, form));
       const written = JSON.parse(list.toString());
       assert.equal(written.units, JSON.parse(JSON.stringify(fresh)), `the list after ${after}, seed ${seed}`);
@@ -41,6 +45,7 @@ async function adventure(seed: number) {
       assert.ok(finish(writeUnits(leader, form)) === list, "it is made once for all who read now");
     }
   };
+
   for (let n = 0; n < 50; n++) {
     const what = next();
     const long = random(8) === 0 ? 300 : 12;
@@ -49,13 +54,15 @@ async function adventure(seed: number) {
       await pass(STEP_MS);
     }
   }
+
   leader.end();
   return kept;
 }
 
-for (const seed of [1, 2, 3, 4])
+for (const seed of [1, 2, 3, 4]) {
   test(`what is kept of units is what there is, whatever happens (${seed})`, async () => {
     assert.ok((await adventure(seed)) > 100);
   });
+}
 
 test.run();

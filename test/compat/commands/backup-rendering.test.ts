@@ -16,6 +16,7 @@ test("a unit of an earlier release becomes the unit that the same arguments rend
     files: ["id"],
     options: ['sftp.command=ssh -i "$BACKUP_FILES/id"'],
   };
+
   for (const [template, settings, hook] of [
     ["backup", { keep: [], max_age: "", environment_file: "/etc/r.env" }],
     [
@@ -34,16 +35,22 @@ test("a unit of an earlier release becomes the unit that the same arguments rend
       { name: "db", directory: "/my data", ...settings },
       hook && `hooks/${hook}.toml`,
     );
+
     const earlier = await today.earlier();
+
     // Of the units that embed their scripts, as from release 0.2.0 on, only a restore unit for plain files is sound.
     // From 0.6.0 on, the leader replaces the scripts.
-    for (const text of earlier)
-      if (replacementOf(embeddedProgram(text))) assert.is(knownFault(text), undefined);
-      else if (!text.includes("StandardInputText=") || !hook)
+    for (const text of earlier) {
+      if (replacementOf(embeddedProgram(text))) {
+        assert.is(knownFault(text), undefined);
+      } else if (!text.includes("StandardInputText=") || !hook) {
         assert.is(
           knownFault(text) === undefined,
           template === "restore" && text.includes("StandardInputText="),
         );
+      }
+    }
+
     assert.ok(earlier.some(knownFault));
     assert.is(knownFault(today.text), undefined);
     for (const text of earlier) assert.is(await upgradeBackupUnit(text), today.text);
@@ -69,6 +76,7 @@ test("a unit with a key for all machines is named, and becomes the unit that fol
   for (const template of ["backup", "restore", "btrfs-backup", "btrfs-restore"]) {
     const render = async (follow) =>
       (await renderArgument(`${template}.service`, { directory: "/d", follow })).text;
+
     const [shared, managed] = [await render("my.key"), await render("cluster")];
     assert.match(upgradableFault(shared), "root on all machines");
     assert.is(withManagedKey(shared, sharedKeyOf(shared)), managed);
@@ -79,6 +87,7 @@ test("a unit with a key for all machines is named, and becomes the unit that fol
 test("btrfs-copy.sh of every release is renewed, unless it was edited", async () => {
   const scripts = (await readReleases()).flatMap((release) => release["templates/btrfs-copy.sh"] ?? []);
   assert.ok(scripts.length >= 2);
+
   for (const script of scripts) {
     assert.match(await upgradeBtrfsScript(script), "BACKUP_RESTRICTED");
     assert.is(await upgradeBtrfsScript(`${script}sync\n`), undefined);

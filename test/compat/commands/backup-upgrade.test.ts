@@ -5,6 +5,7 @@ import { workspaceSuite } from "../../cli/workspace.ts";
 import { release060 } from "../../released/release.ts";
 
 const test = workspaceSuite("backup upgrade");
+
 const section = (directories: readonly string[]): string =>
   `[X-Flotilla]\n${directories.map((one) => `Data=${one}\n`).join("")}`;
 
@@ -16,23 +17,28 @@ async function store(
   dropIn: readonly string[] = [],
 ): Promise<void> {
   const secret = { kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=p" } as const;
+
   const adapt = (text: string): string =>
     text.replaceAll("/var/lib/nest/db", [...own, ...dropIn].at(-1)).replace(/\bnest\b/g, stem);
+
   const derived = release060
     .state()
     .units.filter(({ name }) => name.includes("@nest."))
     .map(({ name, text, files }) => parseUnitWith(adapt(name), adapt(text), files ?? []));
+
   const text = `[Service]\nExecStart=/bin/x\n${section(own)}DataBackup=/nas/${stem}\n`;
   const service = parseUnitWith(`${stem}.service`, text, [
     secret,
     { kind: "drop-in", name: "data.conf", text: section(dropIn) },
   ]);
+
   const units = [...derived, service].map(({ name, text, hash, attachments: files }) => ({
     name,
     text,
     hash,
     files,
   }));
+
   await leader.propose({ kind: "submit", units, replace: true, again: [], wereGlobal: [] });
 }
 
@@ -41,13 +47,17 @@ test("an override of 0.5.0 keeps its directory, and the reset is explained", asy
   await store(cluster, "outer", ["/srv/outer/db", "/srv/outer"]);
   await store(cluster, "over", ["/srv/over"], ["/big/over"]);
   assert.match(await run(0, "backup upgrade --yes"), "Upgraded inner.service, outer.service, over.service");
+
   const { view } = cluster.leader;
   assert.equal(
     ["inner", "outer", "over"].map((stem) => declaredPaths(view, `${stem}.service`).directory),
     ["/srv/inner/db", "/srv/outer", "/big/over"],
   );
-  for (const name of ["inner.service", "over.service"])
+
+  for (const name of ["inner.service", "over.service"]) {
     assert.match(dataLossOf(view, name, 0).remedy, "an empty Data=");
+  }
+
   assert.match(await run(0, "backup upgrade"), "No backup or restore unit needs an upgrade");
 });
 
@@ -59,6 +69,7 @@ test("a refusal is found beforehand, stops no other upgrade, and is listed", asy
   await store(cluster, "a", ["/srv/a1", "/srv/a2"]);
   await store(cluster, "b", ["/srv/b:1", "/srv/b2"]);
   await store(cluster, "c", ["/srv/c"]);
+
   const before = structuredClone(units);
   assert.match(
     await run(1, "backup upgrade --dry-run"),

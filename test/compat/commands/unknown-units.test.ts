@@ -21,6 +21,7 @@ for (const node of ["/nonexistent", process.execPath]) {
     const releases = dirname(place("releases/new"));
     const prefix = dirname(releases);
     write({ "package.json": '{"type": "module"}', "a.service": "[Service]\nExecStart=/bin/a\n" });
+
     for (const path of ["releases/new/bin/flotillactl", "releases/new/dist/flotillactl.js"]) {
       write({ [path]: `#!${process.execPath}\nimport "${client.file}";\n` });
       chmodSync(place(path), 0o755);
@@ -31,8 +32,10 @@ for (const node of ["/nonexistent", process.execPath]) {
     execFileSync("sh", ["-ec", install, "install", "new"]);
 
     const env = { FLOTILLACTL_ENDPOINT: `unix://${cluster.socket}` };
+
     const call = (name: string, ...args: string[]) =>
       promisify(execFile)(place(`bin/${name}`), args, { env });
+
     await run(0, "submit a.service");
 
     const refusal = await call("flotillactl", "destroy", "a", "absent").catch((error) => error);

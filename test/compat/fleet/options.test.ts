@@ -19,6 +19,7 @@ test("a unit survives the way to fleet's options and back, whatever is in its fi
       .map(([key, value]) => `${key} = ${value}`),
     fc.constantFrom("ExecStart=/bin/sh -c \\\n  'a' \\\n# in between\n  b", "X=\\", "A=1\\\\"),
   );
+
   fc.assert(
     fc.property(fc.array(line, { maxLength: 12 }), (lines) => {
       const text = `[Unit]\n${lines.join("\n")}\n`;
@@ -30,6 +31,7 @@ test("a unit survives the way to fleet's options and back, whatever is in its fi
         }
       })();
       if (!file) return;
+
       const rendered = renderOptions(optionsOf(file));
       assert.is(unitHash(read(rendered)), unitHash(file));
       assert.equal(optionsOf(read(rendered)), optionsOf(read(renderOptions(optionsOf(read(rendered))))));
@@ -43,11 +45,13 @@ test("options that come in are written as they are, or refused", () => {
   const unit = fc.oneof({ weight: 12, arbitrary: fc.constantFrom("a", "B") }, { weight: 1, arbitrary: odd });
   const part = fc.string({ unit, minLength: 1 });
   const name = fc.oneof({ weight: 9, arbitrary: fc.constantFrom("A", "B") }, { weight: 1, arbitrary: part });
+
   const option = fc.record({
     name,
     section: fc.constantFrom("Unit", "Service", "X-Fleet", "Install", "Socket", "a]b"),
     value: part,
   });
+
   const trim = (text: string) => text.replace(/\r\n?/g, "\n").replace(/^[ \t\n]+|[ \t\n]+$/g, "");
   let written = 0;
   fc.assert(
@@ -59,6 +63,7 @@ test("options that come in are written as they are, or refused", () => {
         assert.ok(error instanceof FlotillaError && error.code === "unit-option-invalid", String(error));
         return;
       }
+
       written++;
       const sections = [...new Set(options.map(({ section }) => section))];
       const grouped = sections.flatMap((section) => options.filter((one) => one.section === section));
@@ -69,6 +74,7 @@ test("options that come in are written as they are, or refused", () => {
     }),
     { numRuns: 1_000 },
   );
+
   assert.ok(written > 100, `only ${written} were valid`);
 });
 
@@ -80,11 +86,13 @@ test("a value brings in no options of its own", () => {
     { section: "Service", name: "A=B", value: "1" },
     { section: "", name: "A", value: "1" },
   ];
-  for (const option of sneaky)
+
+  for (const option of sneaky) {
     assert.throws(
       () => renderOptions([option, { section: "Service", name: "Restart", value: "always" }]),
       (error: unknown) => error instanceof FlotillaError && error.code === "unit-option-invalid",
     );
+  }
 });
 
 test("a value that ends in a backslash does not swallow the option after it", () => {
@@ -92,6 +100,7 @@ test("a value that ends in a backslash does not swallow the option after it", ()
     { section: "Service", name: "A", value: "1\\" },
     { section: "Service", name: "B", value: "2" },
   ];
+
   const back = optionsOf(read(renderOptions(options)));
   assert.equal(
     back.map(({ name, value }) => `${name}=${value}`),

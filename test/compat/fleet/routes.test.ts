@@ -15,6 +15,7 @@ RequiresMountsFor=/mnt/data
 ExecStart=/usr/bin/redis-server --dir /mnt/data
 Restart=always
 `;
+
 const mount = `[Unit]
 Description=Shared data directory
 [Mount]
@@ -25,6 +26,7 @@ Options=bind
 [X-Fleet]
 Global=true
 `;
+
 const sleeper = [{ section: "Service", name: "ExecStart", value: "/bin/sleep 300" }];
 
 async function withCluster(use: (cluster: ServedCluster) => Promise<void>): Promise<void> {
@@ -35,6 +37,7 @@ async function withCluster(use: (cluster: ServedCluster) => Promise<void>): Prom
     await cluster.end();
   }
 }
+
 const put = (cluster: ServedCluster, name: string, body: unknown, headers = {}) =>
   cluster.ask("PUT", `/fleet/v1/units/${name}`, { body, headers });
 
@@ -59,8 +62,10 @@ test("units, states and machines, key by key as fleet writes them", () =>
         '{"name":"Type","section":"Mount","value":"none"},{"name":"Options","section":"Mount","value":"bind"},' +
         '{"name":"Global","section":"X-Fleet","value":"true"}]}]}',
     );
+
     const unit = await cluster.ask("GET", "/fleet/v1/units/app-redis.service");
     assert.equal(unit.json, units.json.units[0]);
+
     const state = await cluster.ask("GET", "/fleet/v1/state?unitName=app-redis.service");
     const { hash } = cluster.replica.state.units.get("app-redis.service")!;
     assert.is(
@@ -68,11 +73,13 @@ test("units, states and machines, key by key as fleet writes them", () =>
       `{"states":[{"hash":"${hash}","machineID":"m1","name":"app-redis.service","systemdActiveState":"active","systemdLoadState":"loaded","systemdSubState":"active"}]}`,
     );
     assert.equal((await cluster.ask("GET", "/v1-alpha/state/app-redis.service")).json, state.json.states[0]);
+
     const onSecond = await cluster.ask("GET", "/fleet/v1/state?machineID=m2");
     assert.equal(
       onSecond.json.states.map(({ name }: { name: string }) => name),
       ["mnt-data.mount"],
     );
+
     contract.fleetStatePage.parse(onSecond.json);
     const machines = await cluster.ask("GET", "/fleet/v1/machines");
     assert.is(
@@ -85,20 +92,26 @@ test("a unit that is to stop is told to be launched until that was heard: fleet'
   withCluster(async (cluster) => {
     const x = "x.service";
     await cluster.start({ [x]: "[Service]\nExecStart=/bin/x\n" });
+
     const current = async () =>
       (await cluster.ask("GET", `/fleet/v1/units/${x}`)).json.currentState as string;
+
     const { desire } = cluster.requests;
+
     // Members that are busy take a while to agree, and so does a client to ask.
     const late = () => new Promise((resolve) => setTimeout(resolve, 700));
     Object.assign(cluster.requests, {
       desire: (...order: Parameters<typeof desire>) => desire(...order).then(late),
     });
+
     assert.is((await put(cluster, x, { desiredState: "loaded" })).status, 204);
     await late();
+
     const listed = await cluster.ask("GET", "/fleet/v1/units");
     assert.is(listed.json.units[0].currentState, "loaded");
     assert.is(await current(), "launched");
     assert.is(cluster.replica.state.units.get(x)?.desired, "loaded");
+
     await cluster.pass(1_000);
     assert.is(await current(), "loaded");
   }));
@@ -107,19 +120,24 @@ test("the start after such a stop is a new one, even if nothing has stopped yet"
   withCluster(async (cluster) => {
     const x = "x.service";
     await cluster.start({ [x]: "[Service]\nExecStart=/bin/x\n" });
+
     const { link, done } = cluster.machines["m1"]!;
     const { stop } = link;
     let letStop = () => {};
+
     const held = new Promise<void>((resolve) => {
       letStop = resolve;
     });
     Object.assign(link, { stop: (unit: string) => held.then(() => stop(unit)) });
+
     const starts = () => done.filter((step) => /^(re)?start x\.service$/.test(step)).length;
     assert.is(starts(), 1);
     assert.is((await put(cluster, x, { desiredState: "loaded" })).status, 204);
+
     await cluster.ask("GET", `/fleet/v1/units/${x}`);
     assert.is((await put(cluster, x, { desiredState: "launched" })).status, 204);
     assert.is((await cluster.ask("GET", `/fleet/v1/units/${x}`)).json.currentState, "loaded");
+
     letStop();
     await cluster.pass(1_000);
     assert.is((await cluster.ask("GET", `/fleet/v1/units/${x}`)).json.currentState, "launched");
@@ -132,8 +150,10 @@ test("PUT and DELETE of a unit: fleet's status and words", () =>
       const { status, text } = await put(cluster, name, body, headers);
       return `${status} ${text}`;
     };
+
     const error = (code: number, message: string) =>
       `${code} ${JSON.stringify({ error: { code, message } })}`;
+
     const x = "x.service";
     assert.is(
       await said(0, x, { desiredState: "launched" }),
@@ -150,8 +170,10 @@ test("PUT and DELETE of a unit: fleet's status and words", () =>
       await said(0, x, { name: "y.service", desiredState: "loaded" }),
       error(400, 'name in URL "x.service" differs from unit name in request body "y.service"'),
     );
+
     const other = [{ section: "Service", name: "ExecStart", value: "/bin/sleep 600" }];
     assert.is(await said(0, x, { options: other }), "201 ");
+
     // fleet's client waits for that before it asks for a start of the new contents.
     assert.is(cluster.replica.state.units.get(x)?.desired, "inactive");
     assert.is(await said(0, "t@.service", { desiredState: "launched", options: sleeper }), "201 ");
@@ -166,12 +188,14 @@ test("PUT and DELETE of a unit: fleet's status and words", () =>
     );
     assert.match(await said(0, x, { desiredState: "bogus" }), /^400 .*invalid desiredState \\"bogus\\"/);
     assert.match(await said(0, x, { options: [{ section: "A", name: "B", value: "1\nC=2" }] }), /^400 /);
+
     const global = { section: "X-Fleet", name: "Global", value: "true" };
     const bound = { section: "X-Fleet", name: "MachineID", value: "m1" };
     assert.match(
       await said(0, "g.service", { options: [...sleeper, global, bound] }),
       /^400 .*MachineID cannot be used with Global/,
     );
+
     const frob = { section: "X-Fleet", name: "Frob", value: "1" };
     assert.is(await said(0, "frob.service", { options: [...sleeper, frob] }), "201 ");
 
@@ -179,12 +203,16 @@ test("PUT and DELETE of a unit: fleet's status and words", () =>
     const again = { "Idempotency-Key": crypto.randomUUID() };
     const news = [{ section: "Service", name: "ExecStart", value: "/bin/sleep 700" }];
     for (const _ of [1, 2]) assert.is(await said(0, x, { options: news }, again), "201 ");
+
     const headers = { "Idempotency-Key": crypto.randomUUID() };
-    for (const _ of [1, 2])
+    for (const _ of [1, 2]) {
       assert.is((await cluster.ask("DELETE", `/fleet/v1/units/${x}`, { headers })).status, 204);
+    }
+
     await cluster.pass(1000);
     const gone = await cluster.ask("DELETE", `/fleet/v1/units/${x}`);
     assert.is(`${gone.status} ${gone.text}`, error(404, "unit does not exist"));
+
     const missing = await cluster.ask("GET", `/fleet/v1/units/${x}`);
     assert.is(`${missing.status} ${missing.text}`, error(404, "unit does not exist"));
   }));
@@ -196,10 +224,13 @@ test("content types, methods and bodies that fleet refused", () =>
       [wrong.status, wrong.json.error.message],
       [415, "only acceptable Content-Type is application/json"],
     );
+
     const twice = await put(cluster, "x.service", {}, { "Content-Type": ["application/json", "text/plain"] });
     assert.equal([twice.status, twice.json.error.message], [415, "expected 1 Content-Type, got 2"]);
+
     const broken = await cluster.ask("PUT", "/fleet/v1/units/x.service", { raw: "{" });
     assert.match(`${broken.status} ${broken.json.error.message}`, /^400 unable to decode body: /);
+
     const method = await cluster.ask("POST", "/fleet/v1/units/x.service");
     assert.is(
       `${method.status} ${method.json.error.message}`,
@@ -214,6 +245,7 @@ test("pages have a hundred units, and tokens are fleet's", () =>
     const text = "[Service]\nExecStart=/bin/true\n";
     const units = names.map((name) => ({ name, text }));
     assert.is((await cluster.ask("POST", "/v1/units", { body: { units } })).status, 200);
+
     const seen: string[] = [];
     let token = "";
     for (let pages = 1; ; pages++) {
@@ -222,11 +254,15 @@ test("pages have a hundred units, and tokens are fleet's", () =>
       seen.push(...page.units.map(({ name }) => name));
       if (pages === 1) assert.is(page.nextPageToken, "ZAACAA==");
       if (page.nextPageToken === undefined) break;
+
       token = page.nextPageToken;
     }
+
     assert.equal(seen, names);
+
     const messageOf = async (given: string) =>
       (await cluster.ask("GET", `/fleet/v1/units?nextPageToken=${given}`)).json.error;
+
     assert.match((await messageOf("zzz")).message, /^illegal base64 data at input byte 0/);
     assert.match((await messageOf("MgABAA==")).message, /^token limit must be 100/);
     assert.match((await messageOf("ZAAAAA==")).message, /^token page must be greater than zero/);
@@ -237,6 +273,7 @@ test("a unit that is read through fleet's API and put back is the same unit", ()
   withCluster(async (cluster) => {
     const name = "app-redis.service";
     await cluster.ask("POST", "/v1/units", { body: { units: [{ name, text: redis }] } });
+
     const { options } = (await cluster.ask("GET", `/fleet/v1/units/${name}`)).json;
     assert.is((await put(cluster, name, { options, desiredState: "inactive" })).status, 204);
     assert.is(cluster.replica.state.units.get(name)?.text, redis);
@@ -245,19 +282,23 @@ test("a unit that is read through fleet's API and put back is the same unit", ()
 test("dynamic metadata overrides what a machine was enrolled with, and is agreed on", () =>
   withCluster(async (cluster) => {
     const patch = (...body: unknown[]) => cluster.ask("PATCH", "/fleet/v1/machines", { body });
+
     const metadata = async () =>
       (await cluster.ask("GET", "/fleet/v1/machines")).json.machines.map(
         (machine: { metadata: object }) => machine.metadata,
       );
+
     const at = "/m1/metadata/disk";
     assert.is((await patch({ op: "add", path: at, value: "ssd" })).status, 204);
     assert.equal(await metadata(), [{ disk: "ssd" }, {}]);
     assert.is((await patch({ op: "replace", path: at, Value: { value: "hdd" } })).status, 204);
     assert.equal(await metadata(), [{ disk: "hdd" }, {}]);
+
     // A unit that waits for it is placed.
     const wants = "[Service]\nExecStart=/bin/true\n[X-Fleet]\nMachineMetadata=zone=b\n";
     await cluster.start({ "zoned.service": wants });
     assert.is(cluster.home("zoned.service"), undefined);
+
     await patch({ op: "add", path: "/m2/metadata/zone", value: { value: "b" } });
     await cluster.pass(1000);
     assert.is(cluster.home("zoned.service"), "m2");
@@ -268,12 +309,14 @@ test("dynamic metadata overrides what a machine was enrolled with, and is agreed
       const { status, json } = await patch(...operations);
       return `${status} ${json.error.message.split(" (")[0]}`;
     };
+
     assert.is(await refused({ op: "test", path: at }), "400 invalid op: expect add, remove, or replace");
     assert.is(
       await refused({ op: "add", path: "/m1/disk", value: "a" }),
       "400 machine metadata path invalid",
     );
     assert.is(await refused({ op: "add", path: at }), "400 invalid value: add and replace require a value");
+
     // All of it or nothing.
     const good = { op: "add", path: at, value: "nvme" };
     assert.is(
@@ -287,13 +330,16 @@ test("the discovery document names what there is, and where", () =>
   withCluster(async (cluster) => {
     const { json } = await cluster.ask("GET", "/fleet/v1/discovery");
     assert.equal([json.id, json.basePath], ["fleet:v1", "/fleet/v1/"]);
+
     const methods = Object.values(
       json.resources as Record<string, { methods: Record<string, { id: string; path: string }> }>,
     ).flatMap((resource) => Object.values(resource.methods));
+
     for (const { path } of methods) {
       const answer = await cluster.ask("GET", `/fleet/v1/${path.replace("{unitName}", "none.service")}`);
       assert.ok([200, 404].includes(answer.status), `${path}: ${answer.status}`);
     }
+
     const names = [...JSON.stringify(json).matchAll(/"\$ref":"([A-Za-z]+)"/g)].map(([, name]) => name ?? "");
     for (const name of names) assert.ok(name in json.schemas, name);
   }));

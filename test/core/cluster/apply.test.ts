@@ -7,6 +7,7 @@ import { loadState, saveState } from "../../../src/core/cluster/state.ts";
 import { machine, testCluster } from "./state.ts";
 
 const service = "[Service]\nExecStart=/bin/sleep infinity\n";
+
 const place = (
   unit: string,
   on: string,
@@ -18,12 +19,15 @@ const place = (
   units: [{ unit, exclusive: more.exclusive ?? false, resources: more.resources ?? [] }],
   reason: "test",
 });
+
 const held = (unit: string, on: string, generation: number): PlacementRefs => ({
   machine: on,
   bootId: `boot-of-${on}`,
   units: [{ unit, generation }],
 });
+
 const stopped = (on: string) => ({ kind: "stopped", machine: on, bootId: `boot-of-${on}` }) as const;
+
 const bound = (on: string) =>
   ({ kind: "lease-bound", machine: on, bootId: `boot-of-${on}`, since: "renewal", waitedMs: 5200 }) as const;
 
@@ -36,6 +40,7 @@ test("a unit is placed once, until a proof releases it", () => {
     code: "stale-decision",
     message: "x.service is already placed",
   });
+
   const { generation } = cluster.state.placements.get("x.service")!;
   assert.is(
     cluster.do({ kind: "release", held: held("x.service", "a", generation - 1), proof: stopped("a") }).ok,
@@ -54,6 +59,7 @@ test("a placement outlives its unit's record, and keeps its device", () => {
   cluster.do(place("mnt-x.mount", "a", { exclusive: true, resources: ["device /dev/sdb"] }));
   cluster.do({ kind: "destroy", names: ["mnt-x.mount"], wereGlobal: [] });
   assert.is(cluster.state.units.has("mnt-x.mount"), false);
+
   const again = cluster.do(place("mnt-y.mount", "b", { exclusive: true, resources: ["device /dev/sdb"] }));
   assert.is(again.ok === false && again.code, "resource-held");
 });
@@ -66,9 +72,11 @@ test("a decision counts in the term that made it, and in no other", () => {
     key: "k",
     command: { kind: "suspect", machine: "a", reason: "silence" } as const,
   };
+
   const { answer } = apply(state, { index: 99, term: 3 }, envelope);
   assert.is(answer.ok === false && answer.code, "leadership-lost");
   assert.is(state.machines.get("a")?.status, "up");
+
   // The client's retry under the same key reaches the new leader and is not mistaken for done.
   assert.is(apply(state, { index: 100, term: 2 }, envelope).answer.ok, true);
   assert.is(state.machines.get("a")?.status, "suspect");
@@ -77,12 +85,14 @@ test("a decision counts in the term that made it, and in no other", () => {
 test("a retried command is answered, not applied again", () => {
   const cluster = testCluster("a");
   cluster.submit({ "x.service": service }, "launched");
+
   const again: Command = {
     kind: "set-desired",
     names: ["x.service"],
     desired: "launched",
     again: ["x.service"],
   };
+
   cluster.do(again, "key");
   const { generation } = cluster.state.units.get("x.service")!;
   assert.is(cluster.do(again, "key").ok, true);
@@ -93,12 +103,15 @@ test("a machine that is up cannot be lost", () => {
   const cluster = testCluster("a");
   cluster.submit({ "x.service": service }, "launched");
   cluster.do(place("x.service", "a", { exclusive: true }));
+
   const { generation } = cluster.state.placements.get("x.service")!;
   const lose: Command = { kind: "lose", held: held("x.service", "a", generation), proof: bound("a") };
   assert.is(cluster.do(lose).ok, false);
+
   cluster.do({ kind: "suspect", machine: "a", reason: "silence" });
   cluster.machineUp("a");
   assert.is(cluster.do(lose).ok, false, "the suspicion was withdrawn");
+
   cluster.do({ kind: "suspect", machine: "a", reason: "silence" });
   assert.is(cluster.do(lose).ok, true);
   assert.is(cluster.state.machines.get("a")?.status, "lost");
@@ -109,17 +122,21 @@ test("a unit that was given up without a lease is not placed as exclusive while 
   const cluster = testCluster("a", "b");
   cluster.submit({ "x.service": service }, "launched");
   cluster.do(place("x.service", "a"));
+
   const { generation } = cluster.state.placements.get("x.service")!;
   cluster.do({ kind: "suspect", machine: "a", reason: "silence" });
   cluster.do({ kind: "lose", held: held("x.service", "a", generation), proof: bound("a") });
+
   const refusal = cluster.do(place("x.service", "b", { exclusive: true }));
   assert.is(refusal.ok === false && refusal.code, "unit-loose");
+
   cluster.do({ kind: "caught", machine: "a", bootId: "boot-of-another-time", unit: "x.service" });
   assert.is(
     cluster.do(place("x.service", "b", { exclusive: true })).ok,
     false,
     "seen absent in another boot",
   );
+
   cluster.machineUp("a", "boot-2-of-a");
   assert.is(cluster.do(place("x.service", "b", { exclusive: true })).ok, true, "a new boot ended it");
 });
@@ -127,11 +144,13 @@ test("a unit that was given up without a lease is not placed as exclusive while 
 test("a submit is taken whole or not at all", () => {
   const cluster = testCluster();
   cluster.submit({ "x.service": service });
+
   const units = ["x.service", "y.service"].map((name) => ({
     name,
     text: `${service}Restart=always\n`,
     hash: "h",
   }));
+
   const answer = cluster.do({ kind: "submit", units, replace: false, again: [], wereGlobal: [] });
   assert.equal(answer.ok && answer.value, [
     { name: "x.service", outcome: "differs" },
@@ -145,6 +164,7 @@ test("another machine at a known address is refused", () => {
   const { address } = cluster.state.machines.get("a")!;
   const twin = cluster.do({ kind: "enrol", machine: machine("b", { address }) });
   assert.is(twin.ok === false && twin.code, "address-taken");
+
   const clone = cluster.do({ kind: "enrol", machine: machine("a", { address: "198.51.100.7" }) });
   assert.is(clone.ok === false && clone.code, "machine-id-taken");
 });
@@ -156,8 +176,10 @@ test("a larger lease stays in force on a machine until it has acknowledged the s
   cluster.do({ kind: "set-lease", lease: longer });
   cluster.do({ kind: "set-lease", lease });
   assert.is(cluster.state.machines.get("a")?.leaseInForce.ttlMs, 6000);
+
   cluster.do({ kind: "lease-acknowledged", machine: "a", lease: longer });
   assert.is(cluster.state.machines.get("a")?.leaseInForce.ttlMs, 6000, "an old acknowledgement");
+
   cluster.do({ kind: "lease-acknowledged", machine: "a", lease });
   assert.is(cluster.state.machines.get("a")?.leaseInForce.ttlMs, lease.ttlMs);
 });
@@ -166,14 +188,17 @@ test("so does a machine that was removed meanwhile, and enrolled again", () => {
   const cluster = testCluster("a");
   const { lease } = cluster.state;
   cluster.do({ kind: "raise-format", to: 3 });
+
   const longer = { ...lease, ttlMs: 6000 };
   cluster.do({ kind: "set-lease", lease: longer });
   cluster.do({ kind: "pause", termMs: 60_000 });
   cluster.do({ kind: "remove-machine", machine: "a" });
   cluster.do({ kind: "forget-machine", machine: "a" });
   cluster.do({ kind: "set-lease", lease });
+
   const later = loadState(saveState(cluster.state));
   assert.equal([...later.leftLeases.keys()], ["a"]);
+
   cluster.do({ kind: "enrol", machine: machine("a") });
   const { leaseInForce, granted } = cluster.state.machines.get("a")!;
   assert.equal([leaseInForce.ttlMs, granted?.termMs], [6000, 60_000]);
@@ -185,6 +210,7 @@ const commands = (): fc.Arbitrary<Command> => {
   const unit = fc.constantFrom("x.service", "y.service", "z.service");
   const on = fc.constantFrom("a", "b");
   const generation = fc.integer({ min: 1, max: 12 });
+
   return fc.oneof(
     fc.record({ name: unit, text: fc.constantFrom(service, `${service}Restart=no\n`) }).map(
       ({ name, text }): Command => ({
@@ -227,12 +253,14 @@ test("property: a placement goes only by a release of its own generation, and no
         for (const [name, was] of before) {
           const now = cluster.state.placements.get(name);
           if (now && now.machine === was.machine) continue;
+
           assert.ok(
             answer.ok && (command.kind === "release" || command.kind === "lose"),
             `${name} left by ${command.kind}`,
           );
           assert.equal(command.held.units, [{ unit: name, generation: was.generation }]);
         }
+
         const holders = new Set([...cluster.state.placements.values()].map((placement) => placement.machine));
         assert.ok(holders.size <= 1, "one device, two machines");
       }

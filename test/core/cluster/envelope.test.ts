@@ -14,12 +14,14 @@ function refusalOf(work: () => unknown): FlotillaError {
   } catch (error) {
     if (error instanceof FlotillaError) return error;
   }
+
   throw new Error("it was not refused");
 }
 
 test("an entry may have no number, and a snapshot needs a released format", () => {
   const entry = { epoch: 1, at: 0, command: { kind: "remove-machine", machine: "m1" } };
   assert.equal(readEnvelope(JSON.stringify(entry)), entry);
+
   const { message } = refusalOf(() => loadState(saveState({ ...emptyState(defaultLease), format: 2 })));
   assert.match(message, /the snapshot has storage format 2, but this flotillad supports formats 3 to/);
 });
@@ -27,22 +29,28 @@ test("an entry may have no number, and a snapshot needs a released format", () =
 test("what a newer version wrote is refused, and what nobody knows", () => {
   const entry = (format: number, kind: string) =>
     JSON.stringify({ format, epoch: 1, at: 0, command: { kind } });
+
   const newer = formats.max + 1;
   assert.is(refusalOf(() => readEnvelope(entry(newer, "sing"))).code, "format-unknown");
+
   const unknown = readEnvelope(entry(formats.max, "sing"));
   const applied = () => apply(emptyState(defaultLease), { index: 1, term: 1 }, unknown);
   assert.is(refusalOf(applied).code, "entry-unknown");
+
   const state = saveState({ ...emptyState(defaultLease), format: newer });
   assert.is(refusalOf(() => loadState(state)).code, "format-unknown");
 });
 
 test("a command of a format that is not in force is refused by all alike; the format only grows", () => {
   const state = { ...emptyState(defaultLease), cluster: "c", format: 3 };
+
   const order = (command: Command) =>
     apply(state, { index: 1, term: 1 }, { epoch: 1, at: 0, command }).answer;
+
   const revoke: Command = { kind: "revoke-member", member: "m1" };
   const refusal = order(revoke);
   assert.is(!refusal.ok && refusal.code, "format-too-low");
+
   for (const to of [5, 4]) assert.ok(order({ kind: "raise-format", to }).ok);
   assert.is(state.format, 5);
   assert.ok(order(revoke).ok);

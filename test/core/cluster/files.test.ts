@@ -9,6 +9,7 @@ const dropIn = (text: string): Attachment => ({
   ...{ kind: "drop-in", name: "a.conf", mode: 0o644, isSecret: false },
   text,
 });
+
 const submit = (files?: readonly Attachment[], replace = true): CommandOf<"submit"> => ({
   kind: "submit",
   units: [{ name: "x.service", text: "t", hash: "h", ...(files ? { files } : {}) }],
@@ -20,10 +21,12 @@ const submit = (files?: readonly Attachment[], replace = true): CommandOf<"submi
 test("files are part of a unit's contents, stay when they are left out, and go when they are taken away", () => {
   const cluster = testCluster();
   const record = () => cluster.state.units.get("x.service");
+
   const outcome = (order: RequestCommand) => {
     const answer = cluster.do(order);
     return answer.ok ? (answer.value as { outcome: string }[])[0]?.outcome : answer.code;
   };
+
   assert.is(outcome(submit([dropIn("1")])), "created");
   const first = record();
   assert.is(outcome(submit([dropIn("1")], false)), "unchanged");
@@ -32,6 +35,7 @@ test("files are part of a unit's contents, stay when they are left out, and go w
   assert.is(outcome(submit([dropIn("2")], false)), "differs");
   assert.is(outcome(submit([dropIn("2")])), "replaced");
   assert.is.not(record()?.filesVersion, first?.filesVersion);
+
   const again = loadState(saveState(cluster.state));
   assert.equal(again.units.get("x.service"), record());
   assert.is(outcome(submit([])), "replaced");

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { callByAddress, givenName, nameMachines } from "../../../src/core/cluster/machine-names.ts";
 
 const [one, other, third] = ["a", "b", "c"].map((digit) => digit.repeat(32)) as [string, string, string];
+
 const machines = new Map([
   [one, { address: "192.0.2.1", name: "w1" }],
   [other, { address: "192.0.2.2", name: "db" }],
@@ -39,8 +40,9 @@ test("what is no mention of a machine with a name stays as it is", () => {
     `machine ${"d".repeat(32)} is up`,
     `flotillactl machine adopt ${one}, or machine confirm-dead ${one}`,
     `on ${one}${one}`,
-  ])
+  ]) {
     assert.is(nameMachines(text, machines), text);
+  }
 });
 
 test.run();

@@ -12,12 +12,16 @@ test("whatever a member ever showed opens nothing once it is revoked; others kee
     ["a.1", "2"],
     ["a.1", "2"],
     ["b.1", "3"],
-  ] as const)
+  ] as const) {
     act({ kind: "member-keys", member, keys: keys(n) });
+  }
+
   assert.is(state.memberKeys.get("a.1")?.length, 2);
   assert.not.ok(isRevoked(state, "AB:1"));
+
   act({ kind: "revoke-member", member: "a.1" });
   act({ kind: "revoke-member", member: "a.1" });
+
   assert.equal(
     ["AB:1", "AB:2", "AB:3", undefined].map((one) => isRevoked(state, one)),
     [true, true, false, false],

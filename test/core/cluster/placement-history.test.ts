@@ -8,6 +8,7 @@ import { testCluster } from "./state.ts";
 
 const unit = "x.service";
 const boot = (machine: string) => `boot-of-${machine}`;
+
 const proofs = {
   stopped: (machine: string): Proof => ({ kind: "stopped", machine, bootId: boot(machine) }),
   bound: (machine: string): Proof => ({
@@ -20,19 +21,23 @@ const proofs = {
 function scene() {
   const cluster = testCluster("a", "b");
   cluster.submit({ [unit]: "[Service]\nExecStart=/bin/sleep infinity\n" }, "launched");
+
   const run = (atMs: number, command: Command) => {
     const answer = cluster.do(command, undefined, atMs);
     assert.is(answer.ok, true, JSON.stringify(answer));
   };
+
   const held = (machine: string): PlacementRefs => ({
     ...{ machine, bootId: boot(machine) },
     units: [{ unit, generation: cluster.state.placements.get(unit)?.generation ?? 0 }],
   });
+
   const place = (atMs: number, machine: string) =>
     run(atMs, {
       ...{ kind: "place", machine, bootId: boot(machine), reason: "test" },
       units: [{ unit, exclusive: true, resources: [] }],
     });
+
   const last = () => cluster.state.stays.get(unit)?.at(-1);
   return { cluster, run, held, place, last };
 }
@@ -42,6 +47,7 @@ test("a lost machine's unit has been away since the suspicion", () => {
   place(1_000, "a");
   run(5_000, { kind: "suspect", machine: "a", reason: "silence" });
   run(10_200, { kind: "lose", held: held("a"), proof: proofs.bound("a") });
+
   assert.equal(last()?.left, {
     at: 10_200,
     why: "its machine was lost: silence",
@@ -50,6 +56,7 @@ test("a lost machine's unit has been away since the suspicion", () => {
     awayFrom: 5_000,
     cause: "outage",
   });
+
   place(10_300, "b");
   assert.equal(last(), {
     ...{
@@ -71,6 +78,7 @@ test("a move counts from when it was agreed on, also after a suspicion that was 
   run(2_500, { kind: "machine-up", machine: "a", bootId: boot("a") });
   run(6_000, { kind: "move", to: "b", from: [held("a")], reason: "asked for" });
   run(6_400, { kind: "release", held: held("a"), proof: proofs.stopped("a") });
+
   const { why, awayFrom } = last()?.left ?? {};
   assert.equal({ why, awayFrom }, { why: "it was moved: asked for", awayFrom: 6_000 });
   assert.is(cluster.state.machines.get("a")?.suspected, null);
@@ -82,6 +90,7 @@ test("a reboot counts from the suspicion of the boot that ended", () => {
   run(2_000, { kind: "suspect", machine: "a", reason: "silence" });
   run(4_000, { kind: "machine-up", machine: "a", bootId: "b2" });
   run(4_100, { kind: "release", held: held("a"), proof: proofs.reboot("a") });
+
   const { why, awayFrom } = last()?.left ?? {};
   assert.equal({ why, awayFrom }, { why: "its machine was rebooted", awayFrom: 2_000 });
 });
@@ -91,6 +100,7 @@ test("what nobody wants to run is not away", () => {
   place(1_000, "a");
   run(2_000, { kind: "set-desired", names: [unit], desired: "inactive", again: [] });
   run(2_300, { kind: "release", held: held("a"), proof: proofs.stopped("a") });
+
   const { why, awayFrom } = last()?.left ?? {};
   assert.equal({ why, awayFrom }, { why: "it was unloaded", awayFrom: null });
 });
@@ -101,11 +111,14 @@ test("stays are bounded, survive a snapshot and go with their unit", () => {
     place(round * 10, "a");
     run(round * 10 + 5, { kind: "release", held: held("a"), proof: proofs.stopped("a") });
   }
+
   const stays = cluster.state.stays.get(unit) ?? [];
   assert.is(stays.length, HISTORY_MAX);
   assert.is(stays.at(-1)?.since, (HISTORY_MAX + 2) * 10);
+
   const loaded = loadState(saveState(cluster.state));
   assert.equal(loaded.stays.get(unit), stays);
+
   cluster.do({ kind: "destroy", names: [unit], wereGlobal: [] });
   assert.is(cluster.state.stays.has(unit), false);
 });

@@ -15,6 +15,7 @@ import { releasedOwners } from "../../../src/features/volumes/state/ownership.ts
 import { machine, testCluster } from "./state.ts";
 
 const service = "[Service]\nExecStart=/bin/sleep infinity\n";
+
 const place = (unit: string, on: string, exclusive: boolean): Command => ({
   kind: "place",
   machine: on,
@@ -22,7 +23,9 @@ const place = (unit: string, on: string, exclusive: boolean): Command => ({
   units: [{ unit, exclusive, resources: [] }],
   reason: "test",
 });
+
 const up = (machine: string): Command => ({ kind: "machine-up", machine, bootId: `boot-of-${machine}` });
+
 const account = (machine: string): Command => ({
   kind: "account",
   machine,
@@ -35,10 +38,13 @@ function restored() {
   const old = testCluster("a", "b");
   old.submit({ "x.service": service, "y.service": service, "z.service": service }, "launched");
   old.do(place("x.service", "a", true));
+
   const state = restoreState(loadState(saveState(old.state)), "new", { savedAt: 5, at: 6 });
   let index = 1;
+
   const run = (command: Command, term = 3) =>
     apply(state, { index: ++index, term }, { epoch: term, at: 7, command }).answer;
+
   return { old: old.state, state, run };
 }
 
@@ -70,11 +76,13 @@ test("no exclusive unit is placed before every machine is adopted; others are", 
   run({ kind: "adopt-machine", machine: "a", from: "test" });
   run(up("a"));
   assert.is(run(account("a")).ok, true);
+
   const early = run(place("y.service", "a", true));
   assert.is(early.ok === false && early.code, "machine-waits");
   assert.is(run(place("z.service", "a", false)).ok, true);
   assert.is(run(account("b")).ok, false);
   assert.equal(awaitedMachines(state), ["b"]);
+
   run(up("b"));
   run(account("b"));
   assert.equal(state.restored?.machines["b"], { standing: "adopted", found: ["x.service"] });
@@ -84,9 +92,11 @@ test("no exclusive unit is placed before every machine is adopted; others are", 
 test("a machine that is enrolled during a restore is awaited too, but not afterwards or in an earlier format", () => {
   const { state, run } = restored();
   run({ kind: "enrol", machine: machine("c") });
+
   for (const command of ["a", "b"].flatMap((id) => [up(id), account(id)])) {
     run(command);
   }
+
   assert.equal(awaitedMachines(state), ["c"]);
   assert.is(run(place("y.service", "a", true)).code, "machine-waits");
 
@@ -122,6 +132,7 @@ test("a machine that waits can neither be removed nor forgotten", () => {
   const { state, run } = restored();
   const removal = run({ kind: "remove-machine", machine: "b" });
   assert.is(removal.ok === false && removal.code, "machine-waits");
+
   state.machines.set("b", { ...state.machines.get("b")!, isRemoving: true });
   assert.is(run({ kind: "forget-machine", machine: "b" }).ok, false);
 });
@@ -137,6 +148,7 @@ test("a lease of the old cluster is counted with until the machine acknowledges 
   const granted = () => state.machines.get("a")?.granted;
   run(up("a"));
   assert.equal(granted(), { termMs: pauseMaxMs, epoch: 0, isForeign: true });
+
   run({ kind: "lease-acknowledged", machine: "a", lease: state.lease });
   assert.is(granted(), null);
 });
@@ -147,9 +159,12 @@ test("a volume is taken from machines of the old cluster until it was attached o
   old.submit({ [unit]: service }, "launched");
   old.do(place(unit, "a", true));
   old.do({ kind: "release-volume", volume: "db", owner: "i-1", operator: "ann" });
+
   const state = restoreState(loadState(saveState(old.state)), "new", { savedAt: 5, at: 6 });
+
   const run = (command: Command, index: number) =>
     apply(state, { index, term: 3 }, { epoch: 3, at: 7, command }).answer.ok;
+
   for (const machine of ["a", "b"]) assert.ok(run(up(machine), 2) && run(account(machine), 3));
   assert.equal(releasedOwners(state, "db", "a"), ["b"]);
   assert.ok(
@@ -162,6 +177,7 @@ test("of a volume that the old cluster did not have nothing is proven by its mac
   const { state, run } = restored();
   const unit = "flotilla-attach@new.service";
   for (const machine of ["a", "b"]) assert.ok(run(up(machine)).ok && run(account(machine)).ok);
+
   const contents = { name: unit, text: service, hash: "" };
   run({ kind: "submit", units: [contents], replace: false, again: [], wereGlobal: [] });
   assert.ok(run(place(unit, "a", true)).ok);
@@ -174,11 +190,14 @@ test("a planned pause is counted with until a later leader's lease is acknowledg
   run(up("a"));
   run({ kind: "lease-acknowledged", machine: "a", lease: state.lease });
   assert.is(run({ kind: "pause", termMs: pauseMaxMs + 1 }).ok, false);
+
   run({ kind: "pause", termMs: 60_000 });
   assert.equal(granted(), { termMs: 60_000, epoch: 3, isForeign: false });
+
   run({ kind: "lease-acknowledged", machine: "a", lease: state.lease });
   assert.equal(granted(), { termMs: 60_000, epoch: 3, isForeign: false });
   assert.equal(state.machines.get("b")?.granted?.isForeign, true, "it was not renewed");
+
   run({ kind: "lease-acknowledged", machine: "a", lease: state.lease }, 4);
   assert.is(granted(), null);
 });

@@ -48,6 +48,7 @@ export function testCluster(...machines: readonly (string | Enrolment)[]): TestC
         text,
         hash: unitHash(parseUnitFile(text, name)),
       }));
+
       return cluster.do({
         kind: "submit",
         units: texts,
@@ -61,10 +62,12 @@ export function testCluster(...machines: readonly (string | Enrolment)[]): TestC
       cluster.do({ kind: "machine-up", machine: name, bootId });
     },
   };
+
   for (const each of machines) {
     const enrolment = typeof each === "string" ? machine(each) : each;
     cluster.do({ kind: "enrol", machine: enrolment });
     cluster.machineUp(enrolment.id);
   }
+
   return cluster;
 }

@@ -18,7 +18,7 @@ const messagesOf = ({ replica }, kind: string): string =>
 for (const [afterMs, isLowerBound] of [
   [2_000, true],
   [120_000, false],
-] as const)
+] as const) {
   test(`a reboot ${afterMs / 1000} s after an outage of the cluster may hide a fence: ${isLowerBound}`, async () => {
     const cluster = await leading("m1");
     await cluster.start({ [unit]: service });
@@ -34,11 +34,12 @@ for (const [afterMs, isLowerBound] of [
     assert.match(messagesOf(cluster, "recovered"), isLowerBound ? /outage of at least \d/ : /outage of \d/);
     assert.is(viewHistory(cluster.replica.state, unit).at(-1).isAwayLowerBound ?? false, isLowerBound);
   });
+}
 
 for (const [delay, expected] of [
   ["infinity", /is down$/],
   ["1min", /is down, [1-9][\d.]+ s before the failover delay ended$/],
-] as const)
+] as const) {
   test(`a confirmation names the rest of the failover delay only if it ends: ${delay}`, async () => {
     const cluster = await leading("m1", "m2");
     await cluster.start({ [unit]: `${service}FailoverDelay=${delay}\n` });
@@ -50,5 +51,6 @@ for (const [delay, expected] of [
     assert.match(messagesOf(cluster, "released"), expected);
     assert.match(viewHistory(cluster.replica.state, unit)[0].proven, expected);
   });
+}
 
 test.run();

@@ -16,6 +16,7 @@ test("a long list is handled in batches, and a short list does not wait for it",
   add(units);
   add(["urgent"]);
   assert.equal(batches, [units.slice(0, 25), ["urgent"]]);
+
   await clock.advance(0);
   assert.equal(batches.slice(2), [units.slice(25, 50), units.slice(50)]);
 });
@@ -25,6 +26,7 @@ test("lists that arrive during a pass cause one more pass, for the units that it
   for (let n = 0; n < 60; n++) add(units);
   await clock.advance(1_000);
   assert.equal(batches.flat(), [...units, ...units.slice(0, 25)]);
+
   add(units);
   assert.is(batches.flat().length, 110, "an idle backlog begins at once");
 });

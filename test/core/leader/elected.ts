@@ -16,12 +16,16 @@ export function workWhenElected(
     leader?.end();
     leader = undefined;
     onChange(leader);
-    if (role !== "leader" || (await consensus.confirmLeadership().catch(() => ({ term: 0 }))).term !== term)
+
+    if (role !== "leader" || (await consensus.confirmLeadership().catch(() => ({ term: 0 }))).term !== term) {
       return;
+    }
+
     const connect = () => Promise.reject(new Error("there is no machine"));
     const operate = () => Promise.reject(new Error("there is no device"));
     const options = { consensus, replica, epoch: term, clock: systemClock, random: Math.random };
     const work = { log: silentLog, clockRatePpm: 1_500, connect, operate, reach: async () => ({}) };
+
     leader = lead({ ...options, ...work });
     onChange(leader);
   });

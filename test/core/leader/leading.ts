@@ -46,9 +46,11 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
   let index = 0;
   const append = (data: string) => ({ result: replica.apply({ index: ++index, term, data }) });
   const command = (command: Command) => append(JSON.stringify({ epoch: term, at: 0, command }));
+
   command({ kind: "found", cluster: "test", lease: defaultLease });
   for (const enrolment of enrolments) command({ kind: "enrol", machine: enrolment });
   for (const { active } of Object.values(machines)) active.set(leaseTarget, "active");
+
   const consensus = {
     propose: async (data: string) => append(data),
     confirmLeadership: async () => ({ term }),
@@ -64,30 +66,38 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
     members: () => [{ id: "here", address: "192.0.2.200:7400", isVoter: true, announced: { formats } }],
     onMembers: () => () => {},
   } as unknown as Consensus;
+
   const reach = async () => ({});
   const operate = () => Promise.reject(new Error("no device"));
   const registered = new Map<string, number>();
+
   const connect: LeaderOptions["connect"] = async ({ id }, { nextSeq, onRegistered }) => {
     const seq = nextSeq();
     if (seq <= (registered.get(id) ?? 0)) throw new Error(`refused epoch ${term} ${registered.get(id)}`);
+
     registered.set(id, seq);
     const link = machines[id]?.link;
     if (!link) throw new Error("no response within 3 s");
+
     await onRegistered(link.registration);
     return link;
   };
+
   const logged: string[] = [];
   const log: LeaderOptions["log"] = (_, message) => void logged.push(message);
   const options: LeaderOptions = {
     ...{ consensus, replica, epoch: term, clock, random: () => 0.5, log, clockRatePpm: 1500 },
     ...{ connect, reach, operate, backup: (...asked) => made.backup(...asked) },
   };
+
   const leader = lead(options);
   const requests = createRequests(leader);
+
   const pass = async (ms: number) => {
     await new Promise(setImmediate);
     await clock.advance(clock.now() + ms);
   };
+
   await pass(500);
   let key = 0;
   const made: Leading = {
@@ -103,15 +113,18 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
       const { link, files, active, started } = machines[id]!;
       delete machines[id];
       link.close();
+
       return () => {
         const back = fakeMachine(id);
         for (const [path, text] of files) back.files.set(path, text);
         for (const [unit, state] of active) back.active.set(unit, state);
         for (const [unit, generation] of started) back.started.set(unit, generation);
         machines[id] = back;
+
         return back;
       };
     },
   };
+
   return made;
 }

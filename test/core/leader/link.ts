@@ -87,22 +87,28 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
   const stamps = new Map<string, number>();
   const done: string[] = [];
   const needs: FakeMachine["needs"] = {};
+
   const stateOf = (name: string): UnitState => {
     const [state = "", sub = state] = (active.get(name) ?? "inactive").split("/");
     return { name, load: "loaded", active: state === "auto-restart" ? "activating" : state, sub };
   };
+
   const become = (unit: string, state: string, run?: Run, more = {}): void => {
-    if (state.startsWith("activ") && !active.get(unit)?.startsWith("activ"))
+    if (state.startsWith("activ") && !active.get(unit)?.startsWith("activ")) {
       starts.set(unit, (starts.get(unit) ?? 0) + 1);
+    }
+
     active.set(unit, state);
     if (run) runs.set(unit, run);
     for (const listener of listeners) listener({ ...stateOf(unit), ...(run ? { run } : {}), ...more });
   };
+
   const act = async <T>(what: string, run: () => T): Promise<T> => {
     if (life.reason) throw life.reason;
     done.push(what);
     return run();
   };
+
   const job = (verb: string, unit: string, state: string): Promise<JobResult> =>
     act(`${verb} ${unit}`, () => {
       const result = results.get(`${verb} ${unit}`) ?? "done";
@@ -110,11 +116,13 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       if (result === "done") become(unit, unkillable.has(unit) && verb === "stop" ? "failed" : state);
       return result;
     });
+
   const leaseOf = (unit: string) => {
     const names = namesOf(delayClassIn(files.get(`${unitDirectory}/${unit}.d/zz-flotilla.conf`)));
     const asserts = [`AssertFileNotEmpty=${names.validFile}`, `AssertPathExists=${names.gatePath(unit)}`];
     return { slice: names.slice, requisite: [names.target], asserts };
   };
+
   const link: MachineLink = {
     inventory: {
       machineId: id,
@@ -211,17 +219,21 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     },
     inspectStorage: async (question) => {
       done.push(`${question.verb} ${question.what}`);
+
       const isMounted = question.wheres.some(
         (where) => active.get(`${escapePath(where)}.mount`) === "active",
       );
       const { what } = question;
+
       return lookInto(directories.has(what) ? directories.get(what) : shared(what), question, isMounted);
     },
     checkRouting: async () => [],
     lookAhead: async (mounts, units, questions) => {
       // The leader asks questions in the background, whatever a test does.
-      if (mounts.length + units.length > 0)
+      if (mounts.length + units.length > 0) {
         done.push(`look ahead ${mounts.map(({ unit }) => unit).join(" ")}`.trim());
+      }
+
       return {
         problems: new Map(
           mounts
@@ -281,6 +293,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     closed: commands.ended,
     close: (reason) => life.end(reason ?? (new Error("closed") as never)),
   };
+
   return {
     link,
     files,
@@ -314,6 +327,7 @@ export function holdStop({ link }: FakeMachine, unit: string): () => void {
   const held = new Promise<void>((resolve) => {
     release = resolve;
   });
+
   link.stop = async (name) => {
     if (name === unit) await held;
     return stop(name);

@@ -10,6 +10,7 @@ import { leading } from "./leading.ts";
 
 const mount = "[Mount]\nWhat=/run/flotilla-volumes/db\n[X-Flotilla]\nDriver=loop\nVolume=db\n";
 const service = "[Service]\nExecStart=/bin/app\n[X-Flotilla]\nAddress=192.0.2.50/24\n";
+
 /** Each kind of part: whose it is, its name, and its errors. */
 const kinds = [
   {
@@ -33,8 +34,10 @@ function viewWith(units: Readonly<Record<string, string>>) {
   cluster.submit(units);
   return { ...cluster, view: createView(cluster.state, parseUnit) };
 }
+
 const namesOfParts = (view, unit, renew) =>
   partsFor(view, unit, keepsParts(view, unit, renew)).map(({ name }) => name);
+
 const refusal = (code: string) => (error: unknown) =>
   error instanceof FlotillaError && error.code === code && error.hint !== undefined;
 
@@ -44,6 +47,7 @@ for (const { whole, text, other, part, kind } of kinds) {
   test(`${kind}: a unit brings its part, which is left alone while the unit is`, () => {
     const names = (units: Readonly<Record<string, string>>, replace = false) =>
       namesOfParts(viewWith(units).view, parseUnit(whole, text), replace);
+
     assert.equal(names({}), [part]);
     assert.equal(names(both), []);
     assert.equal(names(both, true), [part]);
@@ -58,6 +62,7 @@ for (const { whole, text, other, part, kind } of kinds) {
       again: [],
       wereGlobal: [],
     });
+
     const names = (given: string, renew: boolean) => namesOfParts(view, parseUnit(whole, given), renew);
     for (const renew of [false, true]) {
       assert.equal(names(`# Reworded.\n${text}`, renew), []);
@@ -81,6 +86,7 @@ for (const { whole, text, other, part, kind } of kinds) {
     assert.throws(() => refuseParts(view, [part]), refusal(`${kind}-part`));
     assert.not.throws(() => refuseParts(view, [whole, part]));
     assert.equal(orphans(view), []);
+
     apply({ kind: "destroy", names: [whole], wereGlobal: [] });
     view.update([whole]);
     assert.equal(orphans(view), [part]);
@@ -98,6 +104,7 @@ test("--replace with the same definition keeps the part of an earlier release un
   const { start, requests, pass, replica } = await leading("m1");
   const [name, part] = ["app.service", "flotilla-address@192.0.2.50.service"];
   await start({ [name]: service });
+
   const { units } = replica.state;
   const current = units.get(part);
   const earlier = `${current.text}\n[Unit]\nDescription=Of an earlier release\n`;

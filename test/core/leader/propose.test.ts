@@ -12,11 +12,13 @@ async function refusing(meant: (command: Command) => boolean) {
   const cluster = await leading("m1", "m2");
   const { propose } = cluster.consensus;
   let isRefused = false;
+
   cluster.consensus.propose = async (data) => {
     if (isRefused || !meant(JSON.parse(data).command)) return propose(data);
     isRefused = true;
     throw new FlotillaError("proposal-refused", "leadership is being transferred");
   };
+
   return cluster;
 }
 
@@ -25,6 +27,7 @@ test("what runs once is not run again because nobody could agree that it is done
   await start({ "once.service": "[Service]\nType=oneshot\nExecStart=/bin/once\n" });
   await pass(10_000);
   assert.is(replica.state.rests.get("once.service")?.kind, "done");
+
   const done = Object.values(machines).flatMap((machine) => machine.done);
   assert.is(done.filter((step) => step === "start once.service").length, 1);
 });
@@ -41,13 +44,16 @@ test("what did not become active where it was moved comes back, and is not on it
     (command) => command.kind === "move" && command.reason !== "requested by an operator",
   );
   await start({ "web.service": "[Service]\nExecStart=/bin/web\n" });
+
   const from = home("web.service");
   const to = from === "m1" ? "m2" : "m1";
   const { link, become } = machines[to]!;
+
   link.start = async (unit) => {
     become(unit, "failed");
     return "failed";
   };
+
   void requests.move("web.service", to, "k");
   await pass(10_000);
   assert.is(home("web.service"), from);
@@ -59,10 +65,12 @@ async function reconnected({ machines, pass }: Leading, inventory: Partial<Inven
   const { link: former } = machines["m1"]!;
   const { link } = (machines["m1"] = fakeMachine("m1"));
   Object.assign(link.inventory, inventory);
+
   let tell = (_isComing: boolean) => {};
   link.onShutdown = (listener) => {
     tell = listener;
   };
+
   former.close();
   await pass(500);
   return { link, tell: (isComing: boolean) => tell(isComing) };
@@ -70,6 +78,7 @@ async function reconnected({ machines, pass }: Leading, inventory: Partial<Inven
 
 test("a machine that shuts down is left, whenever it says so, and stays when that is called off", async () => {
   let kind = "";
+
   /** What becomes of it when the first such command is not taken. */
   const after = async (refused: string, ...told: readonly boolean[]) => {
     kind = "";
@@ -78,8 +87,10 @@ test("a machine that shuts down is left, whenever it says so, and stays when tha
     kind = refused;
     for (const isComing of told) tell(isComing);
     await cluster.pass(1_000);
+
     return cluster.replica.state.machines.get("m1")?.status;
   };
+
   assert.is(await after("drain", true), "draining");
   assert.is(await after("machine-up", true, false), "up");
   assert.is(await after("drain", true, false), "up");

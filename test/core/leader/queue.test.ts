@@ -11,6 +11,7 @@ function situation() {
   const done: string[] = [];
   const ends: ((error?: Error) => void)[] = [];
   let decisions = 0;
+
   const queue = createQueue<string>(
     { clock, log: silentLog },
     {
@@ -24,10 +25,12 @@ function situation() {
       },
     },
   );
+
   const end = async (error?: Error) => {
     ends.shift()?.(error);
     await new Promise(setImmediate);
   };
+
   return { clock, verdicts, done, queue, end, decisions: () => decisions };
 }
 
@@ -37,8 +40,10 @@ test("one task at a time for each key, and a new decision after each", async () 
   queue.look(["a"]);
   queue.look(["a", "a"]);
   assert.equal(done, ["first"]);
+
   await end();
   assert.equal(done, ["first", "second"]);
+
   await end();
   verdicts.push({ task: "of a" }, { task: "of b" });
   queue.look(["a", "b"]);
@@ -53,6 +58,7 @@ test("a timer only has the decision made again, and a change comes before it", a
   queue.look(["a"]);
   await clock.advance(1_400);
   assert.is(decisions(), 2);
+
   await clock.advance(10_000);
   assert.is(decisions(), 3);
   assert.equal(done, []);
@@ -64,14 +70,18 @@ test("what could not be done rests, ever longer, whatever changes meanwhile, and
   queue.look(["a"]);
   await end(new Error("no machine takes it"));
   assert.is(queue.problem("a"), "no machine takes it");
+
   queue.look(["a"]);
   await clock.advance(499);
   assert.equal(done, ["1"]);
+
   await clock.advance(500);
   assert.equal(done, ["1", "2"]);
+
   await end(new Error("no machine takes it"));
   await clock.advance(1_499);
   assert.equal(done, ["1", "2"]);
+
   await clock.advance(1_500);
   await end();
   assert.equal(done, ["1", "2", "3"]);
@@ -86,12 +96,15 @@ test("a task that has to be wanted for a while is done once, and anew after a br
   await clock.advance(900);
   queue.look(["a"]);
   assert.equal(done, []);
+
   await clock.advance(1_000);
   assert.equal(done, ["tell"]);
+
   await end();
   queue.look(["a"]);
   await clock.advance(5_000);
   assert.equal(done, ["tell"]);
+
   queue.look(["a"]);
   queue.look(["a"]);
   await clock.advance(6_000);
@@ -102,6 +115,7 @@ test("a decision that throws harms nobody who tells of a change, and nothing is 
   const clock = createVirtualClock();
   const done: string[] = [];
   let isSound = false;
+
   const queue = createQueue<string>(
     { clock, log: silentLog },
     {
@@ -112,8 +126,10 @@ test("a decision that throws harms nobody who tells of a change, and nothing is 
       perform: async (key) => void done.push(key),
     },
   );
+
   queue.look(["a"]);
   assert.is(queue.problem("a"), "cannot be judged");
+
   isSound = true;
   queue.end();
   await clock.advance(60_000);

@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { leading } from "./leading.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
+
 const units = {
   "db.service": `${service}[X-Flotilla]\nExclusive=yes\n`,
   "web.service": `${service}[X-Fleet]\nMachineOf=db.service\n[X-Flotilla]\nAfter=db.service\n`,
@@ -16,6 +17,7 @@ async function shutDown(members: readonly string[], startMs: number, result = "d
     const address = `${replica.state.machines.get(id).address}:7400`;
     return { ...consensus.members()[0], id, address };
   });
+
   consensus.members = () => voters;
   await cluster.start(units);
   assert.is(cluster.home("db.service"), "m1");
@@ -26,14 +28,17 @@ async function shutDown(members: readonly string[], startMs: number, result = "d
     link.start = async (unit) => {
       if (unit === "web.service") steps.push("web starts");
       if (unit !== "db.service") return start(unit);
+
       become(unit, "activating");
       await new Promise((resolve) => clock.after(startMs, resolve));
       become(unit, result === "done" ? "active" : "failed");
       return result;
     };
   }
+
   machines.m1.link.allowShutdown = () => steps.push("m1 goes down");
   await leader.propose({ kind: "drain", machine: "m1", bootId: "boot-of-m1" });
+
   return async (ms: number) => {
     meanwhile(cluster);
     await cluster.pass(ms);
@@ -70,10 +75,11 @@ test("nor for units that wait for one that has failed", async () => {
   assert.equal(await after(45_000), ["m1 goes down"]);
 });
 
-for (const members of [["m1"], ["m1", "m2", "m3"]])
+for (const members of [["m1"], ["m1", "m2", "m3"]]) {
   test(`with ${members.length} members, it proceeds at once`, async () => {
     const after = await shutDown(members, 60_000);
     assert.equal(await after(1_000), ["m1 goes down"]);
   });
+}
 
 test.run();

@@ -30,9 +30,11 @@ export function testContext(
       await virtual.advance(untilMs);
     },
   };
+
   const view = createView(cluster.state, parseUnit);
   const proposed: Command[] = [];
   const controllers = new Map<string, MachineController>();
+
   return {
     epoch: 2,
     clock,
@@ -48,6 +50,7 @@ export function testContext(
       const before = [...cluster.state.units.keys(), ...cluster.state.placements.keys()];
       const answer = cluster.do(command);
       view.update(new Set([...before, ...cluster.state.units.keys(), ...cluster.state.placements.keys()]));
+
       return answer;
     },
     confirm: async () => {},

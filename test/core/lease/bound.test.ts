@@ -33,6 +33,7 @@ const world = fc
   })
   .map((w) => {
     const luck = { random: createRandom(w.seed), isAtBounds: w.isAtBounds };
+
     const clock = (daemon: TimeDaemon, worst: 1 | -1) => {
       const [{ shows, whenShows }, offset] = [drawCourse(daemon, worst, luck), luck.random() * 1e9];
       return {
@@ -40,12 +41,14 @@ const world = fc
         when: (shown: number) => whenShows(shown - offset),
       };
     };
+
     const machine = clock(w.machineDaemon, -1);
     const [leader, heir] = [clock(w.memberDaemon, 1), clock(w.memberDaemon, 1)];
     const machineCs = Math.floor(machine.at(w.read) / 10);
     const receivedAtMs = leader.at(w.read + w.answered);
     const confirmed = w.read + w.answered + w.age;
     const errors = { machinePpm: w.machineDaemon.notedPpm, memberPpm: w.memberDaemon.notedPpm };
+
     return { ...w, machine, leader, heir, confirmed, errors, reading: { machineCs, receivedAtMs } };
   });
 
@@ -85,6 +88,7 @@ test("the bound is not much longer than needed", () => {
     assert.ok(Math.abs(takeoverAfter(0, defaultLease, errors) - atMs) < 1e-3);
     return (atMs / 1_000).toFixed(1);
   };
+
   const [ntpd, timesyncd, chrony] = [1_500, 51_000, 84_333];
   assert.equal(
     [boundS(ntpd), boundS(timesyncd), boundS(chrony), boundS(100_000)],
@@ -103,8 +107,10 @@ test("a deadline is never later than allowed", () => {
   const reading = { machineCs: 1, receivedAtMs: 10_000 };
   assert.is(deadlineFor(reading, 3_000), 301);
   assert.is(deadlineFor(reading, 3_009), 301);
-  for (const termMs of [0, -1, pauseMaxMs + 1, Number.NaN])
+
+  for (const termMs of [0, -1, pauseMaxMs + 1, Number.NaN]) {
     assert.throws(() => deadlineFor(reading, termMs), /at most 900000/);
+  }
 });
 
 test("all that is wrong with parameters is said at once", () => {

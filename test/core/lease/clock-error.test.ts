@@ -19,6 +19,7 @@ test("no word makes a clock better than any is, nor the bound infinite", () => {
 
 test("what version 0.1.0 took for a good clock may be one under timesyncd", () => {
   assert.equal([500, 1_000, 1_500, 100_000].map(countedClockPpm), [500, 51_000, 1_500, 100_000]);
+
   // No clock is noted so any more.
   for (const word of [999, 1_000, 1_001]) assert.is.not(clockErrorPpm(word, undefined), 1_000);
 });

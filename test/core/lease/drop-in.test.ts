@@ -5,6 +5,7 @@ import { wholeText } from "../../../src/core/unit/attachment.ts";
 
 const marker =
   "# Written by Flotilla, which starts and stops this unit. Change the unit with `flotillactl submit --replace`.\n";
+
 const bound = (name: string) => `${marker}[Unit]
 Requisite=flotilla-lease.target
 PartOf=flotilla-lease.target
@@ -12,6 +13,7 @@ After=flotilla-lease.target
 AssertFileNotEmpty=/run/flotilla/valid
 AssertPathExists=/run/flotilla/placed/${name}
 `;
+
 const exclusive = (name: string, text = "") => dropIn({ name, text, isExclusive: true });
 
 test("it sorts last, in the directory of the very unit", () => {
@@ -28,13 +30,15 @@ test("exclusive units are bound to the lease and live in its slice, by the secti
     ["mount", "Mount"],
     ["socket", "Socket"],
     ["swap", "Swap"],
-  ])
+  ]) {
     assert.is(exclusive(`a.${type}`), `${bound(`a.${type}`)}[${section}]\nSlice=flotilla.slice\n`);
+  }
 });
 
 test("types without processes have no slice", () => {
-  for (const type of ["timer", "path", "automount", "target"])
+  for (const type of ["timer", "path", "automount", "target"]) {
     assert.is(exclusive(`a.${type}`), bound(`a.${type}`));
+  }
 });
 
 test("the gate is the unit's own, with systemd's escapes as they are", () => {
@@ -43,11 +47,15 @@ test("the gate is the unit's own, with systemd's escapes as they are", () => {
 });
 
 test("a stop must leave no process behind, or it proves nothing", () => {
-  for (const line of ["KillMode=none", "KillMode = process", "SendSIGKILL=no", "  sendsigkill=0"])
+  for (const line of ["KillMode=none", "KillMode = process", "SendSIGKILL=no", "  sendsigkill=0"]) {
     assert.match(exclusive("a.service", `[Service]\n${line}\n`), "KillMode=control-group\nSendSIGKILL=yes\n");
+  }
+
   const continued = ["KillMode=\\\nprocess", "KillMode= \\\n# why\n none", "SendSIGKILL=no \\\n"];
-  for (const line of continued)
+  for (const line of continued) {
     assert.match(exclusive("a.service", `[Service]\n${line}\n`), "KillMode=control-group\n");
+  }
+
   assert.not.match(exclusive("a.service", "[Service]\nKillMode=mixed\n#KillMode=none\n"), "KillMode");
 });
 
@@ -75,11 +83,14 @@ test("an exclusive Quadlet service removes a fenced container before it starts",
   const removal = "-/usr/bin/podman rm -v -f -i --cidfile=%t/%N.cid";
   const text = `[Service]\nExecStopPost=${removal}\n`;
   const unit = { name: "web.service", text, isExclusive: true };
-  for (const installed of [text, withConditionalRemoval(text)])
+
+  for (const installed of [text, withConditionalRemoval(text)]) {
     assert.match(
       dropIn({ ...unit, text: `[X-Container]\n${installed}` }),
       `ExecStartPre=-/bin/sh -c '[ ! -e "$$0" ] || exec "$$@"' %t/%N.cid ${removal.slice(1)}\n`,
     );
+  }
+
   assert.not.match(dropIn(unit), "ExecStartPre");
 });
 

@@ -46,12 +46,15 @@ function isEscape(claim: string, { cgroup, name = "app", opened, mounts = hostMo
     "prc/7/stat": `7 (${name}) S${" 5".repeat(20)}`,
     "prc/7/fd/0": "",
   };
+
   try {
     for (const [path, text] of Object.entries(files)) {
       mkdirSync(dirname(`${cwd}/${path}`), { recursive: true });
       writeFileSync(`${cwd}/${path}`, `${text}\n`);
     }
+
     if (opened) symlinkSync(opened, `${cwd}/prc/7/fd/3`);
+
     // The script depends on the length of this path.
     const script = `${escapeFunctions().replaceAll("/proc", "./prc")}\n${boundSockets}\nD=. UNITS=. find_escapes app.service`;
     return execFileSync("bash", ["-c", script], { cwd, encoding: "utf8" }).startsWith("app.service 7 ");
@@ -85,14 +88,17 @@ test("a service whose name begins with docker is no escape", () => {
 test("the directories of one NFS export are distinct", () => {
   const writes = (opened: string): boolean => isEscape("/srv/a", { cgroup: "/other.service", opened });
   assert.equal(["/srv/a/x", "/srv/b/x", "/srv/all/export/a/x"].map(writes), [true, false, true]);
+
   const mounts = (path: string): boolean =>
     isEscape("/srv/a/db", container(`31 30 0:50 / /data rw - nfs4 :/export/${path} rw`));
+
   assert.equal(["a/db", "b"].map(mounts), [true, false]);
 });
 
 test("Podman's DNS server and the machine's own Quadlet containers may have the port", () => {
   const listens = (cgroup: string, name: string): boolean =>
     isEscape("53/udp", { cgroup, name, opened: "socket:[99]" });
+
   assert.equal(
     [
       listens("/system.slice/run-r1.scope", "dnsmasq"),

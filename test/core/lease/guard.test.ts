@@ -8,6 +8,7 @@ import { leaseSlice, leaseTarget, namesOf, runDirectory } from "../../../src/cor
 /** Only such functions of the guard run here, never the rest, which kills and reboots. */
 const functionOf = (name: string): string =>
   new RegExp(`^${name}\\(\\) \\{.*?^\\}$`, "ms").exec(guardScript(defaultLease))?.[0] ?? "";
+
 const comesBack = functionOf("comes_back");
 
 /** What it says when systemctl does this; time passes with each nap, and renewals end it at `dl`. */
@@ -18,8 +19,10 @@ nap() { ((now += 20)); }
 load() { :; }
 ${comesBack}
 comes_back && echo yes || echo no $now`;
+
   return execFileSync("bash", ["-c", script], { encoding: "utf8" }).trim();
 }
+
 const job = (type: string) => `echo "  123 flotilla-guard@a.service ${type} running"`;
 
 test("a guard that PID 1 restarts, or that a signal ended, is followed by another; one that is stopped is not", () => {
@@ -42,6 +45,7 @@ ${functionOf("load")}
 load; echo $((now < dl))`;
     return execFileSync("bash", ["-c", script], { encoding: "utf8" }) === "1\n";
   };
+
   assert.ok(isValid(9_999_999));
   assert.not.ok(isValid(9_000_000));
 });
@@ -56,8 +60,10 @@ mounts_left() { false; }
 end_escapes() { :; }
 ${functionOf("begin")}
 begin; wait`;
+
     return execFileSync("bash", ["-c", script], { encoding: "utf8" }).includes("reboots");
   };
+
   assert.not.ok(resorts("", "false"));
   assert.ok(resorts("touch $D/placed/a.service", "false"));
   assert.ok(resorts("", "true"));
@@ -76,8 +82,10 @@ reboot() { echo reboots; }
 ${functionOf("postponed")}
 ${functionOf("last_resort")}
 last_resort`;
+
     return execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }).includes("reboots");
   };
+
   assert.not.ok(resorts(1_200, "1"));
   assert.ok(resorts(1_200, ""));
   assert.ok(resorts(900, "1"));
@@ -94,6 +102,7 @@ needs_reboot() { true; }
 reboot() { echo $now; }
 ${["escaped", "postponed", "last_resort"].map(functionOf).join("\n")}
 last_resort`;
+
   return Number(execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }));
 }
 
@@ -105,8 +114,9 @@ test("a renewal postpones the reboot until the current deadline, but not for eve
 });
 
 test("the reboot is not postponed for what a leader cannot see, or after an adoption", () => {
-  for (const file of ["$D/unmounting.a", "$D/copies.a", "$D/escaped.a", "$R/adopted"])
+  for (const file of ["$D/unmounting.a", "$D/copies.a", "$D/escaped.a", "$R/adopted"]) {
     assert.is(rebootTime("1500", `echo $$ >${file}`), 1000, file);
+  }
 });
 
 test("a machine that resumes after the end of its fence reboots early if an address stays", () => {
@@ -120,8 +130,10 @@ reboot() { echo reboots; }
 ${functionOf("overdue")}
 ${functionOf("begin")}
 begin; wait`;
+
     return execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }).includes("reboots");
   };
+
   assert.ok(reboots(500, "true"));
   assert.not.ok(reboots(500, "((++looks == 1))"), "its stop command has removed it");
   for (const deadline of [0, 900, 1200]) assert.not.ok(reboots(deadline, "true"), `deadline ${deadline}`);
@@ -135,9 +147,12 @@ ${functionOf("load")}
 load; echo $dl`;
     return Number(execFileSync("bash", ["-c", script], { encoding: "utf8" }));
   };
+
   assert.equal(["1240", "1240 3000", "1240 9000000"].map(deadlineOf), [1240, 4240, 9_001_240]);
-  for (const text of ["", "1240 x", "1240 -5", "1240 3 4", "1240 10000000", "99999 1"])
+
+  for (const text of ["", "1240 x", "1240 -5", "1240 3 4", "1240 10000000", "99999 1"]) {
     assert.is(deadlineOf(text), 7, text);
+  }
 });
 
 test("the guards of a delay class derive the names that the leader uses", () => {
@@ -162,6 +177,7 @@ left() { stopping || [ -s $D/held ]; }
 timeout() { echo $3; until [ -e $D/answer ]; do sleep 0.05; done; }
 for ((now = 1000; now < 3000; now += 20)); do ${step}; done
 : >$D/answer; wait`;
+
   return execFileSync("bash", ["-c", script], { encoding: "utf8", input: "" }).trim().split("\n");
 }
 
@@ -177,6 +193,7 @@ test("the pending stop of the other guard neither replaces a guard's first stop 
 test("a guard that was killed gets more and more time to start, until its next heartbeat", () => {
   const kills = (beat: string) =>
     whileSlow(`echo $((${beat})) >$D/beat.b; : >$D/cgroup.kill; nap; [ -s $D/cgroup.kill ] && echo $now`);
+
   assert.equal(kills("900"), ["1000", "1200", "1600", "2400"]);
   assert.equal(kills("now < 2600 ? 900 : 2600").slice(4), ["2700", "2900"]);
 });

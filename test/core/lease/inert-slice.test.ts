@@ -27,10 +27,12 @@ ${shellScript("core/lease/inert-slice.sh")}
 ${lastResort}
 ${steps}
 last_resort; exit 0`;
+
   return execFileSync("bash", ["-c", script], { encoding: "utf8" }).includes("reboots");
 }
 
 const inert = "freeze_slice; populate 0; mark_if_inert";
+
 /** The check in a process of its own does not answer in time. */
 const slowFork = "needs_reboot() { read -r -t 0.5 -u $quiet; false; }";
 

@@ -14,6 +14,7 @@ const good: LoadedUnit = {
   needDaemonReload: false,
   isLoaded: true,
 };
+
 const ours = "/run/systemd/system/a.service.d/zz-flotilla.conf";
 const faults = (change: Partial<LoadedUnit>) => checkLoadedUnit("a.service", { ...good, ...change });
 
@@ -33,6 +34,7 @@ test("a drop-in in /etc, or one that sorts after ours", () => {
   assert.equal(faults({ dropInPaths: [etc, ours] }), [
     { at: etc, message: "modifies a.service on this machine only" },
   ]);
+
   const later = "/usr/lib/systemd/system/a.service.d/zzz.conf";
   assert.equal(faults({ dropInPaths: [ours, later] }), [{ at: later, message: `overrides ${ours}` }]);
   assert.equal(faults({ dropInPaths: [] }), [{ at: ours, message: "is not in effect" }]);

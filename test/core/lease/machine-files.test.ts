@@ -30,8 +30,9 @@ test("the guard is bash, and carries the parameters in centiseconds", () => {
 });
 
 test("nothing pulls the lease target in but its companion's order", () => {
-  for (const { text } of machineFiles(defaultLease))
+  for (const { text } of machineFiles(defaultLease)) {
     assert.not.match(text, /(Wants|BindsTo|Requires)=flotilla-lease/);
+  }
 });
 
 test.run();

@@ -18,13 +18,18 @@ foreach my $rc (@ARGV) { print "$rc " unless grep { $rc =~ /$_/ } keys %{$nrconf
 test("needrestart restarts neither guards nor exclusive units, and everything else", () => {
   const directory = mkdtempSync(`${tmpdir()}/needrestart-`);
   const text = needrestartFile.text.replace(runDirectory, directory);
+
   const restarted = (...services: string[]) =>
     execFileSync("perl", ["-e", program, text, ...services], { encoding: "utf8" }).trim();
+
   const services = ["flotilla-guard@a.service", "app-redis.service", "app\\x2db@1.service", "cron.service"];
   assert.is(restarted(...services), services.slice(1).join(" "));
+
   mkdirSync(`${directory}/placed`);
-  for (const unit of ["app-redis.service", "app\\x2db@1.service"])
+  for (const unit of ["app-redis.service", "app\\x2db@1.service"]) {
     writeFileSync(`${directory}/placed/${unit}`, "1\n");
+  }
+
   assert.is(restarted(...services, "my-app-redis.service"), "cron.service my-app-redis.service");
   rmSync(directory, { recursive: true });
 });

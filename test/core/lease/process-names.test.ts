@@ -24,6 +24,7 @@ test.before.each(async () => {
   ended = once(child, "exit");
   await once(child, "spawn");
 });
+
 test.after.each(async () => {
   child.kill();
   await ended;
@@ -35,6 +36,7 @@ test("the guard kills a process whose name has a pattern and a line break", asyn
   writeFileSync(`${root}/setups/unit`, "stopped 999999999999\n");
   writeFileSync(`${root}/unit/cgroup.procs`, `${child.pid}\n`);
   assert.is(bash(`${functionOf("guard", "end_unit")}; D=.; end_unit unit`).stderr, "");
+
   child.kill();
   assert.equal(await ended, [null, "SIGKILL"]);
 });

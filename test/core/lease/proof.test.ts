@@ -4,6 +4,7 @@ import { describeProof } from "../../../src/core/cluster/placement-history.ts";
 import { type Proof, proofSchema } from "../../../src/core/lease/proof.ts";
 
 const seen = { machine: "m2", bootId: "b1" };
+
 const proofs: readonly [Proof, string][] = [
   [{ kind: "stopped", ...seen }, "systemd on m2 acknowledged the stop"],
   [{ kind: "new-boot", ...seen, now: "b2" }, "machine m2 rebooted (boot ID b2) and is not running the unit"],

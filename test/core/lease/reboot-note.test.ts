@@ -15,6 +15,7 @@ sync() { read -r _ word rest <"$2"; echo -n "$word$rest "; }
 ${left}
 ${shellScript("core/lease/reboot-note.sh", { NOTE_FILE: "$D/note" })}
 note_reboot`;
+
   return execFileSync("bash", ["-c", script], { encoding: "utf8" }).trim();
 }
 

@@ -27,6 +27,7 @@ async function retire(owner: string): Promise<string[]> {
     writeFileSync(join(path, "deadline"), ENDLESS);
     writeFileSync(join(path, "held"), "1");
   }
+
   writeFileSync(join(run, "epoch"), `${owner} 3 1\n`);
   writeFileSync(join(directory, "systemctl"), "#!/bin/sh\n", { mode: 0o755 });
 
@@ -35,10 +36,12 @@ async function retire(owner: string): Promise<string[]> {
       writeFileSync(join(path, "held"), "");
     }
   }, 20);
+
   const script = shellScript("core/lease/retire.sh", {
     RUN_DIRECTORY: run,
     GIVEN_UP_DIRECTORY: join(directory, "given-up"),
   });
+
   const env = { PATH: `${directory}:${process.env["PATH"]}` };
   await promisify(execFile)("bash", ["-c", script, "retire", "old", "new"], { env }).finally(() =>
     clearInterval(guards),

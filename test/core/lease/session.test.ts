@@ -23,10 +23,12 @@ const home = mkdtempSync(`${tmpdir()}/flotilla-session-`);
 const run = `${home}/run`;
 const units = `${home}/units`;
 const kept = `${home}/given-up`;
+
 const script = sessionScript
   .replaceAll("/run/flotilla", run)
   .replaceAll("/run/systemd/system", units)
   .replaceAll("/etc/flotilla/given-up", kept);
+
 const sshd = `${home}/sshd`;
 const limitMs = 5_000;
 const open: ChildProcess[] = [];
@@ -49,25 +51,32 @@ function prepare(prelude = ""): Session {
   const child = spawn(sshd, ["-c", 'bash -c "$0" flotilla-session; exit 0', prelude + script]);
   open.push(child);
   child.stdin.on("error", () => {});
+
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+
   const read = async () => {
     const late = new Promise<never>((_, reject) =>
       setTimeout(reject, limitMs, new Error("no answer")).unref(),
     );
     const { value, done } = await Promise.race([lines.next(), late]);
+
     return done ? "ended" : String(value);
   };
+
   const prepared = read();
   const next = () => prepared.then(read);
+
   const ask = (line: string) => {
     child.stdin.write(`${line}\n`);
     return next();
   };
+
   const hello = async () => {
     const got: string[] = [];
     for (let line = ""; line !== "end" && line !== "ended"; ) got.push((line = await next()));
     return got;
   };
+
   return { child, prepared, next, ask, hello };
 }
 
@@ -82,12 +91,14 @@ const boot = () => readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim(
 const uptimeCs = () => Math.round(Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) * 100);
 
 test.before(() => copyFileSync("/bin/bash", sshd));
+
 test.before.each(() => {
   for (const directory of [run, units, kept]) {
     rmSync(directory, { recursive: true, force: true });
     mkdirSync(directory);
   }
 });
+
 test.after.each(async () => {
   for (const child of open.splice(0)) {
     const gone = child.exitCode ?? child.signalCode ?? once(child, "exit");
@@ -95,6 +106,7 @@ test.after.each(async () => {
     await gone;
   }
 });
+
 test.after(() => rmSync(home, { recursive: true, force: true }));
 
 test("is bash, whole and quiet", () => {
@@ -110,6 +122,7 @@ test("lists what is ours on the machine, then answers line by line", async () =>
   mkdirSync(`${units}/other.service.d`);
   writeFileSync(`${run}/fenced`, "100\n100\n200\n");
   writeFileSync(`${run}/valid`, "1\n");
+
   const first = connect("c1", "7", "1");
   const [hello, ...rest] = await first.hello();
   assert.match(hello ?? "", /^hello \d+ [0-9a-f-]{36} [0-9a-f]{32}$/);
@@ -117,6 +130,7 @@ test("lists what is ours on the machine, then answers line by line", async () =>
   assert.is(await answer(first, "gate mnt-a\\x20b.mount 3 /mnt/a  b"), "ok");
   assert.is(await answer(first, "gate a@1.service 12"), "ok");
   assert.is(readFileSync(`${run}/placed/a@1.service`, "utf8"), "12\n");
+
   const second = connect("c1", "7", "2");
   assert.equal((await second.hello()).slice(1), [
     "unit a@1.service",
@@ -130,6 +144,7 @@ test("lists what is ours on the machine, then answers line by line", async () =>
   assert.is(await answer(second, "ungate a@1.service"), "ok");
   assert.is(await answer(second, "forget mnt-a\\x20b.mount"), "ok");
   assert.not.ok(existsSync(`${run}/placed/a@1.service`) || existsSync(`${run}/mounts/mnt-a\\x20b.mount`));
+
   // While no lease is valid a fence may be under way, and what it takes away is listed: it still counts as one to come.
   writeFileSync(`${run}/valid`, "");
   assert.ok((await connect("c1", "7", "3").hello()).includes("fenced 0"));
@@ -138,6 +153,7 @@ test("lists what is ours on the machine, then answers line by line", async () =>
 test("a prepared session writes nothing, and ends with its input", async () => {
   const session = prepare();
   assert.is(await session.prepared, "prepared");
+
   session.child.stdin?.end();
   assert.is(await session.next(), "ended");
   assert.equal(readdirSync(run), []);
@@ -146,11 +162,13 @@ test("a prepared session writes nothing, and ends with its input", async () => {
 test("a prepared session outlives other registrations, and sees the machine as it is when it registers", async () => {
   const [newer, older, unregistered] = [prepare(), prepare(), prepare()];
   await Promise.all([newer.prepared, older.prepared]);
+
   const leader = connect("c1", "7", "1");
   await leader.hello();
   assert.is(await answer(leader, "gate a.service 3"), "ok");
   assert.is(await older.ask("c1 6 9"), "refused epoch 7 1");
   assert.is(await unregistered.ask(`renew ${boot()} ${uptimeCs() + 300}`), "refused usage");
+
   const [, beforeCs] = (await leader.ask("clock")).split(" ");
   const [, readingCs] = (await newer.ask("c1 8 1")).split(" ");
   assert.ok(Number(readingCs) >= Number(beforeCs));
@@ -161,9 +179,11 @@ test("a prepared session outlives other registrations, and sees the machine as i
 test("a connection that an earlier release has recorded is cut off too", async () => {
   const earlier = connect("c1", "7", "100");
   await earlier.hello();
+
   const ended = once(earlier.child, "exit");
   copyFileSync(`${run}/conn/latest`, `${run}/conn/123`);
   writeFileSync(`${run}/conn/latest`, "");
+
   const session = connect("c1", "8", "1");
   await session.hello();
   assert.equal(await ended, [null, "SIGKILL"]);
@@ -172,21 +192,25 @@ test("a connection that an earlier release has recorded is cut off too", async (
 });
 
 // systemd stops a login session with the first two signals, and bash 5.1 times a read with the third.
-for (const signal of ["TERM", "HUP", "ALRM"])
+for (const signal of ["TERM", "HUP", "ALRM"]) {
   test(`SIG${signal} leaves no sshd suspended, at a registration or at the end of a session`, async () => {
     const first = connect("c1", "7", "1");
     await first.hello();
+
     const second = prepare(
       `kill() { builtin kill "$@" && { [ $1 != -STOP ] || builtin kill -${signal} $$; }; }\n`,
     );
+
     try {
       second.child.stdin?.end("c1 7 2\n");
-      for (const { child } of [first, second])
+      for (const { child } of [first, second]) {
         await waitUntil(limitMs, "sshd is killed", () => child.signalCode === "SIGKILL");
+      }
     } finally {
       for (const { child } of [first, second]) child.kill("SIGCONT");
     }
   });
+}
 
 test("SIGTERM ends a session that has replaced another, together with its sshd", async () => {
   await connect("c1", "7", "1").hello();
@@ -220,6 +244,7 @@ test("the note of a request reaches the next leader, until the unit is forgotten
 test("a renewal is checked against this boot and this clock", async () => {
   const session = connect("c1", "1", "1");
   await session.hello();
+
   const deadline = uptimeCs() + 300;
   assert.is(await answer(session, `renew ${boot()} ${deadline}`), "ok");
   assert.is(readFileSync(`${run}/deadline`, "utf8"), `${deadline}\n`);
@@ -235,8 +260,10 @@ test("a renewal gives each delay class its own deadline, after the hold if that 
   await first.hello();
   assert.is(await answer(first, "in 30 gate a.service 1"), "bad");
   assert.is(await answer(first, "class 30"), "ok");
+
   const session = connect("c1", "1", "2");
   assert.ok((await session.hello()).includes("class 30 0 0"));
+
   const deadline = uptimeCs() + 300;
   const deadlines = () => ["", "/delay-30s"].map((part) => readFileSync(`${run}${part}/deadline`, "utf8"));
   assert.is(await answer(session, `renew ${boot()} ${deadline}`), "ok");
@@ -244,6 +271,7 @@ test("a renewal gives each delay class its own deadline, after the hold if that 
   assert.is(await answer(session, `renew ${boot()} ${deadline} 500 ${deadline + 720_000}`), "ok");
   assert.equal(deadlines(), [`${deadline} 720500\n`, `${deadline} 723000\n`]);
   assert.is(await answer(session, `renew ${boot()} ${deadline} 0 ${deadline + 9_000_000}`), "far");
+
   // Another cluster counts on 15 minutes at most.
   await connect("c2", "1", "1", "c1").hello();
   for (const text of deadlines()) assert.ok(Number(text) <= uptimeCs() + 90_000, text);
@@ -254,8 +282,10 @@ test("an endless hold or delay is marked in the deadline, until a renewal withou
   await session.hello();
   assert.is(await answer(session, "class 10000"), "bad");
   assert.is(await answer(session, "class 9999999999"), "ok");
+
   const deadlines = () =>
     ["", "/delay-9999999999s"].map((part) => readFileSync(`${run}${part}/deadline`, "utf8"));
+
   for (const [additions, expected] of [
     ["0 999999999900", "1 9999999\n"],
     ["", "1\n"],
@@ -264,6 +294,7 @@ test("an endless hold or delay is marked in the deadline, until a renewal withou
     assert.is(await answer(session, `renew ${boot()} 1 ${additions}`), "ok");
     assert.equal(deadlines(), [expected, "1 9999999\n"]);
   }
+
   assert.is(await answer(session, `renew ${boot()} 1 9999999 0`), "bad");
   await connect("c2", "1", "1", "c1").hello();
   for (const text of deadlines()) assert.ok(Number(text) <= uptimeCs() + 90_000, text);
@@ -277,10 +308,12 @@ test("a unit has a gate in one delay class only, and leaves nothing behind in an
   assert.is(await answer(session, "in 5 gate mnt-a.mount 4 /mnt/a"), "bad");
   assert.is(await answer(session, "ungate mnt-a.mount"), "ok");
   assert.is(await answer(session, "in 5 gate mnt-a.mount 4 /mnt/a"), "ok");
+
   const traces = () =>
     ["placed", "mounts", "delay-5s/placed", "delay-5s/mounts"].filter((part) =>
       existsSync(`${run}/${part}/mnt-a.mount`),
     );
+
   assert.equal(traces(), ["delay-5s/placed", "delay-5s/mounts"]);
   for (const verb of ["ungate", "forget"]) assert.is(await answer(session, `${verb} mnt-a.mount`), "ok");
   assert.equal(traces(), []);
@@ -289,6 +322,7 @@ test("a unit has a gate in one delay class only, and leaves nothing behind in an
 test("whatever else is said is answered by bad, and does nothing", async () => {
   const session = connect("c1", "1", "1");
   await session.hello();
+
   const lines = [
     "",
     "bogus",
@@ -303,6 +337,7 @@ test("whatever else is said is answered by bad, and does nothing", async () => {
     "gate a.service",
     "gate a.service -1",
   ];
+
   const more = [
     "gate a.mount 1 relative",
     "gate a.mount 1 /mnt/*",
@@ -311,6 +346,7 @@ test("whatever else is said is answered by bad, and does nothing", async () => {
     "* * *",
     "gate a/b.service 1",
   ];
+
   for (const line of [...lines, ...more]) assert.is(await answer(session, line), "bad", line);
   assert.equal(
     execFileSync("find", [`${run}/placed`, `${run}/mounts`, "-type", "f"], { encoding: "utf8" }),
@@ -325,6 +361,7 @@ function accepted(names: readonly string[]): { units: string[]; cpuMs: number } 
   const { stdout, stderr } = spawnSync("bash", ["-c", `${check}\n${run}`, "bash", ...names], {
     encoding: "utf8",
   });
+
   return { units: stdout.split("\0").slice(0, -1), cpuMs: Number(stderr) * 1_000 };
 }
 
@@ -342,6 +379,7 @@ test("a unit's name is any that systemd may have, of 255 characters at most", ()
     ...characters,
     ...characters.map((c) => `a${c}b`),
   ];
+
   const ends = [
     "",
     ".",
@@ -355,6 +393,7 @@ test("a unit's name is any that systemd may have, of 255 characters at most", ()
     ".service ",
     ".mount.d",
   ];
+
   const lengths = [244, 245, 246, 247, 248, 249, 250, 251, 255, 256].map((length) => "a".repeat(length));
   const names = [...stems, ...lengths].flatMap((stem) => ends.map((end) => `${stem}${end}`));
   const expected = names.filter(
@@ -374,10 +413,12 @@ test("pipelined lines are answered one by one, in order; a line may come in piec
   const session = connect("c1", "1", "1");
   await session.hello();
   session.child.stdin?.write("clock\nbogus\nclock\ncl");
+
   const words = [await session.next(), await session.next(), await session.next()].map(
     (line) => line.split(" ")[0],
   );
   assert.equal(words, ["ok", "bad", "ok"]);
+
   await new Promise((resolve) => setTimeout(resolve, 1_200));
   assert.is(await answer(session, "ock"), "ok");
 });
@@ -393,16 +434,20 @@ test("a mount that is still mounted is not forgotten", async () => {
 test("lower epochs and other clusters are refused; a higher one cuts the connections off, with all below them", async () => {
   const stale = connect("c1", "5", "2");
   await stale.hello();
+
   for (const [args, why] of [
     [["c1", "5", "2"], "refused epoch 5 2"],
     [["c1", "4", "9"], "refused epoch 5 2"],
     [["c2", "9", "1"], "refused cluster c1"],
     [["c1", "x", "1"], "refused usage"],
     [["c1", "6"], "refused usage"],
-  ] as const)
+  ] as const) {
     assert.is(await connect(...args).next(), why);
+  }
+
   assert.is(await answer(stale, "clock"), "ok");
   process.kill(stale.child.pid ?? 0, "SIGSTOP");
+
   const ended = once(stale.child, "exit");
   await connect("c1", "6", "1").hello();
   assert.equal(await ended, [null, "SIGKILL"]);
@@ -422,8 +467,10 @@ test("a cluster that gave the machine up does not get it back after a reboot, un
   reboot();
   assert.is(await connect("old", "9", "1").next(), "refused cluster new");
   assert.match(await connect("new", "3", "1").next(), /^hello /);
+
   reboot();
   assert.match(await connect("old", "10", "1", "new").next(), /^hello /);
+
   reboot();
   assert.is(await connect("new", "4", "1").next(), "refused cluster old");
   assert.match(await connect("old", "11", "1").next(), /^hello /);
@@ -432,15 +479,27 @@ test("a cluster that gave the machine up does not get it back after a reboot, un
 test("what a unit starts outside its cgroup is noted until its runtime says that it is gone", async () => {
   const bin = `${home}/bin`;
   mkdirSync(bin, { recursive: true });
+
   const running = (text: string) =>
     writeFileSync(`${bin}/docker`, `#!/bin/sh\necho "$@" >${bin}/asked\n${text}\n`, { mode: 0o755 });
+
   const path = process.env["PATH"];
   process.env["PATH"] = `${bin}:${path}`;
+
   const session = connect("c1", "1", "1");
   process.env["PATH"] = path;
   await session.hello();
-  for (const bad of ["x.service", "x.service out", "x.service off ?", "x.service out docker:a$b", "x out ?"])
+
+  for (const bad of [
+    "x.service",
+    "x.service out",
+    "x.service off ?",
+    "x.service out docker:a$b",
+    "x out ?",
+  ]) {
     assert.is(await answer(session, `outside ${bad}`), "bad");
+  }
+
   assert.is(await answer(session, "outside x.service out docker:web"), "ok");
   assert.is(await answer(session, "outside y.service in slice ?"), "ok");
   assert.is(readFileSync(`${run}/outside/x.service`, "utf8"), "out docker:web\n");
@@ -449,6 +508,7 @@ test("what a unit starts outside its cgroup is noted until its runtime says that
     running(still);
     assert.is(await answer(session, "gone x.service"), "bad");
   }
+
   assert.is(await answer(session, "gone y.service"), "bad");
   const listed = await connect("c1", "1", "2").hello();
   assert.equal(
@@ -458,6 +518,7 @@ test("what a unit starts outside its cgroup is noted until its runtime says that
 
   running("exit 0");
   process.env["PATH"] = `${bin}:${path}`;
+
   const next = connect("c1", "1", "3");
   process.env["PATH"] = path;
   await next.hello();
@@ -465,6 +526,7 @@ test("what a unit starts outside its cgroup is noted until its runtime says that
   assert.is(await answer(next, "outside w.service in pam=flotilla-test"), "ok");
   assert.is(await answer(next, "gone w.service killed"), "ok");
   assert.is(await answer(next, "gone x.service"), "ok");
+
   const asked =
     "ps -aq --filter=status=created --filter=status=running --filter=status=paused --filter name=^web$\n";
   assert.is(readFileSync(`${bin}/asked`, "utf8"), asked);
@@ -475,6 +537,7 @@ test("what a unit starts outside its cgroup is noted until its runtime says that
   assert.is(await answer(next, "outside v.service in docker:web"), "ok");
   running("echo 4711");
   assert.is(await answer(next, "gone v.service killed"), "bad");
+
   running("exit 0");
   assert.is(await answer(next, "gone v.service killed"), "ok");
   assert.is(await answer(next, "outside unnamed.service in slice"), "ok");
@@ -484,12 +547,13 @@ test("what a unit starts outside its cgroup is noted until its runtime says that
 test("when somebody deletes the directory, the connection ends by itself", async () => {
   const session = connect("c1", "1", "1");
   await session.hello();
+
   const ended = once(session.child, "exit");
   rmSync(run, { recursive: true });
   assert.equal(await ended, [null, "SIGKILL"]);
 });
 
-for (const title of ["sshd: ops [priv]", "sshd-session: ops [postauth]"])
+for (const title of ["sshd: ops [priv]", "sshd-session: ops [postauth]"]) {
   test(`the monitor "${title}" is recorded as part of the connection`, async () => {
     const session = [sshd, "-c", 'bash -c "$0" flotilla-session; exit 0', script];
     const monitor = spawn("bash", ["-c", '"$@"; exit 0', "monitor", ...session], { argv0: title });
@@ -497,8 +561,10 @@ for (const title of ["sshd: ops [priv]", "sshd-session: ops [postauth]"])
     await once(monitor.stdout, "data");
     monitor.stdin.write("c1 7 1\n");
     await once(monitor.stdout, "data");
+
     const recorded = execFileSync("sh", ["-c", 'cat "$0"/conn/*', run], { encoding: "utf8" });
     assert.match(recorded, ` ${monitor.pid}:`);
   });
+}
 
 test.run();

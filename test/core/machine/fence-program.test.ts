@@ -9,12 +9,15 @@ import { sleep, systemClock } from "../../../src/util/clock.ts";
 import { describeError } from "../../../src/util/error.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "fence-program-"));
+
 // As after su, PATH has a directory that only root can search.
 const [closed, path] = [join(directory, "closed"), process.env.PATH];
+
 test.before(() => {
   mkdirSync(closed, { mode: 0 });
   process.env.PATH = `${closed}:${path}`;
 });
+
 test.after(() => {
   process.env.PATH = path;
   rmdirSync(closed);
@@ -27,7 +30,9 @@ const command = (line: string): FenceDevice => ({
   secrets: { password: "hunter2" },
   delayMs: 0,
 });
+
 const never = new AbortController().signal;
+
 const failure = (work: Promise<unknown>): Promise<string> =>
   work.then(
     () => "none",
@@ -54,11 +59,13 @@ test("one that takes too long is killed with everything that it started", async 
   const message = await failure(runFenceProgram(slow, "off", never, { limitMs: 300 }));
   assert.match(message, '"off" timed out after 300 ms: ***');
   assert.not.match(message, "hunter2: ");
+
   const over = new AbortController();
   const given = failure(runFenceProgram(slow, "off", over.signal));
   await sleep(systemClock, 100);
   over.abort();
   assert.match(await given, '"off" was aborted');
+
   await sleep(systemClock, 900);
   assert.not.ok(existsSync(trace));
 });

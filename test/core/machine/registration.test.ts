@@ -13,40 +13,51 @@ const inventory = `hello 100 ${"a".repeat(36)} ${"b".repeat(32)}\nend\n`;
 async function compete(standbyMs, { failsLogin = false, answer = inventory } = {}) {
   const clock = createVirtualClock();
   const sent = [];
+
   const connection = (at, answerMs) => {
     const write = (line, _encoding, done) => {
       if (String(line) === "clock\n") return done();
+
       sent.push(`${at}: ${String(line).trim()}`);
       clock.after(answerMs, () => channel.push(answer));
       done();
     };
+
     const channel = new Duplex({ read() {}, write });
     return { at, clock, channel, life: createLifetime(), stderr: () => "" };
   };
+
   const logins = [];
+
   const logIn = async (signal) => {
     logins.push(signal);
     await sleep(clock, 1_000);
     if (failsLogin) throw new FlotillaError("machine-unreachable", "ECONNREFUSED");
+
     return connection("new", 10);
   };
+
   let seq = 0;
   const standby = connection("standby", standbyMs);
   const options = { cluster: "c", epoch: 7, nextSeq: () => ++seq, clock };
+
   const winner = registerOverStandby(standby, logIn, options, new AbortController().signal).then(
     ({ connection }) => connection.at,
     ({ code }) => code,
   );
+
   for (let ms = 0; ms < 10_000; ms += 100) {
     await new Promise(setImmediate);
     await clock.advance(ms);
   }
+
   return { winner: await winner, sent, logins: logins.map(({ aborted }) => aborted), standby };
 }
 
 test("a punctual standby login causes no other login, even if it is refused", async () => {
   const accepted = await compete(300);
   assert.equal([accepted.winner, accepted.logins], ["standby", []]);
+
   const refused = await compete(300, { answer: "refused epoch 8 1\n" });
   assert.equal([refused.winner, refused.logins], ["session-epoch", []]);
 });

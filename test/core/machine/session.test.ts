@@ -20,17 +20,20 @@ function standingClock() {
     after: (delayMs, run) => {
       const timer = { atMs: nowMs + delayMs, run };
       timers.push(timer);
+
       return () => {
         timers = timers.filter((other) => other !== timer);
       };
     },
   };
+
   const advance = (byMs: number) => {
     nowMs += byMs;
     const due = timers.filter((timer) => timer.atMs <= nowMs);
     timers = timers.filter((timer) => timer.atMs > nowMs);
     for (const timer of due) timer.run();
   };
+
   return { clock, advance };
 }
 
@@ -43,6 +46,7 @@ function start() {
       done();
     },
   });
+
   const life = createLifetime();
   const { clock, advance } = standingClock();
   const opening = openSession(channel, {
@@ -51,6 +55,7 @@ function start() {
     life,
     stderr: () => "sudo: a password is required",
   });
+
   return { opening, channel, heard, life, advance, say: (text: string) => channel.push(text) };
 }
 
@@ -61,6 +66,7 @@ async function registered() {
 }
 
 const tick = () => new Promise((resolve) => setImmediate(resolve));
+
 const codeOf = (work: Promise<unknown>) =>
   work.then(
     () => "resolved",
@@ -71,6 +77,7 @@ test("the inventory is read, however it arrives", async () => {
   const { opening, say } = start();
   const text = `${hello}held 1\nruns b.service\nunit a@1.service\nunit b.service\ngate b.service 7\nstarting b.service 7\nstarted b.service 6\nrequest a@1.service 4 done\nrequest b.service 5 ${"ab".repeat(16)}\nrequest c.service 6 interrupted\nmount mnt-x.mount /mnt/a b\noutside b.service\nfenced 2\nhas 4096 2\nend\n`;
   for (const character of text) say(character);
+
   const session = await opening;
   assert.equal(session.inventory, {
     machineId: machine,
@@ -105,6 +112,7 @@ test("requests are pipelined, answers come in order, and each brings a reading",
     session.ungate("b.mount"),
     session.forget("b.mount"),
   ]);
+
   assert.equal(heard, [
     `renew ${boot} 500\n`,
     `renew ${boot} 600\n`,
@@ -112,6 +120,7 @@ test("requests are pipelined, answers come in order, and each brings a reading",
     "ungate b.mount\n",
     "forget b.mount\n",
   ]);
+
   advance(40);
   say("ok 104\nfar 104\nok 104\nok 104\nok 105\n");
   assert.equal(await all, ["ok", "far", undefined, undefined, undefined]);
@@ -125,15 +134,19 @@ test("a renewal overtakes the notes of a thousand units, which keep their order 
   const renewal = session.renew(500);
   assert.is(heard.length, 9);
   assert.is(heard.at(-1), `renew ${boot} 500\n`);
+
   say("ok 101\n".repeat(8));
   say("far 101\n");
   assert.is(await renewal, "far");
+
   while (heard.length < units.length + 1) {
     say("ok 102\n");
     await tick();
   }
+
   say("ok 103\n".repeat(8));
   await notes;
+
   assert.equal(
     heard.filter((line) => !line.startsWith("renew")),
     units.map((unit) => `started ${unit} 1\n`),
@@ -146,6 +159,7 @@ test("a renewal is taken however much waits, and the end ends what waits too", a
   const renewal = codeOf(session.renew(500));
   assert.is(await codes.at(-1), "session-busy");
   assert.is(life.reason, undefined);
+
   channel.push(null);
   assert.equal(new Set(await Promise.all([...codes.slice(0, -1), renewal])), new Set(["session-ended"]));
 });
@@ -155,6 +169,7 @@ test("a refused order rejects, and the session goes on", async () => {
   const gate = session.gate("b.mount", 7);
   say("bad 105\n");
   assert.is(await codeOf(gate), "session-bad-request");
+
   const renew = session.renew(1);
   say("boot 106\n");
   assert.is(await renew, "boot");
@@ -166,6 +181,7 @@ test("the reading is kept fresh when nobody asks, with one question at a time", 
   advance(1000);
   advance(1000);
   assert.equal(heard, ["clock\n"]);
+
   say("ok 400\n");
   await tick();
   advance(1000);
@@ -184,6 +200,7 @@ test("refusals have codes", async () => {
     say(`${line}\n`);
     assert.is(await codeOf(opening), code);
   }
+
   const { session, say, life } = await registered();
   const renew = session.renew(1);
   say("refused superseded\n");
@@ -203,6 +220,7 @@ test("nonsense, lines without end, and answers that nobody asked for end the con
     say(text);
     assert.is(await codeOf(opening), "session-malformed");
   }
+
   const { say, life } = await registered();
   say("ok 5\n");
   assert.is((await life.ended).code, "session-malformed");
@@ -211,8 +229,10 @@ test("nonsense, lines without end, and answers that nobody asked for end the con
 test("when the process ends, what it said on stderr is the reason, and nothing stays pending", async () => {
   const { opening, channel } = start();
   channel.push(null);
+
   const error = await opening.catch((reason) => reason);
   assert.is(error.message, "the lease session ended: sudo: a password is required");
+
   const { session, channel: other } = await registered();
   const renew = session.renew(1);
   other.push(null);
@@ -224,10 +244,12 @@ test("a retired session renews, but neither awaits nor sends commands", async ()
   const { session, say, heard, life } = await registered();
   const pending = codeOf(session.ungate("a.service"));
   void session.commands.retire({ code: "machine-silent" });
+
   assert.equal(
     [await pending, await codeOf(session.gate("b.service", 1))],
     ["machine-silent", "machine-silent"],
   );
+
   const renewal = session.renew(900);
   say("ok 101\nok 102\n");
   assert.is(await renewal, "ok");

@@ -16,6 +16,7 @@ test.after(() => rmSync(root, { recursive: true }));
 
 const ids = ["m1.0", "m2.0", "m3.0"];
 const COMMANDS = 500;
+
 /** What a leader does for each command that is agreed on. */
 const WORK_MS = 2;
 
@@ -23,6 +24,7 @@ test("a leader sends heartbeats while it applies a thousand commands that were a
   const handlers = new Map<string, TransportHandler>();
   let busy: string | undefined;
   let heartbeats = 0;
+
   const transportOf = (id: string): Transport => ({
     open: async (handler) => void handlers.set(id, handler),
     setPeers: () => {},
@@ -32,10 +34,12 @@ test("a leader sends heartbeats while it applies a thousand commands that were a
     },
     close: async () => void handlers.delete(id),
   });
+
   const apply = (id: string) => () => {
     const endMs = performance.now() + (id === busy ? WORK_MS : 0);
     while (performance.now() < endMs);
   };
+
   const members = await Promise.all(
     ids.map(async (id) => {
       const disk = openDisk(join(root, id));
@@ -43,6 +47,7 @@ test("a leader sends heartbeats while it applies a thousand commands that were a
         members: ids.map((each) => ({ id: each, address: `${each}:1` })),
         state: "",
       });
+
       return openMember({
         ...{ id, disk, transport: transportOf(id), clock: systemClock, random: Math.random, log: silentLog },
         stateMachine: { apply: apply(id), snapshot: () => "", restore: () => {} },
@@ -53,6 +58,7 @@ test("a leader sends heartbeats while it applies a thousand commands that were a
       });
     }),
   );
+
   const leader = await new Promise<(typeof members)[number]>((resolve) => {
     for (const member of members) member.onRole(({ role }) => role === "leader" && resolve(member));
   });
@@ -61,6 +67,7 @@ test("a leader sends heartbeats while it applies a thousand commands that were a
   await Promise.all(Array.from({ length: COMMANDS }, (_, n) => leader.propose(`command ${n}`.padEnd(250))));
   busy = undefined;
   await Promise.all(members.map((member) => member.close()));
+
   // Two followers, and one round in 100 ms of this second; a slow host has more of them.
   assert.ok(heartbeats >= 8, `${heartbeats} heartbeats`);
 });

@@ -17,6 +17,7 @@ export async function createAuthority(): Promise<{ issue(name: string): Promise<
   const { subtle } = webcrypto;
   const validity = { notBefore: new Date(Date.now() - dayMs), notAfter: new Date(Date.now() + dayMs) };
   const keys = await subtle.generateKey(algorithm, true, ["sign", "verify"]);
+
   const root = await x509.X509CertificateGenerator.createSelfSigned(
     {
       name: "CN=test authority",
@@ -28,6 +29,7 @@ export async function createAuthority(): Promise<{ issue(name: string): Promise<
     },
     webcrypto,
   );
+
   let serial = 1;
   return {
     issue: async (name) => {
@@ -44,6 +46,7 @@ export async function createAuthority(): Promise<{ issue(name: string): Promise<
         },
         webcrypto,
       );
+
       const key = x509.PemConverter.encode(await subtle.exportKey("pkcs8", own.privateKey), "PRIVATE KEY");
       return { ca: root.toString("pem"), cert: certificate.toString("pem"), key };
     },

@@ -19,12 +19,14 @@ const outcome = (promise: Promise<unknown>): Promise<string> =>
     () => "confirmed",
     () => "refused",
   );
+
 const fail = () => Promise.reject(new Error("write failed"));
 
 /** A member whose previous process has left a limit of 100 s. */
 async function restarted(wallMs: number, fault: Partial<Disk> = {}, isNeeded = true) {
   const disk = openDisk(mkdtempSync(join(root, "member-")));
   await disk.replace("confirmation-limit", Buffer.from(new Date(100_000).toISOString()));
+
   const clock = { now: () => 0, wall: () => wallMs };
   const open = () => openConfirmationLimit({ ...disk, ...fault }, clock, silentLog, () => isNeeded);
   const stored = async () => (await open()).endedBy;
@@ -40,6 +42,7 @@ test("the limit is on disk before the confirmation", async () => {
 test("a hung disk delays confirmations only after the limit", async () => {
   const hung = { replace: () => new Promise<void>(() => {}) };
   await (await restarted(99_000, hung)).beforeConfirming();
+
   const late = await restarted(100_000, hung);
   assert.is(await Promise.race([late.beforeConfirming(), setImmediate("waiting")]), "waiting");
 });
@@ -70,18 +73,20 @@ test("a clock that is behind, or is set back, does not backdate a confirmation",
   const leaders = trackFormerLeaders({ ...systemClock, now: () => 0, wall: () => wallMs }, 100_000);
   leaders.confirming();
   assert.is(leaders.confirmedUntil(1), 100_000);
+
   wallMs = 200_000;
   leaders.confirming();
   wallMs = 1_000;
   assert.is(leaders.confirmedUntil(1), 200_000);
 });
 
-for (const role of ["leader", "follower"])
+for (const role of ["leader", "follower"]) {
   test(`a ${role} that has passed its limit helps to confirm no leader`, async () => {
     const loopback = await createLoopback();
     try {
       const seats = [await loopback.seat("m1"), await loopback.seat("m2")];
       await loopback.found(seats);
+
       let broken: string | undefined;
       const members = await Promise.all(
         seats.map((seat) => {
@@ -90,6 +95,7 @@ for (const role of ["leader", "follower"])
           return loopback.open(seat, { apply: () => {}, snapshot: () => "[]", restore: () => {} }, options);
         }),
       );
+
       const leader = await leaderOf(members);
       await leader.confirmLeadership();
       broken = members.find((member) => member.status().role === role)?.id;
@@ -98,5 +104,6 @@ for (const role of ["leader", "follower"])
       await loopback.close();
     }
   });
+}
 
 test.run();

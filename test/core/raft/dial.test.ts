@@ -8,6 +8,7 @@ import { createVirtualClock } from "../../tools/sim/clock.ts";
 
 const { lookup } = dns;
 const server = createServer((socket) => socket.destroy());
+
 test.after(() => {
   dns.lookup = lookup;
   server.close();
@@ -17,15 +18,19 @@ test("attempts wait for an unanswered lookup, and continue after its failure", a
   await once(server.listen(0, "127.0.0.1"), "listening");
   const answers = [];
   dns.lookup = (_name, _options, answer) => answers.push(answer);
+
   const clock = createVirtualClock();
   const connection = new Promise((connected) =>
     dial({ host: "m1.test", port: server.address().port }, clock, { connected, failed: () => {} }),
   );
+
   await clock.advance(10_000);
   assert.is(answers.length, 1);
+
   answers[0](new Error("no answer"));
   await clock.advance(20_000);
   assert.is(answers.length, 2);
+
   answers[1](null, [{ address: "127.0.0.1", family: 4 }]);
   (await connection).destroy();
 });

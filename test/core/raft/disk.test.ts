@@ -27,6 +27,7 @@ test("a full disk: which file, why, and what to do", async () => {
 
 test("a file that could not be replaced leaves nothing behind", async () => {
   await mkdir(join(path, "taken"));
+
   const failed = await openDisk(path)
     .replace("taken", Buffer.from("content"))
     .catch((error) => error.code);

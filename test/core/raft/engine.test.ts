@@ -42,14 +42,17 @@ test("it can be bundled, and then needs no package", async () => {
 test("a new connection resumes an election in the member's turn, but begins none", () => {
   const snapshot = new Snapshot();
   snapshot.metadata.confState.voters = ["a", "b", "c"];
+
   const storage = createStorage({ snapshot, entries: [] }, () => snapshot);
   const node = createEngine({ id: "b", storage, timing: defaultTiming, random: () => 0, log: () => {} });
+
   const ticksUntilRequest = () => {
     resumeElection(node);
     let ticks = 0;
     for (; node.raft.msgs.splice(0).length === 0; ticks++) node.tick();
     return ticks;
   };
+
   assert.equal([ticksUntilRequest(), ticksUntilRequest()], [13, 3]);
 });
 

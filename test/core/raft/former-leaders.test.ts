@@ -11,6 +11,7 @@ function confirmedUntil(candidateEndedBy: number | undefined, voterEndedBy: numb
   const vote = { type: MessageType.MsgVoteResp, from: "voter", term };
   trackFormerLeaders(clock, voterEndedBy).sending(vote);
   candidate.received(vote);
+
   return candidate.confirmedUntil(5);
 }
 

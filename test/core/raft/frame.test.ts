@@ -15,11 +15,13 @@ test("frames arrive whole, however the bytes are cut", () => {
           (text) => seen.push(text),
           () => 1024,
         );
+
         for (let at = 0; at < bytes.length; ) {
           const size = sizes.next().value ?? 1;
           read(bytes.subarray(at, at + size));
           at += size;
         }
+
         assert.equal(seen, texts);
       },
     ),

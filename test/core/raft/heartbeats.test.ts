@@ -30,9 +30,11 @@ async function openMembers(lease: LeaseParameters, founders: readonly string[]) 
     const life = createLife(clock);
     const disk = createSimulatedDisk(random, { isLying: false }).mount(life);
     const transport = network.attach(id, life);
+
     if (founders.includes(id)) {
       await foundMember(disk, { members: founders.map((id) => ({ id, address: id })), state: "" });
     }
+
     return openMember({
       ...{ id, disk, clock, random, log: silentLog },
       transport: {
@@ -48,6 +50,7 @@ async function openMembers(lease: LeaseParameters, founders: readonly string[]) 
       onRemoved: () => assert.unreachable("removed"),
     });
   };
+
   /** Lets a period pass, and returns the number of its heartbeats. */
   const passPeriod = async (): Promise<number> => {
     // The clock must not advance before the members have scheduled their writes.
@@ -59,6 +62,7 @@ async function openMembers(lease: LeaseParameters, founders: readonly string[]) 
 
   const opening = Promise.all(["a", "b"].map(open));
   await passPeriod();
+
   const leader = (await opening).find((member) => member.status().role === "leader")!;
   const stopRenewals = every(clock, renewalIntervalMs(lease), () => void leader.confirmLeadership());
   return { leader, passPeriod, stopRenewals };
@@ -83,6 +87,7 @@ test("the short lease keeps every heartbeat", async () => {
 test("a single voter, whose rounds send nothing, keeps calling a learner that has not answered", async () => {
   const { leader, passPeriod } = await openMembers(standardLease, ["a"]);
   void leader.addLearner("absent", "absent");
+
   const heartbeats = await passPeriod();
   assert.ok(heartbeats >= 117, `${heartbeats} heartbeats`);
 });

@@ -22,10 +22,12 @@ async function codeOf(failing: Promise<unknown>): Promise<string> {
 test("an empty data directory gets an id that no other has, and keeps it", async () => {
   const disk = openDisk(join(root, "a"));
   assert.is(await readIdentity(disk), undefined);
+
   const identity = await openIdentity(disk, { cluster: "c1", name: "m1" });
   assert.match(identity.id, /^m1\.[0-9a-f]{16}$/);
   assert.is(nameOf(identity.id), "m1");
   assert.equal(await openIdentity(disk, { cluster: "c1", name: "m1" }), identity);
+
   const other = await openIdentity(openDisk(join(root, "b")), { cluster: "c1", name: "m1" });
   assert.is.not(other.id, identity.id);
 });
@@ -33,6 +35,7 @@ test("an empty data directory gets an id that no other has, and keeps it", async
 test("a cluster that nobody named has an id of its own", async () => {
   const open = (directory: string) =>
     openIdentity(openDisk(join(root, directory)), { cluster: undefined, name: "m1" });
+
   const one = await open("lone");
   assert.equal(await open("lone"), one);
   assert.is.not((await open("another")).cluster, one.cluster);
@@ -47,6 +50,7 @@ test("a data directory of another cluster or member is refused", async () => {
 test("a member is founded once", async () => {
   const disk = openDisk(join(root, "a"));
   assert.ok(await isBlank(disk));
+
   const first = { members: [{ id: "m1.0", address: "a:1" }], state: "" };
   await foundMember(disk, first);
   assert.not(await isBlank(disk));
@@ -56,6 +60,7 @@ test("a member is founded once", async () => {
 test("an identity without its log, or a log without its identity, is refused", async () => {
   rmSync(join(root, "a", "log"));
   assert.is(await codeOf(readIdentity(openDisk(join(root, "a")))), "log-missing");
+
   const disk = openDisk(join(root, "c"));
   await foundMember(disk, { members: [{ id: "m1.0", address: "a:1" }], state: "" });
   assert.is(await codeOf(readIdentity(disk)), "identity-missing");

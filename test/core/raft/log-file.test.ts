@@ -12,8 +12,10 @@ import { FlotillaError } from "../../../src/util/error.ts";
 const directory = mkdtempSync(join(tmpdir(), "flotilla-log-"));
 const log = join(directory, "log");
 const disk = openDisk(directory);
+
 const entries = (...pairs: [index: number, term: number][]) =>
   pairs.map(([index, term]) => new Entry({ index, term, data: `e${index}` }));
+
 const hardState = (term: number, commit: number) => new HardState({ term, vote: "m1", commit });
 
 test.before.each(() => rmSync(log, { force: true }));
@@ -22,6 +24,7 @@ test.after(() => rmSync(directory, { recursive: true }));
 async function reopened() {
   const { log: opened, saved, tornBytes } = await openLogFile(disk);
   await opened.close();
+
   const { snapshot, hardState: state } = saved;
   return {
     entries: saved.entries.map(({ index, term }) => `${index}/${term}`).join(" "),
@@ -42,9 +45,11 @@ test("entries replace those of the same and higher indexes", async () => {
     entries: entries([1, 1], [2, 1], [3, 1]),
     hardState: hardState(1, 1),
   });
+
   opened.append({ snapshot: undefined, entries: entries([2, 2]), hardState: hardState(2, 2) });
   await opened.sync();
   await opened.close();
+
   assert.equal(await reopened(), {
     entries: "1/1 2/2",
     snapshot: undefined,
@@ -56,10 +61,12 @@ test("entries replace those of the same and higher indexes", async () => {
 test("a compaction that finds the disk full is postponed, and the log continues", async () => {
   const { log: opened } = await openLogFile(disk);
   opened.append({ snapshot: undefined, entries: entries([1, 1]), hardState: undefined });
+
   const { added } = opened.size();
   symlinkSync("/dev/full", `${log}.new`);
   await opened.rewrite({ snapshot: undefined, entries: [], hardState: undefined });
   assert.ok(opened.size().added < added);
+
   opened.append({ snapshot: undefined, entries: entries([2, 1]), hardState: undefined });
   await opened.close();
   assert.is((await reopened()).entries, "1/1 2/1");
@@ -68,10 +75,12 @@ test("a compaction that finds the disk full is postponed, and the log continues"
 test("a snapshot starts anew, and raises a committed index and a term that are behind it", async () => {
   const { log: opened } = await openLogFile(disk);
   opened.append({ snapshot: undefined, entries: entries([1, 1], [2, 1]), hardState: hardState(1, 2) });
+
   const snapshot = firstSnapshot([{ id: "m1", address: "a:1" }], "state");
   Object.assign(snapshot.metadata, { index: 9, term: 3 });
   opened.append({ snapshot, entries: entries([10, 3]), hardState: undefined });
   await opened.close();
+
   assert.equal(await reopened(), {
     entries: "10/3",
     snapshot: 9,
@@ -83,10 +92,12 @@ test("a snapshot starts anew, and raises a committed index and a term that are b
 test("a rewritten log goes on behind what it was rewritten to", async () => {
   const { log: opened } = await openLogFile(disk);
   opened.append({ snapshot: undefined, entries: entries([1, 1], [2, 1]), hardState: hardState(1, 2) });
+
   const snapshot = firstSnapshot([{ id: "m1", address: "a:1" }], "state");
   await opened.rewrite({ snapshot, entries: entries([2, 1]), hardState: hardState(1, 2) });
   opened.append({ snapshot: undefined, entries: entries([3, 1]), hardState: undefined });
   await opened.close();
+
   assert.equal(await reopened(), {
     entries: "2/1 3/1",
     snapshot: 1,
@@ -99,13 +110,16 @@ test("a torn tail is cut off, and what is written next is read again", async () 
   const { log: opened } = await openLogFile(disk);
   opened.append({ snapshot: undefined, entries: entries([1, 1]), hardState: hardState(1, 1) });
   await opened.close();
+
   const whole = readFileSync(log);
   appendFileSync(log, whole.subarray(0, 20));
   appendFileSync(log, Buffer.alloc(5));
+
   // The header of a first record does not belong behind another one.
   await assertCorrupt(`${log}:${whole.length}`);
   writeFileSync(log, Buffer.concat([whole, Buffer.alloc(7)]));
   assert.is((await reopened()).tornBytes, 7);
+
   const again = await openLogFile(disk);
   again.log.append({ snapshot: undefined, entries: entries([2, 1]), hardState: undefined });
   await again.log.close();
@@ -116,6 +130,7 @@ test("a gap between entries is refused", async () => {
   const { log: opened } = await openLogFile(disk);
   opened.append({ snapshot: undefined, entries: entries([1, 1]), hardState: undefined });
   opened.append({ snapshot: undefined, entries: entries([3, 1]), hardState: undefined });
+
   const { added } = opened.size();
   await opened.close();
   await assertCorrupt(`${log}:${added / 2}`);

@@ -35,6 +35,7 @@ export async function createLoopback() {
   const authority = await createAuthority();
   const opened: Consensus[] = [];
   process.once("exit", () => rmSync(root, { recursive: true }));
+
   /** The fingerprints of the certificates that every member refuses. */
   const revoked = new Set<string>();
   const diskOf = (name: string) => openDisk(join(root, name));
@@ -43,6 +44,7 @@ export async function createLoopback() {
     const { id } = await openIdentity(diskOf(name), { cluster: "c", name });
     return { id, port: ++lastPort, credentials: credentials ?? (await authority.issue(name)) };
   };
+
   const transportOf = (at: Seat, log: Log = silentLog, announced = announce()) =>
     createTlsTransport({
       ...at,
@@ -55,6 +57,7 @@ export async function createLoopback() {
       announced,
       isRevoked: (certificate) => revoked.has(certificate),
     });
+
   /** A member that understands these formats, with a state machine of the test. */
   const open = async (
     at: Seat,
@@ -78,9 +81,11 @@ export async function createLoopback() {
       onRemoved: () => {},
       ...more,
     });
+
     opened.push(member);
     return member;
   };
+
   return {
     open,
     authority,
@@ -100,6 +105,7 @@ export async function createLoopback() {
           items.splice(0, items.length, ...JSON.parse(text));
         },
       };
+
       const member = await open(at, stateMachine, { onRemoved });
       return { member, items };
     },
@@ -115,6 +121,7 @@ export async function until<T>(what: string, find: () => T | undefined | false):
     const found = find();
     if (found) return found;
   }
+
   throw new Error(`not within 8 s: ${what}`);
 }
 

@@ -32,6 +32,7 @@ function list(): StateMachine & { items: string[] } {
       machine.items = JSON.parse(text);
     },
   };
+
   return machine;
 }
 
@@ -40,8 +41,10 @@ async function open(
   more: { compactBytes?: number; onFatal?: (error: FlotillaError) => void } = {},
 ) {
   const machine = list();
-  if (await isBlank(disk))
+  if (await isBlank(disk)) {
     await foundMember(disk, { members: [{ id: "m1.0", address: "127.0.0.1:1" }], state: "[]" });
+  }
+
   const member = await openMember({
     id: "m1.0",
     disk,
@@ -56,6 +59,7 @@ async function open(
     onRemoved: () => assert.unreachable(),
     ...more,
   });
+
   return { member, machine };
 }
 
@@ -69,14 +73,17 @@ test("a single member leads at once, answers with apply's result, and keeps what
   const disk = openDisk(join(root, "single"));
   const first = await open(disk);
   assert.is((await first.member.propose("one")).result, 1);
+
   const both = await Promise.all([first.member.propose("two"), first.member.propose("three")]);
   assert.equal(
     both.map(({ result }) => result),
     [2, 3],
   );
+
   const { term, index } = await first.member.confirmLeadership();
   assert.is(term, first.member.status().term);
   assert.is(index, both[1].index);
+
   await first.member.close();
   assert.is(await codeOf(first.member.propose("four")), "member-closed");
 
@@ -92,8 +99,10 @@ test("the log is compacted, and the state is whole after it", async () => {
   const { member } = await open(disk, { compactBytes: 2000 });
   for (let n = 0; n < 100; n++) await member.propose(`item ${n}`);
   await member.close();
+
   const state = JSON.stringify(Array.from({ length: 100 }, (_, n) => `item ${n}`));
   assert.ok(statSync(join(root, "compact", "log")).size < 2000 + 4 * state.length);
+
   const again = await open(disk);
   await again.member.confirmLeadership();
   assert.is(again.machine.snapshot(), state);
@@ -109,14 +118,18 @@ test("a command that is too large is refused, and so are changes of members that
   assert.is(await codeOf(member.remove("m9.0")), "member-unknown");
   assert.is(await codeOf(member.addLearner("m1.1", "a:1")), "member-name-taken");
   assert.is(await codeOf(member.transferLeadership()), "transfer-failed");
+
   await member.addLearner("m2.0", "127.0.0.1:2");
   assert.is(await codeOf(member.promote("m2.0")), "learner-behind");
+
   await member.addLearner("m1.0", "127.0.0.1:7");
+
   const [m1, m2] = [
     { id: "m1.0", address: "127.0.0.1:7", isVoter: true, announced: announce() },
     { id: "m2.0", address: "127.0.0.1:2", isVoter: false, announced: undefined },
   ];
   assert.equal(member.members(), [m1, m2]);
+
   await member.remove("m2.0");
   assert.is(await codeOf(member.addLearner("m2.0", "a:1")), "member-removed");
   await member.close();
@@ -129,18 +142,22 @@ test("after a write that failed nothing is acknowledged any more", async () => {
     ...real,
     append: async (name) => {
       const file = await real.append(name);
+
       const write = (data: Buffer) => {
         if (isFull) throw Object.assign(new Error("no space left on device"), { code: "ENOSPC" });
         file.write(data);
       };
+
       return { ...file, write };
     },
   };
+
   const fatal: FlotillaError[] = [];
   const { member } = await open(disk, { onFatal: (error) => fatal.push(error) });
   await member.propose("kept");
   isFull = true;
   assert.is(await codeOf(member.propose("lost")), "member-failed");
+
   isFull = false;
   assert.is(await codeOf(member.propose("lost too")), "member-failed");
   assert.is(await codeOf(member.confirmLeadership()), "member-failed");
@@ -148,6 +165,7 @@ test("after a write that failed nothing is acknowledged any more", async () => {
     fatal.map(({ code }) => code),
     ["member-failed"],
   );
+
   const again = await open(real);
   await again.member.confirmLeadership();
   assert.equal(again.machine.items, ["kept"]);

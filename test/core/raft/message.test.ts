@@ -18,6 +18,7 @@ test("a message survives the wire", () => {
     entries: [new Entry({ index: 8, term: 3, data: "text" }), new Entry({ index: 9, term: 3 })],
   });
   assert.equal(again(append), append);
+
   const snapshot = new Message({ type: MessageType.MsgSnap, from: "m1.0", to: "m2.0", term: 3 });
   snapshot.snapshot = snapshotAt(9, 3, new ConfState({ voters: ["m1.0"], learners: ["m2.0"] }), {
     state: "s",

@@ -9,17 +9,20 @@ function fileOf(texts: readonly string[]): { file: Buffer; ends: number[] } {
   let sum = 0;
   const parts: Buffer[] = [];
   const ends: number[] = [];
+
   for (const text of texts) {
     const record = encodeRecord(Buffer.from(JSON.stringify(text)), sum);
     ({ sum } = record);
     parts.push(record.bytes);
     ends.push((ends.at(-1) ?? 0) + record.bytes.length);
   }
+
   return { file: Buffer.concat(parts), ends };
 }
 
 const textsIn = (file: Buffer) =>
   decodeRecords(file, "log").records.map(({ payload }) => JSON.parse(payload.toString()));
+
 const texts = fc.array(fc.string({ unit: "binary", maxLength: 40 }), { minLength: 1, maxLength: 8 });
 
 test("what was written is read", () => {
@@ -45,6 +48,7 @@ test("a flipped bit is refused with the file and the offset of its record", () =
       const { file, ends } = fileOf(written);
       const at = where % file.length;
       file[at] = file[at]! ^ (1 << bit);
+
       const start = ends.filter((end) => end <= at).at(-1) ?? 0;
       assert.throws(
         () => decodeRecords(file, "/data/log"),

@@ -4,6 +4,7 @@ import { mutants } from "../../tools/sim/cluster.ts";
 import { replayCommand, simulate } from "../../tools/sim/raft.ts";
 
 const seeds = 40;
+
 // Every planted bug shows in a third of all seeds or more.
 const mutantSeeds = 40;
 
@@ -14,12 +15,15 @@ test(`${seeds} seeds of loss, delay, partitions, crashes, frozen members and cha
   }
 });
 
-for (const mutant of mutants)
+for (const mutant of mutants) {
   test(`the simulation catches ${mutant}`, async () => {
-    for (let seed = 1; seed <= mutantSeeds; seed++)
+    for (let seed = 1; seed <= mutantSeeds; seed++) {
       if ((await simulate(seed, mutant)).violations.length > 0) return;
+    }
+
     assert.unreachable(`not caught within ${mutantSeeds} seeds`);
   });
+}
 
 test("a seed gives the same run again", async () => {
   assert.equal((await simulate(5)).trace, (await simulate(5)).trace);

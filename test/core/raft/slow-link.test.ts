@@ -19,18 +19,22 @@ async function connectPair() {
   const [from, to] = [await loopback.seat("a"), await loopback.seat("b")];
   const [sender, receiver] = [loopback.transportOf(from), loopback.transportOf(to)];
   opened.push(sender, receiver, link);
+
   const seen = { types: [], greetings: 0, departures: 0 };
   await receiver.open({
     greeted: () => seen.greetings++,
     receive: ({ type }) => seen.types.push(type) > 0,
     gone: () => seen.departures++,
   });
+
   sender.setPeers(new Map([[to.id, `${host}:${await link.proxy(to.port)}`]]));
   await until("both connections", () => seen.greetings === 2);
+
   const send = (type, data?: string, index = 0) => {
     const entries = data === undefined ? [] : [new Entry({ term: 1, index: index + 1, data })];
     sender.send(new Message({ type, from: from.id, to: to.id, term: 1, index, entries }));
   };
+
   return { link, from, to, sender, seen, send };
 }
 
@@ -40,6 +44,7 @@ test("a heartbeat overtakes a large entry, which is not repeated while it is und
   send(MsgHeartbeat);
   await until("the entry", () => seen.types.includes(MsgApp));
   assert.equal(seen.types, [MsgHeartbeat, MsgApp]);
+
   send(MsgApp, "next", 1);
   await until("the next entry", () => seen.types.length === 3);
   assert.ok(link.carriedBytes() < 1.1 * largest.length);
@@ -66,6 +71,7 @@ test("a silent connection is replaced before the next message needs it", async (
 
 test("a member is gone only when its newest connection for heartbeats ends", async () => {
   const { from, to, sender, seen } = await connectPair();
+
   // The greeting of a member that has one connection for everything.
   const hello = { cluster: "c", from: from.id, to: to.id, address: addressOf(from) };
   const newer = connect({ ...from.credentials, host, port: to.port, checkServerIdentity: () => undefined });
@@ -74,6 +80,7 @@ test("a member is gone only when its newest connection for heartbeats ends", asy
   await sender.close();
   await once(newer, "data");
   assert.is(seen.departures, 0);
+
   newer.end();
   await until("its departure", () => seen.departures === 1);
 });
@@ -81,19 +88,24 @@ test("a member is gone only when its newest connection for heartbeats ends", asy
 test("at 20 Mbit/s the largest entry causes no election, and confirmations do not wait for it", async () => {
   const link = createSlowLink(20e6);
   opened.push(loopback, link);
+
   const seats = await Promise.all(["m1", "m2", "m3"].map((name) => loopback.seat(name)));
   await loopback.found(
     await Promise.all(seats.map(async (at) => ({ ...at, port: await link.proxy(at.port) }))),
   );
+
   const stateMachine = { apply: () => {}, snapshot: () => "", restore: () => {} };
   const members = await Promise.all(
     seats.map((at) => loopback.open(at, stateMachine, { slowdown: () => 2 })),
   );
+
   const leader = await leaderOf(members);
   await leader.propose("first");
+
   const before = await leader.confirmLeadership();
   const proposal = leader.propose(largest);
   await until("the transfer", () => link.carriedBytes() > 100_000);
+
   const [carriedBytes] = await Promise.all([leader.confirmLeadership().then(link.carriedBytes), proposal]);
   assert.ok(carriedBytes < largest.length, `confirmed after ${carriedBytes} bytes`);
   assert.is((await leader.confirmLeadership()).term, before.term);

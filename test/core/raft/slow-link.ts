@@ -9,6 +9,7 @@ export function createSlowLink(bitsPerSecond: number) {
   const flows = new Map<Socket, Socket>();
   const closers: (() => void)[] = [];
   let carriedBytes = 0;
+
   const timer = setInterval(() => {
     const waiting = [...flows].filter(([from]) => from.readableLength > 0);
     const share = Math.floor((bitsPerSecond * TICK_MS) / 8000 / waiting.length);
@@ -18,22 +19,26 @@ export function createSlowLink(bitsPerSecond: number) {
       to.write(bytes);
     }
   }, TICK_MS);
+
   return {
     carriedBytes: () => carriedBytes,
     /** Returns the port that leads to `port`. */
     proxy: async (port: number): Promise<number> => {
       const server = createServer({ noDelay: true }, (from) => {
         const to = connect({ host, port, noDelay: true });
+
         const close = () => {
           flows.delete(from);
           from.destroy();
           to.destroy();
         };
+
         for (const socket of [from, to]) socket.on("error", close).on("close", close);
         closers.push(close);
         flows.set(from, to);
         to.pipe(from);
       });
+
       closers.push(() => server.close());
       await once(server.listen(0, host), "listening");
       return server.address().port;

@@ -6,11 +6,13 @@ import { createStorage } from "../../../src/core/raft/storage.ts";
 
 const entry = (index: number, term = 1, data = "x".repeat(36)) => new Entry({ index, term, data });
 const snapshot = snapshotAt(4, 1, new ConfState({ voters: ["m1"] }), null);
+
 const stored = (...indexes: number[]) =>
   createStorage(
     { snapshot, entries: indexes.map((index) => entry(index)), hardState: undefined },
     () => snapshot,
   );
+
 const indexes = (entries: readonly Entry[]) => entries.map(({ index }) => index);
 
 test("it begins behind its snapshot, whose term it knows", () => {
@@ -42,6 +44,7 @@ test("it keeps the newest applied entries for slow followers, and all that are n
   assert.is(storage.FirstIndex()[0], 7);
   assert.equal(storage.Term(6), [1, null]);
   assert.equal(indexes(storage.entriesAfter(8)), [9]);
+
   storage.compact(8, 0);
   assert.is(storage.FirstIndex()[0], 9);
 });

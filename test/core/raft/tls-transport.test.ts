@@ -18,10 +18,13 @@ test.after(() => loopback.close());
 test("three members agree; one leader after another dies; a fourth joins and one is removed", async () => {
   const seats = await Promise.all(["m1", "m2", "m3"].map((name) => seat(name)));
   await loopback.found(seats);
+
   const opened = new Map<string, Awaited<ReturnType<typeof openSeat>>>();
   for (const at of seats) opened.set(at.id, await openSeat(at));
+
   const members = () => [...opened.values()].map(({ member }) => member);
   const written: string[] = [];
+
   const write = async (text: string) => {
     await (await leaderOf(members())).propose(text);
     written.push(text);
@@ -35,6 +38,7 @@ test("three members agree; one leader after another dies; a fourth joins and one
     await write(`after ${round}`);
     opened.set(leader.id, await openSeat(seats.find((at) => at.id === leader.id)!));
   }
+
   const follower = members().find((member) => member.status().role === "follower")!;
   const refused = await follower.propose("x").catch((error) => error);
   assert.is(refused.code, "not-leader");
@@ -70,15 +74,19 @@ test("three members agree; one leader after another dies; a fourth joins and one
       .health(gone.id),
     undefined,
   );
+
   await leader.remove(gone.id);
   await openSeat(gone, () => {
     isTold = true;
   });
+
   await until("word of its removal", () => isTold);
 
   await write("last");
-  for (const [id, { items }] of opened)
+  for (const [id, { items }] of opened) {
     await until(`${id} to catch up`, () => items.length === written.length && items.at(-1) === "last");
+  }
+
   for (const { items } of opened.values()) assert.equal(items, written);
   await Promise.all(members().map((member) => member.close()));
 });
@@ -87,12 +95,14 @@ test("a member that was away is told of its removal despite its revoked certific
   const seats = await Promise.all(["r1", "r2", "r3"].map((name) => seat(name)));
   const [absent, ...others] = seats;
   await loopback.found(seats);
+
   const members = await Promise.all(others.map(async (at) => (await openSeat(at)).member));
   loopback.revoke(absent);
 
   let connections = 0;
   let isTold = false;
   const transport = transportOf(absent);
+
   await transport.open({
     connected: () => connections++,
     greeted: () => {},
@@ -100,6 +110,7 @@ test("a member that was away is told of its removal despite its revoked certific
     gone: () => {},
     removed: () => (isTold = true),
   });
+
   transport.setPeers(new Map(others.map((at) => [at.id, addressOf(at)])));
 
   try {
@@ -119,6 +130,7 @@ test("who has a certificate of another authority, or of another member, is not h
   const greeted: string[] = [];
   const log: string[] = [];
   const transport = transportOf(at, (_, message) => log.push(message));
+
   await transport.open({
     greeted: (id) => greeted.push(id),
     receive: ({ from }) => heard.push(from) > 0,
@@ -127,20 +139,27 @@ test("who has a certificate of another authority, or of another member, is not h
     snapshotSent: () => {},
     removed: () => {},
   });
+
   await once(connect(at.port, host).end().resume(), "close");
   const foreign = await seat("n2", await (await createAuthority()).issue("n2"));
   const disguised = await seat("n3", await authority.issue("n4"));
   const honest = await seat("n5");
   assert.equal(log, [], "a connection test is no fault");
+
   connect(at.port, host).end("this is not TLS\n").resume();
   await until("the refusal", () => log.some((line) => line.includes("rejected a peer")));
+
   const senders = [foreign, disguised, honest].map((sender) => transportOf(sender));
   for (const sender of senders) sender.setPeers(new Map([[at.id, addressOf(at)]]));
+
   await until("the honest one", () => {
-    for (const [n, { id: from }] of [foreign, disguised, honest].entries())
+    for (const [n, { id: from }] of [foreign, disguised, honest].entries()) {
       senders[n]!.send(new Message({ type: MessageType.MsgHeartbeat, from, to: at.id, term: 1 }));
+    }
+
     return heard.length > 3;
   });
+
   assert.equal([...new Set(heard)], [honest.id]);
   assert.equal([...new Set(greeted)], [honest.id]);
   assert.ok(log.some((line) => line.includes("n3.")));
@@ -151,28 +170,35 @@ test("what arrives within a moment is answered once", async () => {
   const [at, from] = [await seat("n7"), await seat("n8")];
   let heard = 0;
   const transport = transportOf(at);
+
   await transport.open({
     ...{ greeted: () => {}, receive: () => ++heard > 0, unreachable: () => {}, gone: () => {} },
     ...{ snapshotSent: () => {}, removed: () => {} },
   });
+
   const hello = { cluster: "c", from: from.id, to: at.id, address: addressOf(from), announced: announce() };
   const heartbeat = new Message({ type: MessageType.MsgHeartbeat, from: from.id, to: at.id, term: 1 });
+
   const socket = connectTls({
     ...from.credentials,
     host,
     port: at.port,
     checkServerIdentity: () => undefined,
   });
+
   let answered = 0;
   socket.on("data", ({ length }) => (answered += length));
   await once(socket, "secureConnect");
   socket.write(encodeFrame(JSON.stringify(hello)));
+
   for (let n = 1; n <= 10; n++) {
     socket.write(encodeFrame(encodeMessage(heartbeat)));
     await until("it to be heard", () => heard === n);
   }
+
   await until("an answer", () => answered > 0);
   assert.ok(answered < heard, `${answered} answers to ${heard} messages`);
+
   socket.destroy();
   await transport.close();
 });
@@ -184,6 +210,7 @@ test("a member whose address is none is as one that is down: the log may say so 
     ...{ greeted: () => {}, receive: () => true, unreachable: (id) => missed.push(id), gone: () => {} },
     ...{ snapshotSent: () => {}, removed: () => {} },
   });
+
   transport.setPeers(new Map([["n10.0", "bar"]]));
   transport.send(new Message({ type: MessageType.MsgHeartbeat, from: "n9.0", to: "n10.0", term: 1 }));
   await transport.close();
@@ -197,13 +224,16 @@ test("it closes at once, also while somebody is only about to say who it is", as
     ...{ greeted: () => {}, receive: () => true, unreachable: () => {}, gone: () => {} },
     ...{ snapshotSent: () => {}, removed: () => {} },
   });
+
   const silent = connect(at.port, host);
   await once(silent, "connect");
   await sleep(systemClock, 100);
+
   let isClosed = false;
   void transport.close().then(() => {
     isClosed = true;
   });
+
   try {
     await until("it to be closed", () => isClosed);
   } finally {

@@ -13,6 +13,7 @@ async function executor(unit: string) {
   const sight = createObservedUnits(systemClock);
   const failures: string[] = [];
   const clock = createVirtualClock();
+
   const execute = createExecutor(clock, machine.link, sight, {
     release: async () => {},
     renewGeneration: async () => {},
@@ -20,16 +21,20 @@ async function executor(unit: string) {
     startEnded: () => {},
     startFailed: (name, _generation, error) => failures.push(`${name}: ${describeError(error)}`),
   });
+
   sight.note(unit, { text: "t", dropIn: "d" });
+
   const run = async (step: Parameters<typeof execute>[1]) => {
     const result = execute(unit, step).then(
       () => "done",
       (error) => error.message,
     );
+
     await new Promise(setImmediate); // It begins before time passes.
     await clock.advance(clock.now() + 10_000);
     return result;
   };
+
   return { machine, sight, failures, clock, run };
 }
 
@@ -60,10 +65,14 @@ test("nothing is removed, and so nothing released, while a process is left, howe
   machine.become("x.service", "active");
   machine.unkillable.add("x.service");
   sight.noteState({ name: "x.service", load: "loaded", active: "failed", sub: "failed" });
-  for (let tries = 0; tries < 2; tries++)
+
+  for (let tries = 0; tries < 2; tries++) {
     assert.match(await run({ do: "remove", reason: "" }), /processes remain/);
+  }
+
   assert.not(machine.done.includes("remove"));
   assert.is(sight.of("x.service").text, "t");
+
   machine.unkillable.clear();
   assert.is(await run({ do: "remove", reason: "" }), "done");
 });
@@ -84,9 +93,11 @@ test("a stop proves nothing while a container may have outlived it, or its clien
     const outside = "out docker:x";
     await run({ do: "gate", generation: 7, where: undefined, outside, reason: "" });
     assert.equal(machine.done.slice(-2), [`outside x.service ${outside}`, "gate x.service"]);
+
     machine[set].add("x.service");
     assert.match(await run({ do: "stop", reason: "" }), why);
     assert.match(await run({ do: "release", generation: 7, reason: "" }), why);
+
     machine[set].clear();
     assert.is(await run({ do: "release", generation: 7, reason: "" }), "done");
     assert.is(sight.of("x.service").isOutside, false);
@@ -108,6 +119,7 @@ test("what somebody starts while its files are being removed does not outlive th
     await removeFiles(paths);
     machine.active.set("x.service", "active");
   };
+
   assert.is(await run({ do: "remove", reason: "" }), "done");
   assert.is(machine.active.get("x.service"), "inactive");
 });
@@ -116,6 +128,7 @@ test("a start that did not happen is not noted as one, for later leaders too", a
   const { machine, failures, run } = await executor("x.service");
   machine.results.set("start x.service", "dependency");
   await run({ do: "start", generation: 7, exclusive: false, reason: "" });
+
   assert.equal(failures, [
     'x.service: x.service: systemd start job finished with result "dependency": a required unit did not start (see systemctl --failed on the machine)',
   ]);
@@ -147,6 +160,7 @@ test("no gate is opened for a unit that something on the machine has changed", a
     ...(await show(unit)),
     dropInPaths: ["/etc/systemd/system/mnt-x.mount.d/own.conf"],
   });
+
   const step = { do: "gate", generation: 7, where: "/mnt/x", outside: undefined, reason: "" } as const;
   assert.match(await run(step), "/etc/systemd/system/mnt-x.mount.d/own.conf modifies mnt-x.mount");
   assert.equal(machine.done, []);

@@ -6,6 +6,7 @@ import { manifestOf, pushedFilesOf } from "../../../src/core/reconcile/wanted.ts
 import type { Attachment } from "../../../src/core/unit/attachment.ts";
 
 const ours = "/run/systemd/system/x.service.d/zz-flotilla.conf";
+
 const attach = (kind: Attachment["kind"], name: string, mode = 0o600): Attachment => ({
   ...{ kind, name, mode },
   text: `text of ${name}`,
@@ -17,10 +18,12 @@ function disk() {
   const files = new Map<string, { text: string; mode?: number }>();
   const done: string[] = [];
   let left = Number.POSITIVE_INFINITY;
+
   const step = (what: string, path: string) => {
     if (left-- <= 0) throw new Error("cut off");
     done.push(`${what} ${path}`);
   };
+
   return {
     files,
     done,
@@ -53,6 +56,7 @@ test("our drop-in comes first and goes last, and names everything else at every 
   const machine = disk();
   const first = pushed(7, attach("drop-in", "a.conf"), attach("file", "b.env"));
   await pushFiles(machine, "x.service", first, undefined, () => {});
+
   assert.equal(machine.done, [
     `write ${ours}`,
     "write /run/systemd/system/x.service.d/a.conf",
@@ -62,6 +66,7 @@ test("our drop-in comes first and goes last, and names everything else at every 
   ]);
   assert.is(machine.files.get("/run/flotilla-files/x.service/b.env")?.mode, 0o600);
   assert.is(machine.files.get("/run/systemd/system/x.service.d/a.conf")?.mode, 0o644);
+
   machine.done.length = 0;
 
   await pushFiles(machine, "x.service", pushed(9, attach("drop-in", "c.conf")), first.dropIn, () => {});
@@ -70,6 +75,7 @@ test("our drop-in comes first and goes last, and names everything else at every 
     "/run/systemd/system/x.service.d/c.conf",
     ours,
   ]);
+
   await removeFiles(machine, "x.service", machine.files.get(ours)?.text);
   assert.is(machine.files.size, 0);
   assert.is(machine.done.at(-1), `remove ${ours}`);
@@ -82,11 +88,14 @@ test("wherever a push is cut off, what lies there can be removed, and counts as 
     const machine = disk();
     await pushFiles(machine, "x.service", before, undefined, () => {});
     machine.cutAfter(steps);
+
     let known = before.dropIn;
     await pushFiles(machine, "x.service", after, known, (text) => {
       known = text;
     }).catch(() => {});
+
     const lying = machine.files.get(ours)?.text ?? "";
+
     // The last thing that is written may be the unit file: with the drop-in of this version all the rest is there.
     if (steps < 5) assert.is.not(lying, after.dropIn, `${steps}`);
     for (const text of [lying, steps === 0 ? lying : known]) {

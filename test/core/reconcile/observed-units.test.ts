@@ -19,17 +19,20 @@ async function gateAfter(happen: (machine: ReturnType<typeof fakeMachine>) => vo
   const machine = machineWithLease();
   machine.become(leaseTarget, "active");
   await machine.link.gate(unit, 7, undefined);
+
   const { states } = machine.link;
   machine.link.states = async (units) => {
     happen(machine);
     return states(units);
   };
+
   const sight = await observeUnits(
     machine.link,
     () => hadLapsed,
     () => {},
     systemClock,
   );
+
   return sight.of(unit).gate;
 }
 
@@ -37,15 +40,18 @@ test("a gate is trusted, unless a fence may have taken it since it was listed", 
   assert.is(await gateAfter(() => {}), 7);
   assert.is(await gateAfter(() => {}, true), -1);
   assert.is(await gateAfter((machine) => machine.become(leaseTarget, "inactive")), -1);
+
   const recovers = (machine: ReturnType<typeof fakeMachine>) => {
     machine.become(leaseTarget, "inactive");
     machine.become(leaseTarget, "active");
   };
+
   assert.is(await gateAfter(recovers), -1);
   const machine = machineWithLease();
   machine.become(leaseTarget, "active");
   await machine.link.gate(unit, 7, undefined);
   await machine.link.writeFiles([{ path: fencedFile, text: "100\n100\n", mode: 0o644 }]);
+
   assert.is(
     (
       await observeUnits(

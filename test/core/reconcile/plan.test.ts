@@ -13,6 +13,7 @@ const blank: Seen = {
   started: undefined,
   isOutside: false,
 };
+
 const wanted: Exclude<Wanted, { kind: "absent" }> = {
   kind: "launched",
   text: "t",
@@ -27,6 +28,7 @@ const wanted: Exclude<Wanted, { kind: "absent" }> = {
   after: [],
   reason: "desired launched",
 };
+
 const steps = (what: Wanted, seen: Seen) => plan(what, seen, () => true).steps.map((step) => step.do);
 
 test("somebody else's unit is never stopped", () => {
@@ -41,14 +43,16 @@ test("a guarded unit that is awaited elsewhere is released before its files are 
   const absent = { kind: "absent", generation: 7, reason: "it moves" } as const;
   assert.equal(steps({ ...absent, isAwaited: true }, seen), ["ungate", "stop", "release", "remove"]);
   assert.equal(steps({ ...absent, isAwaited: false }, seen), ["ungate", "stop", "remove", "release"]);
+
   const free = { ...seen, dropIn: "", gate: undefined };
   assert.equal(steps({ ...absent, isAwaited: true }, free), ["stop", "remove", "release"]);
 });
 
 test("what was started in its generation is left to systemd, however it ended", () => {
   const seen = { ...blank, text: "t", dropIn: "d", gate: 7, started: 7 };
-  for (const active of ["active", "failed", "inactive", "activating"])
+  for (const active of ["active", "failed", "inactive", "activating"]) {
     assert.equal(steps(wanted, { ...seen, active }), []);
+  }
 });
 
 test("an outsider that an earlier release did not recognize is noted, and the unit keeps running", () => {
@@ -101,9 +105,11 @@ test("the run of a unit that runs once, begun by an earlier leader, is joined an
   assert.equal(steps(free, { ...seen, asked: 7 }), ["start"], "systemd joins it with the one that runs");
   assert.equal(steps(free, { ...seen, asked: 7, active: "failed" }), ["mark-started"]);
   assert.equal(steps(free, { ...seen, asked: 6, active: "failed" }), ["start"]);
+
   const guarded = { ...wanted, runsOnce: true };
   assert.equal(steps(guarded, { ...seen, gate: 7, asked: 7 }), ["start"]);
   assert.equal(steps(guarded, { ...seen, gate: 7, asked: 7, active: "failed" }), ["mark-started"]);
+
   const [step] = plan(free, seen, () => true).steps;
   assert.is(step?.do === "restart" && step.isNoted, true);
 });
@@ -133,11 +139,14 @@ test("a mount whose stop was refused gets its gate again as it is; one that was 
 test("a gate waits for the lease, which a fence may be ending, and for nothing else", () => {
   const without = (missing: string) =>
     plan({ ...wanted, after: ["b.service"] }, blank, (unit) => unit !== missing);
+
   const names = ({ steps, waitsFor }: ReturnType<typeof without>) => [
     ...steps.map((step) => step.do),
     `waits for ${waitsFor}`,
   ];
+
   assert.equal(names(without("flotilla-lease.target")), ["push", "waits for flotilla-lease.target"]);
+
   // Two that need each other are both gated, and then both started.
   assert.equal(names(without("b.service")), ["push", "gate", "waits for b.service"]);
   assert.equal(names(without("none")), ["push", "gate", "start", "waits for undefined"]);
@@ -147,6 +156,7 @@ const seens = (): fc.Arbitrary<Seen> => {
   const generation = fc.option(fc.constantFrom(-1, 6, 7), { nil: undefined });
   const maybe = (text: string) => fc.option(fc.constantFrom(text, "old"), { nil: undefined });
   const active = fc.option(fc.constantFrom("active", "activating", "inactive", "failed"), { nil: undefined });
+
   return fc.record({
     text: maybe("t"),
     dropIn: maybe("d"),
@@ -168,14 +178,17 @@ test("property: an exclusive unit starts only behind its own gate, and the gate 
           kind === "absent"
             ? { kind, generation: 7, isAwaited, reason: "" }
             : { ...wanted, kind: kind as "launched" };
+
         const list = plan(what, seen, () => true).steps;
         let gate = seen.gate;
         for (const step of list) {
           if (step.do === "gate") gate = step.generation;
           if (step.do === "ungate") gate = undefined;
           if (step.do === "start" || step.do === "restart") assert.is(gate, 7, "started without its gate");
-          if (step.do === "stop" || step.do === "release")
+
+          if (step.do === "stop" || step.do === "release") {
             assert.is(gate, undefined, `${step.do} behind a gate`);
+          }
         }
       },
     ),

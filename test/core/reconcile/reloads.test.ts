@@ -9,10 +9,12 @@ async function push(writesMs: readonly number[]) {
   const clock = createVirtualClock();
   const asked: string[] = [];
   let reloadedAtMs = -1;
+
   const reloads = createReloads(clock, async () => {
     asked.push("reload");
     reloadedAtMs = clock.now();
   });
+
   const turns = new Map<number, number>();
   const all = writesMs.map(async (ms) => {
     let isAsked = false;
@@ -23,9 +25,11 @@ async function push(writesMs: readonly number[]) {
         return (isAsked = true);
       },
     );
+
     assert.ok(isAsked || reloadedAtMs >= ms, "systemd has loaded the unit");
     turns.set(clock.events(), (turns.get(clock.events()) ?? 0) + 1);
   });
+
   await Promise.all([...all, clock.advance(100_000)]);
   return { asked, mostInOneTurn: Math.max(...turns.values()) };
 }

@@ -11,11 +11,14 @@ test("a unit that is installed ahead of its failover requires a gate, even if it
   const cluster = testCluster("m1", "m2");
   const text = (exclusive: string) => `[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=${exclusive}\n`;
   cluster.submit({ "x.service": text("yes") }, "launched");
+
   const units = [{ unit: "x.service", exclusive: true, resources: [] }];
   cluster.do({ kind: "place", machine: "m1", bootId: "boot-of-m1", units, reason: "test" });
   cluster.submit({ "x.service": text("no") });
+
   const view = createView(cluster.state, parseUnit);
   view.standby.set("x.service", "m2");
+
   const wanted = wantedOn(view, "m2", "x.service");
   assert.is(wanted.kind, "loaded");
   assert.match(
@@ -30,6 +33,7 @@ test("only a service with a restore unit notes its start, in the same words on e
   const app = `[Unit]\nRequires=restore.service\n[Service]\nExecStart=/bin/x\n${exclusive}`;
   const restore = `[Service]\nExecStart=/bin/x\n${exclusive}Restore=app.service\n`;
   const other = `[Service]\nExecStart=/bin/x\n${exclusive}`;
+
   cluster.submit({ "app.service": app, "restore.service": restore, "other.service": other }, "launched");
   const view = createView(cluster.state, parseUnit);
   const noting = ["app.service", "restore.service", "other.service"].filter((name) => {

@@ -14,11 +14,13 @@ const names = [
   "web@1.service",
   "web@.service",
 ];
+
 const sections: Readonly<Record<string, string>> = {
   service: "[Service]\nExecStart=/bin/x\n",
   socket: "[Socket]\nListenStream=80\nService=a.service\n",
   mount: "[Mount]\nWhat=/dev/x\nWhere=/mnt\n",
 };
+
 const ties = fc.constantFrom(
   "",
   "[Unit]\nRequires=b.service\n",
@@ -29,6 +31,7 @@ const ties = fc.constantFrom(
   "[X-Fleet]\nMachineOf=a.service\n",
   "[X-Fleet]\nGlobal=true\n",
 );
+
 const change = fc.record({ name: fc.constantFrom(...names), tie: ties, isGone: fc.boolean() });
 
 test("a group is one list for all that are in it, and what a new catalog would say, whatever came and went", () => {
@@ -39,8 +42,10 @@ test("a group is one list for all that are in it, and what a new catalog would s
         const unit = parseUnit(name, `${sections[name.split(".")[1] ?? ""] ?? ""}${tie}`);
         if (isGone) catalog.delete(name);
         else catalog.set(unit);
+
         const anew = createCatalog();
         for (const other of names.flatMap((one) => catalog.get(one) ?? [])) anew.set(other);
+
         // From the other end, so that each group is found from another unit than in the first.
         const expected = new Map([...names].reverse().map((one) => [one, anew.group(one)]));
         for (const one of names) {

@@ -10,10 +10,11 @@ function exclusives(units: Readonly<Record<string, string>>): string[] {
   for (const [name, text] of Object.entries(units)) catalog.set(parseUnit(name, text));
   return Object.keys(units).filter((name) => isExclusive(catalog, name));
 }
+
 const redis = (more = "") => `[Unit]\nRequires=vip.service\n[X-Flotilla]\nExclusive=yes\n${more}`;
 
 test("what an exclusive unit needs is exclusive too, however far away", () => {
-  for (const key of ["Requires", "BindsTo", "Requisite"])
+  for (const key of ["Requires", "BindsTo", "Requisite"]) {
     assert.equal(
       exclusives({
         "redis.service": redis().replace("Requires", key),
@@ -23,6 +24,7 @@ test("what an exclusive unit needs is exclusive too, however far away", () => {
       }),
       ["redis.service", "vip.service", "route.service"],
     );
+  }
 });
 
 test("unless it says that it is not, and then what it needs neither", () => {
@@ -52,9 +54,11 @@ test("a group becomes exclusive when a mount joins it, and stops being so when t
   const catalog = createCatalog();
   catalog.set(parseUnit("app.service", ""));
   assert.not(isExclusive(catalog, "app.service"));
+
   catalog.set(
     parseUnit("srv.mount", "[Mount]\nWhat=/dev/sdb\nWhere=/srv\n[X-Fleet]\nMachineOf=app.service\n"),
   );
+
   assert.ok(isExclusive(catalog, "app.service"));
   catalog.delete("srv.mount");
   assert.not(isExclusive(catalog, "app.service"));

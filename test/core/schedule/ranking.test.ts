@@ -11,13 +11,16 @@ function placeAll(units: Readonly<Record<string, string>>, zones: readonly (stri
   const machines = zones.map((zone, i) => machine(`m${i}`, { metadata: zone === undefined ? {} : { zone } }));
   const cluster = testCluster(...machines);
   cluster.submit(units, "launched");
+
   const view = createView(cluster.state, parseUnit);
   for (const name of Object.keys(units)) {
     const choice = schedule(view, name);
     if (choice.kind !== "place") continue;
+
     assert.ok(cluster.do(choice.decision).ok);
     view.update([name]);
   }
+
   return { view, cluster };
 }
 
@@ -28,14 +31,17 @@ const instances = (count: number, options: string) =>
       `[Service]\nExecStart=/bin/web\n[X-Flotilla]\n${options}`,
     ]),
   );
+
 const zone = fc.constantFrom("a", "b", "c", undefined);
 
 test("instances are spread over the values of a key, differing by one at most", () => {
   fc.assert(
     fc.property(fc.array(zone, { minLength: 1, maxLength: 7 }), fc.nat(20), (zones, count) => {
       const { view } = placeAll(instances(count, "SpreadBy=zone\n"), zones);
+
       const at = (value: string | undefined) =>
         zones.reduce((sum, zone, i) => sum + (zone === value ? view.placedOn(`m${i}`).size : 0), 0);
+
       const counts = [...new Set(zones)].map(at);
       assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, counts.join());
       assert.is(
@@ -54,6 +60,7 @@ test("without SpreadBy=, instances are spread over the machines, however loaded 
         { ...Object.fromEntries(others), ...instances(count, "") },
         Array(4).fill("a"),
       );
+
       const counts = [0, 1, 2, 3].map((i) => view.tally.instances("web@.service", `m${i}`));
       assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, counts.join());
     }),
@@ -75,9 +82,12 @@ test("a placement looks at what it touches, however many instances there are", (
     const options = "MaxPerMachine=1000\nSpreadBy=zone\nMemory=\n";
     const { view, cluster } = placeAll(instances(count, options), ["a", "b", "c"]);
     assert.is(cluster.state.placements.size, count);
+
     cluster.submit(instances(count + 1, options), "launched");
     view.update([`web@${count}.service`]);
+
     let steps = 0;
+
     /** The same, and each element that is taken from it counts. */
     const counted = <All extends Iterable<unknown>>(all: All): All => {
       const walk = function* (elements: Iterable<unknown>) {
@@ -86,14 +96,18 @@ test("a placement looks at what it touches, however many instances there are", (
           yield element;
         }
       };
+
       const walks: readonly unknown[] = [Symbol.iterator, "keys", "values", "entries"];
+
       const get = (_: object, key: string | symbol) => {
         const value = Reflect.get(all, key, all);
         if (typeof value !== "function") return value;
         return walks.includes(key) ? () => walk(value.call(all)) : value.bind(all);
       };
+
       return new Proxy(all, { get });
     };
+
     const { state, placedOn } = view;
     const [units, placements] = [counted(state.units), counted(state.placements)];
     const watched = { ...view, state: { ...state, units, placements } };
@@ -101,6 +115,7 @@ test("a placement looks at what it touches, however many instances there are", (
     assert.is(schedule(watched, `web@${count}.service`).kind, "place");
     return steps;
   };
+
   assert.is(stepsOf(300), stepsOf(30));
 });
 

@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { createTally } from "../../../src/core/schedule/view.ts";
 
 const units = ["a@1.service", "a@2.service", "b@1.service", "c.service"];
+
 const placing = fc.record({
   unit: fc.constantFrom(...units),
   machine: fc.constantFrom("m1", "m2", undefined),
@@ -22,6 +23,7 @@ test("the sums are those of what is placed, in whatever order it came and went",
         if (machine === undefined) now.delete(unit);
         else now.set(unit, { machine, memoryBytes: known });
       }
+
       for (const id of ["m1", "m2"]) {
         const here = [...now].filter(([, { machine }]) => machine === id);
         assert.is(

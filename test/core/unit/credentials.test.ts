@@ -16,6 +16,7 @@ const warningsFor = (repository) =>
 test("a password in a repository's URL draws a warning that does not repeat it", () => {
   const warnings = warningsFor("rest:https://me:hunter2@192.0.2.1/a");
   assert.is(warnings.length, 2);
+
   for (const { message } of warnings) {
     assert.match(message, /every user.*secret file/);
     assert.not.match(message, "hunter2");
@@ -23,8 +24,9 @@ test("a password in a repository's URL draws a warning that does not repeat it",
 });
 
 test("a user name or a port is no password", () => {
-  for (const repository of ["sftp://me@192.0.2.1:22/a", "sftp:me@nas:a", "rest:https://192.0.2.1:8000/a@b"])
+  for (const repository of ["sftp://me@192.0.2.1:22/a", "sftp:me@nas:a", "rest:https://192.0.2.1:8000/a@b"]) {
     assert.equal(warningsFor(repository), [], repository);
+  }
 });
 
 test("no error, warning or diff repeats the password of a URL", () => {
@@ -35,8 +37,10 @@ test("no error, warning or diff repeats the password of a URL", () => {
       return `${error.message} ${error.hint} ${describeError(error)}`;
     }
   };
+
   const parse = (lines) =>
     parseUnit("a.service", `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${lines}\n`).warnings;
+
   for (const password of ["hunter2", "a@hunter2", "a/hunter2"]) {
     const url = `http://ci:${password}@example.org/a`;
     for (const text of [
@@ -57,11 +61,13 @@ test("a syntax error in TOML does not quote the webhook beside it", () => {
   for (const line of [
     'url = "https://example.org/hunter2"',
     'headers = { Authorization = "Bearer hunter2" }',
-  ])
+  ]) {
     assert.throws(
       () => parseToml(`[webhook]\n${line}\nlabel = unquoted\n`),
       ({ message }) => message.includes("label = unquoted") && !message.includes("hunter2"),
     );
+  }
+
   assert.throws(
     () => parseToml('[webhook.headers]\nX-Auth = "hunter2"\nX-Other = unquoted\n'),
     ({ message }) => message.includes("X-Other =") && !message.includes("hunter2"),
@@ -69,8 +75,13 @@ test("a syntax error in TOML does not quote the webhook beside it", () => {
 });
 
 test("other URLs are quoted as they are", () => {
-  for (const url of ["https://example.org:8443/a@1.tgz", "https://[::1]/a@b", "ssh://git@example.org:22/a@b"])
+  for (const url of [
+    "https://example.org:8443/a@1.tgz",
+    "https://[::1]/a@b",
+    "ssh://git@example.org:22/a@b",
+  ]) {
     assert.is(describeError(new Error(url)), url);
+  }
 });
 
 test.run();

@@ -21,10 +21,12 @@ test("requirements: three options, each name once, no reset, specifiers expanded
 test("a template is named for its instance: that of the unit, or else the unit's prefix", () => {
   const text =
     "[Unit]\nRequires=db@.service db@1.service\nAfter=db@.service\nBefore=a.b@.target x@y@.service\n";
+
   const named = (name: string) => {
     const { requires, order } = parseUnit(name, text);
     return [...requires, "after", ...order.after, "before", ...order.before].join(" ");
   };
+
   assert.is(named("app@1.service"), "db@1.service after db@1.service before a.b@1.target x@y@.service");
   assert.is(
     named("my-app.service"),
@@ -63,8 +65,9 @@ test("what starts what", () => {
     ["a@1.service", "[Service]\nSockets=x@.socket", ["x@1.socket"]],
     ["a.target", "[Unit]", []],
     ["a@1.target", "[Unit]\nWants=x@.service", ["x@1.service"]],
-  ] as const)
+  ] as const) {
     assert.equal(parseUnit(name, text).triggers, triggers, name);
+  }
 });
 
 test.run();

@@ -35,8 +35,9 @@ test("a line that systemd ignores or changes is named, without its contents", ()
 });
 
 test("correct files draw no warning", () => {
-  for (const text of ["", "A=it's\r\n; note\r\n", 'A=\'a\\b\'\n B = "c\\"d"', 'KEY="a\nb=="\nC=$D #e\n'])
+  for (const text of ["", "A=it's\r\n; note\r\n", 'A=\'a\\b\'\n B = "c\\"d"', 'KEY="a\nb=="\nC=$D #e\n']) {
     assert.equal(parseEnvironmentFile(text).faults, [], text);
+  }
 });
 
 // This generator uses the parser of EnvironmentFile=, and prints the variables with a shell's quoting.
@@ -59,23 +60,29 @@ testUnless(missing(generator))("systemd finds the same variables", () => {
     "=",
     "\uFEFF",
   );
+
   const texts = fc
     .sample(fc.array(pieces, { minLength: 3, maxLength: 12, size: "max" }), { seed: 1, numRuns: 500 })
     .map((parts, file) => `N=${parts.join("")}`.replace(/N/g, (_, at) => `V${file}_${at}`));
+
   const directory = mkdtempSync(join(tmpdir(), "flotilla-environment-"));
   try {
     mkdirSync(join(directory, "environment.d"));
-    for (const [file, text] of texts.entries())
+    for (const [file, text] of texts.entries()) {
       writeFileSync(join(directory, `environment.d/${file}.conf`), text);
+    }
+
     const printed = execFileSync(generator, {
       env: { XDG_CONFIG_HOME: directory },
       encoding: "utf8",
       stdio: "pipe",
     });
+
     const unescaped = (value) =>
       value.replace(/\\(.)/g, (_, letter) => ({ n: "\n", r: "\r" })[letter] ?? letter);
+
     const theirs = [...printed.matchAll(/^V(\d+)(_\d+)="?(.*?)"?$/gm)];
-    for (const [file, text] of texts.entries())
+    for (const [file, text] of texts.entries()) {
       assert.equal(
         // The generator drops most empty values.
         [...parseEnvironmentFile(text).variables].filter(
@@ -86,6 +93,7 @@ testUnless(missing(generator))("systemd finds the same variables", () => {
           .map(([, , at, value]) => [`V${file}${at}`, unescaped(value)]),
         JSON.stringify(text),
       );
+    }
   } finally {
     rmSync(directory, { recursive: true });
   }
@@ -94,15 +102,26 @@ testUnless(missing(generator))("systemd finds the same variables", () => {
 test("backups need a password in their secret file, unless it can come from elsewhere", async () => {
   const backup = (await renderArgument("backup.service", ["directory=/a", "repository=/b"])).text;
   const declared = "[Service]\nExecStart=/bin/true\n[X-Flotilla]\nData=/a\nDataBackup=/b\n";
+
   const check = (unit, text) =>
     refuseMissingPassword(parseUnitWith("a.service", unit, [{ kind: "file", name: "restic.env", text }]));
+
   for (const unit of [backup, declared]) {
-    for (const text of ["", "RESTIC_PASSWORD=\n", "export RESTIC_PASSWORD=a\n", "\uFEFFRESTIC_PASSWORD=a\n"])
+    for (const text of [
+      "",
+      "RESTIC_PASSWORD=\n",
+      "export RESTIC_PASSWORD=a\n",
+      "\uFEFFRESTIC_PASSWORD=a\n",
+    ]) {
       assert.throws(() => check(unit, text), /restic.env sets no password/);
+    }
+
     for (const text of ["RESTIC_PASSWORD=a\r\n", "RESTIC_PASSWORD_FILE=/etc/key"]) check(unit, text);
   }
-  for (const line of ["EnvironmentFile=/etc/more.env", "Environment=RESTIC_PASSWORD_COMMAND=/bin/ask"])
+
+  for (const line of ["EnvironmentFile=/etc/more.env", "Environment=RESTIC_PASSWORD_COMMAND=/bin/ask"]) {
     check(`${backup}[Service]\n${line}\n`, "");
+  }
 });
 
 test.run();

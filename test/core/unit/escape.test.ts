@@ -23,8 +23,10 @@ test("paths", () => {
     ["/.x/y", "\\x2ex-y"],
     ["/a b/c-d", "a\\x20b-c\\x2dd"],
     ["/é", "\\xc3\\xa9"],
-  ] as const)
+  ] as const) {
     assert.is(escapePath(path), escaped);
+  }
+
   assert.is(mountUnitName("/mnt/data"), "mnt-data.mount");
   for (const path of ["a/b", "/a/../b", "", ".."]) assert.throws(() => escapePath(path), /not a normalized/);
 });
@@ -40,9 +42,11 @@ test("unescaping is the way back, and refuses a stray backslash", () => {
 test("any text survives the round trip", () => {
   const noSlash = fc.string({ unit: "binary" }).filter((text) => isUnicode(text) && !text.includes("-"));
   fc.assert(fc.property(noSlash, (text) => assert.is(unescapeName(escapeName(text)), text)));
+
   const part = fc
     .string({ minLength: 1, maxLength: 9 })
     .filter((text) => !/[/\0]|^\.\.?$/.test(text) && isUnicode(text));
+
   fc.assert(
     fc.property(fc.array(part, { minLength: 1, maxLength: 5 }), (parts) => {
       const path = `/${parts.join("/")}`;
@@ -55,6 +59,7 @@ testUnless(missing("systemd-escape"))("systemd-escape says the same", () => {
   const texts = ["a b-c.d/é", ".x", "a.b", "a//b", "x@y:z_", "\\x2d", "~'\"$"];
   const theirs = execFileSync("systemd-escape", ["--", ...texts], { encoding: "utf8" });
   assert.is(texts.map(escapeName).join(" "), theirs.trim());
+
   const paths = ["/mnt/data", "/", "//a//b/", "/.x/.y", "/a b/ü-1/"];
   const theirPaths = execFileSync("systemd-escape", ["-p", "--", ...paths], { encoding: "utf8" });
   assert.is(paths.map(escapePath).join(" "), theirPaths.trim());

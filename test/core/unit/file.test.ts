@@ -10,12 +10,14 @@ function options(text: string): string[] {
     entry.kind === "assignment" ? `${entry.line} [${entry.section}] ${entry.key}=${entry.value}` : [],
   );
 }
+
 function refusal(text: string): string {
   try {
     parseUnitFile(text, "x.service");
   } catch (error) {
     if (error instanceof FlotillaError) return `${error.at}: ${error.message}`;
   }
+
   return "accepted";
 }
 
@@ -41,6 +43,7 @@ test("continuation lines, with comments inside, as in systemd.syntax(7)", () => 
 test("a long run of backslashes takes no longer than other text", () => {
   const started = cpuMs();
   assert.equal(options(`[S]\nA=${"\\".repeat(200_000)}x`).length, 1);
+
   const ms = cpuMs() - started;
   assert.ok(ms < 1000, `${ms} ms`);
 });
@@ -79,6 +82,7 @@ const line = fc.oneof(
   ),
   fc.string({ unit: "binary" }),
 );
+
 const file = fc
   .array(fc.tuple(line, fc.constantFrom("\n", "\r\n", "\r", "")))
   .map((lines) => lines.flat().join(""));
@@ -96,6 +100,7 @@ test("parse, then serialize, gives the same text; nothing else than an error of 
     }),
     { numRuns: 2000 },
   );
+
   assert.ok(parsed > 200, `only ${parsed} of the inputs parsed`);
 });
 

@@ -16,19 +16,23 @@ test("the parser knows every option of [X-Fleet] that is documented, older names
 test("the parser knows every option of [X-Flotilla] that is documented, and says so of others", () => {
   const read = (name: string) => () =>
     parseUnit("a.service", `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${name}=\n`);
+
   assert.throws(read("Frobnicate"), /unknown option/);
-  for (const { name } of flotillaOptions().values())
+
+  for (const { name } of flotillaOptions().values()) {
     try {
       read(name)();
     } catch (error) {
       assert.not.match(String(error), "unknown option");
     }
+  }
 });
 
 test("a name stands in one table once", () => {
   const declared = [...coreOptions, ...hooksOf("options").flatMap(({ options = [] }) => options)];
-  for (const table of [fleetOptionTable, declared])
+  for (const table of [fleetOptionTable, declared]) {
     assert.is(new Set(namesOf(table)).size, namesOf(table).length);
+  }
 });
 
 test.run();

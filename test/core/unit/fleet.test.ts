@@ -7,13 +7,16 @@ import { FlotillaError } from "../../../src/util/error.ts";
 function unitWith(lines: string, name = "app@1.service") {
   return parseUnit(name, `[Service]\nExecStart=/bin/true\n[X-Fleet]\n${lines}\n`);
 }
+
 function refusal(lines: string): string {
   try {
     unitWith(lines);
   } catch (error) {
-    if (error instanceof FlotillaError && error.code === "fleet-options-conflict")
+    if (error instanceof FlotillaError && error.code === "fleet-options-conflict") {
       return `${error.at} ${error.message}`;
+    }
   }
+
   return "accepted";
 }
 
@@ -39,6 +42,7 @@ test("every option, quoted values, specifiers", () => {
 test("the old names; only the first machine id counts", () => {
   assert.is(unitWith("X-ConditionMachineBootID=b\nX-ConditionMachineID=c").fleet.machineId, "c");
   assert.is(unitWith("X-ConditionMachineID=c\nMachineID=d\nMachineID=e").fleet.machineId, "d");
+
   const { fleet } = unitWith(
     "MachineOf=b.service\nX-ConditionMachineOf=a.service\nX-Conflicts=c*\nX-ConditionMachineMetadata=k=v",
   );
@@ -67,10 +71,14 @@ test("what has no effect is said, with its line", () => {
 });
 
 test("Global: fleet's truths, and the last value wins", () => {
-  for (const value of ["true", "YES", "1", "on", "t"])
+  for (const value of ["true", "YES", "1", "on", "t"]) {
     assert.ok(unitWith(`Global=${value}`).fleet.isGlobal, value);
-  for (const value of ["y", "false", "", "enabled"])
+  }
+
+  for (const value of ["y", "false", "", "enabled"]) {
     assert.not(unitWith(`Global=${value}`).fleet.isGlobal, value);
+  }
+
   assert.not(unitWith("Global=true\nGlobal=no").fleet.isGlobal);
 });
 
@@ -92,8 +100,9 @@ test("what fleet refuses, in its words", () => {
       'app@1.service:5 unresolvable requirements: peer "b.service" matches replace "*"',
     ],
     ["Global=1\nMachineMetadata=a=b\nConflicts=c", "accepted"],
-  ] as const)
+  ] as const) {
     assert.is(refusal(lines), message);
+  }
 });
 
 test("what fleet ignores or can never satisfy is a warning", () => {
@@ -107,10 +116,13 @@ test("what fleet ignores or can never satisfy is a warning", () => {
   assert.equal(messages("MachineMetadata=a=b=c"), [
     "app@1.service:4 MachineMetadata=a=b=c is ignored, as in fleet: expected key=value",
   ]);
-  for (const value of ["maybe", "y", ""])
+
+  for (const value of ["maybe", "y", ""]) {
     assert.equal(messages(`Global=${value}`), [
       `app@1.service:4 Global=${value} is treated as false, as in fleet; use Global=true`,
     ]);
+  }
+
   for (const value of ["true", "Yes", "1", "no", "off", "0"]) assert.equal(messages(`Global=${value}`), []);
   const { warnings } = parseUnit("a.service", "[X-fleet]\nGlobal=true\n");
   assert.match(warnings[0]?.message ?? "", /section names are case-sensitive/);
@@ -119,11 +131,16 @@ test("what fleet ignores or can never satisfy is a warning", () => {
 test("a misspelt section is recognized, and the section of another program is not", () => {
   const said = (section: string) =>
     parseUnit("a.service", `[${section}]\n`).warnings.map(({ message }) => message);
-  for (const section of ["X-Folitlla", "X-Flotila", "Flotilla", "X_Flotilla", "X-Flotilla2"])
+
+  for (const section of ["X-Folitlla", "X-Flotila", "Flotilla", "X_Flotilla", "X-Flotilla2"]) {
     assert.equal(said(section), [`[${section}] is ignored: did you mean [X-Flotilla]?`]);
+  }
+
   assert.equal(said("X-Feet"), ["[X-Feet] is ignored: did you mean [X-Fleet]?"]);
-  for (const section of ["X-Fleet", "X-Flotilla", "X-Alert", "X-Flatpak", "X-Container"])
+
+  for (const section of ["X-Fleet", "X-Flotilla", "X-Alert", "X-Flatpak", "X-Container"]) {
     assert.equal(said(section), []);
+  }
 });
 
 test("what was typed as in other files, and means something else here, is said", () => {
@@ -135,6 +152,7 @@ test("what was typed as in other files, and means something else here, is said",
     "MachineMetadata=region = west: the spaces are part of the key or value; use region=west",
   ]);
   assert.equal(said("# primary\nMachineMetadata=region=west#1"), []);
+
   const [typo] = parseUnit("a.service", "[X-Flotila]\nExclusive=yes\n").warnings;
   assert.match(typo?.message ?? "", /^\[X-Flotila\] is ignored/);
 });
@@ -143,6 +161,7 @@ test("options of a template that only its instances fill in are no reason to war
   const fleet = "[X-Fleet]\nMachineMetadata=shard=%i\nMachineOf=%i.service\n";
   const text = `[Unit]\nBindsTo=%i.service\n[Service]\nEnvironment=HOST=%H\n${fleet}`;
   assert.equal(parseUnit("shard@.service", text).warnings, []);
+
   const instance = parseUnit("shard@a.service", text);
   assert.equal(instance.warnings, []);
   assert.equal(instance.fleet.metadata, [{ key: "shard", value: "a" }]);

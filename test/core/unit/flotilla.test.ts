@@ -29,6 +29,7 @@ test("limits, spread and reservations", () => {
 test("what becomes of a failed unit, and where a stopped one returns to", () => {
   const { onFailure, onFailureLimit, sticky } = optionsOf("OnFailure=move\nOnFailureLimit=5\nSticky=yes");
   assert.equal([onFailure, onFailureLimit, sticky], ["move", 5, true]);
+
   const none = optionsOf("");
   assert.equal([none.onFailure, none.onFailureLimit, none.sticky], [undefined, 3, false]);
   assert.throws(() => optionsOf("OnFailure=restart"), /invalid value: OnFailure=restart/);
@@ -46,11 +47,13 @@ test("what a unit saves, and how old that may get", () => {
       isForMachine: false,
     },
   });
+
   const where = `Backup=app.service\n[Service]\nEnvironment=BACKUP_STOPPED=no BACKUP_COPY= "RESTIC_REPOSITORY=s3:https://h/a b"`;
   assert.equal(optionsOf(where).backup, {
     ...{ of: "app.service", maxAgeMs: undefined, verifyMs: undefined },
     ...{ repository: "s3:https://h/a b", isForStopped: true, excludesFiles: false, isForMachine: true },
   });
+
   const verified = optionsOf("Backup=app.service\nBackupVerify=7d");
   assert.equal([verified.backup?.verifyMs, verified.format], [7 * 86_400_000, 6]);
   assert.is(optionsOf("").backup, undefined);
@@ -100,11 +103,12 @@ test("a mistake is an error with its line", () => {
 });
 
 test("the error names quotes that make a value invalid", () => {
-  for (const line of ['Data="/var/lib/notes"', "OnFailure='move'", 'Exclusive="yes"'])
+  for (const line of ['Data="/var/lib/notes"', "OnFailure='move'", 'Exclusive="yes"']) {
     assert.throws(
       () => optionsOf(line),
       ({ hint }) => hint.startsWith("remove the quotes"),
     );
+  }
 });
 
 test.run();

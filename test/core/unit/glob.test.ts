@@ -28,12 +28,13 @@ const cases: [pattern: string, matching: string[], others: string[]][] = [
 ];
 
 test("stars, question marks, classes and backslashes match as in fleet", () => {
-  for (const [pattern, matching, others] of cases)
+  for (const [pattern, matching, others] of cases) {
     assert.equal(
       [...matching, ...others].filter((name) => matchGlob(pattern, name)),
       matching,
       pattern,
     );
+  }
 });
 
 test("a malformed pattern matches nothing", () => {
@@ -50,6 +51,7 @@ test("a name without special characters matches itself only", () => {
 
 test("no pattern takes long or throws", () => {
   assert.is(matchGlob(`${"*a".repeat(100)}b`, "a".repeat(250)), false);
+
   fc.assert(
     fc.property(fc.string(), fc.string(), (pattern, name) => typeof matchGlob(pattern, name) === "boolean"),
   );

@@ -19,6 +19,7 @@ Options=bind
 [X-Fleet]
 Global=true
 `;
+
 const redis = `[Unit]
 Description=Redis server
 Requires=mnt-data.mount
@@ -31,6 +32,7 @@ Restart=always
 
 [X-Fleet]
 `;
+
 const hello = `[Unit]
 Description=Hello DB worker %i
 After=app-redis.service

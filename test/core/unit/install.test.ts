@@ -19,6 +19,7 @@ test("[Install] has no effect; what somebody might count on is said", () => {
 test("what fleet started with a service may be on another machine, unless it goes with it", () => {
   const warningsOf = (more: string) =>
     parseUnit("side.service", `${more}[Install]\nWantedBy=hello.service multi-user.target\n`).warnings;
+
   assert.equal(
     warningsOf("").map(({ message }) => message),
     [

@@ -9,14 +9,17 @@ import { data } from "../../features/datasets/option-samples.ts";
 import { samples as coreSamples, plain, service } from "./option-samples.ts";
 
 const samples = { ...coreSamples };
-for (const { name } of features)
-  if (existsSync(new URL(`../../features/${name}/option-samples.ts`, import.meta.url)))
+
+for (const { name } of features) {
+  if (existsSync(new URL(`../../features/${name}/option-samples.ts`, import.meta.url))) {
     Object.assign(samples, (await import(`../../features/${name}/option-samples.ts`)).samples);
+  }
+}
 
 const messagesOf = ({ warnings }) => warnings.map(({ message }) => message).join("\n");
 const meaningOf = ({ flotilla, volume }) => JSON.stringify({ flotilla, volume });
 
-for (const { name: key, repeat = "replaces" } of flotillaOptions().values())
+for (const { name: key, repeat = "replaces" } of flotillaOptions().values()) {
   test(`${key}= repeats as the table says, and takes no comment unnoticed`, () => {
     assert.ok(samples[key], `add samples for ${key}=`);
     const [{ name, head }, first, second, rival] = samples[key];
@@ -32,14 +35,16 @@ for (const { name: key, repeat = "replaces" } of flotillaOptions().values())
       for (const one of [first, second]) assert.is.not(meaningOf(both), meaningOf(parse(one)));
       assert.is(messagesOf(both), "");
     }
+
     if (repeat.per) assert.match(messagesOf(parse(first, rival)), replaced);
 
     const last = repeat.per ? rival : second;
     assert.is(messagesOf(parse(first, "", last)), "", "a reset");
+
     const dropIn = { kind: "drop-in", name: "a.conf", text: `[X-Flotilla]\n${lines(last)}` };
     assert.is(messagesOf(parseUnit(name, head + lines(first), name, [dropIn])), "", "a drop-in");
 
-    for (const value of [first, second])
+    for (const value of [first, second]) {
       for (const comment of [" # a note", " ; a note", " #note", "\t;note", " #"]) {
         let unit: ReturnType<typeof parse>;
         try {
@@ -48,15 +53,20 @@ for (const { name: key, repeat = "replaces" } of flotillaOptions().values())
           assert.is(error.at, `${name}:${head.split("\n").length}`, error.message);
           continue;
         }
+
         assert.match(messagesOf(unit), `"${comment.trim()}" is part of the value of ${key}=`);
       }
+    }
   });
+}
 
 const warningsOf = (lines, { name, head } = plain) => messagesOf(parseUnit(name, `${head}${lines}\n`));
 
 test("a second word of a path stays part of it, with a warning", () => {
-  for (const value of ["/a /b", "/a,/b", "/a:/b"])
+  for (const value of ["/a /b", "/a,/b", "/a:/b"]) {
     assert.match(warningsOf(`Data=${value}\nDataStandby=yes`), "each directory needs its own Data= line");
+  }
+
   assert.match(warningsOf("DataBackup=/x /y", data), "one repository");
   assert.match(warningsOf("DataBackup=/x# on the NAS", data), '"# on the NAS" is part of the value');
 });
@@ -69,8 +79,9 @@ test("shell syntax and characters within a word are no comments", () => {
     "HealthCheck=exec:a; b",
     "HealthCheck=http:80/a;b#c",
     "DataBackup=rest:https://192.0.2.1/a#b",
-  ])
+  ]) {
     assert.is(warningsOf(line, data), "", line);
+  }
 });
 
 test("the error for a value with a comment says so", () => {
@@ -83,6 +94,7 @@ test("the error for a value with a comment says so", () => {
 test("keys collide within a line, between File= and Secret=, and within one drop-in", () => {
   assert.match(warningsOf("Port=http:80 http:81"), "takes one value for http");
   assert.match(warningsOf("File=a\nSecret=a"), "takes one value for a");
+
   const dropIn = { kind: "drop-in", name: "a.conf", text: "[X-Flotilla]\nCPU=1\nCPU=2\n" };
   const [{ at, message }] = parseUnitWith(plain.name, plain.head, [dropIn]).warnings;
   assert.is(at, "a.service.d/a.conf:3");

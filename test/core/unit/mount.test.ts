@@ -29,11 +29,12 @@ test("Where= must fit the name, What= must be there", () => {
     ["mnt-x.mount", "What=a\nWhere=mnt/x", "unit-path-invalid", "f:3"],
     ["mnt-x.mount", "What=a\nWhere=/mnt/../mnt/x", "unit-path-invalid", "f:3"],
     ["mnt-x.mount", "Where=/mnt/x", "mount-what-missing", "f"],
-  ] as const)
+  ] as const) {
     assert.throws(
       () => mountOf(name, lines),
       (error: unknown) => error instanceof FlotillaError && error.code === code && error.at === at,
     );
+  }
 });
 
 test("file systems of the network", () => {

@@ -30,8 +30,9 @@ test("declared and implied paths", () => {
     ["a.socket", "[Socket]\nListenStream=/run/a.sock\nListenStream=80", ["/run/a.sock"]],
     ["x.swap", "[Swap]\nWhat=/swap/file", ["/swap/file"]],
     ["a.timer", "[Timer]\nOnCalendar=daily", []],
-  ] as const)
+  ] as const) {
     assert.equal(parseUnit(name, text).mountsFor, paths, text);
+  }
 });
 
 test("what systemd ignores is a warning", () => {

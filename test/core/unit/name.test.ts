@@ -27,8 +27,10 @@ test("a name is taken apart at the first @ and the last dot", () => {
 
 test("what systemd accepts and refuses", () => {
   const longest = `${"a".repeat(255 - ".service".length)}.service`;
-  for (const good of ["a.service", "mnt-a\\x20b.mount", "-.mount", "a:b_c.d@x.timer", longest])
+  for (const good of ["a.service", "mnt-a\\x20b.mount", "-.mount", "a:b_c.d@x.timer", longest]) {
     assert.ok(isUnitName(good), good);
+  }
+
   for (const bad of [
     "",
     "a",
@@ -42,8 +44,9 @@ test("what systemd accepts and refuses", () => {
     "mnt@.mount",
     "x@1.slice",
     `a${longest}`,
-  ])
+  ]) {
     assert.not.ok(isUnitName(bad), bad);
+  }
 });
 
 test("an error says what is wrong and what to do", () => {

@@ -5,6 +5,7 @@ export const service = (lines = "", name = "a.service") => ({
   name,
   head: `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${lines}`,
 });
+
 export const plain = service();
 export const times = ["10s", "20s"];
 export const flags = ["yes", "no"];

@@ -6,6 +6,7 @@ import { parseUnit } from "../../../src/core/unit/unit.ts";
 
 const outsiders = (...lines: string[]) =>
   parseUnit("web@1.service", `[Service]\n${lines.join("\n")}\n`).outsiders;
+
 const commands = (...lines: string[]) => outsiders(...lines).map(({ command }) => command);
 
 test("commands that have a daemon start something, wherever they stand in the line", () => {
@@ -34,8 +35,11 @@ test("what stays in the unit's cgroup, or starts nothing, is none", () => {
 test("a command in the unit's own container stays in the unit's cgroup", () => {
   const run = "ExecStart=/usr/bin/podman run --name web --cgroups=split nginx";
   assert.equal(commands(run, "ExecStop=-podman exec --user=root --privileged web sh -c 'at now'"), []);
-  for (const other of ["podman exec db web", "podman exec --user web db x", "docker exec web x"])
+
+  for (const other of ["podman exec db web", "podman exec --user web db x", "docker exec web x"]) {
     assert.is(commands(run, `ExecStop=${other}`).length, 1, other);
+  }
+
   assert.is(commands("ExecStart=podman run --name web nginx", "ExecStop=podman exec web x").length, 2);
   assert.equal(commands(run, "ExecStop=podman exec web x ; systemd-run y"), ["systemd-run"]);
 });

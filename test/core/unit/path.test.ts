@@ -12,8 +12,9 @@ test("normalized as systemd does it", () => {
     ["a", undefined],
     ["", undefined],
     ["/a\0", undefined],
-  ] as const)
+  ] as const) {
     assert.is(normalizePath(path), normal);
+  }
 });
 
 test("parents", () => {

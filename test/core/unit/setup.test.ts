@@ -24,13 +24,16 @@ test("so is what stands around a main process", () => {
 
 test("commands that only end processes, or tidy up files, take nothing back", () => {
   assert.is(setup("ExecStart=postgres\nExecStop=/opt/pg/stop"), undefined);
+
   for (const stop of [
     "/bin/kill -QUIT $MAINPID",
     "-/usr/bin/docker stop web",
     "redis-cli shutdown",
     "/bin/sh -c 'rm -f /run/x; sleep 1'",
-  ])
+  ]) {
     assert.is(setup(`ExecStartPre=/bin/true\nExecStart=x\nExecStop=${stop}`), undefined, stop);
+  }
+
   assert.is(setup(`${lasting}ExecStart=${add}\nExecStop=${remove}\nExecStop=`), undefined);
 });
 
@@ -42,6 +45,7 @@ test("a driver's volume has a proof of its own, and a root directory hides the n
 test("commands that share a line count like those on separate lines", () => {
   const after = (start, stop) =>
     setup(`Type=oneshot\nRemainAfterExit=yes\nExecStart=${start}\nExecStop=${stop}`)?.after;
+
   assert.is(after("ip a add x", "rm /x ; ip a del x"), "one");
   assert.is(after("ip a add x ; arping x", "kill $MAINPID ; ip a del x"), "many");
   assert.is(after("touch /x", "find /x -exec rm {} \\; -print ; -sync ;"), undefined);

@@ -7,14 +7,17 @@ test("sizes are systemd's, to the base 1024", () => {
   assert.is(parseSize("512"), 512);
   assert.is(parseSize("512M"), 512 * 1024 ** 2);
   assert.is(parseSize("1.5G"), 1.5 * 1024 ** 3);
-  for (const wrong of ["", "M", "-1", "1 G", "1g", "1GB", "1e3", "9999999P"])
+
+  for (const wrong of ["", "M", "-1", "1 G", "1g", "1GB", "1e3", "9999999P"]) {
     assert.is(parseSize(wrong), undefined, wrong);
+  }
 });
 
 test("a size is written short, and read back at most 5 % off", () => {
   assert.is(formatSize(0), "0");
   assert.is(formatSize(512 * 1024 ** 2), "512M");
   assert.is(formatSize(1.5 * 1024 ** 3), "1.5G");
+
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 50 }), (bytes) => {
       const again = parseSize(formatSize(bytes)) ?? 0;
@@ -28,6 +31,7 @@ test("cores, or percent of one", () => {
   assert.is(parseCpu("50%"), 500);
   assert.is(parseCpu("250%"), 2500);
   assert.is(parseCpu("2"), 2000);
+
   for (const wrong of ["", "%", "-1", "half", "0,5"]) assert.is(parseCpu(wrong), undefined, wrong);
   assert.is(formatCpu(1500), "1.5");
 });

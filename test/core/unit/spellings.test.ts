@@ -33,6 +33,7 @@ test("data still need a backup or a standby", () =>
 test("a replica set accepts DataStandby=no", () => {
   const parse = (value) =>
     parseUnit("db@1.service", textOf(`PrimaryHook=postgresql\nData=/a\nDataStandby=${value}`));
+
   assert.is(parse("no").flotilla.primary.data.standby, undefined);
   assert.throws(() => parse("yes"), /cannot be used with PrimaryHook=/);
 });
@@ -40,9 +41,12 @@ test("a replica set accepts DataStandby=no", () => {
 test("a hidden file can be attached", () => {
   const attach = (name) =>
     parseUnitWith("a.service", textOf(`Secret=${name}`), [{ kind: "file", name, text: "" }]);
+
   assert.equal([attach(".env").attachments[0].isSecret, attach(".env").flotilla.format], [true, 11]);
-  for (const name of [".", "..", "../a", ".a.new"])
+
+  for (const name of [".", "..", "../a", ".a.new"]) {
     assert.throws(() => attach(name), /not a valid file name/);
+  }
 });
 
 test("a wrong mode is named as the reason", () => {

@@ -38,11 +38,12 @@ for (const [facts, expected] of [
   [{ ...active, ...health("healthy") }, "ready running"],
   [{ ...active, role: "catching-up" }, "starting not-in-sync"],
   [{ ...active, role: "standby" }, "ready running"],
-])
+]) {
   test(`${JSON.stringify(facts)} is ${expected}`, () => {
     const { state, code } = unitStatus(facts);
     assert.is(`${state} ${code}`, expected);
   });
+}
 
 test("the previous process serves until its restart begins", () => {
   assert.is(servingStatus({ ...active, start: "due", stepProblem: "no space" }).state, "ready");

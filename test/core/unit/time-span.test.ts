@@ -20,11 +20,14 @@ test("spans of time as systemd writes them", () => {
 });
 
 const numbers = ["0", "1", "07", "90", "1.5", ".25", "+2", "0.0005", "1234567890"];
+
 const units = `us usec \u00b5s \u03bcs ms msec s sec second seconds m min minute minutes h hr hour hours
   d day days w week weeks M month months y year years`.split(/\s+/);
+
 const mistakes = ["-", "+", ".", "3.", "S", "mins", "hrs", "secs", "ns", ",", "e3", "infinity"];
 const space = fc.constantFrom("", "", " ", "\t");
 const part = fc.tuple(space, fc.constantFrom(...numbers), space, fc.constantFrom("", "", "", "", ...units));
+
 const spans = fc
   .array(fc.oneof({ arbitrary: part, weight: 6 }, { arbitrary: fc.constantFrom(...mistakes), weight: 1 }), {
     minLength: 1,
@@ -37,12 +40,16 @@ testUnless(missing("systemd-analyze"))("systemd-analyze reads every span alike",
     const { stdout } = spawnSync("systemd-analyze", ["timespan", "--", ...texts], { encoding: "utf8" });
     return [...stdout.matchAll(/^\s*[u\u00b5\u03bc]s: (\d+)$/gm)].map(([, us]) => Number(us) / 1000);
   };
+
   const texts = [...units.map((unit) => `1.5${unit}`), ...fc.sample(spans, { seed: 1, numRuns: 200 })];
+
   // It stops at the first invalid span, so one call answers for all up to that one.
   const answers = [];
   while (answers.length < texts.length) answers.push(...analyze(texts.slice(answers.length)), undefined);
+
   for (const [index, text] of texts.entries()) {
     const [ours, theirs] = [parseSystemdSpan(text), answers[index]];
+
     // These are infinite, or too long for a whole number of milliseconds.
     if (theirs > Number.MAX_SAFE_INTEGER) assert.is(ours, undefined, text);
     else if (theirs === undefined) assert.is(ours, undefined, text);
@@ -64,16 +71,20 @@ test("whatever 0.5.0 accepted keeps its meaning, and nothing else counts as its 
     d: 864e5,
     day: 864e5,
   };
+
   const released = (text) => {
     const parts = [...text.matchAll(/(\d{1,9}(?:\.\d{1,3})?)\s*([a-z]*)\s*/gy)];
     if (parts.length === 0 || parts.map(([whole]) => whole).join("") !== text) return undefined;
+
     const ms = Math.round(parts.reduce((sum, [, number, unit]) => sum + number * unitMs[unit], 0));
     return Number.isSafeInteger(ms) ? ms : undefined;
   };
+
   const isKept = (text) => {
     assert.is(parseEarlierSpan(text), released(text));
     if (released(text) !== undefined) assert.is(parseTimeSpan(text), released(text));
   };
+
   fc.assert(fc.property(spans, isKept), { seed: 1, numRuns: 3_000 });
 });
 

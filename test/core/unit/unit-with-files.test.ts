@@ -15,6 +15,7 @@ function refusal(text: string, given: readonly GivenFile[]): string {
     if (error instanceof FlotillaError) return `${error.at} ${error.code}`;
     throw error;
   }
+
   return "accepted";
 }
 
@@ -50,8 +51,10 @@ test("the hash covers what came with it, and of a secret nothing but its name", 
   const withDropIn = hashOf(service, dropIn("a.conf", "[Service]\nNice=5\n"));
   assert.is.not(withDropIn, plain);
   assert.is(hashOf(service, dropIn("a.conf", "# new\n[Service]\nNice=5\n")), withDropIn);
+
   const named = `${service}[X-Flotilla]\nFile=a.env\n`;
   assert.is.not(hashOf(named, file("a.env", "A=1\n")), hashOf(named, file("a.env", "A=2\n")));
+
   const secret = `${service}[X-Flotilla]\nSecret=a.env\n`;
   assert.is(hashOf(secret, file("a.env", "A=1\n")), hashOf(secret, file("a.env", "A=2\n")));
 });
@@ -84,8 +87,10 @@ test("what is refused", () => {
   assert.is(refusal(named, [file("a.env", "x\0y")]), "a.env attachment-invalid");
   assert.is(refusal(named, [file("a.env", "x".repeat(300_000))]), "x.service attachment-too-large");
   assert.is(refusal(named, [file("a.env", ""), file("a.env", "")]), "x.service attachment-invalid");
-  for (const bad of ["File=../x", "File=a.env:99", "File=%i.env", "Secret=a:0644"])
+
+  for (const bad of ["File=../x", "File=a.env:99", "File=%i.env", "Secret=a:0644"]) {
     assert.is(refusal(`${service}[X-Flotilla]\n${bad}\n`, []), "x.service:4 flotilla-option-invalid", bad);
+  }
 });
 
 test.run();

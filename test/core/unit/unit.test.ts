@@ -10,9 +10,11 @@ test("the example units say what the story needs", () => {
   const units = new Map(
     readdirSync("units").map((name) => [name, parseUnit(name, readFileSync(`units/${name}`, "utf8"))]),
   );
+
   const redis = units.get("app-redis.service");
   assert.equal(redis?.requires, ["mnt-data.mount"]);
   assert.equal(redis?.mountsFor, ["/mnt/data", "/run/app-redis.service"]);
+
   const mount = units.get("mnt-data.mount");
   assert.is(mount?.mount?.where, "/mnt/data");
   assert.is(mount?.fleet.isGlobal, true);
@@ -42,10 +44,12 @@ test("no unit file crashes it", () => {
       " ",
     ),
   );
+
   const value = fc.oneof(
     fc.string(),
     fc.string({ unit: fc.constantFrom('"', "'", "\\", "%", "i", "I", "/", " ", "a.service", "[", "*", "-") }),
   );
+
   const section = fc.constantFrom(
     "Unit",
     "Service",
@@ -56,6 +60,7 @@ test("no unit file crashes it", () => {
     "X-Fleet",
     "X-Flotilla",
   );
+
   const block = fc.tuple(section, key, value).map(([s, k, v]) => `[${s}]\n${k}=${v}\n`);
   const name = fc.constantFrom(
     "a.service",
@@ -66,6 +71,7 @@ test("no unit file crashes it", () => {
     "a.path",
     "x.swap",
   );
+
   fc.assert(
     fc.property(name, fc.array(block), (unitName, blocks) => {
       const text = blocks.join("");

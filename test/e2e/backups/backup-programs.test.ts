@@ -18,6 +18,7 @@ skipFileIf(process.getuid?.() === 0 ? missing("restic", "pg_config") : "not runn
 const root = mkdtempSync(`${tmpdir()}/backup-programs-`);
 chmodSync(root, 0o1777);
 const data = `${root}/db-data`;
+
 const env = {
   PATH: process.env["PATH"],
   RESTIC_PASSWORD: "of-the-test",
@@ -26,6 +27,7 @@ const env = {
   BACKUP_LOCK: `${root}/lock`,
   RESTORE_REQUEST: `${root}/request`,
 };
+
 const shell = (script, ...args) =>
   execFileSync("sh", ["-ec", script, "sh", ...args], {
     env,
@@ -33,13 +35,16 @@ const shell = (script, ...args) =>
     encoding: "utf8",
     stdio: "pipe",
   }).trim();
+
 const programs = shell("pg_config --bindir");
 const render = async (...args) => (await renderArgument(...args)).text;
+
 const saver = await render(
   "backup.service",
   ["name=db", `directory=${data}`, "keep="],
   "hooks/postgresql-backup.toml",
 );
+
 const restorer = await render(
   "restore.service",
   ["name=db", `directory=${data}`],
@@ -51,17 +56,21 @@ const sql = (...statements) =>
     `runuser -u postgres -- psql -h ${root} -p 5433 -XqAt -v ON_ERROR_STOP=1 "$@"`,
     ...statements.flatMap((text) => ["-c", text]),
   );
+
 const count = () => sql("SELECT count(*) FROM t");
 const insert = () => sql("INSERT INTO t VALUES (1)", "SELECT count(*) FROM t");
+
 function ok({ status, said }) {
   assert.is(status, 0, said);
   return said;
 }
+
 function refused({ status, said }, reason) {
   assert.ok(status !== 0 && said.includes(reason), said);
 }
 
 let server: ReturnType<typeof spawn> | undefined;
+
 async function start(archive = "yes") {
   const text = await render("postgresql.service", [
     "name=db",
@@ -70,9 +79,11 @@ async function start(archive = "yes") {
     `programs=${programs}`,
     `archive=${archive}`,
   ]);
+
   ok(runUnit(text, env, ["ExecStartPre"]));
   const [program, ...args] = commandsOf(text, "ExecStart")[0];
   const [uid, gid] = ["u", "g"].map((which) => Number(shell(`id -${which} postgres`)));
+
   server = spawn(program, [...args, "-k", root, "-h", "", "-F"], {
     uid,
     gid,
@@ -80,19 +91,24 @@ async function start(archive = "yes") {
     cwd: root,
     stdio: "ignore",
   });
+
   await waitUntil(
     60_000,
     "PostgreSQL answers",
     async () => shell(`pg_isready -q -h ${root} -p 5433 || echo no`) === "",
   );
 }
+
 async function stop(signal = "SIGINT") {
   if (server?.kill(signal)) await once(server, "exit");
 }
+
 const save = (BACKUP_STOPPED = "no") => ok(runUnit(saver, { ...env, BACKUP_STOPPED }));
 const restore = () => runUnit(restorer, env);
+
 function verify(more = {}) {
   shell("rm -rf scratch");
+
   const command = [
     "sh",
     "-ec",
@@ -102,6 +118,7 @@ function verify(more = {}) {
     "",
     "latest",
   ];
+
   return runCommand(restorer, command, {
     ...env,
     SCRATCH: `${root}/scratch`,
@@ -109,9 +126,11 @@ function verify(more = {}) {
     ...more,
   });
 }
+
 async function loseDisk() {
   await stop();
   shell("rm -rf db-data cache");
+
   const said = ok(restore());
   await start();
   return said;
@@ -125,13 +144,16 @@ test.after(async () => {
 test("a planned move keeps every commit and setting, on any port", async () => {
   shell("restic init");
   assert.match(await loseDisk(), "starting with no data");
+
   sql("CREATE TABLE t (n int)");
   save();
   sql("ALTER SYSTEM SET work_mem = '7MB'");
+
   const rows = insert();
   await stop();
   assert.not.match(save("yes"), "data directory of the stopped server");
   assert.match(ok(verify()), /replayed the WAL.*3 databases/s);
+
   await loseDisk();
   assert.equal([count(), sql("SHOW work_mem")], [rows, "7MB"]);
 });
@@ -146,9 +168,11 @@ test("so it does after a crash, with an unlogged table, and without a base backu
     const rows = insert();
     await stop(signal);
     assert.match(save("yes"), "data directory of the stopped server");
+
     await loseDisk();
     assert.is(count(), rows);
   }
+
   sql("ALTER TABLE t SET LOGGED");
 });
 
@@ -159,6 +183,7 @@ test("a gap in the WAL fails verification and restore, and the next backup close
   for (const _ of [1, 2, 3]) sql("INSERT INTO t VALUES (1)", "SELECT pg_switch_wal()", "CHECKPOINT");
   await stop();
   await start();
+
   const rows = insert();
   await stop();
   ok(runUnit(saver, env, ["ExecStart"]));
@@ -168,6 +193,7 @@ test("a gap in the WAL fails verification and restore, and the next backup close
   rmSync(env.RESTORE_REQUEST);
   await start();
   assert.match(save(), "taking a new base backup");
+
   refused(verify({ BACKUP_KIND: "files" }), "the restore unit require kind=postgresql");
   await loseDisk();
   assert.is(count(), rows);
@@ -183,6 +209,7 @@ test("a point in time holds for one request, also from the marker file", async (
   refused(restore(), "did not reach 2099");
   refused(restore(), "did not reach 2099");
   assert.not.ok(existsSync(`${data}.restoring`));
+
   for (const [time, rows] of [
     ["", late],
     [first, early],
@@ -209,6 +236,7 @@ test("a damaged old snapshot is skipped; without any listing the service does no
   shell('printf XXXX | dd conv=notrunc of="$(ls -tr repository/snapshots/* | head -n 1)"');
   assert.match(await loseDisk(), "the newest readable snapshot");
   assert.is(count(), rows);
+
   await stop();
   shell("rm -rf db-data cache repository/snapshots");
   refused(restore(), "backup-damaged");

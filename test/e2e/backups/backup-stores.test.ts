@@ -22,22 +22,28 @@ test("a directory that every machine has", async () => {
 test("a rest server, whose password is in the secret file alone", async () => {
   await store.exec("mkdir", "/var/store");
   await serve("rest", 8000, "/var/store", "--user", "keep", "--pass", "to-the-store");
+
   const repository = `RESTIC_REPOSITORY=rest:http://keep:to-the-store@${store.address}:8000/keep`;
   await useStore([repository]);
   await roundTrip();
+
   const file = `/run/flotilla-files/${saver}/restic.env`;
   assert.is((await m1.exec("stat", "-c", "%a %U", file)).trim(), "600 root");
+
   const shown = [
     await expect("cat", saver),
     await expect("events", "--json"),
     await m1.exec("systemctl", "show", saver),
     await m1.exec("journalctl", "--no-pager", "--output=verbose"),
   ];
-  for (const secret of ["to-the-store", password])
+
+  for (const secret of ["to-the-store", password]) {
     assert.not.ok(
       shown.some((text) => text.includes(secret)),
       secret,
     );
+  }
+
   await useStore([repository.replace("to-the-store", "wrong")]);
   assert.match(await complaint("list", keep), "storage backend denied access");
 });
@@ -46,6 +52,7 @@ test("sftp, with a key that comes with the unit", async () => {
   await m1.exec("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "/root/of-the-store");
   writeFileSync(`${directory}/id_store`, await m1.exec("cat", "/root/of-the-store"));
   writeFileSync(`${directory}/known_hosts`, `${store.address} ${store.hostKey}\n`);
+
   const key = await m1.exec("cat", "/root/of-the-store.pub");
   await store.exec(
     "sh",
@@ -53,14 +60,17 @@ test("sftp, with a key that comes with the unit", async () => {
     'mkdir -p ~ops/.ssh; echo "$0" >>~ops/.ssh/authorized_keys; chown -R ops ~ops/.ssh',
     key.trim(),
   );
+
   const files = ["files=id_store", "files=known_hosts"];
   const ssh =
     "ssh -i $BACKUP_FILES/id_store -o UserKnownHostsFile=$BACKUP_FILES/known_hosts -o BatchMode=yes";
+
   const how = `options=sftp.command=${ssh} ops@${store.address} -s sftp`;
   await useStore([], "repository=sftp:store:keep", how, ...files);
   await roundTrip();
   writeFileSync(`${directory}/known_hosts`, `${store.address} ${m1.hostKey}\n`);
   await useStore([], "repository=sftp:store:keep", how, ...files);
+
   // restic may end before it has passed on what ssh said.
   assert.match(await complaint("list", keep), /storage backend denied access|repository is unreachable/);
 });

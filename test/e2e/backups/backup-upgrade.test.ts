@@ -6,6 +6,7 @@ import { openDatabase } from "../fixtures/declared-postgresql.ts";
 
 const db = await openDatabase(import.meta.url);
 const { expect } = db;
+
 const snapshots = async () =>
   JSON.parse(await expect("backup", "list", "db", "--json")).snapshots.map(({ id }) => id);
 
@@ -25,6 +26,7 @@ test("units of release 0.1.0 still work, are verified by replay, and are named a
   );
   await expect("backup", "init", "db");
   await expect("start", "db");
+
   await db.insert();
   await expect("backup", "run", "db");
   assert.match(await expect("backup", "verify", "db"), "replayed the WAL");

@@ -10,6 +10,7 @@ import { openScene, type Scene, stateOf } from "../fixtures/scene.ts";
 
 const service = "app-redis.service";
 const data = "/var/lib/app-redis-data";
+
 const verify =
   'redis-server --port 0 --unixsocket s --dir "$PWD" --appendonly yes --daemonize yes >/dev/null; ' +
   "until redis-cli -s s PING 2>/dev/null | grep -q PONG; do sleep 0.1; done; " +
@@ -22,20 +23,26 @@ let scene: Scene;
 async function render(repository: string, password: string): Promise<string> {
   const directory = `${scene.rig.directory}/units`;
   writeFileSync(`${directory}/restic.env`, `RESTIC_PASSWORD=${password}\n`);
+
   const where = ["--set", `directory=${data}`, "--set", `repository=${repository}`];
+
   const make = (template: string, ...sets: string[]) =>
     scene.expect("render", template, ...sets, "-o", directory);
+
   await make("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
   await make("restore.service", ...where);
+
   // As docs/reference/backup-units.md has them.
   const before = "redis-cli CONFIG SET auto-aof-rewrite-percentage 0";
   const after = "redis-cli CONFIG SET auto-aof-rewrite-percentage 100";
   const hooks = [`verify=${verify}`, `before=${before}`, `after=${after}`];
   await make("backup.service", ...where, ...hooks.flatMap((hook) => ["--set", hook]));
+
   return directory;
 }
 
 const units = [service, "app-redis-restore.service", "app-redis-backup.service"];
+
 const redis = async (...command: string[]) =>
   (await (await scene.home(service)).exec("redis-cli", ...command)).trim();
 
@@ -54,6 +61,7 @@ test("a repository that is not there keeps the service from beginning empty, unt
   await scene.expect("load", service, "app-redis-backup.service");
   assert.match((await scene.refused("start", service, "--timeout", "10")).stderr, service);
   assert.match(await codeOf("list", service), "is unreachable or does not exist");
+
   await scene.expect("backup", "init", service);
   assert.match(await codeOf("init", service), "the repository already exists");
   await scene.expect("start", service);
@@ -66,10 +74,13 @@ test("run saves it, list shows it, and its age is known", async () => {
     `${service} backed up by app-redis-backup.service`,
   );
   assert.match(await redis("CONFIG", "GET", "auto-aof-rewrite-percentage"), "100");
+
   const { snapshots } = JSON.parse(await scene.expect("backup", "list", service, "--json"));
   assert.is(snapshots.length, 1);
+
   const isKnown = async () => (await scene.unit(service))?.backup !== undefined;
   await waitUntil(5_000, "the cluster knows of it", isKnown);
+
   const [row] = JSON.parse(await scene.expect("list-units", service, "--json"));
   assert.ok(row.backup.ageS <= process.uptime());
   assert.match(await scene.expect("status", service), /Backup: \d+ s, by app-redis-backup.service/);
@@ -90,8 +101,10 @@ test("restore brings back what was, and keeps what is", async () => {
     await codeOf("restore", service, "--yes", "--snapshot", "0123456789"),
     "no such snapshot: 0123456789",
   );
+
   await scene.expect("backup", "restore", service, "--yes");
   assert.is(await redis("GET", "a"), "1");
+
   const kept = await (await scene.home(service)).exec("sh", "-c", `ls -d ${data}.before-*`);
   assert.match(kept, ".before-20");
 });
@@ -101,16 +114,20 @@ test("another leader knows it, and what was saved while the lead was handed over
   await scene.expect("render", "backup.timer", "--set", "calendar=yearly", "-o", directory);
   await scene.expect("start", `${directory}/app-redis-backup.timer`);
   await scene.expect("backup", "run", service);
+
   const [home, leader] = [await scene.home(service), await scene.leader()];
   const other = scene.rig.machines.find(({ name }) => name !== leader.name);
   const before = Date.parse((await scene.unit(service, other))?.backup?.at ?? "");
   const handOver = scene.expect("member", "transfer", other?.name ?? "");
+
   await home.exec("systemctl", "start", "app-redis-backup.service");
   await handOver;
+
   const isKnown = async () => {
     const unit = await scene.unit(service, other).catch(() => undefined);
     return Date.parse(unit?.backup?.at ?? "") > before;
   };
+
   await waitUntil(20_000, "the next leader knows of it", isKnown);
   await scene.untilWhole();
 });
@@ -132,14 +149,18 @@ test("a machine without restic says so", async () => {
 test("a store that is full says so, and the backup does not count", async () => {
   const home = await scene.home(service);
   const before = (await scene.unit(service))?.backup?.at;
+
   // The disk of the store, as far as this repository can tell.
   await home.exec("sh", "-c", "mkdir -p /mnt/small && mount -t tmpfs -o size=1m tmpfs /mnt/small");
   await home.exec("sh", "-c", "RESTIC_PASSWORD=right restic init --repo /mnt/small/r");
+
   const directory = await render("/mnt/small/r", "right");
   await scene.expect("load", "--replace", `${directory}/app-redis-backup.service`);
   await home.exec("sh", "-c", `head -c 3000000 /dev/urandom >${data}/big`);
+
   const said = await codeOf("run", service);
   assert.ok(said.includes("the repository's storage is full"), said);
+
   await home.exec("rm", `${data}/big`);
   assert.is((await scene.unit(service))?.backup?.at, before);
 });
@@ -147,9 +168,11 @@ test("a store that is full says so, and the backup does not count", async () => 
 test("a wrong password says so, and nothing shows any", async () => {
   const directory = await render("/srv/nas/backups", "wrong-one");
   await scene.expect("load", "--replace", `${directory}/app-redis-backup.service`);
+
   const said = await codeOf("run", service);
   assert.ok(said.includes("repository password is wrong"), said);
   assert.match(await codeOf("verify", service), "repository password is wrong");
+
   const home = await scene.home(service);
   const shown = [
     await home.exec("journalctl", "--no-pager", "--output=verbose"),

@@ -26,6 +26,7 @@ skipFileIf(process.getuid() === 0 ? missing("restic", "mkfs.btrfs", "sqlite3", "
 const hierarchy = execFileSync("findmnt", ["-nt", "cgroup2", "-o", "TARGET"], { encoding: "utf8" }).split(
   "\n",
 )[0];
+
 const writerProgram = fileURLToPath(new URL("../fixtures/busy-writer.py", import.meta.url));
 let [root, data, tag, writers] = ["", "", "", []];
 
@@ -43,7 +44,9 @@ const env = () => ({
   },
   ...{ BACKUP_KIND: "files", SAVED_KIND: "files", SAVED_CHECK: "", SCRATCH: `${root}/scratch` },
 });
+
 const shell = (script) => execFileSync("sh", ["-ec", script], { env: env(), cwd: root, encoding: "utf8" });
+
 const call = (program, ...args) => [
   "sh",
   ["-ec", programText(program), "sh", ...args],
@@ -99,15 +102,20 @@ test.before.each(() => {
   root = mkdtempSync("/var/tmp/consistency-");
   [data, tag, writers] = [`${root}/my data`, basename(root), []];
   chmodSync(root, 0o755);
-  for (const path of [`${root}/bin`, data, `${hierarchy}/${tag}/service`, `${hierarchy}/${tag}/other`])
+
+  for (const path of [`${root}/bin`, data, `${hierarchy}/${tag}/service`, `${hierarchy}/${tag}/other`]) {
     mkdirSync(path, { recursive: true });
+  }
+
   const standIn = (name, text) =>
     writeFileSync(`${root}/bin/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+
   standIn("systemctl", `echo /${tag}/service`);
   standIn(
     "systemd-run",
     'until [ "$1" = sh ]; do case $1 in --setenv=*) export "$(echo "$1" | cut -d= -f2-)";; esac; shift; done; setsid -f "$@" >/dev/null 2>&1',
   );
+
   shell("restic init -q");
 });
 
@@ -116,6 +124,7 @@ test.after.each(async () => {
   await waitUntil(10_000, "their children have ended", () =>
     readFileSync(`${hierarchy}/${tag}/cgroup.events`, "utf8").includes("populated 0"),
   );
+
   for (const group of ["/service", "/other", ""]) rmdirSync(`${hierarchy}/${tag}${group}`);
   if (existsSync(`${root}/disk`)) shell("umount disk");
   for (const path of [root, `/run/${tag}-pause`]) rmSync(path, { recursive: true, force: true });
@@ -129,31 +138,36 @@ test("a directory that does not change is neither copied nor paused, and only it
   assert.match(verify().said, /^checked: bytes only\nsnapshot latest is good$/m);
 });
 
-for (const mode of ["wal", "delete"])
+for (const mode of ["wal", "delete"]) {
   test(`a busy SQLite database with journal_mode=${mode} is saved intact, and verified`, async () => {
     await startWriter(mode);
     for (const _ of [1, 2]) {
       assert.match(save(), /paused \S+ for \d+ ms/);
       assert.is(shell(`sqlite3 '${restored()}/app.data' 'PRAGMA integrity_check'`), "ok\n");
     }
+
     assert.equal(tags(), [tag, tag]);
     const { status, said } = verify();
     assert.is(status, 0, said);
     assert.match(said, `checked: the SQLite database ${data}/app.data\n`);
   });
+}
 
 test("a corrupt SQLite database fails verification; one that needs an extension is named", () => {
   shell(
     `sqlite3 '${data}/db' "CREATE TABLE t (k); CREATE INDEX i ON t (k); INSERT INTO t VALUES ('needle')"`,
   );
+
   const good = readFileSync(`${data}/db`, "latin1");
   writeFileSync(`${data}/db`, good.replace("needle", "noodle"), "latin1");
   save();
   assert.match(verify().said, `backup-refuted: the SQLite database ${data}/db is corrupt`);
+
   writeFileSync(`${data}/db`, good, "latin1");
   shell(
     `sqlite3 '${data}/db' "PRAGMA writable_schema=on; UPDATE sqlite_master SET sql = 'CREATE TABLE t (k COLLATE own)' WHERE name = 't'"`,
   );
+
   save();
   assert.match(
     verify().said,
@@ -166,7 +180,7 @@ for (const [mode, group] of [
   ["mapped", "service"],
   ["counters", "other"],
   ["mapped", "other"],
-])
+]) {
   test(`files that must agree do: ${mode}, written by the cgroup ${group}`, async () => {
     await startWriter(mode, group);
     for (const _ of [1, 2]) {
@@ -174,6 +188,7 @@ for (const [mode, group] of [
       expectCountersAgree();
     }
   });
+}
 
 test("a file that is being renamed is saved exactly once", async () => {
   await startWriter("queue");
@@ -188,10 +203,12 @@ test("verification notices a database without its header, and a link to data tha
   shell(
     `mkdir big; cd '${data}'; ln -s ${root}/big attachments; head -c 4096 /dev/urandom >db; touch db-wal`,
   );
+
   save();
   const { said } = verify();
   assert.match(said, `warning: ${data}/attachments is a link to ${root}/big, which is not saved`);
   assert.match(said, /checked: only the bytes of .*\/db, which is encrypted.*\nsnapshot latest is good/);
+
   writeFileSync(`${data}/db`, Buffer.alloc(4096));
   save();
   assert.match(verify().said, /backup-refuted: .* its header is missing/);
@@ -228,6 +245,7 @@ test("the mirror follows every kind of change", () => {
     shell(
       `cd '${path}'; find . -name skip -prune -o -printf '%p %y %m %U %T@ %l\\n' -type f -exec cksum {} + | sort`,
     );
+
   mkdirSync(`${data}.flotilla-snapshot/data`, { recursive: true });
   for (const change of [
     "mkdir -p d/e empty v1 v2 skip; echo 1 >d/e/f; echo 1 >v1/f; echo 2 >v2/f; touch -d 2001-01-01 v?/f skip/f; ln -s /etc l; ln d/e/f h",
@@ -238,28 +256,33 @@ test("the mirror follows every kind of change", () => {
     save("--exclude=skip");
     assert.is(describe(restored()), describe(data), change);
   }
+
   assert.not.ok(existsSync(`${data}.flotilla-snapshot/data/skip`));
 });
 
-for (const mode of ["counters", "mapped"])
+for (const mode of ["counters", "mapped"]) {
   test(`without room for a mirror, the service is paused while restic reads: ${mode}`, async () => {
     useDisk("ext4", "20M");
     await startWriter(mode);
     assert.match(save(), "no room for a mirror");
+
     const first = expectCountersAgree();
     save();
     assert.ok(expectCountersAgree() > first);
     assert.equal(tags(), [tag, tag]);
     assert.not.ok(existsSync(`${data}.flotilla-snapshot`));
   });
+}
 
 test("a subvolume is read from a snapshot, which has unsynced writes in their order", async () => {
   useDisk("btrfs", "300M");
   await startWriter("counters", "other");
+
   for (const _ of [1, 2, 3]) {
     save();
     expectCountersAgree();
   }
+
   assert.equal(readdirSync(`${root}/disk`), ["data"]);
 });
 
@@ -270,6 +293,7 @@ test("the service continues if the backup is killed during the pause", async () 
     `#!/bin/sh\n! grep -q 1 ${hierarchy}/${tag}/service/cgroup.freeze || sleep 30\n`,
     { mode: 0o755 },
   );
+
   const [program, args, options] = call("save", "save");
   const backup = spawn(program, args, { ...options, detached: true, stdio: "ignore" });
   try {
@@ -277,6 +301,7 @@ test("the service continues if the backup is killed during the pause", async () 
   } finally {
     process.kill(-backup.pid, "SIGKILL");
   }
+
   await waitUntil(10_000, "the end of the pause", () => !isFrozen());
   assert.not.ok(tags().includes(tag));
 });
@@ -285,6 +310,7 @@ test("a service that owns the parent directory cannot redirect root", async () =
   shell(`mkdir -p home/data secret; echo 1 >secret/f; ln -s ../secret home/link; chown -hR 65534 home`);
   data = `${root}/home/link/f`;
   assert.match(run("save", "save").said, "backup-link");
+
   data = `${root}/home/data`;
   shell("ln -s ../secret home/data.flotilla-snapshot");
   await startWriter("counters");

@@ -26,6 +26,7 @@ test("a restore goes back to a point in time; a failed one changes nothing", asy
   const [early, time, late] = [await db.insert(), await db.sql("SELECT now()"), await db.insert()];
   const { stderr } = await db.refused("backup", "restore", "db", "-y", "--time=2001-01-01 00:00Z");
   assert.match(stderr, "is newer than 2001");
+
   await waitUntil(40_000, "it runs again", async () => (await db.count().catch(() => "")) === late);
   assert.match(await expect("backup", "restore", "db", "-y", "--time", time), " as of ");
   assert.is(await db.count(), early);

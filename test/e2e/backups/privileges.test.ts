@@ -27,6 +27,7 @@ const standIn = (path, script = "") =>
     `#!/bin/sh\n{ echo "ran ${path} as $(id -u): $*"; env; } >>${root}/seen\n${script}\n`,
     { mode: 0o755 },
   );
+
 const usersOf = (path) => [
   ...new Set([...read("seen").matchAll(RegExp(`^ran ${path} as (\\d+)`, "gm"))].map(([, id]) => Number(id))),
 ];
@@ -35,29 +36,34 @@ const usersOf = (path) => [
 function run(shell, script, args, variables = {}) {
   const describe = () => prepare("find private -printf '%p %u %m %s %T@\\n'");
   const before = describe();
+
   const env = {
     ...{ PATH: `${root}/bin:${process.env["PATH"]}`, RESTIC_PASSWORD: SECRET, BACKUP_TAG: "db" },
     ...{ BACKUP_DIRECTORY: `${root}/db`, BACKUP_LOCK: `${root}/lock`, ...variables },
   };
+
   const options = { cwd: `${root}/db`, env, encoding: "utf8", timeout: 60_000 };
   const { status, stdout, stderr } = spawnSync(shell, ["-ec", script, "sh", ...args], options);
   assert.not.match(read("seen") + stdout + stderr, SECRET);
   assert.is(describe(), before, "root's files have changed");
   return { status, said: stdout + stderr };
 }
+
 const call = (program, kind, ...args) => run("sh", programText(program, kind), args);
 
 test.before.each(() => {
   root = mkdtempSync(`${tmpdir()}/privileges-`);
   chmodSync(root, 0o755);
+
   prepare(`mkdir bin db db/bin db/pgdata; mkdir -m 700 private; install -m 666 /dev/null seen
     for line in 1 2 3 4 5; do echo ${SECRET}; done >private/file
     echo 15 >db/pgdata/PG_VERSION; : >db/pgdata/postmaster.pid
     echo "$PWD/db/bin/postgres \\"-D\\"" >db/pgdata/postmaster.opts; chown -R postgres: db`);
 });
+
 test.after.each(() => rmSync(root, { recursive: true }));
 
-for (const shell of ["sh", "bash"])
+for (const shell of ["sh", "bash"]) {
   test(`${shell}: a confined program has no privilege, variable or descriptor of its caller`, () => {
     const confined = (...args) =>
       spawnSync(shell, ["-ec", `exec 8>a 9>b; ${programText("request")}`, "sh", "confined", ...args], {
@@ -65,15 +71,18 @@ for (const shell of ["sh", "bash"])
         env: { PATH: process.env["PATH"], RESTIC_PASSWORD: "of-the-test" },
         encoding: "utf8",
       });
+
     assert.is(confined("4242:4243", "id").stdout, "uid=4242 gid=4243 groups=4243\n");
     assert.is(confined("postgres", "id").stdout, spawnSync("id", ["postgres"]).stdout.toString());
     assert.match(confined("postgres", "env").stdout, /^PATH=.*\nLC_ALL=C\n$/);
     assert.match(confined("postgres", "cat", "/proc/self/status").stdout, /CapEff:\s0+\n.*NoNewPrivs:\s1/s);
     assert.is(confined("postgres", "sh", "-c", "cd /proc/$$/fd; ls 1 8 9").stdout, "1\n");
     assert.is(confined("postgres", "sh", "-c", "exit 7").status, 7);
+
     const unknown = confined("no-such-user", "echo", "ran");
     assert.equal([unknown.status, unknown.stdout], [1, ""]);
   });
+}
 
 test("PostgreSQL's programs get the settings of libpq, but no credentials of the repository", () => {
   standIn("db/bin/psql");
@@ -83,18 +92,21 @@ test("PostgreSQL's programs get the settings of libpq, but no credentials of the
   assert.match(read("seen"), "PGPASSWORD=of the 'database'");
 });
 
-for (const kind of ["postgresql", "postgresql-replicated"])
-  for (const file of ["PG_VERSION", "postmaster.pid"])
+for (const kind of ["postgresql", "postgresql-replicated"]) {
+  for (const file of ["PG_VERSION", "postmaster.pid"]) {
     test(`${kind}: a link at ${file} does not reveal a file of root`, () => {
       standIn("db/bin/psql");
       prepare(`ln -sf "$PWD/private/file" db/pgdata/${file}`);
+
       const { status, said } = call("save", kind, "hook", kind, "before");
       assert.is.not(status, 0);
       assert.match(said, "Permission denied");
     });
+  }
+}
 
-for (const shell of ["sh", "bash"])
-  for (const field of ["Bytes per WAL segment", "Latest checkpoint location"])
+for (const shell of ["sh", "bash"]) {
+  for (const field of ["Bytes per WAL segment", "Latest checkpoint location"]) {
     test(`${shell}: "${field}" is not evaluated`, () => {
       prepare("mkdir db/copy; touch db/copy/backup_manifest");
       for (const value of [`PATH[$(touch ${root}/private/marker)]`, "RESTIC_PASSWORD"]) {
@@ -104,8 +116,10 @@ for (const shell of ["sh", "bash"])
           "Latest checkpoint location": "0/28",
           [field]: `0+${value}`,
         };
+
         const text = Object.entries(lines).map((line) => line.join(": "));
         standIn("db/bin/pg_controldata", `echo '${text.join("\n")}'`);
+
         const script = programText("save", "postgresql").replace(
           /"\$@" <.*$/,
           "pg_locate pgdata pgdata/postmaster.opts; pg_is_archived || pg_covers 0",
@@ -114,6 +128,8 @@ for (const shell of ["sh", "bash"])
         assert.equal(usersOf("db/bin/pg_controldata"), [postgres]);
       }
     });
+  }
+}
 
 test("the WAL of a replica set's snapshot is not moved through a link", () => {
   writeFileSync(
@@ -122,6 +138,7 @@ test("the WAL of a replica set's snapshot is not moved through a link", () => {
     echo 15 >previous$PWD/db/copy/PG_VERSION`,
     { mode: 0o755 },
   );
+
   prepare(`cd db; mkdir bridge copy; touch bridge/segment copy/backup_manifest; ln -s ../private wal`);
   const args = ["postgresql_replicated_restore", root, "2001-01-01"];
   const { said } = run("sh", programText("store"), args, { id: "bb" });
@@ -147,10 +164,13 @@ test("a start follows root's links to the data directory, but not those of postg
   const start = (path) => call("postgresql-start", "files", "prepare", `${root}/${path}`, `${root}/bin`);
   prepare("ln -s ../private db/link; chown -h postgres db/link");
   assert.match(start("db/link").said, "data-link");
+
   prepare("mkdir private/pgdata; touch private/pgdata/PG_VERSION private/pgdata/postmaster.pid");
   assert.match(start("db/link").said, "data-link");
+
   prepare("ln -s db first; ln -s ../db db/second");
   assert.equal(start("first//second"), { status: 0, said: "" });
+
   prepare("rm -r db/pgdata; ln -s ../private/pgdata db/pgdata");
   assert.match(start("db").said, "Permission denied");
 });
@@ -167,9 +187,11 @@ function inHook(commands, directory = "db") {
 test("a replica set signals no process of root that postmaster.pid names", async () => {
   const bystander = spawn("sleep", ["600"]);
   const ended = once(bystander, "exit");
+
   try {
     prepare(`mkdir db.replica; echo ${bystander.pid} >db/pgdata/postmaster.pid
       ln -s "$(pg_config --bindir)/pg_ctl" bin`);
+
     const { said } = inHook(
       "load_state; role=detached data=d has_own_slots=; follow 127.0.0.1 stream <<<secret",
     );
@@ -177,6 +199,7 @@ test("a replica set signals no process of root that postmaster.pid names", async
   } finally {
     bystander.kill();
   }
+
   assert.equal(await ended, [null, "SIGTERM"]);
 });
 
@@ -184,6 +207,7 @@ test("a replica set's rebuild neither evaluates output nor follows links as root
   standIn("bin/pg_controldata", `echo 'Bytes per WAL segment: PATH[$(touch ${root}/private/marker)]'`);
   prepare("touch db/pgdata/backup_label; mkdir db/pgdata/pg_wal");
   assert.is.not(inHook("set +u; has_contiguous_wal").status, 0);
+
   standIn("bin/postgres");
   prepare(`mkdir db.replica; cp -a db db.staged; ln -s ../private/marker db.staged/.staged; touch pgpass`);
   assert.match(inHook("server_arguments=(); rebuild staged 2 d").said, "Permission denied");
@@ -192,6 +216,7 @@ test("a replica set's rebuild neither evaluates output nor follows links as root
 test("a replica set's state is neither read nor written through a link of postgres", () => {
   prepare(`cp private/file private/state; mkdir db/a.replica; ln -s ../../private/file db/a.replica/state
     ln -s ../private db/b.replica; ln -s ../private/file db/c.flotilla-stay; chown -hR postgres db; mkdir db/c.replica`);
+
   for (const directory of ["db/a", "db/b"]) {
     assert.is.not(inHook('load_state; echo "$disk"', directory).status, 0);
     assert.is.not(
@@ -199,15 +224,18 @@ test("a replica set's state is neither read nor written through a link of postgr
       0,
     );
   }
+
   assert.is.not(inHook("load_state; role=detached data=d; promote a b <<<secret", "db/c").status, 0);
 });
 
 test("MariaDB's dump is not written through a link, and a failed dump replaces nothing", () => {
   standIn("bin/mariadb-dump", "echo complete");
   prepare("ln -s ../private/file db/dump.sql.new; ln -s ../private db/dump.sql");
+
   const dump = () => run("sh", programText("save", "mariadb"), ["mariadb_before"], { MYSQL_PWD: "its own" });
   assert.is(dump().status, 0);
   assert.match(read("seen"), "MYSQL_PWD=its own");
+
   standIn("bin/mariadb-dump", "echo partial; exit 2");
   assert.is.not(dump().status, 0);
   assert.is(read("db/dump.sql"), "complete\n");
@@ -219,6 +247,7 @@ test("Redis loads a snapshot as the owner of the live directory, and never as ro
     "bin/redis-cli",
     `grep -q '^ran bin/redis-server' ${root}/seen && echo PONG; [ $3 != SHUTDOWN ] || rm log`,
   );
+
   for (const [owner, user] of [
     [4242, 4242],
     [0, 65534],
@@ -232,6 +261,7 @@ test("Redis loads a snapshot as the owner of the live directory, and never as ro
 test("redis-cli runs as the user of the server that names its address", async () => {
   standIn("bin/redis-cli", "echo OK");
   prepare("cp /bin/bash bin/redis-server");
+
   const options = { cwd: `${root}/db`, uid: 4242, gid: 4242, argv0: "redis-server unixsocket:/its/socket" };
   const server = spawn(`${root}/bin/redis-server`, [], options);
   try {

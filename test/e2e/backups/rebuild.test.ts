@@ -23,13 +23,17 @@ async function run(
 ): Promise<string> {
   try {
     const output = await reader.run({ at: "rebuild", text, ...expected });
-    if (process.env["FLOTILLA_TRANSCRIPT"])
+    if (process.env["FLOTILLA_TRANSCRIPT"]) {
       console.log(`## ${Math.round(process.uptime())} s: ${text}\n${output}`);
+    }
+
     return output;
   } catch (error) {
     console.log(error);
-    for (const machine of rig.machines)
+    for (const machine of rig.machines) {
       console.log(await machine.exec("journalctl", "-n25", "-tsh", "-tbash", "-tenv", "-tflotilla-seed"));
+    }
+
     throw error;
   }
 }
@@ -56,6 +60,7 @@ volumes: { site: }
   "restic.env": "RESTIC_PASSWORD=first\n",
   "image/Dockerfile": "FROM scratch\nCOPY busybox /\n",
 };
+
 const logs = {
   notes: "/var/lib/notes/log",
   wiki: "/var/lib/wiki/log",
@@ -66,12 +71,14 @@ function writeClusterFile(hasPool: boolean): void {
   const machines = rig.machines.map(
     ({ name, address }) => `[[machine]]\nname = "${name}"\naddress = "${address}"\nmember = true`,
   );
+
   const lines = [
     'name = "harbour"',
     hasPool ? 'pool = { size = "1G" }' : "",
     "lease.ttl_ms = 15000",
     ...machines,
   ];
+
   writeFileSync(`${reader.home}/cluster.toml`, lines.join("\n"));
 }
 
@@ -82,8 +89,10 @@ const sql = (statement: string): Promise<string> =>
 
 async function writeAndBackUp(number: number): Promise<void> {
   await sql(`CREATE TABLE IF NOT EXISTS log (n int); INSERT INTO log VALUES (${number})`);
-  for (const [name, log] of Object.entries(logs))
+  for (const [name, log] of Object.entries(logs)) {
     await run(`flotillactl ssh ${name}.service 'echo ${number} >>${log}'`);
+  }
+
   await Promise.all(
     ["db", ...Object.keys(logs)].map((name) => run(`flotillactl backup run ${name}.service`)),
   );
@@ -91,8 +100,10 @@ async function writeAndBackUp(number: number): Promise<void> {
 
 async function expectData(expected: string): Promise<void> {
   assert.is(await sql("SELECT n FROM log ORDER BY n"), expected);
-  for (const [name, log] of Object.entries(logs))
+
+  for (const [name, log] of Object.entries(logs)) {
     assert.is(await run(`flotillactl ssh ${name}.service cat ${log}`), expected, name);
+  }
 }
 
 async function loseEverything(hasPool: boolean): Promise<void> {
@@ -111,12 +122,15 @@ const restic = (name: string, command: string): Promise<string> =>
 
 test("bootstrap and apply bring back every kind of service with its data", async () => {
   mkdirSync(`${reader.home}/services/image`, { recursive: true });
-  for (const [name, text] of Object.entries(files))
+  for (const [name, text] of Object.entries(files)) {
     writeFileSync(`${reader.home}/services/${name}`, text, { mode: 0o600 });
+  }
+
   await first.exec("cp", "/usr/bin/busybox", "/srv/nas");
   await run(`cp ${rig.storage.directory}/busybox services/image`);
   writeClusterFile(true);
   await run(guide.text);
+
   // The lost cluster must have higher placement numbers than its successor.
   await run("flotillactl switchover db; flotillactl unload notes; flotillactl start notes");
   await writeAndBackUp(1);
@@ -151,6 +165,7 @@ test("nothing starts with a wrong password, or with the files of a package", asy
   await run("! flotillactl start services/notes.service", { expect: "backup restore notes" });
   await run("flotillactl backup restore notes --yes");
   await run("mv new/notes.service .; cp services/flotilla.toml new; ! flotillactl apply new --timeout 20");
+
   await run("flotillactl cluster status", {
     until: "cannot restore its backup: the repository password is wrong",
   });

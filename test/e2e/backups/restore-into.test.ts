@@ -15,12 +15,14 @@ const restore = (...args) => expect("backup", "restore", "--yes", ...args);
 
 function startFiles(name, user, start, ...options) {
   write(`${name}.env`, `RESTIC_PASSWORD=password-of-${name}`);
+
   const service = [
     "[Service]",
     `User=${user}`,
     `ExecStartPre=+/bin/sh -ec '${start}'`,
     "ExecStart=/bin/sleep infinity",
   ];
+
   return expect(
     "start",
     write(
@@ -42,6 +44,7 @@ test("files go from a repository to a service with another user and a btrfs stan
     "Data=/var/lib/live",
     "DataBackup=/srv/nas/backups/live",
   );
+
   await startFiles(
     "copy",
     "nobody",
@@ -49,16 +52,20 @@ test("files go from a repository to a service with another user and a btrfs stan
     "Data=/srv/local/copy",
     "DataStandby=btrfs",
   );
+
   await sh(
     "live.service",
     "cd /var/lib/live; head -c 30M /dev/urandom >big; ln big same; ln -s /etc/passwd link; chown -h daemon *",
   );
+
   await sh("copy.service", "echo old >/srv/local/copy/old");
   await expect("backup", "run", "live");
+
   const before = [
     await startOf(await home("live.service"), "live.service"),
     await expect("backup", "list", "live"),
   ];
+
   assert.match(
     await restore("live", "--into", "copy"),
     /^Restored snapshot \w+ of live.service into copy.service on /,
@@ -82,6 +89,7 @@ test("files go from a repository to a service with another user and a btrfs stan
 test("files come back from the btrfs standby", async () => {
   await sh("copy.service", "echo new >/srv/local/copy/new");
   await expect("backup", "run", "copy");
+
   await restore("copy", "--into", "live");
   assert.is(await sh("live.service", "stat -c %U /var/lib/live/new"), "daemon");
 });
@@ -89,6 +97,7 @@ test("files come back from the btrfs standby", async () => {
 test("a directory on a mount is replaced, although the mount stops with its service", async () => {
   const mount = ["[Mount]", "What=/srv/nas/data", "Where=/mnt/shared", "Type=none", "Options=bind"];
   await expect("submit", write("mnt-shared.mount", ...mount));
+
   const needs = ["[Unit]", "Requires=mnt-shared.mount", "After=mnt-shared.mount"];
   const data = ["Data=/mnt/shared/shared", "DataBackup=/srv/nas/backups/shared"];
   await startFiles(
@@ -98,6 +107,7 @@ test("a directory on a mount is replaced, although the mount stops with its serv
     ...data,
     ...needs,
   );
+
   await restore("live", "--into", "shared");
   assert.is(await sh("shared.service", "cat /mnt/shared/shared/new"), "new");
   assert.is((await scene.unit("mnt-shared.mount")).desired, "inactive");
@@ -107,17 +117,23 @@ test("a directory on a mount is replaced, although the mount stops with its serv
 test("a copy that does not start or does not fit leaves the previous data", async () => {
   await sh("live.service", "touch /var/lib/live/poison");
   await expect("backup", "run", "live");
+
   await sh("copy.service", "echo mine >/srv/local/copy/mine");
+
   const attempt = async () =>
     (await refused("backup", "restore", "live", "--into=copy", "-y", "--timeout=40")).stderr;
+
   assert.match(await attempt(), "copy.service has its previous data");
+
   const state =
     "systemctl is-active copy; cat /srv/local/copy/mine; find /srv/local -maxdepth 1 -name '*.incoming-*'";
   assert.is(await sh("copy.service", state), "active\nmine");
+
   await sh(
     "copy.service",
     "sync -f /srv/local; fallocate -l $(($(df -B1 --output=avail /srv/local | tail -n 1) - 60000000)) /srv/local/filler",
   );
+
   assert.match(await attempt(), /not enough space for the copy.*MiB required/);
   assert.is(await sh("copy.service", `rm /srv/local/filler; ${state}`), "active\nmine");
   await expect("destroy", "copy");
@@ -127,12 +143,14 @@ test("files go from a plain directory into the pool, to a dynamic user, and back
   const clusterFile = `${rig.directory}/operator/cluster.toml`;
   writeFileSync(clusterFile, `pool = { size = "1G" }\n${readFileSync(clusterFile, "utf8")}`);
   await expect("bootstrap", clusterFile, "--yes");
+
   const dynamic = [
     "[Service]",
     "DynamicUser=yes",
     "StateDirectory=pooled",
     "ExecStartPre=/bin/touch /var/lib/pooled/written",
   ];
+
   await startFiles("pooled", "pooled", "true", "Data=/var/lib/pooled", "DataStandby=yes", ...dynamic);
   await restore("live", "--into", "pooled");
   await expect("move", "pooled.service");
@@ -141,6 +159,7 @@ test("files go from a plain directory into the pool, to a dynamic user, and back
     "btrfs\nnew",
   );
   await expect("backup", "run", "pooled");
+
   await restore("pooled", "--into", "live");
   assert.is(await sh("live.service", "cd /var/lib/live; cat new; stat -c %U written"), "pooled\ndaemon");
   await expect("destroy", "pooled");
@@ -157,10 +176,13 @@ test("several directories of a standby are matched in order, and the target's re
       `DataStandby=${standby}`,
       `DataHook=restore echo hook of ${name} >>log`,
     ];
+
     await startFiles(name, "root", fill, ...directories.map((directory) => `Data=${directory}`), ...options);
   }
+
   await expect("backup", "run", "two");
   await restore("two", "--standby", "--into", "pair");
+
   assert.is(
     await sh("pair.service", "cat /srv/x/log /srv/y/log | xargs"),
     "/srv/b hook of pair /srv/x /srv/a /srv/y",

@@ -7,13 +7,16 @@ import { createS3Server, installRclone } from "../fixtures/s3-server.ts";
 import { openScene } from "../fixtures/scene.ts";
 
 skipFileIf(missing("micromamba"));
+
 // The two releases have restic 0.14 and 0.18.
 const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 15000\n", [], {
   releases: ["bookworm", "trixie"],
 });
+
 const { expect, refused, rig } = scene;
 const s3 = createS3Server(rig, installRclone());
 const service = "notes.service";
+
 const unit = scene.write(
   service,
   "[Service]\nStateDirectory=notes\nExecStart=/bin/sleep infinity",
@@ -31,8 +34,10 @@ const useKey = ({ id, secret }) =>
     `RESTIC_REPOSITORY=s3:${s3.url}/backups/notes\nRESTIC_PASSWORD=test-password`,
     `AWS_ACCESS_KEY_ID=${id}\nAWS_SECRET_ACCESS_KEY=${secret}`,
   );
+
 const onHome = async (script) => (await scene.home(service)).exec("sh", "-ec", script);
 const checksums = () => onHome("cd /var/lib/notes; sha256sum *");
+
 const untilActive = () =>
   waitUntil(180_000, "the service runs", async () => (await scene.whereActive(service)).length === 1);
 
@@ -46,6 +51,7 @@ test.before.each(async () => {
   assert.is(await scene.onAll("ip route show default"), "");
   await s3.start();
 });
+
 test.after(s3.stop);
 
 test("with a wrong key the service does not start, and the error says why", async () => {
@@ -60,6 +66,7 @@ test("with a wrong key the service does not start, and the error says why", asyn
 test("with the right key the bucket is created, and a backup passes verification", async () => {
   useKey(s3.key);
   await expect("start", "--replace", unit);
+
   await saveNewData();
   assert.ok(readdirSync(`${s3.directory}/backups/notes/snapshots`).length > 0);
   assert.match(await expect("backup", "verify", service), "restored 2 files");
@@ -79,6 +86,7 @@ for (const { name } of rig.machines.slice(0, 2)) {
     const errors: string[] = [];
     for (const fault of [() => s3.start("another-secret"), s3.stop]) {
       await fault();
+
       // restic 0.18 retries a listing through an outage, until the timeout.
       const results = await Promise.all([
         refused("backup", "run", service),
@@ -86,6 +94,7 @@ for (const { name } of rig.machines.slice(0, 2)) {
       ]);
       errors.push(...results.map(({ stderr }) => stderr));
     }
+
     for (const error of errors.slice(0, 2)) assert.match(error, "denied access");
     for (const error of errors.slice(2)) assert.match(error, "unreachable");
     assert.equal(await scene.whereActive(service), [name]);
@@ -98,6 +107,7 @@ test("after the loss of its machine in an outage, the service waits for the stor
   const since = `--since=@${Math.floor(Date.now() / 1000)}`;
   await s3.stop();
   await lost.vanish();
+
   const survivors = rig.machines.filter((machine) => machine !== lost);
   await waitUntil(180_000, "a restore meets the outage", async () => {
     const journals = survivors.map((machine) =>
@@ -105,6 +115,7 @@ test("after the loss of its machine in an outage, the service waits for the stor
     );
     return (await Promise.all(journals)).join().includes("connection refused");
   });
+
   assert.equal(await scene.whereActive(service), []);
   await s3.start();
   await untilActive();

@@ -13,8 +13,10 @@ scene.write("restic.env", "RESTIC_PASSWORD=of-the-test");
 scene.write("pg_hba.conf", ...TRUST);
 const directory = `${rig.directory}/units`;
 const common = ["mount=/srv/local", "interval=1h", `programs=${await postgresqlPrograms(rig.machines[0])}`];
+
 const render = (template: string, ...settings: string[]) =>
   expect("render", template, ...[...common, ...settings].map((one) => `--set=${one}`), "-o", directory);
+
 await render("postgresql@.service", "name=db", "hba=pg_hba.conf", "backup=/srv/nas/data/db");
 await render("postgresql.service", "name=single", "local=yes", "port=5433", "backup=/srv/nas/data/single");
 await expect("apply", directory);
@@ -73,6 +75,7 @@ test("after the repair, the next backup succeeds and the problem ends", async ()
     await runOn(server, server.repair);
     await expect("backup", "run", server.unit);
   }
+
   await untilReported();
 });
 

@@ -21,6 +21,7 @@ const profile = [
   "no-forwarding",
   "noexec",
 ] as const;
+
 const rig = await openTestRig(import.meta.url, { machines: 3, profile });
 const [m1, m2] = rig.machines;
 const file = `${rig.directory}/operator/cluster.toml`;
@@ -33,6 +34,7 @@ test("bootstrap creates the cluster on the private addresses, and a second run c
     members.map(({ address }) => address).sort(),
     rig.machines.map(({ address }) => `[${address}]:7400`),
   );
+
   const { changes, failures } = JSON.parse(await cluster.expect("bootstrap", file, "--json"));
   assert.equal([changes, failures], [[], []]);
 });
@@ -41,6 +43,7 @@ test("later commands take the same way, also when the first member does not answ
   assert.match(await cluster.expect("ssh", "m2", "hostname"), /^m2$/m);
   await setLeading(cluster, m2, true);
   m1.partition();
+
   try {
     assert.match(await cluster.expect("list-machines"), m2.address);
   } finally {
@@ -52,11 +55,15 @@ test("a login by certificate also passes the jump host", async () => {
   const [ca, key, other] = ["ca", "certified", "certified.toml"].map(
     (name) => `${rig.directory}/operator/${name}`,
   );
+
   const caKey = ensureKey(ca, "ca");
   ensureKey(key, "certified");
   execFileSync("ssh-keygen", ["-q", "-s", ca, "-I", "test", "-n", "ops", `${key}.pub`]);
-  for (const machine of [...rig.machines, rig.jumpHost])
+
+  for (const machine of [...rig.machines, rig.jumpHost]) {
     await machine.exec("sh", "-c", `echo 'cert-authority ${caKey}' >>/etc/ssh/rig_keys`);
+  }
+
   writeFileSync(other, readFileSync(file, "utf8").replace(rig.keyFile, "certified"));
   assert.equal(JSON.parse(await cluster.expect("bootstrap", other, "--dry-run", "--json")).failures, []);
 });
@@ -64,6 +71,7 @@ test("a login by certificate also passes the jump host", async () => {
 test("a jump host that forbids forwarding is named", async () => {
   const setting = "/etc/ssh/sshd_config.d/00-test.conf";
   await rig.jumpHost.exec("sh", "-c", `echo AllowTcpForwarding no >${setting}; systemctl restart ssh`);
+
   const { code, stderr } = await cluster.ctl(["bootstrap", file, "--dry-run"]);
   await rig.jumpHost.exec("sh", "-c", `rm ${setting}; systemctl restart ssh`);
   assert.is(code, 1);

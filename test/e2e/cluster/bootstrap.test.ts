@@ -37,6 +37,7 @@ function writeCluster(
     ({ name, address, hostKey }) =>
       `[[machine]]\nname = "${name}"\naddress = "${address}"\nmember = ${name !== more.retired?.name}\nhost_key = "${hostKey}"\nclock_ppm = 500\n`,
   );
+
   const { name, address, hostKey } = worker;
   writeFileSync(
     clusterFile,
@@ -54,12 +55,16 @@ async function bootstrap(...args: string[]): Promise<Outcome & { readonly exitCo
     ...args,
   ]);
   if (stdout === "") throw new Error(stderr);
+
   return { ...(JSON.parse(stdout) as Outcome), exitCode };
 }
+
 const inWords = ({ changes }: Outcome) => changes.map(({ about, what }) => `${about}: ${what}`);
 const failed = ({ failures }: Outcome) => failures.map(({ about, message }) => `${about}: ${message}`);
+
 const statuses = ({ machines }: Outcome) =>
   Object.fromEntries((machines ?? []).map(({ address, status }) => [address, status]));
+
 const ready = (...machines: Machine[]) =>
   Object.fromEntries(machines.map(({ address }) => [address, "ready"]));
 
@@ -143,12 +148,15 @@ test("a file that was changed by hand is put right, and its member restarted", a
 test("a member that was removed, and only runs units from now on, has no flotillad that starts", async () => {
   await m1.exec("flotillactl", "member", "remove", "m3");
   writeCluster({ retired: m3, metadata: 'disk = "hdd"' });
+
   const outcome = await bootstrap();
   assert.equal(inWords(outcome), ["m3: stop and disable flotillad (no longer a member)"]);
   assert.equal(statuses(outcome), ready(m1, m2, m3, worker));
+
   const script = "systemctl is-enabled flotillad; systemctl is-active flotillad; true";
   assert.not.match(await m3.exec("sh", "-c", script), /enabled|^activ/m);
   assert.equal(inWords(await bootstrap()), []);
+
   writeCluster({ metadata: 'disk = "hdd"' });
   await m3.exec("rm", "-r", "/var/lib/flotilla");
   assert.equal(failed(await bootstrap()), []);
@@ -158,6 +166,7 @@ test("a machine that is off is reported, the others are served", async () => {
   await worker.kill();
   writeCluster({ metadata: 'disk = "nvme"' });
   await m3.exec("systemctl", "stop", "flotillad");
+
   const outcome = await bootstrap();
   assert.is(outcome.exitCode, 1);
   assert.match(failed(outcome).join("\n"), /^m4: .*(cannot reach the machine|the SSH connection timed out)/);
@@ -170,6 +179,7 @@ test("SSH keys are rotated while a machine is off: it is let in with the old one
     (await m1.exec("ls", "/etc/flotilla")).includes("ssh_key.before"),
     await held(m1),
   ];
+
   const held = async (machine: Machine) =>
     (
       await machine.exec(
@@ -180,6 +190,7 @@ test("SSH keys are rotated while a machine is off: it is let in with the old one
     )
       .split("\n")
       .filter((line) => line.includes(" flotilla harbour ")).length;
+
   const first = await bootstrap("--rotate", "ssh-keys");
   assert.equal(
     first.failures.map(({ about }) => about),
@@ -187,11 +198,13 @@ test("SSH keys are rotated while a machine is off: it is let in with the old one
   );
   assert.is(inWords(first).filter((line) => line.endsWith(": restart flotillad")).length, 3);
   assert.equal(await keysOf(), [true, 6]);
+
   await worker.boot();
   await waitUntil(30_000, "the leader is back on it", async () => {
     const { machines } = await bootstrap("--dry-run");
     return machines?.find(({ address }) => address === worker.address)?.status === "ready";
   });
+
   assert.is(await held(worker), 3);
 
   const second = await bootstrap();
@@ -217,6 +230,7 @@ test("without a quorum it refuses, and founds nothing", async () => {
   await m1.exec("sh", "-c", "systemctl stop flotillad && rm -r /var/lib/flotilla");
   await m2.exec("sh", "-c", "systemctl stop flotillad && rm -r /var/lib/flotilla");
   await sleep(systemClock, 2_000); // Until the one that is left knows that it leads nobody.
+
   const outcome = await bootstrap();
   assert.is(outcome.exitCode, 1);
   assert.match(failed(outcome).join("\n"), /cluster: cannot reach a member that has quorum/);
@@ -228,15 +242,19 @@ test("what the last member knew makes a new cluster, which waits for the old one
   const script = `systemctl stop flotillad
     flotillad rescue /root/rescued >&2 && mv /var/lib/flotilla /root/lost && cat /root/rescued`;
   writeFileSync(rescued, await m3.exec("sh", "-ec", script));
+
   const outcome = await bootstrap("--state-dir", join(directory, "another"), "--restore", rescued);
   assert.match(
     failed(outcome).join("\n"),
     /^m4: [^\n]*(cannot reach the machine|the SSH connection timed out)[^\n]*$/,
   );
+
   const { cluster } = readBackup(rescued).state;
   assert.ok(inWords(outcome).includes(`cluster: restore the state of cluster ${cluster}`));
+
   const waiting = [m1, m2, m3, worker].map(({ address }) => [address, "waiting"]);
   assert.equal(statuses(outcome), Object.fromEntries(waiting));
+
   const again = await bootstrap("--state-dir", join(directory, "another"), "--restore", rescued);
   assert.match(failed(again).join("\n"), "cannot restore a snapshot into an existing cluster");
 });

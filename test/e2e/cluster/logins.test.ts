@@ -14,17 +14,21 @@ const status = async () => (await scene.ctl(["cluster", "status"])).stdout;
 
 test("a new leader works with noisy logins, fish, four sessions and no forwarding", async () => {
   await expect("lease", "--ttl=10000"); // A busy host must not cause a failover.
+
   await onAll(`noise='printf Welcome; echo updates >&2'
     sed -i "1i $noise" /root/.bashrc; echo "$noise" >/etc/fish/conf.d/noise.fish`);
+
   await m2.exec(
     "sh",
     "-c",
     "printf 'MaxSessions 4\nAllowTcpForwarding no\n' >/etc/ssh/sshd_config.d/few.conf",
   );
+
   await m2.exec("systemctl", "reload", "ssh");
   for (const machine of [m2, m3]) await machine.exec("usermod", "--shell=/usr/bin/fish", "root");
   await onAll("systemctl restart flotillad");
   await scene.untilWhole();
+
   const onM2 = ["[X-Fleet]", `MachineID=${(await m2.exec("cat", "/etc/machine-id")).trim()}`];
   const mount = [
     "[Mount]",
@@ -36,6 +40,7 @@ test("a new leader works with noisy logins, fish, four sessions and no forwardin
   ];
   await expect("start", write("mnt-my\\x2ddata.mount", ...mount, ...onM2));
   await expect("start", write("app.service", ...sleeper, "Exclusive=yes", "HealthCheck=tcp:22", ...onM2));
+
   await waitUntil(30_000, "it is healthy", async () =>
     /\bhealthy\b/.test(await expect("status", "app.service")),
   );
@@ -49,10 +54,13 @@ test("data are replicated and restored through such logins", async () => {
       "start",
       write(name, ...sleeper, `Data=${directory}`, "DataStandby=yes", "DataInterval=10s"),
     );
+
     const home = await scene.home(name);
     await home.exec("sh", "-c", `mkdir -p ${directory}; echo first >${directory}/file`);
+
     const standby = await nextCopy(scene, name, 60_000);
     await home.exec("sh", "-c", `echo kept >${directory}/file`);
+
     const third = rig.machines.find((machine) => machine !== home && machine !== standby);
     await expect("move", name, third.address);
     assert.is(await third.exec("cat", `${directory}/file`), "kept\n");
@@ -65,19 +73,24 @@ test("logins that would fail are a problem while services run, until they are re
   const started = await startOf(m2, "app.service");
   await m1.exec("sed", "-i", "1i echo Account closed; exit 0", "/root/.bashrc");
   await m2.exec("sh", "-c", "usermod -p '$6$a$b' root; chage -d 1 -M 90 root");
+
   // Not the directory, which the leader creates again if this machine holds a standby.
   await m3.exec("mv", "/root/.ssh/authorized_keys", "/root/keys");
+
   const causes = [
     /m1 from .*Account closed/,
     /m2 from .*password has expired/,
     /m3 from .*rejected the SSH key/,
   ];
+
   await waitUntil(120_000, "all are reported", async () => {
     const text = await status();
     return causes.every((cause) => cause.test(text));
   });
+
   const { code, stdout } = await scene.ctl(["ready", "--no-look"]);
   assert.is(code, 1);
+
   for (const cause of causes) assert.match(stdout, cause);
   await m1.exec("sed", "-i", "1d", "/root/.bashrc");
   await m2.exec("chage", "-M", "-1", "root");
@@ -90,19 +103,24 @@ test("a machine behind ufw limit returns after its limit has tripped", async () 
   const leader = await scene.leader();
   const machine = leader === m3 ? m1 : m3;
   const rules = "ufw default allow incoming; ufw limit 22/tcp; ufw --force enable; systemctl enable ufw";
+
   // A late sshd makes sure that the retries trip the limit.
   const late = `mkdir -p /etc/systemd/system/ssh.service.d
     printf '[Service]\nExecStartPre=/bin/sleep 18\n' >/etc/systemd/system/ssh.service.d/late.conf`;
+
   await machine.exec(
     "sh",
     "-ec",
     `${rules}; ufw insert 1 allow from ${machine.address.replace(/\d+$/, "1")}; ${late}`,
   );
+
   await machine.sync();
   await machine.kill();
   machine.switchOn();
+
   const view = async () =>
     (await scene.client(leader).machines()).machines.find((one) => one.address === machine.address);
+
   await waitUntil(90_000, "the limit is named", async () => /rate limit/.test((await view()).statusReason));
   await waitUntil(90_000, "it returns", async () => (await view()).status === "ready");
   assert.match(await machine.exec("iptables", "-nvxL", "ufw-user-limit"), /^ *[1-9]\d* +\d+ REJECT/m);

@@ -25,17 +25,20 @@ async function undisturbed(...argv: string[]): Promise<string> {
   await sleep(systemClock, 1_500);
   await scene.untilWhole();
   assert.equal([await startOf(home, redis), await leaseSince()], before);
+
   const suspicions = (await events()).slice(known).filter(({ kind }) => kind === "suspect");
   assert.equal(
     suspicions.map(({ message }) => message),
     [],
   );
+
   return output;
 }
 
 test("redis, on a machine that does not lead", async () => {
   await expect("load", unitFile("mnt-data.mount"));
   await expect("start", unitFile(redis));
+
   home = await scene.home(redis);
   const other = rig.machines.find(({ name }) => name !== home.name);
   if ((await scene.leader()).name === home.name) await expect("member", "transfer", other?.name ?? "");
@@ -48,6 +51,7 @@ test("PID 1 executes itself anew", () => undisturbed("systemctl", "daemon-reexec
 
 test("needrestart after an upgrade of the C library", async () => {
   await home.exec("sh", "-c", "for f in /lib/*/libc.so.6; do cp $f $f.new && mv $f.new $f; done");
+
   // Its notification scripts exit without reading, which can kill it with SIGPIPE.
   await home.exec("sh", "-c", "echo '$nrconf{sendnotify} = 0;' >/etc/needrestart/conf.d/test.conf");
   const output = await undisturbed("needrestart", "-r", "a");
@@ -60,11 +64,13 @@ test("the bus and what hangs on it are restarted, and a later reboot moves redis
   await undisturbed("systemctl", "restart", "dbus", "systemd-logind", "systemd-journald", "ssh");
   const known = (await events()).length;
   await home.exec("systemctl", "--no-block", "reboot");
+
   const via = rig.machines.find(({ name }) => name !== home.name);
   await waitUntil(10_000, "redis runs elsewhere", async () => {
     const seen = await scene.unit(redis, via).catch(() => undefined);
     return seen?.machine?.address !== home.address && seen?.observed[0]?.active === "active";
   });
+
   const released = (await scene.client(via).call("GET /v1/events")).events
     .slice(known)
     .find(({ kind, unit }) => kind === "released" && unit === redis);

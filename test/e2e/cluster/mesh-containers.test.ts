@@ -29,6 +29,7 @@ test("a working mesh draws no warning, and the test leaves no container", async 
 test("a firewall that keeps ICMP from the containers is named", async () => {
   const rules = "table ip own { chain out { type filter hook output priority 0; ip protocol icmp drop; }; }";
   await m1.exec("sh", "-c", 'echo "$0" | nft -f -', rules);
+
   const output = await bootstrap();
   await m1.exec("nft", "delete", "table", "ip", "own");
 

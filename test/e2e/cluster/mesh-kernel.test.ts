@@ -17,16 +17,20 @@ const rig = await openTestRig(import.meta.url, {
   kernels: ["debian"],
   packages: ["wireguard-tools", "wireguard-go", "nftables"],
 });
+
 await installPackages(console.log, [tcpdump]);
 const [worker, member] = rig.machines;
+
 // The module is loaded only on demand, and must be found without this program.
 await worker.exec("rm", "/usr/bin/wireguard-go");
 
 const settings = `mesh = "10.77.0.0/16"\n${formatLease()}`;
 await bootstrapCluster(rig, (_, { stderr }) => console.log(stderr), {}, settings);
 const cluster = openCluster(rig, LIMIT_MS);
+
 const bootstrap = (...options: string[]) =>
   cluster.ctl(["bootstrap", `${rig.directory}/operator/cluster.toml`, ...options]);
+
 const invocations = (): Promise<string> =>
   worker.exec("systemctl", "show", "-P", "InvocationID", "one", "flotilla-mesh");
 
@@ -34,6 +38,7 @@ test("the kernel encrypts what the worker sends", async () => {
   assert.match(await worker.exec("ip", "-d", "link", "show", "flmesh"), /mtu 1380.*wireguard/s);
   const { machines } = await cluster.client().machines();
   const inner = machines.find(({ name }) => name === member.name)?.address ?? "";
+
   const ping = (address: string, text: string) =>
     worker.exec("ping", "-c", "2", "-s", "1352", "-p", Buffer.from(text).toString("hex"), address);
 
@@ -51,6 +56,7 @@ test("a rotation of the keys and a blackout of 5 s stop nothing", async () => {
     file,
     "[Service]\nExecStart=/bin/sleep 1d\n[X-Flotilla]\nExclusive=yes\n[X-Fleet]\nMachineMetadata=host=m1\n",
   );
+
   await cluster.expect("start", file);
   const before = await invocations();
   const key = await worker.exec("wg", "show", "flmesh", "public-key");

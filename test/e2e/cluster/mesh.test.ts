@@ -17,6 +17,7 @@ const rig = await openTestRig(import.meta.url, {
   profile: ["mesh"],
   packages: ["nftables", "postgresql"],
 });
+
 await installPackages(console.log, [tcpdump]);
 const [m1, m2, m3, m4] = rig.machines;
 const reader = await openReader(rig);
@@ -30,16 +31,21 @@ async function run(text: string, more: Expectation = {}): Promise<string> {
   if (process.env["FLOTILLA_TRANSCRIPT"]) {
     console.log(`[${Math.round(process.uptime())} s] $ ${text}\n${output}`);
   }
+
   return output;
 }
 
 const bootstrap = (options = "", more: Expectation = {}): Promise<string> =>
   run(`flotillactl bootstrap cluster.toml --yes ${options}`, more);
+
 const shell = (machine: Machine, script: string): Promise<string> => machine.exec("sh", "-ec", script);
+
 const onEach = (machines: readonly Machine[], script: string): Promise<string[]> =>
   Promise.all(machines.map((machine) => shell(machine, script)));
+
 const peersOf = async (machine: Machine): Promise<string[]> =>
   (await shell(machine, "wg show flmesh allowed-ips")).match(/[\d.]+(?=\/32)/g)?.sort() ?? [];
+
 const untilReady = (count: number): Promise<string> =>
   run("flotillactl cluster status || true", { until: `machines +${count} of ${count} ready` });
 
@@ -70,6 +76,7 @@ test("init gives a single public machine a mesh that avoids its routes", async (
   const [top = "", first = ""] = readFileSync(clusterFile, "utf8").split(/(?=^\[\[machine)/m);
   settings = top.replace(/^pool = .*/m, "");
   tables.set(m1, first).set(m2, tableOf(m2, "10.78.0.2")).set(m4, tableOf(m4, "10.78.0.3"));
+
   // As in a script that was written for a cluster without a mesh.
   tables.set(m3, `[[machine]]\nname = "m3"\naddress = "${m3.address}"\nmember = true\n`);
 
@@ -93,6 +100,7 @@ test("machines join through their firewalls with the printed commands, and nothi
   const { failures, warnings } = JSON.parse(await bootstrap("--json 2>/dev/null", { status: "1" }));
   assert.match(failures[0].message, /UDP port 7400 \(WireGuard\) from m1, m[23]: no datagram arrived/);
   assert.equal(await onEach([m2, m3], "ls -A /etc/wireguard"), ["", ""]);
+
   for (const { about, commands } of [...failures, ...warnings].filter((one) => one.commands)) {
     await shell(about === "m2" ? m2 : m3, commands.join("\n"));
   }
@@ -109,6 +117,7 @@ test("the key can be neither removed nor changed", async () => {
     writeFileSync(clusterFile, changed);
     await bootstrap("", { status: "1", expect: 'nothing was changed[^]*mesh = "10.78.0.0/16"' });
   }
+
   list(m1, m2, m3);
 });
 
@@ -117,6 +126,7 @@ test("replicated rows are readable in the mesh, and not on the network", async (
   await run(`mkdir pg; echo secret >pg/password
     printf '%s\\n' '[[render]]' 'template = "postgresql@.service"' 'set = { ${parameters} }' >pg/flotilla.toml
     flotillactl apply pg`);
+
   const roles = await run("flotillactl list-units 'pg@*' --fields machine-name,role");
   const primary = rig.machines.find(({ name }) => new RegExp(`${name}\\s+primary`).test(roles)) as Machine;
   const insert = "CREATE TABLE notes AS SELECT 'confidential-row' FROM generate_series(1, 500)";
@@ -138,6 +148,7 @@ test("a rotation of the keys and blackouts of 5 s stop nothing", async () => {
   const members = [m1, m2, m3];
   const keys = () => onEach(members, "wg show flmesh private-key");
   const before = await keys();
+
   for (const { link } of members) {
     link.shape({ roundTripMs: 30 });
   }
@@ -153,6 +164,7 @@ test("a rotation of the keys and blackouts of 5 s stop nothing", async () => {
 
     const after = await keys();
     assert.is(new Set([...before, ...after]).size, 6);
+
     const workstation =
       output + (await reader.run({ at: "mesh", text: "cat cluster.toml harbour.flotilla/*" }));
     assert.not([...before, ...after].some((key) => workstation.includes(key.trim())));
@@ -166,6 +178,7 @@ test("a rotation of the keys and blackouts of 5 s stop nothing", async () => {
   for (const { link } of members) {
     link.shape({});
   }
+
   await bootstrap("", { expect: "^unchanged" });
 });
 
@@ -185,17 +198,22 @@ test("after a power cut the mesh is up before sshd and flotillad, and bootstrap 
     status: "1",
     expect: "not rotated, because 10.78.0.2",
   });
+
   assert.ok((await peersOf(m1)).includes("10.78.0.2"));
 
   await m2.boot();
   await untilReady(3);
+
   const timeOf = async (property: string, unit: string): Promise<number> =>
     Number(await m2.exec("systemctl", "show", "-P", `${property}TimestampMonotonic`, unit));
+
   const upUs = await timeOf("ActiveEnter", "flotilla-mesh");
   assert.ok(upUs > 0);
+
   for (const unit of ["ssh", "flotillad"]) {
     assert.ok(upUs <= (await timeOf("InactiveExit", unit)), unit);
   }
+
   assert.not.match(await shell(m2, "journalctl -b -o cat"), "ordering cycle");
 
   await shell(m2, "ip link delete flmesh");
@@ -212,6 +230,7 @@ test("a machine is a peer until the cluster has removed it, and another takes it
     list(m1, m2, m4);
     await bootstrap("", { expect: "add m4; remove 10.78." });
   });
+
   assert.equal(await peersOf(m1), ["10.78.0.2", "10.78.0.3"]);
 
   const adding = `flotillactl machine add ${m3.address} --yes 2>&1`;

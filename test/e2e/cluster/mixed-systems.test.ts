@@ -18,12 +18,14 @@ import { buildProbeImage, writeShared } from "../fixtures/probe-image.ts";
 // The client says that it runs on macOS, and has only OpenSSH and Podman in its PATH. m1 and m3 have Podman 5.4, and m2 has 4.3.
 
 skipFileIf(rigAvailable());
+
 const rig = await openPodmanRig({
   name: "test-mixed-systems",
   machines: 3,
   releases: ["trixie", "bookworm"],
   packages: ["busybox-static", "iptables", "runc"],
 });
+
 useOwnPodmanStorage(rig);
 const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
 const [shared, operator] = [rig.storage.directory, `${rig.directory}/operator`];
@@ -35,9 +37,11 @@ mkdirSync(`${operator}/bin`, { recursive: true });
 for (const program of ["ssh", "ssh-keygen"]) symlinkSync(`/usr/bin/${program}`, `${operator}/bin/${program}`);
 execFileSync("npm", ["pack", "--silent", `node-linux-${process.arch}@${version.slice(1)}`], { cwd: shared });
 let isOnline = false;
+
 const registry = createServer(({ url = "" }, response) =>
   isOnline ? createReadStream(`${shared}/${basename(url)}`).pipe(response) : response.destroy(),
 );
+
 await once(registry.listen(0, "127.0.0.1").unref(), "listening");
 
 writeShared(rig, {
@@ -71,16 +75,21 @@ services:
 volumes: { data: {} }
 `,
 });
+
 writeFileSync(`${operator}/bin/podman`, '#!/bin/sh\nPATH=/usr/sbin:/usr/bin exec podman "$@"\n', {
   mode: 0o755,
 });
+
 writeFileSync(`${operator}/cluster.toml`, clusterFile(rig, {}, "[lease]\nttl_ms = 15000\n"));
 await buildProbeImage(rig);
+
 // The crun of Debian 12 raises a limit, which the rig's machines may not do.
 await m2.exec("rm", "/usr/bin/crun");
 await m2.exec("sh", "-ec", "mv /usr/bin/podman /opt; install /srv/nas/podman-4.3 /usr/bin/podman");
-for (const machine of [m1, m2])
+
+for (const machine of [m1, m2]) {
   await machine.exec("sh", "-ec", "umount /usr/local/bin/node; rm /usr/local/bin/node");
+}
 
 /** Runs flotillactl, and returns all output. */
 async function fromMac(status: number, args: readonly string[], cwd = operator): Promise<string> {
@@ -90,18 +99,21 @@ async function fromMac(status: number, args: readonly string[], cwd = operator):
     CONTAINERS_STORAGE_CONF: process.env["CONTAINERS_STORAGE_CONF"],
     npm_config_registry: `http://127.0.0.1:${(registry.address() as AddressInfo).port}`,
   };
+
   const words = ["--require", `${shared}/darwin.cjs`, resolve("dist/flotillactl.js"), ...args];
   const [code, output] = await new Promise<[unknown, string]>((done) =>
     execFile(process.execPath, words, { env, cwd, timeout: 150_000 }, (error, stdout, stderr) =>
       done([error ? error.code : 0, stdout + stderr]),
     ),
   );
+
   if (code !== status) console.log(output, await m2.exec("journalctl", "-n80", "-u", "shop*"));
   assert.is(code, status, args.join(" "));
   return output;
 }
 
 const bootstrap = ["bootstrap", "cluster.toml", "--yes"];
+
 const inside = (service: string, script: string): Promise<string> =>
   runInProject(cluster.home, "shop", service, script);
 
@@ -112,6 +124,7 @@ async function expectSettings(): Promise<void> {
   assert.is(await inside("web", facts), "a  b 100% word\n900\n800\n44\nother\n");
   assert.match(await inside("sidecar", "wget -qO- 127.0.0.1/page"), "FROM");
   assert.match(await inside("client", "wget -qO- web/page"), "FROM");
+
   const home = await cluster.home("shop.service");
   await m3
     .exec("timeout", "10", "busybox", "wget", "-qO-", `${home.address}:8080/page`)
@@ -123,6 +136,7 @@ async function expectSettings(): Promise<void> {
           "nft list ruleset; ip address; journalctl -n200 -u 'shop*' -u flotilla-firewall",
         ),
       );
+
       portErrors.push(`${home.name}: ${error}`);
     });
 }
@@ -147,21 +161,27 @@ test("a member gets the pinned Node, unless a package brings one", async () => {
     printf 'Filename: ./n.deb\\nSize: %s\\nSHA256: %.64s\\n' $(stat -c %s n.deb) "$(sha256sum n.deb)" >>Packages
     rm -f /etc/apt/sources.list.d/*; echo 'deb [trusted=yes] file:/srv/apt ./' >/etc/apt/sources.list`,
   );
+
   const file = `${operator}/cluster.toml`;
   writeFileSync(file, readFileSync(file, "utf8").replace('name = "m1"', '$&\npackages = ["nodejs"]'));
+
   const output = await fromMac(0, bootstrap);
   assert.equal(output.match(/^m\d(?= +install Node)/gm), ["m2"]);
   assert.match(output, /m2 .*need Podman 4.9 .* has 4.3/);
   assert.is((await m2.exec("/usr/local/libexec/flotilla/node", "--version")).trim(), version);
+
   isOnline = false;
   assert.match(await fromMac(0, bootstrap), "unchanged");
 });
 
 test("a project that Quadlet 4.9 (a stand-in) has converted runs with Podman 4.3", async () => {
-  for (const machine of [m1, m3])
+  for (const machine of [m1, m3]) {
     await machine.exec("sh", "-ec", 'mv "$0" "$0-5.4"; install /srv/nas/quadlet-4.9 "$0"', generator);
+  }
+
   await fromMac(0, ["apply", `${shared}/shop`]);
   await expectSettings();
+
   if ((await cluster.home("shop.service")) !== m2) await fromMac(0, ["move", "shop", "m2"]);
   await expectSettings();
   assert.match(await fromMac(0, ["exec", "shop-web", "cat", "/tmp/said"]), "word");
@@ -170,8 +190,10 @@ test("a project that Quadlet 4.9 (a stand-in) has converted runs with Podman 4.3
 
 test("another version of Quadlet changes no unit", async () => {
   for (const machine of [m1, m3]) await machine.exec("mv", `${generator}-5.4`, generator);
+
   const hashes = async () =>
     (await cluster.client().units()).units.map(({ name, hash }) => `${name} ${hash}`);
+
   const before = await hashes();
   await fromMac(0, ["apply", `${shared}/shop`]);
   assert.equal(await hashes(), before);
@@ -182,9 +204,11 @@ test("the project moves to Podman 5.4, and fails over to 4.3 with its data", asy
   await fromMac(0, ["move", "shop", "m1"]);
   await fromMac(0, ["restart", "shop-web"]);
   await expectSettings();
+
   await waitUntil(90_000, "m2 can take over", async () => (await cluster.ctl(["ready"])).code === 0);
   await fromMac(0, ["backup", "run", "shop"]);
   await m1.vanish();
+
   await waitUntil(90_000, "the project runs on m2", () =>
     m2.exec("sh", "-ec", "systemctl is-active shop-client; systemctl is-active shop-sidecar").then(
       () => true,
@@ -194,6 +218,7 @@ test("the project moves to Podman 5.4, and fails over to 4.3 with its data", asy
     console.log((await cluster.ctl(["events"])).stdout, await m2.exec("journalctl", "-n80", "-u", "*shop*"));
     throw error;
   });
+
   await expectSettings();
   assert.is(await inside("web", "cat /data/log"), "kept\nstopped\nstopped\n", "the move and the restart");
 });

@@ -28,6 +28,7 @@ test.after(() => void agent.kill());
 await waitUntil(30_000, "the agent listens", () => existsSync(socket));
 
 const keygen = (name, ...args) => execFileSync("ssh-keygen", ["-q", "-f", `${keys}/${name}`, ...args]);
+
 const sshAdd = (...args) =>
   execFileSync("ssh-add", ["-q", ...args], { env: { ...process.env, SSH_AUTH_SOCK: socket } });
 
@@ -35,11 +36,14 @@ const sshAdd = (...args) =>
 function operator(settings: readonly string[], environment = {}) {
   const home = mkdtempSync(`${rig.directory}/home-`);
   mkdirSync(`${home}/.ssh`);
+
   writeFileSync(
     `${home}/.ssh/config`,
     ["Host box", ...settings, `HostName ${m1.address}`, "User ops\n"].join("\n"),
   );
+
   const env = { HOME: home, PATH: process.env.PATH, ...environment };
+
   const run = (...args) =>
     execFileSync(process.execPath, [flotillactl, ...args], {
       cwd: home,
@@ -47,8 +51,10 @@ function operator(settings: readonly string[], environment = {}) {
       encoding: "utf8",
       stdio: "pipe",
     });
+
   const read = () => readFileSync(`${home}/cluster.toml`, "utf8");
   const edit = (pattern, text) => writeFileSync(`${home}/cluster.toml`, read().replace(pattern, text));
+
   const logIn = (host = "box", ...options) => {
     run("init", host, "--yes", ...options);
     edit(/^(packages|pool) = .*/gm, "");
@@ -56,6 +62,7 @@ function operator(settings: readonly string[], environment = {}) {
     assert.match(read(), m1.hostKey);
     return read();
   };
+
   return { run, edit, logIn };
 }
 
@@ -71,9 +78,11 @@ test("a key with a passphrase that is the agent's seventh", () => {
     keygen(n, "-t", "ed25519", "-N", "");
     sshAdd(`${keys}/${n}`);
   }
+
   sshAdd(rig.keyFile);
   copyFileSync(rig.keyFile, `${keys}/sealed`);
   keygen("sealed", "-p", "-N", "secret");
+
   const env = { SSH_AUTH_SOCK: socket };
   operator(["IdentitiesOnly yes", `IdentityFile ${keys}/sealed`], env).logIn();
   assert.throws(() => operator([], env).logIn(), /rejected all.*Too many authentication failures/);
@@ -83,10 +92,12 @@ test("a key with a passphrase that is the agent's seventh", () => {
 test("an RSA key in PKCS#8; the configuration cannot turn off the check of the host key", async () => {
   keygen("rsa", "-t", "rsa", "-b", "2048", "-m", "PKCS8", "-N", "");
   await m1.exec("sh", "-c", 'echo "$0" >>/etc/ssh/rig_keys', readFileSync(`${keys}/rsa.pub`, "utf8"));
+
   const lax = ["StrictHostKeyChecking no", `KnownHostsCommand /bin/echo %H ${m1.hostKey}`];
   const { run, edit, logIn } = operator([`IdentityFile ${keys}/rsa`, ...lax]);
   assert.throws(() => run("init", "box"), /was not confirmed/);
   assert.match(logIn(), `identity = "${keys}/rsa"`);
+
   edit(m1.hostKey, m2.hostKey);
   assert.throws(
     () => run("bootstrap", "cluster.toml", "--yes"),
@@ -97,20 +108,24 @@ test("an RSA key in PKCS#8; the configuration cannot turn off the check of the h
 test("a workstation without ssh, and a key file that ssh refuses", () => {
   copyFileSync(rig.keyFile, `${keys}/open`);
   chmodSync(`${keys}/open`, 0o644);
-  for (const env of [{ PATH: keys }, {}])
+
+  for (const env of [{ PATH: keys }, {}]) {
     operator([], env).logIn(m1.address, `--ssh-identity-file=${keys}/open`);
+  }
 });
 
 test("a machine that only ProxyCommand reaches becomes the jump host", () => {
   const proxy = `ssh -F none -i ${rig.keyFile} -o UserKnownHostsFile=${rig.knownHostsFile} -W ${m1.address}:22 root@${m2.address}`;
   const settings = [`IdentityFile ${rig.keyFile}`, `ProxyCommand ${proxy}`];
   assert.not.match(operator(settings).logIn(), "jump =");
+
   const { run, logIn } = operator([
     ...settings,
     `HostName ${rig.vacantAddress}`,
     "StrictHostKeyChecking accept-new",
   ]);
   assert.match(logIn(), 'jump = "ops@box:22"');
+
   run("bootstrap", "cluster.toml");
   assert.match(run("ssh", "m1", "hostname"), "m1");
 });

@@ -20,6 +20,7 @@ test("the Debian package brings all that flotillactl and a member need", async (
   const arch = process.arch === "arm64" ? "arm64" : "amd64";
   const env = { ...process.env, OUT: shared, DEB_OPTIONS: "-Zgzip -z1" };
   await promisify(execFile)("sh", ["src/build/package.sh", arch], { cwd: root, env });
+
   const [deb = ""] = readdirSync(shared).filter((name) => name.endsWith(".deb"));
   await machine.exec("sh", "-c", "umount /usr/local/bin/node; rm -f /usr/local/bin/node");
   await machine.exec("dpkg", "-i", "--force-depends", `/srv/nas/${deb}`);
@@ -30,6 +31,7 @@ test("the Debian package brings all that flotillactl and a member need", async (
     `${shared}/cluster.toml`,
     `name = "one"\n[ssh]\nidentity = "/root/key"\n[[machine]]\n${listed}`,
   );
+
   writeFileSync(`${shared}/a.service`, service);
   await machine.exec("sh", "-c", "cp /srv/nas/cluster.toml /srv/nas/key /root; chmod 600 /root/key");
   await machine.exec("sh", "-c", "cd /root && flotillactl bootstrap cluster.toml --yes");
@@ -48,6 +50,7 @@ testUnless(missing("g++", "/usr/include/systemd/sd-journal.h"))(
   async () => {
     const pid = (await machine.exec("systemctl", "show", "flotillad", "-P", "MainPID")).trim();
     await machine.exec("journalctl", "--sync");
+
     assert.match(
       await machine.exec("journalctl", "FLOTILLA_UNIT=a.service", `_PID=${pid}`),
       "a.service placed on",

@@ -12,23 +12,28 @@ const { rig, expect, write } = scene;
 const away = rig.machines[2] as Machine;
 const [local, everywhere] = ["local.service", "everywhere.service"] as const;
 const service = ["[Service]", "ExecStart=/bin/sleep infinity", "[X-Fleet]"];
+
 /** Longer than a lease, and what may still be done under it. */
 const LOST_MS = 7_000;
 
 const add = () => expect("machine", "add", `root@${away.address}`, "--yes", "--metadata=host=m3");
+
 const viewOf = async ({ address }: Machine) =>
   (await scene.client().machines()).machines.find((machine) => machine.address === address);
+
 const untilReady = async (limitMs: number): Promise<void> =>
   waitUntil(limitMs, "it is ready", async () => (await viewOf(away))?.status === "ready");
 
 test("what ran on while its machine was cut off is not started again", async () => {
   await expect("start", write(local, ...service, "MachineMetadata=host=m3"));
   await expect("start", write(everywhere, ...service, "Global=true"));
+
   const starts = () => Promise.all([local, everywhere].map((unit) => startOf(away, unit)));
   const before = await starts();
   away.partition();
   await sleep(systemClock, LOST_MS);
   assert.is((await viewOf(away))?.status, "lost");
+
   away.heal();
   await untilReady(10_000);
   await sleep(systemClock, 2_000);
@@ -39,12 +44,15 @@ test("a machine that is removed while it is cut off is cleaned when it is back",
   away.partition();
   const { code, stderr } = await scene.ctl(["machine", "remove", away.address]);
   assert.is(code, 0, stderr);
+
   for (const unit of [local, everywhere]) assert.match(stderr, unit);
   assert.is(await viewOf(away), undefined);
   assert.is(await stateOf(away, local), "active");
+
   away.heal();
-  for (const unit of [local, everywhere])
+  for (const unit of [local, everywhere]) {
     await waitUntil(20_000, `${unit} is stopped`, async () => (await stateOf(away, unit)) !== "active");
+  }
 });
 
 test("it is ready at once when it is added again, however often it was connected", async () => {

@@ -22,6 +22,7 @@ async function bootstrap(status: number, ...args: string[]) {
 async function shortenCertificates(leftMs: number) {
   const endsMs = Date.now() + leftMs;
   const authority = { cert: read("ca.crt"), key: read("ca.key") };
+
   const issue = async (as: string, subject) => {
     const issued = await ensureCertificate(
       authority,
@@ -29,18 +30,23 @@ async function shortenCertificates(leftMs: number) {
       undefined,
       new Date(endsMs - 3650 * 86_400_000),
     );
+
     writeFileSync(`${state}/${as}.crt`, issued.cert);
     writeFileSync(`${state}/${as}.key`, issued.key);
     return [issued.cert, issued.key];
   };
+
   await issue("operator", { name: "the operator" });
+
   const install =
     'cd /etc/flotilla; printf %s "$0" >member.crt; printf %s "$1" >member.key; systemctl restart flotillad';
+
   await Promise.all(
     rig.machines.map(async ({ name, address, exec }) =>
       exec("sh", "-ec", install, ...(await issue(`member-${name}`, { name, address }))),
     ),
   );
+
   return endsMs;
 }
 
@@ -52,13 +58,17 @@ test("expiry is a problem, and bootstrap renews expired certificates without res
     "start",
     scene.write("vital.service", "[Service]\nExecStart=/bin/sleep infinity\n[X-Flotilla]\nExclusive=yes"),
   );
+
   const home = await scene.home("vital.service");
   const before = await startOf(home, "vital.service");
   await waitUntil(60_000, "the certificates have expired", async () => Date.now() > endsMs + 1_000);
   assert.match((await scene.refused("list-units")).stderr, "to renew the certificates");
+
   // The command fails on followers, which can no longer connect to the leader.
-  for (const { exec } of rig.machines)
+  for (const { exec } of rig.machines) {
     assert.match(await exec("sh", "-c", "flotillactl cluster status 2>&1 || true"), "expired on");
+  }
+
   assert.match(await bootstrap(0), "renew the expired certificate");
   assert.not.match(await expect("cluster", "status"), /certificate|Maintenance/);
   assert.is(await startOf(home, "vital.service"), before);
@@ -73,6 +83,7 @@ test("they are also renewed after the members have lost their quorum", async () 
 test("bootstrap accepts a new host key once the cluster has", async () => {
   const machine = rig.machines[2]!;
   writeFileSync(file, readFileSync(file, "utf8").replace(/^host_key.*\n/gm, ""));
+
   const replace = `key=$(sshd -T | sed -n 's/^hostkey \\(.*ed25519.*\\)/\\1/p'); rm -f "$key" "$key.pub"
     ssh-keygen -q -t ed25519 -N '' -f "$key"; systemctl restart ssh`;
   await machine.exec("sh", "-ec", replace);
@@ -86,6 +97,7 @@ test("a second computer is told about tokens, and about its outdated state direc
     await bootstrap(1, "--yes", `--state-dir=${state}.new`),
     /token create.*invalidates every copy/,
   );
+
   cpSync(state, `${state}.old`, { recursive: true });
   const { cert, key } = await ensureAuthority("rig", undefined, new Date());
   writeFileSync(`${state}.old/ca.crt`, cert);

@@ -31,18 +31,22 @@ Data=/var/lib/diary
 DataStandby=yes
 `,
   );
+
   return cluster.expect("apply", `${directory}/diary`);
 }
+
 const starts = async () =>
   (await (await cluster.home(unit)).exec("xargs", "-a", "/var/lib/diary/starts")).trim();
 
 test("bootstrap and apply finish on machines with a fifth of a core each", async () => {
   for (const machine of machines) machine.limitCpu(0.2);
   mkdirSync(`${directory}/diary`, { recursive: true });
+
   writeFileSync(
     `${directory}/cluster.toml`,
     clusterFile(rig, {}, 'lease.ttl_ms = 30000\npool.size = "1G"\n'),
   );
+
   await cluster.expect("bootstrap", `${directory}/cluster.toml`, "--yes");
   await apply("one");
   assert.is(await starts(), "one");
@@ -57,9 +61,11 @@ test("an apply that has waited for long follows a new leader", async () => {
         .catch(() => "")
         .then((all) => all.endsWith("two")),
     );
+
     await sleep(8_000);
     await (await cluster.leader()).exec("systemctl", "kill", "--signal=KILL", "flotillad");
   };
+
   await Promise.all([apply("two", 20), restartLeader()]);
   assert.is(await starts(), "one two");
 });

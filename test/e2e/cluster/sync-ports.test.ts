@@ -6,12 +6,14 @@ import { start } from "../../tools/rig/run-client.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 
 const rig = await openTestRig(import.meta.url, { machines: 3, packages: ["ufw", "nftables", "firewalld"] });
+
 const firewalls = [
   "ufw allow 22,7401/tcp; ufw --force enable",
   `nft 'add table inet own; add chain inet own incoming { type filter hook input priority 0; }'
   for rule in 'ct state established,related accept' 'tcp dport 22 accept' drop; do nft "add rule inet own incoming $rule"; done`,
   "systemctl start firewalld; firewall-cmd --state",
 ];
+
 await Promise.all(rig.machines.map((machine, index) => machine.exec("sh", "-ec", firewalls[index]!)));
 
 async function warningsWith(
@@ -22,6 +24,7 @@ async function warningsWith(
     ({ name, address, hostKey }) =>
       `[[machine]]\nname = "${name}"\naddress = "${address}"\nmember = ${name === "m1"}\nhost_key = "${hostKey}"\n`,
   );
+
   writeFileSync(file, `name = "rig"\n${settings}\n[ssh]\nidentity = "${rig.keyFile}"\n${machines.join("")}`);
   const { exitCode, stdout, stderr } = await start(flotillactl, ["bootstrap", file, "--json", "--dry-run"]);
   assert.is(exitCode, 0, stdout + stderr);
@@ -35,7 +38,7 @@ test("a cluster without drbd-utils hears nothing of synchronous volumes", async 
 for (const [isPrivate, expected] of [
   [true, /^cannot connect to TCP port 17800-17999/],
   [false, /no rule for the WireGuard interfaces.*cannot connect to UDP port 17800-17999/],
-] as const)
+] as const) {
   test(`the printed rules open each firewall, with private_network = ${isPrivate}`, async () => {
     const settings = `packages = ["drbd-utils"]\nprivate_network = ${isPrivate}`;
     const warnings = await warningsWith(settings);
@@ -44,7 +47,9 @@ for (const [isPrivate, expected] of [
       assert.match(own.map(({ message }) => message).join(), expected, JSON.stringify(warnings));
       await machine.exec("sh", "-ec", own.flatMap(({ commands }) => commands).join("\n"));
     }
+
     assert.equal(await warningsWith(settings), []);
   });
+}
 
 test.run();

@@ -19,13 +19,17 @@ async function run(
   more: { status?: string; expect?: string; until?: string; on?: string } = {},
 ) {
   const output = await reader.run({ at: "two-machines", text, ...more });
-  if (process.env["FLOTILLA_TRANSCRIPT"])
+  if (process.env["FLOTILLA_TRANSCRIPT"]) {
     console.log(`[${Math.round(process.uptime())} s] $ ${text}\n${output}`);
+  }
+
   return output;
 }
+
 const statusShows = (until: string) => run("flotillactl cluster status || true", { until });
 
 await run(`flotillactl init ${m1.address} ${m2.address} --yes`, { expect: "bootstrap --rescue" });
+
 const [settings, first, second] = readFileSync(clusterFile, "utf8")
   .replace(/size = "\d+G"/, 'size = "2G"')
   .split(/(?=^\[\[machine)/m);
@@ -37,8 +41,10 @@ function bootstrap(tables: string[], options = "") {
 
 const ports = { left: 7001, right: 7002 };
 type Service = keyof typeof ports;
+
 const redis = (on: Machine, service: Service, ...words: string[]) =>
   on.exec("timeout", "10", "redis-cli", "-e", "-p", String(ports[service]), ...words);
+
 const acknowledged: Record<Service, string[]> = { left: [], right: [] };
 
 async function write(on: Machine, service: Service) {
@@ -60,26 +66,31 @@ async function undisturbed(on: Machine, service: Service, work: () => Promise<un
   const invocation = () => on.exec("systemctl", "show", "-P", "InvocationID", service);
   const before = await invocation();
   let isDone = false;
+
   const client = async () => {
     for (; !isDone; await setTimeout(1_000)) await write(on, service);
   };
+
   await Promise.all([
     client(),
     work().finally(() => {
       isDone = true;
     }),
   ]);
+
   assert.is(await invocation(), before);
   await expectWrites(on, service);
 }
 
 const replicate = (service: Service) =>
   run(`flotillactl backup run ${service} && echo saved`, { until: "^saved" });
+
 const untilRetired = ({ name }: Machine) =>
   run("systemctl show -P ExecMainStatus flotillad", { on: name, until: "^78" });
 
 await bootstrap([first, second]);
-for (const [name, port] of Object.entries(ports))
+
+for (const [name, port] of Object.entries(ports)) {
   writeFileSync(
     `${reader.home}/${name}.service`,
     `[Service]
@@ -92,9 +103,12 @@ DataStandby=yes
 MaxDataLoss=${name === "left" ? "1h" : "0"}
 `,
   );
+}
+
 await run(
   "flotillactl machine drain m2; flotillactl start left.service right.service; flotillactl machine undrain m2",
 );
+
 await replicate("right");
 await run("flotillactl move right.service m2");
 
@@ -104,10 +118,13 @@ let hasFailed = false;
 const step = (name: string, work: () => Promise<void>) =>
   test(name, async () => {
     assert.not(hasFailed, "an earlier step has failed");
+
     await work().catch(async (error) => {
       hasFailed = true;
-      for (const machine of rig.machines.filter((one) => one.isRunning()))
+      for (const machine of rig.machines.filter((one) => one.isRunning())) {
         console.log(await machine.exec("journalctl", "-n", "50", "-u", "flotillad", "-u", "flotilla-retire"));
+      }
+
       throw error;
     });
   });
@@ -115,8 +132,10 @@ const step = (name: string, work: () => Promise<void>) =>
 step("the second machine keeps its service without the first, and takes over the other", async () => {
   await write(m1, "left");
   await replicate("left");
+
   await undisturbed(m2, "right", async () => {
     await m1.vanish();
+
     // Longer than the lease and the default failover delay.
     await setTimeout(40_000);
     await bootstrap([second], "--rescue");
@@ -146,6 +165,7 @@ step("a restart of both members and a reboot of one stop nothing on the other", 
     await run("flotillactl machine undrain m2", { until: "accepts units" });
     await statusShows("machines +2 of 2");
     await expectWrites(m1, "right");
+
     await replicate("right");
     await run("flotillactl move right.service m2");
   });
@@ -157,6 +177,7 @@ step("nothing gives up a machine that the workstation still reaches", async () =
     m2.shun(m1);
     await statusShows("--rescue");
     writeFileSync(clusterFile, settings + first);
+
     const refusal = {
       status: "1",
       expect: `m2 answers this host[^]*ssh root@${m2.address} systemctl poweroff`,
@@ -180,13 +201,17 @@ step(
       await bootstrap([first], "--rescue");
       await run("flotillactl data accept-loss right.service --yes");
       await expectWrites(m1, "right");
+
       await write(m1, "right");
       assert.match(await redis(m2, "right", "PING"), "PONG");
+
       m2.heal();
+
       // An earlier rescue has left a similar event.
       await run("flotillactl events | tac | sed -n '1,/right.service may start without/p'", {
         until: "is adopted; found running: .*right.service",
       });
+
       await run("systemctl start right || true; pgrep -c redis-server || true", { on: "m2", expect: "^0" });
       await m2.exec("systemctl", "start", "--no-block", "flotillad");
       await untilRetired(m2);
@@ -197,31 +222,37 @@ step(
 step("a witness runs nothing, has no pool, and makes the failover automatic", async () => {
   const witness = `[[machine]]\nname = "m3"\naddress = "${m3.address}"\nwitness = true\n`;
   await undisturbed(m1, "left", () => bootstrap([first, second, witness]));
+
   writeFileSync(
     `${reader.home}/all.service`,
     "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nGlobal=true\n",
   );
+
   await run("flotillactl start all.service");
   await run("systemctl is-active all.service || true", { on: "m2", until: "^active" });
   await run("test ! -e /var/lib/flotilla-pool.img; test ! -e /run/systemd/system/all.service", { on: "m3" });
   await run("flotillactl machine undrain m3", { status: "1", expect: "a witness runs no units" });
   await replicate("left");
+
   assert.not.match(
     await run("flotillactl list-machines; flotillactl cluster status || true; flotillactl ready || true"),
     "drain",
   );
+
   await m1.vanish();
   await expectWrites(m2, "left");
 });
 
 step("a majority that returns after a rescue retires", async () => {
   await m3.vanish();
+
   // A power cut of the whole site. The survivor's fence could otherwise reboot it during the rescue, on a busy host.
   await m2.vanish();
   await m2.boot();
   await statusShows("--rescue");
   await bootstrap([second], "--rescue");
   await expectWrites(m2, "left");
+
   await undisturbed(m2, "left", async () => {
     await Promise.all([m1.boot(), m3.boot()]);
     await Promise.all([m1, m3].map(untilRetired));

@@ -12,10 +12,12 @@ const { rig, write, expect, whereActive, onAll } = scene;
 const clusterFile = `${rig.directory}/operator/cluster.toml`;
 const floating = rig.hostAddress.replace(/\d+$/, "50");
 const LIMIT_MS = 60_000;
+
 /** The units that carry the address of the database are kept with it. */
 const traces = () =>
   onAll(`ls -d /opt/flotilla /etc/flotilla /run/flotilla /usr/local/bin/flotilla* /run/systemd/system/flotilla* 2>/dev/null
     systemctl list-units --no-legend --state=active 'flotilla*' | grep -v 'flotilla-address@\\|flotilla-primary@'; grep -s flotilla ~/.ssh/authorized_keys; true`);
+
 const count = async () => {
   const socket = await openPostgresql(floating, "postgres");
   return queryPostgresql(socket, "INSERT INTO kept VALUES (1); SELECT count(*) FROM kept").finally(() =>
@@ -37,6 +39,7 @@ const slowDownBoot = (machine) =>
 test("an unreachable machine prevents the uninstallation", async () => {
   const [, , absent] = rig.machines;
   absent.partition();
+
   assert.match(
     (await scene.refused("uninstall", clusterFile, "--yes").finally(absent.heal)).stderr,
     "nothing was changed",
@@ -61,18 +64,23 @@ test("with --keep-services, each service continues on its machine alone, also af
     "-o",
     `${rig.directory}/units`,
   );
+
   write("app", "#!/bin/sh", 'test "$TOKEN" = secret && exec sleep infinity');
   write("app.env", "TOKEN=secret");
+
   const service = ["[Service]", "EnvironmentFile=%t/flotilla-files/%n/app.env", `ExecStart=\${ARTIFACT}`];
   write("app.service", ...service, "[X-Flotilla]", "Artifact=app", "Secret=app.env", "After=db@.service");
   await expect("apply", `${rig.directory}/units`);
   await expect("start", unitFile("mnt-data.mount"), unitFile("app-redis.service"));
+
   const { primary } = await untilInSync(scene);
   await sqlOn(primary.host, "CREATE TABLE kept AS SELECT 1");
+
   const units = ["app.service", "app-redis.service", "mnt-data.mount"];
   const homes = await Promise.all(units.map(whereActive));
 
   await expect("uninstall", clusterFile, "--keep-services", "--yes");
+
   for (const rows of ["2", "3"]) {
     await waitUntil(LIMIT_MS, "the database commits", async () => (await count().catch(() => "")) === rows);
     assert.equal(await Promise.all(units.map(whereActive)), homes);
@@ -83,7 +91,9 @@ test("with --keep-services, each service continues on its machine alone, also af
       rig.machines.map((machine) => `${Number(machine === primary.host)}\n`),
     );
     assert.is(await traces(), "");
+
     if (rows === "3") break;
+
     await slowDownBoot(primary.host);
     for (const machine of rig.machines) await machine.reboot();
     await onAll("systemctl is-system-running --wait; true");
@@ -100,6 +110,7 @@ test("the machines can form a new cluster, whose uninstallation stops its units 
     "[X-Flotilla]",
     "Exclusive=yes",
   );
+
   await cluster.expect("start", unit);
   const home = await cluster.home("diary.service");
   await cluster.expect("uninstall", clusterFile, "--yes");

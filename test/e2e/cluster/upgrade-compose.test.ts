@@ -13,14 +13,17 @@ import { openFormerRelease } from "../fixtures/former-release.ts";
 
 skipFileIf(rigAvailable());
 const former = releases.find(({ version }) => version === process.argv[2]) ?? latest;
+
 const { rig, release, old, current, clusterFile, cluster } = await openFormerRelease(
   import.meta.url,
   [],
   () => openPodmanRig({ name: "test-upgrade-compose", machines: 3, packages: ["busybox-static", "ufw"] }),
   former,
 );
+
 useOwnPodmanStorage(rig);
 const project = `${rig.storage.directory}/shop`;
+
 const composeFile = `
 services:
   web:
@@ -43,6 +46,7 @@ async function page(): Promise<string> {
     String,
   );
 }
+
 const expectServed = () => waitUntil(40_000, "the port answers", async () => (await page()) === "shop\n");
 
 async function expectRunning(container: string): Promise<void> {
@@ -54,39 +58,47 @@ test("the upgrade restores the rules of a running container, and neither it nor 
   mkdirSync(`${project}/image`, { recursive: true });
   writeFileSync(`${project}/compose.yaml`, composeFile);
   writeFileSync(`${project}/image/Dockerfile`, "FROM scratch\nADD root.tar /\n");
+
   const pack =
     "mkdir site; echo shop >site/index.html; tar -cf /srv/nas/shop/image/root.tar site -C /usr/bin busybox";
   await rig.machines[0]!.exec("sh", "-ec", pack);
   await old("bootstrap", clusterFile, "--yes");
+
   const { exitCode, stderr } = await start(`${release}/bin/flotillactl`, ["apply", project], {
     CONTAINERS_STORAGE_CONF: process.env["CONTAINERS_STORAGE_CONF"]!,
   });
   assert.is(exitCode, 0, stderr);
+
   const container = await onHome("systemctl restart nftables; podman ps -aq");
   await current("bootstrap", clusterFile);
   await expectServed();
   await expectRunning(container);
+
   const diff = await cluster.ctl(["diff", project]);
   assert.is(diff.code, 0, diff.stdout + diff.stderr);
+
   await cluster.expect("apply", project);
   await expectRunning(container);
 });
 
 // Later releases open the published ports of their projects.
-if (former === release060)
+if (former === release060) {
   test("ufw keeps the port closed until a rule allows it", async () => {
     await onHome("ufw allow 22,7400,7401/tcp; ufw --force enable");
     await waitUntil(30_000, "the repair", async () =>
       (await onHome("iptables -S")).includes("-j FLOTILLA-INPUT"),
     );
+
     assert.match(await page(), "TimeoutError");
     await onHome(`ufw allow from ${rig.hostAddress} to any port 8080`);
     await expectServed();
   });
+}
 
 test("it starts after a prune", async () => {
   await cluster.expect("stop", "shop-web");
   assert.match(await onHome("podman system prune -f"), /shop.default/);
+
   await cluster.expect("start", "shop-web");
   await expectServed();
 });

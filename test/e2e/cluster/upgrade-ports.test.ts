@@ -12,8 +12,10 @@ const { rig, old, current, write, clusterFile, cluster, operator } = await openF
   undefined,
   release050,
 );
+
 const prefix = rig.machines[0].address.replace(/\d+$/, "");
 const numbers = [1, 2, 3];
+
 const templates = {
   named: [`busybox httpd -f -h /etc -p ${prefix}6%i:6400`, `Port=http:6400\nAddress=${prefix}6%i/24`],
   hidden: ["sh /etc/serve %i", `Port=http:6401\nAddress=${prefix}7%i/24`],
@@ -21,23 +23,27 @@ const templates = {
 };
 
 async function expectAnswers(): Promise<void> {
-  for (const host of numbers.flatMap((n) => [`${prefix}6${n}:6400`, `${prefix}7${n}:6401`]))
+  for (const host of numbers.flatMap((n) => [`${prefix}6${n}:6400`, `${prefix}7${n}:6401`])) {
     await waitUntil(90_000, `${host} answers`, () =>
       fetch(`http://${host}/serve`, { signal: AbortSignal.timeout(2_000) }).then(
         ({ ok }) => ok,
         () => false,
       ),
     );
+  }
 }
 
 test("0.5.0 runs the services", async () => {
   await old("bootstrap", clusterFile, "--yes");
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     await machine.exec("sh", "-c", `echo 'exec busybox httpd -f -h /etc -p ${prefix}7$1:6401' >/etc/serve`);
+  }
+
   for (const [name, [command, options]] of Object.entries(templates)) {
     write(`${name}@.service`, `[Service]\nExecStart=${command}\n[X-Flotilla]\n${options}`);
     await old("start", ...numbers.map((n) => `${operator}/${name}@${n}.service`));
   }
+
   await expectAnswers();
 });
 

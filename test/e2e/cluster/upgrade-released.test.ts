@@ -18,18 +18,21 @@ import { createVolumeImage } from "../fixtures/volume-image.ts";
 
 const former = await openFormerRelease(import.meta.url);
 const { rig, release, operator, old, current, write, clusterFile, cluster } = former;
+
 const [shared, local, onVolume, declared] = [
   "app-redis.service",
   "local.service",
   "db.service",
   "notes.service",
 ];
+
 const processes = () =>
   Promise.all(
     [shared, local, onVolume, declared].map(async (unit) => startOf(await cluster.home(unit), unit)),
   );
 
 const writers: Counting[] = [];
+
 function startWriter(port: number): void {
   const open = (host: string) => openRedis(host, port);
   writers.push(
@@ -43,14 +46,17 @@ function startWriter(port: number): void {
     ),
   );
 }
+
 async function expectNoLoss(): Promise<void> {
   assert.is(writers.length, 2);
+
   for (const { visits, lost } of writers) {
     const before = visits();
     await waitUntil(60_000, "writes are acknowledged", () => visits() > before + 20);
     assert.is(lost(), 0);
   }
 }
+
 test.after(() => {
   for (const writer of writers) writer.stop();
 });
@@ -61,11 +67,15 @@ test(`${latest.commit} runs the services`, async () => {
   await old("start", `${release}/units/${shared}`);
 
   write("restic.env", "RESTIC_PASSWORD=of-the-test");
+
   const render = (template: string, ...settings: string[]) =>
     old("render", template, ...settings.map((each) => `--set=${each}`), "-o", operator);
+
   await render("redis.service", "name=local", "port=6380", "mount=/var/lib", "local=yes", "restore=yes");
-  for (const template of ["restore.service", "backup.service"])
+  for (const template of ["restore.service", "backup.service"]) {
     await render(template, "name=local", "directory=/var/lib/local-data", "repository=/srv/nas/backups");
+  }
+
   await old("submit", `${operator}/local-restore.service`);
   await old("load", `${operator}/${local}`, `${operator}/local-backup.service`);
   await old("backup", "init", local);
@@ -79,10 +89,12 @@ test(`${latest.commit} runs the services`, async () => {
       "[Mount]\nWhat=/run/flotilla-volumes/db\nType=ext4\n[X-Flotilla]\nDriver=loop\nVolume=db",
     ),
   );
+
   await old(
     "start",
     write(onVolume, "[Unit]\nRequiresMountsFor=/mnt/db\n[Service]\nExecStart=/bin/sleep infinity"),
   );
+
   await old(
     "start",
     write(
@@ -91,6 +103,7 @@ test(`${latest.commit} runs the services`, async () => {
       "[X-Flotilla]\nData=/var/lib/drafts\nData=/var/lib/notes\nDataBackup=/srv/nas/notes\nDataInterval=8s",
     ),
   );
+
   await deployDependentUnits(former);
   for (const port of [6379, 6380]) startWriter(port);
   await expectNoLoss();
@@ -105,12 +118,14 @@ test("the upgrade starts, stops and moves nothing, and loses no write", async ()
   const listFiles = () => old("list-unit-files", "*", "flotilla-*", "--fields=unit,hash,dstate,target");
   const files = await listFiles();
   assert.match(files, `flotilla-backup@${declared}`);
+
   await current("bootstrap", clusterFile);
   await waitUntil(
     30_000,
     "the newest format is in force",
     async () => (await cluster.client().call("GET /v1/version")).formats.inForce === formats.max,
   );
+
   const { members } = await cluster.client().call("GET /v1/members");
   assert.equal(
     members.map(({ version }) => version),
@@ -126,6 +141,7 @@ test("the upgrade starts, stops and moves nothing, and loses no write", async ()
 test("the old client saves a snapshot of the new format, and the datasets are still known", async () => {
   await old("snapshot", "save", `${operator}/snapshot`);
   assert.match(await current("snapshot", "show", `${operator}/snapshot`), local);
+
   const datasets = await current("data", "list");
   assert.match(datasets, /local\.service\s+in-use\s+newest.*\/var\/lib\/local-data/);
   assert.match(datasets, /notes\.service\s+in-use\s+newest.*\/var\/lib\/drafts\.dataset/);
@@ -149,6 +165,7 @@ test("the service with Data= is still backed up on its schedule", async () => {
 test("both of its directories are saved, without a backup upgrade", async () => {
   await (await cluster.home(declared)).exec("sh", "-c", "echo kept >/var/lib/drafts/f");
   assert.match(await current("backup", "upgrade", declared, "--yes"), /^$|No backup or restore unit needs/);
+
   await current("backup", "run", declared);
   assert.match(await current("backup", "verify", declared), "restored 2 files");
   assert.is(await (await cluster.home(declared)).exec("cat", "/var/lib/drafts/f"), "kept\n");
@@ -164,6 +181,7 @@ test("the old client moves the old units without loss", async () => {
     await old("move", unit);
     assert.is.not(await cluster.home(unit), from);
   }
+
   await expectNoLoss();
 });
 

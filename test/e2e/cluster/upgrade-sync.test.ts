@@ -13,9 +13,11 @@ import { acknowledgements, audit, untilWriting, WRITER, writerUnit } from "../fi
 // A synchronous volume of the latest release is upgraded under writes.
 
 skipFileIf(rigAvailable());
+
 const { rig, old, current, clusterFile, cluster } = await openFormerRelease(import.meta.url, [], () =>
   openSyncRig({ name: "test-upgrade-sync" }, 2),
 );
+
 const site = { cluster, workers: rig.machines.slice(0, 2), members: rig.machines.slice(2) };
 test.after(() => rig.down());
 
@@ -30,6 +32,7 @@ test("the upgrade restarts nothing and keeps both copies, and the second has eve
   await old("bootstrap", clusterFile, "--yes");
   await old("machine", "drain", site.members[0].name);
   await old("start", "--no-block", "--request-timeout=120", writerUnit(site));
+
   const copies = await untilMirrored(site);
   const primary = await untilWriting(site);
   const events = await volumeEvents();
@@ -39,6 +42,7 @@ test("the upgrade restarts nothing and keeps both copies, and the second has eve
     "the newest format is in force",
     async () => (await cluster.client().call("GET /v1/version")).formats.inForce === formats.max,
   );
+
   await current("start", writerUnit(site));
   await untilWriting(site);
   assert.is(new Set(acknowledgements(site).map(({ processMs }) => processMs)).size, 1);

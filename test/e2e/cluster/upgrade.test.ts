@@ -24,11 +24,13 @@ interface Outcome {
   readonly changes: readonly string[];
   readonly failures: readonly string[];
 }
+
 type Said = { readonly about: string; readonly what?: string; readonly message?: string };
 
 async function bootstrap(program: string, ...args: string[]): Promise<Outcome> {
   const { exitCode, stdout, stderr } = await start(program, ["bootstrap", clusterFile, "--json", ...args]);
   if (stdout === "") throw new Error(stderr);
+
   const result: Record<"changes" | "failures", Said[]> = JSON.parse(stdout);
   const inWords = (all: Said[]) => all.map(({ about, what, message }) => `${about}: ${what ?? message}`);
   return { exitCode, changes: inWords(result.changes), failures: inWords(result.failures) };
@@ -42,10 +44,12 @@ async function undisturbed<T>(work: () => Promise<T>): Promise<T> {
   const home = await scene.home(redis);
   const before = await startOf(home, redis);
   let [lastMs, longestMs] = [0, 0];
+
   const counting = count(knockEverywhere([home.address]), ({ atMs }) => {
     if (lastMs > 0) longestMs = Math.max(longestMs, atMs - lastMs);
     lastMs = atMs;
   });
+
   const result = await work().finally(counting.stop);
   console.log(`  ${counting.visits()} visits, longest pause between two ${Math.round(longestMs)} ms`);
   assert.is(await startOf(home, redis), before, "redis was restarted");
@@ -65,6 +69,7 @@ const versions = async () => {
 test("the story", async () => {
   await expect("load", unitFile("mnt-data.mount"));
   await expect("start", unitFile(redis));
+
   // With the default TTL exclusive units outlive a change of leaders only while the rig's host is not busy.
   await expect("lease", "--ttl=30000");
   await sleep(systemClock, 3_000); // Until every machine has been renewed so.
@@ -75,22 +80,29 @@ test("a release that does not start: the first member goes back to the one befor
   const broken = releaseWith("broken", (text, file) =>
     file === "flotillad.js" ? `throw new Error("no such syscall");\n${text}` : text,
   );
+
   const leader = await scene.leader();
   const { exitCode, changes, failures } = await undisturbed(() => bootstrap(broken));
   assert.is(exitCode, 1);
   assert.equal(changes, []);
+
   const [first, ...others] = failures;
   assert.match(
     first ?? "",
     new RegExp(`^m\\d: failed to restart flotillad: .*no such syscall. ${rolledBack}`),
   );
   assert.is(others.length, 2);
-  for (const other of others)
+
+  for (const other of others) {
     assert.match(other, /^m\d: flotillad was not restarted, because the restart of m\d failed/);
+  }
+
   assert.is(await scene.leader(), leader);
   assert.equal(new Set((await versions()).map(({ version }) => version)), new Set([currentVersion]));
-  for (const machine of rig.machines)
+
+  for (const machine of rig.machines) {
     assert.is(await machine.exec("systemctl", "is-active", "flotillad"), "active\n");
+  }
 });
 
 test("the next version, with a newer format: one member after another, the leader last", async () => {
@@ -98,26 +110,33 @@ test("the next version, with a newer format: one member after another, the leade
   release = releaseWith("next", (text) =>
     ofVersion("99.0.0")(text).replace(/(var formats = \{ min: \d+, max: )\d+/, `$1${format + 1}`),
   );
+
   const leader = (await scene.leader()).name;
   const { changes, failures } = await undisturbed(() => bootstrap(release));
   assert.equal(failures, []);
+
   const restarts = changes.filter((change) => change.endsWith(": restart flotillad"));
   assert.is(restarts.length, 3);
   assert.is(restarts.at(-1), `${leader}: restart flotillad`);
   assert.is.not((await scene.leader()).name, leader);
   assert.equal(new Set((await versions()).map(({ version }) => version)), new Set(["99.0.0"]));
-  for (const machine of rig.machines)
+
+  for (const machine of rig.machines) {
     assert.is((await scene.client(machine).call("GET /v1/version")).formats.inForce, format + 1);
+  }
+
   assert.match(await expect("member", "list"), /99\.0\.0/);
 });
 
 test("certificates, their CA and SSH keys are made anew under it, and the old ones are worth nothing afterwards", async () => {
   const state = `${rig.directory}/operator/rig.flotilla`;
+
   const read = () => ({
     ca: readFileSync(`${state}/ca.crt`, "utf8"),
     cert: readFileSync(`${state}/operator.crt`, "utf8"),
     key: readFileSync(`${state}/operator.key`, "utf8"),
   });
+
   const [machine] = rig.machines;
   const authorized = () => machine?.exec("grep", "-c", "flotilla rig", "/root/.ssh/authorized_keys");
   const old = read();
@@ -131,7 +150,9 @@ test("certificates, their CA and SSH keys are made anew under it, and the old on
   );
   assert.is((await scene.client().call("GET /v1/members")).members.length, 3);
   assert.is(read().ca.split("BEGIN CERTIFICATE").length, 2);
+
   const host = machine?.address ?? "";
+
   const codeOf = (tls: typeof old) =>
     createClient({ endpoint: { kind: "https", host, port: 7401, tls }, clock: systemClock })
       .call("GET /v1/version")
@@ -139,10 +160,12 @@ test("certificates, their CA and SSH keys are made anew under it, and the old on
         () => "good",
         (error: FlotillaError) => error.code,
       );
+
   assert.is(await codeOf(read()), "good");
   assert.is(await codeOf(old), "endpoint-untrusted");
   assert.is.not(await codeOf({ ...old, ca: read().ca }), "good");
   assert.is(await authorized(), "3\n");
+
   const newKeys = await machine?.exec("grep", "flotilla rig", "/root/.ssh/authorized_keys");
   for (const line of (oldKeys ?? "").trim().split("\n")) assert.not(newKeys?.includes(line));
   assert.equal((await bootstrap(release)).changes, []);

@@ -20,10 +20,12 @@ import { poolPackages } from "../fixtures/pool.ts";
 
 skipFileIf(rigAvailable());
 await installPackages(console.log, [hostPodman]);
+
 const rig = await openBareRig(
   await buildRepository("trixie", [...podmanPackages, ...poolPackages]),
   (options) => openContainerRig({ ...options, name: "test-compose-init" }),
 );
+
 useOwnPodmanStorage(rig);
 for (const machine of rig.machines) await machine.exec("apt-get", "update");
 
@@ -39,17 +41,21 @@ volumes:
 
 test("a Compose project survives a power cut after init, bootstrap and apply", async () => {
   const { home, follow, run } = await openReader(rig);
+
   const step = (text: string, until?: string) =>
     follow([{ at: "Compose", action: "run", text, ...(until && { until }) }]);
+
   await packRedis(rig.machines[0]!, "/srv/nas/root.tar");
   await step(`cp ${rig.storage.directory}/root.tar .`);
   writeFileSync(`${home}/compose.yaml`, composeFile);
   writeFileSync(`${home}/Dockerfile`, "FROM scratch\nADD root.tar /\nCOPY . /src\n");
+
   // The directory is also the reader's home.
   writeFileSync(`${home}/.dockerignore`, "agent\n.*\n");
 
   await step("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes");
   assert.not.ok(existsSync(`${home}/app`));
+
   await step("flotillactl bootstrap cluster.toml");
   await step("flotillactl apply .");
   await step("flotillactl ssh harbour-db redis-cli -p 6380 set greeting ahoy", "^OK");

@@ -16,6 +16,7 @@ import { type Machine, rigAvailable } from "../../tools/rig/rig.ts";
 
 skipFileIf(rigAvailable());
 await installPackages(console.log, [hostPodman]);
+
 const rig = await openContainerRig(
   {
     name: "test-compose-guide",
@@ -24,6 +25,7 @@ const rig = await openContainerRig(
   },
   ["/var/lib/containers", "/var/lib/docker"],
 );
+
 useOwnPodmanStorage(rig);
 const [server, ...others] = rig.machines as [Machine, ...Machine[]];
 const reader = await openReader(rig);
@@ -31,6 +33,7 @@ const reader = await openReader(rig);
 async function writeBuildContexts(): Promise<void> {
   await server.exec("mkdir", "/srv/shop/db", "/srv/shop/web");
   await packRedis(server, "/srv/shop/db/root.tar");
+
   await server.exec(
     "sh",
     "-ec",
@@ -50,6 +53,7 @@ async function writeBuildContexts(): Promise<void> {
 
 const inWeb = (machine: Machine, container: string, script: string): Promise<string> =>
   machine.exec(...container.split(" "), "/busybox", "sh", "-ec", script);
+
 const askRedis = (command: string): string => `printf '${command}\\r\\nQUIT\\r\\n' | /busybox nc db 6379`;
 
 const listFiles = (machine: Machine, ...directories: string[]): Promise<string> =>
@@ -64,8 +68,11 @@ const listFiles = (machine: Machine, ...directories: string[]): Promise<string> 
 test("the commands of guides/compose.md work as written, and the data survive a power cut", async () => {
   const [composeFile, ...steps] = stepsOfPage("guides/compose.md");
   await reader.follow([composeFile!]);
-  for (const machine of others)
+
+  for (const machine of others) {
     await machine.exec("systemctl", "disable", "--now", "docker.service", "docker.socket");
+  }
+
   await writeBuildContexts();
   await server.exec(
     "sh",
@@ -75,8 +82,10 @@ test("the commands of guides/compose.md work as written, and the data survive a 
     echo hello | install -o 33 -g 44 -m 600 /dev/stdin uploads/hello.txt; ln -s hello.txt uploads/link
     DOCKER_BUILDKIT=0 docker compose up --detach`,
   );
+
   const store = `until ${askRedis("SET greeting hello")}; do /busybox sleep 1; done`;
   await inWeb(server, "timeout 60 docker exec shop-web-1", store);
+
   const before = await listFiles(server, "/var/lib/docker/volumes/shop_data/_data", "/srv/shop/uploads");
   assert.match(before, /appendonly\S* 999:/);
 
@@ -86,11 +95,13 @@ test("the commands of guides/compose.md work as written, and the data survive a 
   const name = (await reader.run({ at: "the new machine", text })).trim();
   const heir = others.find((machine) => machine.name === name);
   assert.ok(heir, name);
+
   await reader.run({
     at: "the upload",
     text: `curl -fsS -m 10 http://${heir.address}:8080/hello.txt`,
     until: "^hello",
   });
+
   assert.match(await inWeb(heir, "podman exec shop-web", askRedis("GET greeting")), "hello");
   const dataset = "/var/lib/flotilla-compose/shop";
   assert.is(await listFiles(heir, `${dataset}/volumes/data`, `${dataset}/directories/uploads`), before);
@@ -103,6 +114,7 @@ test("the commands of guides/containers.md work as written", async () => {
     text: `cp -r shop/web image; cd image; echo pictures >index.html
     echo 'COPY --chown=33 index.html /uploads/' >>Dockerfile; podman build -t gallery .`,
   });
+
   await reader.follow(stepsOfPage("guides/containers.md"));
 });
 

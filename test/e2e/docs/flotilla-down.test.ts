@@ -14,10 +14,13 @@ import { poolPackages } from "../fixtures/pool.ts";
 const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPackages });
 const [m1, m2, m3] = rig.machines;
 const reader = await openReader(rig);
+
 const [repair, keepDown, findData, copy, releaseMount, start, stop, handBack] = stepsOfPage(
   "guides/when-flotilla-is-down.md",
 );
+
 const run = (text: string, more = {}) => reader.follow([{ at: "test", action: "run", text, ...more }]);
+
 const redisByHand = (command: string, expect: string) =>
   run(`set -a; . /run/flotilla-files/store.service/store.env; redis-cli ${command}`, { on: "m1", expect });
 
@@ -25,24 +28,32 @@ const receiver = createServer(async (request, response) => {
   appendFileSync(`${reader.home}/alerts`, `${(await json(request)).text}\n`);
   response.end();
 }).unref();
+
 await once(receiver.listen(0, rig.hostAddress), "listening");
 
 await run("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes");
+
 appendFileSync(
   `${reader.home}/cluster.toml`,
   `[dns]\n[webhook]\nurl = "http://${rig.hostAddress}:${receiver.address().port}/"\n`,
 );
+
 const sleeper = "[Service]\nExecStart=/bin/sleep infinity\n";
+
 for (const [name, text] of Object.entries({
   "web.service": sleeper,
   "files.service": `[Unit]\nRequires=srv-files.mount\nAfter=srv-files.mount\n${sleeper}`,
   "srv-files.mount": "[Mount]\nWhat=/srv/nas\nWhere=/srv/files\nType=none\nOptions=bind\n",
-}))
+})) {
   writeFileSync(`${reader.home}/app/${name}`, text);
+}
+
 await reader.follow([repair]);
+
 await run(`for m in m2 m3; do flotillactl machine drain $m; done
 flotillactl apply app
 for m in m2 m3; do flotillactl machine undrain $m; done`);
+
 await run("flotillactl backup run store", { until: "" });
 await run("flotillactl exec store redis-cli set count 1");
 
@@ -51,6 +62,7 @@ test("a member without quorum says so, and still resolves a stateless service", 
   await run("flotillactl list-units 2>&1 || true", { on: "m2", expect: "flotillad is not running" });
   await run("systemctl show -P ActiveState store", { on: "m1", until: "inactive|failed" });
   await run("systemctl status flotillad", { on: "m1", expect: "no quorum" });
+
   const resolver = new Resolver();
   resolver.setServers([m1.address]);
   assert.equal(await resolver.resolve4("web.flotilla"), [m1.address]);
@@ -62,6 +74,7 @@ test("bootstrap repairs damaged installations, and the outage is reported", asyn
   await run("echo '(' >>/opt/flotilla/current/dist/flotillad.js; systemctl start --no-block flotillad", {
     on: "m2",
   });
+
   await run("rm /usr/local/bin/flotillactl; : >/etc/systemd/system/flotillad.service", { on: "m3" });
   await reader.follow([{ ...repair, expect: "(repair the installation[^]*){3}" }]);
   await run("flotillactl list-machines", { on: "every machine" });
@@ -79,6 +92,7 @@ systemctl is-active files; mountpoint /srv/files; systemctl stop srv-files.mount
 rm /run/systemd/system/{files.service,srv-files.mount}`,
     { on: "m1" },
   );
+
   await redisByHand("incr count", "^2$");
   await reader.follow([stop, handBack]);
   await run("flotillactl exec store redis-cli get count", { expect: "^2$" });
@@ -90,12 +104,14 @@ test("the same works after a reboot, and the writes reach another machine", asyn
   await m1.exec("systemctl", "stop", "store");
   await m1.vanish();
   await m1.boot();
+
   const options = `-F none -o UserKnownHostsFile=${rig.knownHostsFile}`;
   await reader.follow([
     findData,
     { ...copy, text: copy.text.replace(/^(ssh|scp)/gm, `$1 ${options}`) },
     start,
   ]);
+
   await redisByHand("incr count", "^3$");
   await reader.follow([stop, handBack]);
   await m1.vanish();

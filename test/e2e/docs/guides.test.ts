@@ -2,6 +2,7 @@
 import { allGuides, isAboutDatabases, isAboutStorage, testGuides } from "../fixtures/guides.ts";
 
 const names = process.argv.slice(2);
+
 const isSelected = (page: string) =>
   names.length === 0
     ? !isAboutStorage(page) && !isAboutDatabases(page)

@@ -7,6 +7,7 @@ import { poolPackages } from "../fixtures/pool.ts";
 
 const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPackages });
 const reader = await openReader(rig);
+
 const refused = (text: string, expect: string, status = "1") =>
   reader.run({ at: "init", text, status, expect });
 
@@ -25,12 +26,14 @@ test("init takes the logins from ~/.ssh/config, and records its key only if that
     cp ${rig.knownHostsFile} ~/.ssh/known_hosts; cp ${rig.keyFile} ~/.ssh/work; ssh-keygen -q -N '' -t ed25519 -f ~/.ssh/unrelated
     printf '%s\\n' 'Host db' 'HostName 192.0.2.11' 'User ops' 'IdentityFile ~/.ssh/${key}' >~/.ssh/config
     ${environment} flotillactl init db; ${environment} flotillactl bootstrap cluster.toml --dry-run; cat cluster.toml`;
+
   const login = 'user = "ops"\\nport = 22\\n';
   await reader.run({
     at: "its key",
     text: initWith("work", "SSH_AUTH_SOCK="),
     expect: `${login}identity = "~/.ssh/work"`,
   });
+
   await reader.run({ at: "the agent", text: initWith("unrelated", ""), expect: `${login}\\n` });
 });
 
@@ -38,6 +41,7 @@ test("the commands of guides/install.md work as written, and the grown cluster s
   await reader.follow(stepsOfPage("guides/install.md"));
   await refused("flotillactl init 192.0.2.12 --yes", "cluster.toml already exists");
   assert.match(await rig.machines[0]!.exec("redis-cli", "get", "greeting"), "NOAUTH");
+
   await reader.follow([
     { at: "the power cut", action: "power-off", text: "store.service" },
     { at: "the failover", action: "run", text: "flotillactl history store", until: "lease-bound" },

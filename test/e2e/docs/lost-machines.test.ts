@@ -12,9 +12,11 @@ import { postgresqlPackages } from "../fixtures/postgresql.ts";
 const rig = await openTestRig(import.meta.url, { machines: 6, packages: postgresqlPackages });
 const [m1, m2, m3, m4, m5, m6] = rig.machines;
 const reader = await openReader(rig);
+
 const [replace, askedRescue, consent] = stepsOfPage("guides/disaster-recovery.md")
   .filter(({ skip }) => skip?.includes("lost-machines"))
   .map(({ text }) => text.trim());
+
 const rescue = `${askedRescue} --yes`;
 
 async function run(text: string, more: { status?: string; expect?: string; until?: string } = {}) {
@@ -22,12 +24,15 @@ async function run(text: string, more: { status?: string; expect?: string; until
   if (process.env["FLOTILLA_TRANSCRIPT"]) console.log(`$ ${text}\n${output}`);
   return output;
 }
+
 const statusShows = (until: string) => run("flotillactl cluster status || true", { until });
+
 async function untilWhole() {
   await statusShows("members +3 of 3.*\\nmachines +3 of 3");
   await run("flotillactl list-units 'pg@*' --fields unit,role", { until: "((primary|standby)[^]*){3}" });
   await run("flotillactl backup run notes && echo saved", { until: "^saved" });
 }
+
 const sql = (on: Machine, query: string) =>
   on.exec("sh", "-c", 'cd /; timeout 60 runuser -u postgres -- psql -Atc "$0"', query);
 
@@ -35,6 +40,7 @@ function listMachines(...machines: Machine[]): void {
   const entries = machines.map(
     ({ name, address }) => `[[machine]]\nname = "${name}"\naddress = "${address}"\nmember = true\n`,
   );
+
   writeFileSync(
     `${reader.home}/cluster.toml`,
     `name = "harbour"\n${formatLease()}[ssh]\nuser = "root"\n${entries.join("")}`,
@@ -44,19 +50,24 @@ function listMachines(...machines: Machine[]): void {
 listMachines(m1, m2, m3);
 for (const machine of rig.machines) await machine.exec("mkdir", "-p", "/srv/local");
 await run("flotillactl bootstrap cluster.toml --yes");
+
 await run(
   "flotillactl start postgresql@.service.njk --set name=pg --set mount=/srv/local --set clients=192.0.2.0/24",
 );
+
 await run("flotillactl switchover pg m2");
 await sql(m2, "CREATE TABLE orders AS SELECT generate_series(1, 100)");
+
 writeFileSync(
   `${reader.home}/notes.service`,
   "[Service]\nStateDirectory=notes\nExecStart=/bin/sleep infinity\nRestart=always\n[X-Flotilla]\nData=/var/lib/notes\nDataStandby=yes\nMaxDataLoss=1s\n",
 );
+
 // It runs on m2, and has its standby on m1.
 await run(
   "for m in m1 m3; do flotillactl machine drain $m; done; flotillactl start notes.service; flotillactl machine undrain m1",
 );
+
 await m2.exec("sh", "-c", "echo precious >/var/lib/notes/file");
 await run("flotillactl backup run notes && echo saved", { until: "^saved" });
 const instances = await run("flotillactl list-units 'pg@*' --fields unit,machine-name");
@@ -84,11 +95,14 @@ test("one lost machine is replaced, and needs no rescue", async () => {
 
 test("a rescue changes nothing while a machine may be alive, or without consent", async () => {
   await m4.vanish();
+
   // On a busy host, its fence can end in a reboot, which must not restore the quorum.
   await m2.exec("sh", "-ec", "systemctl disable flotillad; sync -f /; systemctl stop flotillad");
   await statusShows("flotillactl bootstrap cluster.toml --rescue");
+
   const identity = () =>
     m1.exec("sh", "-c", "cat /var/lib/flotilla/identity.json; systemctl show -P MainPID flotillad");
+
   const before = await identity();
   await run(rescue, { status: "1", expect: "m4 could not be inspected" });
   listMachines(m1);
@@ -101,6 +115,7 @@ test("a rescue changes nothing while a machine may be alive, or without consent"
 
 test("two lost machines take four commands, which cluster status names", async () => {
   listMachines(m1, m5);
+
   // The first attempt fails after the old log has been moved away.
   const dropIn = "/run/systemd/system/flotillad.service.d";
   await m1.exec(
@@ -108,14 +123,17 @@ test("two lost machines take four commands, which cluster status names", async (
     "-c",
     `mkdir ${dropIn}; printf '[Service]\\nRestart=no\\nExecStartPre=false\\n' >${dropIn}/fail.conf`,
   );
+
   await run(rescue, { status: "1", expect: "failed to start flotillad" });
   await m1.exec("rm", "-r", dropIn);
   await run(rescue, { expect: "as cluster harbour;" });
   await statusShows("position [1-9]");
+
   for (const command of consent.replace("pg@1.service", survivor).split("\n")) {
     await statusShows(command.replace(" --yes", ""));
     await run(command);
   }
+
   assert.match(await run("flotillactl ssh notes.service cat /var/lib/notes/file"), "precious");
   await statusShows("run: flotillactl bootstrap cluster.toml");
   listMachines(m1, m5, m6);

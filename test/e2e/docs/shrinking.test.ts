@@ -13,6 +13,7 @@ const rig = await openTestRig(import.meta.url, { machines: 4, packages: poolPack
 const [m1, m2, m3, m4] = rig.machines;
 const reader = await openReader(rig);
 const clusterFile = `${reader.home}/cluster.toml`;
+
 const [shrink, addTable, grow, moveAway] = stepsOfPage("guides/maintenance.md")
   .filter(({ skip }) => skip?.includes("shrinking"))
   .map(({ text }) => text.trim());
@@ -22,15 +23,19 @@ async function run(
   more: { status?: string; expect?: string; until?: string; on?: string } = {},
 ) {
   const output = await reader.run({ at: "shrinking", text, ...more });
-  if (process.env["FLOTILLA_TRANSCRIPT"])
+  if (process.env["FLOTILLA_TRANSCRIPT"]) {
     console.log(`[${Math.round(process.uptime())} s] $ ${text}\n${output}`);
+  }
+
   return output;
 }
 
 function deleteTables(...machines: Machine[]): void {
   const parts = readFileSync(clusterFile, "utf8").split(/(?=^\[\[machine)/m);
+
   const isDeleted = (part: string) =>
     part.startsWith("[[machine") && machines.some(({ address }) => part.includes(`"${address}"`));
+
   writeFileSync(clusterFile, parts.filter((part) => !isDeleted(part)).join(""));
 }
 
@@ -43,6 +48,7 @@ ExecStop=/bin/sh -c 'echo stopped on %H >>/var/lib/notes/log'
 Data=/var/lib/notes
 DataStandby=yes
 `;
+
 const app =
   "[Service]\nExecStart=/bin/sleep infinity\n[X-Fleet]\nMachineOf=notes.service\n[X-Flotilla]\nAfter=notes.service\n";
 
@@ -59,10 +65,13 @@ let hasFailed = false;
 const step = (name: string, work: () => Promise<void>) =>
   test(name, async () => {
     assert.not(hasFailed, "an earlier step has failed");
+
     await work().catch(async (error) => {
       hasFailed = true;
-      for (const machine of rig.machines.filter((one) => one.isRunning()))
+      for (const machine of rig.machines.filter((one) => one.isRunning())) {
         console.log(await machine.exec("journalctl", "-n", "40", "-u", "flotillad"));
+      }
+
       throw error;
     });
   });
@@ -72,9 +81,11 @@ writeFileSync(clusterFile, readFileSync(clusterFile, "utf8").replace(/size = "\d
 await run("flotillactl bootstrap cluster.toml --yes");
 writeFileSync(`${reader.home}/notes.service`, notes);
 writeFileSync(`${reader.home}/app.service`, app);
+
 await run(`for m in m1 m2; do flotillactl machine drain $m; done
 flotillactl start notes.service app.service
 for m in m1 m2; do flotillactl machine undrain $m; done`);
+
 await m3.exec("sh", "-c", "echo first >/var/lib/notes/log");
 await replicate();
 
@@ -96,12 +107,14 @@ step("the removal of an unreachable machine can be cancelled", async () => {
 step("three machines shrink to one, with the commands that bootstrap prints", async () => {
   const [bootstrap, ...removals] = shrink.split("\n");
   deleteTables(m2, m3);
+
   const output = await run(bootstrap, { expect: "still has 3 voting members" });
   assert.equal(output.match(/flotillactl (machine|member) remove \S+/g)?.sort(), removals);
 
   for (const removal of removals) await run(removal);
   await expectService(m1, "stopped on m3");
   assert.not.match(await run(bootstrap), "not listed");
+
   await run("flotillactl cluster status --check", {
     status: "1",
     expect: "notes.service has no copy on another machine.*DataBackup=",
@@ -121,6 +134,7 @@ step("with a second member, ready shows the copy and the manual failover", async
   await run(addTable);
   await run(grow);
   await replicate();
+
   const output = await run("flotillactl ready", { status: "1", expect: "latest copy, on m4, is .* old" });
   assert.match(output, "flotillactl bootstrap cluster.toml --rescue");
 });
@@ -128,6 +142,7 @@ step("with a second member, ready shows the copy and the manual failover", async
 step("an orderly shutdown of one of two members leaves the application running on the other", async () => {
   await m1.exec("systemctl", "--no-block", "poweroff");
   await expectService(m4, "stopped on m1");
+
   await waitUntil(60_000, "m1 is off", () => !m1.isRunning());
   await m1.boot();
   await run("flotillactl cluster status || true", { until: "machines +2 of 2" });

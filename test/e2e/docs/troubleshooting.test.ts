@@ -16,11 +16,13 @@ import { repairsOn } from "../fixtures/repairs.ts";
 
 skipFileIf(rigAvailable());
 await installPackages(console.log, [hostPodman]);
+
 const rig = await openPodmanRig({
   name: "test-troubleshooting",
   machines: 3,
   packages: ["busybox-static", ...poolPackages],
 });
+
 useOwnPodmanStorage(rig);
 const cluster = await bootstrapWithPool(rig, "1G", formatLease());
 const commands = commandsOn(cluster);
@@ -34,8 +36,10 @@ await rig.machines[0]!.exec("cp", "/root/image.tar", "/srv/nas/shop/image");
 writeFileSync(`${project}/image/Dockerfile`, "FROM scratch\nADD image.tar /\nENV PATH=/bin\n");
 writeFileSync(`${project}/state.json`, "");
 const common = { build: "image", restart: "unless-stopped", stop_signal: "SIGKILL" };
+
 const server = `cd /data; [ -e settings.ini ] || echo currency=EUR >settings.ini; httpd
 while grep -q currency settings.ini; do sleep 1; done; echo 'fatal: /data/settings.ini has no currency'; exit 1`;
+
 const services = {
   db: { ...common, command: "sleep 1d", healthcheck: { test: "true" } },
   web: {
@@ -46,12 +50,15 @@ const services = {
     depends_on: { db: { condition: "service_healthy" } },
   },
 };
+
 writeFileSync(`${project}/compose.yaml`, JSON.stringify({ services, volumes: { data: {} } }));
 const reader = await openReader(rig);
+
 await reader.run({
   at: "set-up",
   text: `ln -s ${ownConfig()} .config; flotillactl apply ${project} --timeout 240`,
 });
+
 await succeed("backup", "run", "shop");
 
 async function damage() {
@@ -63,8 +70,10 @@ async function damage() {
 test("the commands of guides/troubleshooting.md work as written, and the project serves its data again", async () => {
   const { id } = JSON.parse(await succeed("backup", "list", "shop", "--json")).snapshots.at(-1);
   await damage();
+
   const steps = stepsOfPage("guides/troubleshooting.md");
   await reader.follow(steps.map((step) => ({ ...step, text: step.text.replace("5f0c81d2", id) })));
+
   const { address } = await cluster.home("shop.service");
   await reader.run({
     at: "the shop",
@@ -88,6 +97,7 @@ test("run repairs a container in a crash loop, which then starts", async () => {
     text: "systemctl show -P NRestarts shop-web",
     until: "^[1-9]",
   });
+
   await output("run", "shop-web", "sh", "-c", "sleep 8; echo currency=CHF >/data/settings.ini");
   await reader.run({
     at: "the shop",
@@ -110,6 +120,7 @@ test("what cp has written to a stopped project survives a power cut", async () =
   await machine.vanish();
   await reader.run({ at: "the failover", text: "flotillactl history shop.service", until: "lease-bound" });
   assert.is(await read("shop-web:/data/note"), "kept\n");
+
   await reader.powerOn();
   assert.is(await read("--from", "set-aside", "shop-web:/data/note"), "kept\n");
   await commands.expectNothingLeft();

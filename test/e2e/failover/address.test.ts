@@ -32,8 +32,10 @@ const listening = (name: string, address: string, ...more: string[]) =>
   );
 
 const answers = (address: string) => answersAt(address, PORT);
+
 const untilAnswers = (address = floating) =>
   waitUntil(LIMIT_MS, `${address} answers`, () => answers(address));
+
 const ownerOf = (address: string) => rig.machines.find((machine) => hasAddress(machine, address));
 
 /** Waits until another machine has the address and answers there. */
@@ -42,6 +44,7 @@ async function untilElsewhere(than: Machine): Promise<Machine> {
     const owner = ownerOf(floating);
     return owner !== undefined && owner !== than;
   });
+
   await untilAnswers();
   return ownerOf(floating) as Machine;
 }
@@ -55,6 +58,7 @@ test("a service answers at its address, from its first moment", async () => {
 test("it moves with the service", async () => {
   const before = await scene.home("app.service");
   await expect("move", "app.service");
+
   const after = await untilElsewhere(before);
   assert.is((await scene.home("app.service")).name, after.name);
 });
@@ -70,6 +74,7 @@ test("a check for duplicates that is interrupted leaves no route", async () => {
 test("whoever configures the network anew does not take it away", async () => {
   const home = await scene.home("app.service");
   await home.exec("networkctl", "reconfigure", "host0");
+
   const journal = ["journalctl", "--output=cat", "--unit", `flotilla-address@${floating}.service`];
   const wasTaken = async () => (await home.exec(...journal)).includes("disappeared from host0");
   await waitUntil(LIMIT_MS, "it was taken away", wasTaken);
@@ -81,9 +86,11 @@ test("new contents may give it another length", async () => {
   const file = listening("app", floating);
   const text = readFileSync(file, "utf8");
   const boot = (await scene.home("app.service")).bootId();
+
   for (const length of ["/32", "/24"]) {
     writeFileSync(file, text.replace("/24", length));
     await expect("start", "--replace", "--timeout=15", file);
+
     const home = await scene.home("app.service");
     const shown = await home.exec("ip", "-o", "addr", "show", "to", floating);
     assert.equal(shown.match(/\/\d+/g), [length]);
@@ -96,16 +103,21 @@ test("after ifdown and ifup it does not take the place of the machine's own addr
   const [own, ip] = ["203.0.113.1", "203.0.113.50"];
   const [home] = rig.machines as [Machine];
   const shell = (script: string) => home.exec("sh", "-ec", script);
+
   await shell(`ip link add second type veth peer name other; ip link set other up; ip link set second up
     for card in all second; do echo 0 >/proc/sys/net/ipv4/conf/$card/promote_secondaries; done`);
+
   for (const card of ["", "second"]) {
     await shell(`ip addr replace ${own}/24 dev second`);
     const lines = ["[X-Flotilla]", `Address=${ip}/24 ${card}`, "[X-Fleet]", `MachineID=${home.machineId}`];
     await expect("start", write("second.service", "[Service]", "ExecStart=/bin/sleep infinity", ...lines));
+
     await shell(`sleep 1.5; ip addr flush dev second; sleep 0.5; ip addr add ${own}/24 dev second`);
     await waitUntil(LIMIT_MS, "it is set again", () => hasAddress(home, ip));
+
     const way = await shell("ip route get 203.0.113.9");
     await expect("destroy", "second.service");
+
     await waitUntil(LIMIT_MS, "it is gone", () => !hasAddress(home, ip));
     assert.ok(hasAddress(home, own), "the machine keeps its own address");
     if (card === "") assert.match(way, `src ${own} `);
@@ -118,6 +130,7 @@ test("a machine that is cut off gives it up before another one has it", async ()
   home.partition();
   await untilElsewhere(home);
   assert.is(home.bootId(), boot, "the fence did it without a reboot");
+
   home.heal();
   await scene.untilWhole();
 });
@@ -134,9 +147,11 @@ test("an address that another host has is left to it, until that host is gone", 
   const taken = `${subnet}201`;
   const bridge = /dev (\S+)/.exec(command("ip", "route", "get", rig.machines[0]?.address ?? ""))?.[1] ?? "";
   command("ip", "addr", "add", `${taken}/24`, "dev", bridge);
+
   const { stderr } = await scene.refused("start", listening("late", taken));
   assert.match(stderr, `${taken} is already in use by the host`);
   assert.is(ownerOf(taken), undefined);
+
   command("ip", "addr", "del", `${taken}/24`, "dev", bridge);
   await untilAnswers(taken);
   assert.ok(ownerOf(taken));
@@ -154,8 +169,10 @@ test("an IPv6 address goes with its service, too, on the card that the unit name
       `Address=${ip}/64 host0`,
     ),
   );
+
   const has = async (machine: Machine) =>
     (await machine.exec("ip", "-o", "addr", "show", "to", ip)).includes("host0");
+
   const before = await scene.home("six.service");
   assert.ok(await has(before));
   await expect("move", "six.service");

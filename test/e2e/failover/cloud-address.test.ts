@@ -14,6 +14,7 @@ cloud.ip = rig.hostAddress.replace(/\d+$/, "50");
 const port = await cloud.listen(rig.hostAddress);
 const idOf = (machine: Machine): number => rig.machines.indexOf(machine) + 1;
 const holder = (): Machine => rig.machines[(cloud.holder ?? 0) - 1];
+
 const isServed = (): Promise<boolean> =>
   holder()
     .exec("sh", "-c", `ip addr | grep -qF ${cloud.ip}/ && nc -z ${cloud.ip} 8080`)
@@ -31,12 +32,14 @@ async function assertNotReady(reason: RegExp): Promise<void> {
 test.before(async () => {
   await expect("lease", "--ttl=10000", "--grace=3000");
   await scene.untilWhole();
+
   for (const machine of rig.machines) {
     await machine.exec(
       "sh",
       "-c",
       `mkdir -p /var/lib/cloud/data; echo ${idOf(machine)} >/var/lib/cloud/data/instance-id`,
     );
+
     await machine.exec(
       "systemd-run",
       `--socket-property=ListenStream=127.0.0.1:${API_PORT}`,
@@ -62,12 +65,14 @@ test("ready notices a token that no longer works and a missing program, while th
     await assertNotReady(/cannot start on .*hetzner:cloud.env.*HTTP 403/);
     cloud.access = "none";
     await assertNotReady(/HTTP 401/);
+
     await waitUntil(LIMIT_MS, "the holder logs it", async () =>
       (await holder().exec("journalctl", "-u", "flotilla-address@*")).includes("cannot verify the route"),
     );
   } finally {
     cloud.access = "write";
   }
+
   await scene.onAll("mv /usr/bin/jq /root/");
   await assertNotReady(/jq is not installed/).finally(() => scene.onAll("mv /root/jq /usr/bin/"));
   await expect("ready");
@@ -92,21 +97,26 @@ test("the address fails over, and returns after a late request of the former hol
     [429, {}],
     [423, {}],
   ];
+
   await first.vanish();
   await waitUntil(LIMIT_MS, "the service answers elsewhere", async () => holder() !== first && isServed());
+
   const second = holder();
   assert.equal(await scene.whereActive("web.service"), [second.name]);
+
   cloud.holder = idOf(first);
   await waitUntil(LIMIT_MS, "the address is back", async () => holder() === second);
 });
 
 test("a stop ends the verification, and a refused start says why", async () => {
   await expect("stop", "web.service");
+
   await waitUntil(
     LIMIT_MS,
     "the address is released",
     async () => !/address\.sh|provider\.sh/.test(await holder().exec("ps", "-eo", "args", "-ww")),
   );
+
   cloud.access = "none";
   const { stderr } = await scene.refused("start", "web.service");
   assert.match(stderr, "the token was refused", stderr);

@@ -8,16 +8,18 @@ const { rig, cluster, bootstrap, dns, ca, names, directory, untilIssued } = awai
   import.meta.url,
   4,
 );
+
 const members = rig.machines.slice(0, 3);
 
 async function untilPublished(machines) {
   const wanted = addressesOf(machines).join();
-  for (const name of names)
+  for (const name of names) {
     await waitUntil(
       LIMIT_MS,
       `${name} has ${wanted}`,
       async () => (await dns.addressesOf(name)).join() === wanted,
     );
+  }
 }
 
 test("names without records get them, and then their certificates", async () => {
@@ -25,6 +27,7 @@ test("names without records get them, and then their certificates", async () => 
     `${directory}/flotilla.toml`,
     `[[render]]\ntemplate = "dns-records.service"\nset = { hosts = ${JSON.stringify(names)}, server = "${rig.hostAddress}", ttl_s = 10 }\n`,
   );
+
   await cluster.expect("apply", directory);
   await untilIssued(members);
   await untilPublished(members);
@@ -54,6 +57,7 @@ test("a planned reboot withdraws the address while its proxy still answers", asy
   await untilPublished(rig.machines.filter((other) => other !== machine));
   assert.ok(await ca.serialAt(machine.address, names[0]));
   assert.is(machine.bootId(), bootId);
+
   await untilPublished(rig.machines);
   assert.is.not(machine.bootId(), bootId);
 });

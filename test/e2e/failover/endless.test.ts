@@ -19,6 +19,7 @@ const { expect } = cluster;
 const delays = { plain: "", brief: "FailoverDelay=1s", manual: "FailoverDelay=infinity" };
 const processes = () => Promise.all(Object.keys(delays).map((name) => startOf(first, `${name}.service`)));
 const untilReady = () => waitUntil(LIMIT_MS, "every machine is ready", () => areAllReady(cluster));
+
 const runsElsewhere = async (unit) =>
   (await Promise.all(rig.machines.slice(1).map((machine) => stateOf(machine, unit)))).includes("active");
 
@@ -35,7 +36,9 @@ test("one machine keeps its services without a daemon, and growing to three rest
     writeFileSync(`${directory}/${name}.service`, text);
     await expect("start", `${directory}/${name}.service`);
   }
+
   const before = await processes();
+
   // An orderly stop would first grant a long lease.
   await first.exec("systemctl", "kill", "--signal=STOP", "flotillad");
   await sleep(15_000);
@@ -50,6 +53,7 @@ test("one machine keeps its services without a daemon, and growing to three rest
 test("with three members a partition fences all but the unit with an endless delay, and says why", async () => {
   const before = await startOf(first, "manual.service");
   assert.match((await cluster.ctl(["ready"])).stdout, "no automatic failover with FailoverDelay=infinity");
+
   first.partition();
   for (const unit of ["plain.service", "brief.service"]) {
     await waitUntil(LIMIT_MS, `${unit} has failed over`, () => runsElsewhere(unit));
@@ -57,6 +61,7 @@ test("with three members a partition fences all but the unit with an endless del
     assert.match(status, "inactive (dead)");
     assert.is(status.match(/Stopped by Flotilla/g)?.length, 1, status);
   }
+
   assert.match(await expect("why", "manual.service"), "flotillactl machine confirm-dead m1");
   assert.is(await startOf(first, "manual.service"), before);
   assert.not.ok(await runsElsewhere("manual.service"));

@@ -13,6 +13,7 @@ import { poolPackages } from "../fixtures/pool.ts";
 // Scripts that leave their exclusive units through Docker and through a login session, beside a container that does not.
 
 skipFileIf(rigAvailable());
+
 const packages = [
   ...podmanPackages,
   "docker.io",
@@ -21,14 +22,17 @@ const packages = [
   "busybox-static",
   ...poolPackages,
 ];
+
 const rig = await openContainerRig({ name: "test-escapes", machines: 3, packages }, [
   "/var/lib/containers",
   "/var/lib/docker",
 ]);
+
 const cluster = await bootstrapCluster(rig, undefined, {}, "[lease]\nttl_ms = 10000\n");
 const { ctl, expect, home } = cluster;
 const { write, start } = commandsOn(cluster);
 await importTools(rig.machines);
+
 await Promise.all(
   rig.machines.map((one) =>
     one.exec("sh", "-ec", "systemctl start docker; docker import /root/image.tar tools"),
@@ -37,17 +41,21 @@ await Promise.all(
 
 const loop = (file: string): string => `while :; do hostname >>${file}; sleep 0.1; done`;
 const docker = "docker run -d --restart=always -h $(hostname)";
+
 const scripts = {
   login: `sudo su -c "setsid -f sh -c 'exec 3>>$2/log; ${loop("$2/log")}'"`,
   volume: `${docker} --network=none -v $2:/data tools sh -c '${loop("/data/log")}'`,
   port: `${docker} -p 6500:80 -v /srv/nas:/nas tools sh -c 'httpd; ${loop("/nas/port/log")}'`,
 };
+
 const names = Object.keys(scripts);
+
 const writersOf = (name: string): string[] =>
   readFileSync(`${rig.storage.directory}/${name}/log`, "utf8")
     .trim()
     .split("\n")
     .filter((line, index, all) => line !== all[index - 1]);
+
 async function reported(): Promise<string> {
   const { problems } = await cluster.client().call("GET /v1/ready", { query: { look: false } });
   return problems
@@ -55,6 +63,7 @@ async function reported(): Promise<string> {
     .sort()
     .join(" ");
 }
+
 let first: Machine;
 
 test("escapes are critical problems, but a container, its backup and a command in it are none", async () => {
@@ -70,10 +79,13 @@ test("escapes are critical problems, but a container, its backup and a command i
       "[X-Flotilla]\nData=/var/lib/good\nDataStandby=yes\nDataInterval=10s\nPort=http:6501",
     ),
   );
+
   start(["exec", "good", "sh", "-c", "sleep 100 3>/data/exec"]);
+
   const files = Object.entries(scripts).map(([name, script]) => {
     mkdirSync(`${rig.storage.directory}/${name}`);
     writeFileSync(`${rig.storage.directory}/${name}.sh`, `${script}\nexec sleep infinity\n`);
+
     return write(
       `${name}.service`,
       `[Service]\nExecStart=/bin/sh /srv/nas/${name}.sh ${name === "port" ? "" : `--dir /srv/nas/${name}`}`,
@@ -82,6 +94,7 @@ test("escapes are critical problems, but a container, its backup and a command i
     );
   });
   await expect("start", "--no-block", ...files);
+
   const expected = "login.service port.service volume.service";
   await waitUntil(70_000, "all are reported", async () => (await reported()) === expected).catch(async () =>
     assert.unreachable((await ctl(["cluster", "status"])).stdout),
@@ -95,6 +108,7 @@ test("the fence ends them before the failover, without a reboot", async () => {
   await waitUntil(90_000, "another machine writes", () => names.every((name) => writersOf(name).length > 1));
   await sleep(3_000);
   first.heal();
+
   assert.equal(
     names.map((name) => writersOf(name).length),
     [2, 2, 2],
@@ -108,6 +122,7 @@ test("a unit leaves its machine only when its escaped process has ended", async 
   const { code, stderr } = await ctl(["unload", "volume.service", "--timeout=6"]);
   assert.is.not(code, 0);
   assert.match(stderr, /process \d+ in \S+ writes to \/srv\/nas\/volume/);
+
   await machine.exec("sh", "-c", "docker rm -f $(docker ps -q)");
   await expect("unload", "volume.service", "--timeout=60");
 });

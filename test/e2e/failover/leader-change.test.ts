@@ -18,6 +18,7 @@ async function survives(change: () => Promise<unknown>): Promise<void> {
   const home = await scene.home(redis);
   const [leader, start] = [await scene.leader(), await startOf(home, redis)];
   await change();
+
   // The last lease from the old leader has expired by then.
   await sleep(systemClock, defaultLease.ttlMs + defaultLease.jitterMs);
   assert.is.not((await scene.leader()).name, leader.name);

@@ -14,20 +14,26 @@ const scene = await openScene(import.meta.url, "", [], { releases: ["bookworm", 
 const { rig, expect, write } = scene;
 const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
 const log = `${rig.storage.directory}/login.log`;
+
 const writer = `#!/bin/bash
 trap '' TERM HUP
 exec 9>>/srv/nas/login.lock
 flock -n 9 || { echo "two writers" >>/srv/nas/login.log; exit 1; }
 while :; do echo "$HOSTNAME" >>/srv/nas/login.log; read -r -t 0.05 <> <(:); done
 `;
+
 const unit = "legacy.service";
+
 /** su ends at once, and a stop leaves the writer behind. */
 const daemonizing = ["RemainAfterExit=yes", "ExecStart=/bin/su - root -c 'setsid -f writer'"];
 
 const lines = () => (existsSync(log) ? readFileSync(log, "utf8").trimEnd().split("\n") : []);
+
 const count = async (machine: Machine, pattern: string) =>
   Number(await machine.exec("sh", "-c", 'pgrep -cxf "$0" || true', pattern));
+
 const writersOn = (machine: Machine) => count(machine, "/bin/bash /usr/local/bin/writer");
+
 const untilWritesOn = (machine: Machine) =>
   waitUntil(20_000, `${machine.name} writes`, () => lines().at(-1) === machine.name);
 
@@ -36,6 +42,7 @@ async function startOn(machine: Machine, name: string, ...service: string[]): Pr
   const file = write(name, "[Service]", ...service, "[X-Flotilla]", "Exclusive=yes");
   const { code, stderr } = await scene.ctl(["load", file]);
   assert.is(code, 0, stderr);
+
   if ((await scene.home(name)) !== machine) await expect("move", name, machine.address);
   await expect("start", name);
   assert.is(await scene.home(name), machine);
@@ -49,8 +56,10 @@ async function openOtherSessions(machine: Machine): Promise<() => Promise<void>>
     ...["-F", "none", "-i", rig.keyFile, "-oBatchMode=yes", `-oUserKnownHostsFile=${rig.knownHostsFile}`],
     ...[`root@${machine.address}`, "setsid -f su - ops -c 'sleep 1001' >/dev/null 2>&1 </dev/null"],
   ]);
+
   await machine.exec("systemd-run", "su", "-", "ops", "-c", "sleep 1002");
   await machine.exec("systemd-run", "sh", "-c", "env -i /bin/su - ops -c 'sleep 1003'; true");
+
   const running = () => count(machine, "sleep 100[123]");
   await waitUntil(15_000, "the other sessions are open", async () => (await running()) === 3);
   return async () => assert.is(await running(), 3, "the other sessions are untouched");
@@ -72,12 +81,14 @@ test.before(async () => {
   const put = 'printf %s "$0" >/usr/local/bin/writer && chmod 755 /usr/local/bin/writer && sync -f /';
   await Promise.all(rig.machines.map((machine) => machine.exec("sh", "-c", put, writer)));
 });
+
 test.after.each(async () => {
   await scene.ctl(["destroy", "--no-block", unit]);
   await waitUntil(30_000, "it is destroyed", async () => {
     await scene.onAll("pkill -KILL -x writer || true");
     return (await scene.onAll(`find /run/systemd/system -name ${unit}`)) === "";
   });
+
   rmSync(log, { force: true });
 });
 
@@ -94,16 +105,19 @@ test("these commands leave the cgroup on Debian 12 and 13, and the remedies do n
     [`sudo -u ops ${show}`]: false,
     [`-p User=ops ${show}`]: false,
   };
-  for (const machine of [m1, m2])
+
+  for (const machine of [m1, m2]) {
     for (const [form, leaves] of Object.entries(forms)) {
       const cgroup = await machine.exec("sh", "-c", `systemd-run -q --wait --pipe ${form} </dev/null`);
       assert.is(/^0::.*\/session-\w+\.scope$/m.test(cgroup), leaves, `${machine.name}: ${form}: ${cgroup}`);
     }
+  }
 });
 
 test("it is accepted with a warning, and moves after a clean stop whatever other sessions are open", async () => {
   const warnings = await startOn(m1, unit, "ExecStart=/bin/su - ops -c 'exec sleep 2000'");
   await startOn(m1, "second.service", "ExecStart=/bin/su - ops -c 'exec sleep 2001'");
+
   const second = await startOf(m1, "second.service");
   const expectUntouched = await openOtherSessions(m1);
   await expect("move", "--timeout=30", unit, m2.address);
@@ -117,9 +131,11 @@ test("it is accepted with a warning, and moves after a clean stop whatever other
 test("a stop that leaves a process in the session is refused until that has ended", async () => {
   await startOn(m2, unit, ...daemonizing);
   await untilWritesOn(m2);
+
   const { stderr } = await scene.refused("move", "--timeout=8", unit, m3.address);
   assert.match(stderr, "login session");
   assert.is(await writersOn(m2), 1);
+
   await m2.exec("pkill", "-KILL", "-x", "writer");
   await waitUntil(
     30_000,
@@ -131,40 +147,47 @@ test("a stop that leaves a process in the session is refused until that has ende
 for (const [name, machine, service] of [
   ["su", m1, daemonizing],
   ["PAMName=", m2, ["User=root", "PAMName=login", "ExecStart=/bin/sh -c 'writer & wait'"]],
-] as const)
+] as const) {
   test(`${name}: the fence kills the unit's session and no other, without a reboot`, async () => {
     await startOn(machine, unit, ...service);
     await untilWritesOn(machine);
+
     const expectUntouched = await openOtherSessions(machine);
     const boot = machine.bootId();
     await expectFailover(machine);
+
     const isForgotten = async () => (await machine.exec("ls", "/run/flotilla/outside")) === "";
     await waitUntil(15_000, "its stop is accepted", isForgotten);
     assert.is(machine.bootId(), boot);
     await expectUntouched();
   });
+}
 
-for (const machine of [m1, m2])
+for (const machine of [m1, m2]) {
   test(`${machine.name}: the same commands in a script stay in the unit, and are fenced with it`, async () => {
     const forms = ["su ops -c", "su - ops -c", "runuser -l ops -c", "sudo -i -u ops sh -c"];
     const script = [
       ...forms.map((form) => `echo "${form}: $(${form} 'grep ^0:: /proc/self/cgroup')" >>/run/cgroups`),
       "su - root -c 'setsid -f writer'",
     ];
+
     const put = 'rm -f /run/cgroups; printf "%s\\n" "$@" >/usr/local/bin/legacy';
     await Promise.all(rig.machines.map((each) => each.exec("sh", "-c", put, "sh", ...script)));
     await startOn(machine, unit, "RemainAfterExit=yes", "ExecStart=/bin/sh /usr/local/bin/legacy");
     await untilWritesOn(machine);
+
     assert.equal(
       (await machine.exec("cat", "/run/cgroups")).trim().split("\n"),
       forms.map((form) => `${form}: 0::/flotilla.slice/${unit}`),
     );
     await expectFailover(machine);
   });
+}
 
 test("a unit that an earlier release started is covered without a restart", async () => {
   await startOn(m3, unit, ...daemonizing);
   await untilWritesOn(m3);
+
   const start = await startOf(m3, unit);
   await m3.exec("rm", "-f", `/run/flotilla/outside/${unit}`);
   await (await scene.leader()).exec("systemctl", "restart", "flotillad.service");

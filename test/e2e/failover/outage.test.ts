@@ -15,12 +15,14 @@ const { rig, expect, refused, whereActive, write } = scene;
 const writers = createWriterWatch(`${rig.storage.directory}/data/app-redis-data`);
 const looking = setInterval(writers.look, 25);
 test.after(() => clearInterval(looking));
+
 // A test that failed must not fail those after it.
 test.before.each(async () => {
   for (const machine of rig.machines) machine.heal();
   for (const machine of rig.machines) await machine.boot();
   await scene.onAll("systemctl start flotillad");
 });
+
 test.after.each(() => assert.is(writers.overlaps(), 0, "two processes wrote redis's data"));
 
 /** This only ends a wait that would never succeed. `just bench takeover` measures the times. */
@@ -31,8 +33,10 @@ const others = (machine: Machine) => rig.machines.filter(({ name }) => name !== 
 
 /** Every start of every unit, wherever it runs, once all do. */
 async function starts(units: readonly string[]): Promise<string[]> {
-  for (const unit of units)
+  for (const unit of units) {
     await waitUntil(WAIT_MS_MAX, `${unit} runs`, async () => (await whereActive(unit)).length > 0);
+  }
+
   return Promise.all(units.map(async (unit) => startOf(await scene.home(unit), unit)));
 }
 
@@ -50,6 +54,7 @@ async function untilElsewhere(unit: string, than: Machine): Promise<Machine> {
     const seen = await scene.unit(unit, via).catch(() => undefined);
     return seen?.machine?.address !== than.address && seen?.observed[0]?.active === "active";
   });
+
   return scene.home(unit, via);
 }
 
@@ -60,6 +65,7 @@ async function pingRedis(machine: Machine, ...command: string[]): Promise<string
     answer = (await machine.exec("redis-cli", ...command)).trim();
     return !answer.startsWith("LOADING");
   });
+
   return answer;
 }
 
@@ -73,7 +79,9 @@ test("the units of the story", async () => {
 test("a partition shorter than the TTL moves nothing and restarts nothing", async () => {
   const home = await scene.home(redis);
   await leadFrom(others(home)[0] as Machine);
+
   const before = await starts([redis, ...instances]);
+
   // Long enough for a busy host to log in again before it ends.
   await expect("lease", "--ttl=10000");
   await sleep(systemClock, 2_000);
@@ -89,6 +97,7 @@ test("a partition shorter than the TTL moves nothing and restarts nothing", asyn
 test("a longer partition: fenced there, then taken over elsewhere; the machine returns clean", async () => {
   const home = await scene.home(redis);
   home.partition();
+
   const next = await untilElsewhere(redis, home);
   assert.is(await stateOf(home, redis), "inactive");
   assert.is(await pingRedis(next, "GET", "cargo"), "tea");
@@ -96,11 +105,13 @@ test("a longer partition: fenced there, then taken over elsewhere; the machine r
   home.heal();
   await scene.untilWhole();
   assert.equal(await whereActive(redis), [next.name]);
+
   // Global mounts are shared: this one was left mounted, and goes once the machine obeys again.
   await waitUntil(WAIT_MS_MAX, "it is mounted only there", async () => {
     const where = await whereActive("mnt-data.mount");
     return where.length === 1 && where[0] === next.name;
   });
+
   const files = await home.exec("ls", "/run/systemd/system");
   assert.not(files.includes(redis));
 });
@@ -109,6 +120,7 @@ test("the power of the machine that leads and runs redis is cut", async () => {
   const home = await scene.home(redis);
   await leadFrom(home);
   assert.is(await pingRedis(home, "SET", "cargo", "silk"), "OK");
+
   await home.vanish();
   const next = await untilElsewhere(redis, home);
   assert.is(await pingRedis(next, "GET", "cargo"), "silk");
@@ -121,8 +133,10 @@ test("the power of the machine that leads and runs redis is cut", async () => {
 test("a plain mount and its service move together", async () => {
   const lines = ["[Mount]", "What=/srv/nas/hold", "Where=/mnt/hold", "Type=none", "Options=bind"];
   await rig.machines[0]?.exec("mkdir", "/srv/nas/hold");
+
   const cargo = ["[Unit]", "RequiresMountsFor=/mnt/hold", "[Service]", "ExecStart=/bin/sleep infinity"];
   await expect("start", write("mnt-hold.mount", ...lines), write("cargo.service", ...cargo));
+
   const home = await scene.home("cargo.service");
   await leadFrom(others(home)[0] as Machine);
 
@@ -130,6 +144,7 @@ test("a plain mount and its service move together", async () => {
   const next = await untilElsewhere("cargo.service", home);
   assert.is(await scene.home("mnt-hold.mount"), next);
   assert.equal(await whereActive("mnt-hold.mount"), [next.name]);
+
   await home.boot();
   await scene.untilWhole();
   assert.equal(await whereActive("mnt-hold.mount"), [next.name]);
@@ -140,15 +155,19 @@ test("state on a machine's own disk: said when it is submitted, and told when th
   const { code, stderr } = await scene.ctl(["start", write("notes.service", ...notes)]);
   assert.is(code, 0, stderr);
   assert.match(stderr, /\/var\/lib\/notes/);
+
   const home = await scene.home("notes.service");
   const known = (await scene.client().call("GET /v1/events")).events.length;
   await home.vanish();
   await untilElsewhere("notes.service", home);
+
   const via = others(home)[0] as Machine;
+
   const isTold = async () =>
     (await scene.client(via).call("GET /v1/events")).events
       .slice(known)
       .some(({ kind, message }) => kind === "data-left" && message.includes(home.address));
+
   await waitUntil(WAIT_MS_MAX, "an event says where its data are", isTold);
   await home.boot();
   await scene.untilWhole();
@@ -160,10 +179,12 @@ test("without a quorum: an error within seconds, exclusive units end with their 
   const before = await starts(instances);
   const home = await scene.home(redis);
   const stopped = others(home);
+
   await Promise.all(stopped.map((machine) => machine.exec("systemctl", "stop", "flotillad")));
   const { code, stderr } = await scene.ctl(["list-units"], home);
   assert.is(code, 5);
   assert.match(stderr, "Error: the cluster has no leader");
+
   await waitUntil(10_000, "redis has ended", async () => (await whereActive(redis)).length === 0);
   for (const unit of instances) assert.is((await whereActive(unit)).length, 1);
 
@@ -181,6 +202,7 @@ test("a client that was killed: what it asked for goes on, and it can be asked a
     "ExecStartPre=/bin/sleep 1",
     "ExecStart=/bin/sleep infinity",
   );
+
   const { code } = await refused("start", "--timeout=0.2", file);
   assert.is(code, 6);
   await expect("start", file);
@@ -191,9 +213,11 @@ test("all members are killed at once: nothing acknowledged is lost, nothing rest
   // On a busy host, three members can need over 10 s to start. This test is the last, because it leaves long leases behind.
   await expect("lease", "--ttl=30000");
   await sleep(systemClock, 3_000); // Until every machine has been renewed so.
+
   const before = await starts([redis, "cargo.service", ...instances]);
   const acknowledged: string[] = [];
   let isOver = false;
+
   const submitting = (async () => {
     for (let number = 1; !isOver; number++) {
       const name = `late-${number}.service`;
@@ -202,10 +226,12 @@ test("all members are killed at once: nothing acknowledged is lost, nothing rest
       acknowledged.push(name);
     }
   })().catch(() => {});
+
   await waitUntil(WAIT_MS_MAX, "changes are acknowledged", () => acknowledged.length > 10);
   await Promise.all(
     rig.machines.map((machine) => machine.exec("systemctl", "kill", "--signal=KILL", "flotillad")),
   );
+
   isOver = true;
   await submitting;
 

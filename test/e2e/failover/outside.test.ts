@@ -12,25 +12,30 @@ const scene = await openScene(import.meta.url);
 const { rig, expect, refused, write } = scene;
 const log = `${rig.storage.directory}/outside.log`;
 const daemon = readFileSync(new URL("../fixtures/standin-daemon.sh", import.meta.url), "utf8");
+
 const writer = `#!/bin/bash
 exec 9>>/srv/nas/outside.lock
 flock -n 9 || { echo "two writers" >>/srv/nas/outside.log; exit 1; }
 while :; do echo "$(hostname)" >>/srv/nas/outside.log; read -r -t 0.05 <> <(:); done
 `;
+
 const service = "[Service]\nExecStart=/usr/local/bin/docker serve\n";
 const unit = "box.service";
 
 async function install(machine: Machine): Promise<void> {
   const put = (path: string, text: string) =>
     machine.exec("bash", "-c", 'printf %s "$1" >"$2" && chmod 755 "$2"', "put", text, path);
+
   await put("/usr/local/bin/docker", daemon);
   await put("/usr/local/bin/writer", writer);
   await put("/etc/systemd/system/standin.service", `${service}[Install]\nWantedBy=multi-user.target\n`);
   await machine.exec("systemctl", "enable", "--now", "standin.service");
   await machine.sync();
 }
+
 const lines = () => (existsSync(log) ? readFileSync(log, "utf8").trimEnd().split("\n") : []);
 const writesOn = (machine: Machine) => lines().at(-1) === machine.name;
+
 const untilWritesOn = (machine: Machine, limitMs = 15_000) =>
   waitUntil(limitMs, `${machine.name} writes`, () => writesOn(machine));
 
@@ -54,6 +59,7 @@ test("it is accepted, with a warning that shows the line that would mend it", as
     "[X-Flotilla]",
     "Exclusive=yes",
   );
+
   const { code, stderr } = await scene.ctl(["start", file]);
   assert.is(code, 0);
   assert.match(
@@ -64,14 +70,17 @@ test("it is accepted, with a warning that shows the line that would mend it", as
     stderr,
     "use this instead: ExecStart=/usr/local/bin/docker run --cgroup-parent=flotilla.slice --name box",
   );
+
   await untilWritesOn(await scene.home(unit));
 });
 
 test("an orderly stop ends what runs outside, and only then it starts elsewhere", async () => {
   const before = await scene.home(unit);
   await expect("move", unit);
+
   const home = await scene.home(unit);
   assert.is.not(home, before);
+
   await untilWritesOn(home);
   assert.is(await before.exec("ls", "/run/flotilla/outside"), "");
 });
@@ -80,15 +89,18 @@ test("cut off, the machine reboots when its lease ends: nothing less ends what r
   const before = await scene.home(unit);
   const boot = before.bootId();
   before.partition();
+
   const via = rig.machines.find((machine) => machine !== before) as Machine;
   await untilElsewhere(before, via);
   await untilWritesOn(await scene.home(unit, via));
   before.heal();
+
   await waitUntil(
     15_000,
     "the machine has rebooted",
     () => before.bootId() !== undefined && before.bootId() !== boot,
   );
+
   await scene.untilWhole();
 });
 
@@ -97,6 +109,7 @@ test("a stop that ended in SIGKILL proves nothing: the unit moves only after a r
   await expect("move", unit);
   const before = await scene.home(unit);
   await before.exec("systemctl", "kill", "--signal=KILL", unit);
+
   const { code, stderr } = await refused("move", "--timeout=3", unit);
   assert.is(code, 6, stderr);
   assert.match(
@@ -104,6 +117,7 @@ test("a stop that ended in SIGKILL proves nothing: the unit moves only after a r
     /a process that the unit started outside its cgroup may still be running: the unit was killed with SIGKILL/,
   );
   assert.ok(writesOn(before), "the daemon's child writes on");
+
   await before.reboot();
   await scene.untilWhole();
   await untilElsewhere(before);
@@ -121,8 +135,10 @@ test("a machine returns without a reboot after its fence has killed the client o
     "Exclusive=yes",
   );
   await expect("start", "--replace", file);
+
   const before = await scene.home(unit);
   await untilWritesOn(before);
+
   const boot = before.bootId();
   before.partition();
   await untilElsewhere(before);

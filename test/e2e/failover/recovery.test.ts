@@ -24,12 +24,14 @@ const definition = (key = "ExecStart") =>
     "[X-Flotilla]",
     "Exclusive=yes",
   );
+
 const untilActiveOn = (machine, name = unit) =>
   waitUntil(
     LIMIT_MS,
     `${name} runs on ${machine.name}`,
     async () => (await stateOf(machine, name)) === "active",
   );
+
 const untilEvent = (text: string) =>
   waitUntil(LIMIT_MS, `an event says "${text}"`, async () =>
     (await scene.ctl(["events"])).stdout.includes(text),
@@ -52,11 +54,12 @@ for (const [cause, spoil, repair, reason] of [
     "rm /run/filler",
     "may be full",
   ],
-])
+]) {
   test(`a failover continues on the next machine after ${cause}`, async () => {
     // A new leader could not register on a full machine, and would never choose it.
     if ((await scene.home(unit)) === (await scene.leader())) await expect("move", unit);
     const home = await scene.home(unit);
+
     // Among equal machines the scheduler prefers the lowest id.
     const [unfit, fit] = rig.machines
       .filter((machine) => machine !== home)
@@ -66,17 +69,20 @@ for (const [cause, spoil, repair, reason] of [
     await untilActiveOn(fit);
     await unfit.exec("sh", "-ec", repair);
     assert.equal(await scene.whereActive(unit), [fit.name]);
+
     // One of the leader's own checks may have found the full /run in time.
     const { stays } = JSON.parse(await expect("why", unit, "--json"));
     if (cause !== "a full /run" || stays[0].machine.id !== home.machineId) await untilEvent(reason);
     home.heal();
     await scene.untilWhole();
   });
+}
 
 test("a persistent timer runs once for each date, across moves and a failover", async () => {
   const runs = `${rig.storage.directory}/runs`;
   const count = () => (existsSync(runs) ? readFileSync(runs, "utf8").split("\n").length - 1 : 0);
   const date = (ms: number) => `OnCalendar=${new Date(ms).toISOString().slice(0, 19).replace("T", " ")} UTC`;
+
   const schedule = (...dates: number[]) =>
     write(
       "job.timer",
@@ -87,21 +93,26 @@ test("a persistent timer runs once for each date, across moves and a failover", 
       "[X-Flotilla]",
       "Exclusive=yes",
     );
+
   await expect(
     "submit",
     write("job.service", "[Service]", "Type=oneshot", "ExecStart=/bin/sh -c 'echo %H >>/srv/nas/runs'"),
   );
   await expect("start", schedule(Date.now() + 86_400_000));
+
   const first = await scene.home("job.timer");
   await expect("move", "job.timer");
+
   const dates = [Date.now() + 2_000];
   await expect("start", "--replace", schedule(...dates, Date.now() + 86_400_000));
+
   await waitUntil(LIMIT_MS, "the job runs", () => count() === 1);
   await expect("move", "job.timer", first.name);
 
   // The second date passes while no machine has the timer.
   dates.push(Date.now() + 5_000);
   await expect("start", "--replace", schedule(...dates));
+
   await waitUntil(LIMIT_MS, "the date is near", () => Date.now() > dates[1] - 2_000);
   await first.vanish();
   await waitUntil(LIMIT_MS, "the job catches up", () => count() >= 2);
@@ -125,30 +136,38 @@ test("a restart after an expired lease names the lease and its setting", async (
 test("with full disks on all members, new definitions are refused and a failover still works", async () => {
   const onAll = (script: string) =>
     Promise.all(rig.machines.map((machine) => machine.exec("sh", "-ec", script)));
+
   await onAll(memberDisk.shrink);
   await scene.untilWhole();
   await onAll(memberDisk.fill);
+
   const members = () => Promise.all(rig.machines.map((machine) => startOf(machine, "flotillad.service")));
   const before = await members();
   let serial = 0;
+
   const submit = () =>
     scene.ctl([
       "submit",
       write(`big-${++serial}.service`, "[Service]", "ExecStart=/bin/true", `# ${"x".repeat(6_000)}`),
     ]);
+
   await waitUntil(LIMIT_MS, "a submit is refused", async () =>
     /no space left in \/var\/lib\/flotilla/.test((await submit()).stderr),
   );
+
   await expect("move", unit);
   const home = await scene.home(unit);
   await expect("member", "transfer", home.name);
+
   home.partition();
   await waitUntil(LIMIT_MS, "it fails over", async () =>
     (await scene.whereActive(unit)).some((name) => name !== home.name),
   );
+
   home.heal();
   await scene.untilWhole();
   assert.equal(await members(), before);
+
   await onAll(memberDisk.free);
   await waitUntil(LIMIT_MS, "a submit is accepted", async () => (await submit()).code === 0);
   await onAll(memberDisk.restore);
@@ -157,12 +176,14 @@ test("with full disks on all members, new definitions are refused and a failover
 
 test("a floating address leaves a link without carrier", async () => {
   const ip = "203.0.113.50";
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     await machine.exec(
       "sh",
       "-ec",
       "ip link add second type veth peer name other; ip link set other up; ip link set second up",
     );
+  }
+
   await expect(
     "start",
     write(
@@ -173,11 +194,14 @@ test("a floating address leaves a link without carrier", async () => {
       `Address=${ip}/24 second`,
     ),
   );
+
   const home = await scene.home("front.service");
   await home.exec("ip", "link", "set", "other", "down");
+
   await waitUntil(LIMIT_MS, "another machine has it", () =>
     rig.machines.some((machine) => machine !== home && hasAddress(machine, ip)),
   );
+
   assert.not(hasAddress(home, ip));
   await untilActiveOn(await scene.home("front.service"), "front.service");
   await untilEvent(`flotilla-address@${ip}.service is unhealthy`);
@@ -188,6 +212,7 @@ test("a reboot waits for an inhibitor lock", async () => {
   const leader = await scene.leader();
   const machine = rig.machines.findLast((other) => other !== leader);
   const boot = machine.bootId();
+
   await machine.exec(
     "systemd-run",
     "--unit=upgrade",
@@ -196,16 +221,21 @@ test("a reboot waits for an inhibitor lock", async () => {
     "sleep",
     "infinity",
   );
+
   await waitUntil(LIMIT_MS, "the lock is held", async () =>
     (await machine.exec("systemd-inhibit", "--list")).includes("block"),
   );
+
   await expect("machine", "reboot", "--no-block", machine.address);
+
   const untilStatus = (text: string) =>
     waitUntil(LIMIT_MS, text, async () =>
       (await scene.ctl(["machine", "reboot", "--status"], leader)).stdout.includes(text),
     );
+
   await untilStatus("inhibitor lock");
   assert.is(machine.bootId(), boot);
+
   await machine.exec("systemctl", "stop", "upgrade");
   await untilStatus("done: ");
   assert.is.not(machine.bootId(), boot);

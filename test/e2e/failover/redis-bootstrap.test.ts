@@ -24,6 +24,7 @@ test("whoever comes first becomes the master, and stays it however the others co
   await untilBegun(async () => (await quiet(m3, "redis-cli ROLE | head -n 1")) === "master");
   for (const machine of [m2, m1]) await begin(machine);
   assert.is((await untilOneMaster()).name, m3.name);
+
   await everywhere((machine) =>
     shell(machine, 'systemctl restart --no-block "$1"', `redis@${machines.indexOf(machine) + 1}.service`),
   );

@@ -16,15 +16,20 @@ test("the power of the one that begins is cut while it does", async () => {
   await wipe();
   await sentinels();
   await everywhere(begin);
+
   const promise = () => quiet(m2, "redis-cli -p 26379 SENTINEL MASTER redis | grep -xA1 ip | tail -n 1");
   await untilBegun(async () => /^\d/.test(await promise()));
+
   const address = await promise();
+
   // About when its redis is up: it may have been given the place already, and nobody has a copy of what it has.
   await sleep(systemClock, 300);
   const victim = machines.find((machine) => machine.address === address) as Machine;
   await victim.vanish();
+
   const master = await untilOneMaster();
   assert.is.not(master.name, victim.name);
+
   await victim.boot();
   await shell(victim, "systemctl start redis-sentinel.service");
   await begin(victim);

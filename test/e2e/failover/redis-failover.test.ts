@@ -14,8 +14,11 @@ const { begin, everywhere, sentinels, untilOneMaster, whole, wipe } = await inst
 test("a promise to somebody who never comes is taken back", async () => {
   await wipe();
   await sentinels();
-  for (const machine of [m1, m2])
+
+  for (const machine of [m1, m2]) {
     await shell(machine, `redis-cli -p 26379 SENTINEL MONITOR redis ${rig.vacantAddress} 6379 99`);
+  }
+
   await everywhere(begin);
   await untilOneMaster();
 });
@@ -24,6 +27,7 @@ test("a former master rejoins as a replica, with what was written meanwhile", as
   const before = await whole();
   await shell(before, 'redis-cli SET old 1; [ "$(redis-cli WAIT 2 5000)" = 2 ]');
   await before.vanish();
+
   const after = await untilOneMaster();
   await shell(after, "redis-cli SET new 1");
   await before.boot();
@@ -42,6 +46,7 @@ test("after a power cut of all, one that lost its disk among them, the data are 
   await sentinels();
   await everywhere(begin);
   await untilOneMaster();
+
   await everywhere(async (machine) =>
     assert.is(await quiet(machine, "redis-cli GET kept"), "1", machine.name),
   );
@@ -55,6 +60,7 @@ test("of two masters that do not know of each other, most sentinels' one stays",
     "redis-cli REPLICAOF NO ONE; redis-cli -p 26379 SENTINEL REMOVE redis; redis-cli -p 26379 SENTINEL MONITOR redis $1 6379 2",
     odd.address,
   );
+
   assert.is((await untilOneMaster()).name, master.name);
 });
 

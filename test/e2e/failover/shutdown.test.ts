@@ -30,16 +30,18 @@ for (const [how, isLeader, shutDown] of [
     (home) =>
       home.exec("systemctl", "--no-block", "--job-mode=replace-irreversibly", "start", "reboot.target"),
   ],
-])
+]) {
   test(`${how} lets the stop finish, and the machine is up only in its next boot`, async () => {
     const home = await scene.home(unit);
     const other = rig.machines.find((machine) => machine !== home);
     await expect("member", "transfer", (isLeader ? home : other).name);
+
     await scene.untilWhole();
     const history = async () => (await scene.client(other).call("GET /v1/events")).events;
     const [boot, known] = [home.bootId(), (await history()).length];
     rmSync(saved, { force: true });
     await shutDown(home);
+
     await waitUntil(LIMIT_MS, "it boots again", () => ![boot, undefined].includes(home.bootId())).catch(
       async (error) => {
         throw new Error(
@@ -47,16 +49,20 @@ for (const [how, isLeader, shutDown] of [
         );
       },
     );
+
     // logind waits for the stop, so that a final backup can still start after it.
     const systemState = how === "systemctl reboot" ? "(running|degraded)" : "stopping";
     assert.match(readFileSync(saved, "utf8"), new RegExp(`^${home.name} ${systemState}`));
+
     await home.waitUp();
     await scene.untilWhole();
     await waitUntil(LIMIT_MS, "it runs again", async () => (await scene.whereActive(unit)).length === 1);
+
     const events = (await history()).slice(known).filter(({ machine }) => machine === home.machineId);
     const story = events.map(({ message }) => message).join("\n");
     assert.match(story, "is shutting down");
     assert.not.match(story, /is up$/m);
   });
+}
 
 test.run();

@@ -27,13 +27,18 @@ test("global and exclusive units start again after a soft reboot", async () => {
     write("global.service", ...service, "Global=true"),
     write("pinned.service", ...service, `MachineID=${machine.machineId}`, "[X-Flotilla]", "Exclusive=yes"),
   );
+
   // The rig's Node is a bind mount, which the soft reboot would unmount.
   await machine.exec("sh", "-ec", "cd /usr/local/bin; cp node copy; umount -l node; mv copy node");
   await machine.exec("systemctl", "--no-block", "soft-reboot");
+
   const count = () => machine.exec("systemctl", "show", "--value", "--property=SoftRebootsCount");
   await until("the soft reboot", async () => (await count()).trim() === "1");
-  for (const unit of ["global.service", "pinned.service", "flotillad.service"])
+
+  for (const unit of ["global.service", "pinned.service", "flotillad.service"]) {
     await until(`${unit} runs`, async () => (await stateOf(machine, unit)) === "active");
+  }
+
   await scene.untilWhole();
   assert.is(machine.bootId(), boot);
 });
@@ -41,6 +46,7 @@ test("global and exclusive units start again after a soft reboot", async () => {
 test("machine reboot is a full reboot even if /run/nextroot is set up", async () => {
   await machine.exec("sh", "-ec", "mkdir -p /run/nextroot; mount --bind / /run/nextroot");
   await expect("machine", "reboot", "--no-block", "--interrupt", machine.name);
+
   await until("the reboot", async () => (await expect("machine", "reboot", "--status")).includes("done: "));
   assert.is.not(machine.bootId(), boot);
 });

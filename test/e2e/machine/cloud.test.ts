@@ -25,10 +25,12 @@ const directory = `${rig.directory}/operator`;
 const clusterFile = `${directory}/cluster.toml`;
 
 const known = { address: "192.0.2.77", machine: "x.machines", ports: [] };
+
 const provider = await serveDns({
   ...{ host: rig.hostAddress, port: 53, admit: () => true },
   answer: (query) => answer(query, "example", async () => ({ kind: "found", places: [known], ports: [] })),
 });
+
 test.after(() => provider.close());
 
 const sh = (machine: Machine, script: string) => machine.exec("sh", "-c", `exec 2>&1; ${script}; true`);
@@ -42,6 +44,7 @@ async function untilPrinted(machine: Machine, script: string, expected: string):
 }
 
 const lookUp = "getent hosts m2.machines.flotilla known.example";
+
 const untilResolved = (machine: Machine, prefix = "") =>
   untilPrinted(machine, `${prefix} ${lookUp} | cut -d' ' -f1`, `${m2.address}\n${known.address}\n`);
 
@@ -60,6 +63,7 @@ test("the other traits are in effect", async () => {
   assert.match(await sh(m1, "runuser -u ops -- sudo --version"), /^sudo-rs/);
   assert.match(await sh(m1, `nc -vz -w1 ${m2.address} 7400`), "timed out");
   assert.match(await sh(m1, "iptables -S FORWARD"), /-P FORWARD DROP.*DOCKER-USER.*ufw-before-forward/s);
+
   const units = "docker unattended-upgrades apt-daily-upgrade.timer";
   assert.is(await sh(m1, `systemctl is-active ${units}`), "active\n".repeat(3));
   assert.match(await sh(m1, "apt-get update --print-uris"), /^('file:.*\n)+$/);
@@ -81,17 +85,22 @@ const startUpgrade = `cd /srv/updates; mkdir -p slow/DEBIAN
 test("bootstrap waits for an unattended upgrade, and finds that names resolve", async () => {
   const addSource = `echo 'deb [trusted=yes] file:/srv/packages ./' >>/etc/apt/sources.list
     echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/rig`;
+
   await m1.exec("sh", "-ec", startUpgrade);
   for (const machine of rig.machines) await machine.exec("sh", "-ec", addSource);
+
   const machines = rig.machines.map(
     ({ name, address }) => `[[machine]]\nname = "${name}"\naddress = "${address}"\nmember = true\n`,
   );
+
   const settings = `packages = ${JSON.stringify(packages)}\n[dns]\n[ssh]\nidentity = "${rig.keyFile}"`;
   writeFileSync(clusterFile, `name = "rig"\n${settings}\n${machines.join("")}`);
   await prepareBootstrap(rig, clusterFile, cluster.ctl, { heedsWarnings: true });
   await untilPrinted(m1, "dpkg-query -s slow", "half-configured");
+
   const { code, stdout, stderr } = await cluster.ctl(["bootstrap", clusterFile, "--yes"]);
   assert.is(code, 0, stderr);
+
   await cluster.expect("lease", "--ttl=15000");
   assert.is(await sh(m1, "dpkg-query -W slow; dpkg --audit"), "slow\t2\n");
   assert.not.match(stdout + stderr, "do not resolve");
@@ -102,8 +111,10 @@ test("names and a virtual address outlast a new network configuration and restar
   const unit = `[Service]\nExecStart=sleep infinity\n[X-Flotilla]\nAddress=${address}/24\n`;
   writeFileSync(`${directory}/app.service`, unit);
   await cluster.expect("start", `${directory}/app.service`);
+
   const home = await cluster.home("app.service");
   const started = await startOf(home, "app.service");
+
   for (const script of [
     "netplan apply",
     "systemctl restart systemd-networkd",
@@ -116,6 +127,7 @@ test("names and a virtual address outlast a new network configuration and restar
     await untilPrinted(home === m1 ? m2 : m1, `ping -c1 -W1 ${address}`, "1 received");
     await untilResolved(home);
   }
+
   assert.is(await startOf(home, "app.service"), started);
 });
 
@@ -123,14 +135,19 @@ test("a project runs beside Docker, with and without ufw", async () => {
   await importTools(rig.machines);
   const server = "busybox httpd -f -p 80";
   mkdirSync(`${directory}/shop`);
+
   const web = { image: "localhost/tools", command: server, init: true, ports: ["8080:80"] };
   writeFileSync(`${directory}/shop/compose.yaml`, JSON.stringify({ services: { web } }));
+
   // Podman would choose this subnet first.
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     await machine.exec("docker", "network", "create", "--subnet=10.89.0.0/24", "old");
+  }
+
   await cluster.expect("apply", `${directory}/shop`);
   const home = await cluster.home("shop-web.service");
   const other = home === m1 ? m2 : m1;
+
   for (const script of [
     "true",
     "ufw reload",
@@ -149,6 +166,7 @@ test("after a reboot, cloud-init has rewritten /etc/hosts and the machine return
   await sh(m1, "echo '# edited' >>/etc/hosts");
   await m1.reboot();
   assert.not.match(await sh(m1, "cat /etc/hosts"), "# edited");
+
   await waitUntil(120_000, "every machine is ready", () => areAllReady(cluster));
   await untilResolved(m1);
 });

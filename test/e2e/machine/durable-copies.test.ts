@@ -19,6 +19,7 @@ const standIns = `dataset_of() { echo "$TOP/disk"; }
 podman() { echo "$TOP/release"; }
 eval "\${MEANWHILE:-}"
 `;
+
 const env = {
   ...process.env,
   TOP: top,
@@ -27,6 +28,7 @@ const env = {
   COPY: copyCommand()[2],
   COMPOSE: composeScript().replace(/"\$@"\n$/, (call) => standIns + call),
 };
+
 // A copy of a mounted image has only what has reached the device.
 const prelude = `mount -t tmpfs none "$TOP"; cd "$TOP"; mkdir -p disk release run/web; echo new >release/file
 copy() { sh -ec "$COPY" cp "$@"; }
@@ -35,6 +37,7 @@ printf %s "$OWNER" >owner.sh
 map_owner() { BACKUP_DIRECTORY=$TOP/disk/data sh -e "$TOP/owner.sh" map_owner "$@"; }
 cut_power() { cp image cut; umount disk; mv cut image; mount -o loop image disk; }
 `;
+
 const shell = (script: string) =>
   execFileSync("unshare", ["--mount", "sh", "-ec", prelude + script], { env, encoding: "utf8" }).trim();
 
@@ -78,6 +81,7 @@ for (const type of ["ext4", "xfs", "btrfs"]) {
   test(`${type} has the owners changed once for each arrival of data`, () => {
     const [create, copy] =
       type === "btrfs" ? ["btrfs -q subvolume create", "btrfs -q subvolume snapshot"] : ["mkdir", "cp -a"];
+
     const found = onDisk(`${create} disk/saved; touch disk/saved/file; chown -R 501 disk/saved
       start() { map_owner daemon '' 501 ''; stat -c %u disk/data/file; }
       ${copy} disk/saved disk/data; start
@@ -105,13 +109,14 @@ test("set-ID bits are kept if cp refuses a descriptor, as that of uutils does", 
 const withTwoUsers = "mkdir disk/data; cd disk/data; touch own other; chown 3:3 other";
 
 test("another user keeps files whose ID the service has on a third machine", () => {
-  for (const source of ["1:1", "2:2"])
+  for (const source of ["1:1", "2:2"]) {
     assert.is(
       shell(
         `${withTwoUsers}; chown ${source} . own; map_owner daemon '' '1 2 3' '1 2 3'; stat -c %u:%g own other`,
       ),
       "1:1\n3:3",
     );
+  }
 });
 
 test("the next start completes an interrupted change of owners", () => {
@@ -128,7 +133,7 @@ pin() { compose pin_mount "$TOP/pins/0" "$TOP/disk/shared" "$TOP/disk/shared/$1"
 show() { grep -rhsx 'inside\\|outside' pins/0 || echo nothing; }
 `;
 
-for (const source of ["sub", "sub/file"])
+for (const source of ["sub", "sub/file"]) {
   test(`the mount of ${source} never shows the target of a link that leaves the shared directory`, () => {
     const before = `eval "$SWAP"; pin ${source}; show`;
     const between = `export MEANWHILE='mount() { eval "$SWAP"; command mount "$@"; }'; pin ${source}; show`;
@@ -138,6 +143,7 @@ for (const source of ["sub", "sub/file"])
       ["refused\nnothing", "refused\nnothing", "inside\ninside"],
     );
   });
+}
 
 test("a link within the shared directory is followed", () => {
   assert.is(shell(`${withShared} ln -s sub/file disk/shared/link; pin link; pin link; show`), "inside");

@@ -27,9 +27,12 @@ const read = (path: string): string => readFileSync(`${root}/${path}`, "utf8");
 prepare(
   "mkdir -p usr local/bin etc/flotilla opt/flotilla/1 opt/flotilla/2 root dev; ln -s usr/bin usr/lib usr/lib64 .",
 );
+
 prepare("mknod dev/null c 1 3; echo root:x:0:0::/root:/bin/sh >etc/passwd; cp -a /etc/alternatives etc");
+
 // The disk is the root directory of the scripts, with the host's programs.
 const enter = 'mount -o bind,ro /usr "$0/usr"; mount --bind "$0/local" "$0/usr/local"; exec chroot "$0" "$@"';
+
 const connection = localConnection("root", [
   "unshare",
   "--mount",
@@ -47,10 +50,12 @@ test("the state directory keeps its keys, and its lock can be taken again", () =
   state.setFounding("done");
   state.write("ca.key", "key");
   cutPower();
+
   assert.equal(
     [read("state/ca.key"), read("state/.gitignore"), open().cluster],
     ["key", "*\n", state.cluster],
   );
+
   prepare(": >state/lock; touch -d '-1 minute' state/lock");
   assert.is(open().founding(), "done");
 });
@@ -81,6 +86,7 @@ test("flotillad replaces an empty key, and keeps the new one", () => {
 test("each step of a key rotation lasts", async () => {
   const keyIn = (name: string): string =>
     execFileSync("ssh-keygen", ["-yf", `${root}/etc/flotilla/${name}`], { encoding: "utf8" });
+
   const former = await steps.makeSshKey(connection, "m1", false);
   const next = await steps.makeSshKey(connection, "m1", true);
   cutPower();
@@ -89,11 +95,13 @@ test("each step of a key rotation lasts", async () => {
   assert.match(keyIn("ssh_key.before"), former);
   assert.match(keyIn("ssh_key"), next);
   assert.is(await steps.dropFormerSshKey(connection), next);
+
   cutPower();
   assert.not(existsSync(`${root}/etc/flotilla/ssh_key.before`));
 });
 
 const replicationScript = shellScript("features/datasets/scripts/authorize-replication.sh");
+
 const keyChanges = {
   authorized: [
     () => steps.authorizeKeys(connection, [{ key: "ssh-ed25519 NEW", comment: "flotilla h m2" }]),
@@ -106,13 +114,15 @@ const keyChanges = {
     /^own\n$/,
   ],
 } as const;
-for (const [name, [change, expected]] of Object.entries(keyChanges))
+
+for (const [name, [change, expected]] of Object.entries(keyChanges)) {
   test(`a key stays ${name}`, async () => {
     prepare("mkdir -p root/.ssh; printf 'own\\nssh-ed25519 OLD flotilla h m1\\n' >root/.ssh/authorized_keys");
     await change();
     cutPower();
     assert.match(read("root/.ssh/authorized_keys"), expected);
   });
+}
 
 test("a written file lasts", async () => {
   await sudoFiles(connection).write([{ path: "/etc/new/file", text: "text" }]);
@@ -124,15 +134,18 @@ test("an upgrade lasts, and so does its reversal", async () => {
   prepare(
     "install -D /bin/true local/libexec/flotilla/node; ln -s 1 opt/flotilla/current; printf old >etc/flotilla/f",
   );
+
   const installed = () => [readlinkSync(`${root}/opt/flotilla/current`), read("etc/flotilla/f")];
   await steps.changeOver(connection, {
     release: "2",
     files: [{ path: "/etc/flotilla/f", text: "new" }],
     takesSshKey: false,
   });
+
   cutPower();
   assert.equal(installed(), ["2", "new"]);
   assert.match(read("local/bin/flotillad"), "flotillad.js");
+
   await steps.changeBack(connection);
   cutPower();
   assert.equal(installed(), ["1", "old"]);
@@ -147,7 +160,7 @@ test("an artifact stays received and installed", async () => {
   assert.is(read(`store/${hash}/app`), "text");
 });
 
-for (const template of ["postgresql.service", "postgresql@.service"])
+for (const template of ["postgresql.service", "postgresql@.service"]) {
   test(`a WAL segment that ${template} has archived lasts`, async () => {
     const { text } = await renderArgument(template, ["backup=/srv/backups"]);
     const [, command = ""] = /"archive_command=(.*?)"/.exec(text) ?? [];
@@ -156,12 +169,15 @@ for (const template of ["postgresql.service", "postgresql@.service"])
     cutPower();
     assert.is(String(prepare("gzip -dc <wal/segment")), "commit\n");
   });
+}
 
 test("durable_write keeps the mode, and changes nothing if its command fails", async () => {
   prepare("echo old >file; chmod 640 file");
+
   const script =
     "durable_write /file echo new; durable_write /file sh -c 'echo half; false' || stat -c %a /file*";
   assert.is(await steps.runStep(connection, script), "640\n");
+
   cutPower();
   assert.is(read("file"), "new\n");
 });
@@ -169,9 +185,11 @@ test("durable_write keeps the mode, and changes nothing if its command fails", a
 /** Calls the functions of PostgreSQL's scripts as root, with an instance's directory that holds a commit. */
 function onInstance(commands: string): void {
   prepare("rm -rf pg; mkdir -p pg/db/pgdata pg/db.new pg/db.replica; echo commit >pg/db/pgdata/file");
+
   const parts = ["state", "rebuild"].map((name) =>
     shellScript(`features/replica-sets/scripts/postgresql/${name}.sh`),
   );
+
   const setUp = "run=$PWD as_postgres=(); load_state; disk=1 data=1; save_state; sync -f .";
   execFileSync(
     "bash",
@@ -184,6 +202,7 @@ function onInstance(commands: string): void {
       env: { PATH: process.env["PATH"], FLOTILLA_UNIT: "db@1.service", PG_DIRECTORY: `${root}/pg/db` },
     },
   );
+
   cutPower();
 }
 
@@ -212,6 +231,7 @@ test("a segment that bridges two timelines is not left empty", () => {
   onInstance(
     `${server}; mkdir -p pgdata/pg_wal; echo commit >pgdata/pg_wal/${segment}; pg_save_bridge; sync -d bridge`,
   );
+
   assert.is(String(prepare(`gzip -dc <pg/bridge/${segment}`)), "commit\n");
 });
 

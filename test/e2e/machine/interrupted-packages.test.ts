@@ -11,6 +11,7 @@ const [machine] = rig.machines;
 const sh = (script: string): Promise<string> => machine.exec("sh", "-ec", script);
 
 const settings = { POLICY_FILE: "/usr/sbin/policy-rc.d", PENDING_FILE: "/var/lib/pending", LOCK_WAIT_S: 30 };
+
 const files = {
   "packages.sh": withDurableWrites(shellScript("bootstrap/scripts/packages.sh", settings)),
   "app/DEBIAN/control":
@@ -20,13 +21,16 @@ const files = {
   "app/usr/lib/systemd/system/app.service":
     "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n",
 };
+
 for (const [name, text] of Object.entries(files)) {
   mkdirSync(dirname(`${rig.storage.directory}/${name}`), { recursive: true });
   writeFileSync(`${rig.storage.directory}/${name}`, text, { mode: 0o755 });
 }
+
 await sh(`cd /srv/nas; dpkg-deb --build app
 { cat app/DEBIAN/control; stat --printf 'Filename: ./%n\\nSize: %s\\nSHA256: ' app.deb; sha256sum app.deb | cut -c-64; } >Packages
 rm -f /etc/apt/sources.list.d/*; echo 'deb [trusted=yes] file:/srv/nas ./' >/etc/apt/sources.list`);
+
 await machine.sync();
 
 test("an installation that a power cut has interrupted is completed, lasts, and leaves no server running", async () => {
@@ -36,10 +40,12 @@ test("an installation that a power cut has interrupted is completed, lasts, and 
     "the package is being configured",
     async () => !(await sh("find /run -maxdepth 1 -name hang")),
   );
+
   await machine.kill();
   await machine.boot();
   assert.is(await sh("sh /srv/nas/packages.sh missing app"), "app\n");
   assert.is(await sh("sh /srv/nas/packages.sh install app"), "app.service\n");
+
   await machine.kill();
   await machine.boot();
   assert.is(await sh("sh /srv/nas/packages.sh missing app"), "");

@@ -11,6 +11,7 @@ const { cluster, workers, bootstrapOutput, writeProject } = await openKernelClus
   packages: ["selinux-policy-default"],
   qemu: [{}, { kernelArguments: ["cgroup_disable=memory", "security=selinux", "enforcing=0", "audit=0"] }],
 });
+
 const [m1, m2] = workers;
 
 /** The container logs whether it can signal its child. It allocates without bounds once /grow exists. */
@@ -48,6 +49,7 @@ test("with no-new-privileges, AppArmor denies signals, and the warning's remedy 
 test("a container that exceeds mem_limit is killed and restarted, and its siblings keep running", async () => {
   const show = (unit: string): Promise<string> =>
     m1.exec("systemctl", "show", "-p", "NRestarts,ActiveState,InvocationID", unit);
+
   const sibling = await show("shop-remedied");
   const limit = await m1.exec(
     "podman",
@@ -58,11 +60,13 @@ test("a container that exceeds mem_limit is killed and restarted, and its siblin
     "cat /sys/fs/cgroup/memory.max; touch /grow",
   );
   assert.is(Number(limit), 32 * 2 ** 20);
+
   await until(
     "the container runs again",
     async () => /NRestarts=1\n.*=active/s.test(await show("shop-limited")),
     LIMIT_MS,
   );
+
   assert.match(await m1.exec("dmesg"), "Memory cgroup out of memory: Killed process");
   assert.is(await show("shop-remedied"), sibling);
 });
@@ -76,6 +80,7 @@ test("without a memory controller, bootstrap warns, and a container runs without
     ["m2"],
     bootstrapOutput,
   );
+
   const control = "podman run --rm --network=none --memory=32m $(podman images -q | head -n 1) sh -c :";
   assert.match(await m2.exec("sh", "-c", control).catch(String), /crun: .*memory/);
 });
@@ -86,6 +91,7 @@ test("with SELinux, a container's files and an artifact's program get their labe
     tool: "#!/bin/sh\nexec sleep infinity\n",
     "tool.service": `[Service]\nExecStart=\${ARTIFACT}\n[X-Flotilla]\nArtifact=tool\n[X-Fleet]\nMachineMetadata=host=m2\n`,
   });
+
   await cluster.expect("start", `${directory}/tool.service`);
   assert.match(await labelOf("/var/lib/flotilla-artifacts/*/tool"), ":bin_t:");
   assert.match(await labelOf("/run/flotilla-compose/small-web/program"), /:container_file_t:s0$/m);
@@ -93,22 +99,28 @@ test("with SELinux, a container's files and an artifact's program get their labe
 
 test("the guard reboots an isolated machine on which an exclusive unit survives SIGKILL", async () => {
   // A write to a frozen file system cannot be interrupted, and would block an orderly reboot.
-  for (const { exec } of workers)
+  for (const { exec } of workers) {
     await exec("sh", "-ec", "mkfs.ext4 -q /dev/vda; mount /dev/vda /mnt; fsfreeze -f /mnt");
+  }
+
   const directory = writeProject("stuck", {
     "stuck.service": "[Service]\nExecStart=touch /mnt/file\n[X-Flotilla]\nExclusive=true\n",
   });
   await cluster.expect("start", `${directory}/stuck.service`);
+
   const first = await cluster.home("stuck.service");
   const bootId = first.bootId();
   first.partition();
+
   await until(
     "the unit has moved",
     async () => (await cluster.home("stuck.service").catch(() => first)) !== first,
     LIMIT_MS,
   );
+
   await until("the machine has booted", async () => ![bootId, undefined].includes(first.bootId()), LIMIT_MS);
   assert.match(readFileSync(`${first.directory}/console.log`, "utf8"), "reboot: Restarting system");
+
   first.heal();
   await first.waitUp();
   assert.is(await first.exec("systemctl", "show", "-P", "ActiveState", "stuck.service"), "inactive\n");

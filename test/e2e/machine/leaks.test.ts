@@ -14,6 +14,7 @@ import { until } from "../../tools/story/telling.ts";
 const LIMIT_MS = 180_000;
 
 skipFileIf(rigAvailable());
+
 const rig = await openRig({
   name: "test-leaks",
   machines: 1,
@@ -23,6 +24,7 @@ const rig = await openRig({
   hasNode: true,
   packages: ["earlyoom", ...podmanPackages],
 });
+
 const [machine] = rig.machines;
 await installLeak(machine);
 
@@ -65,6 +67,7 @@ test("the programs that renew a lease are protected", async () => {
     "system.slice/flotillad.service",
     "system.slice/ssh.service",
   ];
+
   const guard = (await show("flotilla-guard@a.service", "ControlGroup")).slice(1);
 
   for (const cgroup of [...cgroups, guard]) {

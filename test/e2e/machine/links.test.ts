@@ -52,10 +52,13 @@ test("a blackout ends by itself, and a partition still works", async () => {
   shape({});
   const blackout = blackOut([m2], 3);
   assert.is((await ping("-c1")).received, 0);
+
   await blackout;
   assert.ok((await ping("-c1 -w5")).received > 0);
+
   m2.partition();
   assert.is((await ping("-c1")).received, 0);
+
   m2.heal();
   assert.ok((await ping("-c1 -w5")).received > 0);
 });
@@ -63,6 +66,7 @@ test("a blackout ends by itself, and a partition still works", async () => {
 test("the link's process ends with the rig", async () => {
   const pid = readPidFile(`${m1.directory}/link.pid`);
   assert.ok(pid);
+
   await rig.down();
   await waitUntil(10_000, "link.py ends", () => !existsSync(`/proc/${pid}`));
 });

@@ -32,6 +32,7 @@ const target = (user = "root"): Target => ({
   user,
   hostKey: machine.hostKey,
 });
+
 const connect = (changes: Partial<Parameters<typeof connectMachine>[0]> = {}) =>
   connectMachine({
     ...{
@@ -47,6 +48,7 @@ const connect = (changes: Partial<Parameters<typeof connectMachine>[0]> = {}) =>
     },
     ...changes,
   });
+
 const errorOf = (work: Promise<unknown>) =>
   work.then(
     () => assert.unreachable("it should have been refused"),
@@ -78,12 +80,14 @@ for (const user of ["root", "ops"]) {
           text: "[Unit]\nRequisite=basic.target\nAssertPathExists=!/nowhere\n",
         },
       ]);
+
       await link.reload();
       const seen: UnitState[] = [];
       link.watch(
         (unit) => ["good.service", "bad.service"].includes(unit),
         (state) => seen.push(state),
       );
+
       const toldOf = (unit: string) => seen.filter((state) => state.name === unit).map((state) => state.sub);
 
       assert.is(await link.start("good.service"), "done");
@@ -110,9 +114,11 @@ for (const user of ["root", "ops"]) {
         needDaemonReload: false,
         isLoaded: true,
       });
+
       const [dated] = await link.states(["good.service"], true);
       assert.type(dated?.sinceUs, "number");
       assert.is(dated?.sinceUs, seen.findLast(({ name }) => name === "good.service")?.sinceUs);
+
       await link.resetFailed("bad.service");
       await until("the reset is told", () => toldOf("bad.service").at(-1) === "dead");
       assert.is(await link.restart("good.service"), "done");
@@ -123,6 +129,7 @@ for (const user of ["root", "ops"]) {
       await link.removeFiles(
         ["good.service", "bad.service", "bad.service.d/zz.conf"].map((name) => `${directory}/${name}`),
       );
+
       await link.reload();
       assert.not(existsSync(`${machine.directory}/root${directory}/bad.service.d`));
       assert.is((await link.states(["good.service"]))[0]?.load, "not-found");
@@ -132,18 +139,23 @@ for (const user of ["root", "ops"]) {
     withLink(user, async (link) => {
       const paths = Array.from({ length: 100 }, (_, index) => `/run/many/deep/${index} é.conf`);
       await link.writeFiles(paths.map((path) => ({ path, text: "old" })));
+
       const text = `${"line\n".repeat(20_000)}no newline at the end`;
       await link.writeFiles(
         paths.map((path, index) => ({ path, text: index === 0 ? text : path, mode: 0o750 })),
       );
+
       const read = await link.readFiles([...paths, "/run/many/none"]);
       assert.equal([...read.keys()].sort(), [...paths].sort());
       assert.is(read.get(paths[0] ?? ""), text);
       assert.is(read.get(paths[99] ?? ""), paths[99]);
+
       const listed = await machine.exec("find", "/run/many", "-type", "f", "-printf", "%m %u\\n");
       assert.equal(listed, "750 root\n".repeat(100));
+
       await link.removeFiles([...paths, "/run/many/none"]);
       assert.is(await machine.exec("find", "/run/many", "-type", "f"), "");
+
       const refused = await errorOf(link.writeFiles([{ path: "/proc/no/file", text: "" }]));
       assert.is(refused.code, "file-failed");
       assert.match(refused.message, "/proc/no/file");
@@ -156,15 +168,19 @@ test("a connection is registered, renews, and a newer one cuts it off", async ()
   assert.is(old.inventory.bootId, machine.bootId());
   assert.is(await old.renew(old.reading.machineCs + 300), "ok");
   assert.is(await old.renew(old.reading.machineCs + 100_000_000), "far");
+
   const newer = await connect();
   const pending = errorOf(old.renew(0));
   assert.match((await old.closed).code, /^(machine-disconnected|session-superseded|session-ended)$/);
   assert.is((await pending).code, (await old.closed).code);
   assert.is((await errorOf(connect({ cluster: "other" }))).code, "session-cluster");
+
   seq -= 5;
   assert.is((await errorOf(connect())).code, "session-epoch");
+
   seq += 5;
   assert.is(await newer.renew(0), "ok", "those that were refused disturbed nobody");
+
   newer.close();
   assert.is((await newer.closed).code, "closed");
   assert.is((await errorOf(newer.reload())).code, "closed");
@@ -177,8 +193,10 @@ test("a wrong host key, user, key or address is refused with its reason", async 
     clock: systemClock,
   });
   assert.is(probe.hostKey, machine.hostKey);
+
   const machineId = (await machine.exec("cat", "/etc/machine-id")).trim();
   assert.equal([probe.machineId, probe.problem], [machineId, undefined]);
+
   const printed = await machine.exec("ssh-keygen", "-lf", "/etc/ssh/ssh_host_ed25519_key.pub");
   assert.is(probe.fingerprint, printed.split(" ")[1]);
 
@@ -195,6 +213,7 @@ test("a wrong host key, user, key or address is refused with its reason", async 
   assert.match(changed.message, probe.fingerprint);
   assert.is((await errorOf(connect({ target: target("stranger") }))).code, "machine-auth-failed");
   assert.is((await errorOf(connect({ target: { ...target(), port: 1 } }))).code, "machine-unreachable");
+
   const broken: Identity = { kind: "key", privateKey: "no key" };
   assert.is((await errorOf(connect({ identity: broken }))).code, "identity-invalid");
 });
@@ -203,6 +222,7 @@ test("an encrypted key and an agent let us in", async () => {
   const encrypted = `${rig.directory}/encrypted`;
   copyFileSync(rig.keyFile, encrypted);
   command("ssh-keygen", "-q", "-p", "-N", "secret", "-f", encrypted);
+
   const privateKey = readFileSync(encrypted, "utf8");
   (await connect({ identity: { kind: "key", privateKey, passphrase: "secret" } })).close();
   assert.is((await errorOf(connect({ identity: { kind: "key", privateKey } }))).code, "identity-invalid");
@@ -216,6 +236,7 @@ test("an encrypted key and an agent let us in", async () => {
   } finally {
     agent.kill();
   }
+
   assert.is(
     (await errorOf(connect({ identity: { kind: "agent", socket: "/nowhere" } }))).code,
     "identity-invalid",
@@ -226,6 +247,7 @@ test("an encrypted key and an agent let us in", async () => {
 async function withSshd(setting: string, work: () => Promise<void>, without = "nothing"): Promise<void> {
   const change = `cd /etc/ssh; cp sshd_config before; (echo "$1"; grep -v "^$2" before) >sshd_config; systemctl reset-failed ssh; systemctl restart ssh`;
   await machine.exec("sh", "-ec", change, "change", setting, without);
+
   try {
     await work();
   } finally {
@@ -250,6 +272,7 @@ test("without SFTP files are written by commands, by root too", () =>
         const path = `${directory}/plain.service`;
         await link.writeFiles([{ path, text: "[Service]\n" }]);
         assert.equal(await link.readFiles([path]), new Map([[path, "[Service]\n"]]));
+
         await link.removeFiles([path]);
         assert.equal(await link.readFiles([path]), new Map());
       }),
@@ -273,6 +296,7 @@ test("the check knows the machine, with and without sudo", async () => {
       { target: target(user), identity, clock: systemClock },
       pinnedHostKey(target(user)),
     );
+
     const facts = await checkMachine(connection);
     connection.client.end();
     assert.equal([facts.bootId, facts.init, facts.isRoot], [machine.bootId(), "systemd", true]);
@@ -289,21 +313,26 @@ test("a journal flows at its reader's pace and leaves nothing behind when it is 
     await link.writeFiles([{ path: `${directory}/noisy.service`, text: noisy }]);
     await link.reload();
     assert.is(await link.start("noisy.service"), "done");
+
     const cancel = new AbortController();
     const options = { target: target(), identity, clock: systemClock, signal: cancel.signal };
     const journal = { units: ["noisy.service"], lines: 1_000_000, output: "short", follow: true };
     let bytes = 0;
+
     for await (const chunk of streamJournal(options, journal)) {
       bytes += chunk.length;
       await sleep(2); // slower than it comes
       assert.is(await link.renew(0), "ok");
       if (bytes > 500_000) cancel.abort();
     }
+
     assert.ok(bytes > 500_000);
+
     await until(
       "journalctl ends",
       async () => (await machine.exec("sh", "-c", "pgrep journalctl || true")) === "",
     );
+
     const status = await unitStatus({ target: target("ops"), identity, clock: systemClock }, "noisy.service");
     assert.is(status.exitCode, 3);
     assert.match(status.stdout, "noisy.service - Test");
@@ -318,6 +347,7 @@ test("a backup outlasts a machine that answers late", async () => {
     ]);
     await link.reload();
   });
+
   const backup = doBackup({ target: target(), identity, clock: systemClock }, unit, { do: "run" }, 60);
   const outcome = backup.then(() => "done", String);
   const stateOf = () => machine.exec("systemctl", "show", "-P", "ActiveState", unit);
@@ -334,6 +364,7 @@ test("when sshd is killed the connection ends at once, and the next one finds wh
   await link.gate("left.service", 7);
   await machine.exec("pkill", "-KILL", "sshd");
   assert.is.not((await link.closed).code, "machine-silent");
+
   await machine.waitUp();
   await withLink("root", async (again) => {
     assert.equal(again.inventory.units, ["left.service"]);
@@ -352,17 +383,22 @@ async function duringShutdown(work: (link: MachineLink) => Promise<void>): Promi
     "-ec",
     "printf '[Login]\\nInhibitDelayMaxSec=1d\\n' >>/etc/systemd/logind.conf; systemctl restart systemd-logind",
   );
+
   const before = machine.bootId();
   const link = await connect();
   assert.is(await link.isLeaving(), false);
+
   // The second lock keeps the machine up however slowly `work` runs.
   const lock = "systemd-inhibit --what=shutdown --mode=delay --who=Test sleep infinity";
   await machine.exec("systemd-run", "--unit=test-lock", ...lock.split(" "));
   for (const who of ["Flotilla", "Test"]) await until(`${who} holds a lock`, () => holdsLock(who));
+
   const announced = new Promise((resolve) => link.onShutdown(resolve));
   await machine.exec("systemctl", "--no-block", "reboot");
   assert.is(await announced, true);
+
   await work(link);
+
   // The shutdown can end this command too.
   await machine.exec("systemctl", "--no-block", "stop", "test-lock").catch(() => {});
   await link.closed;
@@ -375,6 +411,7 @@ test("a shutdown is announced, waits for the next leader, and is known to that o
     const beganMs = performance.now();
     const next = await connect();
     assert.ok(await next.isLeaving());
+
     await link.closed;
     await until("the lock ends", async () => !(await holdsLock("Flotilla")));
     assert.ok(performance.now() - beganMs >= 2_000, "the lock ended with its connection");
@@ -392,16 +429,19 @@ test("silence is noticed, and connecting into it can be given up or times out", 
   await pinNeighbor(machine);
   const link = await connect({ patienceMs: 5_000 });
   machine.partition();
+
   try {
     const renewal = errorOf(link.renew(0));
     assert.is((await link.closed).code, "machine-silent");
     assert.is((await renewal).code, "machine-silent");
     assert.is((await errorOf(connect({ signal: AbortSignal.timeout(200) }))).code, "aborted");
+
     const late = { target: target(), identity, clock: systemClock, limitMs: 300 };
     assert.is((await errorOf(probeMachine(late))).code, "machine-silent");
   } finally {
     machine.heal();
   }
+
   await machine.waitUp();
   await withLink("root", async (again) => assert.is(await again.renew(0), "ok"));
 });

@@ -58,8 +58,9 @@ test("the operator reaches machines only through the jump host, and gets a noisy
 
 test("sshd refuses root, forwarding and a third session", async () => {
   const settings = await sh(m1, "sshd -T");
-  for (const line of ["permitrootlogin no", "allowtcpforwarding no", "maxsessions 2"])
+  for (const line of ["permitrootlogin no", "allowtcpforwarding no", "maxsessions 2"]) {
     assert.match(settings, line);
+  }
 });
 
 test("the firewall drops other ports and limits SSH", async () => {
@@ -71,6 +72,7 @@ test("the firewall drops other ports and limits SSH", async () => {
 test("fail2ban bans failed logins", async () => {
   await m1.exec("fail2ban-client", "set", "sshd", "maxretry", "1");
   await sh(m2, `ssh -o BatchMode=yes -o StrictHostKeyChecking=no -p 2222 guest@${m1.address} true`);
+
   const isBanned = async () => (await sh(m1, "nft list ruleset")).includes(m2.address);
   await waitUntil(30_000, "m2 is banned", isBanned);
 });

@@ -37,6 +37,7 @@ function tracesOf(name: string, number: number): string[] {
     const commandLine = isOther && existsSync(`/proc/${pid}/cmdline`) ? `/proc/${pid}/cmdline` : "/dev/null";
     return readFileSync(commandLine, "latin1").includes(`${rigDirectory(name)}/`);
   });
+
   return [
     ...readFileSync("/proc/mounts", "utf8")
       .split("\n")
@@ -59,6 +60,7 @@ test("machines are whole and have their own identity", async () => {
     assert.is((await machine.exec("cat", "/etc/machine-id")).trim(), machine.machineId);
     assert.is((await machine.exec("node", "--version")).trim(), process.version);
   }
+
   assert.is(new Set(rig.machines.map((machine) => machine.machineId)).size, 3);
   assert.is(new Set(rig.machines.map((machine) => machine.hostKey)).size, 3);
   assert.is(new Set(rig.machines.map((machine) => machine.bootId())).size, 3);
@@ -86,6 +88,7 @@ test("a power cut gives a new boot id and keeps the disk", async () => {
   await m1.exec("sh", "-c", "echo kept >/root/kept; sync -f /root");
   await m1.kill();
   assert.is(m1.isRunning(), false);
+
   await m1.boot();
   assert.is.not(m1.bootId(), before);
   assert.is((await m1.exec("cat", "/root/kept")).trim(), "kept");
@@ -96,6 +99,7 @@ test("an orderly reboot, by the button and from the inside", async () => {
   await m2.reboot();
   boots.push(m2.bootId());
   ssh(m2, "root", "systemctl", "--no-block", "reboot");
+
   const end = performance.now() + 20_000;
   while ((m2.bootId() ?? boots[1]) === boots[1] && performance.now() < end) await sleep(50);
   await m2.waitUp();
@@ -112,6 +116,7 @@ test("power off is orderly, and the machine boots again", async () => {
     "sleep",
     "600",
   );
+
   await m3.powerOff();
   assert.is(m3.isRunning(), false);
   assert.ok(existsSync(`${rig.storage.directory}/stopped`));
@@ -131,11 +136,13 @@ test("a partition cuts both ways, outlives a reboot, and heals", async () => {
   assert.equal(await Promise.all([canPing(m1, m3.address), canPing(m3, m1.address)]), [false, false]);
   assert.ok(m3.isPartitioned());
   assert.match(await m3.exec("ip", "-br", "address", "show", "host0"), m3.address);
+
   await m3.kill();
   m3.switchOn();
   while (m3.bootId() === undefined) await sleep(50);
   await sleep(500);
   assert.is(await canPing(m1, m3.address), false);
+
   m3.heal();
   await m3.waitUp();
   assert.is(await canPing(m3, m1.address), true);
@@ -145,6 +152,7 @@ test("a pulled cable takes the address away until it is back", async () => {
   m2.unplug();
   await sleep(300);
   assert.not.match(await m2.exec("ip", "-br", "address", "show", "host0"), m2.address);
+
   m2.plug();
   await m2.waitUp();
   assert.is(await canPing(m1, m2.address), true);
@@ -154,9 +162,11 @@ test("a frozen machine stands still, comes back, and can be killed", async () =>
   const before = m2.bootId();
   m2.freeze();
   assert.is(ssh(m2, "root", "true").status, 255);
+
   m2.thaw();
   assert.is(ssh(m2, "root", "true").status, 0);
   assert.is(m2.bootId(), before);
+
   m2.freeze();
   await m2.kill();
   await m2.boot();
@@ -165,11 +175,13 @@ test("a frozen machine stands still, comes back, and can be killed", async () =>
 test("a machine that vanishes says no goodbye", async () => {
   const client = connect(22, m2.address);
   await once(client, "data");
+
   let isClosed = false;
   client.once("close", () => (isClosed = true));
   await m2.vanish();
   await sleep(500);
   assert.is(isClosed, false);
+
   client.destroy();
   await m2.boot();
 });
@@ -179,11 +191,14 @@ test("the shared directory is one for all, and honours flock across machines", a
   for (const machine of rig.machines) {
     assert.is(await machine.exec("cat", `${rig.storage.mountPoint}/hello`), "from the host");
   }
+
   const lock = `${rig.storage.mountPoint}/lock`;
   const held = m1.exec("flock", "--nonblock", lock, "sleep", "1");
   await sleep(300);
+
   const tryLock = () => m2.exec("flock", "--nonblock", lock, "true").then(String, () => "refused");
   assert.is(await tryLock(), "refused");
+
   await held;
   assert.is(await tryLock(), "");
 });
@@ -193,6 +208,7 @@ test("a unit of type nfs mounts an export of the shared directory, while its ser
   writeFileSync(`${rig.storage.directory}/export/data/here`, "yes");
   await m1.exec("mount", "-t", "nfs", "-o", "vers=3,sec=sys", "nas:/export/data", "/mnt");
   assert.is(await m1.exec("cat", "/mnt/here"), "yes");
+
   await m1.exec("umount", "/mnt");
   const refused = (what: string) => m1.exec("mount", "-t", "nfs", what, "/mnt").then(String, String);
   assert.match(await refused("nas:/export/none"), "access denied by server");
@@ -204,18 +220,23 @@ test("a rig whose process gets a signal is gone; one whose process was killed is
     const rigModule = new URL("../../tools/rig/rig.ts", import.meta.url);
     const script = `import { openRig } from "${rigModule}";
       const rig = await openRig({ name: "${name}", machines: 1 }); console.log(rig.hostAddress); setInterval(() => {}, 1e6);`;
+
     const child = spawn(process.execPath, ["--import", "tsx", "--input-type=module", "--eval", script], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     const [line] = await once(child.stdout, "data");
+
     return { child, number: Number(String(line).split(".")[2]) };
   };
+
   const killed = await open("test-rig-killed");
   killed.child.kill("SIGKILL");
   await once(killed.child, "exit");
   assert.ok(tracesOf("test-rig-killed", killed.number).length > 5);
+
   const signalled = await open("test-rig-signalled");
   assert.equal(tracesOf("test-rig-killed", killed.number), []);
+
   signalled.child.kill("SIGTERM");
   const [status] = await once(signalled.child, "exit");
   assert.is(status, 143);

@@ -13,6 +13,7 @@ skipFileIf(rigAvailable());
 const packages = ["busybox-static", ...poolPackages];
 const rig = await openPodmanRig({ name: "test-power-compose", machines: 3, packages });
 useOwnPodmanStorage(rig);
+
 // The lease is long because another rig runs beside this one.
 const { expect, home } = await bootstrapWithPool(rig, "1G", "[lease]\nttl_ms = 8000\n");
 
@@ -38,6 +39,7 @@ test("after a power cut, a Compose project serves its data from another machine"
   writeFileSync(`${project}/Dockerfile`, "FROM scratch\nCOPY bin /bin\n");
   writeFileSync(`${project}/compose.yaml`, composeFile);
   await expect("apply", project);
+
   await runInProject(home, "shop", "web", "echo paid >/data/order");
   await expect("backup", "run", "shop");
 
@@ -50,6 +52,7 @@ test("after a power cut, a Compose project serves its data from another machine"
     await printDiagnostics(rig);
     throw error;
   });
+
   assert.is(order, "paid\n");
 });
 

@@ -16,8 +16,10 @@ skipFileIf(rigAvailable());
 const rig = await openContainerRig({ name: "test-power-control", machines: 2 });
 const [machine, neighbor] = rig.machines as [Machine, Machine];
 const desk = await openPowerDesk(rig);
+
 const shell = (script: string, ...args: string[]): Promise<string> =>
   machine.exec("sh", "-ec", script, "sh", ...args);
+
 const rigCommand = (verb: string): string =>
   command(
     "env",
@@ -35,31 +37,38 @@ const images = {
   "/mnt/btrfs": "/srv/nas/btrfs.img",
   "/mnt/pool": "/pool.img",
 };
+
 const onRootDisk = ["/root", "/var/lib/containers"];
 const everywhere = [...onRootDisk, ...Object.keys(images)];
+
 for (const name of ["ext4", "btrfs", "pool"]) {
   const image = `${rig.storage.directory}/${name}.img`;
   command("truncate", "-s", "128M", image);
   command(name === "ext4" ? "mkfs.ext4" : "mkfs.btrfs", "-q", image);
 }
+
 await shell("mv /srv/nas/pool.img /; sync -f /");
 
 function canShutDownBtrfs(): boolean {
   const [image, point] = [`${rig.storage.directory}/btrfs.img`, `${rig.directory}/probe`];
   command("mount", "-o", "loop,X-mount.mkdir", image, point);
+
   try {
     return shutDownFileSystems([image], [point]).length > 0;
   } finally {
     command("umount", point);
   }
 }
+
 // On kernels that cannot, the rig warns that a btrfs data disk loses nothing. A pool still loses data with the disk below it.
 const losing = canShutDownBtrfs() ? everywhere : everywhere.filter((point) => point !== "/mnt/btrfs");
 
 async function mountImages(): Promise<void> {
-  for (const [point, image] of Object.entries(images))
+  for (const [point, image] of Object.entries(images)) {
     await shell('mount -o loop,X-mount.mkdir "$@"', image, point);
+  }
 }
+
 await mountImages();
 
 async function forceReboot(): Promise<void> {
@@ -77,13 +86,16 @@ async function survivors(stop: () => unknown, directories: readonly string[]): P
     `for d; do echo data >$d/${synced}; sync -d $d/${synced} $d; done; for d; do echo data >$d/${unsynced}; done`,
     ...directories,
   );
+
   await stop();
   await machine.boot();
   await mountImages();
+
   const having = async (file: string): Promise<string[]> =>
     (await shell(`for d; do if grep -qs data $d/${file}; then echo $d; fi; done`, ...directories))
       .split("\n")
       .filter(Boolean);
+
   assert.equal(await having(synced), directories);
   return await having(unsynced);
 }
@@ -98,7 +110,8 @@ const cuts: readonly [string, () => unknown, readonly string[]][] = [
   ],
   ["a forced reboot", forceReboot, onRootDisk],
 ];
-for (const [name, cut, directories] of cuts)
+
+for (const [name, cut, directories] of cuts) {
   test(`${name} loses exactly the unsynced files`, async () => {
     // A global sync by any process of the host spoils an attempt.
     let kept = directories;
@@ -106,10 +119,12 @@ for (const [name, cut, directories] of cuts)
     assert.equal(kept, []);
     assert.is(await shell("stat -f -c %T /sys/fs/cgroup"), "cgroup2fs\n");
   });
+}
 
-for (const how of ["reboot", "powerOff"] as const)
+for (const how of ["reboot", "powerOff"] as const) {
   test(`an orderly ${how} loses nothing`, async () =>
     assert.equal(await survivors(machine[how], everywhere), everywhere));
+}
 
 test("a file system is shut down only if it is on one of the given images", () => {
   const [own, other] = [`${rig.directory}/own`, `${rig.directory}/other`];
@@ -117,10 +132,12 @@ test("a file system is shut down only if it is on one of the given images", () =
     mkdirSync(directory);
     createRootDisk(directory, 1);
   }
+
   symlinkSync(`${other}/fs`, `${own}/fs/link`);
   assert.equal(shutDownFileSystems([rootImageOf(own)], [`${other}/fs`, `${own}/fs/link`, `${own}/fs`]), [
     `${own}/fs`,
   ]);
+
   writeFileSync(`${other}/fs/file`, "");
   assert.throws(() => writeFileSync(`${own}/fs/file`, ""), /EIO/);
 });

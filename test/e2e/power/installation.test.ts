@@ -14,11 +14,13 @@ import { watchProcess } from "../../tools/rig/watch-process.ts";
 // All machines lose power during and just after the first bootstrap, and the installation of an image from a registry on m1.
 
 skipFileIf(rigAvailable() ?? missing("podman"));
+
 const rig = await openPodmanRig({
   name: "test-power-installation",
   machines: 3,
   packages: ["docker-registry", "busybox-static"],
 });
+
 useOwnPodmanStorage(rig);
 process.env["DOCKER_HOST"] = `unix://${rig.directory}/no-docker.sock`;
 const [m1] = rig.machines as [Machine];
@@ -28,11 +30,13 @@ const LIMIT_MS = 90_000;
 
 mkdirSync(site);
 await m1.exec("systemctl", "enable", "docker-registry");
+
 await m1.exec(
   "sh",
   "-ec",
   "sed -i '/^auth:/,/path:/d' /etc/docker/registry/config.yml; cp /usr/bin/busybox /srv/nas",
 );
+
 for (const machine of rig.machines) {
   const settings = `[[registry]]\nlocation="${registry}"\ninsecure=true`;
   await machine.exec("sh", "-c", 'echo "$0" >/etc/containers/registries.conf.d/rig.conf', settings);
@@ -41,9 +45,12 @@ for (const machine of rig.machines) {
 
 /** Cuts the power when `writer` ends, which is before anything can sync its files; or else when the operation has succeeded. */
 async function interrupt(operation: Promise<unknown>, writer?: RegExp): Promise<void> {
-  if (writer)
+  if (writer) {
     assert.ok(await watchProcess(rig.machines, writer, LIMIT_MS, operation), `${writer} did not run`);
-  else await operation;
+  } else {
+    await operation;
+  }
+
   await vanishTogether(rig.machines);
   await Promise.all(rig.machines.map((machine) => machine.boot()));
   await Promise.allSettled([operation]);
@@ -53,9 +60,12 @@ const untilReady = (): Promise<void> =>
   waitUntil(LIMIT_MS, "all machines are ready", () => areAllReady(cluster));
 
 test("an interrupted bootstrap can be repeated, and a complete one needs no repetition", async () => {
-  for (const writer of [/^ssh-keygen .*-t /, /^tar -x/, /^systemctl .*start .*flotillad/, undefined])
+  for (const writer of [/^ssh-keygen .*-t /, /^tar -x/, /^systemctl .*start .*flotillad/, undefined]) {
     await interrupt(bootstrapCluster(rig, undefined, {}, "[lease]\nttl_ms = 8000\n"), writer);
+  }
+
   await untilReady();
+
   const plan = await cluster.expect(
     "bootstrap",
     `${rig.directory}/operator/cluster.toml`,
@@ -69,12 +79,15 @@ test("an interrupted bootstrap can be repeated, and a complete one needs no repe
 async function publish(name: string): Promise<{ id: string; checksum: string }> {
   const podman = (...args: string[]): string =>
     execFileSync("podman", args, { encoding: "utf8", stdio: "pipe" });
+
   const [image, payload] = [`${registry}/${name}`, randomBytes(4 << 20)];
   writeFileSync(`${context}/payload`, payload);
   writeFileSync(`${context}/Containerfile`, "FROM scratch\nCOPY busybox payload /\n");
+
   const id = podman("build", "--quiet", "--tag", image, context).trim();
   podman("push", "--tls-verify=false", image);
   await m1.sync();
+
   writeFileSync(
     `${site}/${name}.container`,
     `[Container]\nImage=${image}\nNetwork=none\nStopTimeout=0\nExec=/busybox sleep 1d\n`,
@@ -87,13 +100,15 @@ const moments: readonly [string, RegExp | undefined][] = [
   ["load", /^podman pull .*dir:/],
   ["apply", undefined],
 ];
-for (const [name, writer] of moments)
+
+for (const [name, writer] of moments) {
   test(`after a power cut at the end of ${name}, the image is intact on every machine`, async () => {
     const { id, checksum } = await publish(name);
     await interrupt(cluster.expect("apply", site), writer);
     await untilReady();
     if (writer) await cluster.expect("apply", site);
-    for (const { exec } of rig.machines)
+
+    for (const { exec } of rig.machines) {
       assert.match(
         await exec(
           "systemd-run",
@@ -111,6 +126,8 @@ for (const [name, writer] of moments)
         ),
         checksum,
       );
+    }
   });
+}
 
 test.run();

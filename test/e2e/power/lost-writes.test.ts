@@ -13,6 +13,7 @@ import { bootstrapWithPool, poolPackages } from "../fixtures/pool.ts";
 
 skipFileIf(hasBtrfs() ? undefined : "this kernel has no btrfs");
 const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPackages });
+
 // A smaller pool writes its cache back at once.
 const cluster = await bootstrapWithPool(rig, "2G", "[lease]\nttl_ms = 9000\n");
 const unit = "uploads.service";
@@ -20,6 +21,7 @@ const directory = "/var/lib/uploads";
 const LIMIT_MS = 120_000;
 
 const othersThan = (home: Machine): Machine[] => rig.machines.filter((machine) => machine !== home);
+
 const upload = (machine: Machine, name: string): Promise<string> =>
   machine.exec("sh", "-ec", `for n in $(seq 29); do echo $n >${directory}/${name}$n; done`);
 
@@ -35,6 +37,7 @@ async function expectOutput(args: string[], pattern: RegExp, via?: Machine): Pro
     output = `${stdout}${stderr}exit ${code}`;
     return pattern.test(output);
   }).catch((error) => assert.unreachable(`${error.message}\n${output}`));
+
   return output;
 }
 
@@ -42,10 +45,13 @@ async function runningOn(machines: readonly Machine[]): Promise<Machine> {
   let host: Machine | undefined;
   await waitUntil(LIMIT_MS, "the service runs", async () => {
     await sleep(1_000);
-    for (const machine of machines)
+    for (const machine of machines) {
       if (/^active/.test(await machine.exec("systemctl", "show", "-P", "ActiveState", unit))) host = machine;
+    }
+
     return host !== undefined;
   });
+
   return host!;
 }
 
@@ -54,6 +60,7 @@ async function replicated(): Promise<Machine> {
   const home = await runningOn(rig.machines);
   await upload(home, "saved");
   await expectOutput(["backup", "run", unit], /exit 0$/);
+
   await upload(home, "saved");
   await cluster.expect("backup", "run", unit);
   return home;
@@ -71,6 +78,7 @@ test("uploads that a power cut has dropped are not reported as harmless", async 
   await upload(home, "unsynced");
   await home.kill();
   assert.is(await count(await runningOn(othersThan(home)), "unsynced"), 0);
+
   await home.boot();
   assert.is(await count(home, "unsynced", "/var/lib/flotilla-pool"), 0, "the cut has dropped nothing");
   await expectOutput(["cluster", "status"], /may have lost up to .* are equal .* unsynced writes/);
@@ -92,11 +100,14 @@ test("after a power cut of all machines, the service waits for its own, and the 
   await upload(home, "synced");
   await home.exec("sync", "-f", directory);
   await Promise.all(rig.machines.map((machine) => machine.kill()));
+
   const outageS = 45;
   await sleep(outageS * 1_000);
   await Promise.all(othersThan(home).map((machine) => machine.boot()));
+
   const reason = await expectOutput(["why", unit], /waits 150 s[\s\S]*accept-loss/);
   assert.ok(Number(/the last ([\d.]+) s/.exec(reason)?.[1]) < outageS, reason);
+
   await home.boot();
   assert.is(await count(await runningOn(rig.machines), "synced"), 29);
 });

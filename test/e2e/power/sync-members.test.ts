@@ -14,17 +14,20 @@ import { audit, untilWriting, WRITER, writerUnit } from "../fixtures/sync-writer
 
 skipFileIf(rigAvailable());
 await installPackages(console.log, [hostPodman]);
+
 const rig = await openRig({
   ...{ name: "test-sync-members", machines: 3, diskGb: 8, releases: ["trixie"] },
   ...{ kernels: ["own", "own", "own"], hasNode: true },
   packages: ["drbd-utils", "xfsprogs", ...podmanPackages, "busybox-static"],
 });
+
 useOwnPodmanStorage(rig);
 await bootstrapCluster(rig, undefined, {}, "private_network = true\n[lease]\nttl_ms = 15000\n");
 const cluster = openCluster(rig, SYNC_LIMIT_MS);
 const site = { cluster, workers: rig.machines, members: [] };
 
 const SHOP = "shop.service";
+
 const files = {
   Dockerfile: "FROM scratch\nCOPY bin /bin\nCOPY cgi-bin /cgi-bin\nSTOPSIGNAL SIGKILL\n",
   "cgi-bin/order":
@@ -47,8 +50,11 @@ async function writeProject() {
   await machine.exec("cp", "/usr/bin/busybox", "/run/rig");
   copyFileSync(`${machine.directory}/seen/busybox`, `${project}/bin/busybox`);
   symlinkSync("busybox", `${project}/bin/sh`);
-  for (const [name, text] of Object.entries(files))
+
+  for (const [name, text] of Object.entries(files)) {
     writeFileSync(`${project}/${name}`, text, { mode: 0o755 });
+  }
+
   return project;
 }
 
@@ -68,18 +74,22 @@ const untilMirrored = (unit) =>
 /** Two pairs among three machines have one in common. It becomes the primary of both volumes, and the leader. */
 async function concentrate() {
   for (const unit of [WRITER, SHOP]) await untilMirrored(unit);
+
   const listings = await Promise.all(
     rig.machines.map((machine) =>
       machine.exec("find", "/var/lib", "-maxdepth", "2", "-path", "*/flotilla-copies/*"),
     ),
   );
+
   const shared = rig.machines.find((_, index) =>
     [WRITER, SHOP].every((unit) => listings[index].includes(unit)),
   );
+
   for (const unit of [WRITER, SHOP]) {
     if ((await cluster.home(unit)) !== shared) await cluster.expect("move", unit, shared.name);
     await untilMirrored(unit);
   }
+
   await setLeading(cluster, shared, true);
   return shared;
 }
@@ -87,16 +97,21 @@ async function concentrate() {
 async function failOver() {
   await cluster.expect("start", "--no-block", "--request-timeout=120", writerUnit(site));
   await cluster.expect("apply", "--request-timeout=120", await writeProject());
+
   const victim = await concentrate();
   await untilWriting(site);
+
   const orders = Array.from({ length: 20 }, (_, index) => `order-${index}`);
-  for (const order of orders)
+  for (const order of orders) {
     await until(`${order} is saved`, async () => (await get(victim, `cgi-bin/order?${order}`)) === "saved");
+  }
+
   assert.is((await cluster.leader()).name, victim.name);
   await victim.vanish();
 
   const { lost, twoWriters } = await audit(site);
   assert.equal([lost.length, twoWriters], [0, []]);
+
   const readOrders = async () => get(await cluster.home(SHOP), "data/orders");
   await until("the project answers again", async () => (await readOrders()) !== undefined, SYNC_LIMIT_MS);
   assert.equal([...new Set((await readOrders()).match(/order-\d+/g))], orders);

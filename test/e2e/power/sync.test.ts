@@ -14,6 +14,7 @@ async function cutPower() {
   const primary = await untilWriting(site);
   await untilMirrored(site);
   await untilWriting(site);
+
   // Asynchronous replication would go on acknowledging writes that never leave the machine.
   primary.partition();
   await sleep(3_000);

@@ -12,6 +12,7 @@ if (!hasBtrfs()) {
   console.log("SKIP test/e2e/storage/btrfs.test.ts: this kernel has no btrfs (modprobe btrfs)");
   process.exit(0);
 }
+
 const scene = await openScene(import.meta.url, "", ["btrfs-progs"], { releases: ["bookworm", "trixie"] });
 const { rig, expect } = scene;
 const service = "app-redis.service";
@@ -21,8 +22,10 @@ const directory = `${rig.directory}/units`;
 
 const shell = async (machine: Machine, script: string) => (await machine.exec("sh", "-ec", script)).trim();
 const atHome = async (script: string) => shell(await scene.home(service), script);
+
 const untilIs = (value: string) =>
   waitUntil(40_000, `k is ${value}`, async () => (await atHome("redis-cli GET k").catch(() => "")) === value);
+
 const third = (...two: Machine[]) => rig.machines.find((machine) => !two.includes(machine)) as Machine;
 const snapshots = async () => (await requestBackup(scene.client(), { unit: service, do: "list" })).snapshots;
 const refusal = async (...args: string[]) => (await scene.refused(...args)).stderr;
@@ -31,8 +34,10 @@ let keeper: Machine;
 test.before(async () => {
   await addBtrfsDisks(rig);
   await shareCopyKey(rig, directory, "restrict");
+
   const make = (template: string, ...sets: string[]) =>
     expect("render", template, ...sets.flatMap((set) => ["--set", set]), "-o", directory);
+
   await make("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
   await make("btrfs-restore.service", `directory=${data}`);
   await make("btrfs-backup.service", `directory=${data}`, "keep=3", "verify=grep -rq delta appendonlydir");
@@ -45,15 +50,20 @@ test.before(async () => {
 test("it starts on the machine of its copies when its own is lost", async () => {
   await atHome("redis-cli SET k alpha");
   const [home, heir] = [await scene.home(service), await nextCopy(scene, service)];
+
   // What an earlier choice left, and a snapshot that did not arrive whole, are not taken for the latest.
-  for (const name of ["000000000900_000000000001_0_2020-01-01T00:00:00.000Z_0000aaaa_m9", ".000000000999"])
+  for (const name of ["000000000900_000000000001_0_2020-01-01T00:00:00.000Z_0000aaaa_m9", ".000000000999"]) {
     await shell(heir, `mkdir ${data}.copies/${name}`);
+  }
+
   await home.vanish();
   await untilIs("alpha");
   assert.is((await scene.home(service)).name, heir.name);
+
   await waitUntil(10_000, "an event tells what is lost", async () =>
     /latest snapshot, (which may lack the last|with no data loss)/.test(await expect("events")),
   );
+
   assert.is((await nextCopy(scene, service)).name, third(home, heir).name);
   await home.boot();
   await scene.untilWhole();
@@ -70,6 +80,7 @@ test("a planned move loses nothing, and puts aside what an earlier placement lef
     await expect("move", service, machine.address);
     await untilIs(value);
   }
+
   assert.is(await shell(first, `grep -rhoE 'alpha|beta' ${data}.before-*/`), "alpha");
 });
 
@@ -77,12 +88,15 @@ test("only differences are sent, and old snapshots go", async () => {
   await atHome(`head -c 20M /dev/urandom >${data}/large; redis-cli SET k delta`);
   keeper = await nextCopy(scene, service);
   await expect("stop", timer);
+
   const received = async () => Number(await shell(keeper, "cat /sys/class/net/host0/statistics/rx_bytes"));
   const before = await received();
   for (let run = 0; run < 3; run++) await expect("backup", "run", service);
   assert.ok((await received()) - before < 5e6);
+
   const idsOn = async (machine) =>
     (await shell(machine, `ls ${data}.copies | cut -d_ -f5`)).split("\n").filter(Boolean);
+
   assert.is((await idsOn(keeper)).length, 3);
   const reachable = new Set((await Promise.all(rig.machines.map(idsOn))).flat());
   assert.equal((await snapshots()).map(({ id }) => id).sort(), [...reachable].sort());
@@ -92,10 +106,13 @@ test("only differences are sent, and old snapshots go", async () => {
 test("a snapshot is verified, and an older one restored", async () => {
   const id = (await snapshots()).at(-1)?.id ?? "";
   assert.match(await expect("backup", "verify", service), `snapshot ${id} is good`);
+
   await atHome("redis-cli SET k mistake");
   await expect("backup", "run", service);
   await expect("backup", "restore", service, "--snapshot", id, "--yes");
+
   await untilIs("delta");
+
   // This is the snapshot that a failover would take.
   await expect("backup", "restore", service, "--yes");
   await untilIs("delta");
@@ -110,10 +127,12 @@ test("a snapshot that would lack something is refused", async () => {
 test("a copy that breaks off is no snapshot, and the next run clears it away", async () => {
   const before = await snapshots();
   await atHome(`head -c 1M /dev/urandom >${data}/more`);
+
   const cut = '#!/bin/sh\n[ "$2" = send ] || exec /bin/btrfs "$@"\n/bin/btrfs "$@" | head -c 500000; exit 1';
   await atHome(`echo '${cut}' >/usr/local/bin/btrfs; chmod +x /usr/local/bin/btrfs`);
   await refusal("backup", "run", service);
   assert.equal(await snapshots(), before);
+
   await atHome("rm /usr/local/bin/btrfs");
   await expect("backup", "run", service);
   assert.is(await shell(keeper, `ls -A ${data}.copies | wc -l`), "3");

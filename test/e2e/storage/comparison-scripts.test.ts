@@ -17,6 +17,7 @@ function run([file, ...args], input = "") {
     ...{ RESTORE_REQUEST: `${root}/request`, RESTORE_PROBLEM: `${root}/problem` },
     ...{ RESTIC_REPOSITORY: `${root}/repository`, RESTIC_PASSWORD: "x", RESTIC_CACHE_DIR: `${root}/cache` },
   };
+
   return execFileSync(file, args, { cwd: root, env, input, encoding: "utf8", stdio: "pipe" }).trim();
 }
 
@@ -57,6 +58,7 @@ test.before.each(() => {
   root = mkdtempSync("/var/tmp/flotilla-comparison-");
   writeFileSync(`${root}/btrfs-copy.sh`, btrfsScript());
   writeFileSync(`${root}/restore.sh`, programText("restore"));
+
   shell(`truncate -s 256M image; mkfs.btrfs -q image; mount -o loop,X-mount.mkdir image disk
     btrfs subvolume create disk/db; cd disk/db; echo old >file; ln -s /nowhere link
     mkdir 'a b' empty; echo 1 >$'a b/\\n\\xff'; echo 2 >'a b/-  \\'; chown 12:34 file`);
@@ -67,11 +69,12 @@ test.after.each(() => {
   rmSync(root, { recursive: true });
 });
 
-for (const [name, method] of Object.entries(methods))
+for (const [name, method] of Object.entries(methods)) {
   test(`${name}: changed files are counted, and a comparison that cannot be made fails`, () => {
     assert.is(restoredSnapshot(), "");
     shell(`${method.save(1)}; echo new >disk/db/file; ${method.save(2)}; mv disk/db disk/old`);
     shell(`${method.restore}; echo later >disk/db/file; ${method.save(3)}; echo 7 >disk/aside.flotilla-stay`);
+
     const id = restoredSnapshot();
     const comparison = {
       do: "compare",
@@ -79,12 +82,14 @@ for (const [name, method] of Object.entries(methods))
       placementNumber: 7,
       manifest: method.manifest(id),
     };
+
     for (const [change, count] of Object.entries(changes)) {
       const began = shell(`date +%s; rm -rf disk/aside; cp -a disk/old disk/aside; cd disk/aside; ${change}`);
       const [, files, lastWrite] = perform(comparison).split(" ").map(Number);
       assert.is(files, count, change);
       assert.ok(lastWrite >= Number.parseInt(began, 10) - 1, change);
     }
+
     const ownBoot = shell("cat /proc/sys/kernel/random/boot_id");
     const extents = [ownBoot, "1".repeat(32), undefined].map(
       (bootId) => perform({ ...comparison, bootId }).split(" ")[3],
@@ -94,22 +99,28 @@ for (const [name, method] of Object.entries(methods))
       () => perform({ ...comparison, placementNumber: 6 }),
       ({ stderr }) => /was renamed/.test(stderr),
     );
-    for (const manifest of ["", comparison.manifest.slice(0, 40)])
+
+    for (const manifest of ["", comparison.manifest.slice(0, 40)]) {
       assert.throws(
         () => perform({ ...comparison, manifest }),
         ({ stderr }) => /unexpected end/.test(stderr),
       );
+    }
+
     shell(method.expire(id));
     assert.throws(
       () => method.manifest(id),
       ({ stderr }) => /backup-no-snapshot|no matching ID/.test(stderr),
     );
   });
+}
 
 test("a restic snapshot is not unpacked into most of the free space", () => {
   shell(`head -c 6M /dev/zero >disk/db/file; ${methods.restic.save()}`);
+
   const small =
     "mktemp() { mount -t tmpfs -o size=8M,X-mount.mkdir none small; command mktemp -dp $PWD/small; }";
+
   const script = `${small}\n${programText("compare")}`;
   assert.throws(
     () => run(["unshare", "--mount", "sh", "-ec", script, "compare", "restic_manifest", "latest"]),

@@ -31,6 +31,7 @@ const service = (...lines) =>
       ...lines,
     ],
   );
+
 const both = ["Data=/var/lib/db", "Data=/var/lib/uploads"];
 const onHome = async (script) => (await (await scene.home("app.service")).exec("sh", "-ec", script)).trim();
 const mark = (text) => onHome(`echo ${text} | tee /var/lib/db/mark >/var/lib/uploads/mark`);
@@ -60,12 +61,15 @@ test("a service with DynamicUser= is backed up while it writes", async () => {
 test("a second directory joins the dataset with its files, and both move", async () => {
   await expect("start", "--replace", service(...both));
   assert.is(await marks(), "first first");
+
   const [{ id }] = JSON.parse(await expect("backup", "list", "app", "--json")).snapshots;
   await onHome("echo later >/var/lib/uploads/mark");
   await expect("backup", "restore", "app", "--yes", "--snapshot", id);
   assert.match(await marks(), /later$/, "the snapshot is older than the second directory");
+
   await mark("first");
   await expect("backup", "run", "app");
+
   firstSnapshot = JSON.parse(await expect("backup", "list", "app", "--json")).snapshots.at(-1).id;
   await expectMove("second");
 });
@@ -79,10 +83,12 @@ test("a definition that would hide data is refused", async () => {
 test("one command moves the data into the pool, and earlier snapshots still restore", async () => {
   writeFileSync(clusterFile, `pool = { size = "1G" }\n${readFileSync(clusterFile, "utf8")}`);
   await expect("bootstrap", clusterFile, "--yes");
+
   await mark("third");
   assert.match(await expect("data", "import", "app", "--yes"), "Imported app.service");
   assert.is(await marks(), "third third");
   assert.is(await onHome("stat -fc %T /var/lib/db/ /var/lib/uploads/ | xargs"), "btrfs btrfs");
+
   const listing = await expect("data", "list", "app");
   assert.match(listing, new RegExp(`replica\\s.*${poolDirectory}/app.service.copies`), listing);
   await expect("backup", "verify", "app", "--standby");
@@ -94,6 +100,7 @@ test("in the pool, the service moves and fails over", async () => {
   await expectMove("fourth");
   await mark("fifth");
   await expect("backup", "run", "app");
+
   const lost = await scene.home("app.service");
   await lost.kill();
   await waitUntil(60_000, "it runs elsewhere", async () => (await marks().catch(() => "")) === "fifth fifth");
@@ -107,6 +114,7 @@ test("a new service lands in the pool, and owns its directory", async () => {
     "start",
     write("new.service", "[Service]", ...lines, "[X-Flotilla]", "Data=/srv/new", "DataStandby=yes"),
   );
+
   const home = await scene.home("new.service");
   assert.is(await home.exec("cat", `${poolDirectory}/new.service/srv/new/user`), "ops\n");
   await expect("destroy", "new");
@@ -117,9 +125,11 @@ test("a new service lands in the pool, and owns its directory", async () => {
 test("a kept service has its data after uninstall and a reboot", async () => {
   const home = await scene.home("app.service");
   await expect("uninstall", clusterFile, "--keep-services", "--yes");
+
   await home.exec("sync", "-f", "/var/lib/db");
   await home.kill();
   await home.boot();
+
   await waitUntil(60_000, "it runs", () =>
     home.exec("systemctl", "is-active", "app").then(Boolean, () => false),
   );

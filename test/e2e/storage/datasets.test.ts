@@ -20,10 +20,12 @@ const directory = `${rig.directory}/units`;
 const acknowledged: string[] = [];
 const shell = async (machine: Machine, script: string) => (await machine.exec("sh", "-ec", script)).trim();
 const refusal = async (...args: string[]) => (await scene.refused(...args)).stderr;
+
 const untilEvent = (pattern: RegExp) =>
   waitUntil(60_000, `an event matches ${pattern}`, async () =>
     pattern.test((await scene.ctl(["events"])).stdout),
   );
+
 const listed = async () => JSON.parse(await expect("data", "list", "--json"));
 
 async function redis(command: string) {
@@ -31,16 +33,20 @@ async function redis(command: string) {
   await waitUntil(20_000, "redis answers", async () => (await shell(home, "redis-cli PING || :")) === "PONG");
   return shell(home, `redis-cli ${command}`);
 }
+
 async function write() {
   const id = `write-${acknowledged.length}`;
   assert.is(await redis(`SADD writes ${id}`), "1");
+
   acknowledged.push(id);
   return id;
 }
+
 async function lostWrites() {
   const present = (await redis("SMEMBERS writes")).split("\n");
   return acknowledged.filter((id) => !present.includes(id));
 }
+
 async function submit() {
   await expect("submit", `${directory}/app-redis-restore.service`, `${directory}/app-redis-backup.service`);
   await expect("start", `${directory}/${service}`, `${directory}/${timer}`);
@@ -50,8 +56,10 @@ test.before(async () => {
   await expect("lease", "--ttl=6000"); // A busy host must not cause a failover.
   await addBtrfsDisks(rig);
   await shareCopyKey(rig, directory, "restrict");
+
   const render = (template: string, ...sets: string[]) =>
     expect("render", template, ...sets.map((set) => `--set=${set}`), "-o", directory);
+
   await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
   await render("btrfs-restore.service", `directory=${data}`);
   await render("btrfs-backup.service", `directory=${data}`, "keep=2");
@@ -65,6 +73,7 @@ test("a move loses nothing, and its former directory is deleted", async () => {
   await write();
   await expect("move", service, standby.address);
   assert.equal(await lostWrites(), []);
+
   const isClean = async () => (await shell(home, "ls /srv/local")) === "app-redis-data.copies";
   await waitUntil(30_000, "only snapshots are left", isClean);
 });
@@ -72,6 +81,7 @@ test("a move loses nothing, and its former directory is deleted", async () => {
 test("destroy and resubmit lose nothing", async () => {
   await write();
   await expect("destroy", "app-redis*");
+
   const list = await expect("data", "list");
   await submit();
   assert.match(list, /app-redis.service\s+orphaned\s+newest\s.*-data\s+\d+ s\s+[1-9][\d.]*K?$/m, list);
@@ -90,6 +100,7 @@ test("beyond MaxDataLoss= a failover needs consent, and the missing writes stay 
   const home = await scene.home(service);
   await expect("stop", timer);
   await expect("backup", "run", service);
+
   const unsaved = await write();
   await home.kill();
   await untilEvent(/flotillactl data accept-loss app-redis.service/);
@@ -97,11 +108,13 @@ test("beyond MaxDataLoss= a failover needs consent, and the missing writes stay 
   assert.match(await refusal("data", "accept-loss", service), "nothing was changed");
   await expect("data", "accept-loss", service, "--yes");
   assert.equal(await lostWrites(), [unsaved]);
+
   await untilEvent(new RegExp(`may lack the last .* any missing writes are in ${data} on .*${home.address}`));
   await home.boot();
   await scene.untilWhole();
   await expect("move", service, home.address);
   await expect("backup", "run", service);
+
   const { path } = (await listed()).find(({ role }) => role === "set-aside");
   await shell(home, `grep -rq ${unsaved} ${path}`);
   await expect("data", "delete", service, home.address, path, "--yes");
@@ -111,6 +124,7 @@ test("beyond MaxDataLoss= a failover needs consent, and the missing writes stay 
 test("only data delete makes a service start empty", async () => {
   const home = await scene.home(service);
   assert.match(await refusal("data", "delete", service, "--yes"), "still exists");
+
   for (const [path, code] of [
     [data, "dataset-in-use"],
     ["/srv/local/other", "directory-not-found"],
@@ -118,8 +132,10 @@ test("only data delete makes a service start empty", async () => {
     const request = requestDataDeletion(scene.client(), service, { machine: home.machineId, path });
     assert.is(await request.catch((error) => error.code), code);
   }
+
   await expect("destroy", "app-redis*");
   await expect("data", "delete", service, "--yes");
+
   for (const machine of rig.machines) assert.is(await shell(machine, "ls /srv/local"), "");
   await submit();
   assert.equal(await lostWrites(), acknowledged);

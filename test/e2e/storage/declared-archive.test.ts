@@ -7,6 +7,7 @@ import { openDatabase } from "../fixtures/declared-postgresql.ts";
 import { addBtrfsDisks, hasBtrfs } from "../fixtures/local-disks.ts";
 
 skipFileIf(hasBtrfs() ? undefined : "the kernel has no btrfs");
+
 // Debian 13 has restic 0.18 and PostgreSQL 17. declared-standby.test.ts has 0.14 and 15.
 const db = await openDatabase(import.meta.url, ["btrfs-progs"], { releases: ["trixie"] });
 await addBtrfsDisks(db.rig);
@@ -30,6 +31,7 @@ for (const [method, mount] of [
   test(`${method}: one command gives PostgreSQL a standby and backups`, async () => {
     await expect("start", await render());
     await hasReplica();
+
     assert.is(
       (await expect("cat", "flotilla-backup@db.service")).includes("btrfs-copy.sh"),
       method === "btrfs",
@@ -51,6 +53,7 @@ for (const [method, mount] of [
   test(`${method}: without any local data, the service starts from the repository`, async () => {
     const rows = await db.insert();
     await expect("backup", "run", "db");
+
     await destroyAndDeleteData();
     await expect("start", await render());
     assert.is(await db.count(), rows);
@@ -59,16 +62,20 @@ for (const [method, mount] of [
   test(`${method}: a failover uses the replica, which is newer than the repository`, async () => {
     await hasReplica();
     await expect("backup", "run", "db");
+
     const [rows, home] = [await db.insert(), await db.home("db.service")];
     await expect("backup", "run", "db", "--standby");
+
     await home.kill();
     await waitUntil(90_000, "it answers elsewhere", async () => (await db.count().catch(() => "")) === rows);
     await home.boot();
+
     await waitUntil(
       60_000,
       "all machines are up",
       async () => !/lost|suspect/.test(await expect("list-machines").catch(() => "lost")),
     );
+
     await destroyAndDeleteData();
   });
 }
@@ -76,6 +83,7 @@ for (const [method, mount] of [
 test("without a repository, standby=yes needs no secret file", async () => {
   rmSync(`${db.rig.directory}/units/restic.env`);
   await expect("start", await db.render("mount=/var/lib", "standby=yes", "interval=20s"));
+
   await hasReplica();
   await db.expectLosslessMove();
 });

@@ -9,17 +9,19 @@ skipFileIf(hasBtrfs() ? undefined : "the kernel has no btrfs");
 const db = await openDatabase(import.meta.url, ["btrfs-progs"]);
 await addBtrfsDisks(db.rig);
 
-for (const method of ["btrfs", "restic"])
+for (const method of ["btrfs", "restic"]) {
   test(`one command gives PostgreSQL a standby with ${method}`, async () => {
     await db.expect(
       "start",
       "--replace",
       await db.render("mount=/srv/local", `standby=${method}`, "interval=20s"),
     );
+
     await nextCopy(db, "db.service", 60_000);
     assert.match(await db.expect("backup", "verify", "db"), "3 databases");
     await db.expectLosslessMove();
   });
+}
 
 test("systemctl reboot of the primary loses no write", async () => {
   await nextCopy(db, "db.service", 60_000);

@@ -18,6 +18,7 @@ let scene: Scene;
 
 const redis = async (...command: string[]) =>
   (await (await scene.home(service)).exec("redis-cli", ...command)).trim();
+
 const untilIs = (value: string) =>
   waitUntil(40_000, `k is ${value}`, async () => (await redis("GET", "k").catch(() => "")) === value);
 
@@ -28,13 +29,17 @@ test.before(async () => {
   const directory = `${scene.rig.directory}/units`;
   writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-the-test\n");
   await shareCopyKey(scene.rig, directory, 'restrict,command="internal-sftp"');
+
   const where = ["--set", `directory=${data}`, "--set", "follow=copy.key"];
+
   const make = (template: string, ...sets: string[]) =>
     scene.expect("render", template, ...sets, "-o", directory);
+
   await make("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
   await make("restore.service", ...where);
   await make("backup.service", ...where);
   await make("backup.timer", "--set", "every_s=5");
+
   const files = (...names: string[]) => names.map((name) => `${directory}/app-redis${name}`);
   await scene.expect("submit", ...files("-restore.service", "-backup.service"));
   await scene.expect("start", ...files(".service", "-backup.timer"));
@@ -44,18 +49,23 @@ test("it is copied to another machine, and starts there when its own is lost", a
   await redis("SET", "k", "alpha");
   const [home, heir] = [await scene.home(service), await untilCopied()];
   assert.is.not(heir.name, home.name);
+
   await home.kill();
   await waitUntil(40_000, "it is placed elsewhere", async () => {
     const { machine } = (await scene.unit(service, heir)) ?? {};
     return machine != null && machine.address !== home.address;
   });
+
   await untilIs("alpha");
   assert.is((await scene.home(service)).name, heir.name);
+
   await waitUntil(10_000, "an event tells what is lost", async () =>
     /latest snapshot, which may lack the last \d+\.\d s of writes/.test(await scene.expect("events")),
   );
+
   const next = await untilCopied();
   assert.not.ok([home.name, heir.name].includes(next.name), "the third machine has the copies now");
+
   await home.boot();
   await scene.untilWhole();
 });
@@ -78,11 +88,13 @@ test("a machine that reboots keeps the copies, and without it another one gets t
   await heir.kill();
   await heir.boot();
   assert.is((await untilCopied()).name, heir.name);
+
   await heir.kill();
   const { address } = heir;
   const confirm = ["machine", "confirm-dead", address, `--confirm=${address}`];
   await waitUntil(20_000, "it is taken for dead", async () => (await scene.ctl(confirm)).code === 0);
   await redis("SET", "k", "delta");
+
   const next = await untilCopied();
   assert.not.ok([(await scene.home(service)).name, heir.name].includes(next.name));
 });

@@ -17,19 +17,23 @@ const rig = await openTestRig(import.meta.url, {
   packages: ["glusterfs-server"],
   binds: [{ from: "/dev/fuse", to: "/dev/fuse", isReadOnly: false }],
 });
+
 const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
+
 const shell = (machine: Machine, script: string, ...args: string[]) =>
   machine.exec("bash", "-c", script, "sh", ...args);
 
 async function put(template: string, settings: Readonly<Record<string, unknown>>): Promise<string> {
   const { name, text } = renderTemplate(await findTemplate(template), settings);
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     await shell(
       machine,
       'printf %s "$2" >"/etc/systemd/system/$1"; sync -f /; systemctl daemon-reload',
       name,
       text,
     );
+  }
+
   return name;
 }
 
@@ -37,6 +41,7 @@ const ask = (machine: Machine, volume: string, stale = "") => {
   const question = ["copies", "gluster", volume, "mnt-gluster.mount", "15", glusterDriver];
   return shell(machine, askScript, ...question, "", "", "", stale);
 };
+
 const copiesOn = async (machine: Machine, stale = "") =>
   parseCopies(await ask(machine, "data", stale))
     .map(({ name, state }) => `${name} ${state}`)
@@ -47,21 +52,29 @@ test("three machines become its servers, and whichever makes the volume, it is m
   const bricks = rig.machines.map(({ name }) => `${name}:/srv/gluster/data`);
   const volume = await put("gluster-volume.service", { bricks, force: true });
   const mount = await put("gluster.mount", { where: "/mnt/gluster" });
-  for (const unit of [brick, volume, mount])
+
+  for (const unit of [brick, volume, mount]) {
     assert.is(await shell(m1, 'systemd-analyze verify --man=no "$1" 2>&1', unit), "");
+  }
+
   await Promise.all(rig.machines.map((machine) => machine.exec("systemctl", "start", brick)));
   for (const machine of [m2, m1]) await machine.exec("systemctl", "start", volume);
+
   const info = await m3.exec("gluster", "volume", "info", "data");
-  for (const line of ["Number of Bricks: 1 x 3 = 3", "Status: Started", "client.tcp-user-timeout: 3"])
+  for (const line of ["Number of Bricks: 1 x 3 = 3", "Status: Started", "client.tcp-user-timeout: 3"]) {
     assert.ok(info.includes(line), info);
+  }
+
   await Promise.all(rig.machines.map((machine) => machine.exec("systemctl", "start", mount)));
   await shell(m1, "echo from m1 >/mnt/gluster/here");
   assert.is(await shell(m3, "cat /mnt/gluster/here"), "from m1\n");
 });
 
 test("its driver tells of the copies, on every server", async () => {
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     assert.is(await copiesOn(machine), "m1 whole, m2 whole, m3 whole", machine.name);
+  }
+
   const none = await ask(m1, "nosuch").then(String, String);
   assert.match(none, "exit 2: Volume nosuch does not exist");
 });
@@ -71,9 +84,10 @@ for (const [victim, other] of [
   [m3, m1],
   [m2, m3],
   [m1, m2],
-] as const)
+] as const) {
   test(`${victim.name} loses power: its copy is whole only when it has what it missed, and what it had not synced`, async () => {
     const { name } = victim;
+
     // The journal has the first file, but not its contents, and lacks the second. Gluster records neither as pending.
     await shell(other, "cd /mnt/gluster; mkdir -p $1/before; echo appended >$1/before/a; sleep 2", name);
     await shell(victim, "echo >/root/commit; sync /root/commit");
@@ -83,12 +97,15 @@ for (const [victim, other] of [
     await waitUntil(30_000, "it is missed", async () => (await copiesOn(other)).includes(`${name} away`));
     await victim.boot();
     await victim.exec("systemctl", "start", "mnt-gluster.mount");
+
     await waitUntil(120_000, "its copy is whole", async () => {
       const copies = await copiesOn(other, name);
       return copies === "m1 whole, m2 whole, m3 whole";
     });
+
     const contents = await shell(victim, "cd /srv/gluster/data/$1; cat before/* file-40", name);
     assert.is(contents, "appended\ncreated\n40\n");
   });
+}
 
 test.run();

@@ -13,8 +13,10 @@ async function render(...sets) {
   const all = ["local=yes", "mount=/var/lib", ...sets].flatMap((set) => ["--set", set]);
   await expect("render", "mariadb.service", ...all, "-o", units);
 }
+
 const sql = async (text) => (await (await scene.home(service)).exec("mariadb", "-Ne", text)).trim();
 const rows = () => sql("SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.orders");
+
 const untilActive = (unit) =>
   waitUntil(180_000, `${unit} runs`, async () => (await scene.whereActive(unit)).length === 1);
 
@@ -22,6 +24,7 @@ test("a power cut during the initialization leaves no incomplete database", asyn
   const leader = await scene.leader();
   const machine = rig.machines.find((other) => other !== leader);
   const shell = (script) => machine.exec("sh", "-ec", script);
+
   const sets = [
     "name=cut",
     "local=yes",
@@ -29,14 +32,18 @@ test("a power cut during the initialization leaves no incomplete database", asyn
     "port=3307",
     "arguments=--innodb-page-size=8k",
   ];
+
   const text = await expect("render", "mariadb.service", ...sets.flatMap((set) => ["--set", set]));
   await machine.exec("sh", "-c", 'printf %s "$0" >/etc/systemd/system/cut.service', text);
+
   await shell(`systemctl start --no-block cut
     timeout 60 sh -c 'until [ -e /var/lib/a?b/cut-data/data.new/mysql/db.frm ]; do sleep 0.01; done'
     systemctl kill --signal=STOP cut; sync -f /var/lib`);
+
   await machine.kill();
   await machine.boot();
   assert.is(await shell("ls /var/lib/a?b/cut-data"), "data.new\n");
+
   await shell("systemctl start cut");
   const query = "SELECT @@innodb_page_size, COUNT(*) > 0 FROM mysql.help_topic";
   assert.is(await shell(`mariadb -S /run/mysqld/mysqld-3307.sock -Ne '${query}'`), "8192\t1\n");
@@ -53,9 +60,12 @@ test("a new database admits only local system users", async () => {
   await render("name=db", "backup=/srv/nas/backups/db", "interval=1h");
   await expect("start", `${units}/${service}`);
   assert.is(await sql("SELECT DISTINCT host FROM mysql.user"), "localhost");
+
   const home = await scene.home(service);
-  for (const login of ["mariadb -h 127.0.0.1 -u root", "runuser -u ops -- mariadb -u root"])
+  for (const login of ["mariadb -h 127.0.0.1 -u root", "runuser -u ops -- mariadb -u root"]) {
     assert.match(await home.exec("sh", "-c", `! ${login} -e 'DO 1' 2>&1`), /denied|not allowed/);
+  }
+
   assert.is(await home.exec("stat", "-Lc", "%a %U", directory), "700 mysql\n");
 });
 
@@ -71,6 +81,7 @@ test("a planned move loses nothing, also if mysql has another uid there", async 
 test("after the loss of its machine it starts from the latest backup", async () => {
   await sql("INSERT INTO shop.orders VALUES (2)");
   await expect("backup", "run", service);
+
   await (await scene.home(service)).vanish();
   await untilActive(service);
   assert.is(await rows(), "1,2");

@@ -12,20 +12,24 @@ const COPIES = `/var/lib/flotilla-pool/${SERVICE}.copies`;
 
 const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPackages });
 const cluster = await bootstrapWithPool(rig, "1G", 'pool_interval = "3s"\n[lease]\nttl_ms = 8000\n');
+
 const units = {
   [SERVICE]: `[Service]\nExecStart=/bin/sh -c 'touch ${FILE}; exec sleep infinity'
 [X-Flotilla]\nData=/srv/db\nDataStandby=yes\nFailoverDelay=0\n`,
   "web.service": `[Unit]\nRequires=${SERVICE}\nAfter=${SERVICE}
 [Service]\nExecStartPre=/bin/sh -c 'sleep 12; echo started >${FILE}'\nExecStart=/bin/sleep infinity\n`,
 };
+
 for (const [name, text] of Object.entries(units)) writeFileSync(`${rig.directory}/${name}`, text);
 await cluster.expect("start", ...Object.keys(units).map((name) => `${rig.directory}/${name}`));
 const home = await cluster.home(SERVICE);
 const standby = await nextCopy(cluster, SERVICE);
 
 const shell = async (machine, script) => (await machine.exec("sh", "-ec", script)).trim();
+
 const versionsOn = async (machine) =>
   (await shell(machine, `grep -hc . ${COPIES}/[0-9]*/data${FILE} || true`)).split("\n");
+
 const listed = async () =>
   JSON.parse(await cluster.expect("backup", "list", SERVICE, "--json")).snapshots.map(({ id }) => id);
 
@@ -39,9 +43,11 @@ test("unchanged data count as copied, without a snapshot or a line in the journa
   const before = await journal();
   await nextCopy(cluster, SERVICE);
   assert.is(await journal(), before);
+
   await shell(home, `echo more >>${FILE}`);
   await nextCopy(cluster, SERVICE);
   assert.equal(await versionsOn(standby), ["1", "2"]);
+
   await cluster.expect("backup", "run", SERVICE);
   assert.equal(await versionsOn(standby), ["1", "2", "2"]);
 });
@@ -49,23 +55,28 @@ test("unchanged data count as copied, without a snapshot or a line in the journa
 test("after a failover, earlier snapshots are listed and restored from any machine", async () => {
   const earlier = await listed();
   await home.vanish();
+
   await waitUntil(
     90_000,
     "the service fails over",
     async () => (await cluster.home(SERVICE).catch(() => home)) === standby,
   );
+
   await nextCopy(cluster, SERVICE, 90_000);
   assert.equal((await listed()).slice(0, earlier.length), earlier);
+
   await cluster.expect("backup", "verify", SERVICE, "--snapshot", earlier[1]);
 
   await shell(
     standby,
     `btrfs subvolume delete ${COPIES}/*_${earlier[0]}_*/data; rmdir ${COPIES}/*_${earlier[0]}_*`,
   );
+
   await home.boot();
   await waitUntil(90_000, "the former machine is searched", async () =>
     (await listed().catch(() => [])).includes(earlier[0]),
   );
+
   await cluster.expect("backup", "restore", SERVICE, "--snapshot", earlier[0], "--yes");
   assert.is(await shell(standby, `cat ${FILE}`), "started");
   assert.is((await versionsOn(await nextCopy(cluster, SERVICE))).at(-1), "1");
@@ -76,6 +87,7 @@ test("an orderly reboot soon after a move takes the last write to another machin
   const machine = await cluster.home(SERVICE);
   const target = await nextCopy(cluster, SERVICE);
   await shell(machine, `echo last >${FILE}; systemd-run --on-active=0 systemctl reboot`);
+
   await waitUntil(
     60_000,
     "the standby has taken over",

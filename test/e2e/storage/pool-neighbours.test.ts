@@ -13,16 +13,21 @@ const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPack
 const cluster = await bootstrapWithPool(rig, "512M", "[lease]\nttl_ms = 20000\n");
 
 const shell = async (machine, script) => (await machine.exec("sh", "-ec", script)).trim();
+
 const freeMib = async (machine) =>
   Number(await shell(machine, `sync -f ${POOL}; df -m --output=avail ${POOL} | tail -n 1`));
+
 const write = (machine, path, mib) =>
   shell(machine, `dd if=/dev/urandom of=${path} bs=1M count=${mib} conv=fsync`);
+
 const fill = async (machine, path, leftMib) =>
   shell(machine, `fallocate -l ${(await freeMib(machine)) - leftMib}M ${path}; sync -f ${POOL}`);
+
 async function output(...args) {
   const { stdout, stderr } = await cluster.ctl(args);
   return stdout + stderr;
 }
+
 const until = (what, isTrue) =>
   waitUntil(LIMIT_MS, what, isTrue).catch(async (cause) => {
     const commands = [
@@ -32,6 +37,7 @@ const until = (what, isTrue) =>
       "events",
       "journal flotilla-backup@shop.service",
     ];
+
     const outputs = await Promise.all(commands.map((command) => output(...command.split(" "))));
     throw new Error([cause.message, ...outputs].join("\n"), { cause });
   });
@@ -44,16 +50,20 @@ async function start(name, options = "") {
     file,
     `${service}\n[X-Flotilla]\nData=/srv/${name}\nDataStandby=yes\nDataInterval=1h\n${options}\n`,
   );
+
   await cluster.expect("start", file);
 }
+
 const startOn = async (machine, name) =>
   start(name, `[X-Fleet]\nMachineID=${await shell(machine, "cat /etc/machine-id")}`);
 
 await start("shop");
 const home = await cluster.home("shop.service");
 const digest = (machine, root) => shell(machine, `find ${root}/srv/shop -type f -execdir cksum {} + | sort`);
+
 const hasReplica = async (machine) =>
   (await digest(machine, `$(ls -d ${COPIES}/[0-9]* | tail -n 1)/data`)) === (await digest(home, ""));
+
 await until("a first replica", async () => (await cluster.ctl(["backup", "run", "shop.service"])).code === 0);
 const others = rig.machines.filter((machine) => machine !== home);
 const [first, second] = (await hasReplica(others[0])) ? others : others.toReversed();
@@ -63,6 +73,7 @@ test("a replica that outgrows its standby leaves room for the service there, and
   await fill(first, "/srv/git/large", 140);
   await write(home, "/srv/shop/uploads", 125);
   assert.match(await output("backup", "run", "shop.service"), "no space for the replica");
+
   await write(first, "/srv/git/push", 40);
   await until("the third machine has the uploads", () => hasReplica(second));
 });
@@ -72,9 +83,11 @@ test("history gives way to a growing service, but the only replica stays, and re
     await write(home, "/srv/shop/table", mib);
     await cluster.expect("backup", "run", "shop.service");
   }
+
   await fill(second, "/srv/wiki/large", 60);
   await until("the history is deleted", async () => (await freeMib(second)) > 90);
   await fill(second, "/srv/wiki/larger", 40);
+
   await until("the problem names the datasets", async () =>
     /nearly full.*wiki.service \d+M.*shop.service 12\dM/.test(await output("cluster", "status")),
   );
@@ -93,6 +106,7 @@ test("a device file is named, and the service moves with its other files", async
   await shell(home, "mknod /srv/shop/urandom c 1 9; echo new >/srv/shop/order");
   await cluster.expect("backup", "run", "shop.service");
   assert.match(await output("data", "list"), /device files are not replicated: \S*\/srv\/shop\/urandom/);
+
   const before = await digest(home, "");
   await cluster.expect("move", "shop.service", first.name);
   assert.is(await digest(first, ""), before);

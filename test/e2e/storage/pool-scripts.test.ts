@@ -22,6 +22,7 @@ function attempt(machine, script) {
     ...{ BACKUP_COPY: "1", BACKUP_KEY: "key", BACKUP_HOST: "root@standby", BACKUP_HOST_KEY: "key" },
     ...{ BACKUP_RESTRICTED: "yes", BACKUP_KEEP: "20", SHLVL: "2" },
   };
+
   return spawnSync(`${root}/on`, [machine, "bash", "-ec", script], { env, encoding: "utf8" });
 }
 
@@ -33,8 +34,10 @@ function on(machine, script) {
 
 const change = (script) => on("home", `cd ${DATA}; ${script}`);
 const save = () => on("home", "btrfs-copy.sh save 2>&1");
+
 const write = (path, mib) =>
   `dd if=/dev/urandom of=${path} bs=1M count=${mib} conv=notrunc,fsync status=none`;
+
 const freeMib = (machine) => Number(on(machine, `sync -f ${POOL}; df -m --output=avail ${POOL} | tail -n 1`));
 const snapshots = (machine) => on(machine, `ls ${COPIES}`).match(/^\d.*/gm) ?? [];
 const addNeighbour = () => on("standby", `mkdir ${POOL}/git.service`);
@@ -46,10 +49,12 @@ const contents = (machine, path) =>
     `cd ${path}; find . ! -name 'device*' -printf '%p %y %U %m %l\\n' | sort; find . -type f -exec cksum {} + | sort
     tar -c --xattrs --xattrs-include='*' --sort=name . | { grep -a SCHILY.xattr || :; } | sed 's/.*SCHILY//' | sort`,
   );
+
 const expectReplicated = () => assert.is(contents("standby", LATEST), contents("home", DATA));
 
 test.before.each(() => {
   root = mkdtempSync("/var/tmp/flotilla-pools-");
+
   const files = {
     "btrfs-copy.sh": btrfsScript(),
     "directories.sh": `#!/bin/bash\n${directoriesScript()}`,
@@ -66,7 +71,9 @@ test.before.each(() => {
       echo "$*" >>${root}/requests
       exec env -i PATH="$PATH" SHLVL=2 on standby ${root}/replica-access.sh key "$*"`,
   };
+
   for (const [name, text] of Object.entries(files)) writeFileSync(`${root}/${name}`, text, { mode: 0o755 });
+
   // Without nodev, as on a file system of the administrator.
   host(`for pool in home standby; do
     truncate -s 256M $pool.img; mkfs.btrfs -q -m single -n $(getconf PAGESIZE) $pool.img; mount -o loop,noatime,X-mount.mkdir $pool.img $pool
@@ -82,9 +89,11 @@ test.after.each(() => {
 test("device files are named and left out, and everything else is replicated", () => {
   change("mkdir spool; mknod spool/device c 1 9");
   assert.match(save(), `the device file ${DATA}/spool/device is not replicated`);
+
   change(
     "mkdir $'./-a\\n'; mknod $'./-a\\n/device\\n' c 1 3; chattr +i ./-a?; ln spool/device device2; mknod whiteout c 0 0",
   );
+
   assert.not.match(save(), "sending all data");
   expectReplicated();
   assert.is(on("standby", `find ${COPIES} -name 'device*'`), "");
@@ -126,11 +135,14 @@ test("unusual files are replicated, changed and deleted", () => {
 socket.socket(socket.AF_UNIX).bind("socket")
 for name in "user.a", "trusted.a", "security.a": os.setxattr("file", name, b"x" * 3000)
 os.setxattr("program", "security.capability", struct.pack("<5I", 0x2000001, 1 << 27, 0, 0, 0))'`);
+
   save();
   expectReplicated();
+
   change("echo 2 >>log; chattr -i fixed; echo 2 >fixed; chattr +i fixed; mv socket fifo; rm ./-x");
   save();
   expectReplicated();
+
   on("home", `directories.sh superseded ${DATA} 1`);
   assert.is(on("home", `ls ${POOL}`), "db.service.copies");
 });
@@ -138,13 +150,16 @@ os.setxattr("program", "security.capability", struct.pack("<5I", 0x2000001, 1 <<
 test("nested subvolumes arrive as directories, and are not sent again", () => {
   change(`mkdir a; for path in $'a/in ner\\n' $'a/in ner\\n/deep' b; do btrfs subvolume create "$path"; echo 1 >"$path/f"; done
     ${write("b/large", 20)}; mknod b/device c 1 3; chown 7 b`);
+
   save();
   expectReplicated();
+
   const before = freeMib("standby");
   change("echo 2 >b/f");
   save();
   expectReplicated();
   assert.ok(before - freeMib("standby") < 5);
+
   on("home", `directories.sh superseded ${DATA} 1; directories.sh delete ${DATA} ${COPIES} 0`);
   assert.is(on("home", `ls ${POOL}`), "");
 });
@@ -152,6 +167,7 @@ test("nested subvolumes arrive as directories, and are not sent again", () => {
 test("files that appear while a nested subvolume is merged are replicated", () => {
   change("btrfs subvolume create nested; ln -s old nested/link");
   save();
+
   for (const script of ["mkdir directory; ln -s new link", "echo 1 >late"]) {
     on("home", `cp() { (cd ${DATA}; ${script}); command cp "$@"; }; export -f cp; btrfs-copy.sh save`);
     save();
@@ -171,12 +187,14 @@ test("a replica leaves room for a neighbour, and resumes when it fits", () => {
   on("standby", `fallocate -l ${freeMib("standby") - 70}M ${POOL}/git.service/large`);
   change(write("uploads", 55));
   assert.match(attempt("home", "btrfs-copy.sh save").stderr, "backup-pool-reserve:");
+
   on("standby", write(`${POOL}/git.service/push`, 50));
   assert.is(on("standby", `cat ${LATEST}/file`), "kept");
 
   host("rm requests");
   assert.match(attempt("home", "btrfs-copy.sh save").stderr, "backup-pool-reserve:");
   assert.not.match(String(host("cat requests")), "receive");
+
   on("standby", `rm ${POOL}/git.service/*; sync -f ${POOL}`);
   save();
   expectReplicated();
@@ -196,27 +214,34 @@ test("sizes add up, and trimming spares the latest snapshot unless it is named",
     change(write("table", 10));
     save();
   }
+
   const sizes = (machine) =>
     parseDirectories(on(machine, `directories.sh list ${DATA}`)).map(({ bytes }) =>
       Math.round(bytes / 2 ** 20),
     );
+
   assert.equal([sizes("home"), sizes("standby")], [[30, 20], [50]]);
   const names = snapshots("standby");
   on("standby", `btrfs-copy.sh trim 30; btrfs-copy.sh trim 99 ${names[1]}`);
   assert.equal(snapshots("standby"), names);
+
   on("standby", "btrfs-copy.sh trim 99");
   assert.equal(snapshots("standby"), [names[2]]);
+
   on("standby", `btrfs-copy.sh trim 99 ${names[2]}`);
   assert.equal(snapshots("standby"), []);
 });
 
 test("a history that takes no space survives a neighbour that fills the pool", () => {
-  for (const machine of ["home", "standby"])
+  for (const machine of ["home", "standby"]) {
     on(machine, `fallocate -l ${freeMib(machine) - 30}M ${POOL}/other`);
+  }
+
   for (let round = 0; round < 3; round++) {
     change(`echo ${round} >file`);
     save();
   }
+
   assert.equal([snapshots("home").length, snapshots("standby").length], [3, 3]);
 });
 
@@ -228,6 +253,7 @@ const withoutSystemd = () => host("ln -s /bin/true systemctl; ln -s /bin/true sy
 test("an unchanged dataset gets no snapshot, and every kind of change gets one", () => {
   withoutSystemd();
   change("touch nocow; chattr +C nocow; head -c 64K /dev/zero | tee mapped >>nocow");
+
   for (const script of [
     "true",
     "touch -r file /var/lib/time; echo lost >file; touch -r /var/lib/time file",
@@ -238,16 +264,20 @@ test("an unchanged dataset gets no snapshot, and every kind of change gets one",
   ]) {
     change(script);
     assert.match(check(), "replicated snapshot", script);
+
     change(`cat *; date +%N >${POOL}/neighbour`);
     assert.is(check(), "", script);
   }
+
   assert.is(snapshots("standby").length, 6);
+
   // One mapping stays open across the runs, and is never synced.
   change(`python3 -c 'import mmap, os
 page = mmap.mmap(os.open("mapped", os.O_RDWR), 0)
 for value in 1, 2:
   page[0] = value
   assert os.system("${frequentRun}") == 0'`);
+
   expectReplicated();
   change("btrfs subvolume create nested");
   check();
@@ -261,13 +291,16 @@ test("unchanged data are sent to a new standby, and to one that has lost them", 
   check();
   check("BACKUP_COPY=2");
   assert.match(snapshots("standby").at(-1), /^\d+_\d+_2_/);
+
   on("standby", `btrfs subvolume delete ${LATEST}`);
   check("BACKUP_COPY=2");
   expectReplicated();
+
   on("standby", `directories.sh delete ${DATA} ${COPIES} 0`);
   check("BACKUP_COPY=2");
   expectReplicated();
   assert.match(attempt("home", `BACKUP_COPY=2 BACKUP_NEWEST=5 ${frequentRun}`).stdout, "backup-stale:");
+
   host("ln -sf /bin/false ssh");
   assert.is.not(attempt("home", `BACKUP_COPY=2 ${frequentRun}`).status, 0);
 });
@@ -275,14 +308,17 @@ test("unchanged data are sent to a new standby, and to one that has lost them", 
 test("history thins out to hours and days", () => {
   const timesOf = (count, stepS, from) =>
     Array.from({ length: count }, (_, at) => new Date(Date.parse(from) + at * stepS * 1000).toISOString());
+
   const days = timesOf(20, 43_200, "2020-01-01");
   const hours = timesOf(48, 1_800, "2020-01-11");
   const minutes = timesOf(60, 30, "2020-01-12");
+
   const names = [...days, ...hours, ...minutes].map(
     (time, at) => `${`${at}`.padStart(12, "0")}_1_1_${time}_${at}x_m`,
   );
   on("standby", `mkdir ${COPIES}; cd ${COPIES}; mkdir ${names.join(" ")}`);
   on("home", "BACKUP_PINNED=0x btrfs-copy.sh save");
+
   const last = (count, times) => times.filter((_, at) => at % 2 === 1).slice(-count);
   assert.equal(
     snapshots("standby")
@@ -297,6 +333,7 @@ test("while runs fail, a full pool gets back the blocks that several snapshots s
     change(script);
     save();
   }
+
   change(write("table", 40));
   on("home", `fallocate -l ${freeMib("home") - 15}M ${POOL}/other`);
   assert.match(attempt("home", "BACKUP_COPY= btrfs-copy.sh save").stderr, "backup-no-machine");
@@ -304,8 +341,10 @@ test("while runs fail, a full pool gets back the blocks that several snapshots s
 });
 
 const machines = ["home", "standby"];
+
 const leaveFree = (machine, mib) =>
   on(machine, `fallocate -l ${freeMib(machine) - mib}M $(mktemp -p ${POOL}); sync -f ${POOL}`);
+
 const versions = (machine) => on(machine, `cat ${COPIES}/[0-9]*/data/file`).split("\n");
 const isShortened = (machine) => attempt(machine, `test -L ${COPIES}/.shortened`).status === 0;
 
@@ -317,14 +356,17 @@ function saveDaysAgo(days) {
 test("busy minutes do not displace the daily snapshots", () => {
   for (const days of [3, 2, 1]) saveDaysAgo(days);
   for (const machine of machines) leaveFree(machine, 100);
+
   for (let round = 0; round < 6; round++) {
     change(`${write("table", 12)}; echo busy >file`);
     save();
   }
+
   for (const machine of machines) {
     assert.equal(versions(machine).slice(0, 3), ["day-3", "day-2", "day-1"]);
     assert.ok(freeMib(machine) > 35);
   }
+
   assert.ok(snapshots("standby").length >= 6, "no more is deleted than necessary");
 });
 
@@ -343,17 +385,20 @@ test("only the old snapshots that hold a deleted file give way, and that is reco
 function migrate(releasedDaysAgo) {
   change(write("table", 40));
   saveDaysAgo(releasedDaysAgo);
+
   const id = snapshots("home")[0].split("_")[4];
   const replicate = () => on("home", `BACKUP_PINNED=${id} btrfs-copy.sh save`);
   for (const machine of machines) leaveFree(machine, 80);
   change(`${write("table", 40)}; echo migrated >file`);
   for (let run = 0; run < 3; run++) replicate();
+
   return replicate;
 }
 
 test("the last copy of a release's snapshot stays until the newest copy needs its space", () => {
   const replicate = migrate(0);
   assert.equal([versions("home")[0], versions("standby")[0]], ["migrated", "day-0"]);
+
   change(write("more", 45));
   replicate();
   expectReplicated();
@@ -363,12 +408,14 @@ test("the last copy of a release's snapshot stays until the newest copy needs it
 test("or until the service needs it", () => {
   change(write("table", 40));
   save();
+
   const run = `BACKUP_PINNED=${snapshots("home")[0].split("_")[4]} btrfs-copy.sh save`;
   on("standby", `directories.sh delete ${DATA} ${COPIES} 0`);
   change(`${write("table", 40)}; echo migrated >file`);
   leaveFree("home", 35);
   on("home", `${run}; btrfs-copy.sh trim 15`);
   assert.is(versions("home")[0], "kept");
+
   change(write("more", 15));
   on("home", run);
   change(write("still-more", 35));
@@ -388,6 +435,7 @@ test("a start with its data in place does not wait for a transfer", () => {
 test("a paced transfer reports its progress, and extends its timeout", () => {
   writeFileSync(`${root}/systemd-notify`, `#!/bin/sh\necho "$*" >>"$NOTIFY_SOCKET"`, { mode: 0o755 });
   change(write("uploads", 8));
+
   // Only the sender is in the session of the run.
   host("sed -i 's/exec env/exec setsid -w env/' ssh");
   on("home", `BACKUP_NOTIFY=${root}/reports BACKUP_RATE=1000000 setsid -w btrfs-copy.sh save`);

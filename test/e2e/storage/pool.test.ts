@@ -26,15 +26,19 @@ let plain: string;
 let disk: string;
 
 const shell = async (machine: Machine, script: string) => (await machine.exec("sh", "-ec", script)).trim();
+
 const isMounted = async (machine: Machine) =>
   (await shell(machine, `findmnt -no FSTYPE ${pool} || :`)) === "btrfs";
+
 const sizeOf = async (machine: Machine) =>
   Number(await shell(machine, `df -B1 --output=size ${pool} | tail -n 1`)) / MIB;
+
 const onDisk = () => `{ device = "${disk}" }`;
 
 async function bootstrap(all: string | undefined, own: string | undefined, ...more: string[]) {
   const line = (setting: string | undefined) => (setting ? `pool = ${setting}\n` : "");
   writeFileSync(file, `${line(all)}${plain}${line(own)}`);
+
   const { code, stdout, stderr } = await cluster.ctl(["bootstrap", file, "--yes", ...more]);
   return { code, output: stdout + stderr };
 }
@@ -56,9 +60,11 @@ test.before(async () => {
   plain = readFileSync(file, "utf8");
   command("truncate", "-s", "600M", diskFile);
   disk = command("losetup", "--find", "--show", diskFile).trim();
+
   process.on("exit", () => {
-    if (readFileSync(`/sys/block/${disk.slice(5)}/loop/backing_file`, "utf8").startsWith(diskFile))
+    if (readFileSync(`/sys/block/${disk.slice(5)}/loop/backing_file`, "utf8").startsWith(diskFile)) {
       command("losetup", "--detach", disk);
+    }
   });
 });
 
@@ -67,6 +73,7 @@ test("a dry run lists the steps and changes nothing", async () => {
   assert.is(code, 0, output);
   assert.match(output, /m1 +create a pool of 512M in .*\nm1 +mount the pool at/);
   assert.match(output, `create a pool on ${disk}`);
+
   for (const machine of rig.machines) assert.not.match(await machine.exec("ls", "/var/lib"), "flotilla-pool");
   assert.is(statSync(diskFile).blocks, 0);
 });
@@ -74,6 +81,7 @@ test("a dry run lists the steps and changes nothing", async () => {
 test("a device that holds anything is not formatted, and a file must leave room", async () => {
   const put = (text: string, offset: number) =>
     `printf '${text}' | dd of=${disk} bs=1 seek=${offset} conv=fsync status=none`;
+
   for (const [fill, message] of [
     [`mkfs.ext4 -q ${disk}`, "is not empty: it contains ext4"],
     [`mkfs.btrfs -q -L flotilla-${m1.machineId} ${disk}`, "is not empty: it contains btrfs"],
@@ -101,6 +109,7 @@ test("a kernel without btrfs or loop devices is named as the cause", async () =>
   await shell(m1, "mv /dev/loop-control /dev/away");
   await shell(m2, "grep -v btrfs /proc/filesystems >/run/types; mount --bind /run/types /proc/filesystems");
   await expectRefusal('{ size = "512M" }', onDisk(), "has no loop devices", "does not support btrfs");
+
   await shell(m1, "mv /dev/away /dev/loop-control");
   await shell(m2, "umount /proc/filesystems");
 });
@@ -108,15 +117,21 @@ test("a kernel without btrfs or loop devices is named as the cause", async () =>
 test("a run that was killed while it formatted is completed by the next", async () => {
   const killer = `#!/bin/sh\nfor last; do :; done; echo partial | dd of=$last seek=4096 conv=notrunc,fsync; kill -9 $PPID`;
   const path = "/usr/local/sbin/mkfs.btrfs";
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     await machine.exec("sh", "-c", `echo "$0" >${path}; chmod +x ${path}`, killer);
+  }
+
   await expectRefusal('{ size = "512M" }', onDisk(), "cannot prepare the pool");
   for (const machine of rig.machines) await machine.exec("rm", path);
+
   const { code, output } = await bootstrap('{ size = "512M" }', onDisk());
   assert.is(code, 0, output);
   assert.equal([await sizeOf(m1), await sizeOf(m2)], [512, 600]);
-  for (const machine of rig.machines)
+
+  for (const machine of rig.machines) {
     assert.is(await shell(machine, `echo kept >${pool}/file; sync ${pool}/file; stat -c %a ${pool}`), "755");
+  }
+
   assert.is(await shell(m1, `stat -c %a ${image}; ls -d ${pool}.*`), `600\n${image}`);
   assert.ok(Number(await shell(m1, `du -m ${image} | cut -f1`)) >= 512);
   assert.not.match((await bootstrap('{ size = "512M" }', onDisk())).output, "pool");
@@ -127,6 +142,7 @@ test("the pool grows while it is mounted", async () => {
   command("losetup", "--set-capacity", disk);
   assert.match((await bootstrap('{ size = "640M" }', onDisk(), "--dry-run")).output, "from 512M to 640M");
   assert.equal([await sizeOf(m1), await sizeOf(m2)], [512, 600]);
+
   const { code, output } = await bootstrap('{ size = "640M" }', onDisk());
   assert.is(code, 0, output);
   assert.equal([await sizeOf(m1), await sizeOf(m2)], [640, 700]);
@@ -139,6 +155,7 @@ test("the pool is never made smaller, replaced or removed", async () => {
     "cannot shrink",
     `already has a pool (${disk})`,
   );
+
   const { code, output } = await bootstrap(undefined, undefined);
   assert.is(code, 0, output);
   assert.match(output, "cluster.toml sets no pool, but the machine has one");
@@ -149,6 +166,7 @@ test("a pool that is nearly full or read-only is reported", async () => {
   await shell(m1, `fallocate -l $(($(df --output=avail ${pool} | tail -n 1) - 50000))K ${pool}/large`);
   await shell(m2, `mount -o remount,ro ${pool}`);
   await expectStatus(/the pool of m2 is read-only.*the pool of m1 is nearly full: \d+M of 640M free/s);
+
   await shell(m1, `rm ${pool}/large; sync -f ${pool}`);
   await shell(m2, `mount -o remount,rw ${pool}`);
   await expectStatus(/^(?!.*pool).*running/is);
@@ -162,6 +180,7 @@ test("after a power cut, a unit that requires the pool finds it", async () => {
     'echo "$0" >/etc/systemd/system/r.service; systemctl enable r.service; sync -f /',
     unit,
   );
+
   await m1.kill();
   await m1.boot();
   await waitUntil(30_000, "it has read", async () => (await shell(m1, "cat /run/seen || :")) === "kept");
@@ -174,6 +193,7 @@ test("without its pool a machine boots, nothing is written in its place, and no 
   assert.match(await shell(m1, `mkdir ${pool}/db 2>&1 || :`), "Operation not permitted");
   await expectStatus(/the pool of m1 is not mounted/);
   await expectRefusal('{ size = "640M" }', onDisk(), `${image} does not contain it`);
+
   await shell(m1, `mv /var/lib/away ${image}`);
   const { code, output } = await bootstrap('{ size = "640M" }', onDisk());
   assert.is(code, 0, output);
@@ -186,12 +206,15 @@ test("a service that is kept by uninstall finds its data in the pool, also after
   const start = `ExecStart=sh -c 'echo start >>${directory}/log; exec sleep infinity'`;
   writeFileSync(unit, `[Service]\n${start}\n[X-Flotilla]\nData=${directory}\nDataStandby=yes\n`);
   await cluster.expect("start", unit);
+
   const home = await cluster.home("diary.service");
+
   const startsAre = (count: number) =>
     waitUntil(60_000, `it has started ${count} times`, async () => {
       const log = `${pool}/diary.service${directory}/log`;
       return (await shell(home, `wc -l <${log}`).catch(() => "")) === String(count);
     });
+
   await startsAre(1);
   await cluster.expect("uninstall", file, "--keep-services", "--yes");
   await startsAre(2);
@@ -204,6 +227,7 @@ test("no loop device of a pool outlives its machine", async () => {
   const inode = String(statSync(`${m1.directory}/upper${image}`).ino);
   const isAttached = () => command("losetup", "-nl", "-O", "BACK-INO").split(/\s+/).includes(inode);
   assert.is(isAttached(), true);
+
   await m1.kill();
   assert.is(isAttached(), false);
 });

@@ -15,10 +15,12 @@ const unit = "app-postgresql.service";
 const directory = "/mnt/data/app-postgresql-data";
 const programs = await postgresqlPrograms(machine);
 const shell = (script: string, ...args: string[]) => machine.exec("sh", "-ec", script, "sh", ...args);
+
 const sql = async (...statements: string[]) =>
   (
     await shell('runuser -u postgres -- psql -XqAt "$@"', ...statements.flatMap((text) => ["-c", text]))
   ).trim();
+
 const said = (name = unit) => shell('journalctl --sync; journalctl -u "$1" -n 30 -o cat', name);
 
 /** Renders a template, and gives the unit to the machine's systemd. */
@@ -31,6 +33,7 @@ async function install(template: string, sets: readonly string[], hook?: string)
 test.before(async () => {
   mkdirSync(`${rig.storage.directory}/data`);
   await install("bind.mount", ["what=/srv/nas/data"]);
+
   await shell(
     `mkdir -p /run/flotilla-files/${unit}; cd /run/flotilla-files/${unit}; echo harbour >password; echo quay >shop.password`,
   );
@@ -41,16 +44,21 @@ test("the first start makes the database, with its password; the next one keeps 
   const text = await install("postgresql.service", sets);
   await shell(`systemctl start ${unit} || { journalctl -u ${unit} >&2; exit 1; }`);
   await sql("CREATE TABLE visits (seen INT)", "INSERT INTO visits VALUES (1)");
+
   const overTheNetwork = (password: string) =>
     shell('PGPASSWORD=$1 psql -h "$2" -U postgres -XAtc "SHOW fsync"', password, machine.address);
+
   assert.is((await overTheNetwork("harbour")).trim(), "on");
+
   await overTheNetwork("wrong").then(
     () => assert.unreachable("with a wrong password"),
     (error) => assert.match(String(error), "password authentication failed"),
   );
+
   await shell('PGPASSWORD=quay psql -h "$1" -U shop -Xc "CREATE TABLE orders ()"', machine.address);
   await shell(/^HealthCheck=exec:(.*)$/m.exec(text)?.[1] ?? "false");
   assert.is((await said()).match(/FATAL/g)?.length, 1, "of the wrong password alone");
+
   await shell(`systemctl restart ${unit}`);
   assert.is(await sql("SELECT seen FROM visits"), "1");
 });
@@ -58,10 +66,12 @@ test("the first start makes the database, with its password; the next one keeps 
 test("what a lost machine left does not keep it from starting; a server that has the database does", async () => {
   const pidFile = `${directory}/pgdata/postmaster.pid`;
   await shell(`systemctl kill --signal=KILL ${unit}; systemctl stop ${unit}; test -e ${pidFile}`);
+
   // The number is that of another process of the same user here: PostgreSQL alone would take it for a server.
   await shell(
     `systemd-run --quiet --unit=other --uid=postgres sleep 1000; sed -i "1s/.*/$(systemctl show -P MainPID other)/" ${pidFile}; systemctl start ${unit}`,
   );
+
   assert.is(await sql("SELECT seen FROM visits"), "1");
   await shell(`systemctl stop other ${unit}`);
 
@@ -77,8 +87,10 @@ test("data of another version, and what is no database, stay as they are", async
   const present = (await shell(`cat ${version}`)).trim();
   await shell(`echo 11 >${version}; ! systemctl start ${unit}; systemctl stop ${unit}`);
   assert.match(await said(), /postgresql-missing: .* needs PostgreSQL 11/);
+
   await shell(`rm ${version}; ! systemctl start ${unit}; systemctl stop ${unit}`);
   assert.match(await said(), "postgresql-unknown");
+
   await shell(`echo ${present} >${version}; chown postgres: ${version}; systemctl start ${unit}`);
   assert.is(await sql("SELECT seen FROM visits"), "1");
 });
@@ -86,20 +98,26 @@ test("data of another version, and what is no database, stay as they are", async
 test("backups: the database as it was last, or at a moment between two of them", async () => {
   const repository = ["environment_file=/etc/restic.env", "repository=/srv/nas/backups"];
   const sets = ["name=app-postgresql", `directory=${directory}`, ...repository];
+
   await shell(
     "umask 077; echo RESTIC_PASSWORD=by-hand >/etc/restic.env; RESTIC_PASSWORD=by-hand restic init -r /srv/nas/backups",
   );
+
   await install("backup.service", sets, "postgresql-backup");
   await install("restore.service", sets, "postgresql-restore");
   await install("postgresql.service", [`programs=${programs}`, "archive=yes", "restore=yes"]);
+
   const backUp = () =>
     shell(
       "systemctl start app-postgresql-backup || { journalctl -u app-postgresql-backup -n 30 -o cat >&2; exit 1; }",
     );
+
   await backUp();
   await sql("INSERT INTO visits VALUES (2)");
+
   const moment = await sql("SELECT pg_sleep(0.1)", "SELECT now()");
   await sql("SELECT pg_sleep(0.1)", "INSERT INTO visits VALUES (3)");
+
   // A new copy is due: this snapshot has the old one still, and all until the new one is there.
   await shell(`touch -d "2 days ago" ${directory}/copy`);
   await backUp();
@@ -107,21 +125,26 @@ test("backups: the database as it was last, or at a moment between two of them",
   const all = "SELECT string_agg(seen::text, ' ') FROM visits";
   const restore = "/run/flotilla-restore/app-postgresql-restore.service";
   await shell(`mkdir -p /run/flotilla-restore; echo latest >${restore}`);
+
   await shell(
     `systemctl stop ${unit}; systemctl start mnt-data.mount; echo "$1" >${directory}.restore-time`,
     moment,
   );
+
   await shell(
     `systemctl start ${unit} || { journalctl -u app-postgresql-restore -n 30 -o cat >&2; exit 1; }`,
   );
+
   assert.is(await sql(all), "1 2");
 
   const loseAll = () =>
     shell(
       `systemctl stop ${unit}; systemctl start mnt-data.mount; rm -rf ${directory}; systemctl start ${unit}`,
     );
+
   await loseAll();
   assert.is(await sql(all), "1 2 3");
+
   // The second one makes a new copy, which takes the place of the old one with the third.
   await backUp();
   await shell(`touch -d "2 days ago" ${directory}/copy`);

@@ -30,11 +30,15 @@ async function run(status: number, ...args: string[]): Promise<string> {
 
 const shell = async (name: string, script: string): Promise<string> =>
   (await (await home(`${name}.service`)).exec("sh", "-ec", script)).trim().replaceAll("\n", " ");
+
 const backUp = (name: string): Promise<void> =>
   waitUntil(60_000, `${name} is backed up`, async () => (await ctl(["backup", "run", name])).code === 0);
+
 const snapshotsOf = async (name: string): Promise<string[]> =>
   JSON.parse(await expect("backup", "list", name, "--json")).snapshots.map(({ id }: { id: string }) => id);
+
 const keptIn = (output: string): string => /Keeping snapshot (\w+)/.exec(output)?.[1] ?? output;
+
 const standbyOf = async (name: string) => {
   const { backup } = JSON.parse(await expect("backup", "list", name, "--json"));
   return rig.machines.find(({ address }) => address === backup.copiedTo.address)!;
@@ -44,9 +48,11 @@ const standbyOf = async (name: string) => {
 async function leaveStandby(name: string): Promise<void> {
   const standby = await standbyOf(name);
   await expect("move", name, standby.name);
+
   await backUp(name);
   const next = await standbyOf(name);
   await expect("move", name, rig.machines.find((one) => one !== standby && one !== next)!.name);
+
   await backUp(name);
   assert.is((await standbyOf(name)).name, next.name);
 }
@@ -72,18 +78,22 @@ MachineOf=notes.service
 [X-Flotilla]
 After=notes.service`,
   });
+
 const readNotes = (): Promise<string> => shell("notes", "cd /var/lib/notes; cat log; ls schema*");
 
 test("the snapshot precedes the migration, and survives restic's retention and two moves", async () => {
   await run(0, "apply", notes(1));
   await backUp("notes");
   await shell("notes", "echo early >>/var/lib/notes/log");
+
   const id = keptIn(await run(0, "apply", notes(2)));
   for (let count = 0; count < 3; count++) await backUp("notes");
   assert.equal((await snapshotsOf("notes")).slice(0, -2), [id]);
+
   await leaveStandby("notes");
   assert.match(await run(0, "rollback", "notes", "--data", "--dry-run"), "discards everything");
   assert.match(await readNotes(), "schema2");
+
   await run(0, "rollback", "notes", "--data", "--yes", "--timeout=60");
   assert.is(await readNotes(), "code1 early code1 schema1");
   await expect("diff", notes(1));
@@ -98,6 +108,7 @@ const shop = (script: string, more: object = {}): string => {
     volumes: ["data:/data"],
     ...more,
   };
+
   return write("shop", {
     "compose.yaml": JSON.stringify({
       services: { web },
@@ -106,7 +117,9 @@ const shop = (script: string, more: object = {}): string => {
     }),
   });
 };
+
 const first = "[ ! -e /data/schema2 ]; echo code1 >>/data/log; sleep 9999";
+
 const readShop = (): Promise<string> =>
   shell("shop", "find /var/lib/flotilla-compose/shop/ -name log -exec cat {} +");
 
@@ -118,10 +131,13 @@ test("a project whose rollback has failed returns with the command that apply na
     `mkdir -p /root/i/bin; cd /root/i; cp /usr/bin/busybox bin
     for name in sh sleep; do ln -s busybox bin/$name; done; tar -cf /srv/nas/shop/image/root.tar .`,
   );
+
   await run(0, "apply", shop(first));
   await backUp("shop");
+
   const failure = await run(1, "apply", shop("echo half >>/data/log; echo >/data/schema2; exit 1"));
   assert.match(failure, "changed the data, run flotillactl rollback shop --data");
+
   // Another attempt must not replace the snapshot with one of the damaged data.
   assert.is(keptIn(await run(1, "apply", shop("exit 2"))), keptIn(failure));
   await run(0, "rollback", "shop", "--data", "--yes", "--timeout=60");
@@ -132,8 +148,10 @@ test("a project whose rollback has failed returns with the command that apply na
 test("the snapshot survives the pool's retention and two moves", async () => {
   const id = keptIn(await run(0, "apply", shop("echo code3 >>/data/log; sleep 9999")));
   await shell("shop", "for i in $(seq 21); do systemctl start flotilla-backup@shop.service; done");
+
   const { snapshots } = JSON.parse(await expect("backup", "list", "shop", "--json"));
   const minuteOf = (index) => snapshots[index].time.slice(0, 16);
+
   // The pool also keeps the last snapshot of each minute.
   const pinned = snapshots
     .slice(0, -20)
@@ -142,6 +160,7 @@ test("the snapshot survives the pool's retention and two moves", async () => {
     pinned.map((one) => one.id),
     [id],
   );
+
   await leaveStandby("shop");
   await run(0, "rollback", "shop", "--data", "--yes", "--timeout=60");
   assert.is(await readShop(), "code1 code1 code1");
@@ -151,11 +170,13 @@ test("the snapshot survives the pool's retention and two moves", async () => {
 test("the snapshot survives a failover, and a release needs no standby", async () => {
   const before = await shell("notes", "cat /var/lib/notes/log");
   await run(0, "apply", notes(3));
+
   const lost = await home("notes.service");
   await lost.powerOff();
   await waitUntil(90_000, "the failover", async () => (await readNotes().catch(String)).includes("code3"));
   await run(0, "rollback", "notes", "--data", "--yes", "--timeout=60");
   assert.is(await readNotes(), `${before} code1 schema1`);
+
   await lost.boot();
   await backUp("notes");
   await (await standbyOf("notes")).powerOff();

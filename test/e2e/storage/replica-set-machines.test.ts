@@ -20,6 +20,7 @@ async function hosts() {
   const { primary, standbys } = await untilInSync(cluster);
   return [primary.host, ...standbys.map(({ host }) => host)];
 }
+
 const namesOf = (machines) => machines.map(({ name }) => name).sort();
 
 test("the instance of a machine that is lost for good waits, and is cloned elsewhere when the machine is removed", async () => {
@@ -28,8 +29,10 @@ test("the instance of a machine that is lost for good waits, and is cloned elsew
   await expect("start", "postgresql@.service.njk", ...settings.map((one) => `--set=${one}`));
   await expect("machine", "undrain", m1.name);
   await expect("switchover", "db", m5.name);
+
   await sqlOn(m5, "CREATE TABLE orders AS SELECT 1 AS id");
   await m5.vanish();
+
   const { client } = cluster;
   const isLost = async () => (await client().machines()).machines.some(({ status }) => status === "lost");
   await waitUntil(30_000, "m5 is lost", isLost);
@@ -43,10 +46,13 @@ test("the instance of a machine that is lost for good waits, and is cloned elsew
 test("the primary's machine can be removed while it works", async () => {
   await expect("machine", "undrain", m2.name);
   await expect("switchover", "db", m4.name);
+
   await sqlOn(m4, "INSERT INTO orders VALUES (2)");
   await expect("machine", "remove", m4.name);
+
   const machines = await hosts();
   assert.equal(namesOf(machines), namesOf([m1, m2, m3]));
+
   for (const machine of machines) assert.is(await sqlOn(machine, "SELECT sum(id) FROM orders"), "3");
   await amcheck(...machines);
 });

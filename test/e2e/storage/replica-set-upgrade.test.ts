@@ -13,6 +13,7 @@ const { rig, operator, old, current, write, clusterFile, cluster } = await openF
   import.meta.url,
   postgresqlPackages,
 );
+
 await addDisks(rig, "2G", "ext4");
 const ledger = startLedger(rig.machines);
 test.after(() => ledger.stop());
@@ -21,6 +22,7 @@ async function expectRecovery() {
   const roles = await untilInSync(cluster);
   const { lost, twoWriters } = await ledger.audit();
   assert.equal({ lost, twoWriters }, { lost: 0, twoWriters: 0 });
+
   await waitUntil(60_000, "ready succeeds", async () => (await cluster.ctl(["ready"])).code === 0);
   return roles;
 }
@@ -28,19 +30,23 @@ async function expectRecovery() {
 test("the upgrade restarts no instance, and the new checks apply", async () => {
   await old("bootstrap", clusterFile, "--yes");
   write("pg_hba.conf", ...TRUST);
+
   const settings = ["name=db", "mount=/srv/local", "hba=pg_hba.conf"].map((one) => `--set=${one}`);
   await old("render", "postgresql@.service", ...settings, "-o", operator);
   await old("start", `${operator}/db@.service`);
+
   const { primary, standbys } = await untilInSync(cluster);
   const starts = () => Promise.all([primary, ...standbys].map(({ host, unit }) => startOf(host, unit)));
   const before = await starts();
 
   await current("bootstrap", clusterFile);
   await expectRecovery();
+
   await sqlOn(standbys[0].host, "SELECT pg_wal_replay_pause()");
   await waitUntil(30_000, "the pause is reported", async () =>
     /replay is paused/.test(await current("cluster", "status")),
   );
+
   await sqlOn(standbys[0].host, "SELECT pg_wal_replay_resume()");
   await expectRecovery();
   assert.equal(await starts(), before);
@@ -52,6 +58,7 @@ test("a standby from before the upgrade that is promoted by hand wins no electio
   await sqlOn(standbys[0].host, "SELECT pg_promote()", ...stray);
   await primary.host.vanish();
   await primary.host.boot();
+
   const roles = await expectRecovery();
   assert.is(await sqlOn(roles.primary.host, "SELECT to_regclass('stray')"), "");
   assert.match(await standbys[0].host.exec("ls", "/srv/local"), "db-data.before-");
@@ -62,6 +69,7 @@ test("every instance can become the primary", async () => {
     await old("switchover", "db", host.name);
     assert.is((await expectRecovery()).primary.host, host);
   }
+
   const { primary, standbys } = await untilInSync(cluster);
   await amcheck(primary.host, ...standbys.map(({ host }) => host));
 });

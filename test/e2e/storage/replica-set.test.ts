@@ -17,8 +17,10 @@ test.after(() => ledger.stop());
 test("one command starts a primary and two standbys", async () => {
   const { code, stderr } = await tryStart();
   assert.is(code, 0, stderr);
+
   const listed = await expect("list-units", "db@*", "--no-legend", "--fields=role");
   assert.equal(listed.trim().split("\n").sort(), ["primary", "standby", "standby"]);
+
   await ledger.untilWriting();
   assert.is((await scene.ctl(["ready"])).code, 0);
 });
@@ -33,12 +35,14 @@ test("a switchover promotes the named instance", async () => {
 test("after a power cut the standby with all commits is promoted, and the former primary rejoins", async () => {
   const { primary, standbys } = await untilInSync(scene);
   await signalReceiver(standbys[0].host, "STOP");
+
   // More than the socket buffers of the stopped receiver hold.
   await sqlOn(primary.host, "CREATE TABLE bulk AS SELECT generate_series(1, 300000)");
   await primary.host.vanish();
   await sleep(1_000);
   await signalReceiver(standbys[0].host, "CONT");
   assert.is((await ledger.untilWriting()).name, standbys[1].host.name);
+
   await primary.host.boot();
   await untilInSync(scene);
   await expectNoLoss();
@@ -50,11 +54,14 @@ test("a change restarts the standbys first, and a bad one does not reach the pri
   const started = await startTime();
   const bad = await tryStart("arguments=-c no_such_setting=1");
   assert.match(bad.stderr, "rolled back");
+
   await untilInSync(scene);
   assert.is(await startTime(), started);
   await expect("switchover", "db");
+
   const { code, stderr } = await tryStart("fencing=standbys", "arguments=-c work_mem=5MB");
   assert.is(code, 0, stderr);
+
   for (const machine of rig.machines) assert.is(await sqlOn(machine, "SHOW work_mem"), "5MB");
   await expectNoLoss();
 });
@@ -62,10 +69,14 @@ test("a change restarts the standbys first, and a bad one does not reach the pri
 test("without the lease too, an instance stops only when the previous one has started again", async () => {
   const { primary, standbys } = await untilInSync(scene);
   await expect("restart", "db@*");
+
   const times = [];
-  for (const { unit, host } of [...standbys, primary])
-    for (const property of ["ActiveExitTimestampMonotonic", "ActiveEnterTimestampMonotonic"])
+  for (const { unit, host } of [...standbys, primary]) {
+    for (const property of ["ActiveExitTimestampMonotonic", "ActiveEnterTimestampMonotonic"]) {
       times.push(Number(await host.exec("systemctl", "show", "-P", property, unit)));
+    }
+  }
+
   // The machines of a rig share the host's monotonic clock.
   assert.equal(
     times,
@@ -78,12 +89,14 @@ test("with PrimaryFencing=standbys, a primary that is cut off acknowledges nothi
   primary.host.partition();
   await sleep(500);
   assert.is.not((await ledger.untilWriting()).name, primary.host.name);
+
   const unacknowledged = [
     "SET synchronous_commit = local",
     "CREATE TABLE diverged ()",
     "SELECT pg_is_in_recovery()",
   ];
   assert.is(await sqlOn(primary.host, ...unacknowledged), "f");
+
   primary.host.heal();
   const { primary: next } = await untilInSync(scene);
   assert.match(await expect("events", "--unit", primary.unit), `rewinding ${primary.unit}`);

@@ -12,12 +12,14 @@ import { startOf } from "../fixtures/scene.ts";
 // One suite for both methods of a standby. It begins with the units of release 0.6.0, and judges by the files after a failover.
 
 skipFileIf(hasBtrfs() ? undefined : "the kernel has no btrfs");
+
 const { rig, old, current, write, clusterFile, cluster } = await openFormerRelease(
   import.meta.url,
   ["btrfs-progs"],
   undefined,
   release060,
 );
+
 await addBtrfsDisks(rig, "300M");
 
 const methods = [
@@ -34,6 +36,7 @@ const methods = [
     damage: "btrfs subvolume delete */data",
   },
 ];
+
 const each = (step) => Promise.all(methods.map(step));
 const LIMIT_MS = 150_000;
 const shell = (machine, script, ...args) => machine.exec("sh", "-ec", script, ...args);
@@ -50,48 +53,63 @@ const definitions = (description) =>
       index > 0 ? `[X-Fleet]\nMachineOf=${methods[0].unit}` : "",
     ),
   );
+
 const home = () => cluster.home(methods[0].unit);
+
 async function standby() {
   const addresses = await each(async ({ unit }) => (await cluster.unit(unit)).backup.copiedTo.address);
   assert.is(addresses[0], addresses[1]);
   return rig.machines.find(({ address }) => address === addresses[0]);
 }
+
 const checksums = (machine) => each(({ data }) => shell(machine, "sha256sum $0/*", data));
+
 async function addFiles(size = "1M") {
   const machine = await home();
   await each(({ data }) => shell(machine, `head -c ${size} /dev/urandom >$(mktemp -p $0); sync -f $0`, data));
 }
+
 async function save() {
   await addFiles();
   await each(({ unit }) => waitUntil(LIMIT_MS, `a backup of ${unit}`, () => succeeds("backup", "run", unit)));
 }
+
 async function boot(machine) {
   await machine.boot();
   await waitUntil(LIMIT_MS, "every machine is ready", () => areAllReady(cluster));
 }
+
 const untilReady = () => waitUntil(LIMIT_MS, "ready succeeds", () => succeeds("ready"));
+
 async function damageReplicas() {
   const machine = await standby();
   await each(({ replica, damage }) => shell(machine, `cd $0; ${damage}; sync -f .`, replica));
   return machine;
 }
+
 const damageEvents = async () => (await current("events")).match(/is damaged/g)?.length ?? 0;
+
 async function expectRebuilt(events) {
   await waitUntil(LIMIT_MS, "the damage is reported", async () => (await damageEvents()) === events);
   await untilReady();
 }
+
 /** Cuts the power of the service's machine. `also` loses power with it, but returns. */
 async function expectFailover(also, expected) {
   const from = await home();
   const files = expected ?? (await checksums(from));
   await Promise.all([also?.kill(), from.kill()]);
   await also?.boot();
+
   const others = rig.machines.filter((machine) => machine !== from);
+
   const runsBoth = async (machine) =>
     (await shell(machine, "systemctl is-active restic btrfs || :")) === "active\nactive\n";
+
   await waitUntil(LIMIT_MS + RETURN_WAIT_MS, "both services run", async () =>
     (await Promise.all(others.map(runsBoth))).includes(true),
   );
+
   assert.equal(await checksums(await home()), files);
   await boot(from);
   await save();
@@ -102,6 +120,7 @@ test("the upgrade rebuilds replicas that were damaged under release 0.6.0, and r
   await old("start", ...definitions("old"));
   await save();
   await damageReplicas();
+
   const processes = () => each(async ({ unit }) => startOf(await home(), unit));
   const before = await processes();
   await current("bootstrap", clusterFile);
@@ -119,14 +138,17 @@ test("an acknowledged snapshot of those units survives a power cut of both machi
 test("new units store no program, and their snapshots can be listed, verified and restored", async () => {
   await current("start", "--replace", ...definitions("new"));
   await save();
+
   const saved = await checksums(await home());
   await addFiles();
+
   for (const { unit } of methods) {
     assert.ok((await current("cat", `flotilla-backup@${unit}`)).length < 4_000);
     const { id } = JSON.parse(await current("backup", "list", unit, "--json")).snapshots.at(-1);
     assert.match(await current("backup", "verify", unit), "passed verification");
     await current("backup", "restore", unit, "--snapshot", id, "--yes");
   }
+
   assert.equal(await checksums(await home()), saved);
 });
 
@@ -135,15 +157,18 @@ test("a power cut of both machines during a transfer leaves the previous snapsho
   const [source, machine] = [await home(), await standby()];
   const saved = await checksums(source);
   await addFiles();
+
   // The transfers stop just before the step that makes them durable.
   const stall = 'case $2 in *commit* | *finish*) touch "/run/stalled-$1"; exec sleep 300 ;; esac';
   await machine.exec("sed", "-i", `1a ${stall}`, "/run/flotilla/replication/replica-access.sh");
   await each(({ unit }) => source.exec("systemctl", "start", "--no-block", `flotilla-backup@${unit}`));
+
   await waitUntil(
     LIMIT_MS,
     "both have stalled",
     async () => (await machine.exec("ls", "/run")).match(/stalled/g)?.length === 2,
   );
+
   // This commits the journal, so that the new files keep their names and lose their contents.
   await shell(machine, "dd if=/dev/zero of=/var/backups/other count=1 conv=fsync");
   await expectFailover(machine, saved);
@@ -164,6 +189,7 @@ test("no snapshot counts on a full disk, and replication resumes when there is r
   await shell(machine, "for i in 1 2; do cat /dev/zero >/srv/local/filler$i || sync -f /srv/local; done");
   await addFiles("8M");
   assert.equal(await each(({ unit }) => succeeds("backup", "run", unit, "--timeout=20")), [false, false]);
+
   await shell(machine, "rm /srv/local/filler*; sync -f /srv/local");
   await save();
   await untilReady();

@@ -20,6 +20,7 @@ async function startOn(name: string): Promise<Machine> {
     ...["[Mount]", `What=/srv/${name}`, `Where=/mnt/${name}`, "Type=none", "Options=bind"],
     ...["[X-Fleet]", "Global=true"],
   );
+
   const service = write(
     `${name}.service`,
     ...["[Unit]", `RequiresMountsFor=/mnt/${name}`, "[Service]", "ExecStart=/bin/sleep infinity"],
@@ -29,11 +30,15 @@ async function startOn(name: string): Promise<Machine> {
   await expect("start", `${name}.service`);
   return scene.home(`${name}.service`);
 }
+
 const nasOf = (name: string) => `${rig.storage.directory}/${name}`;
+
 const mountNas = (name: string, machine: Machine, options = "bind") =>
   machine.exec("sh", "-c", `mkdir -p /srv/${name} && mount -o ${options} /srv/nas/${name} /srv/${name}`);
+
 const volumeOf = async (name: string) =>
   (await scene.client().call("GET /v1/volumes")).volumes.find(({ unit }) => unit === `mnt-${name}.mount`);
+
 const isThere = (machine: Machine, path: string) =>
   machine.exec("sh", "-c", `test -e ${path} && echo yes || echo no`).then((said) => said === "yes\n");
 
@@ -44,6 +49,7 @@ test("a directory that each machine has for itself is not shared, and a move tel
   const why = `/srv/own is not the same directory on ${home.address} and ${other.address}`;
   assert.match((await scene.refused("move", "own.service", other.address)).stderr, why);
   assert.equal(await scene.whereActive("own.service"), [home.name]);
+
   const listed = await scene.ctl(["list-volumes"]);
   assert.match(listed.stdout, /^\/srv\/own\tpartly\t/m);
   assert.match(listed.stderr, "storage-differs: ");
@@ -55,9 +61,11 @@ test("where the source is missing nothing is made or started, until the NAS is m
   mkdirSync(nasOf("late"));
   for (const machine of [m1, m2]) await mountNas("late", machine);
   assert.is.not(await startOn("late"), m3);
+
   const { stderr } = await scene.refused("move", "late.service", m3.address);
   assert.match(stderr, `/srv/late is missing on ${m3.address}: mount the storage there`);
   assert.is(await isThere(m3, "/srv/late"), false);
+
   await mountNas("late", m3);
   await waitUntil(40_000, "the NAS is noticed", async () => (await volumeOf("late"))?.sharing === "proven");
   await expect("move", "late.service", m3.address);
@@ -70,9 +78,11 @@ test("storage that nobody may write to is compared by what the machines see", as
   writeFileSync(`${nasOf("ro")}/page`, "");
   for (const machine of [m1, m2]) await mountNas("ro", machine, "bind,ro");
   await m3.exec("sh", "-c", "mkdir /srv/ro && touch /srv/ro/page && mount -o bind,ro /srv/ro /srv/ro");
+
   const home = await startOn("ro");
   assert.is.not(home, m3);
   assert.equal(readdirSync(nasOf("ro")), ["page"]);
+
   await scene.refused("move", "ro.service", m3.address);
   const other = home === m1 ? m2 : m1;
   await expect("move", "ro.service", other.address);
@@ -84,16 +94,20 @@ test("a source that went away unseen: the group of a lost machine goes where it 
   await m3.vanish();
   await waitUntil(30_000, "it runs on m2", async () => `${await scene.whereActive("late.service")}` === "m2");
   assert.is(await isThere(m1, "/srv/late"), false);
+
   const { stderr } = await scene.refused("move", "late.service", m1.address);
   assert.match(stderr, `/srv/late is missing on ${m1.address}`);
+
   // The directory below the NAS is there after a boot, and empty.
   await m3.boot();
   await scene.untilWhole();
+
   await waitUntil(
     10_000,
     "m3 is looked at",
     async () => (await volumeOf("late"))?.problem?.code === "storage-differs",
   );
+
   assert.match(
     await expect("events"),
     `/srv/late is not the same directory on ${m2.address} and ${m3.address}`,

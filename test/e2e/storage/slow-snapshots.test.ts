@@ -23,6 +23,7 @@ async function releaseBackup(): Promise<void> {
 
 test.before(async () => {
   await scene.onAll(`echo '${slowRestic}' >/usr/local/bin/restic; chmod +x /usr/local/bin/restic`);
+
   const unit = scene.write(
     app,
     "[Service]",
@@ -33,6 +34,7 @@ test.before(async () => {
     "DataStandby=yes",
     "DataInterval=1h",
   );
+
   await scene.expect("start", unit);
   await waitUntil(60_000, "it has a replica", async () => Boolean((await scene.unit(app)).backup?.at));
 });
@@ -41,6 +43,7 @@ test("a restore that has timed out does not replace the data later", async () =>
   await onHome("echo kept >/var/lib/app/note; touch /run/hold-restore");
   const { stderr } = await scene.refused("backup", "restore", app, "--yes", "--timeout=15");
   assert.match(stderr, "restarts with its previous data");
+
   await onHome("rm /run/hold-restore");
   await waitUntil(60_000, "it runs again", async () => (await scene.whereActive(app)).length === 1);
   assert.is(await onHome("cat /var/lib/app/note"), "kept\n");
@@ -53,6 +56,7 @@ test("a move that has timed out has shown its progress, and stops nothing", asyn
   assert.is(code, 6, stderr);
   assert.match(stderr, /taking a snapshot of app.service while it runs \(\d+ s\)\n.*nothing was stopped/s);
   assert.not.match(await status(), "is moving");
+
   await releaseBackup();
   assert.is(await presentStart(), before);
 });
@@ -60,13 +64,16 @@ test("a move that has timed out has shown its progress, and stops nothing", asyn
 test("a killed client stops nothing through any member, and the status names the slow snapshots", async () => {
   await onHome("touch /run/hold-backup");
   const before = await presentStart();
+
   for (const machine of scene.rig.machines) {
     const output = await machine.exec("sh", "-c", `timeout -s KILL 12 flotillactl move ${app} 2>&1 || true`);
     assert.match(output, "taking a snapshot");
   }
+
   await releaseBackup();
   await waitUntil(30_000, "the move expires", async () => !(await status()).includes("is moving"));
   assert.is(await presentStart(), before);
+
   await waitUntil(60_000, "the status advises", async () =>
     /slow snapshots.*data import app.service/.test(await status()),
   );
@@ -78,6 +85,7 @@ test("a target without room is refused", async () => {
   const target = scene.rig.machines.find((machine) => machine !== home);
   await onHome("head -c 4M /dev/urandom >/var/lib/app/large");
   await target.exec("sh", "-ec", "mkdir -p /var/lib/app; mount -t tmpfs -o size=1M none /var/lib/app");
+
   const { stderr } = await scene.refused("move", app, target.name);
   await target.exec("umount", "/var/lib/app");
   assert.match(stderr, /has 1M free .* nothing was stopped/);
@@ -87,18 +95,22 @@ test("a pending move is visible, and survives a change of leader", async () => {
   await onHome("touch /run/hold-backup");
   const from = await scene.home(app);
   const moved = scene.ctl(["move", app]);
+
   const untilPending = () =>
     waitUntil(60_000, "the move is pending", async () =>
       /app.service is moving .* taking a snapshot/.test(await status()),
     );
+
   await untilPending();
   const [, name] = /leader (\w+)/.exec(await status()) ?? [];
   await scene.rig.machines
     .find((machine) => machine.name === name)
     .exec("systemctl", "kill", "--signal=KILL", "flotillad");
+
   await scene.untilWhole();
   await Promise.race([untilPending(), moved]);
   await onHome("echo latest >/var/lib/app/note; rm /run/hold-backup");
+
   const { code, stderr } = await moved;
   assert.is(code, 0, stderr);
   assert.is.not((await scene.home(app)).name, from.name);

@@ -13,8 +13,10 @@ const MEGABYTES = 50;
 const TIMEOUT_S = 90;
 
 const rig = await openTestRig(import.meta.url, { machines: 3, packages: [...poolPackages, "restic"] });
+
 const settings =
   'pool_interval = "10s"\ntransfer_rate = "4Mbit"\nlease.ttl_ms = 15000\nlease.grace_ms = 10000\n';
+
 const cluster = await bootstrapWithPool(rig, "1G", settings);
 const [home, standby, leader] = rig.machines;
 for (const { name } of [standby, leader]) await cluster.expect("machine", "drain", name);
@@ -24,6 +26,7 @@ const shell = async (machine, script) => (await machine.exec("sh", "-ec", script
 const runOf = (method) => shell(home, `systemctl show -P InvocationID flotilla-backup@${method}`);
 const digest = (machine, method) => shell(machine, `sha256sum </srv/${method}/file`);
 const copiedAt = async (method) => (await cluster.unit(`${method}.service`)).backup?.at;
+
 async function copiedBytes(method) {
   const answer = await cluster
     .client()
@@ -37,12 +40,16 @@ await shell(
   printf '[Service]\nTimeoutStartSec=${TIMEOUT_S}\n' >flotilla-backup@.service.d/timeout.conf
   for name in ${methods.join(" ")}; do mkdir /srv/$name; head -c ${MEGABYTES}MB /dev/urandom >/srv/$name/file; done`,
 );
+
 writeFileSync(`${rig.directory}/restic.env`, "RESTIC_PASSWORD=of-the-test\n");
-for (const method of methods)
+
+for (const method of methods) {
   writeFileSync(
     `${rig.directory}/${method}.service`,
     `[Service]\nExecStart=/bin/sleep infinity\n[X-Flotilla]\nData=/srv/${method}\nDataStandby=${method}\n`,
   );
+}
+
 await cluster.expect("start", ...methods.map((method) => `${rig.directory}/${method}.service`));
 await cluster.expect("machine", "undrain", standby.name);
 let runs = [];
@@ -52,6 +59,7 @@ test("why shows the progress", async () => {
     await waitUntil(120_000, `${method} reports progress`, async () => (await copiedBytes(method)) > 2e6);
     assert.match(await cluster.expect("why", method), /In progress: .* has copied [\d.]+M/);
   }
+
   runs = await Promise.all(methods.map(runOf));
 });
 
@@ -64,6 +72,7 @@ test("a restart neither waits for the transfer nor ends it", async () => {
 test("the same run outlasts a blackout and its timeout, although another standby is available", async () => {
   await cluster.expect("machine", "undrain", leader.name);
   await standby.link.blackOut(30);
+
   for (const method of methods) {
     await waitUntil(240_000, `${method} has a replica`, () => copiedAt(method));
     const { copiedTo } = (await cluster.unit(`${method}.service`)).backup;

@@ -16,12 +16,14 @@ const rig = await openTestRig(import.meta.url, {
   ...{ machines: 3, diskGb: 8, kernels: ["own", "own", "own"] },
   packages: ["drbd-utils", "xfsprogs"],
 });
+
 const [m1, m2, m3] = rig.machines as [Machine, Machine, Machine];
 
 const ENGINE = "/run/systemd/system/flotilla-sync.sh";
 const MOUNT = "/var/lib/flotilla-sync/db.service";
 const MIB = 2 ** 20;
 const LIMIT_MS = 90_000;
+
 /** Acknowledges through a directory of the host, which needs no network. */
 const WRITER = `use IO::Handle;
 open(my $log, ">>", "${MOUNT}/log") or die; open(my $acks, ">>", "/run/rig/acks") or die;
@@ -32,6 +34,7 @@ for (my $n = 0; ; $n++) {
 }`;
 
 type Report = Readonly<Record<string, string>>;
+
 interface Volume {
   readonly primary: Machine;
   readonly secondary: Machine | undefined;
@@ -46,12 +49,15 @@ let volume: Volume;
 
 const shell = async (machine: Machine, script: string): Promise<string> =>
   (await machine.exec("bash", "-ec", script)).trim();
+
 const engine = (machine: Machine, args: string): Promise<string> => shell(machine, `bash ${ENGINE} ${args}`);
 const copyOf = ({ name }: Machine): string => name.replace("m", "c");
 const filesOf = (machine: Machine): string => `/var/lib/flotilla-copies/db.service.${copyOf(machine)}`;
 const acksFile = ({ directory }: Machine): string => `${directory}/seen/acks`;
+
 const acksOf = (machine: Machine): string[] =>
   readFileSync(acksFile(machine), "utf8").split("\n").slice(0, -1);
+
 const breakDisk = (machine: Machine) => shell(machine, `chattr +i ${filesOf(machine)}/*.img`);
 const repairDisk = (machine: Machine) => shell(machine, `chattr -i ${filesOf(machine)}/*.img`);
 
@@ -77,6 +83,7 @@ async function apply(machine: Machine, overrides: Report = {}): Promise<Report> 
     ...(peer && { peer: addressOf(peer), peer_copy: copyOf(peer) }),
     ...{ secret: "5ec2e7", encrypted: "no", record: btoa(mode), ...overrides },
   };
+
   const lines = Object.entries(order).map((pair) => pair.join(" "));
   const output = await engine(machine, `apply db.service 2>&1 <<<'${lines.join("\n")}'`);
   assert.not.match(output, ENGINE, output);
@@ -94,10 +101,12 @@ async function expectReport(machine: Machine, expected: Report): Promise<void> {
 /** Repeats the orders until the first machine reports this. */
 async function converge(machines: readonly Machine[], expected: Report): Promise<void> {
   let reports: Report[] = [];
+
   const isReached = async (): Promise<boolean> => {
     reports = await Promise.all(machines.map((machine) => apply(machine)));
     return fits(reports[0]!, expected);
   };
+
   await until(JSON.stringify(expected), isReached, LIMIT_MS).catch((error) => {
     throw new Error(`${error.message}: ${JSON.stringify(reports)}`);
   });
@@ -124,6 +133,7 @@ async function startWriter(machine: Machine): Promise<void> {
 async function expectSuspended(machine: Machine): Promise<void> {
   await shell(machine, "until grep -q ' s-----' /proc/drbd; do sleep 0.2; done");
   await expectReport(machine, { disk: "current", peer_disk: "unknown", mount: "yes" });
+
   const before = acksOf(machine).length;
   await sleep(2000);
   assert.is(acksOf(machine).length, before);
@@ -138,6 +148,7 @@ async function expectNoLoss(machine: Machine, directory = MOUNT): Promise<void> 
 async function failOver(): Promise<void> {
   commit({ primary: volume.secondary!, secondary: volume.primary, mount: "yes" });
   await expectReport(volume.primary, { disk: "current", role: "secondary", mount: "no" });
+
   commit({ mode: "alone" });
   await converge([volume.primary], { mount: "yes" });
   await expectNoLoss(volume.primary);
@@ -182,8 +193,10 @@ function scenario(name: string, body: () => Promise<void>): void {
       await startWriter(m1);
       await body();
     } catch (error) {
-      for (const machine of rig.machines.filter((one) => one.isRunning() && !one.isPartitioned()))
+      for (const machine of rig.machines.filter((one) => one.isRunning() && !one.isPartitioned())) {
         console.log(machine.name, await shell(machine, "dmesg | tail -n 30; cat /proc/drbd").catch(String));
+      }
+
       throw error;
     }
   });
@@ -197,6 +210,7 @@ scenario("a move ends foreign holders, and keeps the connection and unsynced wri
     systemctl restart flotilla-sync.service; systemctl start drbd.service; systemctl stop drbd.service
     mountpoint '/srv/a b'; dmesg -C`,
   );
+
   await untilWriting(m1);
   await swap();
   assert.is(await shell(m2, `cat ${MOUNT}/note`), "unsynced");
@@ -207,18 +221,22 @@ scenario("the copies also connect by IPv6 addresses, and by names", async () => 
   const ipv6 = ({ name }: Machine): string => `fdf1:18::${name.slice(1)}`;
   const hostName = ({ name }: Machine): string => `${name}.example.test`;
   const hosts = [m1, m2].map((machine) => `${ipv6(machine)} ${hostName(machine)}`).join("\n");
-  for (const machine of [m1, m2])
+
+  for (const machine of [m1, m2]) {
     await shell(
       machine,
       `read -r _ card _ < <(ip -o address show to ${machine.address})
       ip address add ${ipv6(machine)}/64 dev "$card" nodad; echo '${hosts}' >>/etc/hosts`,
     );
+  }
+
   for (const addressOf of [ipv6, hostName]) {
     commit({ mode: "alone", addressOf });
     await mirror();
     assert.match(await shell(m1, "drbdsetup show"), `ipv6 [${ipv6(m2)}]`);
     await untilWriting(m1);
   }
+
   await swap();
 });
 
@@ -233,11 +251,13 @@ scenario("an isolated primary acknowledges nothing, and rejoins after a failover
 scenario("a suspended primary goes down although its unmount keeps failing at once", async () => {
   m2.partition();
   await expectSuspended(m1);
+
   // With a single try, this guest gives up an unmount as quickly as real hardware does.
   await shell(m1, `grep -q 'tries < 10' ${ENGINE}; sed -i 's/tries < 10/tries < 1/' ${ENGINE}`);
   const before = acksOf(m1).length;
   assert.is(await engine(m1, `down db.service ${epoch}`), `epoch ${epoch}`);
   assert.is(acksOf(m1).length, before);
+
   m2.heal();
   await mirror();
   await expectNoLoss(m1);
@@ -249,12 +269,15 @@ scenario("a suspended primary frees its writer when the lease ends, and remains 
     `mkdir -p /run/flotilla /run/systemd/system/db.service.d; echo 1 >/run/flotilla/valid
     echo Requisite=flotilla-lease.target >/run/systemd/system/db.service.d/zz-flotilla.conf`,
   );
+
   m2.partition();
   await expectSuspended(m1);
+
   const before = acksOf(m1).length;
   await shell(m1, ": >/run/flotilla/valid; while systemctl -q is-active writer; do sleep 0.2; done");
   await converge([m1], { disk: "current", role: "secondary", mount: "no" });
   assert.is(acksOf(m1).length, before);
+
   commit({ mode: "alone" });
   await converge([m1], { mount: "yes" });
   await expectNoLoss(m1);
@@ -271,10 +294,12 @@ scenario("a disk error on the secondary suspends writes, and that copy is not pr
   await expectSuspended(m1);
   await expectReport(m2, { disk: "failed" });
   assert.match(await shell(m1, "journalctl -u flotilla-sync-event --since -30s"), "Finished");
+
   await repairDisk(m2);
   await engine(m2, `down db.service ${epoch}`);
   commit({ primary: m2, secondary: m1, mode: "alone" });
   await expectReport(m2, { disk: "unverified", role: "secondary" });
+
   commit({ primary: m1, secondary: m2 });
   await mirror();
   await untilWriting(m1);
@@ -292,6 +317,7 @@ scenario("after a disk error, the primary writes through its peer", async () => 
 scenario("a lone primary with a disk error is not rolled back from its peer", async () => {
   m2.partition();
   await expectSuspended(m1);
+
   commit({ mode: "alone" });
   await apply(m1);
   await untilWriting(m1);
@@ -301,6 +327,7 @@ scenario("a lone primary with a disk error is not rolled back from its peer", as
   await apply(m2);
   await sleep(3000);
   await expectReport(m1, { peer_disk: "unknown" });
+
   await repairDisk(m1);
   commit({ mount: "no" });
   await converge([m1, m2], { disk: "current", mount: "no" });
@@ -315,14 +342,19 @@ scenario("a volume grows, also while alone, and its files have no holes", async 
   await converge([m1, m2], { bytes: `${volume.bytes}`, peer_disk: "current" });
   await engine(m2, `down db.service ${epoch}`);
   await expectSuspended(m1);
+
   commit({ mode: "alone", bytes: 640 * MIB });
   await converge([m1], { bytes: `${volume.bytes}` });
   await mirror();
   assert.match((await apply(m1, { bytes: `${20_000 * MIB}` }))["problem"]!, "no room");
+
   await untilWriting(m1);
   await shell(m1, `fstrim ${MOUNT} || :`);
-  for (const machine of [m1, m2])
+
+  for (const machine of [m1, m2]) {
     assert.ok(512 * Number(await shell(machine, `stat -c %b ${filesOf(machine)}/data.img`)) >= volume.bytes);
+  }
+
   await swap();
 });
 
@@ -334,12 +366,14 @@ scenario("a suspended primary whose resize hangs does not reconnect to a restart
   writeFileSync(`${m1.directory}/seen/cut`, "");
   await m2.kill();
   await shell(m1, "until ip rule | grep -q prohibit; do sleep 0.5; done");
+
   const before = acksOf(m1).length;
   await boot(m2);
   await apply(m2);
   await sleep(3000);
   await expectReport(m2, { peer_disk: "unknown" });
   assert.is(acksOf(m1).length, before);
+
   commit({ mode: "alone" });
   await mirror();
   assert.not.match(await shell(m1, "ip rule"), "prohibit");
@@ -350,6 +384,7 @@ scenario("a shutdown of the volume never reaches another file system at its path
   await shell(m1, `mkdir -p /srv/other; mount --bind /srv/other ${MOUNT}`);
   commit({ primary: m2, secondary: m1, mode: "alone" });
   await expectReport(m1, { role: "primary", mount: "broken" });
+
   await shell(m1, `touch /srv/other/file; umount ${MOUNT}`);
   await mirror();
   await expectNoLoss(m2);
@@ -359,6 +394,7 @@ scenario("a third machine replaces the secondary", async () => {
   commit({ mode: "alone", secondary: m3 });
   await mirror();
   assert.match(await engine(m2, "delete db.service c2").catch(String), "is in use");
+
   await engine(m2, `down db.service ${epoch}`);
   await engine(m2, "delete db.service c2");
   assert.not.match(await engine(m2, "survey"), /^copy/m);
@@ -370,6 +406,7 @@ scenario("a failover works with a full disk and a full /run", async () => {
     m2,
     "fallocate -l 9G /var/filler || cat /dev/zero >>/var/filler || cat /dev/zero >/run/filler || :",
   );
+
   commit({ primary: m2, secondary: m1, mode: "alone" });
   await converge([m2], { mount: "yes" }).finally(() => shell(m2, "rm /run/filler"));
   assert.match(await engine(m2, "survey"), btoa("alone"));
@@ -381,14 +418,19 @@ scenario("files are created only where allowed, and formatted once", async () =>
   commit({ mode: "create", secondary: undefined });
   await converge([m1], { mount: "yes" });
   await expectNoLoss(m1);
+
   commit({ mode: "paired", secondary: m3 });
   await expectReport(m3, { disk: "missing" });
+
   commit({ mode: "force", primary: m3, secondary: undefined });
   await expectReport(m3, { disk: "missing" });
+
   commit({ mode: "create", secondary: m2 });
   await expectReport(m3, { disk: "partial" });
+
   commit({ mode: "force", secondary: undefined });
   await expectReport(m3, { disk: "partial", role: "secondary" });
+
   commit({ mode: "create" });
   await converge([m3], { mount: "yes" });
 });
@@ -399,16 +441,19 @@ scenario("after a power cut, a paired primary needs its peer, and a lone one doe
   assert.match(await engine(m1, "survey"), `c1 down unverified ${volume.bytes} ${btoa("paired")}`);
   assert.equal(await apply(m1, { epoch: `${epoch - 1}`, mode: "force" }), { epoch: `${epoch}` });
   await expectReport(m1, { disk: "unverified", mount: "no" });
+
   await mirror();
   await startWriter(m1);
   m2.partition();
   await expectSuspended(m1);
+
   commit({ mode: "alone" });
   await apply(m1);
   await untilWriting(m1);
   await m1.vanish();
   await boot(m1);
   assert.match(await engine(m1, "survey"), "c1 down current");
+
   await converge([m1], { mount: "yes" });
   m2.heal();
   await mirror();
@@ -419,11 +464,13 @@ scenario("a suspended primary shuts down, and its copy can be mounted or forced"
   await shell(m1, "systemctl stop writer");
   m2.partition();
   await expectSuspended(m1);
+
   await m1.powerOff();
   await boot(m1);
   await shell(m1, `mount -o ro ${filesOf(m1)}/data.img /mnt`);
   await expectNoLoss(m1, "/mnt").finally(() => shell(m1, "umount /mnt"));
   await expectReport(m1, { disk: "unverified", mount: "no" });
+
   commit({ mode: "force", secondary: undefined });
   await converge([m1], { disk: "current", mount: "yes" });
   await expectNoLoss(m1);
@@ -433,6 +480,7 @@ scenario("a resource of drbd.service works beside a volume, with its secret and 
   const machines = [m1, m2].map(({ name, address }) => `${name}=${address}`);
   const settings = { name: "own", disk: "/dev/ubdb", secret: "/etc/own.secret", machines };
   const { text } = await renderArgument("drbd.service.njk", settings);
+
   for (const machine of [m1, m2]) {
     writeFileSync(`${machine.directory}/seen/drbd-own.service`, text);
     await shell(
@@ -441,22 +489,27 @@ scenario("a resource of drbd.service works beside a volume, with its secret and 
       drbdmeta --force 0 v08 /dev/ubdb internal create-md; systemctl start drbd-own`,
     );
   }
+
   await shell(m1, "until dmesg | grep -q 'own: Authentication of peer failed'; do sleep 0.5; done");
   await shell(m1, "systemctl stop drbd-own");
   await shell(m2, "echo m1 >/etc/own.secret; systemctl restart drbd-own");
+
   await shell(
     m1,
     `systemctl start drbd-own; drbdsetup wait-connect 0; drbdsetup new-current-uuid 0 --clear-bitmap; drbdadm primary own`,
   );
+
   // As after a disk error: the primary writes alone, and then fails.
   await shell(m2, "drbdsetup detach 0 --force");
   await shell(m1, "echo acknowledged | dd of=/dev/drbd0 conv=fsync");
   await shell(m2, "systemctl stop drbd-own");
   await shell(m1, "systemctl stop drbd-own");
   writeFileSync(`${m2.directory}/seen/driver.sh`, drbdDriver);
+
   const attach = "mkdir -p /run/flotilla-volumes; bash /run/rig/driver.sh attach own";
   assert.match(await shell(m2, attach).catch(String), "may lack acknowledged writes");
   assert.is(await shell(m2, `drbdadm primary own; ${attach}; drbdadm down own`), "/dev/drbd0");
+
   for (const machine of [m1, m2]) await shell(machine, "rm /etc/drbd.d/own.res");
   await untilWriting(m1);
 });

@@ -27,8 +27,10 @@ const LIMIT_MS = 60_000;
 const LARGE = `${WRITER_DATA}/large`;
 const declare = (standby) => cluster.expect("start", "--replace", writerUnit(site, `DataStandby=${standby}`));
 const sizeMib = async () => (await cluster.unit(WRITER)).syncVolume.bytes / 2 ** 20;
+
 const copiesMib = async (machine) =>
   Number.parseInt(await machine.exec("sh", "-c", "du -smc /var/lib/flotilla-copies | tail -n 1"), 10);
+
 const load = (home, mib) =>
   home.exec(
     "systemd-run",
@@ -45,12 +47,16 @@ const load = (home, mib) =>
 function apply(size) {
   mkdirSync(`${directory}/units`, { recursive: true });
   writerUnit(site, `DataStandby=sync ${size}`);
-  for (const file of [WRITER, "sync-writer.pl"])
+
+  for (const file of [WRITER, "sync-writer.pl"]) {
     copyFileSync(`${directory}/${file}`, `${directory}/units/${file}`);
+  }
+
   return cluster.ctl(["apply", `${directory}/units`]);
 }
 
 let restoredMs = 0;
+
 const step = (title, run) =>
   test(title, async () => {
     try {
@@ -74,9 +80,11 @@ step("an impossible size changes nothing, and a larger one restarts nothing", as
   const [before, { processMs }] = [await sizeMib(), acknowledgements(site).at(-1)];
   assert.match((await apply("900G")).stderr, /cannot grow to 900G: machine .* has room for/);
   assert.is(await sizeMib(), before);
+
   const { code, stdout, stderr } = await apply(`${before + 64}M`);
   assert.is(code, 0, stderr);
   assert.match(stdout, "needs no restart");
+
   await untilGrown(home, before + 64, LIMIT_MS);
   await untilWriting(site);
   assert.is(acknowledgements(site).at(-1).processMs, processMs);
@@ -87,9 +95,13 @@ step("moving the data out and in recovers the space", async (home) => {
   await declare("yes");
   await declare("sync 512M");
   await untilMirrored(site);
-  for (const { role, machine, path } of JSON.parse(await cluster.expect("data", "list", "--json")))
-    if (role === "set-aside" && path.endsWith(".img"))
+
+  for (const { role, machine, path } of JSON.parse(await cluster.expect("data", "list", "--json"))) {
+    if (role === "set-aside" && path.endsWith(".img")) {
       await cluster.expect("data", "delete", WRITER, machine.address, path, "--yes");
+    }
+  }
+
   assert.ok((await copiesMib(home)) < 600);
 });
 
@@ -98,18 +110,22 @@ step("a secondary without room is replaced, and the volume grows during the rebu
   const third = workers.find((machine) => machine !== home && machine !== full);
   const before = await sizeMib();
   await full.exec("sh", "-c", "fallocate -l $(($(stat -fc '%a * %S' /) - 200000000)) /filler");
+
   const limitRebuild = (rate) =>
     third.exec("drbdsetup", "disk-options", "200", `--c-max-rate=${rate}`).then(
       () => true,
       () => false,
     );
+
   await declare(`sync ${before + 64}M`);
   await until("the third machine has a copy", () => limitRebuild("1M"), LIMIT_MS);
+
   await until(
     "the rebuild has begun",
     async () => /SyncSource/.test(await home.exec("cat", "/proc/drbd")),
     LIMIT_MS,
   );
+
   await declare(`sync ${before + 128}M`);
   await untilGrown(home, before + 128, LIMIT_MS).finally(() => limitRebuild("400M"));
   assert.ok((await untilMirrored(site)).includes(third));
@@ -126,14 +142,17 @@ step("a failover only mounts the directories", async (home) => {
 
 step("a restore takes room for one more copy of the data, and gives it back", async (home) => {
   writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=test\n", { mode: 0o600 });
+
   // Not written, because a burst would make the volume grow.
   await home.exec("sh", "-c", `fallocate -l 300M ${LARGE}`);
   await declare("sync 512M\nDataBackup=/dev/shm/backups\nDataInterval=1h");
   await cluster.expect("backup", "run", WRITER);
+
   const before = await sizeMib();
   await home.exec("sh", "-c", `echo kept >${WRITER_DATA}/later`);
   await cluster.expect("backup", "restore", WRITER, "--yes");
   restoredMs = Date.now();
+
   const kept = await home.exec("sh", "-c", `cat ${WRITER_DATA}.dataset.before-*${WRITER_DATA}/later`);
   assert.is(kept, "kept\n");
   assert.is(Number(await home.exec("stat", "-c", "%s", LARGE)), 300 * 2 ** 20);

@@ -19,6 +19,7 @@ import { describeSyncCluster, runWithClusterFile } from "../fixtures/sync-cluste
 const site = await openKernelCluster(import.meta.url, {
   packages: ["drbd-utils", "xfsprogs", "wireguard-tools", "nftables"],
 });
+
 await installPackages(console.log, [{ name: "tcpdump", provides: "tcpdump" }]);
 const { cluster, workers } = site;
 
@@ -31,6 +32,7 @@ services:
     ports: ["7000:7000"]
     volumes: ["./server:/server:ro", "/srv/log:/data"]
 `;
+
 /** Echoes each line once it is on disk. */
 const server =
   'while read -r line; do echo "$line" >>/data/log && sync /data/log /data && echo "$line"; done\n';
@@ -47,13 +49,16 @@ async function whileWriting({ address }: Machine, action?: () => Promise<void>):
     acknowledged.push(line);
     send();
   });
+
   const goal = acknowledged.length + 100;
   send();
+
   try {
     await Promise.race([
       once(lines, "close"),
       until("100 writes are acknowledged", () => acknowledged.length >= goal, LIMIT_MS),
     ]);
+
     assert.ok(acknowledged.length >= goal, "the server has closed the connection");
     await action?.();
   } finally {
@@ -66,12 +71,15 @@ async function untilServing(machine: Machine, copies: number): Promise<void> {
     // Listing datasets runs a script on each machine, which would occupy an emulated processor.
     await sleep(3_000);
     const observed = (await cluster.unit("log-server.service"))?.observed ?? [];
-    if (!observed.some((one) => one.machine.address === machine.address && one.active === "active"))
+    if (!observed.some((one) => one.machine.address === machine.address && one.active === "active")) {
       return false;
+    }
+
     // The encryption of a rebuild saturates that processor, so the script may take minutes.
     const { datasets } = await cluster.client().call("GET /v1/datasets", { serverWaitMs: LIMIT_MS });
     return datasets[0]?.volume?.copies === copies;
   };
+
   await until(`${machine.name} serves with ${copies} good copies`, isServing, LIMIT_MS);
 }
 
@@ -87,6 +95,7 @@ async function capture(action: () => Promise<void>): Promise<Buffer> {
   const file = `${cluster.rig.directory}/workers.pcap`;
   const filter = workers.map(({ address }) => `host ${address}`).join(" and ");
   const bridge = readFileSync(`${workers[0].directory}/bridge`, "utf8");
+
   const tcpdump = spawn("tcpdump", [
     "-n",
     "--immediate-mode",
@@ -98,8 +107,10 @@ async function capture(action: () => Promise<void>): Promise<Buffer> {
     file,
     filter,
   ]);
+
   const closed = once(tcpdump, "close");
   assert.match(String(await once(tcpdump.stderr, "data")), "listening on");
+
   await action().finally(() => tcpdump.kill());
   await closed;
   return readFileSync(file);
@@ -115,16 +126,20 @@ async function enableFirewalls(): Promise<void> {
   const rules = `table inet own { chain incoming { type filter hook input priority 0; policy drop
     ct state established,related accept; iif lo accept; tcp dport 22 accept; }; }`;
   await Promise.all(workers.map((worker) => worker.exec("sh", "-c", 'echo "$0" | nft -f -', rules)));
+
   for (const { about, commands = [] } of (await runWithClusterFile(cluster, "bootstrap", "--dry-run"))
-    .warnings)
+    .warnings) {
     await workers.find(({ name }) => name === about)?.exec("sh", "-ec", commands.join("\n"));
+  }
 }
 
 async function failOver(): Promise<void> {
   await enableFirewalls();
   await first.exec("sh", "-ec", "mkdir /srv/log; echo imported >/srv/log/log");
+
   const { stdout, stderr } = await importData();
   assert.match(stdout, "Imported log", stderr);
+
   await cluster.expect("apply", project);
   await untilServing(first, 2);
 
@@ -159,8 +174,10 @@ test("a destroyed project refuses an import, and finds its data again", async ()
   await cluster.expect("destroy", "log");
   const isDown = async () => !(await first.exec("cat", "/proc/drbd")).includes("cs:");
   await until("the volume is down", isDown, LIMIT_MS);
+
   const { stdout, stderr } = await importData();
   assert.match(stderr, "volume that is not mounted", stdout + stderr);
+
   await cluster.expect("apply", project);
   assert.equal(await lostWrites(await cluster.home("log.service")), []);
 });

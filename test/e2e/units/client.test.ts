@@ -20,6 +20,7 @@ const [m1, m2, m3] = rig.machines as unknown as [Machine, Machine, Machine];
 const home = `${rig.directory}/home`;
 const LIMIT_MS = 20_000;
 const children = new Set<ChildProcess>();
+
 test.after(() => {
   for (const child of children) child.kill();
 });
@@ -32,15 +33,19 @@ function furnish(config: string, knownHosts = readFileSync(rig.knownHostsFile, "
   writeFileSync(`${home}/.ssh/config`, config, { mode: 0o600 });
   writeFileSync(`${home}/.ssh/known_hosts`, knownHosts);
 }
+
 const withKey = `User root\nIdentityFile ${home}/.ssh/rig\n`;
+
 const client = async (args: readonly string[], env: Readonly<Record<string, string>> = {}) => {
   const { exitCode, stdout, stderr } = await start(flotillactl, args, { HOME: home, ...env });
   return { code: exitCode, stdout, stderr };
 };
+
 const tls = () => {
   const state = `${rig.directory}/operator/rig.flotilla`;
   return { ca: `${state}/ca.crt`, cert: `${state}/operator.crt`, key: `${state}/operator.key` };
 };
+
 const over = (via: Machine, ...args: string[]) => client(["--tunnel", via.address, ...args]);
 
 test("units of the cluster", async () => {
@@ -54,6 +59,7 @@ test("a tunnel with a key file reaches the unix socket, and with https what the 
   furnish(withKey);
   const there = await over(m1, "list-machines", "--no-legend");
   assert.is(there.stdout.trim().split("\n").length, 3, there.stderr);
+
   const { ca, cert, key } = tls();
   const endpoint = `https://${m3.address}:7401`;
   const files = ["--endpoint", endpoint, "--ca-file", ca, "--cert-file", cert, "--key-file", key];
@@ -63,11 +69,13 @@ test("a tunnel with a key file reaches the unix socket, and with https what the 
   const [sealed, passphrase] = [`${home}/operator.key`, `${home}/passphrase`];
   writeFileSync(sealed, sealKey(readFileSync(key, "utf8"), "open sesame"));
   writeFileSync(passphrase, "open sesame\n");
+
   const withSealed = [...files.slice(0, -1), sealed];
   assert.match(
     (await over(m2, ...withSealed, "list-units")).stderr,
     "the key is encrypted and requires a passphrase",
   );
+
   const opened = await over(m2, ...withSealed, "--passphrase-file", passphrase, "list-units", "--no-legend");
   assert.match(opened.stdout, /one\.service/, opened.stderr);
 });
@@ -75,16 +83,20 @@ test("a tunnel with a key file reaches the unix socket, and with https what the 
 test("a tunnel with an agent, through another machine, by ~/.ssh/config and what it includes", async () => {
   const socket = `${home}/agent`;
   furnish("Include more\n");
+
   writeFileSync(
     `${home}/.ssh/more`,
     `Host far\n  HostName ${m3.address}\n  ProxyJump root@${m2.address}\nHost *\n  User root\n`,
   );
+
   rmSync(`${home}/.ssh/rig`);
   const agent = spawn("ssh-agent", ["-D", "-a", socket], { stdio: ["ignore", "pipe", "ignore"] });
   children.add(agent);
   await once(agent.stdout, "data");
+
   const env = { SSH_AUTH_SOCK: socket };
   assert.is((await client(["--tunnel", "far", "list-units"], env)).code, 4);
+
   execFileSync("ssh-add", ["-q", rig.keyFile], { env, stdio: "pipe" });
   const there = await client(["--tunnel", "far", "--debug", "list-units", "--no-legend"], env);
   assert.match(there.stdout, /one\.service/, there.stderr);
@@ -101,12 +113,14 @@ test("a host key that is another one, revoked or unknown is refused, and said to
     ],
     ["", /verification failed/],
   ];
+
   for (const [knownHosts, why] of cases) {
     furnish(withKey, knownHosts);
     const { code, stderr } = await over(m1, "list-units");
     assert.is(code, 4);
     assert.match(stderr, why);
   }
+
   const unchecked = await over(m1, "--no-strict-host-key-checking", "list-units");
   assert.is(unchecked.code, 0, unchecked.stderr);
 });
@@ -118,9 +132,11 @@ test("a socket over there is reached by flotillactl, also where sshd forwards no
     "-c",
     "echo AllowStreamLocalForwarding no >/etc/ssh/sshd_config.d/no.conf; systemctl reload ssh",
   );
+
   try {
     const there = await over(m2, "list-units", "--no-legend");
     assert.match(there.stdout, /one\.service/, there.stderr);
+
     await m2.exec("mv", "/usr/local/bin/flotillactl", "/usr/local/bin/away");
     const { code, stderr } = await over(m2, "list-units");
     await m2.exec("mv", "/usr/local/bin/away", "/usr/local/bin/flotillactl");
@@ -135,12 +151,15 @@ test("ssh: a machine's shell commands with their status, where a unit is, nobody
   furnish(withKey, "");
   const home = await scene.home("one.service");
   const { ca, cert, key } = tls();
+
   const env = {
     ...{ FLEETCTL_ENDPOINT: `https://${m1.address}:7401`, FLEETCTL_CA_FILE: ca },
     ...{ FLEETCTL_CERT_FILE: cert, FLEETCTL_KEY_FILE: key },
   };
+
   const there = await client(["ssh", "--unit", "one.service", "hostname; exit 7"], env);
   assert.equal([there.code, there.stdout.trim()], [7, home.name], there.stderr);
+
   const by = await client(["ssh", home.address, "echo", "a  b"], env);
   assert.equal([by.code, by.stdout], [0, "a b\n"], by.stderr);
 });
@@ -162,9 +181,11 @@ test("journal --follow of a unit on three machines shows all three, as it comes"
     },
     stdio: ["ignore", "pipe", "inherit"],
   });
+
   children.add(child);
   let shown = "";
   child.stdout.on("data", (chunk) => (shown += chunk));
+
   const hasAll = () => rig.machines.every(({ name }) => new RegExp(` ${name} sh.*tick`).test(shown));
   await waitUntil(LIMIT_MS, "every machine's ticks are shown", hasAll);
   child.kill("SIGINT");
@@ -178,12 +199,15 @@ test("events go on at another member after the id of the last one", async () => 
     string,
     string,
   ];
+
   const keys = { ca: caText, cert: certText, key: keyText };
+
   const idsOf = async (via: Machine, after: string, count: number): Promise<string[]> => {
     const ids: string[] = [];
     let text = "";
     const over = new AbortController();
     const endpoint = { kind: "https", host: via.address, port: 7401, tls: keys } as const;
+
     const follow = createClient({ endpoint, clock: systemClock, signal: over.signal }).stream(
       "GET /v1/events/stream",
       (chunk) => {
@@ -192,11 +216,13 @@ test("events go on at another member after the id of the last one", async () => 
       },
       { query: { after } },
     );
+
     await waitUntil(LIMIT_MS, `${count} events at ${via.name}`, () => ids.length >= count);
     over.abort();
     await follow.catch((error) => assert.is(error.code, "interrupted"));
     return ids.slice(0, count);
   };
+
   const all = await idsOf(m1, "0.0", 6);
   assert.equal(await idsOf(m2, all[2] ?? "", 3), all.slice(3));
   assert.equal(await idsOf(m3, all[4] ?? "", 1), all.slice(5));
@@ -204,20 +230,25 @@ test("events go on at another member after the id of the last one", async () => 
 
 test("a token does what its role says, over TLS without a certificate, until it is revoked", async () => {
   const { ca } = tls();
+
   const token = async (role: string) => {
     const file = `${rig.directory}/${role}.token`;
     writeFileSync(file, (await expect("token", "create", role, "--role", role)).trim());
+
     return (...args: string[]) =>
       client(["--endpoint", `https://${m2.address}:7401`, "--ca-file", ca, "--token-file", file, ...args]);
   };
+
   const [reads, operates] = [await token("read"), await token("operate")];
   assert.is((await reads("list-units")).code, 0);
+
   const refused = await reads("stop", "one.service");
   assert.is(refused.code, 1);
   assert.match(refused.stderr, /permission denied: token read has role read; role operate is required/);
   assert.is((await operates("stop", "one.service")).code, 0);
   assert.match((await operates("token", "list")).stderr, /role admin is required/);
   await expect("token", "revoke", "read");
+
   await waitUntil(5_000, "the token is refused", async () => (await reads("list-units")).code !== 0);
   await expect("start", "one.service");
 });
@@ -225,12 +256,14 @@ test("a token does what its role says, over TLS without a certificate, until it 
 test("without a majority: nothing but --stale answers, with its age, and nothing is said to run there", async () => {
   await m2.vanish();
   await m3.vanish();
+
   const ask = (...args: string[]) => scene.ctl(args, m1);
   await waitUntil(
     LIMIT_MS,
     "it says that there is no quorum",
     async () => (await ask("list-units")).code === 5,
   );
+
   const units = await ask("--stale", "list-units", "--no-legend");
   assert.is(units.code, 0);
   assert.match(
@@ -239,12 +272,16 @@ test("without a majority: nothing but --stale answers, with its age, and nothing
   );
   assert.match(units.stdout, /one\.service\s+\S+\s+unknown\s+unknown/);
   assert.not.match(units.stdout, /running/);
+
   const later = await ask("--stale", "list-machines", "--no-legend", "--fields", "machine,status");
   assert.not.match(later.stdout, /ready/);
+
   const ageOf = (stderr: string) => Number(/ ([\d.]+) s ago/.exec(stderr)?.[1]);
   assert.ok(ageOf(later.stderr) > ageOf(units.stderr));
+
   const refused = await ask("--stale", "stop", "one.service");
   assert.is(refused.code, 2);
+
   await Promise.all([m2.boot(), m3.boot()]);
   await scene.untilWhole();
 });

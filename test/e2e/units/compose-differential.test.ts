@@ -15,19 +15,25 @@ import { buildProbeImage, writeShared } from "../fixtures/probe-image.ts";
 skipFileIf(rigAvailable());
 await installPackages(console.log, [hostPodman]);
 const packages = [...podmanPackages, "docker.io", "docker-cli", "docker-compose", "busybox-static"];
+
 const rig = await openContainerRig({ name: "test-compose-diff", machines: 3, packages }, [
   "/var/lib/containers",
   "/var/lib/docker",
 ]);
+
 useOwnPodmanStorage(rig);
 const [own, standby, reference] = rig.machines as [Machine, Machine, Machine];
-for (const machine of [own, standby])
+
+for (const machine of [own, standby]) {
   await machine.exec("systemctl", "disable", "--now", "docker.service", "docker.socket");
+}
+
 await bootstrapCluster(rig, undefined, {}, "[lease]\nttl_ms = 12000\n\n");
 const { expect, ctl, home, unit } = openCluster(rig, 300_000);
 await buildProbeImage(rig);
 
 const base = "extends: { file: common/base.yaml, service: base }";
+
 writeShared(rig, {
   "app/compose.yaml": `
 x-flotilla: { machine: "${(await own.exec("cat", "/etc/machine-id")).trim()}", interval: 1h }
@@ -91,6 +97,7 @@ interface Engine {
 
 const compose = (...words: string[]): Promise<string> =>
   reference.exec("docker", "compose", "--project-directory=/srv/app", ...words);
+
 const docker: Engine = {
   machine: reference,
   up: () => compose("up", "--detach"),
@@ -101,6 +108,7 @@ const docker: Engine = {
     return State === "exited" && ExitCode !== 0 ? "failed" : State;
   },
 };
+
 const flotilla: Engine = {
   machine: own,
   up: () => expect("apply", `${rig.storage.directory}/app`, "--timeout", "150"),
@@ -120,14 +128,17 @@ async function compare(
   limitMs = 20_000,
 ): Promise<void> {
   let answers: string[] = [];
+
   const agree = async (): Promise<boolean> => {
     answers = await both(async (engine) =>
       String(await ask(engine).catch(String))
         .trim()
         .replace(/\s+/g, " "),
     );
+
     return answers[0] === ofDocker && answers[1] === ofFlotilla;
   };
+
   await waitUntil(limitMs, "the answers are as expected", agree).catch(async () => {
     console.log(answers, await own.exec("journalctl", "-n", "30", "-o", "cat", "-u", "app-*"));
     assert.equal(answers, [ofDocker, ofFlotilla]);
@@ -136,6 +147,7 @@ async function compare(
 
 const inside = (service: string, script: string) => (engine: Engine) => engine.run(service, script);
 const stateOf = (service: string) => (engine: Engine) => engine.stateOf(service);
+
 const page =
   (path: string) =>
   async ({ machine }: Engine) =>
@@ -147,6 +159,7 @@ test("services start in order, although a check is slow, hangs, and needs a depe
     "-ec",
     "systemctl enable --now docker; cp -r /srv/nas/app /srv; DOCKER_BUILDKIT=0 docker build -t localhost/probe /srv/nas/probe",
   );
+
   await both((engine) => engine.up());
   await compare(page("web"), "/s/job /s/ready");
   assert.not.match(await expect("logs", "app-db", "--tail", "200"), "health_status");
@@ -174,12 +187,14 @@ test("on-failure restarts after a failure or a kill, but not after a success", a
     await both(inside("web", `echo ${status} >/s/exit`));
     await compare(page("worker"), runs);
   }
+
   await compare(stateOf("worker"), "exited");
 });
 
 test("a stop is no failure, and a service that ends by a signal has not completed", async () => {
   await flotilla.control("stop", "early");
   assert.is(await flotilla.stateOf("early"), "dead");
+
   await flotilla.control("start", "early");
   await both(inside("early", "(sleep 2; kill 1) >/dev/null 2>&1 &"));
   await compare(stateOf("early"), "failed");

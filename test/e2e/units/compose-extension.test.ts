@@ -18,13 +18,17 @@ const packages = ["busybox-static", "caddy", "curl", "systemd-resolved", ...post
 const rig = await openPodmanRig({ name: "test-compose-x", machines: 3, packages });
 useOwnPodmanStorage(rig);
 await addDisks(rig, "2G", "ext4");
+
 // The cluster configures systemd-resolved only if a link has a server of its own. Nothing needs to answer there.
 const network = "/etc/systemd/network/10-host0.network.d";
+
 const useResolved = `mkdir -p ${network}; printf '[Network]\\nDNS=%s\\n' ${rig.hostAddress} >${network}/dns.conf
   ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf
   networkctl reload; networkctl reconfigure host0; systemctl enable --now systemd-resolved`;
+
 for (const machine of rig.machines) await machine.exec("sh", "-ec", useResolved);
 await bootstrapCluster(rig, undefined, {}, "[dns]\n\n");
+
 // The first apply creates three databases. It must be able to reach its own timeout, and say why.
 const cluster = openCluster(rig, 400_000);
 const { expect, ctl, home } = cluster;
@@ -54,6 +58,7 @@ const inside = (service: string, script: string): Promise<string> =>
 
 test("a project applies beside a replica set and the proxy", async () => {
   mkdirSync(`${project}/image`, { recursive: true });
+
   const settings = `[[render]]
 template = "caddy.service"
 [[render]]
@@ -65,20 +70,24 @@ hba = "pg_hba.conf"
 programs = "${await postgresqlPrograms(first)}"
 clients = ${JSON.stringify(rig.machines.map(({ address }) => address))}
 `;
+
   for (const [name, text] of Object.entries({
     "compose.yaml": composeFile("web"),
     "flotilla.toml": settings,
     "pg_hba.conf": "host all postgres all trust\n",
     "restic.env": "RESTIC_PASSWORD=secret\n",
     "image/Dockerfile": "FROM scratch\nADD root.tar /\nENV PATH=/bin\nVOLUME /cache\n",
-  }))
+  })) {
     writeFileSync(`${project}/${name}`, text);
+  }
+
   await first.exec(
     "sh",
     "-ec",
     `mkdir -p /root/i/bin /root/i/site; cd /root/i; cp /usr/bin/busybox bin; echo one >site/index.html
     for name in sh nc httpd cat printf; do ln -s busybox bin/$name; done; tar -cf /srv/nas/blog/image/root.tar .`,
   );
+
   const { code, stderr } = await ctl(["apply", project]);
   assert.is(code, 0, stderr);
   assert.not.match(stderr, /Warning: .*blog-web/);
@@ -92,6 +101,7 @@ test("an unchanged project has no difference, however the generator orders its o
 test("a container keeps its addresses and the VOLUME of its image when it restarts", async () => {
   const addresses = async () =>
     (await inside("web", "busybox ip -4 -o address")).match(/10\.[\d.]+\//g)?.sort();
+
   const before = await addresses();
   await inside("web", "echo kept >/cache/file");
   await expect("restart", "blog-web");
@@ -113,6 +123,7 @@ test("the container reaches the primary by its name, on its own machine and on a
 test("the proxy routes the host name to the container", async () => {
   const page = () =>
     first.exec("curl", "-s", "--noproxy", "*", "-H", "Host: blog.example.org", first.address);
+
   await waitUntil(30_000, "the route works", async () => (await page().catch(String)).trim() === "one");
 });
 
@@ -135,6 +146,7 @@ test("an address follows its project, whose hooks run and whose private files ar
   const address = first.address.replace(/\d+$/, "50");
   mkdirSync(`${project}/certs`);
   writeFileSync(`${project}/certs/key`, "private\n", { mode: 0o600 });
+
   const text = composeFile("www")
     .replace("{ backup:", `{ address: ${address}/24, failover_delay: 7s, backup:`)
     .replace(
@@ -143,12 +155,14 @@ test("an address follows its project, whose hooks run and whose private files ar
     post_start: [{ command: "sh -c 'cat /certs/key >>/site/hooks'" }]
     pre_stop: [{ command: "sh -c 'echo stopping >>/site/hooks'" }]`,
     );
+
   writeFileSync(`${project}/compose.yaml`, text);
   const { code, stdout, stderr } = await ctl(["apply", project]);
   assert.is(code, 0, stderr);
   assert.match(stdout + stderr, `${address}:8080`);
   await expect("move", "blog");
   assert.match(await (await fetch(`http://${address}:8080/hooks`)).text(), /private\nstopping\nprivate\n$/);
+
   const machine = await home("blog.service");
   assert.match(
     await machine.exec("systemctl", "show", "-P", "Slice", "blog-www.service"),

@@ -21,8 +21,10 @@ await bootstrapWithPool(rig, "1G", "[lease]\nttl_ms = 30000\n");
 const cluster = openCluster(rig, 240_000);
 const { call } = commandsOn(cluster);
 const shell = (script: string) => rig.machines[0]!.exec("sh", "-ec", script);
+
 const inside = async (service: string, script: string) =>
   (await runInProject(cluster.home, "shop", service, script)).trim().replaceAll("\n", " ");
+
 const project = `${rig.storage.directory}/shop`;
 
 function write(files: Record<string, string>, mode = 0o644) {
@@ -39,6 +41,7 @@ async function apply() {
 
 const common = { build: "image", command: "sleep 9999", stop_signal: "SIGKILL", network_mode: "none" };
 const mounts = (paths: string, flag = "") => paths.split(" ").map((path) => `./${path}:/${path}${flag}`);
+
 const services = {
   reader: { ...common, volumes: mounts("certs/chain.pem site key plugins", ":ro") },
   writer: {
@@ -63,18 +66,23 @@ test("an import names the files that differ, and keeps the chosen ones", async (
     "app.db": "local",
     "rules/dns.conf": "local",
   });
+
   write({ key: "private", "certs/key": "private" }, 0o600);
   await shell(`mkdir -p /root/i /srv/old/rules; cd /root/i; mkdir -p bin etc data certs site/uploads; cp /usr/bin/busybox bin
     printf 'root:x:0:0::/:\\napp:x:70:71::/:\\n' >etc/passwd; chown 70:71 certs site/uploads; chown 99:99 data
     for name in sh sleep cat stat ls; do ln -s busybox bin/$name; done; tar -cf ${rig.storage.mountPoint}/shop/image/root.tar .
     cd /srv/old; echo server | tee proxy.conf app.db rules/dns.conf`);
+
   const run = (...flags: string[]) =>
     call(["data", "import", project, "--from", "m1:/srv/old", "--yes", ...flags]);
+
   const { code, stderr } = await run();
   assert.is(code, 0, stderr);
+
   for (const name of ["proxy.conf", "app.db", "rules/dns.conf"]) assert.match(stderr, `--keep-local ${name}`);
   const second = await run("--keep-local", "proxy.conf", "--keep-local", "rules");
   assert.is(second.code, 0, second.stderr);
+
   await apply();
   assert.is(await inside("writer", "cat /proxy.conf /rules/dns.conf /app.db"), "local local server");
 });
@@ -100,6 +108,7 @@ test("a missing directory is empty", async () => {
 test("a reader sees a release, and then the writes of another container", async () => {
   write({ "certs/chain.pem": "second", "site/menu.json": "second" });
   await apply();
+
   const files = "/certs/chain.pem /site/menu.json /site/uploads/new";
   await inside("writer", `for file in ${files}; do echo written >>$file; done`);
   assert.is(await inside("reader", `cat ${files}`), "second written second written written");

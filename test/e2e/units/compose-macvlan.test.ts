@@ -18,6 +18,7 @@ test("a container keeps its address on a macvlan network when it moves", async (
   mkdirSync(project);
   await first.exec("cp", "/usr/bin/busybox", "/srv/nas/lan");
   writeFileSync(`${project}/Dockerfile`, "FROM scratch\nCOPY busybox Dockerfile /\n");
+
   writeFileSync(
     `${project}/compose.yaml`,
     `services:
@@ -31,11 +32,13 @@ networks:
   lan: { driver: macvlan, driver_opts: { parent: host0, macvlan_mode: bridge }, ipam: { config: [subnet: ${prefix}0/24] } }
 `,
   );
+
   const answers = (): Promise<boolean> =>
     fetch(`http://${prefix}50/Dockerfile`, { signal: AbortSignal.timeout(2_000) }).then(
       ({ ok }) => ok,
       () => false,
     );
+
   await expect("apply", project);
   await waitUntil(30_000, "the container answers", answers);
   assert.ok((await unit("lan-web.service"))?.isExclusive);

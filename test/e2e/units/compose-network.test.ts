@@ -30,6 +30,7 @@ services:
     volumes: ["site:/site"]
     ${service}
 ${rest}`;
+
 const projects = {
   front: composeFile(
     'ports: ["8080:80"]\n    networks: [default, back, inner]',
@@ -51,12 +52,15 @@ const page = (host: string, port: number): Promise<string> =>
       headers: { host: "second.test" },
       signal: AbortSignal.timeout(2_000),
     };
+
     get(options, (response) => {
       response.on("data", (data) => resolve(String(data).trim())).on("close", () => resolve(""));
     }).on("error", (error) => resolve(String(error)));
   });
+
 const onHome = async (script: string): Promise<string> =>
   (await home("front.service")).exec("sh", "-ec", script);
+
 const containers = (): Promise<string> => onHome("podman ps -aq | sort");
 
 let lost: unknown;
@@ -68,12 +72,14 @@ async function pages(): Promise<string> {
   const own = await home("front.service");
   const other = rig.machines.find((one) => one !== own && one !== lost)!;
   const request = "busybox timeout 3 busybox wget -qO- front-app-1.front_default";
+
   const texts = await Promise.all([
     page(own.address, 8080),
     page(own.address, 80),
     page(other.address, 80),
     runInProject(home, "second", "app", request).catch(String),
   ]);
+
   return texts.map((text) => text.trim()).join();
 }
 
@@ -87,25 +93,30 @@ async function expectServed(limitMs = 40_000): Promise<void> {
         "journalctl -n 30 -u flotilla-firewall; nft list table ip flotilla; iptables -S | grep FLOT || :",
       ),
     );
+
     throw error;
   }
 }
 
 test("projects that share a network run together, and find each other by Compose's names", async () => {
   await expect("start", "caddy.service.njk");
+
   for (const [name, text] of Object.entries(projects)) {
     mkdirSync(`${directory}/${name}/image`, { recursive: true });
     writeFileSync(`${directory}/${name}/compose.yaml`, text);
     writeFileSync(`${directory}/${name}/image/Dockerfile`, "FROM scratch\nADD root.tar /\nENV PATH=/bin\n");
+
     await rig.machines[0]!.exec(
       "sh",
       "-ec",
       `mkdir -p /root/i/bin /root/i/site; cd /root/i; cp /usr/bin/busybox bin
       for name in sh httpd; do ln -sf busybox bin/$name; done; tar -cf /srv/nas/${name}/image/root.tar .`,
     );
+
     await expect("apply", `${directory}/${name}`);
     await runInProject(home, name, "app", `echo ${name} >/site/index.html`);
   }
+
   await expectServed();
   assert.not.match(await onHome("journalctl -u flotilla-firewall"), "restoring");
   for (const name of Object.keys(projects)) await expect("diff", `${directory}/${name}`);
@@ -118,6 +129,7 @@ test("the port of a route is closed to hosts outside the cluster", async () => {
 
 const signal = (name: string): string => `systemctl kill --kill-whom=main -s ${name} flotilla-firewall`;
 const clusterPorts = ["22", "80", "7400", "7401"];
+
 for (const [name, steps] of Object.entries({
   nftables: ["systemctl restart nftables", "systemctl stop nftables"],
   ufw: [`ufw allow ${clusterPorts}/tcp; ufw --force enable`, "ufw reload", "ufw disable"],
@@ -126,7 +138,7 @@ for (const [name, steps] of Object.entries({
     "firewall-cmd --reload",
     "systemctl stop firewalld",
   ],
-}))
+})) {
   test(`ports, routes and names survive ${name} without a restart`, async () => {
     const before = await containers();
     for (const step of steps) {
@@ -137,13 +149,16 @@ for (const [name, steps] of Object.entries({
       await expectServed();
       if (step !== steps.at(-1)) assert.is.not(damaged, served, step);
     }
+
     assert.is(await containers(), before);
   });
+}
 
 test("a port that the administrator has blocked is reported, and nothing restarts", async () => {
   const before = await containers();
   await onHome(`nft 'add table inet own; add chain inet own out { type filter hook forward priority 0; }
     add rule inet own out meta l4proto tcp ct original proto-dst 8080 drop'`);
+
   try {
     await waitUntil(90_000, "the warning", async () =>
       Boolean((await unit("front-app.service"))?.portWarning),
@@ -152,6 +167,7 @@ test("a port that the administrator has blocked is reported, and nothing restart
   } finally {
     await onHome("nft delete table inet own");
   }
+
   assert.is(await containers(), before);
 });
 
@@ -188,6 +204,7 @@ test("the projects fail over together, with their data", async () => {
 test("a project keeps the network when the one that defines it is destroyed", async () => {
   await expect("destroy", "front");
   await expect("restart", "second-app");
+
   const { address } = await home("second.service");
   await waitUntil(40_000, "the route works", async () => (await page(address, 80)) === "second");
 });

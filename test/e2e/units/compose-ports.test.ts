@@ -12,6 +12,7 @@ import { rigAvailable } from "../../tools/rig/rig.ts";
 // The only instance of a routed service has a published port, on which Podman listens before it forwards it.
 
 skipFileIf(rigAvailable());
+
 // The same image as in compose-network.test.ts.
 const packages = ["busybox-static", "caddy", "ufw", "firewalld"];
 const rig = await openPodmanRig({ name: "test-compose-ports", machines: 2, packages });
@@ -30,6 +31,7 @@ function writeProject(version: string, port = 3000): void {
     ports: ["3000:3000"]
     x-flotilla: { routes: ["http://shop.test"], port: ${port} }
 `;
+
   writeFileSync(`${project}/compose.yaml`, text);
 }
 
@@ -42,6 +44,7 @@ const post = (host: string, port = 80): Promise<string> =>
       headers: { host: "shop.test" },
       signal: AbortSignal.timeout(20_000),
     };
+
     request(`http://${host}:${port}/cgi-bin/version`, options, (response) => {
       response
         .on("data", (data) => resolve(String(data).trim()))
@@ -56,18 +59,21 @@ async function release(version: string): Promise<string[]> {
   writeProject(version);
   const answers: Promise<string>[] = [];
   const timer = setInterval(() => answers.push(...rig.machines.map(({ address }) => post(address))), 200);
+
   try {
     await expect("apply", project);
     await setTimeout(500);
   } finally {
     clearInterval(timer);
   }
+
   return Promise.all(answers);
 }
 
 test("the proxies reach the published port", async () => {
   mkdirSync(`${project}/image`, { recursive: true });
   writeFileSync(`${project}/image/Dockerfile`, "FROM scratch\nADD root.tar /\nENV PATH=/bin\n");
+
   await rig.machines[0]!.exec(
     "sh",
     "-ec",
@@ -76,11 +82,14 @@ test("the proxies reach the published port", async () => {
     for name in sh httpd; do ln -s busybox bin/$name; done; tar -cf /srv/nas/shop/image/root.tar .`,
     '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n$VERSION"\n',
   );
+
   writeProject("v1");
   await expect("start", "caddy.service.njk");
   await expect("apply", project);
-  for (const { address } of rig.machines)
+
+  for (const { address } of rig.machines) {
     await waitUntil(30_000, "the route works", async () => (await post(address)) === "v1");
+  }
 });
 
 test("a release fails no request, and leaves no rule behind", async () => {

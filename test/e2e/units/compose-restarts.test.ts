@@ -24,9 +24,11 @@ const inside = (script: string) => runInProject(cluster.home, "shop", "web", scr
 
 const project = `${rig.storage.directory}/shop`;
 for (const name of ["image/bin", "data/a b"]) mkdirSync(`${project}/${name}`, { recursive: true });
+
 await shell(
   "cd /srv/nas/shop/image/bin; cp /usr/bin/busybox .; for name in sh sleep cat ln mv; do ln -s busybox $name; done",
 );
+
 const volumes = [
   "./data:/data",
   "./data/a b:/inner:ro",
@@ -35,15 +37,19 @@ const volumes = [
   "seeded:/seeded",
   "/srv/nas/shop/image:/image:ro",
 ];
+
 const web = { build: "image", command: "sleep 9999", stop_signal: "SIGKILL", volumes };
+
 for (const [name, text] of Object.entries({
   "compose.yaml": JSON.stringify({ services: { web }, volumes: { seeded: null } }),
   "image/Dockerfile": "FROM scratch\nCOPY bin /bin\nCOPY bin /seeded",
   "data/a b/file": "shipped",
   "data/app.conf": "first",
   copied: "copied",
-}))
+})) {
   writeFileSync(`${project}/${name}`, `${text}\n`);
+}
+
 await cluster.expect("apply", project);
 
 const pins = () => shell("findmnt -rno TARGET | grep flotilla-mounts || true");
@@ -58,6 +64,7 @@ async function control(verb: string): Promise<string> {
     `the ${verb} has ended`,
     async () => !(await shell("systemctl show -P Job shop-web")),
   );
+
   return shell("systemctl show -P ActiveState shop-web");
 }
 
@@ -77,6 +84,7 @@ test("the container has its shipped and seeded files, and cp warns of a log amon
 test("run and cp reach a pinned file, and no pin outlasts them or the container", async () => {
   assert.is((await pins()).match(/shop-web/g)?.length, 3);
   await cluster.expect("stop", "shop-web");
+
   const { stderr } = await call(["cp", `${project}/copied`, "shop-web:/app.conf"]);
   const { stdout } = await call(["run", "shop-web", "cat", "/app.conf", "/data/app.conf"]);
   const left = await pins();
@@ -89,9 +97,11 @@ test("a restarted container answers at once, although the announcement of its MA
   const server = { build: ".", command: "busybox nc -ll -p 80 -e busybox echo ahoy", stop_signal: "SIGKILL" };
   const fixed = { ...server, networks: { default: { ipv4_address: "10.77.0.99" } } };
   const networks = { default: { ipam: { config: [{ subnet: "10.77.0.0/24" }] } } };
+
   await shell("cp -a /srv/nas/shop/image /srv/nas/pair");
   writeFileSync(`${pair}/compose.yaml`, JSON.stringify({ services: { server, fixed }, networks }));
   await cluster.expect("apply", pair);
+
   const answers = [];
   for (const [one, other] of [
     ["server", "fixed"],
@@ -102,21 +112,26 @@ test("a restarted container answers at once, although the announcement of its MA
         nsenter -t $pid -n sh -c 'echo 1 >/proc/sys/net/ipv4/conf/all/drop_gratuitous_arp'
         nsenter -t $pid -n timeout 4 bash -c "cat </dev/tcp/$ip/80" || echo silence
       done`;
+
     answers.push(await shell(`${script}; systemctl restart pair-${one}; ${script}`));
   }
+
   assert.equal(answers.join("\n").split("\n"), Array(8).fill("ahoy"));
 });
 
 test("the container keeps its address through a full disk", async () => {
   const before = await address();
   const states = [];
+
   await shell(`mkdir /var/lib/containers/filler; cd /var/lib/containers/filler
     for size in 1G 128M 16M 2M 256K 32K 4K; do while fallocate -l $size $((n += 1)) 2>/dev/null; do :; done; done`);
+
   try {
     for (let attempt = 0; attempt < 4; attempt++) states.push(await control("restart"));
   } finally {
     await shell("rm -r /var/lib/containers/filler");
   }
+
   assert.equal(
     [states.includes("active"), await control("restart"), await address()],
     [false, "active", before],

@@ -59,8 +59,10 @@ secrets: { key: { file: key.txt } }
 
 const inside = (service: string, script: string): Promise<string> =>
   runInProject(home, "shop", service, script);
+
 const idOf = async (service: string): Promise<string> =>
   (await home("shop.service")).exec("podman", "inspect", "--format={{.Id}}", `shop-${service}`);
+
 const isUp = async (): Promise<boolean> => (await unit("shop-web.service"))?.health?.status === "healthy";
 const isReady = async (): Promise<boolean> => (await ctl(["ready", "--unit=shop.service"])).code === 0;
 
@@ -82,6 +84,7 @@ test("a project starts in order, and its values arrive as they were written", as
   write("settings/a", "a1");
   write("settings/b", "b1");
   write("image/Dockerfile", "FROM scratch\nADD root.tar /\nENV PATH=/bin\nVOLUME /cache\n");
+
   await rig.machines[0]!.exec(
     "sh",
     "-ec",
@@ -89,12 +92,14 @@ test("a project starts in order, and its values arrive as they were written", as
     for name in $(bin/busybox --list); do [ -e bin/$name ] || ln -s busybox bin/$name; done
     echo seed >data/seed; chown -R 1000:1000 data; tar -cf /srv/nas/shop/image/root.tar .`,
   );
+
   const output = await apply();
   assert.equal(
     output.match(/^Warning: .*/gm)?.map((line) => /compose.yaml:\d+: (\S+ makes|.*OCTAL)/.test(line)),
     [true, true],
     output,
   );
+
   const expected = [...words, 's3 $cr%et"'].map((word) => `<${word}>`).join("");
   assert.is(await inside("db", "cat /tmp/words"), expected);
   assert.is(await inside("db", 'printf %s "$LINES"'), words.join("|"));
@@ -106,6 +111,7 @@ test("a project starts in order, and its values arrive as they were written", as
   assert.match(await inside("web", "cat /uploads/migrated"), "seed");
   assert.not.match(await expect("cat", "shop-db.service"), "s3");
   assert.is(await (await fetch(`http://${(await home("shop.service")).address}:8080/`)).text(), "one");
+
   await inside("web", "echo -n cached >/cache/file");
   assert.is((await ctl(["diff", project])).code, 0);
 });
@@ -126,6 +132,7 @@ test("a failed release is rolled back, and rollback undoes a good one", async ()
   const db = await idOf("db");
   write("compose.yaml", composeFile('"false"'));
   assert.match(await apply(1), /rolled back|previous revision/);
+
   await waitUntil(60_000, "the site is back", isUp);
   assert.is(await inside("web", "cat /site/index.html"), "two");
   await expect("rollback", "shop");
@@ -143,10 +150,12 @@ test("a snapshot pauses the containers together, and a move loses nothing", asyn
   const first = await home("shop.service");
   await first.exec("timeout", "60", "bash", "-c", awaitPause);
   await inside("db", "echo changed >/data/seed");
+
   const moved = await ctl(["move", "shop"]);
   assert.is(moved.code, 0, moved.stderr);
   assert.not.match(moved.stderr, "Warning");
   assert.is.not((await home("shop.service")).name, first.name);
+
   await waitUntil(60_000, "the site is up", isUp);
   assert.match(await inside("web", "cat /uploads/migrated"), "changed");
 });
@@ -156,6 +165,7 @@ async function prolongPause(): Promise<void> {
   const find = `#!/bin/sh
 case $* in *cgroup.procs*) if rm /run/prolong 2>/dev/null; then sleep 40; fi ;; esac
 exec /usr/bin/find "$@"`;
+
   const script = `printf %s "$0" >/usr/local/bin/find; chmod +x /usr/local/bin/find; touch /run/prolong
     timeout 90 sh -c 'while [ -e /run/prolong ]; do sleep 0.1; done'`;
   await (await home("shop.service")).exec("sh", "-ec", script, find);
@@ -164,16 +174,20 @@ exec /usr/bin/find "$@"`;
 test("a long pause makes no container unhealthy, and fails no release", async () => {
   const db = await idOf("db");
   await prolongPause();
+
   // The check of the new container needs the paused one.
   const check = 'healthcheck: { test: "wget -T 2 -qO- db:81/seed", interval: 2s }';
   write("compose.yaml", composeFile());
+
   write(
     "compose.override.yaml",
     `services: { probe: { image: base, command: sleep 999, init: true, ${check} } }`,
   );
+
   await apply();
   assert.is(await idOf("db"), db);
   assert.not.match(await expect("events"), /shop-(db|probe)\S* .*unhealthy/);
+
   rmSync(`${project}/compose.override.yaml`);
   await expect("apply", project, "--prune", "--prune-data", "--yes");
 
@@ -189,8 +203,10 @@ test("stop, start and restore apply to all containers", async () => {
   assert.is((await machine.exec("podman", "ps", "-q")).trim(), "");
   assert.not.match(await machine.exec("systemctl", "--failed"), "shop-");
   await expect("start", "shop");
+
   await inside("web", "echo kept >/uploads/file");
   await expect("backup", "run", "shop");
+
   const snapshot = JSON.parse(await expect("backup", "list", "shop", "--json")).snapshots.at(-1).id;
   await inside("web", "rm /uploads/file");
   await expect("backup", "restore", "shop", `--snapshot=${snapshot}`, "--yes");
@@ -209,13 +225,18 @@ test("replicas run apart from the group, and a new job that fails holds no relea
     x-flotilla: { replicas: 2 }
     tmpfs: ["/cache"]
 volumes: { nas: { driver_opts: { type: none, o: bind, device: /srv/nas } } }`;
+
   write("compose.yaml", composeFile());
   write("compose.override.yaml", `services:${replicas.replace(/tmpfs.*/, "")}`);
   assert.match(await apply(1), 'add tmpfs: ["/cache"]');
+
   write("compose.override.yaml", `services:${replicas}`);
   await apply();
-  for (const { address } of [await home("shop-front@1.service"), await home("shop-front@2.service")])
+
+  for (const { address } of [await home("shop-front@1.service"), await home("shop-front@2.service")]) {
     assert.is(await (await fetch(`http://${address}:8081/`)).text(), "two");
+  }
+
   const job = "job: { image: base, command: 'false' }";
   const web = "web: { depends_on: { job: { condition: service_completed_successfully } } }";
   write("compose.override.yaml", `services:\n  ${job}\n  ${web}${replicas}`);
@@ -229,10 +250,13 @@ volumes: { nas: { driver_opts: { type: none, o: bind, device: /srv/nas } } }`;
 test("the project fails over with its data and their owners", async () => {
   await inside("db", "chmod 750 /data");
   await expect("backup", "run", "shop");
+
   const machine = await home("shop.service");
   await machine.vanish();
+
   const isElsewhere = async (): Promise<boolean> =>
     (await unit("shop-web.service"))?.machine?.address.startsWith(machine.address) === false && isUp();
+
   await waitUntil(150_000, "the site is up elsewhere", () => isElsewhere().catch(() => false));
   assert.match(await inside("db", "stat -c %u:%a /data; cat /data/seed"), "1000:750\nchanged");
   assert.is(await inside("web", "cat /cache/file"), "cached");
@@ -241,8 +265,10 @@ test("the project fails over with its data and their owners", async () => {
 test("the rendered files work with plain systemctl", async () => {
   const machine = await home("shop.service");
   await expect("destroy", "shop");
+
   write("compose.yaml", `name: plain\n${composeFile()}`);
   await expect("render", `${project}/compose.yaml`, "-o", `${shared}/plain`);
+
   execFileSync("podman", ["save", "-q", "-o", `${shared}/image.tar`, "localhost/shop-db"]);
   await machine.exec(
     "sh",
@@ -250,15 +276,18 @@ test("the rendered files work with plain systemctl", async () => {
     `podman load -qi /srv/nas/image.tar; podman tag localhost/shop-db localhost/plain-db
     cp /srv/nas/plain/* /etc/containers/systemd; systemctl enable --now /etc/containers/systemd/plain.service`,
   );
+
   const page = () =>
     fetch(`http://${machine.address}:8080/`, { signal: AbortSignal.timeout(2_000) }).then(
       (answer) => answer.text(),
       String,
     );
+
   await waitUntil(60_000, "the site is up", async () => (await page()) === "two");
   await machine.exec("podman", "exec", "plain-web", "sh", "-c", "echo -n plain >/cache/file");
   await machine.exec("systemctl", "restart", "plain-web");
   assert.is(await machine.exec("podman", "exec", "plain-web", "cat", "/cache/file"), "plain");
+
   await machine.exec("systemctl", "stop", "plain");
   assert.is((await machine.exec("podman", "ps", "-q")).trim(), "");
 });

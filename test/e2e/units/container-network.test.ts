@@ -17,6 +17,7 @@ skipFileIf(rigAvailable());
 const packages = ["busybox-static", "systemd-resolved", "postgresql"];
 const rig = await openPodmanRig({ name: "test-container-network", machines: 3, packages });
 const known = { address: "192.0.2.77", machine: "x.machines", ports: [] };
+
 const upstream = await serveDns({
   ...{ host: rig.hostAddress, port: 53, admit: () => true },
   answer: (query) =>
@@ -24,16 +25,20 @@ const upstream = await serveDns({
       host === "known" ? { kind: "found", places: [known], ports: [] } : { kind: "none" },
     ),
 });
+
 test.after(() => upstream.close());
 
 const network = "/etc/systemd/network/10-host0.network.d";
+
 const setUp = `mkdir -p ${network}; printf '[Network]\\nDNS=%s\\n' ${rig.hostAddress} >${network}/dns.conf
   ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf
   networkctl reload; networkctl reconfigure host0; systemctl enable --now systemd-resolved
   podman network create named`;
+
 await Promise.all(rig.machines.map((machine) => machine.exec("sh", "-ec", setUp)));
 await importTools(rig.machines);
 const cluster = await bootstrapCluster(rig, () => {}, {}, "[dns]\n\n");
+
 const inContainer = (machine: Machine, on: string, script: string) =>
   machine.exec("podman", "run", "--rm", `--network=${on}`, "localhost/tools", "sh", "-c", `${script}; true`);
 
@@ -52,8 +57,9 @@ for (const on of ["podman", "named"]) {
   test(`containers on the network ${on} resolve names of the cluster and outside names`, async () => {
     const lookUp =
       "for name in m2.machines.flotilla known.example; do getent hosts $name | cut -d' ' -f1; done";
-    for (const machine of rig.machines)
+    for (const machine of rig.machines) {
       assert.is(await inContainer(machine, on, lookUp), `${rig.machines[1]?.address}\n${known.address}\n`);
+    }
   });
 
   test(`containers on the network ${on} reach the primary, also on its own machine`, async () => {
@@ -70,6 +76,7 @@ test("an outsider with an address of Podman's range reaches neither the primary 
   await waitUntil(30_000, "no bridge is admitted", async () => !/10\.8[89]\./.test(await allowed()));
   await host.exec("ip", "route", "add", "10.88.0.0/16", "via", other.address);
   await other.exec("ip", "address", "add", "10.88.5.5/32", "dev", "host0");
+
   await other.exec(
     "ip",
     "route",
@@ -82,6 +89,7 @@ test("an outsider with an address of Podman's range reaches neither the primary 
     "table",
     "5",
   );
+
   for (const port of ["53", "5432"]) await other.exec("ip", "rule", "add", "dport", port, "table", "5");
   const tell = (script: string) => other.exec("sh", "-c", `${script} 2>&1; true`);
   assert.match(await tell(`busybox nslookup -type=a m2.machines.flotilla ${host.address}`), "Name:");

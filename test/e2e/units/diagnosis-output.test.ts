@@ -32,6 +32,7 @@ services:
     <<: *base
     depends_on: { db: { condition: service_healthy } }
 `;
+
 const long = "€".repeat(10_000);
 
 test("apply names the program that a check lacks", async () => {
@@ -40,12 +41,14 @@ test("apply names the program that a check lacks", async () => {
   writeFileSync(`${shared}/shop/.env`, "PASSWORD=hunter2\n");
   writeFileSync(`${shared}/shop/image/long`, `${long}\n`);
   writeFileSync(`${shared}/shop/image/Dockerfile`, "FROM scratch\nADD root.tar long /\nENV PATH=/bin\n");
+
   await machine.exec(
     "sh",
     "-ec",
     `mkdir -p /root/i/bin; cd /root/i; cp /usr/bin/busybox bin; for name in sh cat sleep; do ln -s busybox bin/$name; done
     tar -cf /srv/nas/shop/image/root.tar .`,
   );
+
   const { stderr } = await ctl(["apply", `${shared}/shop`, "--timeout", "60"]);
   assert.match(
     stderr,
@@ -70,13 +73,16 @@ test("logs reports the lines that journald dropped, and resumes within a burst",
   const command = "/bin/sh -c 'echo first; sleep 1; seq 3000; while sleep 1; do echo tick; done'";
   writeFileSync(`${shared}/flood.service`, `[Service]\nExecStart=${command}\n${limit}\n`);
   await expect("start", `${shared}/flood.service`);
+
   await waitUntil(90_000, "the notice", async () =>
     /-- journald: Suppressed \d+ messages/.test(await expect("logs", "-n", "all", "flood")),
   );
+
   await expect("stop", "flood");
   const query = { unit: "flood.service", machine: (await unit("flood.service")).machine.id, lines: 5000 };
   const all = [];
   await streamLogs(client(), query, (line) => all.unshift(line));
+
   const rest = [];
   await streamLogs(client(), { ...query, cursor: all[50].cursor }, (line) => rest.push(line));
   assert.equal(rest, all.slice(50));
@@ -86,6 +92,7 @@ test("logs reports the lines that journald dropped, and resumes within a burst",
     followed.push(line),
   );
   await Promise.race([following, waitUntil(60_000, "all lines", () => followed.length >= rest.length)]);
+
   // The stream has no other end.
   await Promise.all([machine.exec("systemctl", "restart", "flotillad"), Promise.allSettled([following])]);
   assert.equal(followed, rest);

@@ -24,16 +24,20 @@ async function run(line: string, status: number | null = 0) {
   const text = `$ ${line} (${Math.round(performance.now() - startMs)} ms)\n${result.stdout}${result.stderr}`;
   if (process.env["FLOTILLA_TRANSCRIPT"]) console.log(text);
   if (status !== null) assert.is(result.code, status, text);
+
   return result;
 }
+
 const linesOf = (text: string) => text.split("\n").filter(Boolean);
 const ps = async (name: string) => JSON.parse((await run(`ps --json ${name}`)).stdout);
 const ticksIn = (text: string) => [...text.matchAll(/^shop-db +\| tick (\d+)$/gm)].map(([, n]) => Number(n));
+
 const assertComplete = (ticks: number[]) =>
   assert.equal(
     ticks,
     ticks.map((_, index) => index + 1),
   );
+
 /** All members, with this machine's first. */
 const endpoints = (first) =>
   `--endpoint=${[...new Set([first, ...rig.machines])].map(({ address }) => `https://${address}:7401`)}`;
@@ -58,6 +62,7 @@ services:
     healthcheck: { test: "true", interval: 10s }
 volumes: { data: }
 `;
+
 const marker = "/var/lib/flotilla-compose/shop/volumes/data/broken";
 
 let follower: ReturnType<typeof spawn> | undefined;
@@ -68,12 +73,14 @@ test("logs has only the applications' lines, and ps one line for each service", 
   mkdirSync(`${shared}/shop/image`, { recursive: true });
   writeFileSync(`${shared}/shop/compose.yaml`, compose);
   writeFileSync(`${shared}/shop/image/Dockerfile`, "FROM scratch\nADD root.tar /\nENV PATH=/bin\n");
+
   await rig.machines[0]!.exec(
     "sh",
     "-ec",
     `mkdir -p /root/i/bin; cd /root/i; cp /usr/bin/busybox bin; for name in sh wc sleep httpd true; do ln -s busybox bin/$name; done
     tar -cf /srv/nas/shop/image/root.tar .`,
   );
+
   await run(`apply ${shared}/shop`);
   const state = `${rig.directory}/operator/rig.flotilla`;
   const keys = [
@@ -81,6 +88,7 @@ test("logs has only the applications' lines, and ps one line for each service", 
     `--cert-file=${state}/operator.crt`,
     `--key-file=${state}/operator.key`,
   ];
+
   follower = spawn(flotillactl, [
     endpoints(await home("shop.service")),
     ...keys,
@@ -90,8 +98,10 @@ test("logs has only the applications' lines, and ps one line for each service", 
     "all",
     "shop",
   ]);
-  for (const name of ["stdout", "stderr"] as const)
+
+  for (const name of ["stdout", "stderr"] as const) {
     follower[name]!.on("data", (chunk) => (followed[name] += chunk));
+  }
 
   const { stdout } = await run("logs --since 1h shop");
   assert.equal(
@@ -104,6 +114,7 @@ test("logs has only the applications' lines, and ps one line for each service", 
   );
   assert.is((await run("logs -n 1 shop-web")).stdout, "shop-web | serving\n");
   assert.is((await run(`logs --since ${new Date().toISOString()} shop-web`)).stdout, "");
+
   const [web] = await ps("shop-web");
   assert.equal([web.state, web.health, web.addresses], ["running", "healthy", [`${web.ip}:8080`]]);
 });
@@ -111,6 +122,7 @@ test("logs has only the applications' lines, and ps one line for each service", 
 test("a crash loop is seen under the project's name", async () => {
   const machine = await home("shop.service");
   await machine.exec("touch", marker);
+
   try {
     await machine.exec("podman", "kill", "shop-web");
     await waitUntil(
@@ -118,6 +130,7 @@ test("a crash loop is seen under the project's name", async () => {
       "web crashes",
       async () => (await unit("shop-web.service"))?.health?.code === "crash-loop",
     );
+
     const [why, table, logs] = [
       await run("why shop"),
       await run("ps shop"),
@@ -138,6 +151,7 @@ test("restart starts all containers of a stopped project", async () => {
   await run("stop shop");
   assert.match((await run("why shop")).stdout, "flotillactl start shop");
   assert.is((await states())[0], "stopped");
+
   await run("restart shop");
   assert.equal(await states(), ["running", "running"]);
 });
@@ -156,6 +170,7 @@ test("after a move and a move back, no line is missing or repeated", async () =>
     await run(line);
     await awaitFollower();
   }
+
   assertComplete(ticksIn((await run("logs -n 1000 shop")).stdout));
   assertComplete(ticksIn(followed.stdout));
 });
@@ -167,20 +182,25 @@ test("when the project, the leader and the client's member lose power together, 
     "the project would survive",
     async () => (await ctl(["ready", "--unit=shop"])).code === 0,
   );
+
   if ((await leader()) !== machine) await run(`member transfer ${machine.name}`);
   await machine.kill();
+
   for (let round = 0; round < 3; round++) {
     const { stdout, stderr } = await run(`${endpoints(machine)} ps`, null);
     assert.match(stdout, /shop-db .* unknown/);
     assert.match(stderr, new RegExp(`no answer from ${machine.name}|no leader`));
   }
+
   await waitUntil(180_000, "the project has failed over", async () => {
     const [on] = (await unit("shop-db.service"))?.observed ?? [];
     return on?.active === "active" && on.machine.address !== machine.address;
   });
+
   await awaitFollower();
   const missing = new RegExp(`the lines on ${machine.name} .* are missing`);
   assert.match((await run("logs shop")).stderr, missing);
+
   await waitUntil(60_000, "the follower names the machine", async () => missing.test(followed.stderr));
   await run(`${endpoints(machine)} ps`);
   follower!.kill("SIGINT");
@@ -191,9 +211,11 @@ test("when the project, the leader and the client's member lose power together, 
 test("ps measures what a plain service uses, and why shows how one fails", async () => {
   const write = (name, command) =>
     writeFileSync(`${shared}/${name}.service`, `[Service]\nExecStart=${command}\n`);
+
   write("busy", `/usr/bin/perl -e '$$x = "x"; $$x x= 64 << 20; 1 while 1'`);
   write("typo", "/usr/bin/nothing");
   await run(`start ${shared}/busy.service`);
+
   try {
     await waitUntil(30_000, "the service is measured", async () => {
       const [{ memoryBytes, cpuPercent, uptimeS }] = await ps("busy");
@@ -202,6 +224,7 @@ test("ps measures what a plain service uses, and why shows how one fails", async
   } finally {
     await run("destroy busy");
   }
+
   await run(`start ${shared}/typo.service`, 1);
   const { stdout } = await run("why typo");
   await run("destroy typo");

@@ -24,6 +24,7 @@ const image = ["[Container]", "Image=localhost/tools", "Pull=never", "StopTimeou
 write("blog.network", "[Network]", "Subnet=10.89.7.0/24");
 write("blog.volume", "[Volume]");
 write("db.env", "PASSWORD='s3cret $x'");
+
 await expect(
   "start",
   write(
@@ -48,6 +49,7 @@ await expect(
     ...["[X-Flotilla]", "Secret=db.env"],
   ),
 );
+
 const machine = await home("blog-db.service");
 
 for (const mode of ["exec", "run"]) {
@@ -61,6 +63,7 @@ for (const mode of ["exec", "run"]) {
     assert.is(await startOf(machine, "blog-db.service"), before);
     assert.not.match(await machine.exec("sh", "-c", "journalctl --sync; journalctl -o export"), "s3cret");
   });
+
   test(`${mode} passes arguments, bytes and the status`, () => commands.expectTransparent(mode, "blog-db"));
   test(`${mode} has a terminal`, () => commands.expectTerminal(machine, mode, "blog-db"));
   test(`Ctrl-C ends ${mode}`, () => commands.expectInterruptible(machine, mode, "blog-db"));
@@ -69,9 +72,11 @@ for (const mode of ["exec", "run"]) {
 test("the container of run answers to none of the service's names, and no process has the secret in its arguments", async () => {
   const { child, ended } = start(["run", "blog-db", "sh", "-c", "read -r x"]);
   await waitUntil(30_000, "the command runs", () => runs(machine, "^sh -c read"));
+
   const lookUp = "for name in db database blog_db; do getent hosts $name.dns.podman; done | cut -d' ' -f1";
   assert.is(await output("exec", "blog-db", "sh", "-c", lookUp), "10.89.7.9\n".repeat(3));
   assert.not.ok(await runs(machine, "s3cret"));
+
   child.stdin.end("\n");
   assert.is((await ended).code, 0);
 });
@@ -79,6 +84,7 @@ test("the container of run answers to none of the service's names, and no proces
 test("run creates the network and volume of a container that is only loaded", async () => {
   write("job.network", "[Network]");
   write("job.volume", "[Volume]");
+
   await expect(
     "load",
     write("job.container", ...image, "Network=job.network", "Volume=job.volume:/job", "Exec=false"),
@@ -87,16 +93,19 @@ test("run creates the network and volume of a container that is only loaded", as
 });
 
 test("run leaves a volume to the container that runs with UserNS=auto", async () => {
-  for (const each of rig.machines)
+  for (const each of rig.machines) {
     await each.exec(
       "sh",
       "-c",
       "mkdir /var/lib/own; echo containers:1000000:65536 | tee -a /etc/subuid /etc/subgid",
     );
+  }
+
   await expect(
     "start",
     write("own.container", ...image, "UserNS=auto", "Volume=/var/lib/own:/own:U", "Exec=sleep 1d"),
   );
+
   await output("run", "own", "touch", "/own/run");
   assert.is(await output("exec", "own", "stat", "-c%u", "/own", "/own/run"), "0\n0\n");
   await expect("destroy", "own");
@@ -125,6 +134,7 @@ test("both work in a Compose project, and run also after its container has ended
   writeFileSync(`${project}/image/Dockerfile`, "FROM scratch\nADD image.tar /\nENV PATH=/bin:/usr/bin\n");
   await machine.exec("cp", "/root/image.tar", "/srv/nas/shop/image");
   await expect("apply", project);
+
   const probe = 'echo "$ONE|$LINES"; cat /run/secrets/key /site/page; echo -n . >>/data/log; cat /data/log';
   const settings = "a $b|c\nd\nkey\npage\n";
   assert.is(await output("exec", "shop-web", "sh", "-c", probe), `${settings}.`);
@@ -134,6 +144,7 @@ test("both work in a Compose project, and run also after its container has ended
   const from = await home("shop.service");
   const pause = `exec 6>>/run/shop-pause; flock 6; podman pause --all; touch /run/paused
     until pgrep -f '^flock --shared'; do sleep 0.1; done; podman unpause --all`;
+
   const resumed = from.exec("timeout", "60", "sh", "-ec", pause);
   await from.exec("timeout", "30", "sh", "-c", "until [ -e /run/paused ]; do sleep 0.1; done");
   await Promise.all([output("exec", "shop-web", "true"), resumed]);
@@ -142,9 +153,11 @@ test("both work in a Compose project, and run also after its container has ended
   await waitUntil(30_000, "the container has ended", async () =>
     /inactive|failed/.test(await from.exec("systemctl", "show", "-P", "ActiveState", "shop-web")),
   );
+
   assert.is(await output("run", "shop-web", "sh", "-c", probe), `${settings}...`);
 
   await expect("start", "shop");
+
   const { ended } = start([
     "run",
     "shop-web",
@@ -152,9 +165,11 @@ test("both work in a Compose project, and run also after its container has ended
     "-c",
     "while :; do echo -n . >>/data/log; sleep 0.01; done",
   ]);
+
   await waitUntil(30_000, "the command writes", () => runs(from, "^sh -c while .*/data/log"));
   await expect("move", "shop");
   assert.is((await ended).code, 137);
+
   const left = await from.exec("cat", "/var/lib/flotilla-compose/shop/volumes/data/log");
   assert.is(await output("exec", "shop-web", "cat", "/data/log"), left);
   await expect("destroy", "shop");
@@ -168,6 +183,7 @@ test("commands are dead before an exclusive container moves", async () => {
     ...["[Service]", "SuccessExitStatus=137", "[X-Flotilla]", "Exclusive=yes"],
   );
   await expect("start", file);
+
   const { ended } = await commands.expectFenced("writer.service", () => expect("move", "writer"));
   for (const { code, stderr } of await ended) assert.is(code, 137, stderr);
 });

@@ -16,6 +16,7 @@ const rig = await openTestRig(import.meta.url, {
   releases: ["bookworm", "trixie"],
   profile: ["sudo", "noisy", "shells", "jump"],
 });
+
 const cluster = await bootstrapCluster(rig);
 const { expect, home } = cluster;
 const commands = commandsOn(cluster);
@@ -25,6 +26,7 @@ const [m1, m2] = rig.machines as [Machine, Machine];
 write("app.env", "FROM_FILE='s3cret one'");
 write("token", "s3cret two");
 chmodSync(write("tool", "#!/bin/sh", "echo tool"), 0o755);
+
 const app = write(
   "app.service",
   "[Service]",
@@ -47,12 +49,14 @@ const app = write(
   "Secret=token",
   "Artifact=tool",
 );
+
 await expect("start", app);
 const probe = 'id -un; id -Gn; pwd; echo "$NAME|$FROM_FILE|$STATE_DIRECTORY"; cat "$TOKEN" starts; "$TOOL"';
+
 const settings =
   "app\napp adm\n/var/lib/private/app\napp.service 100%|s3cret one|/var/lib/app\ns3cret two\nstart\ntool\n";
 
-for (const machine of [m1, m2])
+for (const machine of [m1, m2]) {
   for (const mode of ["exec", "run"]) {
     const to = [mode, "--machine", machine.name, "app"];
     test(`${mode} on ${machine.name} has the service's settings, and leaves the service alone`, async () => {
@@ -62,6 +66,7 @@ for (const machine of [m1, m2])
         await output(...to, "sh", "-c", "ls /tmp >/dev/stdout; id -u >/run/app/uid"),
         mode === "exec" ? "mark\n" : "",
       );
+
       const pid = /MainPID=(\d+)/.exec(before)?.[1];
       assert.is(
         await machine.exec("cat", "/run/app/uid"),
@@ -73,12 +78,14 @@ for (const machine of [m1, m2])
         "s3cret",
       );
     });
+
     test(`${mode} on ${machine.name} passes arguments, bytes, the status and a terminal`, async () => {
       await commands.expectTransparent(...to);
       assert.is((await call([...to, "sh", "-c", "kill $$"])).code, 143);
       await commands.expectTerminal(machine, ...to);
     });
   }
+}
 
 test("Ctrl-C ends a command that ignores SIGTERM", () =>
   commands.expectInterruptible(m1, "run", "--machine", "m1", "app"));
@@ -98,12 +105,15 @@ test("run keeps the owner that a running service gave its directory", async () =
 
 test("run works for a unit that is stopped or has failed, and exec does not", async () => {
   await expect("stop", "owner");
+
   await cluster.ctl([
     "start",
     write("broken.service", "[Service]", "Environment=A=b", "ExecStart=/bin/false"),
   ]);
+
   assert.is(await output("run", "owner", "printenv", "STATE_DIRECTORY"), "/var/lib/owner\n");
   assert.is(await output("run", "broken", "printenv", "A"), "b\n");
+
   const { code, stderr } = await call(["exec", "owner", "true"]);
   assert.match(stderr, "owner.service has no running process");
   assert.is(code, 3);
@@ -130,6 +140,7 @@ test("a command that would leave the cgroup of an exclusive unit is refused", as
   const { code, stderr } = await call(["exec", "writer", "/bin/su", "-c", "true"]);
   assert.match(stderr, "su would escape the fence");
   assert.is(code, 1);
+
   const cgroup = await output("run", "writer", "runuser", "-u", "nobody", "--", "cat", "/proc/self/cgroup");
   assert.match(cgroup, "/flotilla.slice/flotilla-command-");
 });
@@ -137,6 +148,7 @@ test("a command that would leave the cgroup of an exclusive unit is refused", as
 test("a command beside an exclusive unit that has failed ends when the unit is stopped", async () => {
   const file = write("crashed.service", "[Service]", "ExecStart=/bin/false", "[X-Flotilla]", "Exclusive=yes");
   await cluster.ctl(["start", file]);
+
   const machine = await home("crashed.service");
   const { ended } = start(["run", "crashed", "sh", "-c", "trap '' TERM; sleep 4004"]);
   await waitUntil(30_000, "the command runs", () => runs(machine, "^sleep 4004"));
@@ -154,6 +166,7 @@ test("a move of a unit that has failed kills its command, also without the watch
     "Exclusive=yes",
   );
   await expect("start", file);
+
   const machine = await home("failing.service");
   const { ended } = start(["run", "failing", "sh", "-c", "trap '' TERM; sleep 4006"]);
   await waitUntil(30_000, "the command runs", () => runs(machine, "^sleep 4006"));
@@ -162,6 +175,7 @@ test("a move of a unit that has failed kills its command, also without the watch
   await machine.exec("systemctl", "kill", "--signal=STOP", "flotilla-command-*-watch.service");
   await expect("move", "failing");
   assert.not.ok(await runs(machine, "^sleep 4006"));
+
   await machine.exec("systemctl", "kill", "--signal=CONT", "flotilla-command-*-watch.service");
   assert.is((await ended).code, 137);
   await expect("destroy", "failing");
@@ -175,9 +189,11 @@ test("commands outlast a change of the leader, and are dead before their unit mo
       "the leader has the machines",
       async () => (await cluster.ctl(["status", "writer"])).code === 0,
     );
+
     assert.ok((await runs(machine, "done exec$")) && (await runs(machine, "done run$")));
     await expect("move", "writer");
   });
+
   for (const { code, stderr } of await ended) {
     assert.match(stderr, "the command was killed");
     assert.is(code, 137);
@@ -195,15 +211,19 @@ test("the final snapshot of a move has the last write of a command", async () =>
     ],
     ...["[X-Flotilla]", "Data=/var/lib/store", "DataBackup=/srv/nas/store", "Secret=restic.env"],
   );
+
   write("restic.env", "RESTIC_PASSWORD=x");
   await expect("start", file);
+
   const from = await home("store.service");
   const script = "trap '' TERM; while :; do echo x >>/var/lib/store/log; sleep 0.01; done";
   const { ended } = start(["run", "store", "sh", "-c", script]);
   await waitUntil(30_000, "the command writes", () => runs(from, "^sh -c trap .*store/log"));
+
   const moved = await cluster.ctl(["move", "store"]);
   assert.is(moved.code, 0, moved.stderr + (await from.exec("journalctl", "-u", "flotilla-backup@store")));
   assert.is((await ended).code, 137);
+
   const left = await from.exec("cat", "/var/lib/store/log");
   assert.ok(left.length > 0);
   assert.is(await output("exec", "store", "cat", "/var/lib/store/log"), left);
@@ -222,18 +242,22 @@ test("a partition fences the commands of an exclusive unit, and a silent connect
     "-c",
     "while sleep 1; do echo 4003; done",
   ]);
+
   const idle = rig.machines.find((each) => each !== machine) as Machine;
   const unaffected = start(["exec", "--machine", idle.name, "app", "cat"]);
   await waitUntil(30_000, "the other command runs", () => runs(machine, "^sh -c while .*4003"));
+
   const { ended } = await commands.expectFenced("writer.service", () => machine.partition());
   await waitUntil(
     90_000,
     "the other command has ended",
     async () => !(await runs(machine, "^sh -c while .*4003")),
   );
+
   for (const { code } of [...(await ended), await other.ended]) assert.is(code, 255);
   unaffected.child.stdin.end("still there");
   assert.is((await unaffected.ended).stdout, "still there");
+
   await commands.heal(machine);
   await commands.expectNothingLeft();
 });

@@ -31,6 +31,7 @@ StateDirectory=%N
 ExecStartPre=/bin/sh -c '[ -e %S/%N/db ] || /usr/lib/postgresql/*/bin/initdb -N %S/%N/db'
 ExecStart=/bin/sh -c 'exec /usr/lib/postgresql/*/bin/postgres -D %S/%N/db -p ${port} -k /tmp'
 `;
+
 /** The server logs each check. */
 const web = (port: number, { before = "true", root = "/etc", more = "" }): string => `[Service]
 StateDirectory=%N
@@ -40,7 +41,9 @@ HealthCheck=http:${port}/passwd
 HealthTimeout=10s
 ${more}
 `;
+
 const repeat = (command: string): string => `until [ -e /srv/nas/go ]; do ${command}; done`;
+
 const project = (root: string): string => `
 x-flotilla: { interval: 30s }
 services:
@@ -53,6 +56,7 @@ services:
   front: { image: localhost/probe, depends_on: { web: { condition: service_healthy } } }
 volumes: { data: }
 `;
+
 const redis = (port: number): string => `[Service]
 StateDirectory=cache
 ExecStart=/usr/bin/redis-server --port ${port} --dir /var/lib/cache --appendonly yes
@@ -60,9 +64,11 @@ ExecStart=/usr/bin/redis-server --port ${port} --dir /var/lib/cache --appendonly
 HealthCheck=redis:6510
 HealthTimeout=10s
 `;
+
 const [busy, idle] = ["busy", "idle"].map(
   (name) => `[Unit]\nRequires=${name}-db.service\nAfter=${name}-db.service`,
 );
+
 const releases = {
   migrates: [
     web(6501, { more: busy }),
@@ -81,6 +87,7 @@ const until = (what: string, isTrue: () => Promise<unknown>): Promise<unknown> =
     console.log((await ctl(["cluster", "status"])).stdout);
     throw error;
   });
+
 const untilHealthy = (name: string) =>
   until(`${name} is healthy`, async () => {
     const view = await unit(`${name}.service`);
@@ -95,8 +102,11 @@ test.before(async () => {
     "migration.sql": `CREATE TABLE t (n int); DO $$ BEGIN WHILE pg_stat_file('/srv/nas/go', true) IS NULL LOOP
       INSERT INTO t VALUES (1); COMMIT; PERFORM pg_sleep(10); END LOOP; END $$;`,
   });
-  for (const [name, [text]] of Object.entries(releases))
+
+  for (const [name, [text]] of Object.entries(releases)) {
     writeShared(rig, { [`plain/${name}.service`]: text! });
+  }
+
   await Promise.all(["plain", "shop"].map((name) => expect("apply", `${shared}/${name}`)));
   for (const [name, [, text]] of Object.entries(releases)) {
     writeShared(rig, { [`${name}.service`]: text! });
@@ -122,6 +132,7 @@ test("Redis on a wrong port, and a site with an idle PostgreSQL, are rolled back
 test("a silent migration in PostgreSQL, and an import that only logs, are left to finish", async () => {
   const { stdout } = await ctl(["cluster", "status"]);
   writeShared(rig, { go: "" });
+
   for (const name of ["migrates", "logs"]) {
     await untilHealthy(name);
     assert.not.ok((await unit(`${name}.service`))!.undone);

@@ -15,6 +15,7 @@ const directory = `${rig.directory}/units`;
 const floating = rig.hostAddress.replace(/\d+$/, "50");
 const addresses = rig.machines.map(({ address }) => address);
 const LIMIT_MS = 120_000;
+
 const succeeds = (promise) =>
   promise.then(
     () => true,
@@ -30,6 +31,7 @@ const writeWeb = (version) =>
     "Port=http:808%i",
     "HealthCheck=http:808%i/",
   );
+
 const writeProxy = (settings) =>
   write(
     "flotilla.toml",
@@ -38,19 +40,23 @@ const writeProxy = (settings) =>
     'template = "caddy.service"',
     `set = { ${settings} }`,
   );
+
 const answersOf = async (ask) =>
   [...new Set(await Promise.all(Array.from({ length: 30 }, async () => (await ask("/")).body)))].sort();
+
 const plain = openSite({ url: "http://web.test", addresses });
 
 test("a proxy on every machine routes to all instances, and no request fails during a release", async () => {
   writeWeb(1);
   writeProxy('routes = ["http://web.test=web@.service"]');
   await expect("apply", directory);
+
   await waitUntil(
     LIMIT_MS,
     "all instances answer",
     async () => (await answersOf(plain).catch(() => [])).length === 3,
   );
+
   const load = startLoad(30, () => plain("/"));
   writeWeb(2);
   await expect("apply", directory).finally(load.stop);
@@ -61,14 +67,17 @@ test("a proxy on every machine routes to all instances, and no request fails dur
 test("a service from another directory declares its own route, which no other can take", async () => {
   const other = `${rig.directory}/other`;
   mkdirSync(other);
+
   const writeOther = (name, port) =>
     writeFileSync(
       `${other}/${name}.service`,
       `[Service]\nExecStart=/usr/bin/caddy respond --listen :${port} ${name}\n` +
         `[X-Flotilla]\nPort=http:${port}\nRoute=http://shop.test/cart\n`,
     );
+
   writeOther("shop", 9000);
   await expect("start", `${other}/shop.service`);
+
   for (const address of addresses) {
     const shop = openSite({ url: "http://shop.test", addresses: [address] });
     await waitUntil(LIMIT_MS, `the proxy on ${address} has the route`, () => succeeds(shop("/cart")));
@@ -76,6 +85,7 @@ test("a service from another directory declares its own route, which no other ca
     assert.not.ok(await succeeds(shop("/")));
     assert.not.ok(await succeeds(openSite({ url: "http://unknown.test", addresses: [address] })("/")));
   }
+
   writeOther("rival", 9001);
   assert.match(
     (await scene.refused("start", `${other}/rival.service`)).stderr,
@@ -86,28 +96,36 @@ test("a service from another directory declares its own route, which no other ca
 
 test("no request to a single instance fails during a rollback, a move or a renaming", async () => {
   const own = `${rig.directory}/single`;
+
   const release = (name, port, program = "/usr/bin/caddy") => {
     rmSync(own, { recursive: true, force: true });
     mkdirSync(own);
     writeFileSync(`${own}/flotilla.toml`, 'owns = ["single-*"]\n');
+
     writeFileSync(
       `${own}/single-${name}.service`,
       `[Service]\nExecStart=${program} respond --listen :${port} ${name}\n` +
         `[X-Flotilla]\nPort=http:${port}\nRoute=http://single.test\n`,
     );
+
     return ["apply", own, "--prune", "--yes"];
   };
+
   const single = openSite({ url: "http://single.test", addresses });
   await expect(...release("a", 9100));
+
   for (const address of addresses) {
     const site = openSite({ url: "http://single.test", addresses: [address] });
     await waitUntil(LIMIT_MS, `the proxy on ${address} has the route`, () => succeeds(site("/")));
   }
+
   const load = startLoad(10, (number) => single("/", { number }));
+
   const survives = async (what, change) => {
     await change;
     assert.equal(problemsOf(await load.take()), [], what);
   };
+
   try {
     await survives("rollback", scene.refused(...release("a", 9100, "/bin/false")));
     const home = await scene.home("single-a.service");
@@ -118,14 +136,17 @@ test("no request to a single instance fails during a rollback, a move or a renam
   } finally {
     load.stop();
   }
+
   assert.is((await single("/")).body, "c");
   await expect("destroy", "single-c.service");
 });
 
 test("the proxies keep serving without quorum, and skip an instance that stops", async () => {
   const home = await scene.home("web@1.service");
+
   const onAll = (verb) =>
     Promise.all(rig.machines.map((machine) => machine.exec("systemctl", verb, "flotillad")));
+
   await onAll("stop");
   try {
     await sleep(5_000);
@@ -134,6 +155,7 @@ test("the proxies keep serving without quorum, and skip an instance that stops",
   } finally {
     await onAll("start");
   }
+
   await scene.untilWhole();
   await expect("start", "web@1.service");
 });
@@ -141,12 +163,14 @@ test("the proxies keep serving without quorum, and skip an instance that stops",
 test("proxies with the internal issuer share one CA", async () => {
   writeProxy('routes = ["web.test=web@.service"], issuer = "internal"');
   await expect("apply", directory);
+
   const ca = await rig.machines[0].exec("cat", "/var/lib/ingress-data/caddy/pki/authorities/local/root.crt");
-  for (const host of addresses)
+  for (const host of addresses) {
     await waitUntil(LIMIT_MS, `the proxy on ${host} is trusted`, () => {
       const socket = connect({ host, port: 443, servername: "web.test", ca });
       return succeeds(once(socket, "secureConnect")).finally(() => socket.destroy());
     });
+  }
 });
 
 test("a reload before the first start with the internal issuer also installs that CA", async () => {
@@ -166,12 +190,14 @@ test("a proxy keeps a CA of its own with which it has issued certificates", asyn
 test("proxies with shared storage obtain one certificate", async () => {
   writeProxy('routes = ["web.test=web@.service"], issuer = "internal", storage = "/srv/nas/caddy"');
   await expect("apply", directory);
+
   const certificates = new Set();
   for (const address of addresses) {
     const secure = openSite({ url: "https://web.test", addresses: [address] });
     await waitUntil(LIMIT_MS, `the proxy on ${address} answers`, () => succeeds(secure("/")));
     certificates.add((await secure("/")).certificate);
   }
+
   assert.is(certificates.size, 1);
 });
 
@@ -190,24 +216,31 @@ test("behind an address, a failover calls the provider's hook and keeps the cert
     calls.push(`${url} ${socket.remoteAddress}`);
     response.end();
   }).listen(0, rig.hostAddress);
+
   await once(provider.unref(), "listening");
   write(
     "move-ip.sh",
     `printf 'GET /%s HTTP/1.0\\r\\n\\r\\n' "$1" | nc ${rig.hostAddress} ${provider.address().port} | grep -q ' 200 '`,
   );
+
   await expect("destroy", "ingress.service");
+
   writeProxy(
     `routes = ["web.test=web@.service"], issuer = "internal", address = "${floating}/32", address_hook = "move-ip.sh"`,
   );
+
   await expect("apply", directory);
   const secure = openSite({ url: "https://web.test", addresses: [floating] });
   await waitUntil(LIMIT_MS, "the proxy answers", () => succeeds(secure("/")));
+
   const [{ certificate }, first] = [await secure("/"), await scene.home("ingress.service")];
   await expect("backup", "run", "ingress.service");
+
   await first.vanish();
   await waitUntil(LIMIT_MS, "the proxy answers elsewhere", () => succeeds(secure("/")));
   assert.ok(certificate);
   assert.is((await secure("/")).certificate, certificate);
+
   const second = await scene.home("ingress.service");
   assert.equal(
     calls,

@@ -20,6 +20,7 @@ const put = (machine: (typeof rig.machines)[number], path: string, text: string)
     text,
     path,
   );
+
 const standIn = (name: string) => readFileSync(new URL(`../fixtures/${name}`, import.meta.url), "utf8");
 const directory = `${rig.directory}/units`;
 const sleeps = (seconds: number) => ["[Service]", `ExecStart=/bin/sleep ${seconds}`];
@@ -30,6 +31,7 @@ test("drop-ins and files lie on the machine while the unit does; a secret can be
   writeFileSync(`${directory}/app.service.d/10-more.conf`, "[Service]\nEnvironment=FROM=dropin\n");
   writeFileSync(`${directory}/app.conf`, "colour=red\n");
   writeFileSync(`${directory}/app.key`, "hunter2\n");
+
   const file = write(
     "app.service",
     "[Service]",
@@ -39,8 +41,10 @@ test("drop-ins and files lie on the machine while the unit does; a secret can be
     "Secret=app.key",
   );
   await expect("start", file);
+
   const home = await scene.home("app.service");
   assert.is((await home.exec("cat", "/srv/nas/app")).trim(), "dropin colour=red hunter2");
+
   const modes = await home.exec(
     "stat",
     "-c",
@@ -67,10 +71,12 @@ test("drop-ins and files lie on the machine while the unit does; a secret can be
 test("a warning names the drop-in that it is about", async () => {
   const { mkdirSync, writeFileSync } = await import("node:fs");
   mkdirSync(`${directory}/box.service.d`, { recursive: true });
+
   writeFileSync(
     `${directory}/box.service.d/20-box.conf`,
     "# a comment\n[Service]\nExecStart=\nExecStart=docker run nginx\n",
   );
+
   const { stderr } = await scene.ctl([
     "submit",
     write("box.service", ...sleeps(1), "[X-Flotilla]", "Exclusive=yes"),
@@ -83,6 +89,7 @@ test("a socket with Accept=yes starts an instance for each connection, where the
   write("echo@.service", "[Service]", "ExecStart=/bin/sh -c 'echo hello from %i'", "StandardInput=socket");
   await expect("submit", `${directory}/echo@.service`);
   await expect("start", write("echo.socket", "[Socket]", "ListenStream=127.0.0.1:7777", "Accept=yes"));
+
   const home = await scene.home("echo.socket");
   assert.match(await home.exec("bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/7777; cat <&3"), "hello from");
   await expect("destroy", "echo.socket", "echo@.service");
@@ -103,6 +110,7 @@ test("a slice and a target bring what says Slice= and WantedBy= along, and PartO
     ),
   );
   await expect("start", write("all.target", "[Unit]", "Description=all of it"));
+
   const home = await scene.home("all.target");
   await waitUntil(WAIT_MS, "it runs", async () => (await stateOf(home, "inner.service")) === "active");
   assert.match(await home.exec("systemctl", "show", "inner.service", "--property=Slice"), "Slice=work.slice");
@@ -111,11 +119,13 @@ test("a slice and a target bring what says Slice= and WantedBy= along, and PartO
     `MemoryMax=${64 * 2 ** 20}`,
   );
   await expect("stop", "all.target");
+
   await waitUntil(
     WAIT_MS,
     "it stops with it",
     async () => (await stateOf(home, "inner.service")) === "inactive",
   );
+
   await expect("destroy", "all.target", "inner.service", "work.slice");
 });
 
@@ -124,6 +134,7 @@ test("an automount and a swap are taken, and fail with the reason on machines th
   const automount = write("mnt-auto.automount", "[Automount]", "Where=/mnt/auto");
   const swap = write("srv-nas-swapfile.swap", "[Swap]", "What=/srv/nas/swapfile");
   await expect("submit", `${directory}/mnt-auto.mount`);
+
   for (const [file, unit, type] of [
     [automount, "mnt-auto.automount", "automount"],
     [swap, "srv-nas-swapfile.swap", "swap"],
@@ -133,6 +144,7 @@ test("an automount and a swap are taken, and fail with the reason on machines th
     assert.match(stderr, `this machine does not support ${type} units (it may be a container)`);
     await expect("destroy", unit);
   }
+
   await expect("destroy", "mnt-auto.mount");
 });
 
@@ -149,6 +161,7 @@ test("a Quadlet file becomes the service that a machine's generator (a stand-in)
   await put(m2!, "/usr/libexec/podman/quadlet", standIn("standin-quadlet.sh"));
   for (const machine of rig.machines) await put(machine, "/usr/bin/podman", standIn("standin-podman.sh"));
   write("data.volume", "[Unit]", "Description=data", "[Volume]");
+
   const web = (more: string) =>
     write(
       "web.container",
@@ -164,10 +177,12 @@ test("a Quadlet file becomes the service that a machine's generator (a stand-in)
       "[Install]",
       "WantedBy=multi-user.target",
     );
+
   await expect("start", web("one"));
   const home = await scene.home("web.service");
   assert.is(await scene.home("data-volume.service"), home);
   assert.equal(await scene.whereActive("web.service"), [home.name]);
+
   const text = await expect("cat", "web.service");
   assert.match(text, "--cgroups=split");
   assert.not.match(text, /^\[Install\]/m);
@@ -184,6 +199,7 @@ test("a Quadlet file becomes the service that a machine's generator (a stand-in)
   assert.is(await scene.home("web.service"), home);
   await expect("move", "web.service");
   assert.is.not(await scene.home("web.service"), home);
+
   const { stderr } = await refused("submit", write("empty.container", "[Container]", "Exec=x"));
   assert.match(
     stderr,

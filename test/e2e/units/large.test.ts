@@ -25,11 +25,13 @@ async function apply(name, files) {
 
 test("a unit of 200 KB with a file of 200 KB starts, and can be changed", async () => {
   const variables = Array.from({ length: 2_000 }, (_, index) => `Environment=V${index}=${"0".repeat(80)}\n`);
-  for (const version of ["1", "2"])
+  for (const version of ["1", "2"]) {
     await apply("long", {
       "long.service": `${sleeper}${variables.join("")}[X-Flotilla]\nFile=long.txt\n`,
       "long.txt": version.repeat(200_000),
     });
+  }
+
   const machine = await scene.home("long.service");
   assert.is(await machine.exec("head", "-c1", "/run/flotilla-files/long.service/long.txt"), "2");
 });
@@ -39,11 +41,13 @@ test("500 services with Data= are submitted", async () => {
     `s${index}.service`,
     `${sleeper}[X-Flotilla]\nData=/var/lib/s${index}\nDataBackup=/srv/nas/b/s${index}\n`,
   ]);
+
   await apply("many", {
     ...Object.fromEntries(services),
     "restic.env": "RESTIC_PASSWORD=example\n",
     "flotilla.toml": 'submit = ["s*"]\n',
   });
+
   assert.is((await expect("list-unit-files")).match(/^s\d+\.service/gm).length, 500);
 });
 

@@ -17,9 +17,12 @@ const rig = await openTestRig(import.meta.url, {
   // Quadlet needs cgroup v2, also on a host that still mounts v1.
   hasCgroupV2: true,
 });
+
 const shared = rig.storage.directory;
+
 const write = (name: string, ...lines: string[]) =>
   writeFileSync(`${shared}/${name}`, `${lines.join("\n")}\n`);
+
 const cacheVolume = "volume systemd-cache (/var/lib/containers/storage/volumes/systemd-cache/_data)";
 const writers = () => readFileSync(`${shared}/writes`, "utf8").trim().split("\n");
 
@@ -31,6 +34,7 @@ write(
   'runroot = "/run/containers/storage"',
   'graphroot = "/var/lib/containers/storage"',
 );
+
 write(
   "containers.conf",
   "[containers]",
@@ -39,19 +43,23 @@ write(
   "default_sysctls = []",
   'default_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]',
 );
-for (const machine of rig.machines)
+
+for (const machine of rig.machines) {
   await machine.exec(
     "sh",
     "-ec",
     `cp /srv/nas/*.conf /etc/containers; mkdir -p /root/image/bin; cd /root/image
     cp /usr/bin/busybox bin; tar -cf ../image.tar .; podman import -q ../image.tar localhost/writer`,
   );
+}
+
 const { expect, ctl, home } = await bootstrapCluster(rig);
 
 test("the generator's service runs a container with its volume and drop-in", async () => {
   write("writes");
   write("writer.sh", 'while :; do echo "$HOST" >>/shared/writes; /bin/busybox sleep 0.1; done');
   write("cache.volume", "[Volume]");
+
   write(
     "web.container",
     "[Container]",
@@ -64,6 +72,7 @@ test("the generator's service runs a container with its volume and drop-in", asy
     "[Install]",
     "WantedBy=multi-user.target",
   );
+
   mkdirSync(`${shared}/web.container.d`);
   write(
     "web.container.d/data.conf",
@@ -72,12 +81,15 @@ test("the generator's service runs a container with its volume and drop-in", asy
     "[X-Flotilla]",
     "Exclusive=yes",
   );
+
   const { code, stderr } = await ctl(["start", `${shared}/web.container`]);
   assert.is(code, 0, stderr);
+
   const warned = [...stderr.matchAll(/^Warning: \S+ (.*?)( is on a local disk.*)?$/gm)].map(
     ([, what]) => what,
   );
   assert.equal(warned, [cacheVolume, "/srv/nas"]);
+
   const machine = await home("web.service");
   await waitUntil(30_000, "the container writes", () => writers().at(-1) === machine.name);
   assert.match(await machine.exec("podman", "ps"), "systemd-web");
@@ -101,18 +113,23 @@ test("a move says that it leaves a named volume behind, and takes it along once 
       "[Service]",
       "SuccessExitStatus=137",
     );
+
   const inside = async (...command: string[]) =>
     (await home("vault.service")).exec("podman", "exec", "systemd-vault", "/bin/busybox", ...command);
+
   write("scratch.volume", "[Volume]", "Device=tmpfs", "Type=tmpfs");
   write("vault-data.volume", "[Volume]");
   container("Volume=vault-data.volume:/data");
+
   const path = "/var/lib/containers/storage/volumes/systemd-vault-data/_data";
   const started = await ctl(["start", `${shared}/vault.container`]);
   assert.is(started.code, 0, started.stderr);
   assert.is(started.stderr.match(/^Warning/gm)?.length, 1, started.stderr);
   assert.match(started.stderr, "Volume=/var/lib/vault-data:/data");
+
   await inside("sh", "-c", "echo kept >/data/file");
   const first = await home("vault.service");
+
   assert.match(
     (await ctl(["ready", "--unit=vault.service"])).stdout,
     "would start without volume systemd-vault-data",
@@ -122,6 +139,7 @@ test("a move says that it leaves a named volume behind, and takes it along once 
 
   await expect("stop", "vault.service");
   await first.exec("cp", "-a", path, "/var/lib/vault-data");
+
   container(
     "Volume=/var/lib/vault-data:/data:U",
     "User=1000",
@@ -133,14 +151,17 @@ test("a move says that it leaves a named volume behind, and takes it along once 
       "DataStandby=yes",
     ],
   );
+
   const converted = await ctl(["start", "--replace", `${shared}/vault.container`]);
   assert.is(converted.code, 0, converted.stderr);
   assert.not.match(converted.stderr, "Warning");
+
   await waitUntil(
     90_000,
     "it would survive",
     async () => (await ctl(["ready", "--unit=vault.service"])).code === 0,
   );
+
   const moved = await ctl(["move", "vault.service"]);
   assert.is(moved.code, 0, moved.stderr);
   assert.not.match(moved.stderr, "Warning");
@@ -155,12 +176,14 @@ test("a move says that it leaves a named volume behind, and takes it along once 
 async function expectFailover(from: Machine, fault: () => unknown) {
   const begin = writers().length;
   await fault();
+
   const since = () => writers().slice(begin);
   await waitUntil(
     90_000,
     "another machine writes",
     () => since().filter((name) => name !== from.name).length > 10,
   );
+
   const takenOver = since().slice(since().findIndex((name) => name !== from.name));
   assert.is(new Set(takenOver).size, 1, `more than one writer: ${takenOver}`);
 }
@@ -171,12 +194,14 @@ test("a partitioned machine fences a container that ignores SIGTERM, without a r
   await expectFailover(machine, () => machine.partition());
   assert.is(machine.bootId(), boot);
   assert.not.match(await machine.exec("ps", "-eo", "args"), "writer.sh");
+
   machine.heal();
   await waitUntil(
     60_000,
     "every machine is ready",
     async () => (await ctl(["list-machines", "--fields=status"])).stdout.match(/ready/g)?.length === 3,
   );
+
   // Podman must cope with the container that was killed behind its back.
   await expectFailover(await home("web.service"), () => expect("move", "web.service", machine.name));
 });
@@ -195,8 +220,10 @@ test("an invalid key is refused in the generator's words", async () => {
 
 test("a drop-in is refused if every generator would ignore it, as those before Podman 5.0 do", async () => {
   write("old-generator", readFileSync(new URL("../fixtures/standin-quadlet.sh", import.meta.url), "utf8"));
-  for (const machine of rig.machines.filter((each) => each.isRunning()))
+  for (const machine of rig.machines.filter((each) => each.isRunning())) {
     await machine.exec("install", "/srv/nas/old-generator", "/usr/libexec/podman/quadlet");
+  }
+
   const { code, stderr } = await ctl(["start", "--replace", `${shared}/web.container`]);
   assert.is(code, 1);
   assert.match(stderr, "would ignore web.container.d/data.conf");

@@ -19,6 +19,7 @@ const writeWeb = (host) =>
     "HealthCheck=http:8081/",
     "OnUnhealthy=restart",
   );
+
 const outputOf = async (...words) => {
   const { stdout, stderr } = await scene.ctl(words);
   return stdout + stderr;
@@ -33,6 +34,7 @@ test("a release that listens on loopback is rolled back", async () => {
     'template = "caddy.service"',
     'set = { routes = ["http://web.test=web.service"] }',
   );
+
   await expect("apply", directory);
   writeWeb("127.0.0.1");
   assert.match(await outputOf("apply", directory), /port 8081 listens on loopback only/);
@@ -41,11 +43,14 @@ test("a release that listens on loopback is rolled back", async () => {
 
 test("a firewall that blocks the proxies is reported, and the service keeps running", async () => {
   const home = await scene.home("web.service");
+
   // The machines have no packet filter. This drops the answers to other machines.
   const rule = ["ipproto", "tcp", "sport", "8081", "blackhole"];
   const pid = () => home.exec("systemctl", "show", "-p", "MainPID", "web.service");
+
   const isReported = async () =>
     /8081 is not reachable from the proxy/.test(await outputOf("cluster", "status"));
+
   const before = await pid();
   await home.exec("ip", "rule", "add", ...rule);
   await waitUntil(LIMIT_MS, "the firewall is reported", isReported);
@@ -56,7 +61,7 @@ test("a firewall that blocks the proxies is reported, and the service keeps runn
 });
 
 test("a neighbour's answer does not make a unit healthy", async () => {
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     await machine.exec(
       "systemd-run",
       "--unit=stranger",
@@ -66,8 +71,12 @@ test("a neighbour's answer does not make a unit healthy", async () => {
       ":8082",
       "stranger",
     );
-  for (const machine of rig.machines)
+  }
+
+  for (const machine of rig.machines) {
     await machine.exec("sh", "-c", "until nc -z 127.0.0.1 8082; do sleep 0.1; done");
+  }
+
   const options = ["[X-Flotilla]", "Port=http:8082", "HealthCheck=http:8082/"];
   const file = write("late.service", "[Service]", "ExecStart=/bin/sleep infinity", ...options);
   assert.match(

@@ -11,16 +11,19 @@ import { runInProject } from "../fixtures/compose.ts";
 // A project with both `image` and `build`, in a cluster with the pull policy that `init` chooses.
 
 skipFileIf(rigAvailable() ?? missing("podman"));
+
 const rig = await openPodmanRig({
   name: "test-pull-policy",
   machines: 1,
   packages: ["docker-registry", "busybox-static"],
 });
+
 useOwnPodmanStorage(rig);
 process.env["DOCKER_HOST"] = `unix://${rig.directory}/no-docker.sock`;
 const [machine] = rig.machines as [Machine];
 const registry = `${machine.address}:5000`;
 const project = `${rig.directory}/blog`;
+
 // The password is "sesame".
 await machine.exec(
   "sh",
@@ -29,8 +32,10 @@ await machine.exec(
   printf '[[registry]]\\nlocation="${registry}"\\ninsecure=true\\n' >/etc/containers/registries.conf.d/rig.conf
   systemctl restart docker-registry; cp /usr/bin/busybox /srv/nas`,
 );
+
 mkdirSync(`${project}/source`, { recursive: true });
 copyFileSync(`${rig.storage.directory}/busybox`, `${project}/source/sh`);
+
 const { ctl, expect, home } = await bootstrapCluster(
   rig,
   undefined,
@@ -40,11 +45,13 @@ const { ctl, expect, home } = await bootstrapCluster(
 
 const write = (file: string, value: object): void =>
   writeFileSync(`${project}/${file}`, JSON.stringify(value));
+
 const writeSource = (version: string): void =>
   writeFileSync(
     `${project}/source/Dockerfile`,
     `FROM scratch\nCOPY sh /bin/sh\nCOPY sh /bin/sleep\nENV VERSION=${version}\n`,
   );
+
 function writeProject(tag: string, build?: string): void {
   const web = {
     image: `${registry}/web:${tag}`,
@@ -53,11 +60,14 @@ function writeProject(tag: string, build?: string): void {
     network_mode: "none",
     stop_signal: "SIGKILL",
   };
+
   write("compose.yaml", { services: { web } });
 }
+
 function publish(tag: string, version: string): void {
   writeSource(version);
   execFileSync("podman", ["build", "--quiet", "--tag", `${registry}/web:${tag}`, `${project}/source`]);
+
   execFileSync("podman", [
     "push",
     "--quiet",
@@ -65,8 +75,10 @@ function publish(tag: string, version: string): void {
     "--creds=ci:sesame",
     `${registry}/web:${tag}`,
   ]);
+
   writeSource("local");
 }
+
 async function versionAfterApply(...options: string[]): Promise<string> {
   await expect("apply", project, ...options);
   return (await runInProject(home, "blog", "web", "echo $VERSION")).trim();
@@ -83,6 +95,7 @@ test("the image is pulled instead of built, and kept until the user asks", async
   write("auth.json", { auths: { [registry]: { auth: btoa("ci:sesame") } } });
   writeProject("stable", "source");
   assert.is(await versionAfterApply(), "one");
+
   publish("stable", "two");
   assert.is(await versionAfterApply(), "one");
   assert.is(await versionAfterApply("--pull"), "two");
@@ -91,6 +104,7 @@ test("the image is pulled instead of built, and kept until the user asks", async
 test("an image that cannot be pulled is built, and stays so", async () => {
   writeProject("next", "source");
   assert.is(await versionAfterApply(), "local");
+
   publish("next", "three");
   assert.is(await versionAfterApply(), "local");
 });

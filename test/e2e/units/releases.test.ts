@@ -16,6 +16,7 @@ const LIMIT_MS = 60_000;
 const program = (version) => `#!/bin/sh\nexec sleep 170${version}\n`;
 const hashOf = (version) => createHash("sha256").update(program(version)).digest("hex");
 const writeProgram = (version) => write("app", program(version).trimEnd());
+
 const writeUnit = (artifact = "app") =>
   write(
     "app@.service",
@@ -25,7 +26,9 @@ const writeUnit = (artifact = "app") =>
     `Artifact=${artifact}`,
     "MinHealthyTime=500ms",
   );
+
 const versionsRunning = () => onAll("pgrep -af '^sleep 170' | grep -o '.$' | tr -d '\\n'");
+
 const storedOn = async (machine) =>
   (await machine.exec("sh", "-c", `ls ${STORE}/*/app 2>/dev/null | cut -d/ -f5`)).split("\n").filter(Boolean);
 
@@ -42,6 +45,7 @@ test("a rollout continues without its client and under the next leader", async (
   writeProgram(2);
   await expect("start", "--replace", "--rolling", "--no-block", `${directory}/app@.service`);
   assert.is.not(await versionsRunning(), "22");
+
   await (await scene.leader()).exec("systemctl", "kill", "--signal=KILL", "flotillad");
   await scene.untilWhole();
   await expect("rollout", "status", "app", "--wait");
@@ -66,14 +70,17 @@ test("a program whose interpreter is missing is refused before anything stops", 
 test("a wrong download or a full disk is refused before anything stops", async () => {
   const server = createServer((_, response) => response.end(program(3))).listen(0, "127.0.0.1");
   await once(server.unref(), "listening");
+
   const url = `http://ci:password@127.0.0.1:${server.address().port}/app`;
   const startOfFirst = async () => startOf(await scene.home("app@1.service"), "app@1.service");
   const before = await startOfFirst();
   writeUnit(`${url} sha256:${hashOf(4)}`);
   assert.match((await refused("apply", directory)).stderr, `has the checksum sha256:${hashOf(3)}`);
+
   writeUnit(`${url} sha256:${hashOf(3)}`);
   const [, , full] = rig.machines;
   await full.exec("mount", "-t", "tmpfs", "-o", "size=100M", "small", STORE);
+
   const { stderr } = await refused("apply", directory).finally(() => full.exec("umount", STORE));
   assert.match(stderr, /cannot be stored on machine m3 .*MiB free/);
   assert.is(await startOfFirst(), before);

@@ -21,6 +21,7 @@ function apply(owns, files) {
   mkdirSync(directory);
   writeFileSync(`${directory}/flotilla.toml`, `owns = ["${owns}"]`);
   for (const [file, text] of Object.entries(files)) writeFileSync(`${directory}/${file}`, text);
+
   return expect("apply", directory, "--prune", "--prune-data", "--prune-secrets", "--yes", "--timeout=120");
 }
 
@@ -47,6 +48,7 @@ test("a mount under a running service", async () => {
 });
 
 const options = `StateDirectory=app\n[X-Flotilla]\nData=/var/lib/app\nDataStandby=yes\nAddress=${address}/24\nSecret=key\n`;
+
 const app = (name, more = "") => ({
   [`app-${name}.service`]: appending(name, "/var/lib/app/names") + more + options,
   key: name,

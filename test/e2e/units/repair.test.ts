@@ -31,12 +31,15 @@ const service = (name: string, user: string, storage: string) =>
     "ExecStart=/bin/sh -c 'echo >>starts; until [ -e broken ]; do sleep 1; done; exit 1'",
     ...["[X-Flotilla]", `Data=/var/lib/${name}`, "DataInterval=1h", "FailoverDelay=0", storage],
   );
+
 write("restic.env", "RESTIC_PASSWORD=x");
+
 await expect(
   "start",
   service("store", "User=nobody", "DataStandby=yes"),
   service("vault", "DynamicUser=yes", "DataBackup=/srv/nas/vault\nSecret=restic.env"),
 );
+
 const saved = (file: string) => read("--from", "latest", `store:/var/lib/store/${file}`);
 
 test("exec and run take the options of Compose, and leave the owner of the data", async () => {
@@ -54,11 +57,13 @@ test("cp copies into and out of a running service", async () => {
 test("run repairs a crashing service, which then starts", async () => {
   const machine = await home("store.service");
   await machine.exec("touch", "/var/lib/store/broken");
+
   await waitUntil(
     60_000,
     "it crashes",
     async () => (await machine.exec("cat", "/var/lib/store/starts")).length > 2,
   );
+
   await output(
     "run",
     "store",
@@ -66,6 +71,7 @@ test("run repairs a crashing service, which then starts", async () => {
     "-ec",
     "cp starts before; sleep 5; cmp starts before; rm broken; echo 1 >fixed",
   );
+
   await waitUntil(60_000, "it runs", async () => (await call(["exec", "store", "true"])).code === 0);
   assert.is(await saved("fixed"), "1\n");
 });
@@ -74,6 +80,7 @@ test("cp works on a stopped service, and reads its backup", async () => {
   await expect("stop", "vault");
   await succeed("cp", write("a[1]$b", "text"), "vault:/var/lib/vault");
   assert.is(await read("--from", "latest", "vault:/var/lib/vault/a[1]$b"), "text\n");
+
   await refused(/specify a path in/, "cp", "--from", "latest", "vault:/etc/passwd", repairs.scratch());
   await refused(/no such snapshot/, "cp", "--from", "00000000", "vault:/", repairs.scratch());
   await expect("destroy", "vault");
@@ -87,6 +94,7 @@ test("a stopped service neither starts nor moves during a command, which outlast
   for (const verb of ["start", "restart", "move"]) await refused(/cannot start or move/, verb, "store");
   await refused(/cannot start or move/, "run", "store", "true");
   assert.match(await machine.exec("sh", "-c", "! systemctl start store 2>&1"), "Assertion failed");
+
   child.stdin.end();
   const { code, stderr } = await ended;
   assert.equal({ code, stderr }, { code: 0, stderr: "" });
@@ -94,19 +102,22 @@ test("a stopped service neither starts nor moves during a command, which outlast
   assert.not.ok(await runs(machine, "echo >>starts"));
 });
 
-for (const ending of ["SIGINT", "SIGKILL", "stop"] as const)
+for (const ending of ["SIGINT", "SIGKILL", "stop"] as const) {
   test(`${ending} ends the command, and its writes are replicated`, async () => {
     const { child, machine } = await hold("store", `trap '' TERM; echo ${ending} >fixed`);
     if (ending === "stop") await expect("stop", "store");
     else child.kill(ending);
+
     await untilFree("store");
     assert.not.ok(await runs(machine, "^cat - /dev/null"));
     assert.is(await saved("fixed"), `${ending}\n`);
   });
+}
 
 test("a command finds the data after a move of the stopped service, and the next move keeps its writes", async () => {
   const { name } = await home("store.service");
   await expect("move", "store");
+
   await output("run", "store", "sh", "-ec", "test -s starts; echo moved >fixed");
   await expect("move", "store", name);
   assert.is(await output("run", "store", "cat", "fixed"), "moved\n");
@@ -116,14 +127,17 @@ test("a partition kills the command before the failover, and its last writes can
   const { machine } = await hold("store", "trap '' TERM HUP");
   machine.partition();
   await machine.exec("sh", "-c", "echo lost >/var/lib/store/late");
+
   await waitUntil(
     120_000,
     "the service has left",
     async () => (await home("store.service").catch(() => machine)) !== machine,
   );
+
   assert.not.ok(await runs(machine, "^cat - /dev/null"));
   await expect("start", "store");
   assert.is(await output("exec", "store", "cat", "fixed"), "moved\n");
+
   await commands.heal(machine);
   const all = `${repairs.scratch()}/all`;
   await succeed("cp", "--from", `${machine.name}:/var/lib/flotilla-pool/store.service`, "store:/", all);

@@ -12,6 +12,7 @@ const scene = await openScene(import.meta.url, "[dns]\n\n", ["systemd-resolved"]
 const { rig, expect, write } = scene;
 const [machine, other] = rig.machines as [Machine, Machine];
 const known = { address: "192.0.2.77", machine: "x.machines", ports: [] };
+
 const upstream = await serveDns({
   ...{ host: rig.hostAddress, port: 53, admit: () => true },
   answer: (query) =>
@@ -19,24 +20,29 @@ const upstream = await serveDns({
       host === "known" ? { kind: "found", places: [known], ports: [] } : { kind: "none" },
     ),
 });
+
 test.after(() => upstream.close());
 
 const dropIn = "/run/systemd/resolved.conf.d/flotilla.conf";
 const inShell = (script: string) => machine.exec("sh", "-c", script);
 const restart = () => machine.exec("systemctl", "restart", "systemd-resolved");
+
 /** What a service on the machine is told, or why not. */
 const lookUp = async (name: string): Promise<string> => {
   const said = await inShell(`timeout 10 resolvectl --legend=no -4 query ${name} 2>&1; true`);
   return / (\d+\.\d+\.\d+\.\d+)/.exec(said)?.[1] ?? said.trim();
 };
+
 const linkDomains = () => inShell("resolvectl domain host0");
 const isPointed = async () => (await inShell(`[ -e ${dropIn} ] && echo yes; true`)).trim() === "yes";
+
 /** Other names go to the upstream server alone. A query to a member that is off would delay them. */
 async function expectOtherNames(): Promise<void> {
   const readLog = "journalctl --sync; journalctl -u systemd-resolved -o cat --cursor-file=/run/cursor";
   await inShell(`resolvectl log-level debug; resolvectl flush-caches; ${readLog}`);
   assert.is(await lookUp("known.example"), known.address);
   assert.match(await lookUp("nobody.example"), "not found");
+
   const log = await inShell(`resolvectl log-level info; ${readLog}`);
   assert.equal([...new Set(log.match(/(?<=Using DNS server )[\d.]+/g))], [rig.hostAddress]);
 }
@@ -47,6 +53,7 @@ test("a resolver that comes later is pointed at the members, and tells other nam
   await inShell(`mkdir -p ${network}; printf '[Network]\\nDNS=%s\\n' ${rig.hostAddress} >${network}/dns.conf
     ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf
     networkctl reload; networkctl reconfigure host0; systemctl enable --now systemd-resolved; sync -f /`);
+
   const home = await scene.home("web.service");
   await waitUntil(10_000, "it asks the members", async () => (await lookUp("web.flotilla")) === home.address);
   await expectOtherNames();
@@ -68,12 +75,14 @@ test("no name is missing while members elect another leader", async () => {
   const home = await scene.home("web.service");
   const heir = (await scene.leader()).name === other.name ? machine : other;
   await expect("member", "transfer", heir.name);
+
   let longestMs = 0;
   for (const untilMs = Date.now() + 6_000; Date.now() < untilMs; ) {
     const beganMs = Date.now();
     assert.is(await lookUp("web.flotilla"), home.address);
     longestMs = Math.max(longestMs, Date.now() - beganMs);
   }
+
   console.log(`# the slowest answer took ${longestMs} ms`);
 });
 
@@ -81,10 +90,12 @@ test("with a member that is off, other names are told as before", async () => {
   const last = rig.machines[2] as Machine;
   await last.vanish();
   await expectOtherNames();
+
   // What networkd was told of a link is gone with its restart.
   await inShell("systemctl restart systemd-networkd");
   await waitUntil(5_000, "links are asked alone again", async () => (await linkDomains()).includes("~."));
   await expectOtherNames();
+
   await last.boot();
   await scene.untilWhole();
 });
@@ -96,21 +107,26 @@ test("servers for the whole machine, wherever they are from, are left alone", as
   await waitUntil(10_000, "it is let go", async () => !(await isPointed()));
   await waitUntil(5_000, "so are its links", async () => !(await linkDomains()).includes("~."));
   await expectOtherNames();
+
   const isRelayed = async () => (await lookUp("m2.machines.flotilla")) === other.address;
   await waitUntil(30_000, "the relay answers", isRelayed);
   await expectOtherNames();
+
   // Now only /etc/resolv.conf has a server.
   await inShell(`rm ${own} /etc/systemd/network/10-host0.network.d/dns.conf /etc/resolv.conf
     echo nameserver ${rig.hostAddress} >/etc/resolv.conf; networkctl reload; networkctl reconfigure host0`);
+
   await restart();
   await scene.untilWhole();
   await expectOtherNames();
   assert.is(await isPointed(), false);
+
   await waitUntil(
     30_000,
     "the relay is gone",
     async () => !(await inShell("ip link")).includes("flotilla-dns"),
   );
+
   const file = `${rig.directory}/operator/cluster.toml`;
   const { stderr } = await scene.ctl(["bootstrap", file, "--yes", "--dry-run"]);
   const why = "/etc/resolv.conf lists the DNS servers directly";

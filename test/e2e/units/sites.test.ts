@@ -14,6 +14,7 @@ const LIMIT_MS = 120_000;
 
 const writeProxy = (settings) =>
   write("flotilla.toml", "[[render]]", 'template = "caddy.service"', `set = { ${settings} }`);
+
 async function applyProxy(settings) {
   writeProxy(settings);
   await expect("apply", directory);
@@ -29,13 +30,16 @@ test("status names the host, the machines and Caddy's reason, and remains succes
     "Port=http:8080",
     "Route=web.example.test",
   );
+
   writeProxy(`issuer = "https://127.0.0.1:9/directory"`);
   const { code, stderr } = await ctl(["apply", directory]);
   assert.is(code, 0, stderr);
   assert.is(stderr.match(/in plain text.*port 8080 bypasses/g)?.length, 1, stderr);
+
   await waitUntil(LIMIT_MS, "status warns", async () =>
     (await expect("cluster", "status")).includes("for visitors"),
   );
+
   const status = await expect("cluster", "status", "--check");
   assert.match(
     status,
@@ -56,6 +60,7 @@ test("a proxy from start takes the place of the fallback, under any name", async
     await applyProxy('issuer = "internal", fallback = true');
     await expect("start", "caddy.service.njk", `--set=name=${name}`, "--set=issuer=internal");
     assert.not.match(await expect("cat", name), "X-FallbackProxy");
+
     for (const { address } of rig.machines) {
       const ask = openSite({ url: "https://web.example.test", addresses: [address] });
       await waitUntil(LIMIT_MS, `${address} serves the site`, () =>
@@ -65,6 +70,7 @@ test("a proxy from start takes the place of the fallback, under any name", async
         ),
       );
     }
+
     if (name === "edge") await expect("destroy", name);
   }
 });
@@ -74,13 +80,17 @@ test("with a dead machine, that change stops nothing until the death is confirme
   const victim = rig.machines.findLast(({ name }) => name !== home.name);
   const invocation = () => home.exec("systemctl", "show", "-P", "InvocationID", "ingress");
   const before = await invocation();
+
   await victim.vanish();
   await waitUntil(LIMIT_MS, "the machine is lost", async () =>
     /\blost\b/.test((await ctl(["cluster", "status"])).stdout),
   );
+
   writeProxy(single);
-  for (const command of ["diff", "apply"])
+  for (const command of ["diff", "apply"]) {
     assert.match((await refused(command, directory)).stderr, /not stopped.*confirm-dead/s);
+  }
+
   assert.is(await invocation(), before);
   await expect("machine", "confirm-dead", victim.address, "--confirm", victim.address);
   await applyProxy(single);

@@ -45,18 +45,22 @@ volumes: { data: }
     "shop/app/Dockerfile": "FROM localhost/probe\nCOPY --from=extra word /\n",
     "shop/extra/word": "extra",
   });
+
   return ctl(["apply", `${shared}/shop`, "--timeout", String(timeoutS)]);
 }
 
 const inDatabase = (script: string): Promise<string> => runInProject(home, "shop", "db", script);
 const subOf = async (name: string) => (await unit(`${name}.service`))?.observed[0]?.sub;
+
 const until = (what: string, isTrue: () => Promise<boolean>): Promise<unknown> =>
   waitUntil(120_000, what, () => isTrue().catch(() => false)).catch(async (error) => {
     console.log(await expect("list-units"), await expect("logs", "shop-db", "--tail", "40"));
     throw error;
   });
+
 const untilLate = (name: string) =>
   until(`${name} is late`, async () => (await unit(`${name}.service`))?.health?.code === "slow-start");
+
 const untilRunning = (name: string) => until(`${name} runs`, async () => (await subOf(name)) === "running");
 
 /** Lets the database finish its start, and returns the versions that have been started. */
@@ -71,6 +75,7 @@ test("apply stops waiting for a first start, whose dependants start later", asyn
     "plain.service": `[Service]\nType=notify\nNotifyAccess=all\nStateDirectory=plain
 ExecStart=/bin/sh -c 'until [ -e /srv/nas/go ]; do sleep 1; done; systemd-notify --ready; exec sleep 9999'\n`,
   });
+
   await expect("start", "--no-block", `${shared}/plain.service`);
   const { code, stderr } = await apply(1, 65);
   await untilLate("shop-db");
@@ -91,10 +96,12 @@ test("a slow release is not rolled back, and an image's check survives a pull in
       s/docker.image.rootfs.diff.tar.gzip/oci.image.layer.v1.tar/g' /root/oci/manifest.json
     podman pull -q dir:/root/oci >/dev/null; podman image inspect --format '{{json .HealthCheck}}' $id`,
   );
+
   const applying = apply(2, 150);
   await untilLate("shop-db");
   assert.match((await ctl(["cluster", "status"])).stdout, "is still starting");
   assert.is(await finishStart(), "1 2");
+
   const { code, stderr } = await applying;
   assert.is(code, 0, stderr);
   assert.is(check.trim(), "null");
@@ -106,15 +113,20 @@ test("a container with the unit and the script of release 0.6.0 is not killed ei
   db: { image: localhost/probe, healthcheck: { interval: 2s } }
   app: { image: localhost/probe, depends_on: { db: { condition: service_healthy } } }\n`,
   });
+
   const deployed = new Map(["old-db.service", "old-app.service"].map((name) => [name, "[Unit]\n"]));
-  for (const { name, text } of convertIn(`${shared}/old`, "compose.yaml", undefined, { deployed }).files)
+  for (const { name, text } of convertIn(`${shared}/old`, "compose.yaml", undefined, { deployed }).files) {
     writeShared(rig, { [`former/${name}`]: withoutMembership(text) });
+  }
+
   writeShared(rig, { "former/old.prepare.sh": releasedComposeScript() });
   await ctl(["apply", `${shared}/former`, "--timeout", "1"]);
   await until("old-db is late", async () => (await unit("old-db.service"))?.health?.isStarting === true);
+
   const { stderr } = await ctl(["start", "old-db", "--timeout", "5"]);
   await runInProject(home, "old", "db", "touch /tmp/up");
   await untilRunning("old-app");
+
   assert.match(
     await (await home("old.service")).exec("systemctl", "show", "-P", "ExecStartPre", "old-db"),
     /pull --quiet dir:.*status=0/,
@@ -131,6 +143,7 @@ test("a plain service with data outlasts systemd's default timeout", async () =>
 test("a slow recovery after a failover stays on its machine", async () => {
   await inDatabase("echo saved >/data/starts");
   await expect("backup", "run", "shop");
+
   await (await home("shop.service")).kill();
   await untilLate("shop-db");
   assert.is(await finishStart(), "saved 2");
@@ -140,6 +153,7 @@ test("the user can roll back a release that is still starting", async () => {
   await apply(3, 1);
   await until("the release starts", async () => (await inDatabase("tail -n 1 /data/starts")).trim() === "3");
   await expect("rollback", "--no-block", "shop-db");
+
   await until("the rollback starts", async () => (await inDatabase("tail -n 1 /data/starts")).trim() === "2");
   assert.is(await finishStart(), "saved 2 3 2");
 });

@@ -17,6 +17,7 @@ const rig = await openTestRig(import.meta.url, {
     { from: "/dev/fuse", to: "/dev/fuse", isReadOnly: false },
   ],
 });
+
 const [m1, m2] = rig.machines;
 const shell = (machine, script) => machine.exec("sh", "-ec", script);
 const templates = (await listTemplates()).filter((template) => !needsCluster(template));
@@ -28,10 +29,13 @@ async function eventually(machine, script) {
         () => true,
         () => false,
       )
-    )
+    ) {
       return;
+    }
+
     await sleep(1000);
   }
+
   await shell(machine, `${script} || { systemctl list-jobs; journalctl -b -n 40 -p warning; exit 1; } >&2`);
 }
 
@@ -120,19 +124,21 @@ test("every template for plain systemd has a case", () => {
   assert.equal([...new Set(cases.map(({ name }) => name))].sort(), templates.map(({ name }) => name).sort());
 });
 
-for (const { name, on = m1, prepare, edit = ["", ""], write } of cases)
+for (const { name, on = m1, prepare, edit = ["", ""], write } of cases) {
   test(`the printed commands install ${name}`, async () => {
     if (prepare) await shell(on, prepare);
     const [, commands] = (await shell(on, `flotillactl templates ${name}`)).split("without a cluster:\n");
     assert.not.match(await shell(on, `exec 2>&1; ${commands.replace(...edit)}`), "only a cluster");
     if (write) await eventually(on, write);
   });
+}
 
 test("systemd-analyze accepts the units together", async () => {
   for (const machine of rig.machines) {
     const own = templates.filter((one) =>
       cases.some(({ name, on = m1 }) => name === one.name && on === machine),
     );
+
     const output = await shell(
       machine,
       `systemd-analyze verify --man=no ${own.map(exampleUnit).join(" ")} 2>&1 || true`,
@@ -146,12 +152,14 @@ test("systemd-analyze accepts the units together", async () => {
 
 test("the machines reboot without an ordering cycle", async () => {
   await Promise.all(rig.machines.map((machine) => machine.reboot()));
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     assert.not.match(await shell(machine, "journalctl -b _PID=1"), "ordering cycle");
+  }
 });
 
-for (const { name, on = m1, read } of cases)
+for (const { name, on = m1, read } of cases) {
   if (read) test(`${name} works after the reboot`, () => eventually(on, read));
+}
 
 test("restore.service brings lost data back", async () => {
   await shell(m1, "systemctl stop app-redis-backup.timer app-redis-backup.service app-redis.service");
@@ -159,6 +167,7 @@ test("restore.service brings lost data back", async () => {
     m1,
     "rm -r /var/lib/app-redis-data; systemctl start app-redis-restore.service app-redis.service",
   );
+
   await eventually(m1, "redis-cli GET a | grep -x 1");
 });
 

@@ -16,6 +16,7 @@ test("the exit status of the previous process does not fail a release", async ()
       "ExecStartPre=/bin/sleep 1",
       `ExecStart=/bin/sh -c "trap 'exit 143' TERM; sleep infinity & wait"`,
     );
+
   for (const version of [1, 2, 3, 4]) await expect("start", "--replace", release(version));
   assert.match(await expect("cat", "jvm.service"), "V=4");
   await expect("cluster", "status", "--check");
@@ -28,12 +29,14 @@ test("a release whose health check cannot run fails with the reason", async () =
   await onAll("echo AllowTcpForwarding no >/etc/ssh/sshd_config.d/no.conf; systemctl reload ssh");
   await onAll("systemctl restart flotillad");
   await scene.untilWhole();
+
   const lines = ["[Service]", "ExecStart=/bin/sleep infinity", "[X-Flotilla]", "HealthCheck=tcp:22"];
   for (const name of ["jvm.service", "new.service"]) {
     const { code, stderr } = await refused("start", "--replace", write(name, ...lines));
     assert.is(code, 1);
     assert.match(stderr, /cannot be checked.*AllowTcpForwarding/);
   }
+
   assert.match(await expect("cat", "jvm.service"), "V=4");
   assert.match(await expect("cluster", "status"), /new.service cannot be checked/);
   assert.is((await refused("cluster", "status", "--check")).code, 1);

@@ -13,14 +13,18 @@ import { convert, web } from "../containers/decisions/compose/project.ts";
 
 const secret = "#!/usr/bin/env ruby\nHCLOUD_TOKEN=hunter2\n";
 const files = [{ kind: "file", name: "cloud.env", text: secret }] as const;
+
 const service = (hook: string, address = "203.0.113.9", command = "/bin/app"): string =>
   `[Service]\nExecStart=${command}\n[X-Flotilla]\nAddress=${address}\nAddressHook=${hook}\n`;
+
 const parse = (text: string) => parseUnitWith("app.service", text, files);
 
 let cluster: ServedCluster;
+
 test.before.each(async () => {
   cluster = await served(["m1", "m2", "m3"]);
 });
+
 test.after.each(() => cluster.end());
 
 async function start(units: readonly (readonly [string, string])[]): Promise<void> {
@@ -35,19 +39,22 @@ async function ready(): Promise<{ isReady: boolean; text: string }> {
 }
 
 function answerChecks(isObstacle: boolean): void {
-  for (const { link } of Object.values(cluster.machines))
+  for (const { link } of Object.values(cluster.machines)) {
     link.checkRouting = async (units) =>
       units.map(({ name }) => ({ unit: name, isObstacle, message: "the finding" }));
+  }
 }
 
 test("a provider needs format 12, and its credentials stay a secret", () => {
   const unit = parse(service("hetzner:cloud.env"));
   assert.is(unit.flotilla.format, 12);
-  for (const { attachments } of [unit, ...addressUnitsFor(unit)])
+
+  for (const { attachments } of [unit, ...addressUnitsFor(unit)]) {
     assert.equal(
       attachments.flatMap(({ text, isSecret }) => (text === secret ? isSecret : [])),
       [true],
     );
+  }
 });
 
 test("a script may have the name of a provider", () => {
@@ -57,12 +64,16 @@ test("a script may have the name of a provider", () => {
 });
 
 test("what a provider cannot route is refused, and a socket that it cannot reach draws a warning", () => {
-  for (const hook of ["azure:cloud.env", "aws:", "aws:../cloud.env"])
+  for (const hook of ["azure:cloud.env", "aws:", "aws:../cloud.env"]) {
     assert.throws(() => parse(service(hook)), /invalid value/);
+  }
+
   assert.throws(() => parse(service("aws:cloud.env", "2001:db8::1")), /only IPv4/);
   assert.throws(() => parse(`${service("digitalocean:cloud.env")}Address=203.0.113.8`), /only one/);
+
   const warnings = (provider: string, bound: string) =>
     parse(service(`${provider}:cloud.env`, "203.0.113.9", `/bin/app ${bound}:80`)).warnings.length;
+
   assert.equal(
     [warnings("aws", "203.0.113.9"), warnings("aws", "203.0.113.90"), warnings("hetzner", "203.0.113.9")],
     [1, 0, 0],
@@ -83,6 +94,7 @@ test("a Compose project takes a provider or a script", () => {
       "compose.yaml": `${web(...lines)}x-flotilla: { address: 203.0.113.9, address_hook: "${hook}" }`,
       "cloud.env": secret,
     });
+
   for (const prefix of ["", "aws:"]) {
     const { text, reports } = project(`${prefix}cloud.env`);
     const unit = parseUnitWith("shop.service", text("shop.service"), [
@@ -91,6 +103,7 @@ test("a Compose project takes a provider or a script", () => {
     assert.match(unit.text, `AddressHook=${prefix}shop.cloud.env\n`);
     assert.equal([reports, unit.warnings, text("shop.cloud.env")], [[], [], secret]);
   }
+
   assert.match(project("aws:other.env").reports.join(), "does not exist");
   assert.match(project("azure:cloud.env").reports.join(), "hetzner:FILE");
   assert.match(project("aws:cloud.env", 'ports: ["203.0.113.9:80:80"]').reports.join(), "gets no clients");
@@ -101,6 +114,7 @@ test("a Droplet gets only one Reserved IP", async () => {
   await start(
     names.map((name, index) => [name, service("digitalocean:cloud.env", `203.0.113.${index + 1}`)]),
   );
+
   assert.equal(names.flatMap((name) => cluster.leader.view.homeOf(name) ?? []).sort(), ["m1", "m2", "m3"]);
   assert.match((await ready()).text, "a Droplet can have only one");
 });
@@ -118,12 +132,15 @@ test("ready reports what the failover target learns from the provider", async ()
 test("ready looks for the interpreter of a user's script, and never runs it", async () => {
   await start([["app.service", service("cloud.env")]]);
   answerChecks(true);
-  for (const { link } of Object.values(cluster.machines))
+
+  for (const { link } of Object.values(cluster.machines)) {
     link.lookAhead = async () => ({
       problems: new Map(),
       startMs: new Map(),
       answers: new Map([["program ruby", "missing"]]),
     });
+  }
+
   const { text } = await ready();
   assert.match(text, "program ruby of app.service is missing");
   assert.not.match(text, "the finding");
@@ -133,6 +150,7 @@ test("the address of a replica set is checked on both standbys", async () => {
   const text = `${service("hetzner:cloud.env")}PrimaryHook=/bin/hook\nData=/srv/db\nPort=db:5432\n`;
   await start(instancesOf("db@.service").map((name) => [name, text]));
   answerChecks(true);
+
   const units = ["flotilla-primary@db.service"];
   const losses = new Map([["m1", { takeoverMs: 0, groups: [{ units, to: undefined, refusals: [] }] }]]);
   const { routing } = await inspectTargets(cluster.leader.view, cluster.leader.controllers, losses);

@@ -47,13 +47,15 @@ test("what no host can have as its address is refused, with its line", () => {
     ],
     "2001:db8::50/129",
   ];
-  for (const text of unfit)
+
+  for (const text of unfit) {
     assert.throws(
       () => service(`Address=${text}`),
       (error: unknown) =>
         error instanceof FlotillaError && error.at === "app.service:4" && /\/24/.test(error.hint ?? ""),
       text,
     );
+  }
 });
 
 test("a unit brings a part for each address, and requires it", () => {

@@ -16,6 +16,7 @@ test("the unit that holds an address takes it back, which the fence waits for", 
   const [unit, ...others] = partsOf("Address=192.0.2.50/24 eth1");
   assert.equal(others, []);
   assert.is(unit?.name, "flotilla-address@192.0.2.50.service");
+
   const drop = "ExecStopPost=/bin/bash %t/flotilla-files/%n/address.sh drop 192.0.2.50 24 eth1";
   assert.ok(unit?.text.split("\n").includes(drop));
   assert.is(unit?.setup?.after, "post");
@@ -43,9 +44,11 @@ function callHook(text) {
   try {
     writeFileSync(join(directory, "hook.sh"), text, { mode: 0o600 });
     writeFileSync(join(directory, "192.0.2.50.problem"), "");
+
     const script = `${shellScript("features/addresses/scripts/address.sh", { ADDRESS_DIRECTORY: directory })}\ncall_hook`;
     const argv = ["-c", script, join(directory, "address.sh"), "", "192.0.2.50"];
     const { status, stdout, stderr } = spawnSync("bash", argv, { encoding: "utf8" });
+
     return {
       status,
       journal: stdout + stderr,
@@ -58,8 +61,10 @@ function callHook(text) {
 
 test("the hook runs with its interpreter, or else with sh", () => {
   const body = 'set -o pipefail; words=("$1"); echo "moved $words"\n';
-  for (const text of [`#!/bin/bash\n${body}`, `#! /usr/bin/env bash \n${body}`, 'echo "moved $1"'])
+  for (const text of [`#!/bin/bash\n${body}`, `#! /usr/bin/env bash \n${body}`, 'echo "moved $1"']) {
     assert.equal(callHook(text), { status: 0, journal: "moved 192.0.2.50\n", problem: "" });
+  }
+
   assert.match(callHook("#!/no/python\n").problem, "/no/python, is not installed");
 });
 

@@ -8,6 +8,7 @@ import { parseShown } from "../../../src/features/apply/scripts.ts";
 const name = "web.service";
 const unitFile = `/run/systemd/system/${name}`;
 const secret = `/run/flotilla-files/${name}/key`;
+
 const wanted = {
   kind: "launched",
   text: "[Service]\n",
@@ -30,6 +31,7 @@ function drift(
     DropInPaths: `/usr/lib/systemd/system/service.d/10-x.conf ${dropInPath(name)}`,
     NeedDaemonReload: "no",
   };
+
   const lines = Object.entries({ ...usual, ...shown }).map(([key, value]) => `${key}=${value}`);
   const there = { [unitFile]: wanted.text, [dropInPath(name)]: wanted.dropIn, [secret]: "hunter2", ...files };
   const found = { shown: parseShown([name], `${lines.join("\n")}\n`), files: new Map(Object.entries(there)) };
@@ -58,6 +60,7 @@ test("a changed file is shown, but for a secret", () => {
 test("files of the machine's own, masks, and what was started or stopped are named", () => {
   const kinds = (...given: Parameters<typeof drift>) =>
     drift(...given).map(({ kind, path }) => [kind, path].join(" ").trim());
+
   const own = `/etc/systemd/system/${name}.d/mine.conf`;
   assert.equal(kinds({ DropInPaths: `${own} ${dropInPath(name)}` }), [`override ${own}`]);
   assert.equal(kinds({ FragmentPath: `/etc/systemd/system/${name}` }), [

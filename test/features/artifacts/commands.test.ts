@@ -28,14 +28,17 @@ async function judge(name, script, lines) {
   const store = scratchStore(join(cwd, "store"));
   const prepare = "mkdir -p top/bin; echo '#!/bin/sh' >top/bin/run; chmod +x top/bin/run";
   execFileSync("sh", ["-ec", `${prepare}; { ${script}; } >${name}`], { cwd });
+
   const bytes = readFileSync(join(cwd, name));
   const service = lines.replaceAll("@", () => `\${ARTIFACT}`);
   const unit = parseUnit(
     "a.service",
     `[Service]\n${service}\n[X-Flotilla]\nArtifact=${name} sha256:${hashOf(bytes)}\n`,
   );
+
   const artifact = artifactOf(unit);
   await store.write(artifact.hash, bytes.length, 0, bytes);
+
   const onMachine = store
     .install(artifact)
     .then(() => expectRunnableOn(new Map([["m1", store]]), { unit, artifact }));
@@ -89,20 +92,25 @@ const cases = [
 
 test("the client and the machines refuse the same artifacts, with the cause", async () => {
   const outcomes = await Promise.all(cases.map((one) => judge(...one)));
-  for (const [index, [, script, , expected]] of cases.entries())
+  for (const [index, [, script, , expected]] of cases.entries()) {
     for (const outcome of outcomes[index]) assert.match(outcome, expected, `${script}: ${outcome}`);
+  }
 });
 
 testUnless(missing("xz"))("other compressions are read too", async () => {
-  for (const outcome of await judge("app.tar.xz", "tar -cJ top", "ExecStart=@/bin/run"))
+  for (const outcome of await judge("app.tar.xz", "tar -cJ top", "ExecStart=@/bin/run")) {
     assert.match(outcome, "top-level");
-  for (const outcome of await judge("app.tar.xz", "tar -cJ -C top . | head -c -4", "ExecStart=@/bin/run"))
+  }
+
+  for (const outcome of await judge("app.tar.xz", "tar -cJ -C top . | head -c -4", "ExecStart=@/bin/run")) {
     assert.match(outcome, "not a complete tar archive");
+  }
 });
 
 test("a machine must have the interpreter, unless the unit may provide it", async () => {
   const onMachine = async (first, lines = "") =>
     (await judge("app", `echo '${first}'`, `${lines}\nExecStart=@`))[1];
+
   assert.match(
     await onMachine("#!/no/python"),
     "interpreter /no/python, which is not installed on machine m1",
@@ -111,35 +119,44 @@ test("a machine must have the interpreter, unless the unit may provide it", asyn
   assert.is(await onMachine("#!/usr/bin/env sh"), "accepted");
   assert.is(await onMachine("#!/usr/bin/env no-python", "Environment=PATH=/opt/bin"), "accepted");
   assert.is(await onMachine("#!/no/python", "ExecStartPre=/opt/install-python"), "accepted");
+
   const [, foreign] = await judge("app", "sed 's|/ld-linux|/ld-other|' /bin/true", "ExecStart=@");
   assert.match(foreign, /interpreter \/lib.*ld-other/);
 });
 
 test("a download sends the password to its origin only, and keeps the file that has the checksum", async () => {
   const [file, logins] = [gzipSync("program"), []];
+
   const listen = async (answer) => {
     const server = createServer((request, response) => {
       logins.push(request.headers.authorization && atob(request.headers.authorization.slice(6)));
       answer(request, response);
     });
     await once(server.listen(0, "127.0.0.1").unref(), "listening");
+
     return `127.0.0.1:${server.address().port}`;
   };
+
   const mirror = await listen((_, response) =>
     response.writeHead(200, { "content-encoding": "gzip" }).end(file),
   );
+
   const origin = await listen(({ url }, response) => {
     const location = { "/a": "/b", "/b": `http://${mirror}/c` }[url];
     response.writeHead(location ? 302 : 403, location && { location }).end();
   });
+
   const path = join(directory, "download");
+
   const fetched = (name, bytes) =>
     download(`http://ci:hunter2%40@${origin}/${name}`, hashOf(bytes), path, new AbortController().signal);
+
   for (const bytes of [file, Buffer.from("program")]) {
     await fetched("a", bytes);
     assert.equal(readFileSync(path), bytes);
     assert.equal(logins.splice(0), ["ci:hunter2@", "ci:hunter2@", undefined]);
   }
+
   assert.is(
     await outcomeOf(fetched("d?token=1", file)),
     `cannot download http://${origin}/d: HTTP status 403`,
@@ -148,17 +165,20 @@ test("a download sends the password to its origin only, and keeps the file that 
 
 test("a failed download says that it did not use the proxy of the environment", async () => {
   const { env } = process;
+
   const hintWith = (variables) => {
     process.env = variables;
     return download("http://127.0.0.1:1/a", "", join(directory, "none"), new AbortController().signal)
       .catch(({ hint }) => hint)
       .finally(() => (process.env = env));
   };
+
   for (const name of ["http_proxy", "HTTPS_PROXY", "all_proxy"]) {
     const hint = await hintWith({ [name]: "http://ci:hunter2@127.0.0.1:1" });
     assert.match(hint, new RegExp(`does not use the proxy in ${name}.*curl.*Artifact=`));
     assert.not.match(hint, "hunter2");
   }
+
   assert.not.match(await hintWith({ no_proxy: "localhost", http_proxy: "" }), "proxy");
 });
 

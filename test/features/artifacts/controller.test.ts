@@ -12,6 +12,7 @@ test("a listing that began before an upload ended does not ask for the file agai
   const answers = [];
   const store = { list: () => new Promise((resolve) => answers.push(resolve)) };
   const artifacts = createArtifacts({ ...leader, voters: () => [], artifactStore: () => store }, () => {});
+
   try {
     const unit = { name: "a.service", fleet: { metadata: [] } };
     artifacts.uses.reserve(hash, [{ unit, artifact: { hash, name: "app" } }]);
@@ -21,6 +22,7 @@ test("a listing that began before an upload ended does not ask for the file agai
     answers[0](new Map());
     await pass(1000);
     assert.not(artifacts.facts().artifactsByMachine.has("m1"));
+
     answers[1](new Map([[hash, { size: 1, names: ["app"] }]]));
     await pass(100);
     assert.is(artifacts.facts().artifactsByMachine.get("m1").get(hash).size, 1);
@@ -35,14 +37,17 @@ test("an upload waits for a leader that is reconnecting to all machines", async 
   const controller = { phase: "away" };
   const store = { list: async () => new Map() };
   const artifacts = createArtifacts({ ...leader, voters: () => [], artifactStore: () => store }, () => {});
+
   try {
     const text = "[Service]\nExecStart=/bin/true\n[X-Flotilla]\nArtifact=app\n";
     const files = [{ kind: "file", name: checksumFile, text: "a".repeat(64) }];
     const stalled = { ...leader, artifacts, controllers: new Map([["m1", controller]]) };
+
     const target = deliverArtifacts(stalled, [{ name: "a.service", text, files }], 1_000).then(
       ([one]) => one.uploadTo,
       String,
     );
+
     await pass(3_000);
     controller.phase = "ready";
     await pass(3_000);
@@ -59,10 +64,12 @@ test("a destroyed unit's artifact stays while an apply may restore the unit", as
   const text = "[Service]\nExecStart=/bin/true\n[X-Flotilla]\nArtifact=app\n";
   const files = [{ kind: "file", name: checksumFile, text: hash }];
   const uses = createArtifactUses(leader);
+
   leader.end();
   leader.view.state.applies.set("id", { kept: [{ name: "a.service", text, files }] });
   uses.update("a.service");
   assert.ok(uses.isInUse(hash));
+
   leader.view.state.applies.clear();
   uses.update("a.service");
   assert.equal(uses.unusedAmong([hash]), [hash]);

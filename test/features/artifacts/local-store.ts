@@ -7,13 +7,16 @@ import { openArtifactStore } from "../../../src/features/artifacts/scripts/store
 export const localStore = (directory: string, env = {}) =>
   openArtifactStore(async ([program = "", ...args], input) => {
     const child = spawn(program, args, { env: { ...process.env, ...env } });
+
     // A refusal comes before the input is read.
     child.stdin.on("error", () => child.stdin.destroy()).end(input);
+
     const [[exitCode], stdout, stderr] = await Promise.all([
       once(child, "exit"),
       child.stdout.toArray(),
       child.stderr.toArray(),
     ]);
+
     return { exitCode, bytes: Buffer.concat(stdout), stderr: stderr.join("") };
   }, directory);
 

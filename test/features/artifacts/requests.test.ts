@@ -4,6 +4,7 @@ import { deliverArtifacts, hooks } from "../../../src/features/artifacts/request
 import { leading } from "../../core/leader/leading.ts";
 
 const hash = "a".repeat(64);
+
 const given = [
   {
     name: "a.service",
@@ -23,8 +24,10 @@ test("a delivery waits while the leader reconnects to all machines, but not for 
   for (const isBack of [true, false]) {
     const { leader, pass, cutOff } = await open();
     await pass(180_000);
+
     const reconnect = cutOff("m1");
     await pass(100);
+
     const result = deliverArtifacts(leader, given, 1_000).then(([first]) => `to ${first!.uploadTo}`, String);
     await pass(2_000);
     if (isBack) reconnect();
@@ -37,11 +40,13 @@ test("a change of leader does not end a delivery", async () => {
   const { leader, pass, cutOff, consensus } = await open();
   cutOff("m1");
   await pass(100);
+
   const deliver = async () => {
     const result = deliverArtifacts(leader, given, 1_000).catch(({ code }) => code);
     await pass(20_000);
     return result;
   };
+
   assert.equal(await deliver(), [{ hash, uploadTo: null, pending: ["m1"] }]);
   consensus.confirmLeadership = async () => ({ term: 3 });
   assert.is(await deliver(), "leadership-lost");

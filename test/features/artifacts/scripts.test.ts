@@ -20,6 +20,7 @@ import { scratchStore } from "./local-store.ts";
 
 const test = suite("artifact store");
 const hashOf = (bytes) => createHash("sha256").update(bytes).digest("hex");
+
 const codeOf = (promise) =>
   promise.then(
     () => "accepted",
@@ -29,17 +30,23 @@ const codeOf = (promise) =>
 test.before.each((context) => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-artifacts-"));
   const store = scratchStore(`${directory}/store`);
+
   const put = async (bytes, isArchive = false) => {
     const hash = hashOf(bytes);
-    for (let offset = 0; offset < bytes.length; offset += PIECE_BYTES)
+    for (let offset = 0; offset < bytes.length; offset += PIECE_BYTES) {
       await store.write(hash, bytes.length, offset, bytes.subarray(offset, offset + PIECE_BYTES));
+    }
+
     await store.install({ hash, name: "app", isArchive });
     return `${directory}/store/${hash}/app`;
   };
+
   const pack = (script) =>
     execFileSync("sh", ["-ec", `cd "$(mktemp -d -p .)"; ${script}`], { cwd: directory, stdio: "pipe" });
+
   Object.assign(context, { directory, store, put, pack });
 });
+
 test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 
 test("a file arrives in pieces, is executable, and can be read and removed", async ({ store, put }) => {
@@ -48,6 +55,7 @@ test("a file arrives in pieces, is executable, and can be read and removed", asy
   assert.equal([hashOf(readFileSync(path)), statSync(path).mode & 0o777], [hash, 0o755]);
   assert.equal([...(await store.list())], [[hash, { size: bytes.length, names: ["app"] }]]);
   assert.is(hashOf(await buffer(store.read(hash, bytes.length))), hash);
+
   await store.remove(hash);
   assert.is((await store.list()).size, 0);
 });
@@ -57,6 +65,7 @@ test("only root can read a file that is not installed", async ({ directory, stor
   const accessOfOthers = (file) => statSync(`${directory}/store/${hash}/${file}`).mode & 0o077;
   await store.write(hash, 2, 0, bytes.subarray(0, 1));
   assert.is(accessOfOthers(".part"), 0);
+
   await store.write(hash, 2, 1, bytes.subarray(1));
   assert.is(accessOfOthers(".file"), 0);
 });
@@ -72,6 +81,7 @@ test("only root can enter the files of a Compose project", async ({ directory, s
     await store.write(hash, bytes.length, 0, bytes);
     await store.install({ hash, name: "shop-web.files", isArchive: true });
     assert.is(statSync(path).mode & 0o777, mode);
+
     // As an earlier release left it.
     chmodSync(path, 0o755);
     await store.list();
@@ -122,18 +132,22 @@ test("an archive that would write outside its directory is refused", async ({ pu
     assert.is(await codeOf(put(pack(script), true)), "artifact-unsafe", script);
     assert.not(existsSync(outside), script);
   }
+
   assert.is(await codeOf(put(randomBytes(2_000), true)), "artifact-invalid");
 });
 
 test("unpacking starts no process for each file", async ({ directory, put, pack }) => {
   const archive = pack("for n in $(seq 50); do seq 20 $((n + 30)) >$n; done; chmod +x *; tar -c .");
   mkdirSync(`${directory}/bin`);
-  for (const name of ["od", "head"])
+
+  for (const name of ["od", "head"]) {
     writeFileSync(
       `${directory}/bin/${name}`,
       `#!/bin/sh\necho >>${directory}/calls; exec /usr/bin/${name} "$@"`,
       { mode: 0o755 },
     );
+  }
+
   const { PATH } = process.env;
   process.env.PATH = `${directory}/bin:${PATH}`;
   await put(archive, true).finally(() => Object.assign(process.env, { PATH }));
@@ -143,9 +157,11 @@ test("unpacking starts no process for each file", async ({ directory, put, pack 
 test("a missing decompressor is named", async ({ directory, put, pack }) => {
   const script =
     "for name in nice bash mkdir stat dd flock truncate sha256sum chmod dirname sync mv rm tar od tr grep; do ln -s $(command -v $name) ../bin; done";
+
   const archive = pack(String.raw`mkdir ../bin; ${script}; printf '\050\265\057\375'; seq 200`);
   const { PATH } = process.env;
   process.env.PATH = `${directory}/bin`;
+
   const refusal = await put(archive, true)
     .catch((error) => error)
     .finally(() => Object.assign(process.env, { PATH }));

@@ -25,11 +25,13 @@ import { sshStore } from "./ssh-store.ts";
 const test = suite("artifact transfers");
 const LIMIT_MS = 60_000;
 const hashOf = (bytes) => createHash("sha256").update(bytes).digest("hex");
+
 const codeOf = (promise) =>
   promise.then(
     () => "accepted",
     ({ code }) => code,
   );
+
 const bytes = randomBytes(2 * PIECE_BYTES + 5);
 const hash = hashOf(bytes);
 
@@ -37,13 +39,16 @@ const filesOn = ({ directory }, name = hash) =>
   existsSync(`${directory}/${name}`)
     ? readdirSync(`${directory}/${name}`).filter((file) => file !== ".lock")
     : [];
+
 const expectStored = (machines, name = hash) => {
   for (const machine of machines) {
     assert.equal(filesOn(machine, name), [".file"]);
     assert.is(hashOf(readFileSync(`${machine.directory}/${name}/.file`)), name);
   }
 };
+
 const transfersOf = ({ verbs }) => verbs.filter((verb) => verb !== "list");
+
 const untilIdle = (machines) =>
   waitUntil(LIMIT_MS, "no command runs", () => machines.every(({ sessions }) => sessions() === 0));
 
@@ -54,12 +59,15 @@ test.before.each(async (context) => {
   const machines = await Promise.all(names.map((name) => sshStore(`${directory}/${name}`)));
   const cluster = await served(names);
   const { leader } = cluster;
+
   Object.assign(leader, {
     artifactStore: ({ id }) => machines[names.indexOf(id)].store,
     voters: () =>
       ["m1", "m2"].map((id) => ({ address: `${leader.view.state.machines.get(id).address}:7400` })),
   });
+
   const client = createClient({ endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock });
+
   /** Uploads as flotillactl does. `intercept` gets each request and a function that sends it. */
   const send = ({
     content = bytes,
@@ -68,11 +76,14 @@ test.before.each(async (context) => {
   } = {}) => {
     const path = `${directory}/${randomUUID()}`;
     writeFileSync(path, content);
+
     const call = (resource, request) => intercept(request, (sent) => client.call(resource, sent));
     return upload({ client: { call } }, { name: "app", hash: stated }, path, { id: "m1" });
   };
+
   Object.assign(context, { directory, machines, members: machines.slice(0, 2), cluster, send });
 });
+
 test.after.each(async ({ directory, machines, cluster }) => {
   await cluster.end();
   await untilIdle(machines).finally(() => {
@@ -92,8 +103,10 @@ test("an upload reaches the machines that need it with one command each", async 
   await send();
   expectStored(members);
   assert.equal(machines.map(transfersOf), [["receive"], ["receive"], []]);
+
   await send({ content: Buffer.alloc(0) });
   expectStored(members, hashOf(""));
+
   await send();
   expectStored(members);
 });
@@ -106,6 +119,7 @@ test("the machines on which a reserved unit may run get the upload too", async (
   const unit = { name: "a.service", fleet: { metadata: [] } };
   cluster.leader.artifacts.uses.reserve(hash, [{ unit, artifact: { hash, name: "app" } }]);
   await send();
+
   assert.equal(
     machines.map((machine) => transfersOf(machine)[0]),
     ["receive", "receive", "receive"],
@@ -131,6 +145,7 @@ test("a copy is one stream from its source", async ({ machines: [from, , to], se
   ]);
   assert.is(await codeOf(buffer(to.store.read(hash, bytes.length + 1))), "artifact-failed");
   assert.is(await codeOf(buffer(to.store.read(hashOf("absent"), 0))), "artifact-failed");
+
   for await (const _ of to.store.read(hash, bytes.length)) break;
   await untilIdle([to]);
 });
@@ -139,13 +154,16 @@ test("more transfers than sshd has sessions succeed", async ({ machines: [from, 
   const times = (work) => Promise.all(Array.from({ length: 5 }, work));
   await times(() => send());
   expectStored(members);
+
   // Readers that have stopped must not keep other commands waiting.
   const readers = Array.from({ length: 5 }, () => from.store.read(hash, bytes.length));
   const firsts = await Promise.all(readers.map((reader) => reader.next()));
   await to.store.receive(hash, bytes.length, from.store.read(hash, bytes.length));
   expectStored([to]);
-  for (const [index, reader] of readers.entries())
+
+  for (const [index, reader] of readers.entries()) {
     assert.is(hashOf(Buffer.concat([firsts[index].value, await buffer(reader)])), hash);
+  }
 });
 
 test("a wrong file is refused, and does not spoil a concurrent upload", async ({ members, send }) => {
@@ -155,20 +173,25 @@ test("a wrong file is refused, and does not spoil a concurrent upload", async ({
     members.flatMap((member) => filesOn(member)),
     [],
   );
+
   const intercept = async (request, call) => {
     if (request.query.offset === PIECE_BYTES) assert.is(await codeOf(send(wrong)), "artifact-checksum");
     return call(request);
   };
+
   await send({ intercept });
   expectStored(members);
 });
 
 test("a lack of space is reported before the whole file is sent", async ({ send }) => {
   const body = bytes.subarray(0, PIECE_BYTES);
+
   const intercept = async ({ path, query }, call) => {
-    for (let offset = 0; offset < 20 * PIECE_BYTES; offset += PIECE_BYTES)
+    for (let offset = 0; offset < 20 * PIECE_BYTES; offset += PIECE_BYTES) {
       await call({ path, query: { ...query, size: 2 ** 50, offset }, body });
+    }
   };
+
   assert.is(await codeOf(send({ intercept })), "artifact-no-space");
 });
 
@@ -180,8 +203,10 @@ test("an upload outlives the loss of one machine, but not of all", async ({
     if (request.query.offset === PIECE_BYTES) machine.disconnect();
     return call(request);
   };
+
   await send({ intercept: losing(first) });
   expectStored([second]);
+
   const content = randomBytes(bytes.length);
   assert.is(await codeOf(send({ content, intercept: losing(second) })), "artifact-failed");
 });
@@ -197,11 +222,14 @@ test("a repeated piece is written once", async ({ members, send }) => {
 test("the machines discard the upload of a client that has gone", async ({ cluster, members, send }) => {
   const intercept = (request, call) => call(request).then(() => Promise.reject({ code: "interrupted" }));
   assert.is(await codeOf(send({ intercept })), "interrupted");
+
   await waitUntil(LIMIT_MS, "the file arrives", () =>
     members.every((member) => filesOn(member).length === 1),
   );
+
   await cluster.pass(71_000);
   await untilIdle(members);
+
   assert.equal(
     members.flatMap((member) => filesOn(member)),
     [],
@@ -217,6 +245,7 @@ test("a stream succeeds although another transfer of the file overtakes it", asy
     await scratchStore(member.directory).receive(hash, bytes.length, [bytes]);
     yield bytes.subarray(PIECE_BYTES);
   }
+
   await member.store.receive(hash, bytes.length, slowly());
   expectStored([member]);
 });
@@ -236,11 +265,13 @@ test("an upload begins again under a new leader, and at last goes piece by piece
   send,
 }) => {
   const ids = [];
+
   const intercept = (request, call) => {
     if (request.query.offset === 0) ids.push(typeof request.query.upload);
     if (request.query.offset === PIECE_BYTES) cluster.leader.uploads.end();
     return call(request);
   };
+
   await send({ intercept });
   await untilIdle(members);
   assert.equal(ids, ["string", "string", "string", "undefined"]);
@@ -258,11 +289,13 @@ test("a client or a leader of version 0.5.0 stores each piece by itself", async 
 
 test("leadership can pass to version 0.5.0 during an upload", async ({ cluster, members: [named], send }) => {
   let isOld = false;
+
   const intercept = (request, call) => {
     isOld ||= request.query.offset > 0;
     if (isOld) cluster.leader.uploads.end();
     return call(isOld ? released(request) : request);
   };
+
   await send({ intercept });
   await untilIdle([named]);
   expectStored([named]);

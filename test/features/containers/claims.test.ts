@@ -33,16 +33,19 @@ for (const [first, second, claim] of [
     ...["10.1.0.0/24", "10.2.0.0/24"].map((one) => subnet(one, "PodmanArgs=--interface-name=br")),
     "the bridge br",
   ],
-])
+]) {
   test(`a failover does not take ${claim} from a neighbour, as its rehearsal predicts`, async () => {
     const { start, home, leader, cutOff, pass } = await leading("m1", "m2");
     await start({ [a]: first, [b]: second });
+
     const { groups } = finish(simulateLoss(leader.situation(), finish(draftOf(leader.view)), "m2", false));
     assert.match(groups[0].refusals[0]?.message ?? "", `${b} needs ${claim}, which ${a} uses`);
+
     cutOff("m2");
     await pass(20_000);
     assert.equal([home(a), home(b)], ["m1", undefined]);
   });
+}
 
 test("units that can work side by side share a machine", async () => {
   const twice = [
@@ -56,6 +59,7 @@ test("units that can work side by side share a machine", async () => {
     subnet("192.0.2.0/24", "Driver=macvlan"),
     subnet("nonsense/99"),
   ];
+
   const texts = [
     ...twice,
     ...twice,
@@ -63,8 +67,10 @@ test("units that can work side by side share a machine", async () => {
     ...["10.1.1.0/24", "::a01:0/112", "fd00:1::/64", "fd00:1:0:1::/64"].map((one) => subnet(one)),
     unit("X-Flotilla", "Port=web:80", "Address=198.51.100.1/24").replace("podman", "web 198.51.100.1:80"),
   ];
+
   const { start, home } = await leading("m1");
   await start(Object.fromEntries(texts.map((text, index) => [`u${index}.service`, text])));
+
   assert.equal(
     texts.filter((_, index) => !home(`u${index}.service`)),
     [],
@@ -74,11 +80,13 @@ test("units that can work side by side share a machine", async () => {
 test("a release cannot take a neighbour's name, but a collision from before the upgrade is only reported", async () => {
   const { start, leader, pass, machines } = await leading("m1");
   await start({ [a]: cache, [b]: container() });
+
   const error = await start({ [b]: cache }).catch((error) => error);
   assert.match(
     error?.message ?? "",
     /needs the container name cache, which a.service uses on .*nothing was changed/,
   );
+
   const units = [{ name: b, text: cache, hash: parseUnit(b, cache).hash }];
   await leader.propose({
     kind: "submit",
@@ -88,12 +96,15 @@ test("a release cannot take a neighbour's name, but a collision from before the 
     wereGlobal: [],
     desired: "launched",
   });
+
   await start({ [b]: `${cache}Image=next\n` });
   await pass(10_000);
+
   assert.equal(
     [a, b].map((name) => machines.m1.active.get(name)),
     ["active", "active"],
   );
+
   const views = [a, b].map((name) => viewUnit(leader, name));
   const problems = findProblems({ leader: "here", members: [], machines: [], volumes: [], units: views });
   assert.match(
@@ -103,6 +114,7 @@ test("a release cannot take a neighbour's name, but a collision from before the 
 });
 
 const job = `${cache}[Service]\nType=oneshot\n`;
+
 const submit = ({ requests }, name, text, desired) =>
   requests.submit([{ name, text }], { desired, replace: true });
 
@@ -110,15 +122,17 @@ for (const [what, text, desired] of [
   ["a job", job, "launched"],
   ["a unit that is only loaded", cache, "loaded"],
   ["a global job", `${job}[X-Fleet]\nGlobal=true\n`, "launched"],
-])
+]) {
   test(`${what} may take a neighbour's name with a warning, as they need not run at once`, async () => {
     const cluster = await leading("m1");
     await cluster.start({ [a]: cache });
     await submit(cluster, b, text.replace("=cache", "=other"), desired);
     await cluster.pass(5_000);
+
     const [{ warnings }] = await submit(cluster, b, text, desired);
     assert.match(warnings[0].message, "b.service shares the container name cache with a.service");
   });
+}
 
 test("units that take turns share their only machine, but do not start at once", async () => {
   const cluster = await leading("m1");
@@ -128,6 +142,7 @@ test("units that take turns share their only machine, but do not start at once",
   await cluster.pass(5_000);
   assert.is(cluster.home(b), "m1");
   assert.is((await submit(cluster, b, text, "launched").catch((error) => error)).code, "port-taken");
+
   await submit(cluster, a, text, "loaded");
   await cluster.start({ [b]: text });
   assert.is(cluster.machines.m1.active.get(b), "active");
@@ -156,6 +171,7 @@ test("a network first removes those that its rivals may have left on the machine
     "b-network.service": subnet("10.1.0.0/16"),
     "c.service": subnet("10.2.0.0/24", "NetworkName=other"),
   });
+
   assert.match(JSON.stringify(wantedOn(leader.view, "m1", a)), /stale-networks.sh systemd-b\\n/);
 });
 

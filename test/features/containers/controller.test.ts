@@ -4,6 +4,7 @@ import { viewUnit } from "../../../src/api/views/unit.ts";
 import { leading } from "../../core/leader/leading.ts";
 
 const name = "shop-web.service";
+
 const container = `[Unit]
 X-ComposeProject=shop
 [X-Container]
@@ -23,11 +24,13 @@ async function scene() {
   for (const [id, { link }] of Object.entries(cluster.machines)) {
     link.findListeners = async () => [{ port: 8080, address: "00000000", isLoopback: false, holders: [] }];
     link.tryPort = async () => world.error(id);
+
     link.maintainFirewall = async (settings) => {
       world.settings[id] = settings;
       return world.repair;
     };
   }
+
   await cluster.start({ [name]: container });
   return { ...cluster, world, warning: () => viewUnit(cluster.leader, name).portWarning };
 }
@@ -35,6 +38,7 @@ async function scene() {
 test("only the container's machine gets its ports, and loopback ports are not public", async () => {
   const { world, home } = await scene();
   assert.equal(Object.keys(world.settings), [home(name)]);
+
   const { publicPorts, privatePorts, machines } = world.settings[home(name)];
   assert.equal(
     [
@@ -59,24 +63,28 @@ for (const [fault, change, expected] of [
     () => ({ error: () => Promise.reject(new Error("no bash")) }),
     /not be checked: no bash/,
   ],
-])
+]) {
   test(`${fault} is reported while it lasts, and restarts nothing`, async () => {
     const { world, home, pass, warning, replica } = await scene();
     const [placement, before] = [replica.state.placements.get(name), { ...world }];
     Object.assign(world, change(home(name)));
     await pass(300_000);
     assert.match(warning(), expected);
+
     Object.assign(world, before);
     await pass(20_000);
     assert.equal([warning(), replica.state.placements.get(name)], [undefined, placement]);
   });
+}
 
 test("the users of a network are placed together", async () => {
   const { start, home } = await leading("m1", "m2", "m3");
-  for (const [project, network] of Object.entries({ a: "proxy", b: "proxy", c: "other" }))
+  for (const [project, network] of Object.entries({ a: "proxy", b: "proxy", c: "other" })) {
     await start({
       [`${project}-network.service`]: `[Unit]\nX-ComposeProject=${project}\nX-ComposeNetwork=${network}\n[Service]\nExecStart=/bin/true\n`,
     });
+  }
+
   assert.is(home("b-network.service"), home("a-network.service"));
   assert.is.not(home("c-network.service"), home("a-network.service"));
 });

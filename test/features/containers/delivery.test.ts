@@ -29,7 +29,9 @@ async function withStores(held: Record<string, string[]>, body) {
       new Map(hashes.map((hash) => [hash, { size: 1, names: [] }])),
     ]),
   );
+
   const [received, busy, before] = [[], new Set(), {}];
+
   const artifactStore = ({ id: machine }) => ({
     list: async () => structuredClone(files[machine]),
     read: () => machine,
@@ -42,16 +44,22 @@ async function withStores(held: Record<string, string[]>, body) {
     run: async (_, [verb, ...words]) => {
       const output = await before[verb]?.(machine);
       if (verb === "pull") return output ?? `pulled sha256:${id} sha256:${base} sha256:${top}`;
+
       if (verb === "install") files[machine].get(words[1]).names = ["@image"];
       if (verb === "unload" && busy.has(machine)) throw new Error("a container uses the image");
-      for (const hash of verb === "save" ? words : [])
+
+      for (const hash of verb === "save" ? words : []) {
         if (!files[machine].has(hash)) files[machine].set(hash, { size: 1, names: [] });
+      }
     },
   });
+
   const artifacts = createArtifacts({ ...leader, voters: () => [], artifactStore }, () => {});
   const deliver = () => deliverArtifacts({ ...leader, artifacts }, [{ ...unit, files: unit.attachments }], 0);
+
   const pull = (given = plain) =>
     resolveImage({ ...leader, artifacts }, { ...given, files: given.attachments });
+
   /** Stores a unit in the cluster. */
   const add = (one, machine?: string) => {
     const { catalog, state } = leader.view;
@@ -59,10 +67,12 @@ async function withStores(held: Record<string, string[]>, body) {
     state.units.set(one.name, { ...one, desired: "launched", generation: 1, files: one.attachments });
     if (machine) state.placements.set(one.name, { machine, generation: 1 });
   };
+
   const look = (ms = 1_000) => {
     artifacts.look([...leader.view.state.units.keys()], "units");
     return pass(ms);
   };
+
   try {
     await body({ artifacts, files, received, busy, before, pass, logged, deliver, pull, add, look });
   } finally {
@@ -78,6 +88,7 @@ test("the client is asked only for the files that no machine has", () =>
   withStores({ m1: [], m2: [base] }, async ({ deliver, pass }) => {
     await deliver();
     await pass(100);
+
     assert.equal(
       (await deliver()).map(({ hash, uploadTo }) => [hash, uploadTo]),
       [top, id].map((hash) => [hash, "m1"]),
@@ -100,10 +111,12 @@ test("a machine receives only the layers that it lacks, and an image that a cont
       for (const hash of [base, top]) artifacts.uses.release(hash);
       await pass(60_000);
       assert.is(files.m1.size, 3, "the image needs its layers");
+
       artifacts.uses.release(id);
       await pass(60_000);
       assert.equal([[...files.m1.keys()], [...files.m2.keys()]], [[], [id]]);
       assert.is(artifacts.listProblem("m2"), undefined, "other deliveries go on");
+
       busy.clear();
       await pass(180_000);
       assert.is(files.m2.size, 0);
@@ -118,6 +131,7 @@ test("an image whose removal was postponed can be applied again", () =>
       await deliver();
       await pass(100);
       assert.equal(await deliver(), [{ hash: id, uploadTo: null, pending: [] }]);
+
       await pass(20 * MINUTE_MS);
       assert.equal([[...files.m1.keys()], [...files.m2.keys()]], [[id], []]);
     }
@@ -131,6 +145,7 @@ test("a machine gets back the layers of an installed image, but no start waits f
     add(unit);
     await look();
     assert.not(artifacts.isAwaited(unit.name, "m2"));
+
     before.receive = undefined;
     resume();
     await pass(100);
@@ -148,10 +163,12 @@ test("a start does not wait for the transfers of other units", () =>
       before.receive = never;
       add(other);
       await look();
+
       for (const machine of ["m1", "m2"]) {
         artifacts.retry(hashOf("9"), machine);
         assert.not(artifacts.isAwaited(unit.name, machine));
       }
+
       await pass(100);
       assert.ok(artifacts.facts().artifactsByMachine.has("m1"), "a listing does not wait for copies");
     },
@@ -172,7 +189,7 @@ test("after a failed copy the next source is used at once, and a start waits unt
   for (const [lost, names] of [
     [["m1"], ["@image"]],
     [["m1", "m2"], undefined],
-  ])
+  ]) {
     await withStores(
       { m1: [id, base, top], m2: [id, base, top], m3: [] },
       async ({ artifacts, files, before, add, look }) => {
@@ -181,6 +198,7 @@ test("after a failed copy the next source is used at once, and a start waits unt
           awaited.push(artifacts.isAwaited(unit.name, "m3"));
           if (lost.includes(source)) throw new Error("the connection was lost");
         };
+
         add(unit);
         await look();
         assert.equal(files.m3.get(id)?.names, names);
@@ -188,6 +206,7 @@ test("after a failed copy the next source is used at once, and a start waits unt
         assert.not(artifacts.isAwaited(unit.name, "m3"));
       },
     );
+  }
 });
 
 test("an image is kept while the next one is pulled, but repeated pulls do not keep it for good", () =>
@@ -197,6 +216,7 @@ test("an image is kept while the next one is pulled, but repeated pulls do not k
     await pull();
     await pass(MINUTE_MS);
     assert.equal([...files.m1.keys()], [id, base, top, otherId]);
+
     before.pull = () => `pulled sha256:${otherId}`;
     for (let count = 0; count < 4; count++) await pull().then(() => pass(5 * MINUTE_MS));
     assert.equal([...files.m1.keys()], [otherId]);
@@ -209,8 +229,10 @@ test("an image is pulled by the first machine that has Podman and the right proc
       if (machine === "m1") throw new FlotillaError("artifact-no-installer", "Podman is not installed");
       if (machine === "m2") return 'absent no image found in image index for architecture "arm64"';
     };
+
     before.install = (machine) => (machine === "m3" ? foreign() : undefined);
     assert.is((await pull()).machine, "m4");
+
     before.pull = () => `pulled sha256:${otherId}`;
     before.install = foreign;
     assert.is(await pull().catch(({ code }) => code), "artifact-architecture");
@@ -224,8 +246,10 @@ test("an auth.json with other contents matters only if the pull fails", () =>
       secret,
     ]);
     assert.is((await pull(given)).result.id, id);
+
     before.pull = () => "present connection refused";
     assert.ok((await pull(given)).result.isOnMachine);
+
     before.pull = () => "absent authentication required";
     assert.is(await pull(given).catch(({ code }) => code), "attachment-invalid");
   }));
@@ -241,8 +265,10 @@ test("a container may have an artifact besides its image", () => {
 test("ready names an image that the failover target lacks", async () => {
   const { leader } = await leading();
   leader.end();
+
   const { view } = leader;
   view.catalog.set(unit);
+
   const checks = [startCheckOf(view, unit.name)];
   const answers = new Map(
     questionsFor(checks).map((one) => [one, one.endsWith("@image") ? "missing" : "found"]),

@@ -17,5 +17,6 @@ ExecStart=/usr/bin/podman run --rm --cgroups=split -d ${run}
 [X-Flotilla]
 File=web.container
 `;
+
   return parseUnitWith(name, text, [{ kind: "file", name: "web.container", text: "[Container]\n" }]);
 }

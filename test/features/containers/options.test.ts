@@ -11,6 +11,7 @@ import {
 
 // What podman's generator prints with --dryrun, as published by people who ran it (podman 4.6 and 5.x).
 const directory = "/run/flotilla-quadlet.abc123";
+
 const output = `---data-volume.service---
 [Unit]
 SourcePath=${directory}/data.volume
@@ -65,9 +66,11 @@ WantedBy=default.target
 test("a generated service has its source as a file, and no [Install]; its constraints are those of the source", () => {
   const [volume, web] = parseGenerated(output);
   assert.equal([volume?.name, web?.name], ["data-volume.service", "web.service"]);
+
   const unit = unitOfGenerated("web.container", web!, directory);
   assert.not.match(unit.text, /\[Install\]|WantedBy|flotilla-quadlet/);
   assert.match(unit.text, "SourcePath=%t/flotilla-files/%n/web.container\n");
+
   const source = { kind: "file" as const, name: "web.container", text: "[Container]\nImage=x\n" };
   const parsed = parseUnitWith("web.service", unit.text, [source]);
   assert.equal(parsed.requires, ["data-volume.service"]);
@@ -101,6 +104,7 @@ test("the names of services, and of what a file refers to", () => {
       "data-volume@1.service",
     ],
   );
+
   const text =
     "[Container]\nImage=base.image\nVolume=data.volume:/data\nVolume=/srv/x.volume:/y\nNetwork=app.network:ip=10.0.0.2\n";
   assert.equal(quadletsNamedIn(text), ["base.image", "data.volume", "app.network"]);

@@ -5,6 +5,7 @@ import { FlotillaError } from "../../../src/util/error.ts";
 
 const hintFor = (status, generate) =>
   generateOn([{ id: "m1", address: "192.0.2.1", status }], [], generate).catch(({ hint }) => hint);
+
 const failing = (code) => () => Promise.reject(new FlotillaError(code, "it failed"));
 
 test("only a machine that has answered leads to the advice to install podman", async () => {

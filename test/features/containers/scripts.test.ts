@@ -30,13 +30,16 @@ case $* in
   info*) echo ${directory} ;;
 esac
 `;
+
   writeFileSync(join(directory, "podman"), script, { mode: 0o755 });
   writeFileSync(join(directory, "calls"), "");
+
   const result = await pullImage(
     localStore(join(directory, "store")),
     { reference, platform: undefined },
     credentials,
   );
+
   return { result, calls: readFileSync(join(directory, "calls"), "utf8") };
 }
 

@@ -17,7 +17,7 @@ const service = (kind: string) =>
     [secret],
   );
 
-for (const kind of kindNames)
+for (const kind of kindNames) {
   test(`DataKind=${kind} and the backup template both follow the table of kinds`, async () => {
     const [, derived] = derivedUnitsFor(service(kind), { paths: { directory }, standby: undefined });
     const { name, text } = renderTemplate(await findTemplate("backup.service"), { kind, directory });
@@ -26,6 +26,7 @@ for (const kind of kindNames)
       assert.is(unit.flotilla.backup.isForStopped, !dataKinds.get(kind).needsRunningService);
     }
   });
+}
 
 test("DataKind= refuses internal and unknown kinds", () => {
   for (const kind of ["postgresql-replicated", "constructor"]) assert.throws(() => service(kind), /DataKind/);

@@ -6,8 +6,10 @@ import { localLogin } from "../../core/machine/ssh/local-login.ts";
 
 const test = workspaceSuite("the output of a failing health check");
 const COMMAND = "no-such-curl -f http://localhost/";
+
 const service = (check: string) =>
   `[Service]\nExecStart=/bin/web ${check}\n[X-Flotilla]\nHealthCheck=exec:${check}\nHealthStartPeriod=1h\nHealthTimeout=1min\n`;
+
 const run = (command: string, more = {}, env = {}) =>
   reportCheck(localLogin({ env }), { command, limitMs: 60_000, hasSecret: false, ...more });
 
@@ -29,6 +31,7 @@ test("a rollout shows them too", async ({ write, run }) => {
   write({ "app/web@.service": service("true"), "app/flotilla.toml": 'start = ["web@{1..2}.service"]\n' });
   await run(0, "apply app");
   assert.not.match(await run(0, "why web@1"), "health check");
+
   write({ "app/web@.service": service(COMMAND) });
   assert.match(await run(6, "apply app --timeout 15"), explanation);
 });
@@ -43,11 +46,13 @@ test("the output and the time of a check are limited", async () => {
 test("a container's own command runs, and its secret arguments are not shown", async ({ write, place }) => {
   write({ podman: '#!/bin/sh\ncase $* in *inspect*) echo "$TEST" ;; *) shift 4 && "$@" ;; esac\n' });
   chmodSync(place("podman"), 0o755);
+
   const inContainer = (words, more) =>
     run("podman healthcheck run web", more, {
       PATH: `${place(".")}:${process.env.PATH}`,
       TEST: JSON.stringify(words),
     });
+
   assert.equal(await inContainer(["CMD-SHELL", "echo down; exit 2"]), {
     command: "echo down; exit 2",
     reason: "exit status 2",

@@ -8,11 +8,14 @@ import { asLines, crash, m1, m2, m3, runningOn, startProjects } from "../../cli/
 
 const client = await buildClient();
 let cluster: Awaited<ReturnType<typeof startProjects>>;
+
 test.before.each(async () => {
   cluster = await startProjects();
 });
+
 test.after.each(() => cluster.stop());
 test.after(() => client.remove());
+
 const ctl = (line: string, more = {}) =>
   runClient(client.file, line.split(" "), { endpoint: cluster.endpoint, ...more });
 
@@ -24,10 +27,12 @@ const tooOld = () => new FlotillaError("not-found", "no such resource: x");
 function serveLogs(seconds, onQuery = (_query) => {}) {
   const stays = [{ machine: m3, until: "2026-01-01T00:00:00Z" }];
   cluster.routes.set(`GET /v1/units/${db}/history`, () => ({ unit: db, stays }));
+
   cluster.routes.set("GET /v1/logs", (query) => {
     onQuery(query);
     const all = seconds[query.machine]?.map((at) => ({ unit: db, timeUs: at * 1e6, message: `at ${at}` }));
     if (!all) return silent;
+
     const lines = all.filter(({ timeUs }) => timeUs >= Number(query.sinceUs));
     return asLines(query.follow === "1" ? lines : lines.reverse().slice(0, Number(query.lines)));
   });
@@ -67,12 +72,15 @@ test("logs -f follows a move, and repeats nothing when a stream is reopened", as
   const seconds = { [m1.id]: [1], [m2.id]: [0, later], [m3.id]: [] };
   const interrupt = new AbortController();
   let streams = 0;
+
   serveLogs(seconds, ({ machine, follow }) => {
     if (follow === "1") seconds[m1.id] = [1, 2];
     if (machine === m2.id && ++streams === 3) interrupt.abort();
   });
+
   const units = [{ ...cluster.units.get(db), ...runningOn(m2) }];
   cluster.routes.set("GET /v1/watch", () => `event: whole\ndata: ${JSON.stringify({ units })}\n\n`);
+
   const { stdout, stderr, exitCode } = await ctl("logs -f shop-db", { interrupt: interrupt.signal });
   assert.equal(stdout.match(/\d+/g), ["1", "2", String(later)]);
   assert.match(stderr, /^Following shop-db on m2 .*\n$/);
@@ -83,11 +91,13 @@ test("logs -f shows the lines from before a reboot, which journalctl --follow om
   const seconds = { [m3.id]: [] };
   const interrupt = new AbortController();
   let streams = 0;
+
   serveLogs(seconds, ({ follow }) => {
     const [formerBoot, presentBoot] = streams === 0 ? [[], [1]] : [[1, 2], [3]];
     seconds[m1.id] = follow === "1" ? presentBoot : [...formerBoot, ...presentBoot];
     if (follow === "1" && ++streams === 3) interrupt.abort();
   });
+
   cluster.routes.set("GET /v1/watch", () => 'event: whole\ndata: {"units":[]}\n\n');
   const { stdout } = await ctl("logs -f shop-db", { interrupt: interrupt.signal });
   assert.equal(stdout.match(/\d+/g), ["1", "2", "3"]);
@@ -99,6 +109,7 @@ test("ps names a kill for lack of memory, and the machine that is short", async 
   const memoryShortage = { machine: m1, since: at, reason: "only 40M was available" };
   Object.assign(cluster.units.get(db), { memoryKill: { machine: m1, at }, memoryShortage });
   cluster.routes.set("GET /v1/usage", () => ({ services: [], unreached: [] }));
+
   const { stdout, stderr } = await ctl("ps");
   assert.match(stdout, "crashing (out of memory)");
   assert.match(stderr, /Warning: m1 .* is short of memory/);
@@ -107,11 +118,13 @@ test("ps names a kill for lack of memory, and the machine that is short", async 
 test("ps has a line for each service, and names a machine that does not answer", async () => {
   crash(cluster, db);
   Object.assign(cluster.units.get("shop-web@1.service"), runningOn(m2, "unknown", "unknown"));
+
   const used = { restarts: 4, uptimeS: 2, cpuPercent: 12.5, memoryBytes: 64 << 20, endpoints: ["a:5432"] };
   cluster.routes.set("GET /v1/usage", () => ({
     services: [{ unit: db, machine: m1, ...used }],
     unreached: [{ machine: m2, problem: "timed out" }],
   }));
+
   const { stdout, stderr } = await ctl("ps");
   assert.is(
     stdout,
@@ -134,6 +147,7 @@ shop-two-app  shop-two  m1       running                -       -      -       -
 test("ps does not wait for a member that never answers", async () => {
   const mute = createServer((socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1");
   await once(mute, "listening");
+
   const endpoint = `http://127.0.0.1:${mute.address().port},${cluster.endpoint}`;
   const { exitCode } = await ctl("--request-timeout 3600 ps", { endpoint }).finally(() => mute.close());
   assert.is(exitCode, 0);
@@ -142,6 +156,7 @@ test("ps does not wait for a member that never answers", async () => {
 test("without a leader, ps shows the placements and claims no state", async () => {
   cluster.isDeafTo = "/v1/usage";
   cluster.routes.set("GET /v1/units", () => ({ units: [...cluster.units.values()], stale: { ageMs: 5000 } }));
+
   const { stdout, exitCode } = await ctl("ps plain");
   assert.match(stdout, /plain +- +m1 +unknown/);
   assert.is(exitCode, 5);
@@ -172,15 +187,18 @@ test("the commands work with a leader of release 0.7.0", async () => {
 function followBurst(journals: number[][]) {
   const interrupt = new AbortController();
   cluster.routes.set("GET /v1/watch", () => 'event: whole\ndata: {"units":[]}\n\n');
+
   cluster.routes.set("GET /v1/logs", ({ cursor, sinceUs, follow }) => {
     const [numbers] = journals;
     if (follow === "1" && journals.length === 1) interrupt.abort();
     else if (follow === "1") journals.shift();
+
     const lines = numbers
       .map((number) => ({ unit: db, timeUs: 1, message: String(number), cursor: `i=${number}` }))
       .filter((line) => (cursor ? line.cursor >= cursor : line.timeUs >= Number(sinceUs)));
     return asLines(cursor || follow === "1" ? lines : lines.reverse());
   });
+
   return ctl("logs -f shop-db", { interrupt: interrupt.signal });
 }
 

@@ -5,12 +5,14 @@ import { logLinesIn } from "../../../src/features/diagnosis/routes/log-lines.ts"
 
 const [web, plain, mount] = ["web.service", "plain.service", "data.mount"];
 const hash = "f".repeat(64);
+
 const bySystemd = (UNIT, MESSAGE, PRIORITY = "6") => ({
   _SYSTEMD_UNIT: "init.scope",
   UNIT,
   MESSAGE,
   PRIORITY,
 });
+
 const entries = [
   bySystemd(web, "Started"),
   { _SYSTEMD_UNIT: web, MESSAGE: "container start", PODMAN_EVENT: "start" },
@@ -26,14 +28,19 @@ const entries = [
 
 async function messages(filter) {
   async function* bytewise() {
-    for (const entry of entries)
-      for (const byte of Buffer.from(`${JSON.stringify({ __REALTIME_TIMESTAMP: "1", ...entry })}\n`))
+    for (const entry of entries) {
+      for (const byte of Buffer.from(`${JSON.stringify({ __REALTIME_TIMESTAMP: "1", ...entry })}\n`)) {
         yield Buffer.of(byte);
+      }
+    }
   }
+
   const found = [];
   const all = { units: [web, plain, mount], containers: [web], failures: false, lines: 100 };
-  for await (const line of logLinesIn(bytewise(), { ...all, ...filter }))
+  for await (const line of logLinesIn(bytewise(), { ...all, ...filter })) {
     found.push(JSON.parse(line).message);
+  }
+
   return found;
 }
 
@@ -46,6 +53,7 @@ test("a kill for lack of memory is always shown", async () => {
     ...bySystemd(web, "A process of this unit has been killed", "5"),
     MESSAGE_ID: "fe6faa94e7774663a0da52717891d8ef",
   };
+
   const journal = Readable.from([Buffer.from(`${JSON.stringify({ __REALTIME_TIMESTAMP: "1", ...kill })}\n`)]);
   const filter = { units: [web], containers: [web], failures: false, lines: 10, isReversed: false };
   const lines = await Readable.from(logLinesIn(journal, filter)).toArray();
@@ -75,12 +83,15 @@ test("systemd's failures are included on request", async () => {
 });
 
 const filter = { units: [web, plain], containers: [web], failures: false, lines: 100 };
+
 const encode = (entry, index = 0) =>
   Buffer.from(`${JSON.stringify({ __REALTIME_TIMESTAMP: "1", __CURSOR: `i=${index}`, ...entry })}\n`);
+
 const fromContainer = (MESSAGE, more = {}) => ({
   ...{ _SYSTEMD_UNIT: web, CONTAINER_NAME: "web", PRIORITY: "6", MESSAGE },
   ...more,
 });
+
 const partial = (message) => fromContainer(message, { CONTAINER_PARTIAL_MESSAGE: "true" });
 
 async function linesIn(journal, more = {}) {
@@ -88,8 +99,10 @@ async function linesIn(journal, more = {}) {
   let text = "";
   const stream = Readable.from(more.isReversed ? chunks.reverse() : chunks);
   for await (const chunk of logLinesIn(stream, { ...filter, ...more })) text += chunk;
+
   return text.match(/.+/g)?.map((line) => JSON.parse(line)) ?? [];
 }
+
 const messagesIn = async (...args) => (await linesIn(...args)).map(({ message }) => message);
 
 test("journald's notice of dropped lines is kept", async () => {
@@ -125,8 +138,10 @@ test("a line that journald has split is joined", async () => {
 test("a line without an end is shown while the journal stays open", async () => {
   const journal = new PassThrough();
   journal.write(encode(partial("Migrating...")));
+
   const lines = logLinesIn(journal, filter);
   assert.is(JSON.parse((await lines.next()).value).message, "Migrating...");
+
   journal.end();
   assert.ok((await lines.next()).done);
 });
@@ -134,6 +149,7 @@ test("a line without an end is shown while the journal stays open", async () => 
 test("an endless line comes in pieces, and an entry that is too large is reported", async () => {
   const pieces = await messagesIn(Array(200).fill(partial("x".repeat(8192))));
   assert.equal([pieces.length, pieces.join("").length], [4, 200 * 8192]);
+
   const huge = encode(fromContainer("x".repeat(5 << 20)));
   const chunks = Readable.from([huge.subarray(0, -10), huge.subarray(-10)]);
   assert.match((await logLinesIn(chunks, filter).next()).value, "too large");

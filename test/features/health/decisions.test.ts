@@ -13,6 +13,7 @@ const options: HealthOptions = {
   check: { kind: "tcp", port: 6379 },
   ...{ intervalMs: 5_000, timeoutMs: 2_000, retries: 3, startPeriodMs: 10_000, onUnhealthy: "restart" },
 };
+
 const results: Readonly<Record<string, CheckResult>> = {
   "+": { kind: "good" },
   "-": { kind: "bad", reason: "refused" },
@@ -26,6 +27,7 @@ function course(checks: string, fromMs = 0, isAiling = false): string {
     checkup = addCheckResult(checkup, results[check] as CheckResult, options, fromMs + second * 1000);
     return healthOf(checkup, options, isAiling);
   });
+
   return healths.map((health) => ({ starting: "s", healthy: "h", unhealthy: "u" })[health]).join("");
 }
 

@@ -20,13 +20,16 @@ function situation(zones: readonly string[], specs: readonly Spec[]) {
   const cluster = testCluster(...machines);
   for (const [i, { home, options, isPair }] of specs.entries()) {
     const texts = { [`web@${i}.service`]: `[Service]\nExecStart=/bin/web\n${options}` };
-    if (isPair)
+    if (isPair) {
       texts[`log@${i}.service`] = `[Service]\nExecStart=/bin/log\n[X-Fleet]\nMachineOf=web@${i}.service`;
+    }
+
     cluster.submit(texts, "launched");
     const id = `m${home % zones.length}`;
     const units = Object.keys(texts).map((unit) => ({ unit, exclusive: false, resources: [] }));
     cluster.do({ kind: "place", machine: id, bootId: `boot-of-${id}`, units, reason: "test" });
   }
+
   return { cluster, view: createView(cluster.state, parseUnit) };
 }
 
@@ -41,11 +44,14 @@ function planned(view: View, max: number, canMove: (machine: { id: string }) => 
     between();
   }
 }
+
 const planOf = (...args: Parameters<typeof planned>): Relocation[] => planned(...args).plan;
 
 function relocate({ state, update }: View, units: readonly string[], to: string): void {
-  for (const unit of units)
+  for (const unit of units) {
     state.placements.set(unit, { ...state.placements.get(unit)!, machine: to, bootId: `boot-of-${to}` });
+  }
+
   update(units);
 }
 
@@ -61,6 +67,7 @@ const spec = fc.record({
     "[X-Fleet]\nConflicts=web@1*.service\n",
   ),
 });
+
 const zones = fc.array(fc.constantFrom("a", "b"), { minLength: 1, maxLength: 5 });
 
 test("every move is allowed when its turn comes and strictly improves; nothing moves twice; then it is at rest", () => {
@@ -69,13 +76,16 @@ test("every move is allowed when its turn comes and strictly improves; nothing m
       const { cluster, view } = situation(zones, specs);
       const moved = new Set<string>();
       let before = costOf(zones, view);
+
       for (const { units, from, to } of planOf(view, 100, always)) {
         assert.equal(refusals(view, units, cluster.state.machines.get(to)!), []);
+
         for (const unit of units) {
           assert.not.ok(moved.has(unit));
           moved.add(unit);
           assert.is(cluster.state.placements.get(unit)?.machine, from);
         }
+
         relocate(view, units, to);
         const after = costOf(zones, view);
         assert.ok(compareCosts(after, before) < 0, `${before} ${after}`);
@@ -105,17 +115,21 @@ function triedOut(zones: readonly string[], view: View): string[] {
       const units = view.catalog.group(unit);
       const from = placements.get(unit)!.machine;
       if (moved.some((move) => move.startsWith(`${units} `))) return [];
+
       return [...machines.values()].flatMap((to) => {
         if (to.id === from || refusals(view, units, to).length > 0) return [];
+
         relocate(view, units, to.id);
         const cost = costOf(zones, view);
         relocate(view, units, from);
         return compareCosts(cost, before) < 0 ? [{ units, to: to.id, cost }] : [];
       });
     });
+
     // Of equal ones the first stays first: by unit, then by machine.
     const [best] = moves.sort((a, b) => compareCosts(a.cost, b.cost));
     if (!best) return moved;
+
     relocate(view, best.units, best.to);
     moved.push(`${best.units} ${best.to}`);
   }
@@ -127,14 +141,17 @@ const compareCosts = (a: readonly [number, number], b: readonly [number, number]
 function costOf(zones: readonly string[], view: View): [number, number] {
   const square = (values: readonly number[]) => values.reduce((sum, n) => sum + n * n, 0);
   const isSpread = [...view.state.units.keys()].some((unit) => view.catalog.get(unit)?.flotilla.spreadBy);
+
   const inZone = [...new Set(zones)].map((zone) =>
     zones.reduce(
       (sum, one, i) => sum + (one === zone ? view.tally.instances("web@.service", `m${i}`) : 0),
       0,
     ),
   );
+
   const byMachine = (template: string) =>
     square(zones.map((_, i) => view.tally.instances(template, `m${i}`)));
+
   const spread = (isSpread ? square(inZone) : byMachine("web@.service")) + byMachine("log@.service");
   return [spread, square(zones.map((_, i) => view.placedOn(`m${i}`).size))];
 }
@@ -147,6 +164,7 @@ test("single units move as few times as it takes", () => {
       const loads = Array.from({ length: count }, (_, i) => view.placedOn(`m${i}`).size).sort(
         (a, b) => b - a,
       );
+
       const [least, more] = [Math.floor(homes.length / count), homes.length % count];
       const needed = loads.reduce((sum, load, i) => sum + Math.max(0, load - least - (i < more ? 1 : 0)), 0);
       assert.is(planOf(view, 100, always).length, needed);
@@ -164,6 +182,7 @@ test("it is bounded, says why, and leaves machines alone that cannot be reached"
     planOf(view, 9, ({ id }) => id === "m0"),
     [],
   );
+
   const spread = situation(["a", "b"], Array(3).fill({ home: 0, options: "[X-Flotilla]\nSpreadBy=zone\n" }));
   assert.match(
     planOf(spread.view, 9, always)[0]?.reason ?? "",
@@ -176,14 +195,17 @@ test("what happens to the cluster between two pieces changes nothing of the plan
   const zones = ["a", "b", "a", "b"];
   const undisturbed = planOf(situation(zones, specs).view, 9, always);
   assert.ok(undisturbed.length > 2);
+
   const { cluster, view } = situation(zones, specs);
   let next = 0;
+
   const disturb = () => {
     const name = `web@${next++ % specs.length}.service`;
     cluster.submit({ [name]: `[Service]\nExecStart=/bin/${next}\n[X-Fleet]\nMachineID=m0\n` }, "launched");
     cluster.do({ kind: "suspect", machine: `m${next % 4}`, reason: "silence" });
     view.update([name]);
   };
+
   assert.equal(planOf(view, 9, always, disturb), undisturbed);
   assert.is(view.catalog.get("web@0.service")?.text, cluster.state.units.get("web@0.service")?.text);
   assert.is(view.placedOn("m2").size, 0);
@@ -191,12 +213,15 @@ test("what happens to the cluster between two pieces changes nothing of the plan
 
 test("few moves are looked at for each that is planned, and one that is refused is looked at once", () => {
   const [units, machines] = [120, 12];
+
   const piecesFor = (options: string) => {
     const specs = Array.from({ length: units }, (_, i) => ({ home: i % 6, options }));
     return planned(situation(Array(machines).fill("a"), specs).view, 10, always);
   };
+
   const free = piecesFor("");
   assert.is(free.plan.length, 10);
+
   // Each unit is read twice; then there is a piece for each group and move, and some for the moves that are tried.
   assert.ok(free.pieces < units * (2 + 10) + 10 * machines, `${free.pieces} pieces`);
   const tied = piecesFor("[X-Fleet]\nMachineMetadata=zone=b\n");

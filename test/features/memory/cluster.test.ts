@@ -27,6 +27,7 @@ async function smallCluster() {
   for (const [id, { link }] of Object.entries(machines)) {
     const capacity = { memoryBytes: TOTAL_MIB * MIB, cpus: 1 };
     await leader.propose({ kind: "capacity", machine: id, bootId: `boot-of-${id}`, capacity });
+
     link.readMemory = async (asked) => ({
       totalBytes: TOTAL_MIB * MIB,
       availableBytes:
@@ -68,6 +69,7 @@ withCluster(
   async ({ start, used, ready }) => {
     const overload =
       /would overload m\d.*: services would need 820M of memory and the system 270M, but the machine has 960M/;
+
     await start(three(service()));
     Object.assign(used, { "a.service": 300, "b.service": 300, "c.service": 300 });
     assert.match(await ready(), /^All 3 services would survive/);
@@ -125,6 +127,7 @@ withCluster(
       submitted!.warnings.map(({ line, message }) => `${line}: ${message}`).join(),
       /^4: .*only 260M.*memory_reserve/,
     );
+
     await pass(1_000);
 
     await leader.propose({ kind: "set-memory-reserve", bytes: 320 * MIB });
@@ -157,6 +160,7 @@ withCluster(
       ...machine,
       lateRenewal,
     }));
+
     const view = {
       leader: "here",
       members: [],
@@ -164,6 +168,7 @@ withCluster(
       machines,
       units: (await get("/v1/units")).units,
     };
+
     const problems = findProblems(view, clock.wall());
     assert.equal(
       problems.map(({ kind }) => kind),
@@ -178,10 +183,13 @@ withCluster(
 
     const { state } = leader.view;
     used["a.service"] = 1;
+
     const reading = await cluster.machines["m1"]!.link.readMemory([], 0);
     assert.equal(decideShortage(state, "m1", reading, 599_000), []);
+
     const [recovery] = decideShortage(state, "m1", reading, 600_000);
     await leader.propose(recovery!);
+
     assert.equal(
       [-120_000, -1_000, 1_000].map((ms) => wasAnyMachineShort(state, clock.wall() + ms)),
       [false, true, false],

@@ -23,6 +23,7 @@ function read(files: Record<string, string | number>, args: string[], proc = `${
     FLOTILLA_CGROUP_ROOT: root,
     FLOTILLA_PROC_ROOT: proc,
   };
+
   const command = ["--norc", "-c", memoryScript(), "memory", ...args];
   return parseReading(execFileSync("bash", command, { env, encoding: "utf8", stdio: "pipe" }));
 }
@@ -40,6 +41,7 @@ test("a service uses its memory without the file cache, or else that of its proc
     "a/memory.stat": "anon 1000\nfile 9000\nshmem 200\nactive_anon 900",
     "b/payload/cgroup.procs": process.pid,
   };
+
   const { units, totalBytes, availableBytes } = read(files, ["unknown", "a", "b", "stopped"], "/proc");
 
   assert.equal([...units.keys()], ["a", "b"]);
@@ -55,10 +57,12 @@ test("the journal is searched only after a kill, and a cgroup's limit is no shor
       MESSAGE_ID: "fe6faa94e7774663a0da52717891d8ef",
       UNIT: "a.service",
     });
+
   const journalWith = (kernelLine: string) => ({
     ...machine,
     journalctl: `#!/bin/sh\ncase "$*" in *--dmesg*) echo '${kernelLine}' ;; *) echo '${entry(9_000)}\n${entry(100)}' ;; esac`,
   });
+
   const exhausted = journalWith("Out of memory: Killed process 7 (a)");
 
   const quiet = read(exhausted, ["2"]);
@@ -80,12 +84,15 @@ test("the journal is searched only after a kill, and a cgroup's limit is no shor
 test("a kill by earlyoom is a shortage, and is attributed to the unit that exits next", () => {
   const at = (agoS: number, fields: object) =>
     JSON.stringify({ __REALTIME_TIMESTAMP: String((Date.now() - agoS * 1000) * 1000), ...fields });
+
   const kill = { _SYSTEMD_UNIT: "earlyoom.service", MESSAGE: "sending SIGKILL to process 7 uid 0" };
+
   const exit = (UNIT: string, EXIT_STATUS: string) => ({
     MESSAGE_ID: "98e322203f7a4ed290d09fe03c09fe15",
     UNIT,
     EXIT_STATUS,
   });
+
   const files = {
     ...machine,
     "system.slice/earlyoom.service/cgroup.procs": 55,

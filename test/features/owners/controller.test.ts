@@ -6,6 +6,7 @@ import { leading } from "../../core/leader/leading.ts";
 async function started(account: string) {
   const cluster = await leading("m1");
   const machine = cluster.machines["m1"];
+
   /** Starts the service while its account has these IDs, and returns the arguments of the mapping in its restore unit. */
   const start = async (lines: string, ids: number[]) => {
     machine.link.readAccountIds = async () => ids;
@@ -14,6 +15,7 @@ async function started(account: string) {
     });
     return /^ExecStartPost=.* map_owner (.*)/m.exec([...machine.files.values()].join("\n"))?.[1];
   };
+
   return { view: cluster.leader.view, machine, start, first: await start(account, [101, 201]) };
 }
 
@@ -31,13 +33,15 @@ test("another uid is an obstacle only while the present one is not recorded", as
   const [target, source] = ["102", "101"].map((uid) => new Map([["user app", uid]]));
   const obstacles = () => judgeStart([startCheckOf(view, "app.service")], target, source).obstacles;
   assert.equal(obstacles(), []);
+
   view.state.dataOwners.clear();
   assert.is(obstacles().length, 1);
 });
 
 test("numeric and dynamic users are left alone", async () => {
-  for (const account of ["User=101", "User=app\nDynamicUser=yes"])
+  for (const account of ["User=101", "User=app\nDynamicUser=yes"]) {
     assert.is((await started(account)).first, undefined);
+  }
 });
 
 test.run();

@@ -12,6 +12,7 @@ test("a reload also waits for an order that begins during its wait", () => {
   const locks = `${directory}/caddy/locks`;
   mkdirSync(locks, { recursive: true });
   writeFileSync(`${locks}/issue_cert_a`, "");
+
   // In the first pause, order a ends and order b begins. That one ends in the next pause.
   const orders = "sleep() { mv issue_cert_a issue_cert_b || rm issue_cert_b; }; stat() { date +%s; }";
   const script = `${orders}\n${shellScript("features/proxy/scripts/certificates.sh")}`;

@@ -13,10 +13,12 @@ import { leading } from "../../core/leader/leading.ts";
 import { DAY_MS, pemFor } from "./pem.ts";
 
 const template = await findTemplate("caddy.service");
+
 const proxy = (settings = {}, pem = undefined) => ({
   ...renderTemplate(template, { ...settings, ...(pem !== undefined && { certificate: "site.pem" }) }),
   files: pem === undefined ? [] : [{ kind: "file", name: "site.pem", text: pem }],
 });
+
 const service = (name, port, route, version = 1) => ({
   name,
   text: `[Service]\nExecStart=/bin/app ${version}\n[X-Flotilla]\nPort=http:${port} admin:1${port}\nRoute=${route}\n`,
@@ -27,12 +29,15 @@ async function scene() {
   const { requests, machines, pass, leader } = cluster;
   const files = [];
   machines.m1.link.setUpstreams = async (_, text) => void files.push(text);
+
   let key = 0;
+
   const submit = async (...units) => {
     const results = await requests.submit(units, { desired: "launched", replace: true }, `submit-${++key}`);
     await pass(10_000);
     return results;
   };
+
   return {
     ...{ ...cluster, files, submit },
     refusal: (...units) => submit(...units).then(() => "accepted", describeError),
@@ -70,29 +75,36 @@ test("proxies that would exceed the limits of Let's Encrypt cause a warning", as
   const warningOf = async (machines, hosts, settings = {}) => {
     const { requests } = await leading(...Array.from({ length: machines }, (_, index) => `m${index + 1}`));
     await requests.submit([proxy(settings)], {}, "proxy");
+
     const [{ warnings }] = await requests.submit([service("a.service", 8000, hosts)], {}, "service");
     return warnings.map(({ message }) => message).find((message) => message.includes("Let's Encrypt"));
   };
+
   const hosts = (count, domain) =>
     Array.from({ length: count }, (_, index) => `h${index}.${domain}`).join(" ");
+
   assert.match(await warningOf(6, "a.test"), /each of 6 machines.* 5 a week for one host/);
   assert.match(await warningOf(3, hosts(17, "a.test")), "50 a week for the 17 hosts of a.test");
   assert.not.ok(await warningOf(5, hosts(10, "a.test")));
   assert.not.ok(await warningOf(3, hosts(17, "co.uk")));
+
   for (const settings of [
     { issuer: "internal" },
     { issuer: "https://ca.test" },
     { storage: "/srv/a" },
     { metadata: ["role=edge"] },
-  ])
+  ]) {
     assert.not.ok(await warningOf(6, "a.test", settings));
+  }
 });
 
 test("hosts that have their certificates do not count towards the weekly limit", async () => {
   const { requests, leader } = await leading("m1", "m2", "m3");
   const hosts = (count) => Array.from({ length: count }, (_, index) => `h${index}.a.test`).join(" ");
+
   const limitsIn = (results) =>
     results.flatMap(({ warnings }) => warnings.flatMap(({ message }) => message.match(/\d+ hosts/) ?? []));
+
   const submit = async (...units) => limitsIn(await requests.submit(units, { replace: true }, units[0].text));
   const plan = async (unit) => limitsIn((await planRelease(leader, [unit], false)).units);
 
@@ -107,16 +119,20 @@ test("the proxy follows the routes of services that come, change and go", async 
   const { submit, sites, requests, pass } = await scene();
   const [early] = await submit(service("a.service", 8000, "a.test"));
   assert.match(early.warnings[0].message, "no proxy serves Route=");
+
   await submit(proxy());
   assert.equal(sites(), ["https://a.test 8000"]);
+
   const results = await submit(
     ...[1, 2].map((number) => service(`b@${number}.service`, "808%i", "a.test/b http://%i.b.test=admin")),
   );
   assert.equal(results[0].warnings, []);
   assert.equal(sites(), ["https://a.test 8081 8082 8000", "http://1.b.test 18081", "http://2.b.test 18082"]);
+
   await requests.destroy(["b@1.service", "b@2.service"], "destroy");
   await pass(1_000);
   assert.equal(sites(), ["https://a.test 8000"]);
+
   await submit(service("a.service", 8000, ""));
   assert.equal(sites(), []);
 });
@@ -127,6 +143,7 @@ test("a template without instances keeps its routes, except those that name an i
   await requests.submit([service("a@.service", "808%i", routes)], { replace: true }, "template");
   await submit(proxy(), service("a@1.service", "808%i", "c.test"));
   assert.equal(sites(), ["https://c.test 8081"]);
+
   await requests.destroy(["a@1.service"], "scale");
   await pass(3_000);
   assert.equal(sites(), ["https://a.test"]);
@@ -139,15 +156,18 @@ test("a successor gets the requests when its predecessor goes, and never while i
   await submit(proxy(), service("b.service", 8000, "a.test"));
   await submit({ ...successor(1), routesOf: ["b.service"] });
   assert.equal(sites(), ["https://a.test 8000"]);
+
   machines.m1.become("b.service", "failed");
   await pass(3_000);
   assert.equal(sites(), ["https://a.test 8001"]);
+
   machines.m1.become("b.service", "active");
   machines.m1.become("a.service", "failed");
   await pass(3_000);
   assert.equal(sites(), ["https://a.test 8000"]);
   assert.is(await refusal(successor(2)), "accepted");
   assert.match(await refusal(service("c.service", 8002, "a.test")), "already routed");
+
   await requests.destroy(["b.service"], "prune");
   await pass(3_000);
   assert.equal(sites(), ["https://a.test 8001"]);
@@ -156,6 +176,7 @@ test("a successor gets the requests when its predecessor goes, and never while i
 test("a rollout can take over the route of a predecessor", async () => {
   const { submit, requests, pass, replica } = await scene();
   await submit(service("a.service", 8000, "a.test"), service("b.service", 8001, "b.test"));
+
   const merged = service("b.service", 8001, "a.test b.test");
   await requestRollout(requests, { units: [{ ...merged, routesOf: ["a.service"] }] }, "merge");
   await pass(30_000);
@@ -184,6 +205,7 @@ test("a proxy does not collect routes if it is told not to, or if it uses other 
 test("a route that another service has is refused", async () => {
   const { submit, refusal, replica } = await scene();
   await submit(service("a.service", 8000, "a.test/api"));
+
   assert.match(
     await refusal(service("b.service", 8001, "http://A.test/API/")),
     "a.test/api is already routed to a.service",
@@ -205,19 +227,25 @@ test("a route that another service has is refused", async () => {
 
 test("every Punycode label of a route must be valid", async () => {
   const { refusal } = await scene();
-  for (const host of ["xn--0.test", "xn--bcher-kva.xn--0.test", "xn--99999999999a.test"])
+  for (const host of ["xn--0.test", "xn--bcher-kva.xn--0.test", "xn--99999999999a.test"]) {
     assert.match(await refusal(service("a.service", 8000, host)), "not valid Punycode");
-  for (const host of ["xn--bcher-kva.test", "axn--0.test"])
+  }
+
+  for (const host of ["xn--bcher-kva.test", "axn--0.test"]) {
     assert.is(await refusal(service("a.service", 8000, host)), "accepted");
+  }
 });
 
 test("a host in the proxy's routes belongs to its service, and can move into the service's unit file", async () => {
   const { submit, refusal, sites } = await scene();
   await submit(proxy({ routes: ["a.test=a.service"] }));
+
   const taken = "b.service declares a.test, which ingress.service routes to a.service";
   assert.match(await refusal(service("b.service", 8001, "a.test/b")), taken);
+
   await submit(service("a.service", 8000, "a.test"));
   assert.equal(sites(), []);
+
   await submit(proxy(), service("b.service", 8001, "a.test/b"));
   assert.equal(sites(), ["https://a.test 8001 8000"]);
   assert.match(await refusal(proxy({ routes: ["a.test=a.service"] })), taken);
@@ -225,6 +253,7 @@ test("a host in the proxy's routes belongs to its service, and can move into the
 
 test("a proxy of release 0.5.0 gets the file that it knows", async () => {
   const { submit, files } = await scene();
+
   // The archives are in the order of their commits' names: 0.5.0 is the last.
   const text = (await (await renderArgument("caddy.service", ["routes=a.test=a.service"])).earlier()).at(-1);
   await submit({ name: "ingress.service", text }, service("a.service", 8000, "b.test"));
@@ -238,8 +267,10 @@ test("an instance that is down is not listed, although no other runs", async () 
     name: "ingress.service",
     text: "[Service]\nExecStart=/bin/proxy\n[X-Flotilla]\nUpstream=A=a.service\n",
   };
+
   await submit(older, service("a.service", 8000, ""));
   assert.match(files.at(-1), /^A="\S+:8000"\n$/);
+
   machines.m1.become("a.service", "failed");
   await pass(1_000);
   assert.is(files.at(-1), 'A=""\n');
@@ -248,6 +279,7 @@ test("an instance that is down is not listed, although no other runs", async () 
 test("a single instance stays listed during its release", async () => {
   const { submit, files, requests, machines, pass, clock } = await scene();
   await submit(proxy(), service("a.service", 8000, "a.test"));
+
   const { link, become } = machines.m1;
   const { restart } = link;
   link.restart = async (unit) => {
@@ -255,10 +287,12 @@ test("a single instance stays listed during its release", async () => {
     await new Promise((resolve) => clock.after(5_000, resolve));
     return restart(unit);
   };
+
   files.length = 0;
   await requestRollout(requests, { units: [service("a.service", 8000, "a.test", 2)] }, "same port");
   await pass(30_000);
   assert.equal(files, []);
+
   await submit(service("a.service", 8000, "a.test", 3));
   assert.equal(files, []);
 });
@@ -267,13 +301,16 @@ test("a proxy that fails to reload is a problem until it succeeds", async () => 
   const { submit, machines, problems, pass } = await scene();
   await submit(proxy());
   assert.equal(problems(), []);
+
   machines.m1.link.setUpstreams = () =>
     Promise.reject(new FlotillaError("reload-failed", "port 443 is in use"));
+
   await submit(service("a.service", 8000, "a.test"));
   assert.match(
     problems().join(),
     /^proxy-outdated: ingress.service cannot load its current routes on .*flotillactl restart ingress.service/,
   );
+
   machines.m1.link.setUpstreams = async () => {};
   await pass(60_000);
   assert.equal(problems(), []);
@@ -287,6 +324,7 @@ test("a certificate that clients would reject is refused", async () => {
   const routes = ["a.test=a.service", "http://plain.test=a.service"];
   const [good, other] = [await valid("a.test", "*.b.test", "192.0.2.1"), await valid("c.test")];
   const [key, certificate] = good.split(/(?=-----BEGIN CERT)/);
+
   const cases = [
     [await pemFor(["a.test"], -100 * DAY_MS), "site.pem expired at 1969-12-22"],
     [await pemFor(["a.test"], DAY_MS), "is not valid before 1970-01-02"],
@@ -295,12 +333,15 @@ test("a certificate that clients would reject is refused", async () => {
     [certificate, "has no readable key"],
     [key, "is missing or unreadable"],
   ];
+
   for (const [pem, message] of cases) assert.match(await refusal(proxy({ routes }, pem)), message);
   assert.is(replica.state.units.size, 0);
+
   await submit(
     proxy({ routes }, certificate + key),
     service("b.service", 8001, "www.b.test 192.0.2.1 http://d.test"),
   );
+
   assert.match(
     await refusal(service("c.service", 8002, "c.test")),
     "not valid for c.test, a host of c.service",
@@ -321,11 +362,13 @@ test("the expiry of a certificate is reported, and blocks neither other changes 
     /^certificate-expiring: .* expires on 1970-01-01: replace site.pem/,
   );
   assert.match(problems(16_000).join(), /^certificate-expired: /);
+
   await pass(10_000);
   await submit(proxy({ directives: ["encode gzip"] }, brief));
   await requestRollout(requests, { units: [proxy({}, await pemFor(["a.test"], -DAY_MS, 6))] }, "renew");
   await pass(2_000);
   assert.equal(problems(), [], "a short-lived certificate is not reported from its beginning");
+
   await leader.rollouts.cancel("ingress.service", "cancel");
   await pass(30_000);
   assert.is(replica.state.units.get("ingress.service").files[0].text, brief);
@@ -334,14 +377,20 @@ test("the expiry of a certificate is reported, and blocks neither other changes 
 test("all proxies with the internal issuer get the same CA, and others get none", async () => {
   const { machines, start, pass, replica } = await leading("m1", "m2", "m3");
   const received = new Map();
-  for (const [id, { link }] of Object.entries(machines))
+  for (const [id, { link }] of Object.entries(machines)) {
     link.setUpstreams = async (_unit, _text, authority) => void (authority && received.set(id, authority));
+  }
+
   await start({ "ingress.service": proxy().text });
   assert.is(received.size, 0);
+
   await start({ "ingress.service": proxy({ issuer: "internal" }).text });
+
   // Keys are generated in real time.
-  for (let tries = 0; received.size < 3 && tries < 600; tries++)
+  for (let tries = 0; received.size < 3 && tries < 600; tries++) {
     await Promise.all([pass(10), new Promise((resolve) => setTimeout(resolve, 100))]);
+  }
+
   const pem = replica.state.proxyAuthority;
   assert.equal([...received.values()], [pem, pem, pem]);
   assert.ok(new X509Certificate(pem).checkPrivateKey(createPrivateKey(pem)));

@@ -55,6 +55,7 @@ export function cloudflare(zone: Zone): Provider {
       records.every(({ ttl }) => ttl === 1 || ttl >= 60),
       "TTL must be between 60 and 86400 seconds, or 1",
     );
+
     zone.records = records;
   };
 
@@ -97,6 +98,7 @@ export function hetzner(zone: Zone): Provider {
     if (action && zone.isLocked) {
       return { action: { status: "error", error: { code: "action_failed", message: "the zone is locked" } } };
     }
+
     if (action) {
       action();
       return { action: { status: "success", error: null } };
@@ -107,6 +109,7 @@ export function hetzner(zone: Zone): Provider {
       const records = set.map(({ content }) => ({ value: content }));
       return { rrsets: set.length === 0 ? [] : [{ ttl: set[0].ttl, records }] };
     }
+
     if (pathname === base && method === "POST") {
       assert.not.ok(zone.records.some(isIn(complete(body.name), body.type)), "the RRSet exists");
       return startChange(body.name, body.type, body.ttl, values);
@@ -121,6 +124,7 @@ export function hetzner(zone: Zone): Provider {
       "POST actions set_records": [set[0].ttl, values],
       "POST actions change_ttl": [body.ttl, set.map(({ content }) => content)],
     };
+
     return startChange(name, type, ...changes[[method, ...rest].join(" ")]);
   };
 
@@ -150,6 +154,7 @@ export function route53(zone: Zone): Provider {
           "ResourceRecords",
           values.map((one) => element("ResourceRecord", one)).join(""),
         );
+
         const head = element("Name", `${name}.`) + element("Type", type) + element("TTL", ttl);
         return element("ResourceRecordSet", head + records);
       });
@@ -162,6 +167,7 @@ export function route53(zone: Zone): Provider {
     const [action, name, type, ttl] = ["Action", "Name", "Type", "TTL"].map(
       (key) => contentsOf(change, key)[0],
     );
+
     const host = name.replace(/\.$/, "");
     const values = contentsOf(change, "Value");
     assert.ok(values.length > 0, "ResourceRecords must not be empty");
@@ -190,6 +196,7 @@ export function route53(zone: Zone): Provider {
       ),
     answer: (method, { pathname, searchParams }, body) => {
       assert.is(pathname.replace(/\/$/, ""), `/2013-04-01/hostedzone/${ZONE_ID}/rrset`);
+
       if (method === "GET") {
         return listFrom(searchParams.get("name") ?? "");
       }

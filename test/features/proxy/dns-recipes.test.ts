@@ -23,6 +23,7 @@ async function openProvider(name: keyof typeof providers, lines: readonly string
     const [name, ttl, type, content, proxied] = line.split(" ");
     return { id: newId(), name, ttl: Number(ttl), type, content, proxied: proxied !== undefined };
   });
+
   const zone: Zone = { records, isLocked: false };
   const provider = providers[name](zone);
 
@@ -35,8 +36,10 @@ async function openProvider(name: keyof typeof providers, lines: readonly string
       response.writeHead(400).end(provider.refusal(error.message));
     }
   });
+
   await once(server.listen(0, "127.0.0.1"), "listening");
   cleanups.push(() => server.close());
+
   const origin = `http://127.0.0.1:${server.address().port}`;
 
   const directory = temporaryDirectory();
@@ -46,6 +49,7 @@ async function openProvider(name: keyof typeof providers, lines: readonly string
     .replace("YOUR_ZONE_ID", ZONE_ID)
     .replace(/https:\/\/[^/]+/, origin)
     .replace("aws route53", `aws --endpoint-url ${origin} route53`);
+
   writeFileSync(`${directory}/publish.sh`, script);
 
   const list = (): string[] =>
@@ -77,6 +81,7 @@ for (const name of Object.keys(providers)) {
       `${ZONE} 300 A 192.0.2.1`,
       `${ZONE} 300 A 192.0.2.2`,
     ]);
+
     const expected = (...records: string[]) =>
       [...others, ...records.map((one) => `${ZONE} 60 ${one}`)].sort();
 

@@ -19,6 +19,7 @@ import { startServer } from "../../tools/rig/server.ts";
 import { DAY_MS, pemFor } from "./pem.ts";
 
 skipFileIf(missing("/usr/sbin/knotd", "nsupdate", "dig", "openssl"));
+
 // The script may ask the system's resolver, which must not be reached.
 enterPrivateNetwork();
 test.after.each(cleanUp);
@@ -42,20 +43,25 @@ async function openUpdater(settings = {}) {
   const directory = temporaryDirectory();
   const files = `${directory}/files`;
   mkdirSync(files);
+
   const dns = await startNameServer(files, server, 15353);
   cleanups.push(dns.stop);
+
   const { text } = renderTemplate(template, { hosts: [www], server, port: 15353, ...settings });
   const assignments = text
     .replaceAll("%t/flotilla-files/%n", files)
     .match(/(?<=^Environment=).*/gm)
     .flatMap((line) => splitWords(line, "drop"));
+
   const env = {
     PATH: `${files}:${process.env["PATH"]}`,
     RUNTIME_DIRECTORY: directory,
     ...Object.fromEntries(assignments.map((assignment) => assignment.split(/=(.*)/))),
   };
+
   const replaceProgram = (name: string, output: string): void =>
     writeFileSync(`${files}/${name}`, `#!/bin/sh\necho '${output}'\n`, { mode: 0o755 });
+
   let publicAddresses = "";
   return {
     dns,
@@ -77,6 +83,7 @@ async function openUpdater(settings = {}) {
     reload: (...hosts) => {
       const proxies = hosts.map((host) => `${host}:18443`).join(" ");
       writeFileSync(`${files}.upstreams`, `PROXIES="${proxies}"\nPUBLIC_ADDRESSES="${publicAddresses}"\n`);
+
       return new Promise((resolve) =>
         execFile("bash", ["--norc", ...program, "update"], { env }, (error, _, stderr) =>
           resolve(error ? stderr : dns.addressesOf(www)),
@@ -89,6 +96,7 @@ async function openUpdater(settings = {}) {
 test("the records list the proxies with a valid certificate, or else all, and are never empty", async () => {
   const { reload } = await openUpdater();
   assert.equal(await reload(a, b, c), [a, b, c]);
+
   await serveCertificate(a);
   await serveCertificate(b);
   await serveCertificate(c, Date.now() - 100 * DAY_MS);
@@ -180,6 +188,7 @@ test("a name that exists only on a LAN is published without a lookup", async () 
     "wiki.lan.example.org",
     "wiki.milan",
   ]);
+
   configureNetwork(`${defaultRoute}\n10.77.0.0/16 dev flmesh scope link`, nameServer);
 
   assert.is((await reload(a)).match(/cannot look up/g).length, 2);
@@ -213,6 +222,7 @@ test("a machine that loses its route and its name server does not take a public 
   supply();
   resolveTo("192.0.2.1");
   assert.match(await reload(a), "has public records");
+
   resolveTo("");
   assert.match(await reload(a), "cannot look up");
   assert.equal(calls(), []);
@@ -233,6 +243,7 @@ test("an overwritten record is corrected after ten minutes", async () => {
   await reload(a);
   dns.publish([www], [b]);
   assert.equal(await reload(a), [b]);
+
   const published = new Date(Date.now() - 601_000);
   utimesSync(`${files}/../published/${www}`, published, published);
   watch();
@@ -252,10 +263,12 @@ test("the owner's script is retried until it succeeds, and is not called again f
     script: "provider",
   });
   resolveTo("10.0.0.1");
+
   writeFileSync(
     `${files}/provider`,
     '#!/usr/bin/env bash\necho "$TTL $*" >>"$0.log"\n[[ $(wc -l <"$0.log") = 3 ]]\n',
   );
+
   assert.match(await reload(a, b), "exit status 1");
   watch();
   await waitUntil(60_000, "the update succeeds", isHealthy);
@@ -272,8 +285,9 @@ test("invalid settings are refused", () => {
     [{ addresses: ["192.0.2.1"] }, /is not a pair/],
     [{ addresses: ["m1=192.0.2"] }, /is not a pair/],
     [{ ttl_s: 86_400 }, /UpstreamTTL=86400/],
-  ])
+  ]) {
     assert.throws(() => renderTemplate(template, { hosts: [www], server, ...settings }), message);
+  }
 });
 
 test.run();

@@ -31,9 +31,11 @@ test("a Route= that Caddy would reject or interpret is refused", () => {
     "{host}",
     `${"a".repeat(64)}.test`,
   ];
+
   const paths = ["/*", "//a", "/a/../b", "/{$HOME}", "/a?b", "/#"].map((path) => `a.test${path}`);
-  for (const route of [...hosts, ...paths, '"a.test b"'])
+  for (const route of [...hosts, ...paths, '"a.test b"']) {
     assert.throws(() => parse(`Route=${route}`), /invalid value: Route=/, route);
+  }
 });
 
 test("the error for a list with commas says how to write several hosts", () => {

@@ -21,6 +21,7 @@ export async function pemFor(hosts: string[], fromMs = Date.now() - DAY_MS, days
     },
     webcrypto as Crypto,
   );
+
   const key = KeyObject.from(keys.privateKey).export({ type: "pkcs8", format: "pem" });
   return `${key}${certificate.toString("pem")}\n`;
 }

@@ -19,19 +19,23 @@ const plain = "[Service]\nExecStart=/bin/app\n[X-Flotilla]\n";
 const template = await findTemplate("caddy.service");
 const proxy = { "ingress.service": renderTemplate(template, {}).text };
 const updaterTemplate = await findTemplate("dns-records.service");
+
 const updaterOf = (...hosts) =>
   renderTemplate(updaterTemplate, { hosts, server: "ns.test" }).text.replace(
     /^(Secret|HealthCheck)=.*/gm,
     "",
   );
+
 const routed = (route, port = 8000) => `${plain}Port=http:${port}\nRoute=${route}\n`;
 
 let cluster: ServedCluster;
 let client: Client;
+
 test.before.each(async () => {
   cluster = await served(["m1", "m2", "m3"]);
   client = createClient({ endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock });
 });
+
 test.after.each(() => cluster.end());
 
 async function problemsAfter(ms) {
@@ -44,19 +48,24 @@ async function problemsAfter(ms) {
 test("a name has one warning while it lacks a proxy or a certificate, or nears expiry", async () => {
   await cluster.start({ "a.service": routed("a.test"), "b.service": routed("a.test/b", 8001) });
   assert.match(await problemsAfter(0), /^https:\/\/a.test fails for visitors: no proxy serves it.*$/);
+
   const { link } = cluster.machines.m2;
   const works = link.tryHandshake;
   link.tryHandshake = async () => ({ error: "there is no certificate", isConnected: true });
+
   link.readIssuanceLog = async () =>
     '{"error":"[a.test] Obtain: no \\"A\\" record"}\n{"error":"[aa.test] other"}';
+
   await cluster.start(proxy);
   assert.is(await problemsAfter(10_000), "");
   assert.is(
     await problemsAfter(30_000),
     'https://a.test fails for visitors: on 192.0.2.50, there is no certificate; Caddy: no "A" record; when that is corrected, flotillactl restart ingress.service orders the certificate at once',
   );
+
   link.tryHandshake = works;
   assert.is(await problemsAfter(20_000), "");
+
   const nowMs = cluster.clock.wall();
   link.tryHandshake = async () => ({ validFromMs: nowMs - 80 * DAY_MS, validToMs: nowMs + 10 * DAY_MS });
   assert.match(await problemsAfter(61_000), /will soon fail for visitors: .*expires on .*; Caddy: no/);
@@ -64,17 +73,22 @@ test("a name has one warning while it lacks a proxy or a certificate, or nears e
 
 test("a proxy that stays stopped is reported for the hosts whose records nothing updates", async () => {
   await cluster.start({ ...proxy, "a.service": routed("a.test http://b.test") });
+
   const problemsWhile = (state, ms) => {
     cluster.machines.m2.become("ingress.service", state);
     return problemsAfter(ms);
   };
-  for (const state of ["active", "inactive", "active", "inactive"])
+
+  for (const state of ["active", "inactive", "active", "inactive"]) {
     assert.is(await problemsWhile(state, 20_000), "");
+  }
+
   const failure = "fails for visitors: on 192.0.2.50, ingress.service is not running";
   assert.equal((await problemsAfter(15_000)).split("\n").sort(), [
     `http://b.test ${failure}`,
     `https://a.test ${failure}`,
   ]);
+
   await cluster.start({ "dns.service": updaterOf("a.test") });
   assert.is(await problemsAfter(1_000), `http://b.test ${failure}`);
   assert.is(await problemsWhile("active", 1_000), "");
@@ -83,9 +97,11 @@ test("a proxy that stays stopped is reported for the hosts whose records nothing
 test("the updater receives the machines' public addresses, also those that could not be read at first", async () => {
   const texts: string[] = [];
   const { m1, m2 } = cluster.machines;
+
   for (const { link } of Object.values(cluster.machines)) {
     link.setUpstreams = async (unit, text) => void (unit === "dns.service" && texts.push(text));
   }
+
   m1.link.readExposure = async () => ({ sourceAddresses: ["198.51.100.1", "2001:db8::1"] });
   m2.link.readExposure = () => Promise.reject(new Error("no answer"));
 
@@ -101,10 +117,12 @@ test("a proxy is asked only for the names that it serves", async () => {
   const asked = new Set();
   const { link } = cluster.machines.m1;
   const works = link.tryHandshake;
+
   link.tryHandshake = (address, site) => {
     asked.add(site.host);
     return works(address, site);
   };
+
   const { text } = renderTemplate(template, { collect: false, routes: ["own.test=a.service"] });
   await cluster.start({ "ingress.service": text, "a.service": routed("other.test") });
   await cluster.pass(10_000);
@@ -114,6 +132,7 @@ test("a proxy is asked only for the names that it serves", async () => {
 test("a proxy is checked at the address to which it is bound", () => {
   const addressWith = (directive) =>
     listeningAddress(renderTemplate(template, { directives: [directive] }), { address: "192.0.2.1" });
+
   assert.equal(["encode gzip", "bind 192.0.2.50", "bind [::1]"].map(addressWith), [
     "192.0.2.1",
     "192.0.2.50",
@@ -126,6 +145,7 @@ test("many names are checked less often", async () => {
   const { link } = cluster.machines.m1;
   const works = link.tryHandshake;
   link.tryHandshake = () => works(count++);
+
   const hosts = Array.from({ length: 100 }, (_, index) => `h${index}.test`);
   await cluster.start({ ...proxy, "a.service": routed(hosts.join(" ")) });
   await cluster.pass(500_000);
@@ -135,11 +155,14 @@ test("many names are checked less often", async () => {
 test("ready says what visitors get after the loss of a proxy's machine", async () => {
   const report = async () =>
     describeReady(await client.call("GET /v1/ready", { query: { look: false } }), 0).join("\n");
+
   await cluster.start(proxy);
   assert.match(await report(), /^If one of .* fails, visitors of ingress.service .* until you remove it/m);
   assert.not.match(await report(), "No service is affected");
+
   await cluster.start({ "dns.service": updaterOf("A.test", "b.test"), "a.service": routed("a.test b.test") });
   assert.match(await report(), /of ingress.service .* until dns.service has withdrawn it/);
+
   await cluster.start({ "c.service": routed("c.test", 8001) });
   assert.match(await report(), /of a.test, b.test who .* until dns.service has withdrawn it/);
   assert.match(await report(), /of c.test who .* until you remove it/);
@@ -178,8 +201,10 @@ test("plain text and open ports on public addresses draw one warning each", asyn
     const { units } = await client.submit({ units: [{ name, text }], replace: true });
     return units[0].warnings.map(({ message }) => message).join();
   };
+
   await cluster.start(proxy);
   assert.is(await warningsOf("lan.service", routed("http://lan.test")), "");
+
   cluster.machines.m1.link.readExposure = async () => ({ publicAddresses: ["192.0.2.49"] });
   assert.match(await warningsOf("a.service", routed("a.test")), /plain text.*VPN.*port 8000 bypasses/);
   assert.is(await warningsOf("a.service", routed("a.test www.a.test")), "");
@@ -191,6 +216,7 @@ test("a handshake finds the certificate's dates, a wrong name and a closed port"
   const pem = await pemFor(["a.test"], DAY_MS, 2);
   const server = createServer({ key: pem, cert: pem }, (socket) => socket.on("error", () => {}).resume());
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   const { port } = server.address();
   const ask = (host) => tryHandshake({ clock: systemClock }, "127.0.0.1", { host, port });
   const answers = await Promise.all([ask("a.test"), ask("b.test")]).finally(() => server.close());
@@ -201,6 +227,7 @@ test("a handshake finds the certificate's dates, a wrong name and a closed port"
 
 test("the public addresses neither complete an unfinished list nor delay one for which nothing reads them", () => {
   const updater = parseUnit("dns.service", updaterOf("a.test"));
+
   const isFinalAfter = (isFinal: boolean): boolean =>
     cluster.leader.publicAddresses.addTo(updater, { text: "", isFinal, listed: new Set() }).isFinal;
 

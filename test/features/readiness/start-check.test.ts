@@ -19,6 +19,7 @@ function countObstacles(kind, name) {
   const output = execFileSync("bash", ["-c", script], { input: `${question}\n`, encoding: "utf8" });
   const answers = new Map([[question, output.split(" ")[0]]]);
   const check = { unit: "app.service", needs: [{ kind, name }] };
+
   return [judgeStart([check], answers, undefined), judgeCertainStart(check, answers)].map(
     ({ obstacles }) => obstacles.length,
   );
@@ -31,24 +32,29 @@ test("a link may lead into data that arrive with the service, so it is no reason
     assert.equal(countObstacles(kind, `${directory}/current/bin/app`), [1, 0]);
     assert.equal(countObstacles(kind, `${directory}/other/app`), [1, 1]);
   }
+
   assert.equal(countObstacles("program", "flotilla-no-such-program"), [1, 1]);
 });
 
 test("a mount behind a forbidden link on the current machine is an obstacle", () => {
   const data = "/var/lib/flotilla-compose/shop/directories/data";
+
   const definition = (mounts) => ({
     text: `ExecStart=podman run ${mounts}\n`,
     attachments: [{ name: "shop.prepare.sh", text: placeholderScript() }],
   });
+
   const units = {
     web: definition(`-v "${data}/5%% off:/media"`),
     app: definition(`-v ${data}:/data -v /usr/lib:/lib`),
   };
+
   const catalog = { get: (name) => units[name], group: () => Object.keys(units) };
   const [{ paths }] = nestedMountsOf({ state: { format: 14 }, catalog }, "web");
   const name = paths.replaceAll("/var/lib", directory);
   const check = { unit: "web", needs: [{ kind: "link", name }] };
   const local = data.replace("/var/lib", directory);
+
   mkdirSync(local, { recursive: true });
   for (const [target, count] of [
     ["not-yet-there", 0],

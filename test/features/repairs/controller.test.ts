@@ -6,6 +6,7 @@ import { sleep } from "../../../src/util/clock.ts";
 import { leading } from "../../core/leader/leading.ts";
 
 const unit = "app.service";
+
 const text =
   "[Service]\nExecStart=/bin/app\n[X-Flotilla]\nData=/var/lib/app\nDataStandby=btrfs\nFailoverDelay=10min\n";
 
@@ -16,33 +17,42 @@ async function stoppedService() {
   await cluster.start({ [unit]: text });
   await cluster.requests.desire([unit], "loaded", "stop");
   await pass(5_000);
+
   const data = { cache: "", disk: "", standby: "" };
+
   const flushData = async () => {
     data.disk = data.cache;
   };
+
   cluster.backup = async () => {
     data.standby = data.disk;
     return { snapshots: [] };
   };
+
   const home = cluster.home(unit);
   const { link } = cluster.machines[home];
   link.flushData = flushData;
+
   /** Runs a command that writes its ID, and returns the problems of saving that. */
   const run = async (id: string, meanwhile = () => {}, waitMs = 10_000) => {
     const request = { unit, id, signal: new AbortController().signal };
     const begun = beginRepair(leader, request);
     await pass(1_000);
     assert.is(await begun, "ready");
+
     data.cache = id;
     meanwhile();
     void endRepair(leader, request);
     await pass(waitMs);
+
     return leader.view.state.answers.get(outcomeKey(id))?.value;
   };
+
   const disconnect = (ms: number) => {
     const reconnect = cluster.cutOff(home);
     cluster.clock.after(ms, () => Object.assign(reconnect().link, { flushData }));
   };
+
   return { cluster, link, data, run, disconnect };
 }
 
@@ -53,11 +63,13 @@ test("the standby gets the writes of each command", async () => {
 
 test("the snapshot waits for a machine that takes over a minute to install the backup unit", async () => {
   const { cluster, link, data, run } = await stoppedService();
+
   const slowDown = () => {
     const { writeFiles } = link;
     const stall = sleep(cluster.clock, 65_000);
     link.writeFiles = (files) => stall.then(() => writeFiles(files));
   };
+
   assert.equal([await run("slow", slowDown, 75_000), data.standby], [[], "slow"]);
 });
 
@@ -67,6 +79,7 @@ test("the snapshot is repeated if the connection breaks", async () => {
     disconnect(500);
     throw new Error("connection lost");
   };
+
   assert.equal([await run("cut", undefined, 15_000), data.standby], [[], "cut"]);
 });
 

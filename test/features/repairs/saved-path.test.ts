@@ -8,6 +8,7 @@ import { testCluster } from "../../core/cluster/state.ts";
 const cluster = testCluster("a");
 const mounts = String.raw`-v /d/%N:/data:ro -v /etc/x:/data/x "--volume=/d/a\x20b:/a b" --mount type=bind,dst=/m,src=/d/m`;
 const service = "[Service]\nExecStart=/bin/true\n";
+
 cluster.submit(
   {
     "shop.service": service,
@@ -16,10 +17,13 @@ cluster.submit(
   },
   "launched",
 );
+
 cluster.state.newestData.set("shop.service", { paths: { directory: "/d" } });
+
 cluster.state.newestData.set("gone.service", {
   paths: { directory: "/pool", mounts: ["/var/lib/private/a", "/b"] },
 });
+
 const view = createView(cluster.state, parseUnit);
 
 function find(name: string, path: string): string {
@@ -32,8 +36,10 @@ test("the paths of a container lead through its volumes", () => {
   assert.is(find("web", "/a b"), "shop.service /d|/a b");
   assert.is(find("web", "/m/f"), "shop.service /d|/m/f");
   assert.is(find("web", "/"), "shop.service /d|");
-  for (const path of ["/data/x/f", "/database", "/d"])
+
+  for (const path of ["/data/x/f", "/database", "/d"]) {
     assert.throws(() => find("web", path), /not part of the saved data/);
+  }
 });
 
 test("another service has the paths of its machine, even after it was destroyed", () => {

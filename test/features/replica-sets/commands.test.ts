@@ -18,6 +18,7 @@ test("each finding of a replica set is printed once, with its instances", () => 
     "Warning: db@1.service, db@2.service: fsync is off",
     "Warning: db@1.service: t is unlogged",
   ]);
+
   const after = [instance(1, ["replay is paused"]), instance(2, ["fsync is off"], ["t is unlogged"])];
   assert.equal(describeFindings(after, before), ["Warning: db@1.service: replay is paused"]);
 });

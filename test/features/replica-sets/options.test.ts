@@ -5,6 +5,7 @@ import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { primaryUnitsFor } from "../../../src/features/replica-sets/scripts.ts";
 
 const SET = "PrimaryHook=/bin/hook\nData=/srv/db";
+
 const service = (lines, name = "db@1.service") =>
   parseUnit(name, `[Service]\nExecStart=/bin/db\n[X-Flotilla]\n${lines}\n`);
 
@@ -31,12 +32,13 @@ test("an invalid replica set is refused with its line", () => {
     [`${SET}\nPrimaryFencing=none`, undefined, 6, "PrimaryFencing="],
     [`${SET}\nExclusive=no`, undefined, 6, "Exclusive= cannot be used"],
     [`${SET}\nDataStandby=yes`, undefined, 6, "DataStandby= cannot be used"],
-  ])
+  ]) {
     assert.throws(
       () => service(lines, name),
       (error) => error.message.includes(message) && error.at === `${name ?? "db@1.service"}:${line}`,
       message,
     );
+  }
 });
 
 test.run();

@@ -15,6 +15,7 @@ const branches = [
   { epoch: 2, parent: 1, fork: 100 },
   { epoch: 1, parent: null, fork: 0 },
 ];
+
 const winners = (logs) =>
   longestLogs(
     branches,
@@ -44,8 +45,9 @@ test("an instance streams only if the primary's log contains its own", () => {
     [1, 121, "rewind"],
     [2, 110, "clone"],
     [0, 0, "clone"],
-  ])
+  ]) {
     assert.is(followMethod(branches, 3, { epoch, position }), method, `${epoch}/${position}`);
+  }
 });
 
 test("a log belongs to the history only on a timeline of its lineage, up to the fork", () => {
@@ -58,12 +60,14 @@ test("a log belongs to the history only on a timeline of its lineage, up to the 
     [1, 900, "t1", true],
     [1, 110, "t3", false],
     [1, 110, undefined, true],
-  ])
+  ]) {
     assert.is(
       isInHistory(known, { epoch, position, timeline }),
       expected,
       `${epoch}/${position}/${timeline}`,
     );
+  }
+
   assert.is(followMethod(known, 3, { epoch: 3, position: 500, timeline: "by hand" }), "replace");
   assert.ok(isInHistory(branches, { epoch: 3, position: 500, timeline: "t3" }), "a record of release 0.5.0");
 });
@@ -84,8 +88,10 @@ test("after an accepted loss, a longer log is kept aside", () => {
 
 test("the history is bounded, and an instance of a forgotten epoch is cloned", () => {
   let history = branches;
-  for (let epoch = 4; epoch <= 200; epoch++)
+  for (let epoch = 4; epoch <= 200; epoch++) {
     history = withBranch(history, { epoch, parent: epoch - 1, fork: 100 * epoch });
+  }
+
   assert.ok(history.length <= 40);
   assert.is(followMethod(history, 200, { epoch: 199, position: 19_950 }), "stream");
   assert.is(followMethod(history, 200, { epoch: 5, position: 550 }), "clone");

@@ -10,6 +10,7 @@ import { datasetsOfRelease } from "../../../src/features/rollouts/decisions/rest
 
 const service = (name: string, more: string): Unit =>
   parseUnit(`${name}.service`, `[Service]\nExecStart=/bin/true\n${more}\n`);
+
 const withData = (name: string, more = ""): Unit =>
   service(name, `[X-Flotilla]\nData=/srv/${name}\nDataStandby=yes\n${more}`);
 
@@ -19,6 +20,7 @@ function datasetsOf(known: readonly Unit[], released: readonly Unit[]): Record<s
     const derived = derivedUnitsFor(unit, { paths: { directory: `/srv/${unit.name}` }, standby: "btrfs" });
     for (const one of [unit, ...derived]) catalog.set(one);
   }
+
   const units = new Map(known.map(({ name }) => [name, {}]));
   const view = { catalog, state: { units, newestData: units } } as unknown as View;
   return Object.fromEntries(

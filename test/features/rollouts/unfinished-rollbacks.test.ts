@@ -8,15 +8,18 @@ import { buildClient, runClient } from "../../cli/flotillactl.ts";
 const client = await buildClient();
 test.after(client.remove);
 const unit = "app.service";
+
 const text = (version) =>
   `[Service]\nExecStart=/bin/x ${version}\n[X-Flotilla]\nData=/srv/app\nDataStandby=btrfs\n`;
 
 async function withCluster(check) {
   const cluster = await served(["m1", "m2"]);
+
   const ctl = async (...args) => {
     const { stdout, stderr } = await runClient(client.file, args, { endpoint: `unix://${cluster.socket}` });
     return stdout + stderr;
   };
+
   try {
     await cluster.start({ [unit]: text(1) });
     await check(cluster, ctl);
@@ -29,6 +32,7 @@ test("an unfinished rollback is reported until the service starts, and is resume
   withCluster(async ({ leader, start, ask, pass }, ctl) => {
     const rollback = async (more) =>
       (await ask("POST", "/v1/restore-points/rollback", { body: { unit, ...more } })).json;
+
     for (const version of [2, 3]) {
       const snapshot = {
         id: `before-${version}`,
@@ -36,13 +40,16 @@ test("an unfinished rollback is reported until the service starts, and is resume
         by: "flotilla-backup@app.service",
         machines: [],
       };
+
       await leader.propose({
         kind: "restore-points",
         datasets: [{ service: unit, snapshot, units: [unit], isKept: false }],
       });
+
       await start({ [unit]: text(version) });
       await pass(10_000);
     }
+
     const { release } = await rollback({ to: 1 });
     await ctl("stop", "--no-block", unit);
     await rollback({ release });
@@ -50,8 +57,10 @@ test("an unfinished rollback is reported until the service starts, and is resume
     await pass(1_000);
     assert.match(await ctl("why", unit), /flotillactl rollback app.service --data/);
     assert.not.match(await ctl("why", unit), "flotillactl start");
+
     const problem = () => runProblem(viewUnit(leader, unit)!)?.kind;
     assert.is(problem(), "rollback-unfinished");
+
     for (const more of [{}, { to: 1 }]) assert.is((await rollback(more)).release, release);
     await start({ [unit]: text(1) });
     await ctl("stop", "--no-block", unit);

@@ -21,6 +21,7 @@ import { GIB, mirrored } from "./volume.ts";
 // The simulator's scenes sync, sync-rules and sync-repairs test the state machine.
 
 const name = "db.service";
+
 const service = (standby) =>
   parseUnit(name, `[Service]\nExecStart=/bin/db\n[X-Flotilla]\nData=/srv/db\nDataStandby=${standby}\n`);
 
@@ -30,6 +31,7 @@ function situation(volume, standby = "sync") {
   const units = [service(standby), ...derivedUnitsFor(service(standby), { paths, standby: undefined })];
   cluster.submit(Object.fromEntries(units.map((unit) => [unit.name, unit.text])), "launched");
   if (volume) cluster.state.syncVolumes.set(name, volume);
+
   return { cluster, view: createView(cluster.state, parseUnit), machines: new Map(), wallMs: 1_000 };
 }
 
@@ -41,10 +43,12 @@ function observed({
   isPrivate = () => false,
 }) {
   const healthy = `epoch 10\ndisk current\npeer_disk current\nmount yes\nbytes ${2 * GIB}`;
+
   const surveyOf = (machine) => {
     const record = records[machine];
     const copy = [record?.primary, record?.secondary].find((one) => one?.machine === machine);
     const copies = copy ? [{ ...copy, name, record, bytes: 2 * GIB, disk: "unverified" }] : [];
+
     return record === undefined
       ? undefined
       : {
@@ -55,20 +59,24 @@ function observed({
           copies,
         };
   };
+
   return { stalledMs: 0, surveyOf, reportOf: () => parseReport(`${report}\n${healthy}`) };
 }
 
 const decide = (seen, volume = mirrored, standby = "sync") =>
   decideVolume(situation(volume, standby), name, volume, observed(seen));
+
 const filled = (share) => `used ${share * 2 * GIB}\navailable ${(1 - share) * 2 * GIB}`;
 
 test("a bad size is refused, and the option needs format 12", () => {
-  for (const value of ["sync 10", "sync 0", "sync big", "sync 1G 2G", "sync -1G"])
+  for (const value of ["sync 10", "sync 0", "sync big", "sync 1G 2G", "sync -1G"]) {
     assert.throws(
       () => service(value),
       ({ code }) => code === "flotilla-option-invalid",
       value,
     );
+  }
+
   assert.is(service("sync 1.5T").flotilla.data.volumeBytes, 1536 * GIB);
   assert.is(service("sync").flotilla.format, 12);
 });
@@ -98,8 +106,10 @@ test("a secondary without room is replaced, and kept until its successor is comp
     decide({ report: filled(0.75), free }),
     decide({ report: filled(0.1), free }, mirrored, "sync 3G"),
     decide({ report: `${filled(0.75)}\nproblem no room`, free }, { ...mirrored, bytes: 3 * GIB }),
-  ])
+  ]) {
     assert.equal([secondary.machine, retired[0].machine, bytes], ["c", "b", 3 * GIB]);
+  }
+
   assert.is(decide({ report: filled(0.1), free: { b: 0 } }), undefined, "nothing needs the room");
   assert.is(decide({ report: filled(0.75), free: { ...free, a: 1.4 } }), undefined, "too little is gained");
 });
@@ -112,6 +122,7 @@ test("a forecast gives up no copy, outgrows no absent one, and leaves room on th
   assert.is(decide(absent(report), alone), undefined);
   assert.equal(decide(absent(filled(0.75)), alone), { bytes: 3 * GIB });
   assert.equal(decide({ report, free: { a: 7.25 } }), { bytes: 6 * GIB });
+
   const isAwaited = (seen, volume = mirrored) => canGrowAhead(name, volume, observed(seen));
   assert.ok(isAwaited({ report }) && isAwaited({ free: { a: 7.25 } }, { ...mirrored, bytes: 6 * GIB }));
   assert.not(isAwaited({ report, free: { b: 1 } }) || isAwaited(absent(report), alone));
@@ -128,14 +139,18 @@ test("a size that the primary could not allocate is withdrawn, unless it has bee
 test("only a change of the size needs no restart", () => {
   const isLive = (standby) => isLiveChange(service("sync"), service(standby));
   assert.ok(isLive("sync 8G") && isLive("sync 1G\n# smaller"));
-  for (const standby of ["sync", "yes", "sync 8G\nData=/srv/more", "sync 8G\n[Service]\nNice=1"])
+
+  for (const standby of ["sync", "yes", "sync 8G\nData=/srv/more", "sync 8G\n[Service]\nNice=1"]) {
     assert.not(isLive(standby), standby);
+  }
 });
 
 test("it does not grow without a measurement, or fill the disk of either machine", () => {
   assert.is(decide({}), undefined);
-  for (const machine of ["a", "b"])
+
+  for (const machine of ["a", "b"]) {
     assert.equal(decide({ report: filled(0.85), free: { [machine]: 1.2, c: 3.5 } }), { isFull: true });
+  }
 });
 
 test("a tunnel of release 0.7.0 gets new addresses only if it does not connect", () => {
@@ -145,6 +160,7 @@ test("a tunnel of release 0.7.0 gets new addresses only if it does not connect",
     now.view.state.format = format;
     return decideVolume(now, name, volume, { ...observed({ report: `peer_disk ${peerDisk}` }), stalledMs });
   };
+
   assert.equal(change("alone", "unknown"), { tunnelPrefix: "198.18" });
   assert.is(change("alone", "unknown", 12) ?? change("alone", "unknown", 13, 0), undefined);
   assert.is(change("mirrored", "current") ?? change("alone", "partial"), undefined);
@@ -169,6 +185,7 @@ test("a restored or new cluster takes the latest record from the machines, once 
   const { state } = situation(mirrored).view;
   const restored = restoreState(state, "new", { savedAt: 0, at: 0 }).syncVolumes.get(name);
   assert.is(choosePlacement(situation(restored).view, name).kind, "refused");
+
   for (const known of [restored, undefined]) {
     const find = (records) => establish(situation(known), name, name, observed({ records }));
     assert.equal(find({ a: mirrored, b: failedOver, c: null }), { ...failedOver, epoch: 1_000 });
@@ -180,6 +197,7 @@ test("a restored or new cluster takes the latest record from the machines, once 
 test("the status shows the progress of a rebuild, or the port to open", () => {
   const status = (report) =>
     describeVolume(situation(failedOver).view, name, failedOver, observed({ report }));
+
   const { state, copies, progress } = status(`peer_disk partial\nunsynced ${GIB / 2}`);
   assert.equal([state, copies, progress], ["rebuilding", 1, 75]);
   assert.match(status("peer_disk unknown").problem, "UDP port 17800");
@@ -191,9 +209,11 @@ const moving = { ...mirrored, contents: "moving" };
 test("data that may be in a volume are looked for there, whatever the recorded layout", () => {
   const { view } = situation();
   view.state.syncVolumes.set("former.service", moving);
+
   const layout = (standby) => layoutForVolume(view, service(standby), { directory: "/srv/db" }, ["/srv/db"]);
   assert.is(layout("yes")?.directory, "/srv/db.dataset", "the plain layout imports nothing");
   assert.is(layout("sync").directory, datasetInVolume("former.service"));
+
   view.state.syncVolumes.set("former.service", { ...mirrored, contents: "outside" });
   assert.is(layout("yes"), undefined);
   assert.is(layout("sync").directory, datasetInVolume("former.service"), "a service has one record");
@@ -223,8 +243,10 @@ test("the event of a consent names the copy that is given up", () => {
   ]) {
     const { cluster } = situation(mirrored);
     cluster.state.newestData.set(name, { ...dataset, machine: "a" });
+
     const volume = { ...mirrored, ...forcePromotion(survivor) };
     assert.ok(cluster.do({ kind: "accept-volume-loss", name, epoch: 10, volume }).ok);
+
     const { machine, address } = cluster.state.events.at(-1).latest;
     assert.equal([machine, address], [other, cluster.state.machines.get(other).address]);
   }
@@ -236,6 +258,7 @@ test("a survivor's risk covers the longest lease that either machine may have ha
     state.machines.set(id, { ...state.machines.get(id), ...change });
     return survivorRiskMs(createView(state, parseUnit), mirrored, observed({ report: "disk unverified" }));
   };
+
   const { lease } = situation(mirrored).view.state;
   for (const id of ["a", "b"]) {
     assert.is(riskWith(id, {}), 10_000 + lease.ttlMs + lease.graceMs);
@@ -250,9 +273,11 @@ test("an unverified survivor starts by itself only if an explicit MaxDataLoss= c
   const startsWith = (option) => {
     const { state } = situation(mirrored, `sync\n${option}`).cluster;
     state.machines.set("b", { ...state.machines.get("b"), status: "lost" });
+
     const seen = { ...observed({ report: "disk unverified" }), stalledMs: 3_600_000 };
     return mayUseSurvivor(createView(state, parseUnit), mirrored, seen);
   };
+
   assert.equal(["", "MaxDataLoss=5s", "MaxDataLoss=5min"].map(startsWith), [false, false, true]);
 });
 
@@ -262,6 +287,7 @@ test("the secondary reports the disk error of a primary that is cut off from the
     const reportOf = (machine) => (machine === "b" ? seen.reportOf() : undefined);
     return decideVolume(situation(mirrored), name, mirrored, { ...seen, reportOf });
   };
+
   assert.equal(decideBy("peer_role primary\npeer_disk failed"), { hasDiskError: true });
   assert.is(decideBy("peer_role primary"), undefined);
   assert.is(decideBy("peer_disk failed"), undefined, "a peer that is still attaching its disk");
@@ -294,14 +320,17 @@ test("the volumes of a group use the same two machines", () => {
     "app.service",
     service(`sync\n[X-Fleet]\nMachineOf=${name}`).text.replace("/srv/db", "/srv/app"),
   );
+
   const paths = { directory: datasetInVolume(other.name), mounts: ["/srv/app"] };
   const units = [other, ...derivedUnitsFor(other, { paths, standby: undefined })];
   cluster.submit(Object.fromEntries(units.map((unit) => [unit.name, unit.text])), "launched");
+
   cluster.state.syncVolumes.set(other.name, {
     ...mirrored,
     unit: other.name,
     secondary: { machine: "c", id: "3" },
   });
+
   const view = createView(cluster.state, parseUnit);
   const targets = [...view.state.syncVolumes].map(
     ([each, volume]) => decideVolume({ ...now, view }, each, volume, observed({}))?.secondary.machine,

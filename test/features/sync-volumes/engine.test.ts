@@ -27,6 +27,7 @@ test("the initial synchronization is skipped only between the two blank disks of
       is_idle() { false; }
       order[mode]=${mode} connection=Connected disk=${disk} peer_disk=${peerDisk}
       converge_primary`).includes("--clear-bitmap");
+
   assert.not.ok(isSkipped("paired", "Inconsistent", "Inconsistent"));
   assert.not.ok(isSkipped("create", "UpToDate", "Inconsistent"));
   assert.not.ok(isSkipped("create", "Inconsistent", "UpToDate"));
@@ -38,6 +39,7 @@ test("a request for growth ends with the process that made it", () => {
     writeFileSync(`${root}/db.wanted`, `4096 ${pid}\n`);
     return run("order+=([copy]=1 [epoch]=1); directory=copy size=; report");
   };
+
   assert.match(reportWith(process.pid), /^wanted 4096$/m);
   const endedPid = run("echo $$").trim();
   assert.not.match(reportWith(endedPid), /^wanted/m);

@@ -7,6 +7,7 @@ import { leading } from "../../core/leader/leading.ts";
 import { GIB } from "./volume.ts";
 
 const name = "db.service";
+
 const service = (standby) =>
   `[Service]\nExecStart=/bin/db\n[X-Flotilla]\nData=/srv/db\nDataStandby=${standby}\n`;
 
@@ -15,9 +16,11 @@ test("a warning about a machine's room gives its name", async () => {
     ...machine(letter.repeat(32)),
     name: `node-${letter}`,
   }));
+
   const { machines, requests, pass } = await leading(roomy, full);
   machines[roomy.id].link.runVolumeEngine = async () => `private no\nfree ${9 * GIB}\n`;
   machines[full.id].link.runVolumeEngine = async () => "private no\nfree 0\n";
+
   const submitted = requests.submit([{ name, text: service("sync") }], { replace: false }, "key");
   await pass(1_000);
   assert.match(JSON.stringify(await submitted), "only one copy: machine node-b (");

@@ -25,11 +25,15 @@ function scene(placements = {}) {
   const paths = { directory: datasetInVolume(db), mounts: ["/srv/db"] };
   const units = [service, ...derivedUnitsFor(service, { paths, standby: undefined })];
   const texts = Object.fromEntries(units.map(({ name, text }) => [name, text]));
+
   cluster.submit({ ...texts, [rival]: named, "web.service": plain }, "launched");
   cluster.state.syncVolumes.set(db, mirrored);
+
   const view = () => createView(cluster.state, parseUnit);
-  for (const [unit, machine] of Object.entries({ [db]: "a", ...placements }))
+  for (const [unit, machine] of Object.entries({ [db]: "a", ...placements })) {
     cluster.do({ ...choosePlacement(view(), unit).decision, machine, bootId: `boot-of-${machine}` });
+  }
+
   return view();
 }
 

@@ -15,8 +15,10 @@ import { testCluster } from "../../core/cluster/state.ts";
 import { mirrored } from "./volume.ts";
 
 const RUNNING = "7.0.0-9-generic";
+
 const kernel = (release, modules = "drbd loop xfs wireguard", version = "8.4.11") =>
   Object.fromEntries(modules.split(" ").map((name) => [`lib/modules/${release}/kernel/${name}`, version]));
+
 const healthy = { ...kernel(RUNNING), "proc/drbd": "version: 8.4.11 (api:1/proto:86-101)" };
 
 /** Runs the survey on an Ubuntu machine that has these files. */
@@ -26,6 +28,7 @@ function survey(files, release = RUNNING, build = "9") {
     `uname() { echo '#${build}-Ubuntu SMP'; }; drbdsetup() { :; }; mkfs.xfs() { :; }; ip() { :; }; wg() { :; }`,
     `modprobe() { [ -e "/lib/modules/${release}/kernel/$2" ]; }; modinfo() { cat "/lib/modules/$2/kernel/\${*: -1}"; }`,
   ];
+
   const paths = /\/(proc\/(drbd|sys)|sys\/module|lib\/modules|(etc|run|var\/lib)\/flotilla)/g;
   try {
     for (const [path, text] of Object.entries({
@@ -36,6 +39,7 @@ function survey(files, release = RUNNING, build = "9") {
       mkdirSync(dirname(`${root}/${path}`), { recursive: true });
       writeFileSync(`${root}/${path}`, `${text}\n`);
     }
+
     writeFileSync(
       `${root}/engine.sh`,
       [...programs, engineFile().text].join("\n").replace(paths, `${root}$&`),
@@ -49,10 +53,12 @@ function survey(files, release = RUNNING, build = "9") {
 function viewWith(machine, found) {
   const { state } = testCluster("a", "b", "c");
   state.syncVolumes.set(mirrored.unit, mirrored);
+
   return Object.assign(createView(state, parseUnit), {
     volumeSurveyOf: (id) => (id === machine ? found : undefined),
   });
 }
+
 const warnings = (files, release = RUNNING) =>
   status.machineWarnings(viewWith("c", survey(files, release)), "c").join();
 
@@ -83,6 +89,7 @@ test("a volume without a second copy names the machine that lacks the module", (
 test("the newest installed kernel is checked, and older or removed ones are not", () => {
   const others = { ...kernel("7.0.0-8-generic", "loop"), "lib/modules/7.1.0-1-generic/modules.dep": "" };
   assert.is(warnings({ ...healthy, ...others }), "");
+
   const next = (...args) => warnings({ ...healthy, ...kernel("7.0.0-10-generic", ...args) });
   assert.is(next(), "");
   assert.match(next("loop xfs wireguard"), "7.0.0-10-generic, lacks the module drbd");
@@ -111,14 +118,17 @@ test("a copy that has lost a file is a critical problem", () => {
     const files = Object.fromEntries(
       names.map((name) => [`var/lib/flotilla-copies/db.service.2/${name}`, ""]),
     );
+
     const found = survey({
       ...healthy,
       ...files,
       "run/flotilla-sync/volumes/db.service/up": "2 0 db.service",
     });
+
     const volume = describe(viewWith("b", found), mirrored, "current");
     return [...syncVolumeProblems(mirrored.unit, volume)].map(({ severity }) => severity);
   };
+
   assert.equal(severities("data.img", "metadata.img"), []);
   assert.equal(severities("data.img"), ["critical"]);
   assert.equal(severities(), ["critical"]);

@@ -17,10 +17,12 @@ function watch(samples, { isFull = false, watchdog = "0" } = {}) {
     stat() { echo $mib 1984 $((1984 - \${sample#*:})); }
     systemctl() { case $* in *Environment*) echo A=1 ;; *Watchdog*) echo ${watchdog} ;; *) echo request ;; esac; }
     pause() { began=$now; }; resume() { echo "pause $(((now - began) / 100))"; }\n`;
+
   const script = shellScript("features/sync-volumes/scripts/watch.sh").replace(
     /^(?=usage=\(\))/m,
     () => machine,
   );
+
   try {
     return execFileSync("bash", ["-c", script, "watch", "db", "200"], { encoding: "utf8" })
       .split("\n")

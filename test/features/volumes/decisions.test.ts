@@ -5,10 +5,12 @@ import { judgeStorage, referenceOf } from "../../../src/features/volumes/decisio
 import type { StorageObservation } from "../../../src/features/volumes/scripts/shared-directories.ts";
 
 type There = Extract<StorageObservation, { kind: "there" }>;
+
 const look = (inode: string, more: Partial<There> = {}): StorageObservation => ({
   ...{ kind: "there", isMounted: false, isMarked: false, isOwn: false, inode, changedAt: `of ${inode}` },
   ...{ found: null, ...more },
 });
+
 const missing: StorageObservation = { kind: "missing" };
 const looks = (of: Readonly<Record<string, StorageObservation>>) => new Map(Object.entries(of));
 const mark = ".flotilla-shared-1";
@@ -54,8 +56,10 @@ test("who sees the mark has the same; what is in use elsewhere is left alone", (
 test("a local disk is in one machine: another one with the same has a copy", () => {
   const disk = look("2", { isMarked: true, isOwn: true });
   const nas = look("2", { isMarked: true });
+
   const judge = (machines: Record<string, "same">) =>
     judgeStorage({ mark, inode: null, machines }, looks({ a: disk, b: disk, c: nas })).machines;
+
   assert.equal(judge({}), { a: "same", b: "other", c: "same" });
   assert.equal(judge({ b: "same" }), { b: "same", a: "other", c: "same" });
 });
@@ -66,6 +70,7 @@ test("without a mark a machine is compared with those that had the right one, as
   assert.equal(judgeStorage(record, looks({ a: now, b: now, c: look("2") })).machines, {
     ...{ a: "same", b: "same", c: "other" },
   });
+
   // Alone, nobody can say that it is the same; who was proven stays so while its directory is the same.
   assert.equal(judgeStorage(record, looks({ b: now })).machines, { a: "same", b: "other" });
   assert.equal(judgeStorage(record, looks({ a: look("9") })).machines, { a: "other" });

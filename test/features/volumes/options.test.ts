@@ -46,13 +46,16 @@ test("a mistake is an error with its line", () => {
         error.at === at &&
         error.hint !== undefined,
     );
+
   fails(() => parse("Access=mine"), /invalid value: Access=mine/, "mnt-db.mount:6");
   fails(() => parse("Access=local", "/srv", "Global=yes"), /cannot be used with Global=/, "mnt-db.mount:6");
+
   fails(
     () => parse("Access=shared", "nas:/x", "MachineID=a"),
     /cannot be used with MachineID=/,
     "mnt-db.mount",
   );
+
   const service = () => parseUnit("a.service", "[X-Flotilla]\nAccess=shared\n");
   fails(service, /only in mount units, not in a.service/, "a.service:2");
 });
@@ -86,6 +89,7 @@ test("what a server gives is attached by nobody: its driver only tells of copies
     assert.equal(unit.volume, { access, isStated, resources, driver: undefined, copies });
     assert.equal(unit.requires, []);
   }
+
   assert.throws(() => parse(`${lines}\nAccess=local`, "m1:/db"), /Driver= cannot be used with Access=local/);
 });
 
@@ -102,11 +106,13 @@ test("a mistake about a driver", () => {
       "volume-access-invalid",
       "Driver= cannot be used with Access=local",
     ],
-  ] as const)
+  ] as const) {
     assert.throws(
       () => parse(lines),
       (error: unknown) => error instanceof FlotillaError && error.code === code && error.message === message,
     );
+  }
+
   const global = () => parse("Driver=loop\nVolume=db", "/x", "Global=yes");
   assert.throws(global, /Driver= cannot be used with Global=/);
 });

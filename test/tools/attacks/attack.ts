@@ -18,8 +18,10 @@ export interface Attack {
 
 export const simple = "[Service]\nExecStart=/bin/sleep infinity\n";
 export const deaf = `[Service]\nExecStart=/bin/bash -c 'trap "" TERM; while :; do sleep 0.1; done'\nTimeoutStopSec=infinity\n`;
+
 export const eager =
   "[Service]\nExecStart=/bin/sleep infinity\nRestart=always\nRestartSec=50ms\nStartLimitIntervalSec=0\n";
+
 export const redis = "[Service]\nExecStart=/usr/bin/redis-server --port 6400 --dir /tmp --save ''\n";
 export const where = "/mnt/lease data";
 export const mountName = "mnt-lease\\x20data.mount";
@@ -31,6 +33,7 @@ export const within = (what: string, afterMs: number, boundMs = defaultLease.sto
   afterMs,
   holds: afterMs <= boundMs,
 });
+
 export const claim = (what: string, holds: boolean): Finding => ({ what, holds });
 
 /** Lets the lease run out while `spoil` is done at `leadMs` before the deadline. */
@@ -44,18 +47,23 @@ export async function expireWhile(
   const waitMs = deadlineMs - leadMs - bootClockMs();
   if (waitMs > 0) await sleep(waitMs);
   await spoil();
+
   return m.gone(deadlineMs, at);
 }
 
 export const guardPid = (m: LeaseMachine, name: string) => m.pids(`flotilla-guard@${name}.service`)[0];
+
 export const stopGuard = (m: LeaseMachine, name: string, how: NodeJS.Signals = "SIGSTOP") =>
   signal(guardPid(m, name), how);
+
 export const hang = (m: LeaseMachine) => signal(m.initPid, "SIGSTOP");
 export const wake = (m: LeaseMachine) => signal(m.initPid, "SIGCONT");
 export const runMount = (m: LeaseMachine) => m.run(mountName, mount, where);
+
 /** A process that systemd knows nothing of. */
 export const holdMount = (m: LeaseMachine) =>
   m.machine.exec("sh", "-c", `cd "${where}" && setsid sleep infinity >/dev/null 2>&1 </dev/null &`);
+
 /** The same in a mount namespace of its own, as a container has it: unmounting does not reach it. Gives its pid on the host. */
 export async function copyMount(m: LeaseMachine): Promise<number> {
   await m.machine.exec(
@@ -63,6 +71,7 @@ export async function copyMount(m: LeaseMachine): Promise<number> {
     "-c",
     `systemctl reset-failed copy 2>/dev/null; systemd-run --collect --unit=copy unshare --mount --propagation=private sh -c 'cd "${where}" && exec sleep infinity'`,
   );
+
   await waitUntil(5_000, "the copy is there", () => m.pids("system.slice/copy.service").length === 1);
   const [pid] = m.pids("system.slice/copy.service");
   return pid ?? 0;

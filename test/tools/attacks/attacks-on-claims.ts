@@ -5,6 +5,7 @@ import { type Attack, claim, type Finding, within } from "./attack.ts";
 
 const name = "app.service";
 const data = "/srv/app data";
+
 /** The judge reads this file, to which an escaped process appends for as long as it lives. */
 const beats = "/run/beats";
 const beating = `trap "" TERM HUP; while :; do echo >>${beats}; sleep 0.02; done`;
@@ -15,6 +16,7 @@ const shell = (m: LeaseMachine, script: string): Promise<string> => m.machine.ex
 async function runScript(m: LeaseMachine, script: string): Promise<void> {
   await shell(m, `mkdir -p "${data}"; : >${beats}`);
   m.write("/run/app.sh", `${script} &\nexec sleep infinity\n`);
+
   const additions = [data, "6400/tcp", "6401/tcp", "22/tcp"].map(claimLine);
   await m.push({ name, text: "[Service]\nExecStart=/bin/sh /run/app.sh\n", additions });
   await m.link.gate(name, 1);
@@ -26,11 +28,15 @@ async function escapeThrough(m: LeaseMachine, launcher: string, payload: string)
   m.write("/run/payload.sh", `${payload}\n${beating}\n`);
   await runScript(m, launcher);
   await waitUntil(20_000, "the process has escaped", () => m.read(beats).length > 25);
+
   const found = await m.link.findEscapes([name]);
   const deadlineMs = m.expire();
   let lastMs = deadlineMs;
-  for (let seen = ""; bootClockMs() < deadlineMs + 3_000; await sleep(5))
+
+  for (let seen = ""; bootClockMs() < deadlineMs + 3_000; await sleep(5)) {
     if (m.read(beats) !== seen) [seen, lastMs] = [m.read(beats), bootClockMs()];
+  }
+
   return [
     claim("it is found", found.length > 0),
     within("its last write", lastMs - deadlineMs),
@@ -41,7 +47,9 @@ async function escapeThrough(m: LeaseMachine, launcher: string, payload: string)
 /** As a container daemon does it: in a scope and a mount namespace of its own. */
 const inContainer =
   "systemd-run --scope --slice=system --unit=libpod-0123 unshare --mount sh /run/payload.sh";
+
 const inService = "systemd-run -p Restart=always unshare --mount sh /run/payload.sh";
+
 const escapes = [
   ["sudo su", "sudo su -c 'setsid sh /run/payload.sh'", `exec 3>>"${data}/log"`],
   ["a container that has no file open", inContainer, `mount --bind "${data}" /mnt`],
@@ -62,12 +70,15 @@ export const attacksOnClaims: readonly Attack[] = [
     run: async (m) => {
       await shell(m, `systemd-run --service-type=exec --unit=earlier ${listen(6401)}`);
       await runScript(m, `exec 3>>"${data}/log"; ${listen(6400)}`);
+
       const script = `cd "${data}"; touch log; exec sleep infinity 3<log 4>.log.swp 5>"${data}.restoring"`;
       await shell(m, `systemd-run --unit=administrator sh -c '${script}'; sleep 1`);
+
       const found = await m.link.findEscapes([name]);
       const afterMs = await m.gone(m.expire());
       await sleep(1_500);
       await m.hold();
+
       return [
         claim("nothing is found", found.length === 0),
         within("the unit", afterMs),

@@ -47,44 +47,55 @@ export const attacksOnFence: readonly Attack[] = [
         findings.push(within(what, await expireWhile(m, () => {}, 0)));
         await m.hold();
       }
+
       await runMount(m);
       findings.push(within("mount, free", await expireWhile(m, () => {}, 0, mountSeen)));
       await m.hold();
       await runMount(m);
+
       await m.run(
         "a.service",
         `[Unit]\nRequiresMountsFor="${where}"\n${deaf.replace("ExecStart", `WorkingDirectory=${where}\nExecStart`)}`,
       );
+
       findings.push(
         within("mount, own service ignores SIGTERM", await expireWhile(m, () => {}, 0, mountSeen)),
       );
+
       await m.hold();
       await runMount(m);
       await holdMount(m);
       findings.push(within("mount, held by a foreign process", await expireWhile(m, () => {}, 0, mountSeen)));
       await m.hold();
       await runMount(m);
+
       const pid = await copyMount(m);
       const deadlineMs = m.expire();
+
       await waitUntil(6_000, "nobody holds a copy of the mount", () => !existsSync(`/proc/${pid}`)).catch(
         () => {},
       );
+
       const what = "mount, held by a foreign process in a mount namespace of its own";
       findings.push(within(what, existsSync(`/proc/${pid}`) ? Infinity : bootClockMs() - deadlineMs));
       await m.hold();
       await runMount(m);
+
       const copy = await copyMount(m);
       await m.link.ungate(mountName);
       await m.link.stop(mountName);
+
       const forget = () =>
         m.link.forget(mountName).then(
           () => true,
           () => false,
         );
+
       findings.push(claim("a stop proves nothing while a copy of the mount is held", !(await forget())));
       signal(copy, "SIGKILL");
       await waitUntil(2_000, "the copy is gone", () => !existsSync(`/proc/${copy}`));
       findings.push(claim("it does once the copy is gone", await forget()));
+
       return findings;
     },
   },
@@ -113,20 +124,24 @@ export const attacksOnFence: readonly Attack[] = [
           },
         ],
       ];
+
       for (const [what, leadMs, spoil] of cases) {
         await m.run("a.service", deaf);
         findings.push(within(what, await expireWhile(m, spoil, leadMs)));
         await m.hold();
       }
+
       await m.run("a.service", simple);
       const before = guardPid(m, "a");
       const unit = m.pids("flotilla.slice/a.service")[0];
       stopGuard(m, "a");
+
       await waitUntil(
         4_000,
         "a stopped guard is replaced",
         () => guardPid(m, "a") !== before && guardPid(m, "a") !== undefined,
       );
+
       findings.push(
         claim("a stopped guard is replaced, no unit touched", m.pids("flotilla.slice/a.service")[0] === unit),
       );
@@ -141,8 +156,10 @@ export const attacksOnFence: readonly Attack[] = [
       const stopped = ["a", "b"].map((name) => guardPid(m, name));
       const deadlineMs = m.expire();
       for (const pid of stopped) signal(pid, "SIGSTOP");
+
       const early = await m.gone(deadlineMs, undefined, 4_000);
       for (const pid of stopped) signal(pid, "SIGCONT");
+
       const late = await m.gone(deadlineMs);
       return [
         claim(
@@ -160,19 +177,24 @@ export const attacksOnFence: readonly Attack[] = [
       await m.run("a.service", eager);
       findings.push(within("kills without PID 1", await expireWhile(m, () => hang(m), 300)));
       wake(m);
+
       let revived = 0;
       for (let i = 0; i < 100; i++, await sleep(5)) if (m.isPopulated()) revived++;
+
       findings.push(
         claim(`Restart=always is not revived when PID 1 goes on (${revived} of 100 samples)`, revived === 0),
       );
+
       await m.hold();
       await m.push({
         name: "b.service",
         text: "[Service]\nType=oneshot\nExecStart=/bin/sleep 5\nExecStart=/bin/sh -c 'echo ran >/tmp/second'\n",
       });
+
       await m.link.gate("b.service", 1);
       m.link.start("b.service").catch(() => {});
       await waitUntil(10_000, "b.service begins", () => m.isPopulated());
+
       // The deadline, up to 2.4 s away, passes while its first line runs.
       const deadlineMs = m.expire();
       hang(m);
@@ -180,6 +202,7 @@ export const attacksOnFence: readonly Attack[] = [
       await sleep(1_000);
       wake(m);
       await sleep(700);
+
       findings.push(
         claim("the second Exec line does not run when PID 1 goes on", m.read("/tmp/second") === ""),
       );
@@ -191,10 +214,12 @@ export const attacksOnFence: readonly Attack[] = [
     isShort: false,
     run: async (m) => {
       await m.run("a.service", deaf);
+
       const spoil = () => {
         stopGuard(m, "a");
         hang(m);
       };
+
       const afterMs = await expireWhile(m, spoil, 200);
       wake(m);
       return [within("the other guard kills", afterMs)];
@@ -205,7 +230,7 @@ export const attacksOnFence: readonly Attack[] = [
     isShort: false,
     run: async (m) => {
       const findings: Finding[] = [];
-      for (const verb of ["daemon-reload", "daemon-reexec"])
+      for (const verb of ["daemon-reload", "daemon-reexec"]) {
         for (const leadMs of [100, -100]) {
           await m.run("a.service", deaf);
           const disturb = () => void m.machine.exec("systemctl", verb).catch(() => {});
@@ -214,6 +239,8 @@ export const attacksOnFence: readonly Attack[] = [
           await m.elect(); // PID 1 closes its private bus when it executes itself anew
           await m.hold();
         }
+      }
+
       return findings;
     },
   },
@@ -226,6 +253,7 @@ export const attacksOnFence: readonly Attack[] = [
       m.machine.freeze();
       await sleep(4_000);
       m.machine.thaw();
+
       const thawed = bootClockMs();
       const late = (await m.gone(deadlineMs)) - (thawed - deadlineMs);
       return [within("ms after the thaw", late, defaultLease.jitterMs)];
@@ -243,8 +271,10 @@ export const attacksOnFence: readonly Attack[] = [
         "-c",
         "for i in $(seq 100); do (while :; do :; done) & done; wait",
       );
+
       await sleep(4_000);
       const held = m.isPopulated();
+
       // The fence may reboot a machine that is this slow, so no command follows. The loops end with the power.
       const afterMs = await expireWhile(m, () => {}, 0);
       return [claim("100 busy loops: no false fence", held), within("expiry under load", afterMs)];
@@ -260,6 +290,7 @@ export const attacksOnFence: readonly Attack[] = [
       await m.link.writeFiles([{ path: script, text: `${m.read(script)}# changed\n` }]);
       await m.link.writeFiles([{ path: "/run/systemd/system/flotilla-guard.old", text: "" }]);
       await sleep(600);
+
       const isUpgraded = (
         await m.machine.exec(
           "sh",
@@ -267,19 +298,24 @@ export const attacksOnFence: readonly Attack[] = [
           `for g in a b; do p=$(cat /sys/fs/cgroup/unified/flotilla-guard@$g.service/cgroup.procs /sys/fs/cgroup/flotilla-guard@$g.service/cgroup.procs 2>/dev/null | head -1); for f in /proc/$p/fd/*; do [ $f -ef ${script} ] && echo $g && break; done; done`,
         )
       ).trim();
+
       const isTheSame = () => m.pids("flotilla.slice/a.service")[0] === unit && unit !== undefined;
       const isUntouched = isTheSame();
       const survivors: string[] = [];
+
       for (const verb of ["restart", "kill"]) {
         const before = guardUnits.map((guard) => m.pids(guard)[0]);
         await m.machine.exec("systemctl", verb, ...guardUnits);
         await sleep(600);
+
         const isNew = guardUnits.every((guard, n) => ![before[n], undefined].includes(m.pids(guard)[0]));
         if (isNew && isTheSame()) survivors.push(verb);
       }
+
       await stopByHand(m, "flotilla-guard@a.service");
       const isFenced = !m.isPopulated();
       await m.link.start("flotilla-guard@a.service");
+
       return [
         claim(`both guards take up a new script (${isUpgraded.replace("\n", " ")})`, isUpgraded === "a\nb"),
         claim("no unit touched", isUntouched),
@@ -303,6 +339,7 @@ export const attacksOnFence: readonly Attack[] = [
         for (const guard of guardUnits) await m.link.start(guard);
         await m.hold();
       }
+
       return [claim(`no exclusive unit runs on without a guard (${unguarded} of 10 times)`, unguarded === 0)];
     },
   },
@@ -316,13 +353,16 @@ export const attacksOnFence: readonly Attack[] = [
         "-c",
         "printf '#!/bin/sh\\nexit 1\\n' >/tmp/umount; chmod +x /tmp/umount; mount --bind /tmp/umount /usr/bin/umount",
       );
+
       const boot = m.machine.bootId();
       const afterMs = await expireWhile(m, () => hang(m), 100, mountSeen);
+
       await waitUntil(
         10_000,
         "the machine boots again",
         () => ![boot, undefined].includes(m.machine.bootId()),
       );
+
       await m.machine.waitUp();
       return [within("a mount that cannot be unmounted, PID 1 stopped", afterMs)];
     },

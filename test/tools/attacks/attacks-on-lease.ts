@@ -17,13 +17,16 @@ import {
 async function deposeStaleLeader(m: LeaseMachine, user: "root" | "ops"): Promise<readonly Finding[]> {
   await m.elect(user);
   await m.hold();
+
   await m.push({
     name: "a.service",
     text: "[Service]\nType=oneshot\nExecStart=/bin/sh -c 'echo x >>/var/tmp/starts'\n",
   });
+
   await m.link.gate("a.service", 1);
   const stale = m.link;
   m.expire();
+
   const carrier = (await m.machine.exec("sh", "-c", "cat /run/flotilla/conn/*")).split(":")[0] ?? "";
   await m.machine.exec("kill", "-STOP", carrier);
   for (let i = 0; i < 50; i++) stale.start("a.service").catch(() => {});
@@ -32,9 +35,11 @@ async function deposeStaleLeader(m: LeaseMachine, user: "root" | "ops"): Promise
   await m.elect();
   await m.machine.exec("sh", "-c", `kill -CONT ${carrier} 2>/dev/null; true`);
   await sleep(300);
+
   const reason = await Promise.race([stale.closed, sleep(2_000)]);
   const isUntouched = m.read("/var/tmp/starts") === "";
   await m.hold();
+
   return [
     claim("nothing of the stale leader takes effect", isUntouched),
     claim("its connection is dead", reason !== undefined),
@@ -62,12 +67,16 @@ export const attacksOnLease: readonly Attack[] = [
       m.machine.partition();
       m.link.renew(Math.round(m.link.reading.machineCs) + 150).catch(() => {});
       m.link.renew(Math.round(m.link.reading.machineCs) + 175).catch(() => {});
+
       const afterMs = await m.gone(beforeMs);
       await sleep(2_000);
       m.machine.heal();
+
       let rearmed = 0;
-      for (let i = 0; i < 200; i++, await sleep(10))
+      for (let i = 0; i < 200; i++, await sleep(10)) {
         if (m.isPopulated() || m.read("/run/flotilla/valid") !== "") rearmed++;
+      }
+
       return [
         within("fenced while cut off", afterMs),
         claim(`renewals delivered at the heal revive nothing (${rearmed} of 200 samples)`, rearmed === 0),
@@ -80,18 +89,22 @@ export const attacksOnLease: readonly Attack[] = [
     run: async (m) => {
       m.expire();
       await sleep(2_500);
+
       const fences = () => new Set(m.read("/run/flotilla/fenced").split("\n").filter(Boolean)).size;
       const before = fences();
       let starts = 0;
       await m.push({ name: "a.service", text: simple });
+
       for (let i = 0; i < 15; i++) {
         await m.hold();
         await m.link.gate("a.service", i);
         if ((await m.link.start("a.service")) === "done") starts++;
         await sleep(150);
+
         const deadlineMs = await m.extend(200);
         await m.gone(deadlineMs);
       }
+
       return [
         claim(
           `15 leases: ${starts} starts, ${fences() - before} fences`,
@@ -105,18 +118,23 @@ export const attacksOnLease: readonly Attack[] = [
     isShort: true,
     run: async (m) => {
       await m.push({ name: "a.service", text: simple });
+
       const tryStart = (unit: string) =>
         m.machine.exec("systemctl", "start", unit).then(
           () => true,
           () => false,
         );
+
       const withoutGate = await tryStart("a.service");
       await m.link.gate("a.service", 1);
       await expireWhile(m, () => {}, 0);
+
       const withoutLease = await tryStart("a.service");
       await tryStart(leaseTarget);
+
       const withTarget = await tryStart("a.service");
       await m.hold();
+
       const gates = (await m.machine.exec("ls", "/run/flotilla/placed")).trim();
       return [
         claim("without a gate it does not start", !withoutGate),
@@ -132,6 +150,7 @@ export const attacksOnLease: readonly Attack[] = [
       await m.run("a.service", simple);
       const deadlineMs = await m.extend(4_000);
       await sleep(300); // both guards have seen it
+
       for (const text of [
         "text\n",
         "$(reboot)\n",
@@ -145,6 +164,7 @@ export const attacksOnLease: readonly Attack[] = [
         m.write("/run/flotilla/deadline", text);
         await sleep(250);
       }
+
       return [
         claim("the last good deadline stays in force", m.isPopulated()),
         within("and ends the lease", await m.gone(deadlineMs)),
@@ -161,14 +181,18 @@ export const attacksOnLease: readonly Attack[] = [
     run: async (m) => {
       await runMount(m);
       await m.run("a.service", deaf);
+
       const from = bootClockMs();
       await m.machine.exec("mv", "/run/flotilla", "/run/gone"); // at one stroke: the guards write there all the time
+
       const afterMs = await m.gone(from, mountSeen);
       m.expire();
+
       const closed = await Promise.race([m.link.closed, sleep(3_000)]);
       const epoch = m.read("/run/flotilla/epoch");
       await m.elect();
       await m.hold();
+
       return [
         within(
           "everything exclusive is fenced (ms from the deletion)",
@@ -191,6 +215,7 @@ export const attacksOnLease: readonly Attack[] = [
       await m.machine.waitUp();
       await m.elect();
       await m.hold();
+
       return [
         claim(
           "reconnected within the lease, the unit did not notice",

@@ -10,6 +10,7 @@ async function runMounts(m: LeaseMachine, count: number): Promise<void> {
     name: `mnt-many-${i}.mount`,
     where: `${directory}/${i}`,
   }));
+
   await m.machine.exec("mkdir", "-p", "/srv/source");
   await m.push(
     ...places.map(({ name, where }) => ({
@@ -17,6 +18,7 @@ async function runMounts(m: LeaseMachine, count: number): Promise<void> {
       text: `[Mount]\nWhat=/srv/source\nWhere=${where}\nType=none\nOptions=bind\n`,
     })),
   );
+
   for (const { name, where } of places) {
     await m.link.gate(name, 1, where);
     const result = await m.link.start(name);
@@ -29,14 +31,17 @@ const attackWith = (count: number, isBusy: boolean): Attack => ({
   isShort: count === 50 && !isBusy,
   run: async (m) => {
     const boot = m.machine.bootId();
+
     // So many starts take the machine longer than its lease.
     await m.extend(120_000);
     await runMounts(m, count);
     if (isBusy) await keepBusy(m.machine, "busy", 600);
+
     const afterMs = await m.gone(await m.extend(2_500), directory);
     const how = m.machine.bootId() === boot ? "unmounted" : "gone by a reboot";
     const findings: Finding[] = [within(`all ${how}`, afterMs)];
     if (m.machine.bootId() !== boot) await m.machine.waitUp();
+
     return findings;
   },
 });

@@ -74,6 +74,7 @@ export const attacksOnReboots: readonly Attack[] = [
     run: async (m) => {
       const boot = m.machine.bootId();
       await m.run("a.service", `${deaf}${stopCommand}`);
+
       const afterMs = await expireWhile(m, () => hang(m), 100);
       await sleep(1_000);
       wake(m);
@@ -91,6 +92,7 @@ export const attacksOnReboots: readonly Attack[] = [
     run: async (m) => {
       const boot = m.machine.bootId();
       await m.run("a.service", writer);
+
       const deadlineMs = await m.extend(2_000);
 
       // The blocked process also holds up the end of a container, so the guards' own end shows the reboot.

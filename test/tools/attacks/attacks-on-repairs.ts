@@ -22,6 +22,7 @@ async function startRepair(m: LeaseMachine): Promise<void> {
     { name: mountName, text: mount },
     { name: unit, text, additions: [`AssertPathExists=${startBarrier}`] },
   );
+
   await m.link.writeFiles([{ path: permit, text: "\n" }]);
   await m.link.gate(mountName, 1, where);
   await m.link.gate(unit, 1);
@@ -38,6 +39,7 @@ export const attacksOnRepairs: readonly Attack[] = [
       await startRepair(m);
       const afterMs = await m.gone(await m.extend(2_500), mountSeen);
       await m.link.writeFiles([{ path: permit.replace(/1$/, "2"), text: "\n" }]);
+
       return [
         within("the command and its mount are gone", afterMs),
         claim("a permit without a lease starts nothing", !(await run(m, "2", "true"))),

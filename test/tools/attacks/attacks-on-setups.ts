@@ -13,6 +13,7 @@ const simple = `${lasting}ExecStart=${add}\nExecStop=${remove}\n`;
 async function expireWith(m: LeaseMachine, what: string, text: string, reboots: boolean): Promise<Finding[]> {
   const boot = m.machine.bootId();
   await m.run(name, text);
+
   const afterMs = await expireWhile(m, () => {}, 0, address);
   const hasRebooted = m.machine.bootId() !== boot;
   return [
@@ -29,17 +30,21 @@ export const attacksOnSetups: readonly Attack[] = [
     run: async (m) => {
       const findings = await expireWith(m, "ExecStop=", simple, false);
       await m.hold();
+
       // It is stopped only after what needs it, which has to be killed first.
       await m.run(name, simple);
       await m.run("a.service", `[Unit]\nRequires=${name}\nAfter=${name}\n${deaf}`);
+
       findings.push(
         within("ExecStop= after a service that ignores SIGTERM", await expireWhile(m, () => {}, 0, address)),
       );
+
       await m.hold();
       const around = `${deaf}ExecStartPre=${add}\nExecStopPost=${remove}\n`;
       findings.push(
         ...(await expireWith(m, "ExecStopPost= of a service that ignores SIGTERM", around, false)),
       );
+
       return findings;
     },
   },
@@ -58,16 +63,19 @@ export const attacksOnSetups: readonly Attack[] = [
     isShort: true,
     run: async (m) => {
       const boot = m.machine.bootId();
+
       const renewDuringFence = async (stopS: number, forMs: number): Promise<number> => {
         await m.run(name, `${lasting}ExecStart=${add}\nExecStop=/bin/sleep ${stopS}\nExecStop=${remove}\n`);
         m.expire();
         await waitUntil(5_000, "the fence has begun", () => m.read("/run/flotilla/valid") === "");
         return m.extend(forMs);
       };
+
       await renewDuringFence(3, 10_000);
       const afterMs = await m.gone(bootClockMs(), address);
       const slow = claim("a slow stop causes no reboot", afterMs < Infinity && m.machine.bootId() === boot);
       await m.hold();
+
       const deadlineMs = await renewDuringFence(60, 5_000);
       return [slow, within("a stop that hangs, after the last renewal", await m.gone(deadlineMs, address))];
     },
@@ -81,6 +89,7 @@ export const attacksOnSetups: readonly Attack[] = [
       m.machine.freeze();
       await sleep(6_000);
       m.machine.thaw();
+
       return [within("ms after the thaw", await m.gone(bootClockMs(), address), 600)];
     },
   },
@@ -94,8 +103,10 @@ export const attacksOnSetups: readonly Attack[] = [
         await m.link.start(name);
         await m.link.ungate(name);
         await m.link.stop(name);
+
         return m.link.isGone(name);
       };
+
       const other = `/sbin/ip addr add ${address}/32 dev none`;
       return [
         claim("a stop that ended well is a proof", (await proves(simple)) && !m.hasAddress(address)),

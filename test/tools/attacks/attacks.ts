@@ -15,20 +15,24 @@ const { values, positionals: args } = parseCommandLine(USAGE, {
   options: { runs: { type: "string", default: "1" } },
   allowPositionals: true,
 });
+
 const runs = Number(values.runs);
 const chosen = attacks.filter(({ name }) => args.length === 0 || args.some((word) => name.includes(word)));
 
 const rig = await openRig({ name: "attacks", machines: 1, bootClockOffsetsS: [5_000], say: console.error });
 const [machine] = rig.machines;
 if (!machine) throw new Error("no machine");
+
 console.log(
   `S = ${defaultLease.stopBoundMs} ms, J = ${defaultLease.jitterMs} ms; times in ms after the deadline`,
 );
+
 for (const attack of chosen) {
   const rows = new Map<string, { figures: number[]; holds: boolean; count: number }>();
   for (let run = 0; run < runs; run++) {
     await machine.kill();
     await machine.boot();
+
     const m = await openLeaseMachine(rig, machine);
     for (const { what, afterMs, holds } of await attack.run(m)) {
       const row = rows.get(what) ?? { figures: [], holds: true, count: 0 };
@@ -38,16 +42,20 @@ for (const attack of chosen) {
         count: row.count + 1,
       });
     }
+
     m.expire();
     m.link.close();
   }
+
   for (const [what, { figures, holds, count }] of rows) {
     if (!holds) process.exitCode = 1;
     const worst = figures.length > 1 ? `, worst ${Math.max(...figures)}` : "";
     const share = count < runs ? `(${count} of ${runs} runs) ` : "";
     const verdict = holds ? "held  " : "BROKEN";
+
     console.log(`${verdict} ${attack.name}: ${what} ${share}${figures.join(" ")}${worst}`);
   }
 }
+
 await rig.down();
 process.exit();

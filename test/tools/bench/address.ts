@@ -29,28 +29,34 @@ export const address: Bench = {
     const floating = `${machines[0]?.address.replace(/\d+$/, "")}200`;
     const server = `/usr/bin/redis-server --port ${port} --protected-mode no --save "" --dir /tmp`;
     const text = `[Service]\nExecStart=${server}\n[X-Flotilla]\nAddress=${floating}/24\n`;
+
     await cluster.expect("start", writeUnit(cluster, name, text));
     const watch = watchAddress(machines, floating);
     const [silentMs, laterMs, removedMs]: [number[], number[], number[]] = [[], [], []];
+
     for (let run = 1; run <= runs; run++) {
       await allReady(cluster);
       const victim = await cluster.home(name);
       const others = machines.filter((machine) => machine !== victim).map((machine) => machine.address);
+
       // At any moment between two renewals.
       await sleep(systemClock, Math.random() * (defaultLease.ttlMs / defaultLease.renewalsPerTtl));
       victim.partition();
+
       const cutAt = performance.now();
       const [serviceAt, addressAt, removalMs] = await Promise.all([
         firstAnswer(others),
         firstAnswer([floating]),
         fencingMs(victim, () => !hasAddress(victim, floating)),
       ]);
+
       removedMs.push(removalMs);
       silentMs.push(addressAt - cutAt);
       laterMs.push(addressAt - serviceAt);
       say(`${run}/${runs}: the address answers after ${Math.round(addressAt - cutAt)} ms`);
       victim.heal();
     }
+
     watch.stop();
     await allReady(cluster);
     await destroy(cluster, [name]);

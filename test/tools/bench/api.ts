@@ -12,6 +12,7 @@ export async function readFor(
   const agent = new http.Agent({ keepAlive: true, maxSockets: CONNECTIONS });
   const beganMs = systemClock.now();
   let count = 0;
+
   const readOne = () =>
     new Promise<void>((resolve, reject) => {
       http
@@ -23,9 +24,11 @@ export async function readFor(
         })
         .on("error", reject);
     });
+
   const readOn = async () => {
     while (systemClock.now() - beganMs < limitS * 1000) await readOne();
   };
+
   await Promise.all(Array.from({ length: CONNECTIONS }, readOn));
   agent.destroy();
   return { count, seconds: (systemClock.now() - beganMs) / 1000 };

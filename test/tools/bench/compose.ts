@@ -41,14 +41,19 @@ async function openComposeRig(say: Bed["say"]): Promise<Rig> {
   const packages = [...podmanPackages, "docker.io", "docker-cli", "docker-compose", "busybox-static"];
   const directories = ["/var/lib/containers", "/var/lib/docker"];
   const rig = await openContainerRig({ name: "bench-compose", machines: 1, packages, say }, directories);
+
   useOwnPodmanStorage(rig);
   await buildProbeImage(rig);
+
   const [machine] = rig.machines;
   const build = "systemctl start docker; DOCKER_BUILDKIT=0 docker build -t localhost/probe /srv/nas/probe";
   await machine.exec("sh", "-ec", build);
+
   const id = (await machine.exec("cat", "/etc/machine-id")).trim();
-  for (const [engine, port] of Object.entries(ports))
+  for (const [engine, port] of Object.entries(ports)) {
     writeShared(rig, { [`${engine}/compose.yaml`]: composeFile(id, port) });
+  }
+
   return rig;
 }
 
@@ -68,8 +73,10 @@ async function cycle(url: string, start: () => Promise<unknown>, stop: () => Pro
 async function compare(rig: Rig, { runs, report }: Pick<Bed, "runs" | "report">): Promise<void> {
   const [machine] = rig.machines;
   const { expect } = openCluster(rig, LIMIT_MS);
+
   const docker = (...words: string[]) =>
     machine.exec("docker", "compose", "--project-directory=/srv/nas/docker", ...words);
+
   const round = async () => ({
     theirs: await cycle(
       `http://${machine.address}:${ports.docker}`,
@@ -82,10 +89,12 @@ async function compare(rig: Rig, { runs, report }: Pick<Bed, "runs" | "report">)
       () => expect("stop", "shop"),
     ),
   });
+
   // The first round creates the volumes, and leaves both projects stopped.
   await round();
   const rounds: Awaited<ReturnType<typeof round>>[] = [];
   while (rounds.length < runs) rounds.push(await round());
+
   for (const name of ["first answer", "start command", "stop command"] as const) {
     const theirs = rounds.map((one) => one.theirs[name] / 1_000);
     const ours = rounds.map((one) => one.ours[name] / 1_000);

@@ -38,15 +38,19 @@ function openClient({ rig: { machines } }: Cluster) {
   const find = { by: "knocking", addresses: machines.map(({ address }) => address) } as const;
   const assignment = { find, dataDirectory: DATA, machines: machines.map(({ machineId }) => machineId) };
   const { stop } = observe(assignment, (visit) => visits.push(visit));
+
   const writesTo = ({ name, address }: Machine) =>
     until(`Redis answers on ${name}`, () => visits.at(-1)?.host === address);
+
   const downtime = async (from: Machine, to: Machine, cause: () => Promise<unknown>) => {
     await writesTo(from);
     await cause();
     await writesTo(to);
+
     const last = visits.findLastIndex(({ host }) => host === from.address);
     return { fromMs: visits[last]!.at, toMs: visits[last + 1]!.at };
   };
+
   return { downtime, stop };
 }
 
@@ -55,6 +59,7 @@ async function timeline(machines: readonly Machine[], fromMs: number, toMs: numb
   const range = [`--since=@${fromMs / 1000}`, `--until=@${toMs / 1000}`];
   const journals = machines.map((machine) => machine.exec("journalctl", "-q", "-o", "short-unix", ...range));
   const lines = (await Promise.all(journals)).join("").trimEnd().split("\n").sort();
+
   return lines
     .map((line) => line.replace(/^[\d.]+/, (at) => (Number(at) * 1000 - fromMs).toFixed()))
     .join("\n");
@@ -64,6 +69,7 @@ async function measureFailovers(cluster: Cluster, megabytes: number, { runs, rep
   await growTo(cluster, megabytes);
   const client = openClient(cluster);
   const downMs: number[] = [];
+
   for (let run = 1; run <= runs; run++) {
     if (await setLeading(cluster, cluster.rig.machines[2]!, true)) await allReady(cluster);
     const standby = await nextCopy(cluster, SERVICE, COPY_MS_MAX);
@@ -71,12 +77,14 @@ async function measureFailovers(cluster: Cluster, megabytes: number, { runs, rep
     const { fromMs, toMs } = await client.downtime(home, standby, home.vanish);
     const size = Number(await standby.exec("stat", "-c", "%s", `${DATA}/large`));
     if (size !== megabytes * 2 ** 20) throw new Error(`the standby has ${size} bytes of ${megabytes} MB`);
+
     downMs.push(toMs - fromMs);
     say(`failover ${run}/${runs} with ${megabytes} MB: ${downMs.at(-1)} ms`);
     if (isInParts) say(await timeline([standby, cluster.rig.machines[2]!], fromMs, toMs));
     await home.boot();
     await allReady(cluster);
   }
+
   await client.stop();
   report(`power cut with ${megabytes} MB, downtime`, "ms", downMs);
   return figureOf("", "ms", downMs).median;
@@ -86,10 +94,12 @@ async function measureMoves(cluster: Cluster, { runs, report, say, isInParts }: 
   await growTo(cluster, MOVE_MB);
   const client = openClient(cluster);
   const downMs: number[] = [];
+
   for (let run = 1; run <= runs; run++) {
     const home = await cluster.home(SERVICE);
     const lifetime = ["-p", `BindsTo=${SERVICE}`, "-p", `After=${SERVICE}`];
     await home.exec("systemd-run", "--collect", ...lifetime, "sh", "-c", churn);
+
     const standby = await nextCopy(cluster, SERVICE, COPY_MS_MAX);
     const move = () => cluster.expect("move", SERVICE, standby.name);
     const { fromMs, toMs } = await client.downtime(home, standby, move);
@@ -97,9 +107,12 @@ async function measureMoves(cluster: Cluster, { runs, report, say, isInParts }: 
     say(`move ${run}/${runs}: ${downMs.at(-1)} ms`);
     if (isInParts) say(await timeline(cluster.rig.machines, fromMs, toMs));
   }
+
   const { lost, overlaps } = await client.stop();
-  if (lost > 0 || overlaps > 0)
+  if (lost > 0 || overlaps > 0) {
     throw new Error(`${lost} acknowledged writes lost, ${overlaps} overlapping writers`);
+  }
+
   report(`planned move of ${MOVE_MB} MB under writes, downtime`, "ms", downMs, AIM_MS);
 }
 
@@ -109,10 +122,14 @@ const onPool = (runs: number, measure: (cluster: Cluster, bed: Bed) => Promise<v
   measure: async (bed) => {
     const { say } = bed;
     if (!hasBtrfs()) return say("SKIP copies: this kernel has no btrfs");
+
     const rig = await openRig({ name: "bench-copies", machines: 3, packages: poolCostPackages, say });
+
     // The leader then logs each of its steps.
-    for (const machine of bed.isInParts ? rig.machines : [])
+    for (const machine of bed.isInParts ? rig.machines : []) {
       await machine.exec("systemctl", "set-environment", "FLOTILLAD_DEBUG=1");
+    }
+
     await measure(await bootstrapWithPool(rig, `${3 * LARGE_MB}M`), bed);
     await rig.down();
   },
@@ -123,6 +140,7 @@ export const copies = onPool(3, async (cluster, bed) => {
   await startService(cluster);
   const smallMs = await measureFailovers(cluster, 1, bed);
   await measureMoves(cluster, bed);
+
   const largeMs = await measureFailovers(cluster, LARGE_MB, bed);
   bed.report(`power cut, ${LARGE_MB} MB less 1 MB`, "ms", [largeMs - smallMs], AIM_MS);
 });

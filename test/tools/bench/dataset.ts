@@ -19,11 +19,13 @@ import { allReady, writeUnit } from "./site.ts";
 // It alternates between m1 and m2. m3 leads, so that no figure includes an election.
 
 const SERVICE = "shop.service";
+
 /** The default of DataInterval=. The benchmark starts each snapshot itself, in order to measure it. */
 const INTERVAL_MS = 60_000;
 const LIMIT_MS = 900_000;
 
 const script = readFileSync(new URL("./dataset.sh", import.meta.url), "utf8");
+
 const unit = `[Service]
 Type=notify
 User=postgres
@@ -54,6 +56,7 @@ const figures = {
   recovery: { name: "PostgreSQL's recovery", unit: "ms" },
   load: { name: "load of the host", unit: "" },
 };
+
 type Round = Record<keyof typeof figures, number>;
 
 /** Runs dataset.sh as a unit, because it can take longer than the rig allows a command. */
@@ -69,11 +72,15 @@ async function call(cluster: Cluster, ...words: string[]): Promise<void> {
     path,
     ...words,
   );
+
   const state = async (): Promise<string> =>
     (await machine.exec("systemctl", "show", "-P", "SubState", "step")).trim();
+
   while ((await state()) === "running") await sleep(1_000);
-  if ((await state()) !== "exited")
+  if ((await state()) !== "exited") {
     throw new Error(`${words[0]} failed:\n${await machine.exec("journalctl", "-n", "20", "-u", "step")}`);
+  }
+
   await machine.exec("systemctl", "stop", "step");
 }
 
@@ -102,6 +109,7 @@ function writtenMb({ directory }: Machine): number {
 async function recoveryMsOn(machine: Machine): Promise<number> {
   const timeOf = async (event: string): Promise<number> =>
     Number(await machine.exec("systemctl", "show", "-P", `${event}TimestampMonotonic`, SERVICE)) / 1000;
+
   return (await timeOf("ActiveEnter")) - (await timeOf("ExecMainStart"));
 }
 
@@ -109,17 +117,24 @@ async function recoveryMsOn(machine: Machine): Promise<number> {
 async function measureRound(cluster: Cluster): Promise<Round> {
   const [first, second, leader] = cluster.rig.machines as [Machine, Machine, Machine];
   if (await setLeading(cluster, leader, true)) await allReady(cluster);
+
   const home = await cluster.home(SERVICE);
   const standby = home === first ? second : first;
   await replicate(cluster);
+
   const ledger = startLedger([home, standby], { statements: transaction, periodMs: 50 });
+
   const pauseOf = async (writer: Machine, cause: () => Promise<unknown>): Promise<number> => {
     const sinceMs = Date.now();
     await cause();
-    if ((await ledger.untilWriting(LIMIT_MS)) !== writer)
+
+    if ((await ledger.untilWriting(LIMIT_MS)) !== writer) {
       throw new Error(`PostgreSQL is not on ${writer.name}`);
+    }
+
     return ledger.longestPause(sinceMs);
   };
+
   await sleep(INTERVAL_MS);
   const before = await usageOf(home, standby);
   const pause = await pauseOf(home, () => cluster.expect("backup", "run", SERVICE));
@@ -128,14 +143,18 @@ async function measureRound(cluster: Cluster): Promise<Round> {
 
   const replicatedMs = Date.now();
   await replicate(cluster);
+
   const outage = await pauseOf(home, standby.vanish);
   const recovery = await recoveryMsOn(home);
   const { lost, twoWriters } = await ledger.audit(replicatedMs);
-  if (lost + twoWriters > 0)
+  if (lost + twoWriters > 0) {
     throw new Error(`${lost} replicated commits lost, ${twoWriters} overlapping writers`);
+  }
+
   await standby.boot();
   await ledger.stop();
   await allReady(cluster);
+
   return {
     pause,
     cpu: after.cpu - before.cpu,
@@ -157,6 +176,7 @@ async function measure(sizesGb: readonly number[], bed: Bed): Promise<void> {
     packages: poolCostPackages,
     say,
   });
+
   const init = "flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes --json 2>/dev/null";
   const { pool } = JSON.parse(await (await openReader(rig)).run({ at: "init", text: init }));
   say(pool.size ? `init chose a pool of ${pool.size}` : `init chose no pool: ${pool.reason}`);
@@ -167,29 +187,35 @@ async function measure(sizesGb: readonly number[], bed: Bed): Promise<void> {
   await cluster.expect("machine", "drain", "m3");
   writeUnit(cluster, "dataset.sh", script);
   await cluster.expect("start", writeUnit(cluster, SERVICE, unit));
+
   const emptyMedians = new Map<string, number>();
   for (const size of [0, ...sizesGb]) {
     const title = size === 0 ? "empty" : `${size} GB`;
     say(`${title}: filling the dataset`);
     await call(cluster, "fill", String(size));
+
     const rounds: Round[] = [];
     while (rounds.length < runs) {
       rounds.push(await measureRound(cluster));
       say(`${title}, ${rounds.length}/${runs}: ${JSON.stringify(rounds.at(-1))}`);
     }
+
     await call(cluster, "check");
     for (const [key, figure] of Object.entries(figures)) {
       const values = rounds.map((round) => round[key as keyof Round]);
       if (size === 0) emptyMedians.set(key, figureOf("", "", values).median);
+
       const aim =
         "aimAboveEmpty" in figure
           ? emptyMedians.get(key)! + figure.aimAboveEmpty
           : "aim" in figure
             ? figure.aim
             : undefined;
+
       report(`${title}: ${figure.name}`, figure.unit, values, size === 0 ? undefined : aim);
     }
   }
+
   await rig.down();
 }
 

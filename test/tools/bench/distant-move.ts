@@ -23,15 +23,19 @@ async function measureMoves(cluster: Cluster, method: string, bed: Bed): Promise
   const name = `${method}.service`;
   const downtimes: number[] = [];
   await cluster.expect("start", writeUnit(cluster, name, unit(method)));
+
   for (let run = 0; run < bed.runs; run++) {
     const target = await nextCopy(cluster, name, 180_000);
     await cluster.expect("move", name, target.name);
+
     const times = (await target.exec("cat", `/srv/${method}/times`)).trim().split("\n").map(Number);
     if (times.length !== 2 * run + 3) throw new Error(`${name} has lost a write, or was restarted`);
+
     const [stoppedAt = 0, startedAt = 0] = times.slice(-2);
     downtimes.push(startedAt - stoppedAt);
     if (bed.isInParts) bed.say(await timeline(cluster.rig.machines, stoppedAt, startedAt));
   }
+
   bed.report(`move at 100 ms, ${method}: downtime`, "ms", downtimes, 5_000);
   await destroy(cluster, [name]);
 }

@@ -31,19 +31,23 @@ export async function measureLeaderChanges(
     const runs = spared ? sparedRuns : cuts;
     const [registered, renewed, left, ready]: number[][] = [[], [], [], []];
     let fenced = 0;
+
     for (let run = 1; run <= runs; run++) {
       await allReady(cluster);
       await sleep(cluster.rig.machines.length * LOGIN_MS);
+
       const leader = await cluster.leader();
       const healthy = cluster.rig.machines.filter((machine) => spared || machine !== leader);
       const fencings = healthy.map(watchFencing);
       const renewals = healthy.map(untilRenewed);
       const startMs = performance.now();
+
       await lose(leader, cluster);
       const first = await Promise.all(renewals);
       registered?.push(...first.map(({ registeredAtMs }) => registeredAtMs - startMs));
       renewed?.push(...first.map(({ renewedAtMs }) => renewedAtMs - startMs));
       left?.push(...first.map(({ leftMs }) => leftMs));
+
       // The rest of a new leader's work must not cost a lease either.
       await until("the healthy machines are ready", async () => {
         const { machines } = await cluster
@@ -52,13 +56,16 @@ export async function measureLeaderChanges(
           .catch(() => ({ machines: [] }));
         return machines.filter(({ status }) => status === "ready").length >= healthy.length;
       });
+
       ready?.push(performance.now() - startMs);
       await sleep(ttlMs);
       fenced += fencings.filter((hasFenced) => hasFenced()).length;
+
       const least = Math.min(...first.map(({ leftMs }) => leftMs));
       say(`${run}/${runs}: ${name}: ${Math.round(least)} ms left at least, ${fenced} fenced so far`);
       if (!leader.isRunning()) await leader.boot();
     }
+
     report(`${name}: until a machine knows the new leader`, "ms", registered ?? []);
     report(`${name}: until its lease is renewed`, "ms", renewed ?? []);
     report(`${name}: lease left`, "ms", left ?? []);

@@ -19,6 +19,7 @@ export function figureOf(name: string, unit: string, values: readonly number[], 
   const at = (index: number) => sorted[index] ?? Number.NaN;
   const median = (at((n - 1) >> 1) + at(n >> 1)) / 2;
   const measured = { min: rounded(at(0)), median: rounded(median), max: rounded(at(n - 1)) };
+
   return { name, unit, n, ...measured, ...(aim === undefined ? {} : { aim }) };
 }
 
@@ -31,10 +32,12 @@ export function formatFigures(figures: readonly Figure[]): string {
   const header = figures.some(({ aim }) => aim !== undefined) ? ([...measured, "aim"] as const) : measured;
   const rows = [header, ...figures.map((figure) => header.map((column) => String(figure[column] ?? "")))];
   const widths = header.map((_, index) => Math.max(...rows.map((row) => row[index]?.length ?? 0)));
+
   const format = (row: readonly string[]) =>
     row.map((cell, index) =>
       index < 2 ? cell.padEnd(widths[index] ?? 0) : cell.padStart(widths[index] ?? 0),
     );
+
   return rows.map((row) => format(row).join("  ").trimEnd()).join("\n");
 }
 

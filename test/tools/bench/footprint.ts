@@ -18,8 +18,10 @@ import { proportionalMemory } from "./memory.ts";
 const MEMBERS = 3;
 const MACHINE_BYTES = 2 ** 30;
 const COMMAND_LIMIT_MS = 300_000;
+
 /** V8 returns the memory of the start only after some time. */
 const SETTLE_MS = 90_000;
+
 /** The example service is copied once in this time. */
 const SAMPLE_MS = 60_000;
 
@@ -49,13 +51,16 @@ async function deploy(rig: Rig, machines: readonly Machine[], release: string): 
   const directory = `${rig.directory}/cluster-${machines[0].name}`;
   const cwd = `${directory}/operator`;
   const options = { cwd, env: { ...process.env, XDG_CONFIG_HOME: directory }, timeout: COMMAND_LIMIT_MS };
+
   const flotillactl = (...args: string[]): Promise<unknown> =>
     promisify(execFile)(process.execPath, [`${release}/bin/flotillactl`, ...args], options);
+
   mkdirSync(cwd, { recursive: true });
   await Promise.all(machines.map(prepareMachine));
 
   const addresses = machines.map(({ address }) => address);
   await flotillactl("--ssh-identity-file", rig.keyFile, "init", ...addresses, "--yes");
+
   // The rig's client expects this name.
   const settings = { ...parse(readFileSync(`${cwd}/cluster.toml`, "utf8")), name: "rig" };
   writeFileSync(`${cwd}/cluster.toml`, stringify(settings));
@@ -84,24 +89,29 @@ function readMachine(
   const pid = initPid(machine.directory);
   const cpuMs = new Map([[`${name}: CPU of the machine`, cpuMsOfMachine(pid)]]);
   const memoryMb = new Map([[`${name}: unreclaimable memory`, unreclaimableBytesOfMachine(pid) / 1e6]]);
+
   for (const [part, cgroups] of Object.entries(parts)) {
     const sum = (read: (cgroup: string) => number): number =>
       cgroups.reduce((total, cgroup) => total + read(cgroup), 0);
+
     cpuMs.set(
       `${name}: CPU of ${part}`,
       sum((cgroup) => cpuMsOfMachine(pid, cgroup)),
     );
+
     memoryMb.set(
       `${name}: PSS of ${part}`,
       sum((cgroup) => proportionalMemory(machine, cgroup)),
     );
   }
+
   return { cpuMs, memoryMb };
 }
 
 async function measureGroups(groups: readonly Group[], { runs, report }: Bed): Promise<void> {
   const read = () => groups.flatMap((group) => group.machines.map((machine) => readMachine(machine, group)));
   const figures = new Map<string, { unit: string; values: number[] }>();
+
   const add = (name: string, unit: string, value: number): void => {
     figures.set(name, { unit, values: [...(figures.get(name)?.values ?? []), value] });
   };
@@ -109,10 +119,12 @@ async function measureGroups(groups: readonly Group[], { runs, report }: Bed): P
   for (let run = 0; run < runs; run++) {
     const before = read();
     await sleep(SAMPLE_MS);
+
     for (const [index, { cpuMs, memoryMb }] of read().entries()) {
       for (const [name, megabytes] of memoryMb) {
         add(name, "MB", megabytes);
       }
+
       for (const [name, usedMs] of cpuMs) {
         add(name, "%", (100 * (usedMs - before[index].cpuMs.get(name)!)) / SAMPLE_MS);
       }
@@ -138,6 +150,7 @@ export const footprint: Bench = {
     if (release !== undefined) {
       deployments.push(deploy(rig, members.slice(MEMBERS), buildCommit(release, `${rig.directory}/release`)));
     }
+
     const clusters = await Promise.all(deployments);
     const groups = await Promise.all(
       clusters.map((cluster, index) => groupsOf(cluster, index === 0 ? "" : ` of ${release}`)),

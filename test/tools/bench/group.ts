@@ -10,10 +10,12 @@ export function applyGroup(cluster: Cluster, revision: number): Promise<string> 
   const directory = `${cluster.rig.directory}/group`;
   mkdirSync(directory, { recursive: true });
   writeFileSync(`${directory}/flotilla.toml`, 'owns = ["group-*"]\n');
+
   for (const name of names) {
     const tie = name === FIRST ? "" : `[X-Fleet]\nMachineOf=${FIRST}\n`;
     writeFileSync(`${directory}/${name}`, `[Service]\nExecStart=/bin/sleep ${revision}d\n${tie}`);
   }
+
   return cluster.expect("apply", directory);
 }
 

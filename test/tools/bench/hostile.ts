@@ -14,14 +14,17 @@ const BUS = "/run/systemd/private";
 async function crowd(count: number, open: () => Socket): Promise<void> {
   const sockets = new Set<Socket>();
   let isOver = false;
+
   const join = (): void => {
     const socket = open().on("error", () => {});
     sockets.add(socket);
+
     socket.on("close", () => {
       sockets.delete(socket);
       if (!isOver) setTimeout(join, 10);
     });
   };
+
   for (let n = 0; n < count; n++) join();
   await sleep(systemClock, SECONDS * 1_000);
   isOver = true;
@@ -67,14 +70,17 @@ export async function talkNonsense(machine: Machine): Promise<void> {
     require("net").createServer((socket) => {
       socket.on("error", () => {}).once("data", () => socket.write(Buffer.concat([ok, message])));
     }).listen("${BUS}");`;
+
   const cut = "pkill -KILL -f 'sshd.*: [r]oot@notty'; true";
   await machine.exec("mv", BUS, `${BUS}.own`);
+
   const talking = machine.exec("timeout", String(SECONDS), "node", "-e", script).catch(() => {});
   try {
     for (let second = 0; second < SECONDS; second++) {
       await sleep(systemClock, 1_000);
       await machine.exec("sh", "-c", cut);
     }
+
     await talking;
   } finally {
     await machine.exec("mv", `${BUS}.own`, BUS);

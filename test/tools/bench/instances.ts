@@ -19,17 +19,20 @@ export const destroyTemplate = (cluster: Cluster) => destroy(cluster, [TEMPLATE]
 // Units of their own, as Flotilla makes them of instances: nothing is shared but the contents.
 const ALONE = `cd /run/systemd/system; units=$(seq -f alone-%g.service "$1" "$2")
 printf '${TEXT.replaceAll("\n", "\\n")}' | tee $units >/dev/null && systemctl daemon-reload && systemctl start $units`;
+
 const ALONE_END = "cd /run/systemd/system; systemctl stop 'alone-*'; rm -f alone-*; systemctl daemon-reload";
 
 /** How long systemd takes for as many units on the same machines, without Flotilla, in milliseconds. */
 export async function startAlone({ rig }: Cluster, count: number): Promise<number> {
   const share = Math.ceil(count / rig.machines.length);
   const startMs = performance.now();
+
   await Promise.all(
     rig.machines.map((machine, n) =>
       machine.exec("sh", "-ec", ALONE, "alone", `${n * share + 1}`, `${Math.min(count, (n + 1) * share)}`),
     ),
   );
+
   const tookMs = performance.now() - startMs;
   await Promise.all(rig.machines.map((machine) => machine.exec("sh", "-ec", ALONE_END)));
   return tookMs;

@@ -23,14 +23,17 @@ export async function untilRenewed(machine: Machine): Promise<FirstRenewal> {
   const first = epoch();
   let deadline = look("deadline");
   let registeredAtMs = 0;
+
   await waitUntil(RENEWAL_LIMIT_MS, `a new leader renews the lease of ${machine.name}`, () => {
     if (epoch() === first) {
       deadline = look("deadline");
       return false;
     }
+
     registeredAtMs ||= performance.now();
     return look("deadline") !== deadline;
   });
+
   return { registeredAtMs, renewedAtMs: performance.now(), leftMs: Number(deadline) * 10 - bootTimeMs() };
 }
 
@@ -39,6 +42,7 @@ export function watchRenewals(machines: readonly Machine[]): { end(): number } {
   const [beganMs, watched] = [performance.now(), machines.map(createLook)];
   const last = watched.map((look) => ({ deadline: look("deadline"), atMs: beganMs }));
   let longestMs = 0;
+
   const lookAgain = () => {
     const nowMs = performance.now();
     for (const [n, look] of watched.entries()) {
@@ -47,6 +51,7 @@ export function watchRenewals(machines: readonly Machine[]): { end(): number } {
       if (deadline !== before?.deadline) last[n] = { deadline, atMs: nowMs };
     }
   };
+
   const timer = setInterval(lookAgain, LOOK_EVERY_MS);
   return {
     end: () => {
@@ -65,6 +70,7 @@ export async function fencingMs(machine: Machine, isFenced: () => boolean): Prom
     deadline = look("deadline");
     await sleep(systemClock, LOOK_EVERY_MS);
   }
+
   return bootTimeMs() - Number(deadline) * 10;
 }
 
@@ -78,6 +84,7 @@ export function watchFencing({ directory }: Machine): () => boolean {
 /** What was read last stands for a file that is just being written. */
 function createLook(machine: Machine): (file: string) => string {
   const known = new Map<string, string>();
+
   // Finding it for each look would take a sixth of a processor from the machines.
   let pid = initPid(machine.directory);
   return (file) => {
@@ -85,6 +92,7 @@ function createLook(machine: Machine): (file: string) => string {
     if (text !== "") known.set(file, text);
     // A reboot gives the machine a new init process.
     else if (!existsSync(`/proc/${pid}`)) pid = initPid(machine.directory);
+
     return known.get(file) ?? "";
   };
 }

@@ -115,6 +115,7 @@ const { values: options, positionals } = parseCommandLine(USAGE, {
     record: { type: "boolean", default: false },
   },
 });
+
 // Figures go to stdout, everything else to stderr: `just bench --json > figures.jsonl` has nothing but figures in it.
 const say = (line: string) => console.error(`bench: ${line}`);
 
@@ -126,6 +127,7 @@ function fail(message: string): never {
 function chosen(name: "runs" | "machines" | "seed"): number | undefined {
   const text = options[name];
   if (text === undefined) return undefined;
+
   const count = Number(text);
   return Number.isInteger(count) && count > 0 ? count : fail(`--${name} ${text}: a whole number from 1`);
 }
@@ -140,6 +142,7 @@ async function measure(names: readonly string[]): Promise<void> {
   let site: Promise<Cluster> | undefined;
   const runs = chosen("runs");
   const machines = chosen("machines");
+
   const scenario: Scenario = {
     seed: chosen("seed") ?? 1,
     faults: options.fault,
@@ -149,14 +152,17 @@ async function measure(names: readonly string[]): Promise<void> {
     blackoutS: amount("blackout"),
     lossS: amount("loss"),
   };
+
   for (const name of names) {
     const bench = benches[name] ?? parts[name];
     if (!bench) fail(`there is no ${name}: ${[...Object.keys(benches), ...Object.keys(parts)].join(" ")}`);
+
     const obstacle = bench.needsMachines ? await whyNoMachines(say) : undefined;
     if (obstacle !== undefined) {
       say(`SKIP ${name}: ${obstacle}`);
       continue;
     }
+
     // What else the host does is in every figure.
     say(`${name} (load average ${loadavg()[0]?.toFixed(1)})`);
     const figures: Figure[] = [];
@@ -169,19 +175,26 @@ async function measure(names: readonly string[]): Promise<void> {
       report: (...measured) => figures.push(figureOf(...measured)),
       cluster: () => (site ??= openSite(say, machines ?? 3)),
     });
-    if (figures.length === 0 && (options.fault || machines))
+
+    if (figures.length === 0 && (options.fault || machines)) {
       fail(`${name} has nothing that matches --machines and --fault`);
+    }
+
     if (options.json) for (const figure of figures) console.log(JSON.stringify(figure));
     else console.log(`${formatFigures(figures)}\n`);
   }
 }
 
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => process.exit(130));
+
 try {
   if (options.record) {
     const failed = await record(positionals, say);
     if (failed.length > 0) throw new Error(failed.join("; "));
-  } else await measure(positionals.length > 0 ? positionals : Object.keys(benches));
+  } else {
+    await measure(positionals.length > 0 ? positionals : Object.keys(benches));
+  }
+
   process.exit(0);
 } catch (error) {
   say(`failed: ${error instanceof Error ? error.message : String(error)}`);

@@ -25,6 +25,7 @@ function proportionalKilobytes(pid: number): number {
     if (["ENOENT", "ESRCH"].includes((error as NodeJS.ErrnoException).code ?? "")) {
       return 0;
     }
+
     throw error;
   }
 }

@@ -31,6 +31,7 @@ export const mesh: Bench = {
   measure: async ({ runs, report, say }) => {
     const rig = await openRig({ name: `bench-${process.pid}`, machines: 2, profile: ["mesh"], say });
     await bootstrapCluster(rig);
+
     const [from, to] = rig.machines;
     await to.exec("systemd-run", "node", "-e", server);
     await until("the server listens", async () => (await to.exec("ss", "-Htln", `sport = ${PORT}`)) !== "");
@@ -38,6 +39,7 @@ export const mesh: Bench = {
     for (const { name, bytes, count } of sizes) {
       const timeAt = async (host: string): Promise<number> =>
         Number(await from.exec("node", "-e", client, `http://${host}:${PORT}/${bytes}`, `${count}`));
+
       const direct: number[] = [];
       const meshed: number[] = [];
       for (let run = 0; run < runs; run++) {

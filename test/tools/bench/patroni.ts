@@ -4,6 +4,7 @@ import { waitUntil } from "../rig/process.ts";
 import type { Machine } from "../rig/rig.ts";
 
 export const patroniPackages = ["patroni", "python3-etcd", "etcd-server"];
+
 /** 20 s is the smallest TTL that Patroni's manual allows. */
 const TUNED = ["ttl=20", "loop_wait=2", "retry_timeout=8"];
 const CONFIGURATION = "/etc/bench-patroni.yml";
@@ -27,6 +28,7 @@ function files({ name, address }: Machine, machines: readonly Machine[], program
     `--listen-peer-urls http://${address}:2380 --initial-advertise-peer-urls http://${address}:2380`,
     `--listen-client-urls http://${address}:2379 --advertise-client-urls http://${address}:2379`,
   ];
+
   const patroni = {
     scope: "bench",
     name,
@@ -42,6 +44,7 @@ function files({ name, address }: Machine, machines: readonly Machine[], program
       authentication: { superuser: { username: "postgres" }, replication: { username: "replicator" } },
     },
   };
+
   return {
     "/etc/systemd/system/bench-etcd.service": unit("root", etcd.join(" ")),
     "/etc/systemd/system/bench-patroni.service": unit("postgres", `patroni ${CONFIGURATION}`),
@@ -51,26 +54,35 @@ function files({ name, address }: Machine, machines: readonly Machine[], program
 
 export async function startPatroni(machines: readonly Machine[], programs: string) {
   for (const machine of machines) {
-    for (const [path, text] of Object.entries(files(machine, machines, programs)))
+    for (const [path, text] of Object.entries(files(machine, machines, programs))) {
       await machine.exec("sh", "-c", 'printf %s "$1" >"$0"', path, text);
+    }
+
     await machine.exec("install", "-d", "-o", "postgres", "/srv/local/patroni");
     await machine.exec("systemctl", "enable", "--now", ...UNITS);
+
     // The first power cut may come before the kernel has written these files.
     await machine.sync();
   }
+
   const control = (...args: string[]) => machines[0].exec("patronictl", "-c", CONFIGURATION, ...args);
+
   const members = async () =>
     (await (await fetch(`http://${machines[0].address}:8008/cluster`)).json()).members;
+
   const withRole = async (role: string) => (await members()).find((member) => member.role === role)?.name;
+
   const isInSync = async () =>
     (await members()).filter(({ lag, state }) => state === "running" && lag < 2 ** 20).length === 2 &&
     (await withRole("sync_standby")) !== undefined;
+
   const withJournals = async (error: Error): Promise<never> => {
     const journals = await Promise.all(
       machines.map(({ exec }) => exec("journalctl", "-bn60", "-ubench-*").catch(String)),
     );
     throw new Error([error.message, ...journals].join("\n"));
   };
+
   return {
     // The API does not answer while Patroni starts.
     untilInSync: () =>

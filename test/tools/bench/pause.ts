@@ -15,6 +15,7 @@ async function measurePauses(cluster: Cluster, place: string, megabytes: number,
   const name = `db${megabytes}`;
   writeUnit(cluster, "restic.env", "RESTIC_PASSWORD=p\n");
   writeUnit(cluster, "writer.py", writer);
+
   const lines = [
     ...["[Service]", `StateDirectory=${name}`],
     `ExecStart=/usr/bin/python3 %t/flotilla-files/%n/writer.py delete /var/lib/${name} ${megabytes}`,
@@ -26,19 +27,23 @@ async function measurePauses(cluster: Cluster, place: string, megabytes: number,
       "DataInterval=1h",
     ],
   ];
+
   await cluster.expect("start", writeUnit(cluster, `${name}.service`, `${lines.join("\n")}\n`));
   const machine = await cluster.home(`${name}.service`);
   const journal = (unit: string) => machine.exec("journalctl", "-q", "-o", "cat", "-u", unit);
   await until("the database is filled", async () => /^ready$/m.test(await journal(`${name}.service`)));
   for (let run = 0; run < runs; run++) await cluster.expect("backup", "run", name);
+
   const pauses = [
     ...(await journal(`flotilla-backup@${name}.service`)).matchAll(/^paused \S+ for (\d+) ms$/gm),
   ];
+
   report(
     `${megabytes} MB ${place}`,
     "ms",
     pauses.slice(-runs).map(([, ms]) => Number(ms)),
   );
+
   await cluster.expect("destroy", name);
 }
 
@@ -51,8 +56,11 @@ export const pause: Bench = {
       const packages = [...poolPackages, "python3"];
       const rig = await openRig({ name: "bench-pause", machines: 1, packages, say: bed.say });
       const cluster = await (hasPool ? bootstrapWithPool(rig, "2G") : bootstrapCluster(rig));
-      for (const size of SIZES_MB)
+
+      for (const size of SIZES_MB) {
         await measurePauses(cluster, hasPool ? "in the pool" : "with a mirror", size, bed);
+      }
+
       await rig.down();
     }
   },

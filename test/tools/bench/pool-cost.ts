@@ -15,9 +15,12 @@ const script = readFileSync(new URL("./pool-cost.sh", import.meta.url), "utf8");
 export async function measurePoolCost(machine: Machine, { runs, report }: Bed): Promise<void> {
   const ratesIn = async (parent: string) =>
     (await machine.exec("bash", "-c", script, "pool-cost", `${parent}/cost`)).trim().split("\n").map(Number);
+
   const pairs: { disk: number[]; pool: number[] }[] = [];
-  for (let run = 0; run < runs; run++)
+  for (let run = 0; run < runs; run++) {
     pairs.push({ disk: await ratesIn("/var/lib"), pool: await ratesIn(poolDirectory) });
+  }
+
   for (const [index, name] of ["pgbench, 4 clients", "SQLite, 1 row per commit"].entries()) {
     const rates = pairs.map(({ disk, pool }) => ({ disk: disk[index]!, pool: pool[index]! }));
     report(
@@ -25,11 +28,13 @@ export async function measurePoolCost(machine: Machine, { runs, report }: Bed): 
       "commits/s",
       rates.map(({ disk }) => disk),
     );
+
     report(
       `${name}: in the pool`,
       "commits/s",
       rates.map(({ pool }) => pool),
     );
+
     report(
       `${name}: pool to disk`,
       "%",

@@ -27,19 +27,24 @@ const group: Burdens = {
   "a group of 300 is changed": (cluster) => applyGroup(cluster, 2),
   "a group of 300 is destroyed": destroyGroup,
 };
+
 const start: Burdens = {
   "1000 units start": (cluster) => cluster.expect("start", ...instanceNames(UNITS)),
 };
+
 const requests: Burdens = {
   "five requests with ten million values": sendCountlessValues,
   "6 MB of units are submitted": async (cluster) => {
     const names = Array.from({ length: 300 }, (_, index) => `large-${index}.service`);
+
     const textOf = (name: string) =>
       `[Service]\nExecStart=/bin/true\n${`# ${name.padEnd(77, ".")}\n`.repeat(250)}`;
+
     await cluster.expect("submit", ...names.map((name) => writeUnit(cluster, name, textOf(name))));
     await destroy(cluster, names);
   },
 };
+
 const all: Burdens = {
   "no load": () => sleep(systemClock, SECONDS * 1_000),
   ...group,
@@ -63,18 +68,22 @@ const pressureOf = (burdens: Burdens): Bench => ({
   measure: async ({ runs, report, cluster: open }) => {
     const cluster = await open();
     await cluster.expect("start", unitFile("mnt-data.mount"), unitFile(REDIS));
+
     const termOf = async () => (await cluster.client().call("GET /v1/version")).term;
     const runOf = async () => startOf(await cluster.home(REDIS), REDIS);
+
     const found = Object.entries(burdens).map(([name, press]) => ({
       ...{ name, press },
       ...{ delays: [] as number[], elections: [] as number[], interruptions: [] as number[] },
       durations: [] as number[],
     }));
+
     for (let run = 0; run < runs; run++) {
       await submitTemplate(cluster);
       for (const { press, delays, durations, elections, interruptions } of found) {
         await allReady(cluster);
         const [term, before] = [await termOf(), await runOf()];
+
         // Neither leads nor runs redis: it is the one that may misbehave.
         const needed = [await cluster.leader(), await cluster.home(REDIS)];
         const [bystander] = cluster.rig.machines.filter((machine) => !needed.includes(machine));
@@ -84,9 +93,11 @@ const pressureOf = (burdens: Burdens): Bench => ({
         elections.push((await termOf()) - term);
         interruptions.push((await runOf()) === before ? 0 : 1);
       }
+
       if (Object.keys(start).some((name) => name in burdens)) await destroyInstances(cluster, UNITS);
       await destroyTemplate(cluster);
     }
+
     for (const { name, delays, durations, elections, interruptions } of found) {
       report(`${name}: longest delay of a renewal`, "ms", delays, 100);
       report(`${name}: duration`, "ms", durations);
@@ -97,6 +108,7 @@ const pressureOf = (burdens: Burdens): Bench => ({
 });
 
 export const pressure = pressureOf(all);
+
 /** Parts of `pressure` that can be run alone. */
 export const pressures: Readonly<Record<string, Bench>> = {
   "pressure-start": pressureOf(start),

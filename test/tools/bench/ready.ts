@@ -10,13 +10,16 @@ import { type Report, timed } from "./figure.ts";
 const run = promisify(execFile);
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 const UNITS_PER_REQUEST = 1_000;
+
 /** One letter each, because that makes their addresses. */
 const machines = Array.from({ length: 100 }, (_, i) => `m${String.fromCharCode(100 + i)}`);
 
 async function clusterOf(machineCount: number, unitCount: number): Promise<ServedCluster> {
   const cluster = await served(machines.slice(0, machineCount));
+
   const service = (i: number) =>
     `[Service]\nExecStart=/bin/web\n[X-Flotilla]\nExclusive=${i % 4 === 0 ? "yes" : "no"}\n`;
+
   const units = Array.from({ length: unitCount }, (_, i) => [`web@${i}.service`, service(i)]);
   while (units.length > 0) await cluster.start(Object.fromEntries(units.splice(0, UNITS_PER_REQUEST)));
   return cluster;
@@ -29,10 +32,12 @@ export const ready: Bench = {
   measure: async ({ runs, report }) => {
     await measureOwnChecks(runs, report);
     const cluster = await clusterOf(100, 3_000);
+
     const ask = () =>
       run(process.execPath, [flotillactl, "--endpoint", `unix://${cluster.socket}`, "ready"], {
         maxBuffer: OUTPUT_BYTES_MAX,
       });
+
     const values: number[] = [];
     for (let n = 0; n < runs; n++) values.push(await timed(ask));
     report("ready: 100 machines, 3,000 units", "ms", values, 1_000);
@@ -49,15 +54,18 @@ async function measureOwnChecks(runs: number, report: Report): Promise<void> {
     const { leader, end } = await clusterOf(machineCount, unitCount);
     const values: number[] = [];
     const shares: number[] = [];
+
     for (let n = 0; n < runs; n++) {
       const slicer = createSlicer(leader);
       const before = process.cpuUsage();
       if (!(await surveyFailovers(leader, slicer))) throw new Error("no machine responded");
+
       const { user, system } = process.cpuUsage(before);
       const spentMs = (user + system) / 1000;
       values.push(spentMs);
       shares.push((100 * spentMs) / shortestPauseMs(slicer.busyMs(), machineCount));
     }
+
     report(`processor time of a check: ${machineCount} machines, ${unitCount} units`, "ms", values);
     report(`highest share of a core: ${machineCount} machines, ${unitCount} units`, "%", shares, 1);
     await end();

@@ -8,6 +8,7 @@ import { tables } from "./tables.ts";
 
 const page = (first: string, second: string) =>
   `Text\n\n\`npx just a\` ${first}\nMore\n\n\`npx just a b\` ${second}`;
+
 const old = "(there):\n\n| x |\n|---|\n| 1 |\n\n| y |\n|---|\n";
 
 test("a command replaces only its own figures, and names its host only there", () => {

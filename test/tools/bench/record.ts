@@ -10,6 +10,7 @@ import { type Rows, tables } from "./tables.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const PAGE = `${ROOT}docs/reference/benchmarks.md`;
+
 /** A caption, which names the command, release and host, and the tables below it. */
 const BLOCK = /^`npx just (.+)` \(.+\):\n(?:\n(?:\|.*\n)+)*/gm;
 const NUMBER = /\d+(?:\.\d+)?/g;
@@ -34,6 +35,7 @@ const formatRows = (rows: Rows): string =>
   rows
     .map((row, index) => {
       if (row.length === 0) return "\n";
+
       const isHeader = !rows[index - 1]?.length;
       const cells = isHeader ? row : [row[0], ...row.slice(1).map(roundCell)];
       return `| ${cells.join(" | ")} |\n${isHeader ? `${"|---".repeat(row.length)}|\n` : ""}`;
@@ -51,6 +53,7 @@ export function chooseCommands(page: string, words: readonly string[]): string[]
     .map(([, command]) => command)
     .filter((command) => words.length === 0 || words.some((word) => command.includes(word)));
   if (commands.length === 0) throw new Error(`no command of ${PAGE} contains ${words.join(" or ")}`);
+
   return commands;
 }
 
@@ -62,6 +65,7 @@ async function becomesIdle(): Promise<boolean> {
     await sleep(2_000);
     if (idleMs() - before >= IDLE_SHARE * 2_000) return true;
   }
+
   return false;
 }
 
@@ -76,6 +80,7 @@ export async function record(words: readonly string[], say: (line: string) => vo
   const failed: string[] = [];
   for (const [index, command] of commands.entries()) {
     if (!(await becomesIdle())) throw new Error(`the host is not idle; stopped before: ${command}`);
+
     say(`${index + 1}/${commands.length}: ${command}`);
     const line = `npx just ${command}${command.startsWith("bench ") ? " --json" : ""}`;
     const { status, signal, stdout } = spawnSync("bash", ["-c", line], {
@@ -84,14 +89,18 @@ export async function record(words: readonly string[], say: (line: string) => vo
       stdio: ["ignore", "pipe", "inherit"],
     });
     if (signal !== null) throw new Error(`interrupted: ${command}`);
+
     // The page keeps only some of the figures.
     console.log(stdout);
+
     // A benchmark that was skipped prints nothing.
-    if (status !== 0 || stdout.trim() === "") failed.push(command);
-    else {
+    if (status !== 0 || stdout.trim() === "") {
+      failed.push(command);
+    } else {
       const rows = tables[command](resultsOf(stdout));
       writeFileSync(PAGE, withTable(readFileSync(PAGE, "utf8"), command, describeHost(), rows));
     }
   }
+
   return failed;
 }

@@ -46,17 +46,21 @@ export async function outagesOf(
   const undo = await loss.prepare?.(cluster);
   await cluster.expect("load", unitFile("mnt-data.mount"));
   await cluster.expect("start", unitFile(REDIS));
+
   let visits: Visit[] = [];
   let onVisit = (_: Visit) => {};
   const { machines, storage } = cluster.rig;
+
   const watched = {
     find: { by: "knocking", addresses: machines.map(({ address }) => address) },
     dataDirectory: `${storage.directory}/data/app-redis-data`,
   } as const;
+
   const observer = observe(watched, (visit) => {
     visits.push(visit);
     onVisit(visit);
   });
+
   const outages: Outage[] = [];
   for (let run = 1; run <= runs; run++) {
     const victim = await cluster.home(REDIS);
@@ -64,25 +68,33 @@ export async function outagesOf(
     await allReady(cluster);
     visits = [];
     await until("visits are counted", () => visits.length > VISITS_BEFORE);
+
     // At any moment between two renewals, whatever the beat that all this waiting falls into.
     await sleep(systemClock, Math.random() * (defaultLease.ttlMs / defaultLease.renewalsPerTtl));
+
     const elsewhere = new Promise<Visit>((resolve) => {
       onVisit = (visit) => visit.host !== victim.address && resolve(visit);
     });
+
     await loss.begin(victim, cluster);
     const { at: firstAt } = await elsewhere;
     const lastAt = visits.findLast(({ host }) => host === victim.address)?.at ?? Number.NaN;
     const outage = { victim, lastAt, firstAt };
+
     outages.push(outage);
     say(`${run}/${runs}: ${name}: redis of ${victim.name} was silent for ${firstAt - lastAt} ms`);
     await each(outage, cluster);
     await loss.end(victim);
     await allReady(cluster);
   }
+
   const { lost, overlaps, writers } = await observer.stop();
   if (writers <= runs) throw new Error(`only ${writers} writers were seen in ${runs} failovers`);
-  if (lost > 0 || overlaps > 0)
+
+  if (lost > 0 || overlaps > 0) {
     say(`WRONG: ${lost} acknowledged visits lost, ${overlaps} overlapping writers`);
+  }
+
   await destroy(cluster, [REDIS, "mnt-data.mount"]);
   await undo?.();
   return { outages, lost, overlaps };

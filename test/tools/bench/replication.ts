@@ -24,6 +24,7 @@ ExecStart=/bin/sh -c 'date >/srv/${name}/file; exec sleep infinity'
 Data=/srv/${name}
 DataStandby=yes
 `;
+
 const writer = "while sleep 3; do echo more | tee -a /srv/data*/file >/dev/null; done";
 
 interface Usage {
@@ -44,11 +45,13 @@ async function usagePerMinute(cluster: Cluster): Promise<Usage> {
   const cpuMs = (): number[] => machines.map(({ directory }) => cpuMsOfMachine(initPid(directory)));
   const [index, since, before] = [await commitIndex(machines[2]!), Date.now() / 1000, cpuMs()];
   await sleep(60_000);
+
   const usedMs = cpuMs().map((ms, at) => ms - before[at]!);
   const entries = (await commitIndex(machines[2]!)) - index;
   const range = [`--since=@${since}`, `--until=@${Math.floor(since + 60)}`];
   const journals = await Promise.all(machines.map((machine) => machine.exec("journalctl", "-q", ...range)));
   const lines = journals.join("").split("\n").length - 1;
+
   return { cpuMs: usedMs, lines, entries };
 }
 
@@ -57,20 +60,24 @@ async function measureReplication(cluster: Cluster, { report }: Pick<Bed, "repor
   for (const { name } of [standby, leader]) await cluster.expect("machine", "drain", name);
   if (await setLeading(cluster, leader, true)) await allReady(cluster);
   await sleep(5_000);
+
   // The members log in to every machine once a minute.
   const base = await usagePerMinute(cluster);
   await cluster.expect("start", ...names.map((name) => writeUnit(cluster, name, unit(name))));
   await cluster.expect("machine", "undrain", standby.name);
+
   await waitUntil(180_000, "every dataset has a replica", async () => {
     // Frequent requests would starve the first transfers.
     await sleep(3_000);
     const { units } = await cluster.client(leader).units();
     return names.every((name) => units.find((one) => one.name === name)?.backup?.at);
   });
+
   await sleep(10_000);
   const idle = await usagePerMinute(cluster);
   await source.exec("systemd-run", "sh", "-c", writer);
   await sleep(5_000);
+
   const changing = await usagePerMinute(cluster);
   for (const [at, role] of ["source", "standby", "leader"].entries()) {
     const addedMs = ({ cpuMs }: Usage): number => cpuMs[at]! - base.cpuMs[at]!;
@@ -78,6 +85,7 @@ async function measureReplication(cluster: Cluster, { report }: Pick<Bed, "repor
     report(`ten idle datasets: CPU of the ${role}`, "%", [addedMs(idle) / 600], idleAim);
     report(`one small change: CPU of the ${role}`, "ms", [addedMs(changing) / RUNS_A_MINUTE], runAim);
   }
+
   for (const [state, { lines, entries }] of Object.entries({ idle, changing })) {
     report(`ten ${state} datasets: journal lines a minute`, "", [lines - base.lines]);
     report(`ten ${state} datasets: Raft entries a minute`, "", [entries - base.entries]);
@@ -94,6 +102,7 @@ export const replication: Bench = {
       packages: poolPackages,
       say: bed.say,
     });
+
     await measureReplication(
       await bootstrapWithPool(rig, "1G", 'pool_interval = "10s"\nlease.ttl_ms = 8000\n'),
       bed,

@@ -16,9 +16,11 @@ import { until } from "./site.ts";
 
 const REQUESTS = 50_000;
 const ROUND = 1_000;
+
 /** Periods are compared by their lowest readings, because a member holds its log in memory until it compacts it. */
 const PERIOD = 10_000;
 const UNITS_PER_ROUND = 40;
+
 /** Units of this size cause a compaction in every period. */
 const UNIT_TEXT = `${`# ${"x".repeat(98)}\n`.repeat(240)}[Service]\nExecStart=/bin/sleep infinity\n`;
 
@@ -80,6 +82,7 @@ async function playRound(socket: string, first: number): Promise<void> {
     client.call("GET /v1/events"),
     client.snapshot(),
   ];
+
   await Promise.all(rare);
 
   const names = Array.from({ length: UNITS_PER_ROUND }, (_, index) => `job-${first + index}.service`);
@@ -93,12 +96,14 @@ async function playRound(socket: string, first: number): Promise<void> {
   );
 
   let count = rare.length + 4 * names.length;
+
   const readOn = async (): Promise<void> => {
     while (count < ROUND) {
       count++;
       await reads[count % reads.length](client, first + count);
     }
   };
+
   await Promise.all(Array.from({ length: 8 }, readOn));
 }
 
@@ -118,10 +123,12 @@ export const requests: Bench = {
     const directory = mkdtempSync(`${tmpdir()}/flotilla-requests-`);
     const socket = `${directory}/api.sock`;
     const daemon = startDaemon(directory, socket);
+
     process.once("exit", () => {
       daemon.kill("SIGKILL");
       rmSync(directory, { recursive: true, force: true });
     });
+
     await until("flotillad listens", () => existsSync(socket));
 
     for (let end = PERIOD; end <= REQUESTS; end += PERIOD) {
@@ -137,10 +144,12 @@ export const requests: Bench = {
           .map((mb) => mb.toFixed(1))
           .join(" ")}`,
       );
+
       report(`up to ${end} requests: heap`, "MB", column("heapMb"));
       report(`up to ${end} requests: RSS`, "MB", column("residentMb"));
       report(`up to ${end} requests: descriptors`, "", column("descriptors"));
     }
+
     daemon.kill();
   },
 };

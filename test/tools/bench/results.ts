@@ -25,20 +25,26 @@ function required<T>(value: T | undefined, name: string): T {
 
 export function resultsOf(output: string): Results {
   const lines = output.split("\n");
+
   const figures = (): Figure[] =>
     lines.filter((line) => line.startsWith("{")).map((line) => JSON.parse(line));
+
   const named = (name: string): Figure =>
     required(
       figures().find((figure) => figure.name === name),
       name,
     );
+
   const extreme = (part: string, end: "min" | "max"): string => {
     const found = figures().filter(({ name }) => name.includes(part));
     return withUnit(Math[end](...found.map((figure) => figure[end])), required(found[0], part).unit);
   };
+
   const median = (name: string): string => withUnit(named(name).median, named(name).unit);
+
   const line = (label: string): string =>
     required(lines.flatMap((each) => each.split(`${label}: `).slice(1)).at(-1), label).trim();
+
   return {
     median,
     spread: (name) => `${median(name)} (${named(name).min}–${named(name).max})`,

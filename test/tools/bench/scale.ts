@@ -27,14 +27,18 @@ async function measureIdle(cluster: Cluster, { report }: Bed): Promise<void> {
   const { machines } = cluster.rig;
   const [leader, members] = [await cluster.leader(), membersOf(cluster.rig)];
   const shares = await cpuShares(machines);
+
   const roleOf = (machine: Machine) =>
     machine === leader ? "the leader" : members.includes(machine) ? "another member" : "a worker";
-  for (const role of ["the leader", "another member", "a worker"])
+
+  for (const role of ["the leader", "another member", "a worker"]) {
     report(
       `idle CPU of ${role}`,
       "%",
       shares.filter((_, index) => roleOf(machines[index]) === role),
     );
+  }
+
   report("memory of the leader's flotillad", "MB", [await memory(leader, "VmRSS")]);
 }
 
@@ -45,10 +49,12 @@ export const scale: Bench = {
   measure: async (bed) => {
     const rig = await openRig({ name: "bench-scale", machines: bed.machines ?? MACHINES, say: bed.say });
     bed.report("idle CPU of a machine before bootstrap", "%", await cpuShares(rig.machines));
+
     const { ttlS } = bed.scenario;
     const lease = ttlS === undefined ? defaultLease : { ...standardLease, ttlMs: ttlS * 1000 };
     const startMs = performance.now();
     const cluster = await bootstrapCluster(rig, undefined, {}, formatLease(lease));
+
     await allReady(cluster);
     bed.report("bootstrap, until all machines are ready", "s", [(performance.now() - startMs) / 1000]);
     await cluster.expect("submit", writeUnit(cluster, "idle@.service", SERVICE));

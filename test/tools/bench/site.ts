@@ -12,6 +12,7 @@ export async function openSite(say: (line: string) => void, machines: number): P
   say(`booting ${machines} machines`);
   const rig = await openRig({ name: process.env.FLOTILLA_RIG ?? "bench", machines, say });
   mkdirSync(`${rig.storage.directory}/data`, { recursive: true });
+
   const cluster = await bootstrapCluster(rig);
   await allReady(cluster);
   return cluster;
@@ -28,7 +29,7 @@ export async function until(what: string, isSo: () => boolean | Promise<boolean>
 /** Waits until the leader reaches every machine, and every member knows its leader. */
 export async function allReady(cluster: Cluster): Promise<void> {
   await until("every machine is ready", () => areAllReady(cluster));
-  for (const machine of membersOf(cluster.rig))
+  for (const machine of membersOf(cluster.rig)) {
     await until(`${machine.name}'s member has a leader`, async () => {
       const answer = await cluster
         .client(machine)
@@ -36,6 +37,7 @@ export async function allReady(cluster: Cluster): Promise<void> {
         .catch(() => undefined);
       return answer?.leader !== undefined;
     });
+  }
 }
 
 /** The member's unix socket, as the host sees it. */

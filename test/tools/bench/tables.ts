@@ -4,6 +4,7 @@ import type { Results } from "./results.ts";
 export type Rows = readonly (readonly string[])[];
 
 const HEADER = ["Measure", "Result"];
+
 const SERVICES = {
   "app-redis": "Redis on shared storage",
   store: "The example of `init`",
@@ -11,12 +12,15 @@ const SERVICES = {
   postgresql: "Replicated PostgreSQL",
   control: "An unmanaged Redis",
 };
+
 const COMMON_FAULTS = ["stopped daemons", "crash loop", "SSH lockout", "staggered return"];
+
 const FAULTS_BY_SIZE = {
   1: ["reboot", ...COMMON_FAULTS],
   2: ["loss of the first machine", "loss of the second machine", ...COMMON_FAULTS],
   3: COMMON_FAULTS,
 };
+
 const MEMORY_FAULTS = [
   "fast leak on one machine",
   "slow leak on one machine",
@@ -25,7 +29,9 @@ const MEMORY_FAULTS = [
   "failover into full machines",
   "leak without earlyoom on two machines",
 ];
+
 const FOOTPRINT_ROLES = ["leader", "leader of 1bcc66e", "follower", "follower of 1bcc66e"];
+
 const FOOTPRINT_FIGURES = [
   "unreclaimable memory",
   "PSS of flotillad",
@@ -36,6 +42,7 @@ const FOOTPRINT_FIGURES = [
   "CPU of guards",
   "CPU of SSH sessions",
 ];
+
 const STORIES = {
   "redis-nfs": "Redis in Docker, on shared storage",
   "mariadb-gluster": "MariaDB on Gluster",

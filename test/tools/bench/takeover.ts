@@ -11,23 +11,29 @@ const restart = async (victim: Machine) => {
   await until(`${victim.name} is off`, () => !victim.isRunning());
   await victim.boot();
 };
+
 const powerCut = { begin: (victim: Machine) => victim.vanish(), end: restart };
 
 /** From the last visit that the old redis acknowledged to the first that the new one did. */
 function redisSilent(what: string, loss: Loss, aimMs: number | undefined): Bench {
   const measure = async (bed: Bed): Promise<void> => {
     const parts = new Map<string, number[]>();
+
     const note = async (outage: Outage, cluster: Cluster) => {
       if (!bed.isInParts) return;
-      for (const [part, ms] of await partsOf(outage, cluster))
+
+      for (const [part, ms] of await partsOf(outage, cluster)) {
         parts.set(part, [...(parts.get(part) ?? []), ms]);
+      }
     };
+
     const { outages, overlaps } = await outagesOf(bed, what, loss, note);
     const silentMs = outages.map(({ lastAt, firstAt }) => firstAt - lastAt);
     bed.report(what, "ms", silentMs, aimMs);
     for (const [part, ms] of parts) bed.report(`- ${part}`, "ms", ms);
     bed.report("- two writers at once", "", [overlaps], 0);
   };
+
   return { runs: 5, needsMachines: true, measure };
 }
 
@@ -37,6 +43,7 @@ async function installDevices(cluster: Cluster): Promise<() => Promise<unknown>>
   const desk = await openPowerDesk(rig);
   const password = `${rig.directory}/desk-password`;
   writeFileSync(password, "tide\n", { mode: 0o600 });
+
   const onAll = (...options: string[]) =>
     Promise.all(
       rig.machines.map(({ name, address }) =>
@@ -48,6 +55,7 @@ async function installDevices(cluster: Cluster): Promise<() => Promise<unknown>>
         ),
       ),
     );
+
   await onAll("--agent=fence_rig", "--set=plug={}", `--secret=password=@${password}`);
   return async () => {
     await onAll("--none");
@@ -59,17 +67,21 @@ async function installDevices(cluster: Cluster): Promise<() => Promise<unknown>>
 async function partsOf({ victim, lastAt, firstAt }: Outage, cluster: Cluster): Promise<[string, number][]> {
   const via = cluster.rig.machines.find((machine) => machine !== victim);
   const { events } = await cluster.client(via).call("GET /v1/events");
+
   const after = (...kinds: string[]) =>
     // A machine that shuts down says so while redis still answers.
     events.find(({ kind, at }) => kinds.includes(kind) && at >= lastAt - 1_000)?.at;
+
   const marks: [string, number | undefined][] = [
     ["until suspect or draining", after("suspect", "draining")],
     ["until the proof", after("released")],
     ["until it answers", firstAt],
   ];
+
   let beforeAt = lastAt;
   return marks.flatMap(([part, at]) => {
     if (at === undefined) return [];
+
     const ms = at - beforeAt;
     beforeAt = at;
     return [[part, ms]];
@@ -85,12 +97,14 @@ const leaderKilled: Bench = {
     const name = "bench-command.service";
     const text = "[Service]\nExecStart=/bin/sleep infinity\n";
     await cluster.expect("submit", writeUnit(cluster, name, text));
+
     const durations: number[] = [];
     for (let run = 0; run < runs; run++) {
       await allReady(cluster);
       const leader = await cluster.leader();
       const client = cluster.client(cluster.rig.machines.find((machine) => machine !== leader));
       const desired = run % 2 === 0 ? "loaded" : "inactive";
+
       durations.push(
         await timed(async () => {
           await leader.exec("systemctl", "kill", "--signal=KILL", "flotillad");
@@ -98,6 +112,7 @@ const leaderKilled: Bench = {
         }),
       );
     }
+
     await allReady(cluster);
     await destroy(cluster, [name]);
     report("leader killed: next command acknowledged", "ms", durations, 1_000);

@@ -8,8 +8,11 @@ export async function timeline(
 ): Promise<string> {
   const range = [`--since=@${fromMs / 1000}`, `--until=@${untilMs / 1000}`];
   const lines: string[] = [];
-  for (const machine of machines)
-    for (const line of (await machine.exec("journalctl", "-qo", "short-unix", ...range)).trim().split("\n"))
+  for (const machine of machines) {
+    for (const line of (await machine.exec("journalctl", "-qo", "short-unix", ...range)).trim().split("\n")) {
       lines.push(line.replace(/^[\d.]+/, (at) => (1000 * Number(at) - fromMs).toFixed().padStart(6)));
+    }
+  }
+
   return lines.sort().join("\n");
 }

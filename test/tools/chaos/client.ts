@@ -38,14 +38,17 @@ const watches = [
   createWriterWatch(dataDirectory),
   watchWriters("redis-server", worksOn(local.machineIds, local.dataDirectory)),
 ];
+
 setInterval(() => {
   for (const watch of watches) watch.look();
   const count = watches.reduce((sum, watch) => sum + watch.overlaps(), 0);
   tell({ kind: "overlaps", count, seen: watches.map((watch) => watch.seen()) });
 }, LOOK_EVERY_MS);
+
 void writeNumbers(addresses, local.port, (reading) => tell({ kind: "reading", ...reading }));
 
 let id = 0;
+
 async function writeTo(host: string): Promise<void> {
   const socket = await openRedis(host);
   try {
@@ -62,6 +65,7 @@ async function writeTo(host: string): Promise<void> {
 }
 
 const find: Find = knockEverywhere(addresses);
+
 for (;;) {
   try {
     const host = await find();
@@ -69,5 +73,6 @@ for (;;) {
   } catch {
     // Expected while redis is away: it is looked for again.
   }
+
   await sleep(systemClock, PAUSE_MS);
 }

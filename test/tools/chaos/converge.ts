@@ -10,22 +10,29 @@ async function unfinished(site: Site): Promise<string | undefined> {
   const { machines } = await site.client().machines();
   const notReady = machines.find(({ status }) => status !== "ready");
   if (notReady) return `${notReady.address} is ${notReady.status}: ${notReady.statusReason}`;
-  for (const machine of site.rig.machines)
-    if ((await site.client(machine).call("GET /v1/version")).leader === undefined)
+
+  for (const machine of site.rig.machines) {
+    if ((await site.client(machine).call("GET /v1/version")).leader === undefined) {
       return `${machine.name} knows no leader`;
+    }
+  }
+
   const { units } = await site.client().units();
   for (const name of [...exclusiveUnits, ...plainUnits]) {
     const unit = units.find((each) => each.name === name);
     const home = unit?.observed.find(({ machine }) => machine.id === unit.machine?.id);
     if (home?.active !== "active") return `${name} is ${home?.active ?? "nowhere"}: ${unit?.pending}`;
   }
+
   for (const name of exclusiveUnits) {
     const states = await Promise.all(site.rig.machines.map((machine) => stateOf(machine, name)));
     const active = states.filter((state) => state !== "inactive" && state !== "failed");
     if (active.length !== 1) return `systemd says of ${name}: ${states.join(", ")}`;
   }
+
   const isRecent = (last: { readonly atMs: number } | undefined) =>
     last !== undefined && systemClock.wall() - last.atMs < 1_000;
+
   if (!isRecent(site.recording.acks.at(-1))) return "redis acknowledges nothing";
   return isRecent(site.recording.readings.at(-1)) ? undefined : `${LOCAL} acknowledges nothing`;
 }
@@ -44,6 +51,7 @@ export async function converge(site: Site, limitMs: number, onBoot = () => {}): 
     if (site.desk) await switchOn(site, onBoot);
     const reason = await unfinished(site).catch((error: unknown) => String(error));
     if (reason === undefined || systemClock.now() > end) return reason;
+
     await sleep(systemClock, LOOK_EVERY_MS);
   }
 }

@@ -4,6 +4,7 @@ import { command, tryCommand } from "../rig/command.ts";
 import type { Rig } from "../rig/rig.ts";
 
 const IMAGE = ".chaos.img";
+
 /** How much of what e2fsck says is kept. */
 const LINES_MAX = 12;
 
@@ -16,6 +17,7 @@ export interface ExclusiveDisk {
 }
 
 const memberMountName = "var-lib-flotilla.mount";
+
 /** The member's disk is small, so that it can be filled. */
 const memberMount = `[Mount]
 What=/dev/member-disk
@@ -44,26 +46,32 @@ export function attachDisks(rig: Rig): ExclusiveDisk {
   const image = createImage(`${rig.directory}/hold${IMAGE}`);
   for (const { name, directory } of rig.machines) {
     const member = createImage(`${rig.directory}/${name}${IMAGE}`);
+
     const put = (path: string, text: string) => {
       mkdirSync(dirname(`${directory}/upper/${path}`), { recursive: true, mode: 0o755 });
       writeFileSync(`${directory}/upper/${path}`, text);
     };
+
     const nodes = `b /dev/chaos-disk 0600 root root - 7:${attach(image)}
 b /dev/member-disk 0600 root root - 7:${attach(member)}
 `;
     put("etc/tmpfiles.d/chaos.conf", nodes);
     put(`etc/systemd/system/${memberMountName}`, memberMount);
+
     const wants = `${directory}/upper/etc/systemd/system/multi-user.target.wants`;
     mkdirSync(wants, { recursive: true, mode: 0o755 });
     symlinkSync(`../${memberMountName}`, `${wants}/${memberMountName}`);
   }
+
   return {
     fault: () => {
       const { status, stdout, stderr } = tryCommand("e2fsck", ["-fn", image]);
+
       // What the kernel stumbled over may have been written over since.
       const seen = /^(FS Error count|Last error.*):.*$/gm;
       const errors = command("dumpe2fs", "-h", image).match(seen) ?? [];
       if (status === 0 && errors.length === 0) return undefined;
+
       tryCommand("e2fsck", ["-fy", image]); // The next round is judged by what it breaks itself.
       return [...`${stdout}${stderr}`.split("\n").slice(0, LINES_MAX), ...errors].join("\n");
     },

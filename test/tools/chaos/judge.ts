@@ -28,6 +28,7 @@ export function markNow(site: Site): Mark {
     const log = logOf(site, name);
     return [name, existsSync(log) ? statSync(log).size : 0] as const;
   });
+
   const { overlaps, readings } = site.recording;
   return { sizes: Object.fromEntries(sizes), overlaps: overlaps(), readings: readings.length };
 }
@@ -38,6 +39,7 @@ export function twoWriters(site: Site, mark: Mark): string[] {
     const log = readFileSync(logOf(site, name)).subarray(mark.sizes[name]).toString();
     return overlapsIn(log).map((overlap) => `${name}: ${overlap}`);
   });
+
   const seen = site.recording.overlaps() - mark.overlaps;
   if (seen > 0) found.push(`redis: ${seen} pairs of processes seen by the host`);
   return found;
@@ -48,6 +50,7 @@ export function blindDetectors(site: Site, mark: Mark): string[] {
   const { sizes } = markNow(site);
   const [shared = 0, local = 0] = site.recording.seen();
   const answered = new Set(site.recording.acks.map(({ host }) => host)).size;
+
   return [
     ...detectors.filter((name) => sizes[name] === mark.sizes[name]).map((name) => `${name}.log`),
     ...(shared < Math.max(answered, 1) ? ["the watch on the shared directory"] : []),
@@ -60,6 +63,7 @@ export async function judgeData(site: Site, mark: Mark): Promise<Omit<Verdict, "
   const staleStarts = await judgeStarts(site, site.recording.readings, mark.readings);
   const lostByRedis = await lostInRedis(site);
   await site.expect("stop", HOLD, HOLD_MOUNT);
+
   const diskFault = site.disk.fault();
   const lostByDisk = lostOnDisk(site);
   await site.expect("start", HOLD_MOUNT, HOLD);

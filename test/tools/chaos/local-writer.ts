@@ -16,15 +16,18 @@ export async function writeNumbers(
 ): Promise<never> {
   const find: Find = knockEverywhere(addresses, port);
   let newest = 0;
+
   const writeTo = async (host: string): Promise<void> => {
     const socket = await openRedis(host, port);
     try {
       let id = await askNumber(socket, "INCRBY newest 0");
       tell({ id, host, atMs: systemClock.wall(), isFirst: true });
+
       for (;;) {
         newest = Math.max(newest, id) + 1;
         const given = await askNumber(socket, `INCRBY newest ${newest - id}`);
         if (given !== newest) throw new Error("somebody else has written");
+
         id = given;
         tell({ id, host, atMs: systemClock.wall(), isFirst: false });
         await sleep(systemClock, PAUSE_MS);
@@ -33,6 +36,7 @@ export async function writeNumbers(
       socket.destroy();
     }
   };
+
   for (;;) {
     try {
       const host = await find();
@@ -40,6 +44,7 @@ export async function writeNumbers(
     } catch {
       // Expected while redis is away: it is looked for again.
     }
+
     await sleep(systemClock, PAUSE_MS);
   }
 }

@@ -10,6 +10,7 @@ export const LOCAL = `${NAME}.service`;
 export const LOCAL_PORT = 6380;
 const DATA = `/var/lib/${NAME}-data`;
 const BACKUP_EVERY_S = 5;
+
 /** Each run says here when it began, and how it ended: the cluster's own word is not asked. */
 const RUNS = "chaos/backups.log";
 const saying = (what: string) => `echo $INVOCATION_ID $(uname -n) $(date +%s%3N) ${what} >>/srv/nas/${RUNS}`;
@@ -26,15 +27,18 @@ export async function startLocal({ rig, expect }: Cluster): Promise<void> {
   const directory = `${rig.directory}/units`;
   mkdirSync(directory, { recursive: true });
   writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-chaos\n", { mode: 0o600 });
+
   const render = (template: string, values: object) => {
     writeFileSync(`${directory}/values.json`, JSON.stringify({ name: NAME, ...values }));
     return expect("render", template, "--values", `${directory}/values.json`, "-o", directory);
   };
+
   const where = { directory: DATA, repository: `${rig.storage.mountPoint}/backups` };
   await render("redis.service", { mount: "/var/lib", local: true, restore: true, port: LOCAL_PORT });
   await render("restore.service", where);
   await render("backup.service", { ...where, before: saying("began"), after: saying("$SERVICE_RESULT") });
   await render("backup.timer", { every_s: BACKUP_EVERY_S });
+
   const file = (name: string) => `${directory}/${NAME}${name}`;
   await expect("submit", file("-restore.service"));
   await expect("load", file(".service"), file("-backup.service"));
@@ -61,8 +65,10 @@ export async function judgeStarts(
     client().call("GET /v1/units/:name/history", { path: { name: LOCAL } }),
     client().call("GET /v1/events"),
   ]);
+
   const hostOf = (id: string | undefined) =>
     rig.machines.find(({ machineId }) => machineId === id)?.address ?? "";
+
   const suspected = events.filter(({ kind }) => kind === "suspect" || kind === "lost");
   const past: Past = {
     backups: backupsOf(rig),
@@ -74,6 +80,7 @@ export async function judgeStarts(
       ),
     ],
   };
+
   return staleStarts(readings, from, past);
 }
 
@@ -82,10 +89,12 @@ function backupsOf({ machines, storage }: Rig): Backup[] {
   const file = `${storage.directory}/${RUNS}`;
   const lines = existsSync(file) ? readFileSync(file, "utf8").split("\n") : [];
   const began = new Map<string, number>();
+
   return lines.flatMap((line) => {
     const [run = "", name, time, what] = line.split(" ");
     const beganMs = began.get(run);
     if (what === "began") began.set(run, Number(time));
+
     const host = machines.find((machine) => machine.name === name)?.address;
     return what === "success" && beganMs !== undefined && host !== undefined
       ? [{ host, beganMs, endedMs: Number(time) }]

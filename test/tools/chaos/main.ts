@@ -13,6 +13,7 @@ import { isBroken, type Round, runRound } from "./round.ts";
 import { openSite, type Site } from "./site.ts";
 
 const namesOf = (list: readonly Fault[]) => [...new Set(list.map(({ name }) => name))].join(" ");
+
 const USAGE = `usage: just chaos [--rounds N] [--seed S] [--fault NAME] [--pairs] [--devices] [--delays] [--json]
 Injects random faults into a cluster under load, and checks the result from outside. Needs root.
   --rounds N    number of faults, one after another (default: 20)
@@ -38,6 +39,7 @@ const { values: options } = parseCommandLine(USAGE, {
     json: { type: "boolean", default: false },
   },
 });
+
 const say = (line: string) => console.error(`chaos: ${line}`);
 
 function usage(problem: string): never {
@@ -78,23 +80,29 @@ async function run(): Promise<void> {
   const count = wholeNumber("rounds", options.rounds);
   const seed = wholeNumber("seed", options.seed ?? String(Math.floor(Math.random() * 2 ** 32)));
   const chosen = chosenFaults();
+
   const site = await openSite({
     isPaired: options.pairs,
     hasDevices: options.devices,
     hasDelays: options.delays,
     say,
   });
+
   const unready = await converge(site, RESTART_MS_MAX);
-  if (unready !== undefined)
+  if (unready !== undefined) {
     throw new Error(`the cluster does not get ready: ${unready}\n${await diagnose(site)}`);
+  }
+
   say(`seed ${seed}`);
   process.once("exit", sumUp);
+
   for (let index = 0; index < count; index++) {
     const round = await runRound(site, seedOf(seed, index), chosen);
     rounds.push(round);
     console.log(options.json ? JSON.stringify(round) : roundLine(round, index + 1));
     if (isBroken(round)) await explain(site, round);
   }
+
   site.recording.stop();
   site.desk?.close();
   await site.rig.down();
@@ -108,15 +116,18 @@ async function explain(site: Site, round: Round): Promise<void> {
     ...(site.desk ? ["--devices"] : []),
     ...(options.delays ? ["--delays"] : []),
   ];
+
   const again = ["--seed", round.seed, "--rounds 1", ...kinds].join(" ");
   for (const line of faultsOf(round, again)) say(line);
   say(await diagnose(site));
   await restart(site);
+
   const reason = await converge(site, RESTART_MS_MAX);
   if (reason !== undefined) throw new Error(`it does not come back, not even switched off and on: ${reason}`);
 }
 
 await requireMachines("chaos");
+
 try {
   await run();
   process.exit(rounds.some(isBroken) ? 1 : 0);

@@ -16,6 +16,7 @@ export function overlapsIn(log: string): string[] {
   for (const line of log.split("\n")) {
     const [trueTime, machine, boot, generation, pid, , event] = line.split(" ");
     if (event === undefined) continue; // The line that is being written.
+
     const name = `${machine} boot ${boot} generation ${generation} pid ${pid}`;
     const atS = Number(trueTime);
     const life = lives.get(name) ?? { name, fromS: atS, untilS: atS, isSecond: false };
@@ -23,6 +24,7 @@ export function overlapsIn(log: string): string[] {
     life.isSecond ||= event === "second";
     lives.set(name, life);
   }
+
   const all = [...lives.values()];
   return all.flatMap((life, index) => {
     const others = all.slice(index + 1).filter((o) => o.fromS <= life.untilS && life.fromS <= o.untilS);

@@ -23,6 +23,7 @@ export function record(assignment: Assignment): Recording {
   const readings: Reading[] = [];
   let overlaps = 0;
   let seen: readonly number[] = [0, 0];
+
   child.send(assignment);
   child.on("message", (message) => {
     const report = message as Report;
@@ -30,6 +31,7 @@ export function record(assignment: Assignment): Recording {
     else if (report.kind === "reading") readings.push(report);
     else [overlaps, seen] = [report.count, report.seen];
   });
+
   return { acks, readings, overlaps: () => overlaps, seen: () => seen, stop: () => child.disconnect() };
 }
 
@@ -47,10 +49,12 @@ export function silenceOf(acks: readonly Ack[], from: number): Silence {
   for (let i = Math.max(from, 1); i < acks.length; i++) {
     const [before, after] = [acks[i - 1], acks[i]];
     if (!before || !after) continue;
+
     const gapMs = after.atMs - before.atMs;
     longestMs = Math.max(longestMs, gapMs);
     if (before.host !== after.host) takeoverMs = Math.max(takeoverMs ?? 0, gapMs);
   }
+
   return {
     longestS: longestMs / 1000,
     takeoverS: takeoverMs === undefined ? undefined : takeoverMs / 1000,

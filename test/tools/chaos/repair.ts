@@ -27,8 +27,10 @@ async function inNetwork(machine: Machine, work: () => void): Promise<void> {
       return false;
     }
   };
+
   await waitUntil(UNDO_MS_MAX, `${machine.name} is back in the network`, isDone);
 }
+
 const heal = (machine: Machine): Promise<void> => inNetwork(machine, () => machine.heal());
 
 /** Undoes on the machine whatever any fault may have left; nothing of it harms where nothing was left. */
@@ -38,17 +40,21 @@ async function repairMachine(machine: Machine, onBoot: () => void): Promise<void
     onBoot();
     return machine.boot();
   }
+
   machine.thaw();
   signal(initPid(machine.directory), "SIGCONT");
   await inNetwork(machine, () => machine.plug());
+
   // A guard may just be rebooting it: then there is nothing yet to run this in, and its port is only coming.
   const isUndone = async () => {
     if (initPid(machine.directory) === undefined) return false;
+
     return machine.exec("timeout", "10", "sh", "-c", UNDO).then(
       () => true,
       () => false,
     );
   };
+
   await waitUntil(UNDO_MS_MAX, `${machine.name} is repaired`, isUndone);
   await heal(machine);
 }

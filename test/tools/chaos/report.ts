@@ -8,8 +8,10 @@ function median(values: readonly number[]): number | undefined {
 }
 
 const greatest = (values: readonly number[]) => (values.length === 0 ? undefined : Math.max(...values));
+
 const takeovers = (rounds: readonly Round[]) =>
   rounds.flatMap(({ takeoverS }) => (takeoverS === undefined ? [] : [takeoverS]));
+
 const sum = (rounds: readonly Round[], count: (round: Round) => number) =>
   rounds.reduce((total, round) => total + count(round), 0);
 
@@ -39,15 +41,19 @@ export function table(rounds: readonly Round[]): string {
     const own = rounds.filter((round) => partsOf(round).includes(name));
     const times = takeovers(own);
     const converged = greatest(own.map(({ convergedS }) => convergedS));
+
     return [
       ...[name, own.length, own.filter(isBroken).length, times.length, seconds(median(times))],
       ...[seconds(greatest(times)), seconds(converged), sum(own, ({ reboots }) => reboots)],
     ].map(String);
   });
+
   const head = ["fault", "rounds", "failed", "takeovers", "p50 s", "max s", "converged max s", "reboots"];
   const widths = head.map((_, i) => Math.max(...[head, ...rows].map((row) => (row[i] ?? "").length)));
+
   const format = (row: readonly string[]) =>
     row.map((cell, i) => (i === 0 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0))).join("  ");
+
   return [head, ...rows].map(format).join("\n");
 }
 
@@ -58,6 +64,7 @@ export function lastLine(rounds: readonly Round[]): string {
     `lost_acks=${sum(rounds, ({ verdict }) => verdict.lostAcks.length)}`,
     `stale_starts=${sum(rounds, ({ verdict }) => verdict.staleStarts.length)}`,
   ];
+
   const takeover = `takeover_s p50=${seconds(median(times))} max=${seconds(greatest(times))}`;
   return `chaos: rounds=${rounds.length} ${broken.join(" ")} ${takeover} reboots=${sum(rounds, ({ reboots }) => reboots)}`;
 }

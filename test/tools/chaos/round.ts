@@ -50,6 +50,7 @@ async function rolesOf(site: Site): Promise<Roles> {
   for (let tries = 1; ; tries++) {
     const unfinished = await converge(site, CONVERGE_MS_MAX);
     if (unfinished !== undefined) throw new Error(`not whole before the round: ${unfinished}`);
+
     try {
       const [redis, local, hold] = [await site.home(REDIS), await site.home(LOCAL), await site.home(HOLD)];
       return { redis, local, hold, leader: await site.leader() };
@@ -74,6 +75,7 @@ function chooseStrikes(
   const fault = choice.among(faults);
   const first = { fault, victim: chooseVictim(site, roles, choice.among(fault.victims), choice) };
   if (!site.isPaired) return [first];
+
   const victims = site.rig.machines.filter((machine) => machine !== first.victim);
   return [first, { fault: choice.among(faults), victim: choice.among(victims) }];
 }
@@ -85,15 +87,19 @@ const movesBack = (seed: number): boolean => seed % 2 === 1;
 export async function runRound(site: Site, seed: number, faults: readonly Fault[]): Promise<Round> {
   const choice = createChoice(createRandom(seed));
   const failures: string[] = [];
+
   const fail = (what: string) => (error: unknown) => {
     failures.push(`${what}: ${error instanceof Error ? error.message : error}`);
   };
+
   let roles = await rolesOf(site);
   const mark = markNow(site);
+
   if (movesBack(seed)) {
     await moveBack(site).catch(fail("not moved back"));
     roles = await rolesOf(site);
   }
+
   const strikes = chooseStrikes(site, roles, faults, choice);
   const isHarmless = strikes.every(({ fault }) => fault.isHarmless);
   const before = isHarmless ? await processesOf(site) : undefined;
@@ -106,6 +112,7 @@ export async function runRound(site: Site, seed: number, faults: readonly Fault[
     site.desk.mood = choice.among(["works", "works", "works", "fails", "lies", "hangs"]);
     site.desk.asked.length = 0;
   }
+
   await Promise.all(
     strikes.map(({ fault, victim }) => {
       const others = site.rig.machines.filter((machine) => machine !== victim);
@@ -116,16 +123,20 @@ export async function runRound(site: Site, seed: number, faults: readonly Fault[
       });
     }),
   );
+
   await repair(site, onBoot).catch(fail("not repaired"));
   const healedAt = systemClock.now();
   const unfinished = await converge(site, CONVERGE_MS_MAX, onBoot);
   const convergedAt = systemClock.now();
+
   if (unfinished !== undefined) fail(`not converged after ${CONVERGE_MS_MAX / 1000} s`)(unfinished);
   const isWhole = unfinished === undefined;
   const lost = before && isWhole ? interrupted(before, await processesOf(site)) : [];
   if (lost.length > 0) failures.push(`lost their processes: ${lost.join(", ")}`);
+
   const data = isWhole ? await judgeData(site, mark).catch(fail("data could not be judged")) : undefined;
   for (const detector of blindDetectors(site, mark)) failures.push(`${detector} missed a writer`);
+
   const after = isWhole ? await site.home(REDIS) : roles.redis;
   const { takeoverS, longestS } = silenceOf(site.recording.acks, firstAck);
   return {

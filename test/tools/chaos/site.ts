@@ -55,6 +55,7 @@ export async function openSite({ isPaired, hasDevices, hasDelays, say }: SiteOpt
   const rig = await openRig({
     ...{ name, machines: 3, isOff: true, bootClockOffsetsS: BOOT_CLOCK_OFFSETS_S, say },
   });
+
   detachLeftDisks(rigHome);
   const disk = attachDisks(rig);
   const shared = `${rig.storage.directory}/chaos`;
@@ -63,22 +64,27 @@ export async function openSite({ isPaired, hasDevices, hasDelays, say }: SiteOpt
   for (const script of ["writer.sh", "hold.sh"]) copyFileSync(here(script), `${shared}/${script}`);
   await Promise.all(rig.machines.map((machine: Machine) => machine.boot()));
   say("bootstrapping");
+
   const cluster = await bootstrapCluster(rig);
   await cluster.expect("load", unitFile("mnt-data.mount"));
   await cluster.expect("submit", here("units/chaos-plain@.service"));
+
   const fileOf = (unit: string): string => {
     const delay = hasDelays && DELAYS[unit] ? `[X-Flotilla]\nFailoverDelay=${DELAYS[unit]}\n` : "";
     writeFileSync(`${rig.directory}/${unit}`, `${readFileSync(here(`units/${unit}`), "utf8")}${delay}`);
     return `${rig.directory}/${unit}`;
   };
+
   await cluster.expect("start", ...[REDIS, HOLD_MOUNT, HOLD].map(fileOf));
   await cluster.expect("start", ...plainUnits);
   await startLocal(cluster);
+
   const recording = record({
     addresses: rig.machines.map(({ address }) => address),
     dataDirectory: `${rig.storage.directory}/data/redis`,
     local: localAssignment(rig),
   });
+
   const desk = hasDevices ? await installDevices(cluster) : undefined;
   return { ...cluster, disk, recording, shared, desk, isPaired };
 }
@@ -87,10 +93,13 @@ async function installDevices({ rig, expect }: Cluster): Promise<PowerDesk> {
   const desk = await openPowerDesk(rig);
   const password = `${rig.directory}/desk-password`;
   writeFileSync(password, "tide\n", { mode: 0o600 });
-  for (const { name, address } of rig.machines)
+
+  for (const { name, address } of rig.machines) {
     await expect(
       ...["machine", "set-fence", address, "--agent=fence_rig", `--set=plug=${name}`],
       `--secret=password=@${password}`,
     );
+  }
+
   return desk;
 }

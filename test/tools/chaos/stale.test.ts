@@ -12,6 +12,7 @@ const story = (host: string, id: number): Reading[] => [
   })),
   { id, host, atMs: 10_000, isFirst: true },
 ];
+
 const backups = [{ host: "m1", beganMs: 3_500, endedMs: 4_200 }];
 const cut = { backups, cuts: [{ host: "m1", atMs: 6_000 }], placedMs: [9_000] };
 const moved = { backups, cuts: [], placedMs: [9_000] };
@@ -21,6 +22,7 @@ test("after a cut it may lack what came after the last good backup began, and no
   assert.equal(staleStarts(story("m2", 2), 0, cut), [
     "m1 -> m2: it has write 2, and 3 was in the last good backup",
   ]);
+
   // One that did not end, or was made where redis had older data, says nothing of it.
   assert.equal(
     staleStarts(story("m2", 0), 0, { ...cut, backups: [{ ...backups[0]!, endedMs: 11_000 }] }),

@@ -31,11 +31,13 @@ export function staleStarts(readings: readonly Reading[], from: number, past: Pa
   return readings.flatMap((now, index) => {
     const before = readings[index - 1];
     if (index < from || !now.isFirst || !before) return [];
+
     const isBetween = (atMs: number) => before.atMs < atMs && atMs < now.atMs;
     const isCut = past.cuts.some(({ host, atMs }) => host === before.host && isBetween(atMs));
     const isRestored = isCut && past.placedMs.some(isBetween);
     const least = isRestored ? savedBefore(readings, now, past) : before.id;
     if (now.id >= least) return [];
+
     const why = isRestored ? "was in the last good backup" : "was acknowledged, and its machine was not lost";
     return [`${before.host} -> ${now.host}: it has write ${now.id}, and ${least} ${why}`];
   });

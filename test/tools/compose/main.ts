@@ -15,12 +15,16 @@ import { compare, isDeliberate, readReference } from "./compare.ts";
 
 const USAGE =
   "usage: just compose DIRECTORY [QUADLET [COMPOSE]]\nQUADLET is the generator of Podman 5.4 or later, and COMPOSE is docker-compose 2 or later.";
+
 const { positionals } = parseCommandLine(USAGE, { allowPositionals: true });
 const [directory, ...programs] = positionals;
+
 const [generator = "/usr/libexec/podman/quadlet", compose = "docker-compose"] = programs.map((one) =>
   one.includes("/") ? resolve(one) : one,
 );
+
 const absent = missing(generator, compose);
+
 if (directory === undefined || !existsSync(directory) || absent) {
   console.error(absent ? `${absent}\n${USAGE}` : USAGE);
   process.exit(2);
@@ -37,10 +41,12 @@ interface Outcome {
 function judge(project: string, file: string): Outcome {
   const reference = readReference(compose, project);
   if (typeof reference === "string") return { verdict: "invalid", lines: reference.split("\n") };
+
   const conversion = convertIn(project, file);
   const findings = [...conversion.findings, ...listArchives(project, conversion).findings];
   const lines = findings.map(({ kind, at, message }) => `${kind}: ${at}: ${message}`);
   if (findings.some(({ kind }) => kind === "error")) return { verdict: "refused", lines };
+
   const faults = generatorFaults(conversion);
   const { values, differences } = compare(conversion, reference);
   for (const one of differences) {
@@ -48,6 +54,7 @@ function judge(project: string, file: string): Outcome {
     if (isDeliberate(conversion, one)) lines.push(`deliberate: ${line}`);
     else faults.push(`DIFFERS: ${line}`);
   }
+
   return { verdict: faults.length === 0 ? "ok" : "FAILED", lines: [...lines, ...faults], values };
 }
 
@@ -58,9 +65,11 @@ function generatorFaults({ files }: Conversion): string[] {
     const env = { QUADLET_UNIT_DIRS: output };
     const { status, stdout, stderr, error } = spawnSync(generator, ["-dryrun"], { env, encoding: "utf8" });
     if (error) throw error;
+
     const complaints = stderr.split("\n").filter((line) => line && !line.includes("Loading source unit"));
     const isComplete =
       stdout.match(/^---.+---$/gm)?.length === files.filter(({ name }) => isQuadlet(name)).length;
+
     return status === 0 && isComplete
       ? complaints
       : [...complaints, "the generator did not produce every unit"];
@@ -70,15 +79,19 @@ function generatorFaults({ files }: Conversion): string[] {
 }
 
 const counts = { ok: 0, refused: 0, invalid: 0, FAILED: 0, values: 0 };
+
 for (const name of readdirSync(directory).sort()) {
   const file = composeFileNames.find((one) => existsSync(join(directory, name, one)));
   if (file === undefined) continue;
+
   const { verdict, lines, values = 0 } = judge(realpathSync(join(directory, name)), file);
   counts[verdict]++;
   counts.values += values;
   console.log([`${name}: ${verdict}`, ...lines].join("\n  "));
 }
+
 console.log(
   `compose: ok=${counts.ok} refused=${counts.refused} invalid=${counts.invalid} failed=${counts.FAILED} values=${counts.values}`,
 );
+
 if (counts.FAILED > 0 || counts.ok === 0) process.exitCode = 1;

@@ -37,13 +37,16 @@ type Entry = readonly [string, unknown];
 
 const under = (key: string, entries: readonly Entry[] = []): Model =>
   Object.fromEntries(entries.map(([name, value]) => [`${key}.${name}`, value ?? undefined]));
+
 const shortName = (image = ""): string => image.replace(/^(docker\.io\/)?(library\/)?/, "");
 const sorted = (items: readonly string[] = []): string[] => [...new Set(items)].sort();
 const pairOf = (text: string): Entry => [text.replace(/=.*/s, ""), text.slice(text.indexOf("=") + 1)];
+
 const tmpfsOf = (text: string): Entry => [
   text.replace(/:.*/, ""),
   `tmpfs ${/mode=0*(\d+)/.exec(text)?.[1] ?? ""}`,
 ];
+
 /** A mounted file of the project gets one of the two modes that are left out. */
 const withMode = (access: string, mode: string): string => `${access} ${mode}`.replace(/ 0(444|555)$/, "");
 const lowPorts = "sysctls.net.ipv4.ip_unprivileged_port_start";
@@ -53,11 +56,13 @@ export function referenceModel(service: ReferenceService): Model {
   const restart = deploy?.restart_policy
     ? (deploy.restart_policy.condition ?? "any")
     : (service.restart ?? "no");
+
   const files = (directory: string, all: readonly Secret[] = []): Entry[] =>
     all.map(({ source, target = source, mode = "0444" }) => [
       posix.resolve(directory, target),
       withMode("ro", mode),
     ]);
+
   return {
     image: service.image ? shortName(service.image) : "built",
     command: service.command ?? [],
@@ -100,6 +105,7 @@ const wordsOf = (line: string): string[] =>
 function portsOf(text: string): string[] {
   const [, ip = "", outside, first, last = first, protocol = "tcp"] =
     /^(?:(?:\[?(.*?)\]?:)?(\d*)(?:-\d+)?:)?(\d+)(?:-(\d+))?(?:\/(\w+))?$/.exec(text) ?? [];
+
   return Array.from(
     { length: Number(last) - Number(first) + 1 },
     (_, index) => `${ip}:${outside ? Number(outside) + index : 0}:${Number(first) + index}/${protocol}`,
@@ -116,25 +122,34 @@ function checkOf(text: string): string[] {
 export function renderedModel({ name: project, files, builds }: Conversion, service: string): Model {
   const file = (suffix: string): string =>
     files.find(({ name }) => name === `${project}-${service}${suffix}`)?.text ?? "";
+
   const lines = (file(".container") || file("@.container")).split("\n");
+
   const after = (prefix: string, texts = lines): string[] =>
     texts.flatMap((text) => (text.startsWith(prefix) ? text.slice(prefix.length) : []));
+
   const { variables } = parseEnvironmentFile(file(".values"));
+
   const expand = (text: string): string =>
     text.replace(/([%$])\1|\$\{(\w+)\}/g, (_, sign, name) => sign ?? variables.get(name) ?? "");
+
   const words = (key: string): string[] => after(`${key}=`).flatMap(wordsOf).map(expand);
+
   const option = (key: string, flag: string): string[] => [
     ...after(`${key}=`).map(expand),
     ...after(`--${flag}=`, words("PodmanArgs")),
   ];
+
   const mountOf = (text: string): Entry => {
     const [source, target = "", options = ""] = text.split(":");
     const step = after("ExecStartPre=")
       .map(wordsOf)
       .find((one) => one[2] === "install_file" && one[4] === source);
+
     const mode = step?.[5]?.padStart(4, "0") ?? "0444";
     return [target, withMode(options.startsWith("ro") ? "ro" : "rw", mode)];
   };
+
   const [image] = after("Image=");
   return {
     image: builds.some((one) => one.image === image) ? "built" : shortName(image),

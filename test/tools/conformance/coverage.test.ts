@@ -22,6 +22,7 @@ function paired(): Map<Recorded, { at: string; step: Step }> {
       if (recorded !== undefined) pairs.set(recorded, { at: `${file}:${step.line}`, step });
     }
   }
+
   return pairs;
 }
 
@@ -75,6 +76,7 @@ test("docs/guides/migrate-from-fleet.md names scenarios that there are", () => {
     fileURLToPath(new URL("../../../docs/guides/migrate-from-fleet.md", import.meta.url)),
     "utf8",
   );
+
   const known = new Set(scenarios.map(({ section }) => section));
   const named = [...text.matchAll(/(?<!\w)\[([\d, -]+)(?:, golden plans)?\]/g)].flatMap(([, list = ""]) =>
     list.split(", ").flatMap((part) => part.split("-").map(Number)),

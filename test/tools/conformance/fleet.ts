@@ -21,13 +21,16 @@ export function readFleet(): Recorded[] {
     if (number !== undefined) section = Number(number);
     if (head.startsWith("$ ")) recorded.push({ section, ...translated(head.slice(2), lines) });
   }
+
   return recorded;
 }
 
 function translated(command: string, lines: readonly string[]): Pick<Recorded, "command" | "lines"> {
   const [, method, path] = /printf '([A-Z]+) (\S+) HTTP/.exec(command) ?? [];
-  if (method === undefined || path === undefined)
+  if (method === undefined || path === undefined) {
     return { command: asWritten(command), lines: lines.map((line) => line.trimEnd()) };
+  }
+
   const body = /b='([^']*)'/.exec(command)?.[1] ?? "";
   return { command: `${method} ${path} ${body}`.trim(), lines: httpLines(lines) };
 }
@@ -48,6 +51,7 @@ function httpLines(lines: readonly string[]): string[] {
   const status = /^HTTP\/1\.0 (\d+)/.exec(out[0] ?? "")?.[1] ?? "";
   const type = /^Content-Type: (.*)$/.exec(out.find((line) => line.startsWith("Content-Type")) ?? "")?.[1];
   const body = out.slice(out.findIndex((line) => line === "stdout|" || line === "") + 1, -1).join("\n");
+
   return answerLines(Number(status), type, body);
 }
 
@@ -62,12 +66,14 @@ function inOrder(body: string): string {
   const ordered = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(ordered);
     if (typeof value !== "object" || value === null) return value;
+
     return Object.fromEntries(
       Object.entries(value)
         .sort(([a], [b]) => (a < b ? -1 : 1))
         .map(([key, each]) => [key, ordered(each)]),
     );
   };
+
   try {
     return JSON.stringify(ordered(JSON.parse(body)));
   } catch {

@@ -15,6 +15,7 @@ const SOON_MS = 10_000;
 const LOOK_EVERY_MS = 200;
 
 const directory = fileURLToPath(new URL("scenarios", import.meta.url));
+
 const USAGE = `usage: just conformance [--list] [--until NN] [--update] [--keep] [--verbose]
 Replays fleet's transcripts on a cluster. Needs root.
   --list      print the known differences from fleet; needs no machines
@@ -32,6 +33,7 @@ const { values: options } = parseCommandLine(USAGE, {
     verbose: { type: "boolean", default: false },
   },
 });
+
 const say = (line: string) => console.error(`conformance: ${line}`);
 
 const isAsExpected = (step: Step, actual: readonly string[]): boolean =>
@@ -59,9 +61,11 @@ function rewrite(scenario: Scenario, outcomes: ReadonlyMap<Step, readonly string
   for (const step of [...scenario.steps].reverse()) {
     const actual = outcomes.get(step);
     if (actual === undefined || isAsExpected(step, actual)) continue;
+
     const from = lines.findIndex((line, index) => index >= step.line && !line.startsWith("= "));
     lines.splice(from, step.expected.length, ...actual);
   }
+
   writeFileSync(`${directory}/${scenario.file}`, lines.join("\n"));
 }
 
@@ -69,18 +73,22 @@ async function play(stage: Stage, scenario: Scenario): Promise<{ passed: number;
   const outcomes = new Map<Step, readonly string[]>();
   let failed = 0;
   const startMs = performance.now();
+
   for (const step of scenario.steps) {
     const stepMs = performance.now();
     const actual = await outcomeOf(stage, step);
     outcomes.set(step, actual);
     if (options.verbose) say(`${((performance.now() - stepMs) / 1000).toFixed(2)} s  $ ${step.command}`);
     if (isAsExpected(step, actual)) continue;
+
     failed++;
     tellDifference(scenario, step, actual);
   }
+
   if (options.update) rewrite(scenario, outcomes);
   const passed = scenario.steps.length - failed;
   const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
+
   console.log(
     `${failed === 0 ? "ok  " : "FAIL"} ${scenario.title}: ${passed} passed, ${failed} failed, ${seconds} s`,
   );
@@ -90,10 +98,12 @@ async function play(stage: Stage, scenario: Scenario): Promise<{ passed: number;
 async function playAll(): Promise<number> {
   const all = readScenarios(directory);
   const last = all.findIndex(({ file }) => options.until !== undefined && file.startsWith(options.until));
+
   const stage = await openStage(say, {
     name: process.env["FLOTILLA_RIG"] ?? "conformance",
     isKept: options.keep,
   });
+
   const sum = { passed: 0, failed: 0 };
   try {
     for (const scenario of last === -1 ? all : all.slice(0, last + 1)) {
@@ -104,23 +114,31 @@ async function playAll(): Promise<number> {
   } finally {
     stage.close();
   }
-  if (options.keep)
+
+  if (options.keep) {
     say(
       `units in ${stage.directory}; ${Object.entries(stage.env)
         .map((pair) => pair.join("="))
         .join(" ")}`,
     );
+  }
+
   console.log(`${sum.passed} passed, ${sum.failed} failed`);
   return sum.failed === 0 ? 0 : 1;
 }
 
 if (options.list) {
-  for (const { title, steps } of readScenarios(directory))
-    for (const { command, mark, why } of steps)
+  for (const { title, steps } of readScenarios(directory)) {
+    for (const { command, mark, why } of steps) {
       if (mark !== "same") console.log(`${title}  $ ${command}\n    ${mark}: ${why}`);
+    }
+  }
+
   process.exit(0);
 }
+
 await requireMachines("conformance");
+
 try {
   process.exit(await playAll());
 } catch (error) {

@@ -13,8 +13,10 @@ const escaped = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, "\
 
 function lineMatches(expected: string, actual: string): boolean {
   if (expected === actual) return true;
+
   const parts = expected.split(/<(\w+)>/);
   if (parts.length === 1) return false;
+
   const pattern = parts.map((part, index) =>
     index % 2 === 0 ? escaped(part) : (placeholders[part] ?? escaped(`<${part}>`)),
   );
@@ -27,6 +29,7 @@ const isAnyLines = (line: string): boolean => /^std(out|err)\| <lines>$/.test(li
 export function matches(expected: readonly string[], actual: readonly string[]): boolean {
   const [first, ...rest] = expected;
   if (first === undefined) return actual.length === 0;
+
   if (isAnyLines(first)) {
     const stream = first.slice(0, "stdout|".length);
     for (let taken = 0; ; taken++) {
@@ -34,6 +37,7 @@ export function matches(expected: readonly string[], actual: readonly string[]):
       if (actual[taken]?.startsWith(stream) !== true) return false;
     }
   }
+
   return actual[0] !== undefined && lineMatches(first, actual[0]) && matches(rest, actual.slice(1));
 }
 
@@ -52,5 +56,6 @@ export function placeless(lines: readonly string[]): string[] {
       .replace(/f1ee[123]0{27}[123]/g, "f1ee<>")
       .replace(/172\.21\.8\.1[123]/g, "172.21.8.1<>"),
   );
+
   return reportsSorted(blurred);
 }

@@ -13,6 +13,7 @@ const BODY_BYTES_MAX = 1 << 20;
 export function perform(stage: Stage, command: string): Promise<string[]> {
   const [, method, path, body] = /^(GET|PUT|PATCH|DELETE|POST) (\/\S*) ?(.*)$/.exec(command) ?? [];
   if (method !== undefined && path !== undefined) return ask(stage, method, path, body ?? "");
+
   const [program, ...args] = command.split(" ");
   return program === "fleetctl" ? playFleetctl(stage, args) : runShell(stage, command);
 }
@@ -34,11 +35,13 @@ function runShell({ directory, env }: Stage, command: string): Promise<string[]>
       stdio: ["ignore", "pipe", "pipe"],
       timeout: LIMIT_MS,
     });
+
     let stdout = "";
     let stderr = "";
     child.stdout.on("data", (chunk) => (stdout += chunk));
     child.stderr.on("data", (chunk) => (stderr += chunk));
     child.on("error", reject);
+
     child.on("close", (code, signal) =>
       resolve([
         ...outputLines("stdout", stdout),
@@ -73,18 +76,21 @@ function ask({ env }: Stage, method: string, path: string, body: string): Promis
         : { "content-type": "application/json", "content-length": Buffer.byteLength(body) }),
     },
   };
+
   return new Promise((resolve, reject) => {
     const asked = request(url, options, (answer) => {
       let text = "";
       answer.setEncoding("utf8");
       answer.on("data", (chunk) => (text = `${text}${chunk}`.slice(0, BODY_BYTES_MAX)));
       answer.on("error", reject);
+
       answer.on("end", () =>
         resolve(
           answerLines(answer.statusCode ?? 0, answer.headers["content-type"], text).map((l) => l.trimEnd()),
         ),
       );
     });
+
     asked.on("error", reject);
     asked.end(body);
   });

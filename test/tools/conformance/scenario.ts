@@ -45,16 +45,21 @@ export function parseScenario(file: string, text: string): Scenario {
   const lines = text.split("\n");
   const title = /^######## (.*)$/.exec(lines[0] ?? "")?.[1];
   if (title === undefined) throw new Error(`${file}:1: a scenario begins with "######## TITLE"`);
+
   const steps: Step[] = [];
   for (let at = 1; at < lines.length; ) {
     const line = lines[at] ?? "";
-    if (line === "" || line.startsWith("#")) at++;
-    else if (line.startsWith("$ ")) {
+    if (line === "" || line.startsWith("#")) {
+      at++;
+    } else if (line.startsWith("$ ")) {
       const end = lines.indexOf("", at);
       steps.push(parseStep(`${file}:${at + 1}`, lines.slice(at, end === -1 ? undefined : end), at + 1));
       at = end === -1 ? lines.length : end;
-    } else throw new Error(`${file}:${at + 1}: neither a step nor a comment: ${line}`);
+    } else {
+      throw new Error(`${file}:${at + 1}: neither a step nor a comment: ${line}`);
+    }
   }
+
   const section = /^(\d+)\. /.exec(title)?.[1];
   return { file, title, steps, section: section === undefined ? undefined : Number(section) };
 }
@@ -64,14 +69,19 @@ function parseStep(at: string, lines: readonly string[], line: number): Step {
   const expected = lines.slice(1).filter((each) => !each.startsWith("= "));
   const strange = expected.find((each) => !/^(stdout\||stderr\||rc=\d+$)/.test(each));
   if (strange !== undefined) throw new Error(`${at}: not a line of output: ${strange}`);
+
   const said = notes.flatMap((note) => {
     const [, mark = "", , why = ""] = /^(\w+)(: (.*))?$/.exec(note) ?? [];
     return (marks as readonly string[]).includes(mark) ? [{ mark: mark as Mark, why }] : [];
   });
+
   const [first] = said;
-  if (first === undefined || said.length > 1)
+  if (first === undefined || said.length > 1) {
     throw new Error(`${at}: say one of ${marks.map((mark) => `"= ${mark}"`).join(", ")}`);
+  }
+
   if (first.mark !== "same" && first.why === "") throw new Error(`${at}: say why: "= ${first.mark}: ..."`);
+
   return {
     command: lines[0]?.slice(2) ?? "",
     ...first,

@@ -30,18 +30,23 @@ export async function openStage(
   say("booting three machines");
   const rig = await openRig({ name, machines: 3, subnet: SUBNET, isOff: true, isKept, say });
   mkdirSync(`${rig.storage.directory}/shared`);
+
   for (const [index, machine] of rig.machines.entries()) {
     writeFileSync(`${machine.directory}/upper/etc/machine-id`, `${machineIdOf(index + 1)}\n`);
     mkdirSync(`${machine.directory}/upper/srv`, { recursive: true });
     symlinkSync(`${rig.storage.mountPoint}/shared`, `${machine.directory}/upper/srv/shared`);
+
     // The rig's sshd takes the key for any user.
     mkdirSync(`${machine.directory}/upper/etc/ssh/sshd_config.d`, { recursive: true });
     writeFileSync(`${machine.directory}/upper/etc/ssh/sshd_config.d/nobody.conf`, "DenyUsers nobody\n");
   }
+
   await Promise.all(rig.machines.map((machine) => machine.boot()));
   say("making them a cluster");
+
   const cluster = await bootstrapCluster(rig, () => {}, { disk: "ssd" });
   await allReady(cluster);
+
   const furniture = furnish(rig);
   return { cluster, ...furniture, ...(await installFleetctl(rig, furniture)) };
 }
@@ -57,9 +62,11 @@ async function installFleetctl(
     "-o",
     `UserKnownHostsFile=${env["HOME"]}/.ssh/known_hosts`,
   ];
+
   const sshTo = (address: string) => [...home, `root@${address}`];
   const tunnel = await openTunnel(sshTo(machines[1]?.address ?? ""), `${own}/stage`);
   const api = new Api(tunnel.path);
+
   return {
     fleetctl: { api, directory, sshTo },
     close: () => {
@@ -76,16 +83,20 @@ function furnish(rig: Rig): Pick<Stage, "directory" | "env"> {
     string,
     string,
   ];
+
   rmSync(`${rig.directory}/stage`, { recursive: true, force: true });
   cpSync(units, directory, { recursive: true });
   mkdirSync(`${home}/.ssh`, { recursive: true, mode: 0o700 });
+
   // As a person's ~/.ssh/config says which key is for these machines.
   writeFileSync(`${home}/.ssh/config`, `Host ${SUBNET}.*\n  IdentityFile ${rig.keyFile}\n`, { mode: 0o600 });
   cpSync(rig.knownHostsFile, `${home}/.ssh/known_hosts`);
   mkdirSync(bin);
+
   writeFileSync(`${bin}/flotillactl`, `#!/bin/sh\nexec '${process.execPath}' '${flotillactl}' "$@"\n`, {
     mode: 0o755,
   });
+
   const state = `${rig.directory}/operator/rig.flotilla`;
   return {
     directory,

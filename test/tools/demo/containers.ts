@@ -17,9 +17,11 @@ export async function openContainerSite(rig: Rig): Promise<Site> {
   mkdirSync(`${rig.storage.directory}/data`, { recursive: true });
 
   headline("Creating a cluster in which every machine is a member");
+
   const cluster = await bootstrapCluster(rig, (command, { stdout, stderr }) =>
     say(`$ ${command}\n${stderr}${stdout}`),
   );
+
   const [endpoint, ...others] = endpointsOf(rig);
   const site: Site = {
     machines: rig.machines.map(({ name }) => name),
@@ -32,6 +34,7 @@ export async function openContainerSite(rig: Rig): Promise<Site> {
     },
     failOver: (isLeaderLost) => failOver(site, cluster, isLeaderLost),
   };
+
   return site;
 }
 
@@ -40,6 +43,7 @@ function endpointsOf(rig: Rig): Endpoint[] {
   const [ca = "", cert = "", key = ""] = ["ca.crt", "operator.crt", "operator.key"].map((name) =>
     readFileSync(`${state}/${name}`, "utf8"),
   );
+
   return rig.machines.map(({ address }) => ({
     kind: "https",
     host: address,
@@ -51,10 +55,12 @@ function endpointsOf(rig: Rig): Endpoint[] {
 async function failOver(site: Site, cluster: Cluster, isLeaderLost: boolean): Promise<Result> {
   const { rig } = cluster;
   headline("A client counts visits in Redis");
+
   const narrator = narrate(rig);
   let counted = 0;
   let host = "";
   const dataDirectory = `${rig.storage.directory}/data/app-redis-data`;
+
   const observer = observe(
     { find: { by: "asking", endpoints: endpointsOf(rig) }, dataDirectory },
     (visit) => {
@@ -63,6 +69,7 @@ async function failOver(site: Site, cluster: Cluster, isLeaderLost: boolean): Pr
       narrator(visit);
     },
   );
+
   await until("visits are counted", () => counted > 100);
   const victim = await chooseVictim(cluster, isLeaderLost);
 
@@ -75,6 +82,7 @@ async function failOver(site: Site, cluster: Cluster, isLeaderLost: boolean): Pr
 
   const { outageMs, lost, overlaps, visits, writers } = await observer.stop();
   if (writers < 2) throw new Error(`Redis ran on two machines, but ${writers} of its processes were seen`);
+
   return {
     isOk: outageMs > 0 && visits > 0 && lost === 0 && overlaps === 0,
     figures: `outage_s=${(outageMs / 1000).toFixed(1)} counter_lost=${lost} two_writers=${overlaps}`,
@@ -85,20 +93,24 @@ async function failOver(site: Site, cluster: Cluster, isLeaderLost: boolean): Pr
 function narrate(rig: Rig): (visit: Visit) => void {
   let last: Visit | undefined;
   let printedAtMs = 0;
+
   const print = ({ value, host }: Visit) => {
     const name = rig.machines.find(({ address }) => address === host)?.name ?? host;
     say(`Hello World! I have been seen ${value} times.   (Redis on ${name})`);
   };
+
   return (visit) => {
     const gapMs = last ? visit.atMs - last.atMs : 0;
     if (last && gapMs > 500) {
       print(last);
       say(`... no answer for ${(gapMs / 1000).toFixed(2)} s ...`);
     }
+
     if (gapMs > 500 || visit.atMs - printedAtMs > 1_000) {
       print(visit);
       printedAtMs = visit.atMs;
     }
+
     last = visit;
   };
 }
@@ -111,6 +123,7 @@ async function chooseVictim(cluster: Cluster, isLeading: boolean): Promise<Machi
     await until("the new leader has reached every machine", () => areAllReady(cluster));
     await sleep(systemClock, 1_000);
   }
+
   return victim;
 }
 
@@ -118,12 +131,15 @@ async function returnOf(victim: Machine, site: Site, cluster: Cluster): Promise<
   announceReturn(victim.name);
   await victim.boot();
   await until(`${victim.name} is ready again`, () => areAllReady(cluster));
+
   await until(`${victim.name}'s member has a leader`, async () => {
     const { code, stdout } = await cluster.ctl(["version", "--json"], victim);
     return code === 0 && stdout.includes("leader");
   });
+
   await show(site, "list-units");
   await show(site, "list-machines");
+
   const running = await victim.exec(
     ..."systemctl list-units --plain --no-legend --state=active app-*".split(" "),
   );

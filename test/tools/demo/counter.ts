@@ -38,6 +38,7 @@ export function count(find: Find, onVisit: (visit: Visit) => void, store: Store 
     last = visit;
     onVisit(visit);
   };
+
   const countAt = async (host: string): Promise<void> => {
     const socket = await store.open(host);
     try {
@@ -49,6 +50,7 @@ export function count(find: Find, onVisit: (visit: Visit) => void, store: Store 
       socket.destroy();
     }
   };
+
   const run = async (): Promise<void> => {
     while (!isOver) {
       try {
@@ -57,9 +59,11 @@ export function count(find: Find, onVisit: (visit: Visit) => void, store: Store 
       } catch {
         // Expected while the store is away: it is looked for again.
       }
+
       await sleep(systemClock, PAUSE_MS);
     }
   };
+
   void run();
   return {
     lost: () => lost,

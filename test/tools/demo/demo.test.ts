@@ -10,10 +10,12 @@ import { until } from "./telling.ts";
 const directory = mkdtempSync(`${tmpdir()}/demo-`);
 const [PATH, TMPDIR] = [`${directory}/bin`, `${directory}/tmp`];
 for (const each of [PATH, TMPDIR]) mkdirSync(each);
+
 // Without unshare, not even root can boot containers.
 symlinkSync("/usr/bin/env", `${PATH}/env`);
 
 const demos: ChildProcess[] = [];
+
 test.after(() => {
   for (const demo of demos) demo.kill("SIGKILL");
   rmSync(directory, { recursive: true });
@@ -27,6 +29,7 @@ function startDemo(args: readonly string[], more: NodeJS.ProcessEnv = {}) {
   const argv = ["--import", "tsx", "test/tools/demo/demo.ts", ...args];
   const child = spawn(process.execPath, argv, { env: { ...env, ...more } });
   demos.push(child);
+
   const demo = { child, output: "", closed: once(child, "close") };
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (demo.output += chunk));
   return demo;
@@ -35,6 +38,7 @@ function startDemo(args: readonly string[], more: NodeJS.ProcessEnv = {}) {
 test("without containers, the demo fails over on simulated machines, and --keep hands them to the user", async () => {
   const demo = startDemo(["--leader", "--keep"]);
   await until("the demo has a result", () => /^demo: (ok|failed).*\n/m.test(demo.output));
+
   const lines = demo.output.trimEnd().split("\n");
   assert.match(
     lines.at(-1)!,
@@ -48,14 +52,18 @@ test("without containers, the demo fails over on simulated machines, and --keep 
   assert.is((await fetch(`${page}v1/units`, { headers: { authorization: `Bearer ${key}` } })).status, 200);
 
   const [, bin] = /export PATH=(\S+?):/.exec(demo.output) ?? [];
+
   const run = async (program: string, ...args: string[]) =>
     (await promisify(execFile)(`${bin}/${program}`, args, { env, cwd: "/" })).stdout;
+
   const [, home] = /^Redis runs on (m\d)/m.exec(demo.output) ?? [];
   assert.is(await run("power", "off", home!), `${home} is off.\n`);
+
   const elsewhere = new RegExp(`^app-redis.service\\s.*192.0.2.1(?!${home![1]})\\d\\s+active`, "m");
   await until("Redis has failed over again", async () =>
     elsewhere.test(await run("flotillactl", "list-units")),
   );
+
   assert.match(await run("power", "off", "m4").catch(String), "usage: power on|off m1|m2|m3");
 
   demo.child.kill("SIGINT");

@@ -32,8 +32,9 @@ const clientVariables = Object.keys(process.env).filter((name) => /^(FLOTILLA|FL
 for (const name of clientVariables) delete process.env[name];
 
 // Handlers of the exit event remove the cluster.
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   process.on(signal, () => process.exit(128 + constants.signals[signal]));
+}
 
 /** The booted containers, or the reason why there are none. */
 async function tryContainers(): Promise<Rig | string> {
@@ -42,8 +43,10 @@ async function tryContainers(): Promise<Rig | string> {
 
 async function simulateBecause(reason: string): Promise<Site> {
   if (process.env["FLOTILLA_REQUIRE_RIG"] === "1") throw new Error(reason);
+
   say(`demo: the machines are simulated; ${REAL_DEMO}`);
   say(`Containers cannot boot here: ${reason.replace(`; ${ADVICE}`, "")}`);
+
   const { openSimulatedSite } = await import("./simulated.ts");
   return openSimulatedSite();
 }
@@ -55,6 +58,7 @@ async function startUnits(site: Site): Promise<void> {
     "submit",
     ...["mnt-data.mount", "app-redis.service", "app-hellodb@.service"].map(unitFile),
   );
+
   await show(site, "load", "mnt-data.mount");
   await show(site, "start", "app-redis.service");
   await show(site, "start", "app-hellodb@1.service", "app-hellodb@2.service", "app-hellodb@3.service");
@@ -67,17 +71,22 @@ try {
   const site = await (isSimulated ? simulateBecause(rig) : openContainerSite(rig));
   await startUnits(site);
   say(`\nThe demo uses the short lease of ${defaultLease.ttlMs / 1000} s, which suits only a quiet LAN.`);
+
   say(
     `init writes one of ${standardLease.ttlMs / 1000} s, which rides out network failures, and fails over about ${addedWaitS(standardLease)} s later.`,
   );
+
   const { isOk, figures } = await site.failOver(options.leader);
   const isKept = options.keep && isOk;
   if (isKept) {
     const { keep } = await import("./keep.ts");
     await keep(site, clientVariables);
-    if (isSimulated)
+
+    if (isSimulated) {
       say("Commands that look inside a machine, such as ssh, status and ready, need real machines.");
+    }
   }
+
   say(
     `\ndemo: ${isOk ? "ok" : "failed"} ${figures}${isSimulated ? ` on simulated machines; ${REAL_DEMO}` : ""}`,
   );

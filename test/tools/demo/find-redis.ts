@@ -10,11 +10,13 @@ export type Find = () => Promise<string | undefined>;
 export function askMembers(endpoints: readonly Endpoint[]): Find {
   return async () => {
     const answered = new AbortController();
+
     const ask = async (endpoint: Endpoint) => {
       const client = createClient({ endpoint, clock: systemClock, signal: answered.signal });
       const { units } = await client.units({ names: ["app-redis.service"] });
       return units[0]?.observed.find(({ active }) => active === "active")?.machine.address;
     };
+
     return Promise.any(endpoints.map(ask)).finally(() => answered.abort());
   };
 }
@@ -27,13 +29,16 @@ export function knockEverywhere(addresses: readonly string[], port = 6379): Find
   const knock = (host: string) =>
     new Promise<string>((resolve, reject) => {
       const socket = connect({ host, port });
+
       const end = (settle: () => void) => {
         socket.destroy();
         settle();
       };
+
       socket.setTimeout(ACCEPT_MS_MAX, () => end(() => reject(new Error("silent"))));
       socket.on("connect", () => end(() => resolve(host)));
       socket.on("error", reject);
     });
+
   return () => Promise.any(addresses.map(knock));
 }

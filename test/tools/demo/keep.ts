@@ -16,6 +16,7 @@ const powerProgram = fileURLToPath(new URL("./power.mjs", import.meta.url));
 export async function keep(site: Site, unsetVariables: readonly string[]): Promise<void> {
   const [bin, socket] = [`${ownConfig()}/bin`, `${ownConfig()}/power.sock`];
   mkdirSync(bin);
+
   const unset = unsetVariables.flatMap((name) => ["-u", name]);
   writeCommand(`${bin}/flotillactl`, ["env", ...unset, ...site.client]);
   writeCommand(`${bin}/power`, [process.execPath, powerProgram, socket]);
@@ -25,6 +26,7 @@ export async function keep(site: Site, unsetVariables: readonly string[]): Promi
   await createClient(site.connection).call("POST /v1/tokens", {
     body: { name: "demo", role: "admin", sha256 },
   });
+
   const page = await servePage(site.connection, 0, async () => secret);
 
   headline("The cluster keeps running until you press Ctrl-C");
@@ -48,12 +50,15 @@ async function servePower(site: Site, socket: string): Promise<void> {
   const server = createServer(({ url = "" }, response) => {
     const answer = (status: number, text: string) => void response.writeHead(status).end(text);
     const [, state, machine = ""] = /^\/(on|off)\/([^/]+)$/.exec(url) ?? [];
-    if (!site.machines.includes(machine))
+    if (!site.machines.includes(machine)) {
       return answer(400, `usage: power on|off ${site.machines.join("|")}`);
+    }
+
     site.power(machine, state === "on").then(
       () => answer(200, `${machine} is ${state}.`),
       (error) => answer(500, `cannot switch ${machine} ${state}: ${describeError(error)}`),
     );
   });
+
   await once(server.listen(socket), "listening");
 }

@@ -36,25 +36,33 @@ const LOOK_EVERY_MS = 25;
 
 // A process of its own: what is done to machines must not delay what it measures.
 const tell = (observation: Observation) => process.send?.(observation);
+
 const [{ find, dataDirectory, store: name = "redis", machines }] = (await once(process, "message")) as [
   Assignment,
 ];
+
 const store = stores[name];
+
 const writers = machines
   ? watchWriters(store.process, worksOn(machines, dataDirectory))
   : createWriterWatch(dataDirectory);
+
 const looking = setInterval(writers.look, LOOK_EVERY_MS);
+
 const finder =
   find.by === "asking" ? askMembers(find.endpoints) : knockEverywhere(find.addresses, store.port);
+
 /** The parent disconnects after the sums, so a visit that was still under way could not be sent. */
 let isStopped = false;
 const counting = count(finder, (visit) => isStopped || tell({ kind: "visit", ...visit }), store);
 process.on("disconnect", () => process.exit(0));
 process.on("SIGINT", () => {});
+
 process.on("message", () => {
   clearInterval(looking);
   counting.stop();
   isStopped = true;
+
   tell({
     kind: "sums",
     visits: counting.visits(),

@@ -8,12 +8,14 @@ export type Sums = Extract<Observation, { kind: "sums" }>;
 export function observe(assignment: Assignment, onVisit: (visit: Visit) => void): { stop(): Promise<Sums> } {
   const child = fork(new URL("./observer.ts", import.meta.url));
   child.send(assignment);
+
   let onSums: (sums: Sums) => void = () => {};
   child.on("message", (message) => {
     const observation = message as Observation;
     if (observation.kind === "visit") onVisit(observation);
     else onSums(observation);
   });
+
   return {
     stop: () =>
       new Promise((resolve) => {

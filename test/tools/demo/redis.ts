@@ -17,12 +17,14 @@ export function askNumber(socket: Socket, command: string): Promise<number> {
   return new Promise((resolve, reject) => {
     // A socket that ended between two commands tells nobody any more.
     if (socket.destroyed) throw new Error("redis has closed the connection");
+
     const settle = (answer: Buffer | Error) => {
       socket.off("data", settle).off("error", settle).off("close", closed);
       const value = /^:(\d+)\r\n$/.exec(String(answer))?.[1];
       if (value !== undefined) resolve(Number(value));
       else reject(answer instanceof Error ? answer : new Error(String(answer)));
     };
+
     const closed = () => settle(new Error("redis has closed the connection"));
     socket.on("data", settle).on("error", settle).on("close", closed);
     socket.write(`${command}\r\n`);

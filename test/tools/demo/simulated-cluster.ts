@@ -50,6 +50,7 @@ export interface SimulatedCluster {
 /** The directory that units/mnt-data.mount expects on every machine. */
 const SHARED_PATH = "/srv/nas/data";
 const TICK_MS = 10;
+
 /** On a busy or suspended host, simulated time falls behind instead of leaping. */
 const STEP_MS_MAX = 250;
 const CONNECTIONS_MAX = 1_000;
@@ -58,6 +59,7 @@ export async function startSimulatedCluster(socket: string): Promise<SimulatedCl
   const page = await bundlePage();
   const clock = createVirtualClock();
   clock.wall = systemClock.wall;
+
   const world = createWorld(
     {
       ...{ clock, random: Math.random, mutant: undefined, trace: () => {} },
@@ -65,6 +67,7 @@ export async function startSimulatedCluster(socket: string): Promise<SimulatedCl
     },
     SHARED_PATH,
   );
+
   // systemd-timesyncd, as on the containers.
   const timeDaemon = timeDaemons[0]!;
   const history = createHistory(world);
@@ -78,23 +81,29 @@ export async function startSimulatedCluster(socket: string): Promise<SimulatedCl
     ),
     member: createSimulatedMember(`${name}.0`, { timeDaemon, history }, world),
   }));
+
   const [members, machines] = [hosts.map(({ member }) => member), hosts.map(({ machine }) => machine)];
   void keepPace(clock);
 
   const server = await serveMembers(socket, members, page);
+
   const power: SimulatedCluster["power"] = async ({ machine, member }, isOn) => {
     if (isOn) {
       machine.powerOn();
       return startMember(member, machines, world);
     }
+
     machine.powerOff();
     cutPowerOfMember(member, world);
+
     // The member would never answer its open requests. Clients repeat them.
     server.closeAllConnections();
   };
+
   await foundCluster(members, emptyCluster(clusterId, defaultLease), world);
   await Promise.all(hosts.map((host) => power(host, true)));
   await until("the members have elected a leader", () => members.some(isLeading));
+
   const { requests } = members.find(isLeading)!.running!.leadership!.leading()!;
   for (const { name, address, machine } of hosts) {
     const { id, clockRatePpm } = machine;
@@ -103,6 +112,7 @@ export async function startSimulatedCluster(socket: string): Promise<SimulatedCl
       randomUUID(),
     );
   }
+
   return { hosts, world, power };
 }
 
@@ -128,6 +138,7 @@ async function serveMembers(
   return serveSocket(socket, CONNECTIONS_MAX, (request, response, entrance) => {
     const { running } = members.find(isLeading) ?? members.find((each) => each.running?.leadership) ?? {};
     if (!running) return void response.destroy();
+
     const handle = handlers.get(running) ?? handlerOf(running, socket, page);
     handlers.set(running, handle);
     handle(request, response, entrance);
@@ -147,10 +158,12 @@ function handlerOf(running: Running, socket: string, page: PageFiles): Handler {
   const { replica, consensus, leadership, clock } = running as Required<Running>;
   const { leading } = leadership;
   const metrics = createMetrics({ consensus, replica, leading });
+
   const local = {
     ...{ consensus, replica, leading, metrics, page, clock, cluster: clusterId },
     watchLeader: watchLeaderAt(socket),
   };
+
   return createRequestHandler(
     {
       ...{ leading, log: silentLog, clock: systemClock, answered: metrics.answered },

@@ -12,6 +12,7 @@ const REDIS = "app-redis.service";
 export async function openSimulatedSite(): Promise<Site> {
   headline("A cluster of three simulated machines, each of them a member");
   say("Raft, the scheduler, the leases and flotillactl are the real code. The machines run no programs.");
+
   const socket = `${ownConfig()}/api.sock`;
   const cluster = await startSimulatedCluster(socket);
   const site: Site = {
@@ -24,6 +25,7 @@ export async function openSimulatedSite(): Promise<Site> {
     power: (name, isOn) => cluster.power(cluster.hosts.find((host) => host.name === name)!, isOn),
     failOver: (isLeaderLost) => failOver(site, cluster, isLeaderLost),
   };
+
   await untilAllReady(site);
   for (const { name, address } of cluster.hosts) say(`${name}  ${address}`);
   return site;
@@ -41,15 +43,18 @@ const runsRedis = ({ machine }: Host): boolean => machine.boot?.systemd.state(RE
 async function failOver(site: Site, cluster: SimulatedCluster, isLeaderLost: boolean): Promise<Result> {
   const { hosts, world } = cluster;
   await until("Redis runs", () => hosts.some(runsRedis));
+
   const victim = hosts.find(runsRedis)!;
-  if (isLeading(victim.member) !== isLeaderLost)
+  if (isLeading(victim.member) !== isLeaderLost) {
     await transferLeadership(site, isLeaderLost ? victim : hosts.find((host) => host !== victim)!);
+  }
 
   announcePowerCut(victim.name, isLeaderLost);
   const cutAtMs = world.clock.now();
   await cluster.power(victim, false);
   say(`The cluster waits for the lease of ${victim.name} to expire, so that Redis cannot run twice.`);
   await until("Redis runs elsewhere", () => hosts.some(runsRedis));
+
   const outageS = ((world.clock.now() - cutAtMs) / 1000).toFixed(1);
   say(`Redis runs on ${hosts.find(runsRedis)?.name}, ${outageS} s after the power cut.`);
   await sleep(systemClock, 1_000);
@@ -65,6 +70,7 @@ async function failOver(site: Site, cluster: SimulatedCluster, isLeaderLost: boo
 
   const { violations } = world.judge;
   for (const violation of violations) say(`Violation: ${violation}`);
+
   const overlaps = violations.filter((violation) => violation.includes("two_writers")).length;
   return { isOk: violations.length === 0, figures: `outage_s=${outageS} two_writers=${overlaps}` };
 }
@@ -72,6 +78,7 @@ async function failOver(site: Site, cluster: SimulatedCluster, isLeaderLost: boo
 async function transferLeadership(site: Site, { member }: Host): Promise<void> {
   await createClient(site.connection).call("POST /v1/members/:id/lead", { path: { id: member.id } });
   await until("leadership has moved", () => isLeading(member));
+
   // A handover extends the leases until the new leader has renewed them, and a failover would wait for that extension.
   await untilAllReady(site);
   await sleep(systemClock, 1_000);

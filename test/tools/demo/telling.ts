@@ -23,8 +23,11 @@ export async function show({ client }: Pick<Site, "client">, ...args: string[]):
   say(`$ flotillactl ${args.join(" ").replaceAll(unitFile(""), "units/")}`);
   const [program = "", ...words] = [...client, ...args];
   const child = spawn(program, words, { stdio: ["ignore", "pipe", "pipe"] });
-  for (const stream of [child.stdout, child.stderr])
+
+  for (const stream of [child.stdout, child.stderr]) {
     stream.on("data", (chunk) => process.stdout.write(chunk));
+  }
+
   const [status, signal] = await once(child, "close");
   if (status !== 0) throw new Error(`flotillactl ${args[0]} exited with ${status ?? signal}`);
 }

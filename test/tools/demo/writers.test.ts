@@ -23,6 +23,7 @@ async function startServer(): Promise<ChildProcess> {
   const server = spawn(`${directory}/${program}`, ["-c", "( (echo; read -r line); : ); :"]);
   running.add(server);
   await once(server.stdout, "data");
+
   // The watch cannot order events within one tick of the kernel's clock.
   await sleep(20);
   return server;
@@ -55,10 +56,12 @@ test("two servers are reported once, with their processes and machines", async (
     () => true,
     (overlap) => reports.push(overlap),
   );
+
   const servers = [await startServer(), await startServer()];
   watch.look();
   watch.look();
   assert.equal([watch.overlaps(), reports.length], [1, 1]);
+
   const machine = readFileSync("/etc/hostname", "utf8").trim();
   for (const { pid } of servers) assert.match(reports[0], `${pid} on ${machine}`);
 });

@@ -57,6 +57,7 @@ export function watchWriters(
 ): WriterWatch {
   const lastSeenTicks = new Map<Server, number>();
   const overlaps = new Set<string>();
+
   /** What a server has started works for it, also when the server itself has just ended. */
   const servers = new Map<string, Server>();
   const processes = findProcesses(program);
@@ -64,10 +65,12 @@ export function watchWriters(
   function serverOf(writer: Writer, running: readonly Writer[]): Server {
     const known = servers.get(nameOf(writer));
     if (known) return known;
+
     // A parent that is exiting has no working directory any more.
     const parent = running.find(
       (each) => each.pid === writer.parent && (servers.has(nameOf(each)) || isWriter(each.pid)),
     );
+
     const server = parent ? serverOf(parent, running) : { ...writer, machine: machineOf(writer) };
     servers.set(nameOf(writer), server);
     return server;
@@ -78,9 +81,11 @@ export function watchWriters(
     const running = processes(now);
     for (const writer of running.filter(({ pid }) => isWriter(pid))) {
       const server = serverOf(writer, running);
+
       // It began before the last sight of another one: both were there at once, even if no look saw them together.
       for (const [other, seen] of lastSeenTicks) {
         if (other === server || seen <= server.startedTicks) continue;
+
         const pair = [other, server]
           .map(({ pid, machine }) => `${pid} on ${machine}`)
           .sort()
@@ -88,9 +93,11 @@ export function watchWriters(
         if (!overlaps.has(pair)) report(`${program} processes ${pair} used the data`);
         overlaps.add(pair);
       }
+
       lastSeenTicks.set(server, now);
     }
   };
+
   return { look, seen: () => lastSeenTicks.size, overlaps: () => overlaps.size };
 }
 
@@ -109,11 +116,14 @@ function findProcesses(program: string): (nowTicks: number) => Writer[] {
   return (nowTicks) =>
     readdirSync("/proc").flatMap((name) => {
       if (!/^\d+$/.test(name) || (rereadAt.get(name) ?? 0) > nowTicks) return [];
+
       const stat = attempt(() => readFileSync(`/proc/${name}/stat`, "utf8"));
       if (stat === undefined) return [];
+
       const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
       const found = { pid: Number(name), parent: Number(fields[1]), startedTicks: Number(fields[19]) };
       if (stat.includes(`(${program})`)) return fields[0] === "Z" ? [] : [found];
+
       if (nowTicks - found.startedTicks > SETTLED_TICKS) rereadAt.set(name, nowTicks + REREAD_TICKS);
       return [];
     });

@@ -9,6 +9,7 @@ import type { Rig } from "../rig/rig.ts";
 import { type Step, stepsOf } from "./steps.ts";
 
 const COMMAND_TIMEOUT_MS = 300_000;
+
 /** A machine whose boot has tripped its rate limit for SSH returns after about a minute. */
 const RETRY_TIMEOUT_MS = 120_000;
 
@@ -18,10 +19,12 @@ export async function openReader(rig: Rig) {
   // init names the cluster after the directory.
   const home = `${rig.directory}/harbour`;
   mkdirSync(home, { recursive: true });
+
   const SSH_AUTH_SOCK = `${home}/agent`;
   const agent = spawn("ssh-agent", ["-D", "-a", SSH_AUTH_SOCK], { stdio: "ignore" });
   agent.unref();
   process.on("exit", () => agent.kill());
+
   const PATH = `${checkout}/bin:${dirname(process.execPath)}:${process.env["PATH"]}`;
   const { CONTAINERS_STORAGE_CONF } = process.env;
   const options = {
@@ -50,11 +53,14 @@ export async function openReader(rig: Rig) {
         output: await initWithProfile(rig, script.trim().split(" ").slice(1), flotillactl),
       };
     }
-    if (/^flotillactl bootstrap cluster\.toml/m.test(script))
+
+    if (/^flotillactl bootstrap cluster\.toml/m.test(script)) {
       await prepareBootstrap(rig, `${home}/cluster.toml`, flotillactl, {
         heedsWarnings: true,
         isFromInit,
       });
+    }
+
     const { code, stdout } = await execute("bash", "-eo", "pipefail", "-c", `exec 2>&1\n${script}`);
     return { status: code, output: stdout };
   }
@@ -62,8 +68,10 @@ export async function openReader(rig: Rig) {
   async function onMachines(on: string, script: string) {
     const machines = rig.machines.filter(({ name }) => on === "every machine" || on === name);
     if (machines.length === 0) throw new Error(`there is no machine ${on}`);
+
     let output = "";
     for (const machine of machines) output += await machine.exec("bash", "-eo", "pipefail", "-c", script);
+
     // A reader is slow enough for the kernel to write these changes before the next power cut.
     for (const machine of machines) await machine.sync();
     return { status: 0, output };
@@ -74,14 +82,17 @@ export async function openReader(rig: Rig) {
     const script = onRigNetwork(rig, step.text);
     const pattern = new RegExp(step.until ?? step.expect ?? "", "m");
     const deadline = Date.now() + (step.until === undefined ? 0 : RETRY_TIMEOUT_MS);
+
     for (;;) {
       const { status, output } = await (step.on ? onMachines(step.on, script) : onWorkstation(script));
       const isGood = status === Number(step.status ?? 0) && pattern.test(output);
       if (isGood) return output;
-      if (Date.now() >= deadline)
+      if (Date.now() >= deadline) {
         throw new Error(
           `${step.at}: exit status ${status}, expected output ${pattern}\n${script}\n${output}`,
         );
+      }
+
       await setTimeout(1_000);
     }
   }
@@ -99,19 +110,24 @@ export async function openReader(rig: Rig) {
     const name = await run({ at, text: `flotillactl list-units --no-legend --fields machine-name ${unit}` });
     const machine = rig.machines.find((each) => each.name === name.trim());
     if (!machine) throw new Error(`${at}: ${unit} is on no machine: ${name}`);
+
     await machine.vanish();
   }
 
   async function follow(steps: readonly Step[]) {
     for (const step of steps.filter(({ skip }) => skip === undefined)) {
-      if (step.action === "power-on") await powerOn();
-      else if (step.action === "power-off") await powerOff(step);
-      else {
+      if (step.action === "power-on") {
+        await powerOn();
+      } else if (step.action === "power-off") {
+        await powerOff(step);
+      } else {
         const began = performance.now();
         const output = await run(step);
         const seconds = Math.round((performance.now() - began) / 1000);
-        if (process.env["FLOTILLA_TRANSCRIPT"])
+
+        if (process.env["FLOTILLA_TRANSCRIPT"]) {
           console.log(`\n## ${step.at} (${seconds} s)\n${step.text.trim()}\n${output}`);
+        }
       }
     }
   }

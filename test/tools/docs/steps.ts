@@ -21,8 +21,10 @@ const MODIFIERS = ["on", "skip", "status", "expect", "until"];
 /** The script of a fenced block, or undefined if the block is only an illustration. */
 function scriptOf(language: string, body: string): string | undefined {
   if (language === "sh") return body;
-  if (language === "console")
+  if (language === "console") {
     return [...body.matchAll(/^\$ ((?:.*\\\n)*.*)$/gm)].map(([, command]) => command).join("\n");
+  }
+
   const [, append, file] = /^# (Append to )?(\S+)\n/.exec(body) ?? [];
   if (file === undefined) return undefined;
   return `mkdir -p "$(dirname '${file}')"\ncat ${append ? ">>" : ">"}'${file}' <<'END'\n${body}END`;
@@ -32,6 +34,7 @@ export function stepsOf(page: string, markdown: string): Step[] {
   const steps: Step[] = [];
   let modifiers: Record<string, string> = {};
   const parts = /^ *<!-- test: (\S+) ?(.*?) -->$|^( *)```(\w*)\n([\s\S]*?)^ *```$/gm;
+
   for (const match of markdown.matchAll(parts)) {
     const [, word, argument = "", indent = "", language = "", body = ""] = match;
     const at = `${page}:${markdown.slice(0, match.index).split("\n").length}`;
@@ -40,15 +43,20 @@ export function stepsOf(page: string, markdown: string): Step[] {
       modifiers[word] = argument;
       continue;
     }
-    if (word === "run" || word === "power-off" || word === "power-on")
+
+    if (word === "run" || word === "power-off" || word === "power-on") {
       steps.push({ at, action: word, text: argument, ...modifiers });
-    else if (word !== undefined) throw new Error(`${at}: unknown directive "${word}"`);
-    else if (language === "") throw new Error(`${at}: the block names no language`);
-    else {
+    } else if (word !== undefined) {
+      throw new Error(`${at}: unknown directive "${word}"`);
+    } else if (language === "") {
+      throw new Error(`${at}: the block names no language`);
+    } else {
       const text = scriptOf(language, body.replaceAll(new RegExp(`^${indent}`, "gm"), ""));
       if (text !== undefined) steps.push({ at, action: "run", text, ...modifiers });
     }
+
     modifiers = {};
   }
+
   return steps;
 }

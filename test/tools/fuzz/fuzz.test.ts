@@ -7,10 +7,11 @@ import { fuzz } from "./run.ts";
 
 const INPUTS = 1_000;
 
-for (const parser of parsers)
+for (const parser of parsers) {
   test(`${parser.name}: what is nearly right is taken or refused in words, and soon`, () => {
     for (const sample of parser.samples) parser.read(sample);
     assert.ok(fuzz(parser, 1, INPUTS).taken > 0);
   });
+}
 
 test.run();

@@ -12,6 +12,7 @@ Feeds mutated inputs to every parser.
 const { values } = parseCommandLine(USAGE, {
   options: { inputs: { type: "string", default: "1000000" }, seed: { type: "string", default: "1" } },
 });
+
 const inputs = Math.ceil(Number(values.inputs) / parsers.length);
 const seed = Number(values.seed);
 
@@ -22,13 +23,16 @@ const heapMb = (): number => {
 };
 
 console.log("parser                          inputs      taken  slowest ms  heap MB");
+
 for (const parser of parsers) {
   fuzz(parser, seed, Math.min(inputs, 20_000));
   const before = heapMb();
   const { taken, slowestMs } = fuzz(parser, seed + 1, inputs);
   const growth = heapMb() - before;
+
   console.log(
     `${parser.name.padEnd(28)}${String(inputs).padStart(10)}${String(taken).padStart(11)}${slowestMs.toFixed(1).padStart(12)}${growth.toFixed(1).padStart(9)}`,
   );
 }
+
 console.log(`fuzz: inputs=${inputs * parsers.length} seed=${seed} failed=0`);

@@ -41,6 +41,7 @@ const textParser = (name: string, samples: readonly string[], read: (text: strin
 });
 
 const ok = Buffer.from("OK 0123456789abcdef0123456789abcdef\r\n");
+
 const dbus: Parser = {
   name: "D-Bus",
   samples: [
@@ -66,10 +67,12 @@ const dbus: Parser = {
       () => {},
       (message) => {
         const decoded = decodeMessage(message);
-        if (decoded.kind !== "other")
+        if (decoded.kind !== "other") {
           JSON.stringify(decoded.body(), (_, value) => (typeof value === "bigint" ? 0 : value));
+        }
       },
     );
+
     const middle = bytes.length >> 1;
     read(bytes.subarray(0, middle));
     read(bytes.subarray(middle));
@@ -80,8 +83,10 @@ const messages = [
   '{"type":8,"to":"m1.1","from":"m2.2","term":3,"commit":7}',
   '{"type":3,"to":"m1.1","from":"m2.2","term":3,"logTerm":2,"index":9,"commit":7,"entries":[{"type":0,"term":3,"index":10,"data":"{\\"kind\\":\\"noop\\"}"}]}',
 ];
+
 const hello =
   '{"cluster":"c","from":"m1.1","to":"m2.2","address":"192.0.2.1:7400","announced":{"version":"0.1.0","formats":{"min":3,"max":5},"certificateEndsMs":null}}';
+
 const raft: Parser = {
   name: "Raft",
   samples: [...messages, hello].map((text) => Buffer.concat([encodeFrame(text), encodeFrame(text)])),
@@ -90,6 +95,7 @@ const raft: Parser = {
       if (text.includes("cluster")) helloSchema.parse(JSON.parse(text));
       else decodeRaftMessage(text);
     };
+
     createFrameReader(onFrame, () => 65_536)(bytes);
   },
 };
@@ -97,12 +103,14 @@ const raft: Parser = {
 const question = Buffer.from("\x09app-redis\x08flotilla\0\0\x01\0\x01", "latin1");
 const queryHead = (additionals: number) => Buffer.from([0x12, 0x34, 1, 0, 0, 1, 0, 0, 0, 0, 0, additionals]);
 const opt = Buffer.from([0, 0, 41, 0x04, 0xd0, 0, 0, 0, 0, 0, 0]);
+
 const dns: Parser = {
   name: "DNS",
   samples: [Buffer.concat([queryHead(0), question]), Buffer.concat([queryHead(1), question, opt])],
   read: (bytes) => {
     const incoming = readQuery(bytes);
     if (incoming.kind !== "query") return;
+
     const reply = { rcode: rcodes.nothing, isOurs: true, answers: [], authorities: [], additionals: [] };
     writeReply(incoming.query, reply, "udp");
   },
@@ -116,18 +124,22 @@ function exampleOf(schema: Described): unknown {
   if (only !== undefined) return only;
   if (Array.isArray(values)) return values[0];
   if (Array.isArray(anyOf)) return exampleOf(anyOf[0]);
-  if (type === "object")
+  if (type === "object") {
     return Object.fromEntries(
       Object.entries((properties ?? {}) as Record<string, Described>).map(([key, value]) => [
         key,
         exampleOf(value),
       ]),
     );
+  }
+
   if (type === "array") return [exampleOf(items as Described)];
   if (type === "boolean") return true;
   return type === "string" ? "a.service" : 1;
 }
+
 const bodies = routes.flatMap(({ body }) => (body ? [body] : []));
+
 const http: Parser = {
   name: "HTTP bodies",
   samples: bodies.map((body) =>
@@ -143,7 +155,9 @@ const http: Parser = {
 
 const fileOf = (path: string) =>
   readFileSync(fileURLToPath(new URL(`../../../${path}`, import.meta.url)), "utf8");
+
 const unitNames = ["app-redis.service", "app-hellodb@.service", "mnt-data.mount"];
+
 const units: Parser = {
   name: "unit files",
   samples: unitNames.map((name) => Buffer.from(`${name}\n${fileOf(`units/${name}`)}`)),
@@ -155,6 +169,7 @@ const units: Parser = {
 };
 
 const boot = "01234567-89ab-4def-8123-456789abcdef";
+
 const inventory = `hello 12345 ${boot} ${"0123456789abcdef".repeat(2)}
 unit a.service
 gate a.service 12
@@ -162,6 +177,7 @@ started a.service 12
 mount mnt-data.mount /mnt/data
 fenced 2
 has 2048000 2`;
+
 const facts = `machine-id ${"0123456789abcdef".repeat(2)}\nboot-id ${boot}\ninit systemd\nkernel 6.1.0\nsystemd 252\nbash 5\nflock 1\nnode v20.1.0\ncgroup-kill yes\nuid 0\nsshd-maxsessions 10\ntime chrony\nfree-kib /run 1000`;
 
 const composeFile = `x-base: &base { restart: always, environment: [A=$A, "B=\${B:-\${A}}"] }

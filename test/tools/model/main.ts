@@ -47,6 +47,7 @@ const models: Readonly<Record<string, Model>> = {
 };
 
 const directory = mkdtempSync(join(tmpdir(), "flotilla-model-"));
+
 const run = (program: string, args: string[], env = {}) =>
   execFileSync(program, args, { cwd: directory, encoding: "utf8", env: { ...process.env, ...env } });
 
@@ -59,32 +60,41 @@ function verify(
     VARIANT: String(variant),
     MUTANT: String(mutant),
   });
+
   const states = Number(/(\d+) states, stored/.exec(output)?.[1]);
-  if (/errors: 0$/m.test(output) && !/too small|not completed/.test(output))
+  if (/errors: 0$/m.test(output) && !/too small|not completed/.test(output)) {
     return { violated: undefined, states };
+  }
+
   const assertion = /assertion violated (.*)/.exec(output)?.[1];
   const property = Object.entries(properties).find(([, pattern]) => pattern.test(assertion ?? ""));
   if (!property) throw new Error(`the verifier did not finish:\n${output}`);
+
   return { violated: property[0], states };
 }
 
 function check(name: string): boolean {
   const model = models[name];
   if (!model) throw new Error(`no such model: ${name}`);
+
   const file = fileURLToPath(new URL(`${name}.pml`, import.meta.url));
+
   // Spin numbers the names of an mtype from the last one to the first.
   const mutants = /^mtype = \{([^}]*)\}/m.exec(readFileSync(file, "utf8"))![1]!.match(/\w+/g)!.reverse();
   run("spin", [`-DEPOCHS=${values.epochs}`, "-a", file]);
   run("gcc", ["-O1", "-w", "-DSAFETY", "-DNOREDUCE", "-o", "pan", "pan.c"]);
+
   const results = model.variants.map((_, variant) => verify(model, variant, 0));
   const violated = results.find((result) => result.violated)?.violated;
   const states = results.reduce((sum, result) => sum + result.states, 0);
+
   const missed = mutants.filter((mutant, index) => {
     const variant = model.variants.findIndex((pattern) => pattern.test(mutant));
     const found = verify(model, variant, index + 1).violated;
     console.log(`${mutant}: ${found ?? "not caught"}`);
     return !model.expected(mutant).includes(found ?? "");
   });
+
   console.log(
     `model ${name}: states=${states} violated=${violated ?? "none"} mutants=${mutants.length} not_caught=${missed.length} ${missed.join(" ")}`.trimEnd(),
   );

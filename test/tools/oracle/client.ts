@@ -45,6 +45,7 @@ export async function loadFlotillactl(directory: string, socket: string): Promis
         done();
       },
     });
+
     const { platform, pid, version, versions, cwd, getuid } = process;
     const own = Object.assign(new EventEmitter(), {
       ...{ platform, pid, version, versions, cwd, getuid, env },

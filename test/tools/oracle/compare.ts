@@ -52,16 +52,20 @@ export function differencesOf({ scenario, step, isComparable, systemd, flotilla 
       [systemd, flotilla].flatMap(({ events, running }) => [...events.map(unitOf), ...running.keys()]),
     ),
   ];
+
   const isLogDifferent = (...names: string[]): boolean =>
     eventsOf(systemd, ...names).join() !== eventsOf(flotilla, ...names).join();
+
   // systemctl sends each unit in a transaction of its own, so the order of several restarts depends on timing.
   const isRace = /^(release|restart) \S+ \S/.test(step);
+
   const isOrdered = (unit: string, after: string): boolean =>
     namedBy(scenario, unit, "After").includes(after) || namedBy(scenario, after, "Before").includes(unit);
 
   const different = units.filter(
     (unit) => isLogDifferent(unit) || systemd.running.has(unit) !== flotilla.running.has(unit),
   );
+
   const same = units.filter((unit) => !different.includes(unit));
 
   return [

@@ -25,6 +25,7 @@ function reachedFrom(scenario: Scenario, name: string, options: readonly string[
       reached.add(other);
     }
   }
+
   return reached;
 }
 
@@ -34,6 +35,7 @@ function relationsOf(scenario: Scenario, name: string, options: readonly string[
     ...(options.includes("Requires") ? ["RequiredBy"] : []),
     ...(options.includes("Wants") ? ["WantedBy"] : []),
   ];
+
   const names = Object.keys(scenario.units);
   const isTrigger = options.includes("Wants") && /\.(socket|timer|path)$/.test(name);
   const needsMount = options.includes("Requires") && namedBy(scenario, name, "RequiresMountsFor").length > 0;
@@ -54,6 +56,7 @@ function launchedUnits(trial: Trial): string[] {
   if (verb === "stop") {
     return launched.filter((name) => !words.includes(name));
   }
+
   return ["start", "restart", "replace", "deploy"].includes(verb) ? [...launched, ...words] : launched;
 }
 
@@ -80,8 +83,10 @@ function explainsRequiredStop(trial: Trial, difference: Difference): boolean {
 
   // A loaded unit that is down, such as a job that has ended, has nothing to stop, and the command succeeds.
   const { verb, words } = commandOf(trial);
+
   const isIdle = (name: string): boolean =>
     !trial.before.has(name) && trial.units.get(name)?.desired === "loaded";
+
   if (verb === "stop" && words.some((name) => isIdle(name) && isUsed(trial, name, REQUIREMENTS))) {
     return difference.kind === "unit" && isUntouched(trial, difference.unit);
   }
@@ -109,6 +114,7 @@ const explainsRepeatedStart = (trial: Trial, difference: Difference): boolean =>
 /** The start has its usual consequences, so it explains any difference. */
 function explainsStartByRelease(trial: Trial): boolean {
   const { verb, words } = commandOf(trial);
+
   const isConcerned = (name: string): boolean =>
     words.some((released) => reachedFrom(trial.scenario, name, REQUIREMENTS).has(released));
 
@@ -123,6 +129,7 @@ function explainsStartByRelease(trial: Trial): boolean {
 /** The run has its usual consequences, so it explains any difference. */
 function explainsJobRelease(trial: Trial): boolean {
   const { verb, words } = commandOf(trial);
+
   const isEndedJob = (name: string): boolean =>
     namedBy(trial.scenario, name, "Type").includes("oneshot") && !trial.before.has(name);
 
@@ -163,10 +170,12 @@ const explainsRefusedStart = (trial: Trial, difference: Difference): boolean =>
 /** Units that only a stop reaches are restarted too. */
 function explainsRestartByStop(trial: Trial, difference: Difference): boolean {
   const { scenario, flotilla, before } = trial;
+
   const isRestarted = (name: string): boolean =>
     before.has(name) &&
     flotilla.running.has(name) &&
     /^\S+ SIGTERM,\S+ start \d+$/.test(eventsOf(flotilla, name).join());
+
   const stopsWith = (name: string, other: string): boolean =>
     namedBy(scenario, other, "PropagatesStopTo").includes(name) ||
     namedBy(scenario, name, "StopPropagatedFrom").includes(other) ||
@@ -194,10 +203,12 @@ function explainsRestartByStop(trial: Trial, difference: Difference): boolean {
 /** The units that require it stop with it. */
 function explainsUnusedStop(trial: Trial, difference: Difference): boolean {
   const { verb, words } = commandOf(trial);
+
   const servesStoppedUnit = (name: string): boolean =>
     verb === "stop" &&
     !isUsed(trial, name, REQUIREMENTS) &&
     words.some((stopped) => stopped !== name && reachedFrom(trial.scenario, stopped, REQUIREMENTS).has(name));
+
   const isUnused = (name: string): boolean =>
     (isExclusive(trial, name) || name.endsWith(".mount")) &&
     (!isUsed(trial, name, STARTS) || servesStoppedUnit(name)) &&
@@ -227,8 +238,10 @@ function explainsImplicitInstance(trial: Trial, difference: Difference): boolean
       [...units.keys()].some(
         (other) => isExclusive(trial, other) && namedBy(scenario, other, ...REQUIREMENTS).includes(name),
       ));
+
   const lacksInstance = (name: string): boolean =>
     [...reachedFrom(scenario, name, REQUIREMENTS)].some(isExclusiveInstance) && isUntouched(trial, name);
+
   return difference.kind === "status" ? words.some(lacksInstance) : lacksInstance(difference.unit);
 }
 

@@ -36,6 +36,7 @@ function relate(choice: Choice, from: Node, to: Node): void {
   if (option !== "Wants" || choice.isTrue(0.6)) {
     from.lines.push(`After=${to.name}`);
   }
+
   if (option === "Wants" && choice.isTrue(0.3)) {
     to.lines.push(`PartOf=${from.name}`);
   }
@@ -63,11 +64,13 @@ function createNodes(choice: Choice): Node[] {
     const option = choice.among(["OnFailure", "OnSuccess", "Upholds", "Conflicts", "PropagatesStopTo"]);
     const extra = createNode("x", option.startsWith("On") ? "job" : "daemon");
     const owners = nodes.filter(({ kind }) => kind === "daemon");
+
     if (owners.length > 0) {
       choice.among(owners).lines.push(`${option}=${extra.name}`);
       nodes.push(extra);
     }
   }
+
   return nodes;
 }
 

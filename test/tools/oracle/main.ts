@@ -35,6 +35,7 @@ FLOTILLA_RIG_RELEASES=bookworm selects systemd 252, and trixie 257.`;
 
 const BATCH_SIZE = 64;
 const SAMPLE_GRAPHS = 10;
+
 /** The lease must outlast a restart of the only member on a busy host. */
 const CLUSTER_SETTINGS = "[lease]\nttl_ms = 60000\n";
 
@@ -78,11 +79,13 @@ function selectScenarios(): readonly Scenario[] {
   const seed = numberOf("seed", values.seed);
   const usualGraphs = values.sample ? SAMPLE_GRAPHS : 0;
   const length = values.graphs === undefined ? usualGraphs : numberOf("graphs", values.graphs);
+
   const selected = [
     ...positionals.flatMap(scenariosNamed),
     ...(values.sample ? shortScenarios : []),
     ...Array.from({ length }, (_, index) => generateGraph(seed + index)),
   ];
+
   return selected.length > 0 ? selected : table;
 }
 
@@ -103,6 +106,7 @@ async function openBench(): Promise<Bench> {
       },
     ],
   });
+
   const machine = rig.machines[0]!;
   await bootstrapCluster(rig, undefined, {}, CLUSTER_SETTINGS);
 
@@ -117,6 +121,7 @@ async function openBench(): Promise<Bench> {
 }
 
 const scenarios = selectScenarios();
+
 if (values.list) {
   console.log(scenarios.map(({ name }) => name).join("\n"));
   process.exit(0);
@@ -128,6 +133,7 @@ async function runOnNewMachine(batch: readonly Scenario[]): Promise<Report[]> {
   const version = await bench.machine.exec("systemctl", "--version");
   const release = await bench.machine.exec("sh", "-c", ". /etc/os-release && printf %s $VERSION_CODENAME");
   const replay = `FLOTILLA_RIG_RELEASES=${release} npx just oracle --verbose${values.control ? " --control" : ""}`;
+
   console.log(`Running ${batch.length} scenarios on ${version.split("\n")[0]}.`);
 
   const reports = await runBatch(bench, batch);
@@ -140,6 +146,7 @@ async function runOnNewMachine(batch: readonly Scenario[]): Promise<Report[]> {
 }
 
 const reports: Report[] = [];
+
 while (reports.length < scenarios.length) {
   reports.push(...(await runOnNewMachine(scenarios.slice(reports.length, reports.length + BATCH_SIZE))));
 }

@@ -47,6 +47,7 @@ export async function listUnits(client: Client): Promise<UnitView[]> {
 function isAnswered(path: string): Promise<Result> {
   return new Promise((resolve) => {
     const socket = connect(path);
+
     const finish = (isSuccess: boolean, output: string): void => {
       socket.destroy();
       resolve({ isSuccess, output });
@@ -102,6 +103,7 @@ const enabledUnits = (copy: Copy): string[] =>
 export function plainSystemd(machine: Machine, directory: string): Manager {
   // The steps of a round begin together, so that their changes can share one reload.
   let nextReload: Promise<string> | undefined;
+
   const reload = (): Promise<string> =>
     (nextReload ??= new Promise(setImmediate).then(() => {
       nextReload = undefined;
@@ -142,6 +144,7 @@ export function plainSystemd(machine: Machine, directory: string): Manager {
       if (enabled.length > 0) {
         await machine.exec("systemctl", "enable", "--runtime", "--no-reload", ...enabled);
       }
+
       await reload();
     },
   };
@@ -160,8 +163,10 @@ export function flotilla(client: Client, machine: Machine, flotillactl: Flotilla
   const apply = async (copy: Copy, keepsStates: boolean, options: readonly string[]): Promise<Result> => {
     const all = keepsStates ? await listUnits(client) : [];
     const units = all.filter(({ name }) => name.startsWith(copy.prefix) && !isTemplate(name));
+
     const inState = (state: string): string =>
       JSON.stringify(units.filter(({ desired }) => desired === state).map(({ name }) => name));
+
     const settings = `owns = ["${copy.prefix}*"]\nstart = ${inState("launched")}\nload = ${inState("loaded")}\n`;
 
     writeFileSync(`${copy.directory}/units/flotilla.toml`, settings);
@@ -201,6 +206,7 @@ export function flotilla(client: Client, machine: Machine, flotillactl: Flotilla
         const written = writeUnits(`${copy.directory}/units`, copy, Object.keys(copy.scenario.units));
         return copy.scenario.steps[0]?.startsWith("deploy") ? [] : written;
       });
+
       if (files.length > 0) {
         await expect("submit", ...files);
         await expect("load", ...files.filter((file) => !isTemplate(file)));

@@ -47,8 +47,10 @@ test("the oracle's exceptions are the rows of the manual's table", () => {
 
 test("a missing restart, a wrong order and a wrong status are differences", () => {
   const events = ["app.service SIGTERM", "db.service SIGTERM", "db.service start 1", "app.service start 1"];
+
   const differences = (flotilla: Outcome) =>
     differencesOf(trial("Requires", "restart db.service", outcome(both, ...events), flotilla));
+
   const [stopApp = "", stopDb = "", startDb = "", startApp = ""] = events;
 
   assert.equal(differences(outcome(both, ...events)), []);
@@ -61,6 +63,7 @@ test("a missing restart, a wrong order and a wrong status are differences", () =
 
 test("a stop without effect is accepted only if the unit is required and the command fails", () => {
   const stopped = outcome([], "app.service SIGTERM", "db.service SIGTERM");
+
   const isAccepted = (option: string, isSuccess: boolean): boolean =>
     judge(trial(option, "stop db.service", stopped, { ...outcome(both), isSuccess })).unexplained.length ===
     0;

@@ -12,6 +12,7 @@ function describeDifference(difference: Difference): string {
   if (difference.kind === "order") {
     return `the order of ${difference.after} and ${difference.unit}`;
   }
+
   return difference.kind === "unit" ? difference.unit : "the exit status";
 }
 
@@ -40,6 +41,7 @@ function describeStep(trial: Trial, isVerbose: boolean): string[] {
     ...rows.map((row) => `as listed (${row})`),
     ...unexplained.map((difference) => `DIFFERS in ${describeDifference(difference)}`),
   ];
+
   const heading = `  - ${trial.step}: ${notes.join("; ") || "same"}`;
   if (unexplained.length === 0 && !isVerbose) {
     return [heading];

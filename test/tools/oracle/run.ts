@@ -47,12 +47,16 @@ type States = readonly (readonly [unit: string, state: string])[];
 
 const POLL_MS = 250;
 const LIMIT_MS = 180_000;
+
 /** The machine is at rest after so many polls without a change. Each asks systemd and the leader, so it slows down with them. */
 const QUIET_POLLS = 3;
+
 /** A difference that the manual does not list gets longer to disappear. */
 const PATIENT_POLLS = 12;
+
 /** A round goes on without its remaining commands if none has ended for this long. They join a later round. */
 const STRAGGLER_MS = 8000;
+
 /** Units that log more in one step are being restarted endlessly. */
 const RESTLESS_EVENTS = 30;
 
@@ -67,8 +71,10 @@ const isBusy = ([unit, state]: States[number]): boolean =>
 
 function outcomeOf({ copy, linesSeen }: Side, result: Result, states: States): Outcome {
   const log = copy.readLog();
+
   const revisionOf = (unit: string): string =>
     log.findLast((line) => line.startsWith(`${unit} start`))?.split(" ")[2] ?? "";
+
   const running = states
     .filter(([unit, state]) => unit.startsWith(copy.prefix) && state !== "inactive" && state !== "failed")
     .map(([unit]) => unit.replaceAll(copy.prefix, ""));
@@ -106,6 +112,7 @@ async function changeLeader({ client, machine }: Bench): Promise<void> {
       () => false,
     ),
   );
+
   await waitUntil(LIMIT_MS, "the new leader has observed every unit", async () => {
     const units = await listUnits(client);
     return units.every(({ machine, observed }) => machine === null || observed.length > 0);
@@ -139,6 +146,7 @@ async function awaitCommands(runs: readonly Run[]): Promise<Run[]> {
       lastEndMs = performance.now();
     }
   }
+
   return ended;
 }
 
@@ -154,6 +162,7 @@ async function settle({ client, machine }: Bench, runs: readonly Run[]): Promise
     const watched = runs
       .filter((_, index) => trials[index]!.flotilla.events.length <= RESTLESS_EVENTS)
       .flatMap(({ systemd, flotilla }) => [systemd.copy, flotilla.copy]);
+
     const isWatched = (name: string): boolean => watched.some(({ prefix }) => name.startsWith(prefix));
     const watchedStates = states.filter(([unit]) => isWatched(unit));
 
@@ -162,6 +171,7 @@ async function settle({ client, machine }: Bench, runs: readonly Run[]): Promise
       units.filter(({ name }) => isWatched(name)).map(({ current, pending }) => [current, pending]),
       watched.map((copy) => copy.readLog().length),
     ]);
+
     quietPolls = observation === previous && !watchedStates.some(isBusy) ? quietPolls + 1 : 0;
     previous = observation;
 
@@ -169,6 +179,7 @@ async function settle({ client, machine }: Bench, runs: readonly Run[]): Promise
     if (quietPolls >= (isInDoubt ? PATIENT_POLLS : QUIET_POLLS) || performance.now() > deadlineMs) {
       return trials;
     }
+
     await sleep(POLL_MS);
   }
 }
@@ -212,6 +223,7 @@ function createRun({ rig, systemd, flotilla }: Bench, scenario: Scenario, number
     linesSeen: 0,
     running: new Map(),
   });
+
   return {
     scenario,
     trials: [],

@@ -312,6 +312,7 @@ function walk(setup: Setup): Scenario {
     ...subjects.slice(-1).flatMap((name) => [`replace ${name}`, `stop ${name}`]),
     "leader",
   ];
+
   return { ...setup, steps };
 }
 
@@ -340,6 +341,7 @@ function short(name: string, setupName: string, ...steps: Step[]): Scenario {
   if (setup === undefined) {
     throw new Error(`no setup is named ${setupName}`);
   }
+
   return { ...setup, name: `case-${name}`, steps };
 }
 

@@ -39,6 +39,7 @@ https://:14000 {
 }
 `,
   );
+
   return startServer(
     "/usr/bin/caddy",
     ["run", "--adapter", "caddyfile", "--config", `${directory}/Caddyfile`],
@@ -52,6 +53,7 @@ export async function startAcmeServer(directory: string, options: AcmeOptions) {
   const apiFile = `${directory}/acme-api.pem`;
   const rootFile = `${directory}/acme-root.pem`;
   writeFileSync(apiFile, await pemFor([host]));
+
   const pebble = {
     listenAddress: `${host}:14001`,
     managementListenAddress: `${host}:15000`,
@@ -61,7 +63,9 @@ export async function startAcmeServer(directory: string, options: AcmeOptions) {
     tlsPort,
     certificateValidityPeriod: lifetimeS,
   };
+
   writeFileSync(`${directory}/pebble.json`, JSON.stringify({ pebble }));
+
   const server = startServer(
     "/usr/bin/pebble",
     ["-config", `${directory}/pebble.json`, "-dnsserver", nameServer],
@@ -70,16 +74,20 @@ export async function startAcmeServer(directory: string, options: AcmeOptions) {
       PEBBLE_AUTHZREUSE: "0",
     },
   );
+
   const queue = startRequestQueue(directory, host, apiFile);
   const url = `https://${host}:14000/dir`;
   const download = ["-f", "--noproxy", "*", "--cacert", apiFile];
+
   await waitUntil(60_000, "the ACME server answers", () => {
     server.assertRunning();
     queue.assertRunning();
+
     return [[url], ["-o", rootFile, `https://${host}:15000/roots/0`]].every(
       (args) => tryCommand("curl", [...download, ...args]).status === 0,
     );
   });
+
   const count = (pattern: RegExp): number => server.log().match(pattern)?.length ?? 0;
   return {
     ...server,

@@ -16,6 +16,7 @@ function privilegeProblem(): string | undefined {
   if (process.getuid?.() !== 0) return "not running as root";
   if (!worksInNamespaces("true")) return "cannot create mount and network namespaces";
   if (!existsSync("/dev/loop-control")) return "no loop devices";
+
   return cgroupProblem();
 }
 
@@ -23,8 +24,10 @@ function privilegeProblem(): string | undefined {
 export function rigAvailable(): string | undefined {
   const problem = privilegeProblem();
   if (problem !== undefined) return `${problem}; ${ADVICE}`;
+
   const missing = missingPackages();
   if (missing.length > 0) return `not installed: ${missing.join(", ")} (\`just rig install\` does it)`;
+
   const hasBridges = worksInNamespaces("ip", "link", "add", "probe", "type", "bridge");
   return hasBridges ? undefined : `cannot create a network bridge; ${ADVICE}`;
 }
@@ -44,6 +47,7 @@ export async function requireMachines(program: string): Promise<void> {
   const say = (line: string) => console.error(`${program}: ${line}`);
   const reason = await whyNoMachines(say);
   if (reason === undefined) return;
+
   say(reason);
   process.exit(1);
 }

@@ -20,22 +20,27 @@ async function capture(prefix: readonly string[], args: readonly string[], actio
     "-w-",
     ...args,
   ];
+
   const child = spawn(program, words);
   const chunks: Buffer[] = [];
   child.stdout.on("data", (chunk: Buffer) => chunks.push(chunk));
+
   const closed = once(child, "close");
 
   let messages = "";
   child.stderr.on("data", (chunk) => (messages += chunk));
+
   while (!messages.includes("listening on") && child.exitCode === null) {
     await Promise.race([once(child.stderr, "data"), closed]);
   }
 
   await action().finally(() => child.kill());
   await closed;
+
   if (!/^0 packets dropped by kernel/m.test(messages)) {
     throw new Error(`the capture is incomplete: ${messages}`);
   }
+
   return Buffer.concat(chunks);
 }
 
@@ -55,5 +60,6 @@ export async function captureMesh(machine: Machine, action: () => Promise<unknow
   const outside = await captureBridge(machine, async () => {
     inside = await capture(enter, ["-i", "flmesh"], action);
   });
+
   return { outside, inside };
 }

@@ -16,12 +16,14 @@ import { waitSync } from "./process.ts";
 
 const ROOT = "/sys/fs/cgroup";
 const isUnified = existsSync(`${ROOT}/cgroup.controllers`);
+
 /** Where the v2 tree is: hybrid hosts have it beside the v1 controllers. Freezing and killing go through it. */
 const v2Root = isUnified ? ROOT : `${ROOT}/unified`;
 
 /** The cgroups of one machine, one in each hierarchy of the host, the v2 one first. */
 export function cgroupsOf(machine: string): string[] {
   if (isUnified) return [`${ROOT}/${machine}`];
+
   const hierarchies = readdirSync(ROOT, { withFileTypes: true })
     // cpuset of v1 takes no process before its cpus are set; links (cpu -> cpu,cpuacct) are the same hierarchy again.
     .filter((entry) => entry.isDirectory() && entry.name !== "cpuset" && entry.name !== "unified")
@@ -32,6 +34,7 @@ export function cgroupsOf(machine: string): string[] {
 /** Why this host's cgroups will not do, or undefined. */
 export function cgroupProblem(): string | undefined {
   if (!existsSync(`${v2Root}/cgroup.procs`)) return `no cgroup v2 tree at ${ROOT} or ${ROOT}/unified`;
+
   try {
     accessSync(v2Root, constants.W_OK);
     return undefined;
@@ -57,6 +60,7 @@ export function preferMachine(pid: number): void {
   setPriority(-20);
   const cgroups = readFileSync(`/proc/${pid}/cgroup`, "utf8");
   const [, machine] = /^\d+:(?:cpu(?:,cpuacct)?)?:\/([^/\n]+)/m.exec(cgroups) ?? [];
+
   const [file, most] = isUnified
     ? [`${ROOT}/${machine}/cpu.weight`, 10_000]
     : [`${ROOT}/cpu/${machine}/cpu.shares`, 32_768];
@@ -70,6 +74,7 @@ export function limitCpu(machine: string, cores: number | undefined): void {
   const [file, unlimited] = isUnified
     ? [`${ROOT}/${machine}/cpu.max`, "max"]
     : [`${ROOT}/cpu/${machine}/cpu.cfs_quota_us`, -1];
+
   // A machine that is rebooting has no cgroup, and so no limit to lift.
   if (quotaUs || existsSync(file)) writeFileSync(file, String(quotaUs ?? unlimited));
 }
@@ -109,6 +114,7 @@ export function unreclaimableBytesOfMachine(pid: number | undefined): number {
     ? [ROOT, /^(?:anon|shmem) (\d+)$/gm]
     : [`${ROOT}/memory`, /^total_(?:rss|shmem) (\d+)$/gm];
   const statistics = readFileSync(`${root}/${machineOfProcess(pid)}/memory.stat`, "utf8");
+
   return [...statistics.matchAll(fields)].reduce((sum, [, bytes]) => sum + Number(bytes), 0);
 }
 
@@ -116,10 +122,12 @@ export function unreclaimableBytesOfMachine(pid: number | undefined): number {
 export function setFrozen(machine: string, isFrozen: boolean): void {
   const wanted = isFrozen ? "1" : "0";
   writeFileSync(`${v2Root}/${machine}/cgroup.freeze`, wanted);
+
   const events = `${v2Root}/${machine}/cgroup.events`;
   const isDone = () => readFileSync(events, "utf8").includes(`frozen ${wanted}`);
-  if (!waitSync(2_000, isDone))
+  if (!waitSync(2_000, isDone)) {
     throw new Error(`${machine}: still not ${isFrozen ? "frozen" : "thawed"} after 2 s`);
+  }
 }
 
 /**
@@ -130,13 +138,16 @@ export function limitMemory(machine: string, unit: string, bytes: number): void 
   // Instances and exclusive units are in slices of their own.
   const [cgroup] = findCgroups(`${v2Root}/${machine}/payload`, unit);
   if (cgroup === undefined) throw new Error(`${unit} does not run on ${machine}`);
+
   if (isUnified) {
     writeFileSync(`${cgroup}/memory.max`, String(bytes));
     return;
   }
+
   const limited = `${ROOT}/memory/${machine}/limited-${unit}`;
   mkdirSync(limited, { recursive: true });
   writeFileSync(`${limited}/memory.limit_in_bytes`, String(bytes));
+
   const processes = readFileSync(`${cgroup}/cgroup.procs`, "utf8");
   for (const pid of processes.trim().split("\n")) writeFileSync(`${limited}/cgroup.procs`, pid);
 }
@@ -154,6 +165,7 @@ function removeTree(directory: string): void {
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
     if (entry.isDirectory()) removeTree(`${directory}/${entry.name}`);
   }
+
   rmdirSync(directory);
 }
 
@@ -166,8 +178,10 @@ export function removeCgroups(machine: string): void {
       } catch {
         return false;
       }
+
       return true;
     };
+
     if (!waitSync(3_000, isRemoved)) throw new Error(`${cgroup} cannot be removed: it still has processes`);
   }
 }

@@ -35,6 +35,7 @@ export function claimNumber(name: string, subnet?: string): number {
   for (let step = 0; step < HIGHEST; step++) {
     const number = ((start + step) % HIGHEST) + 1;
     if (!isNetworkFree(number, subnet ?? subnetOf(number))) continue;
+
     try {
       symlinkSync(name, `${claims}/${number}`);
       return number;
@@ -42,6 +43,7 @@ export function claimNumber(name: string, subnet?: string): number {
       if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
     }
   }
+
   throw new Error(`rig ${name}: no free subnet${subnet === undefined ? "" : `, ${subnet}.0/24 is in use`}`);
 }
 

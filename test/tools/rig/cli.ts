@@ -49,6 +49,7 @@ function named(rig: Rig, machine: string | undefined): Machine {
       `machine ${machine ?? "(none)"}: there are ${rig.machines.map(({ name }) => name).join(" ")}`,
     );
   }
+
   return found;
 }
 
@@ -61,10 +62,13 @@ function parseShape(settings: readonly string[]): LinkShape {
   const keys = Object.keys(perfectLink);
   const entries = settings.map((setting) => {
     const [, key = "", value] = /^(\w+)=(\d+(?:\.\d+)?)$/.exec(setting) ?? [];
-    if (!keys.includes(key))
+    if (!keys.includes(key)) {
       throw new Error(`link: ${setting}: expected a number for one of ${keys.join(", ")}`);
+    }
+
     return [key, Number(value)];
   });
+
   return Object.fromEntries(entries);
 }
 
@@ -75,6 +79,7 @@ async function up(count: number): Promise<void> {
   if (found !== undefined && found.machines.length !== count) {
     throw new Error(`rig ${name} has ${found.machines.length} machines; take it down first`);
   }
+
   const rig = found ?? (await openRig({ name, machines: count, isKept: true, say }));
   await Promise.all(everyMachine(rig).map((machine) => machine.boot()));
   say(`${count} machines answer after ${((performance.now() - start) / 1000).toFixed(1)} s`);
@@ -87,6 +92,7 @@ function status(rig: Rig): void {
     const network = machine.isPartitioned() ? "  partitioned" : "";
     console.log(`${machine.name}  ${machine.address}  ${power}${network}`);
   }
+
   console.log(
     `ssh key ${rig.keyFile}, known hosts ${rig.knownHostsFile}, shared directory ${rig.storage.directory}`,
   );
@@ -120,9 +126,11 @@ async function run(verb: string | undefined, rest: readonly string[]): Promise<n
   if (action !== undefined) {
     const rig = existing();
     if (rest.length === 0) throw new Error(`${verb}: name the machines`);
+
     await Promise.all(rest.map((machine) => named(rig, machine)).map(action));
     return 0;
   }
+
   const [machine, ...command] = rest;
   switch (verb) {
     case "up":
@@ -131,8 +139,10 @@ async function run(verb: string | undefined, rest: readonly string[]): Promise<n
     case "throttle":
     case "stall": {
       const [seconds = 0, cores = 0.2] = command.map(Number);
-      if (!(seconds > 0 && cores >= 0.01))
+      if (!(seconds > 0 && cores >= 0.01)) {
         throw new Error(`${verb}: expected seconds above 0, and at least 0.01 cores`);
+      }
+
       // Exit handlers end the fault.
       process.once("SIGINT", () => process.exit(130));
       await (verb === "stall" ? stallDisk : throttle)(named(existing(), machine), seconds, cores);
@@ -141,6 +151,7 @@ async function run(verb: string | undefined, rest: readonly string[]): Promise<n
     case "blackout": {
       const seconds = Number(rest[0]);
       if (!(seconds > 0 && Number.isFinite(seconds))) throw new Error("blackout: expected seconds above 0");
+
       await blackOut(namedOrAll(rest.slice(1)), seconds);
       return 0;
     }
@@ -180,6 +191,7 @@ async function run(verb: string | undefined, rest: readonly string[]): Promise<n
 }
 
 const [verb, ...rest] = process.argv.slice(2);
+
 try {
   process.exitCode = await run(verb, rest);
 } catch (error) {

@@ -31,6 +31,7 @@ export interface Cluster {
 }
 
 export const flotillactl = fileURLToPath(new URL("../../../bin/flotillactl", import.meta.url));
+
 export const unitFile = (name: string): string =>
   fileURLToPath(new URL(`../../../units/${name}`, import.meta.url));
 
@@ -55,14 +56,20 @@ export async function bootstrapCluster(
 ): Promise<Cluster> {
   const directory = `${rig.directory}/operator`;
   mkdirSync(directory, { recursive: true });
+
   const file = `${directory}/cluster.toml`;
   writeFileSync(file, clusterFile(rig, metadata, more));
+
   const operate = (args: readonly string[]) => run(args, {}, COMMAND_LIMIT_MS, rig.workstation);
   await prepareBootstrap(rig, file, operate, { heedsWarnings: false });
+
   const result = await operate(["bootstrap", file, "--yes"]);
   onBootstrap(`flotillactl bootstrap cluster.toml --yes`, result);
-  if (result.code !== 0)
+
+  if (result.code !== 0) {
     throw new Error(`bootstrap failed (${result.code}):\n${result.stdout}${result.stderr}`);
+  }
+
   return openCluster(rig);
 }
 
@@ -70,41 +77,50 @@ export async function bootstrapCluster(
 export function openCluster(rig: Rig, limitMs = COMMAND_LIMIT_MS): Cluster {
   const state = `${rig.directory}/operator/rig.flotilla`;
   const files = { ca: `${state}/ca.crt`, cert: `${state}/operator.crt`, key: `${state}/operator.key` };
+
   const pick = (via: Machine | undefined): Machine => {
     const machine = via ?? membersOf(rig).find((each) => each.isRunning() && !each.isPartitioned());
     if (!machine) throw new Error("no machine is reachable");
     return machine;
   };
+
   const environment = (via: Machine | undefined) => ({
     FLOTILLACTL_ENDPOINT: `https://${bracketed(pick(via).address)}:7401`,
     FLOTILLACTL_CA_FILE: files.ca,
     FLOTILLACTL_CERT_FILE: files.cert,
     FLOTILLACTL_KEY_FILE: files.key,
   });
+
   const tls = () => ({ ca: readText(files.ca), cert: readText(files.cert), key: readText(files.key) });
+
   const client = (via?: Machine): Client =>
     createClient({
       endpoint: { kind: "https", host: pick(via).address, port: 7401, tls: tls() },
       clock: systemClock,
     });
+
   const byAddress = (address: string): Machine => {
     const machine = rig.machines.find((each) => hasAddress(each, address));
     if (!machine) throw new Error(`no machine at ${address}`);
     return machine;
   };
+
   const ctl: Cluster["ctl"] = (args, via) =>
     // The workstation may have no route to the members, so it depends on the settings that bootstrap saved.
     rig.workstation.length > 0 && via === undefined
       ? run(args, {}, limitMs, rig.workstation)
       : run(args, environment(via), limitMs);
+
   const unit: Cluster["unit"] = async (name, via) => (await client(via).units({ names: [name] })).units[0];
   return {
     rig,
     ctl,
     expect: async (...args) => {
       const { code, stdout, stderr } = await ctl(args);
-      if (code !== 0)
+      if (code !== 0) {
         throw new Error(`flotillactl ${args.join(" ")} exited with ${code}:\n${stdout}${stderr}`);
+      }
+
       return stdout;
     },
     client,
@@ -113,6 +129,7 @@ export function openCluster(rig: Rig, limitMs = COMMAND_LIMIT_MS): Cluster {
       const { members } = await client(via).call("GET /v1/members");
       const leader = members.find(({ role }) => role === "leader");
       if (!leader) throw new Error("no member leads");
+
       return byAddress(leader.address.slice(0, leader.address.lastIndexOf(":")).replace(/[[\]]/g, ""));
     },
     home: async (name, via) => {
@@ -138,6 +155,7 @@ export const areAllReady = (cluster: Cluster): Promise<boolean> =>
 export async function setLeading(cluster: Cluster, machine: Machine, isLeading: boolean): Promise<boolean> {
   const isRight = async () => ((await cluster.leader()).name === machine.name) === isLeading;
   if (await isRight()) return false;
+
   const heir = isLeading ? machine : cluster.rig.machines.find(({ name }) => name !== machine.name);
   await cluster.expect("member", "transfer", heir?.name ?? "");
   await waitUntil(TRANSFER_LIMIT_MS, "leadership has moved", isRight);
@@ -157,6 +175,7 @@ host_key = "${hostKey}"
 metadata = { host = "${name}"${more.join("")} }
 `,
   );
+
   return `name = "rig"\n\n${top}[ssh]\nuser = "root"\nidentity = "${rig.keyFile}"\n${machines.join("")}`;
 }
 
@@ -172,6 +191,7 @@ function run(
     timeout: limitMs,
     maxBuffer: OUTPUT_BYTES_MAX,
   };
+
   return new Promise((resolve) => {
     execFile(program, words, options, (error, stdout, stderr) => {
       const code = error === null ? 0 : typeof error.code === "number" ? error.code : 1;

@@ -10,6 +10,7 @@ const script: string = fileURLToPath(new URL("./discard-unsynced.pl", import.met
 export function shutDownFileSystems(images: readonly string[], paths: readonly string[]): string[] {
   const { status, stdout, stderr } = tryCommand("perl", [script, ...images, "--", ...paths]);
   if (status !== 0) throw new Error(`cannot shut down ${paths.join(", ")}: ${stderr}`);
+
   if (stderr !== "") console.error(stderr.trimEnd());
   return stdout.split("\n").filter(Boolean);
 }
@@ -29,12 +30,15 @@ function loopMountsOf(pid: number | undefined): string[] {
   } catch {
     return []; // The machine is between two boots.
   }
+
   const paths = new Map<string, string>();
   for (const line of table.split("\n")) {
     const [, , device = "", , point = ""] = line.split(" ");
-    if (!paths.has(device) && (device.startsWith("7:") || line.includes(" - btrfs /dev/loop")))
+    if (!paths.has(device) && (device.startsWith("7:") || line.includes(" - btrfs /dev/loop"))) {
       paths.set(device, `/proc/${pid}/root${point.replaceAll("\\040", " ")}`);
+    }
   }
+
   return [...paths.values()];
 }
 

@@ -13,8 +13,10 @@ export interface Identity {
 
 /** Makes a key pair without passphrase at `file` unless there is one; gives the public key without its comment. */
 export function ensureKey(file: string, comment: string): string {
-  if (!existsSync(file))
+  if (!existsSync(file)) {
     execFileSync("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-C", comment, "-f", file]);
+  }
+
   return readFileSync(`${file}.pub`, "utf8").split(" ", 2).join(" ");
 }
 
@@ -68,18 +70,23 @@ export function prepareDisk(o: {
 }): Identity {
   const upper = `${o.directory}/upper`;
   const machineId = machineIdOf(o.rig, o.name);
+
   // The disk cannot be read between a power cut and the next boot, so the key is also kept beside it.
   const hostKeyFile = `${o.directory}/host_key`;
+
   // Directories of the upper layer hide those of the base with their mode: a tight umask would lock users out.
   const umask = process.umask(0o022);
   mkdirSync(o.directory, { recursive: true });
+
   const hostKey = ensureKey(hostKeyFile, o.name);
   if (!existsSync(rootImageOf(o.directory))) {
     createRootDisk(o.directory, o.sizeGb);
+
     const put = (path: string, text: string, mode = 0o644) => {
       mkdirSync(dirname(upper + path), { recursive: true });
       writeFileSync(upper + path, text, { mode });
     };
+
     put("/etc/machine-id", `${machineId}\n`);
     put("/etc/hostname", `${o.name}\n`);
     put("/etc/resolv.conf", "# The host's name server is outside the rig.\n");
@@ -88,12 +95,14 @@ export function prepareDisk(o: {
     put("/etc/loop-nodes.conf", loopNodes);
     put("/etc/systemd/system/loop-nodes.service", loopNodesUnit);
     put("/etc/systemd/system/local-fs.target.d/loop-nodes.conf", "[Unit]\nWants=loop-nodes.service\n");
+
     // In a container, systemd does not sync at shutdown.
     put("/usr/lib/systemd/system-shutdown/sync", "#!/bin/sh\nsync -f /\n", 0o755);
     put("/etc/ssh/ssh_host_ed25519_key", readFileSync(hostKeyFile, "utf8"), 0o600);
     put("/etc/ssh/ssh_host_ed25519_key.pub", readFileSync(`${hostKeyFile}.pub`, "utf8"));
     put("/etc/ssh/rig_keys", readFileSync(o.publicKeyFile, "utf8"));
   }
+
   process.umask(umask);
   return { machineId, hostKey };
 }

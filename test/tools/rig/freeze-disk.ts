@@ -14,10 +14,12 @@ export async function withFrozenDisk<T>(machine: Machine, mountPoint: string, us
   // The root is an overlay, which cannot be frozen, so the disk below it is.
   const path =
     mountPoint === "/" ? `${machine.directory}/fs` : `/proc/${initPid(machine.directory)}/root${mountPoint}`;
+
   const child = spawn("bash", [script, path], { detached: true, stdio: ["pipe", "pipe", "inherit"] });
   const ended = once(child, "exit");
   const thaw = () => void child.stdin.destroy();
   process.prependListener("exit", thaw);
+
   try {
     await Promise.race([once(child.stdout, "data"), ended]);
     if (child.exitCode !== null) throw new Error(`${mountPoint} on ${machine.name} cannot be frozen`);

@@ -54,8 +54,10 @@ export function releasesAsked(usual: Release = hostRelease()): readonly Release[
   const asked = (process.env["FLOTILLA_RIG_RELEASES"] ?? usual).split(/[ ,]+/);
   return asked.map((name) => {
     const found = releases.find((release) => release === name);
-    if (found === undefined)
+    if (found === undefined) {
       throw new Error(`FLOTILLA_RIG_RELEASES: ${name}: there are ${releases.join(" and ")}`);
+    }
+
     return found;
   });
 }
@@ -104,6 +106,7 @@ export async function buildBase(
 ): Promise<void> {
   const base = baseDirectory(release);
   mkdirSync(rigHome, { recursive: true, mode: 0o755 });
+
   if (!existsSync(base)) {
     say(`building the machines' base image of Debian ${release}, once (about 20 s)`);
     await build(base, (unfinished) => [
@@ -116,8 +119,10 @@ export async function buildBase(
       ...argumentsFor(release),
     ]);
   }
+
   const layer = `${rigHome}/${layerName(base, packages)}`;
   if (packages.length === 0 || existsSync(layer)) return;
+
   say(`adding ${packages.join(", ")} to it, once (about 10 s)`);
   await build(layer, (unfinished) => buildLayer(base, layer, unfinished, packages));
 }
@@ -128,8 +133,11 @@ export async function buildRepository(release: Release, packages: readonly strin
   const base = baseDirectory(release);
   const repository = `${rigHome}/${layerName(base, packages).replace("layer", "packages")}`;
   const script = fileURLToPath(new URL("./download-packages.sh", import.meta.url));
-  if (!existsSync(repository))
+
+  if (!existsSync(repository)) {
     await build(repository, (unfinished) => ["bash", script, base, repository, unfinished, ...packages]);
+  }
+
   return repository;
 }
 
@@ -145,8 +153,10 @@ export async function buildContainerRoot(
     '--customize-hook=rm -rf "$1"/var/lib/mysql/*',
     "trixie",
   ];
+
   const root = `${rigHome}/${layerName("container", options).replace("layer", "container")}`;
   if (existsSync(root)) return root;
+
   say(`building a container's root from Debian's ${packages.join(", ")}, once (about 1 min)`);
   await build(root, (unfinished) => ["bash", "-c", BUILD, "build", root, unfinished, ...options]);
   return root;
@@ -168,18 +178,22 @@ async function build(image: string, argv: (unfinished: string) => readonly strin
     detached: true,
     stdio: ["ignore", "ignore", "pipe"],
   });
+
   const stop = () => {
     if (builder.pid === undefined) return;
     signal(-builder.pid, "SIGKILL");
     rmSync(unfinished, { recursive: true, force: true, maxRetries: 20 });
   };
+
   process.once("exit", stop);
   let errors = "";
   builder.stderr.on("data", (chunk) => (errors = (errors + chunk).slice(-4_000)));
+
   const status = await new Promise((resolve, reject) => {
     builder.on("error", reject);
     builder.on("close", resolve);
   });
+
   process.off("exit", stop);
   if (status !== 0) throw new Error(`the machines' base image could not be built:\n${errors.trimEnd()}`);
 }

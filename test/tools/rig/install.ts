@@ -26,6 +26,7 @@ const DIRECTORIES = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin
 
 function isProvided(provides: string): boolean {
   if (provides.startsWith("/")) return existsSync(provides);
+
   return DIRECTORIES.some((directory) => {
     try {
       accessSync(`${directory}/${provides}`, constants.X_OK);
@@ -48,6 +49,7 @@ function aptGet(args: readonly string[]): Promise<{ status: number | null; outpu
       env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
       stdio: ["ignore", "pipe", "pipe"],
     });
+
     let output = "";
     for (const stream of [apt.stdout, apt.stderr]) stream.on("data", (chunk) => (output += chunk));
     apt.on("error", reject);
@@ -67,19 +69,26 @@ export async function installPackages(
       `the rig boots real machines and needs root; run it as root (missing: ${missing.join(" ")})`,
     );
   }
+
   if (!isProvided("apt-get")) {
     throw new Error(`the rig needs ${missing.join(", ")}, and there is no apt-get here to install them`);
   }
-  for (const { name, service } of more)
-    if (service && missing.includes(name) && isProvided("systemctl"))
+
+  for (const { name, service } of more) {
+    if (service && missing.includes(name) && isProvided("systemctl")) {
       execFileSync("systemctl", ["--quiet", "mask", service]);
+    }
+  }
+
   say(`installing ${missing.join(" ")} from apt`);
   const install = ["-o", "DPkg::Lock::Timeout=300", "install", "-y", "--no-install-recommends", ...missing];
   const first = await aptGet(install);
   if (first.status === 0) return;
+
   // No package lists yet, or lists older than the mirror's packages.
   say("updating apt's package lists");
   await aptGet(["update"]);
+
   const second = await aptGet(install);
   if (second.status !== 0) {
     throw new Error(`apt-get ${install.join(" ")} failed:\n${second.output.trimEnd()}`);

@@ -20,24 +20,30 @@ export async function openInternet(rig: Rig) {
   const directory = `${rig.directory}/internet`;
   const host = rig.hostAddress;
   mkdirSync(directory);
+
   const dns = await startNameServer(directory, host, 53);
   const ca = await startAcmeServer(directory, { host, nameServer: dns.address, httpPort: 80, tlsPort: 443 });
   const trusted = new X509Certificate(readFileSync(ca.apiFile)).toString();
+
   for (const machine of rig.machines) {
     await machine.exec("sh", "-c", 'echo "$1" >/etc/ssl/certs/acme-api.pem', "sh", trusted);
     await machine.sync();
     await pinNeighbor(machine);
   }
+
   writeFileSync(`${directory}/resolv.conf`, `nameserver ${host}\n`);
   writeFileSync(`${directory}/nsswitch.conf`, "hosts: dns\n");
+
   /** Runs a program that can resolve names only through the rig's name server, and returns its output. */
   const asVisitor = async (...argv: string[]): Promise<string> => {
     const script =
       'for file in resolv.conf nsswitch.conf; do mount --bind ~/$file /etc/$file; done; exec "$@"';
     const options = { env: { PATH: process.env["PATH"], HOME: directory }, timeout: 300_000 };
+
     return (await promisify(execFile)("unshare", ["--mount", "sh", "-ec", script, "sh", ...argv], options))
       .stdout;
   };
+
   return {
     directory,
     dns,

@@ -6,8 +6,10 @@ export function saveJournal(machineDirectory: string): void {
   const file = process.env["FLOTILLA_RIG_JOURNALS"];
   const journal = `${machineDirectory}/upper/var/log/journal`;
   if (!file || !existsSync(journal)) return;
+
   const output = openSync(file, "a");
   writeSync(output, `== ${machineDirectory}\n`);
+
   const { error } = spawnSync("journalctl", ["-D", journal, "-n", "5000", "-o", "short-precise"], {
     stdio: ["ignore", output, output],
     timeout: 3_000,

@@ -49,6 +49,7 @@ export function linkOf(directory: string, fullName: string): Link {
   const settingsFile = `${directory}/link.json`;
   const pidFile = `${directory}/link.pid`;
   const logFile = `${directory}/link.log`;
+
   // These are named like ports, so they are removed with the rig, which also ends link.py.
   const ownBridge = portOf(`${fullName}b`);
   const machineEnd = `${fullName}m`;
@@ -59,6 +60,7 @@ export function linkOf(directory: string, fullName: string): Link {
   function connectTo(network: string): void {
     const nearest = isShaped() ? ownBridge : network;
     writeFileSync(`${directory}/network`, network);
+
     // The supervisor reads it at each boot, so that a reboot does not heal a partition.
     writeFileSync(`${directory}/bridge`, nearest);
     attachPort(networkEnd, network);
@@ -74,25 +76,33 @@ export function linkOf(directory: string, fullName: string): Link {
     const taps = [machineEnd, networkEnd].map(portOf);
     command("ip", "link", "add", ownBridge, "type", "bridge");
     for (const tap of taps) command("ip", "tuntap", "add", "dev", tap, "mode", "tap");
+
     // With ARP, the host would answer on the machine's own bridge, and bypass the link.
-    for (const device of [ownBridge, ...taps])
+    for (const device of [ownBridge, ...taps]) {
       command("ip", "link", "set", device, "arp", "off", "txqueuelen", "10000", "up");
+    }
+
     writeSettings({ ...perfectLink, blackoutUntil: 0 });
     const log = openSync(logFile, "w");
     const child = spawn("nice", ["-n", "-39", "/usr/bin/python3", program, settingsFile, ...taps], {
       detached: true,
       stdio: ["ignore", log, log],
     });
+
     closeSync(log);
     child.unref();
+
     const output = (): string => readFileSync(logFile, "utf8");
-    if (child.pid === undefined || !waitSync(START_LIMIT_MS, () => output().includes("ready\n")))
+    if (child.pid === undefined || !waitSync(START_LIMIT_MS, () => output().includes("ready\n"))) {
       throw new Error(`the link of ${fullName} does not start: ${output()}`);
+    }
+
     return child.pid;
   }
 
   function prepare(): void {
     if (isShaped()) return;
+
     writePidFile(pidFile, startProgram());
     attachPort(machineEnd, ownBridge);
     connectTo(bridge());
@@ -100,8 +110,10 @@ export function linkOf(directory: string, fullName: string): Link {
 
   function update(changes: LinkShape & { readonly blackoutUntil?: number }): void {
     const pid = readPidFile(pidFile);
-    if (pid === undefined)
+    if (pid === undefined) {
       throw new Error(`the link of ${fullName} has failed: ${readFileSync(logFile, "utf8")}`);
+    }
+
     writeSettings({ ...JSON.parse(readFileSync(settingsFile, "utf8")), ...changes });
     signal(pid, "SIGHUP");
   }

@@ -100,6 +100,7 @@ async function awaitShutdown(chassis: Chassis, what: string, isDone: () => boole
       "timeout 5 systemctl list-jobs; ps axfww -o pid,stat,etime,wchan:20,unit,args | cut -c -200";
     state = await chassis.exec(["sh", "-c", script]).catch(String);
   }, SHUTDOWN_LIMIT_MS / 2);
+
   await waitUntil(SHUTDOWN_LIMIT_MS, what, isDone)
     .catch(({ message }) => Promise.reject(new Error(`${message}\n${state}`)))
     .finally(() => clearTimeout(inspection));
@@ -109,11 +110,14 @@ async function awaitShutdown(chassis: Chassis, what: string, isDone: () => boole
 function hasBanner(address: string, limitMs: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port: 22 });
+
     const finish = (isUp: boolean) => {
       socket.destroy();
       resolve(isUp);
     };
+
     socket.setTimeout(1_000, () => finish(false));
+
     // Keepalives end the wait if the machine reboots meanwhile.
     socket.once("connect", () => socket.setTimeout(limitMs).setKeepAlive(true, 1_000));
     socket.once("data", (data) => finish(data.toString("latin1").startsWith("SSH-")));
@@ -164,6 +168,7 @@ export function machineIn(
         if (!hasProfile) return await hasBanner(address, limitMs);
         return machine.bootId() !== undefined && (await isListening(chassis, address));
       };
+
       await waitUntil(limitMs, `${name}: sshd at ${address} answers`, answers);
     },
     kill: async () => {
@@ -178,6 +183,7 @@ export function machineIn(
     sync: async () => void (await chassis.exec(["sync", "-f", "/"])),
     powerOff: async () => {
       if (!machine.isRunning()) return;
+
       await chassis.shutDown("poweroff");
       await awaitShutdown(chassis, `${name} is off`, () => !machine.isRunning());
       sweep(directory, fullName);
@@ -185,6 +191,7 @@ export function machineIn(
     reboot: async () => {
       const before = machine.bootId();
       await chassis.shutDown("reboot");
+
       const isNew = () => machine.bootId() !== undefined && machine.bootId() !== before;
       await awaitShutdown(chassis, `${name} boots again`, isNew);
       await machine.waitUp();
@@ -208,6 +215,7 @@ export function machineIn(
     limitMemory: (unit, bytes) => limitMemory(fullName, unit, bytes),
     exec: (...argv) => chassis.exec(argv),
   };
+
   return machine;
 }
 

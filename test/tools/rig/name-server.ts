@@ -17,6 +17,7 @@ export async function startNameServer(directory: string, host: string, port: num
   const keyFile = `${directory}/dns.key`;
   writeFileSync(keyFile, `key "updates" { algorithm hmac-sha256; secret "${secret}"; };\n`, { mode: 0o600 });
   writeFileSync(`${directory}/${ZONE}.zone`, `@ 1 SOA ns admin 1 60 60 60 1\n@ 1 NS ns\nns 1 A ${host}\n`);
+
   writeFileSync(
     `${directory}/knot.conf`,
     `server:
@@ -41,22 +42,27 @@ zone:
     zonefile-sync: -1
 `,
   );
+
   const server = startServer("/usr/sbin/knotd", ["--config", `${directory}/knot.conf`]);
   const address = `${host}:${port}`;
   const resolver = new Resolver();
   resolver.setServers([address]);
+
   await waitUntil(60_000, "the name server answers", () => {
     server.assertRunning();
     return resolver.resolveSoa(ZONE).then(Boolean, () => false);
   });
+
   const noRecords = (error: NodeJS.ErrnoException): string[] => {
     if (error.code !== "ENODATA" && error.code !== "ENOTFOUND") throw error;
     return [];
   };
+
   const update = (...lines: string[]): void => {
     writeFileSync(`${directory}/update`, [`server ${host} ${port}`, ...lines, "send\n"].join("\n"));
     command("nsupdate", "-k", keyFile, `${directory}/update`);
   };
+
   return {
     address,
     keyFile,

@@ -5,10 +5,13 @@ import { command, tryCommand } from "./command.ts";
 
 /** The bridge that the host and the machines are on. */
 export const bridgeOf = (number: number): string => `br-fl${number}`;
+
 /** The bridge of those who are cut off: carrier stays up, as with a switch that fails. */
 export const farBridgeOf = (number: number): string => `br-fl${number}x`;
+
 /** The network namespace of the operator's workstation, which only a rig with a profile has. */
 export const namespaceOf = (number: number): string => `fl${number}`;
+
 /** First three octets of the rig's subnet, out of those kept for testing devices (RFC 2544). */
 export const subnetOf = (number: number): string => `198.18.${number}`;
 
@@ -23,6 +26,7 @@ export function isNetworkFree(number: number, subnet: string): boolean {
 /** Makes both bridges; the host is .1 on the near one. */
 export function createBridges(number: number, subnet: string): void {
   const near = bridgeOf(number);
+
   // Else a bridge takes the lowest address of its ports: when that machine goes, the others lose the host until they ask anew.
   const card = `02:00:00:00:01:${number.toString(16).padStart(2, "0")}`;
   command("ip", "link", "add", near, "address", card, "type", "bridge");
@@ -50,10 +54,12 @@ export function setCable(machine: string, isPlugged: boolean): void {
  */
 export function setWays(machine: string, ways: { readonly hears: boolean; readonly speaks: boolean }): void {
   if (!linkNames().includes(portOf(machine))) return;
+
   const flood = ways.hears ? "on" : "off";
   const isOpen = ways.hears && ways.speaks;
   const flags = ["flood", flood, "mcast_flood", flood, "bcast_flood", flood];
   const learning = ["locked", ways.speaks ? "off" : "on", "learning", isOpen ? "on" : "off", "fdb_flush"];
+
   command("ip", "link", "set", "dev", portOf(machine), "type", "bridge_slave", ...flags, ...learning);
 }
 
@@ -77,12 +83,15 @@ export const portOf = (machine: string): string => `vb-${machine}`;
 export function linksOf(number: number): string[] {
   const isOurs = (name: string) =>
     name === bridgeOf(number) || name === farBridgeOf(number) || name.startsWith(portOf(`fl${number}m`));
+
   return linkNames().filter(isOurs);
 }
 
 function removeLink(link: string): void {
   if (!linkNames().includes(link)) return;
+
   const { status, stderr } = tryCommand("ip", ["link", "del", link]);
+
   // A veth whose machine just died disappears by itself as well.
   if (status !== 0 && linkNames().includes(link)) throw new Error(`link ${link}: ${stderr.trim()}`);
 }

@@ -20,17 +20,21 @@ function execIn(init: number, argv: readonly string[]): Promise<string> {
     "HOME=/root",
     "LANG=C.UTF-8",
   ];
+
   const args = ["--all", "--root", "--wd", "--target", String(init), "env", "-i", ...environment, ...argv];
   return new Promise((resolve, reject) => {
     const limits = { timeout: EXEC_LIMIT_MS, maxBuffer: 64 << 20 };
     const child = execFile("nsenter", args, limits, (error, stdout, stderr) => {
       clearInterval(resuming);
-      if (error === null) resolve(stdout);
-      else
+      if (error === null) {
+        resolve(stdout);
+      } else {
         reject(
           new Error(`${argv.join(" ")}: exit ${error.code ?? error.signal}: ${(stderr || stdout).trim()}`),
         );
+      }
     });
+
     // A shutdown briefly suspends all processes. nsenter then suspends itself, outside the machine, where nothing would resume it.
     const resuming = setInterval(() => child.kill("SIGCONT"), 1_000);
   });
@@ -52,11 +56,13 @@ export function nspawnChassis(o: {
   const { directory, fullName, name } = o;
   const clock =
     o.bootClockOffsetS === undefined ? [] : ["unshare", "--time", "--boottime", String(o.bootClockOffsetS)];
+
   const init = () => {
     const pid = initPid(directory);
     if (pid === undefined) throw new Error(`${name} is off`);
     return pid;
   };
+
   return {
     ...{ kernel: "host", directory, fullName, name },
     supervisor: [

@@ -22,10 +22,12 @@ function adaptClusterFile(rig: Rig, file: string): void {
     ssh?: Record<string, unknown>;
     machine: { name: string; address: string; public_address?: string }[];
   };
+
   for (const machine of cluster.machine) {
     const host = publicHostOf(rig, machine);
     if (host !== machine.address) machine.public_address = host;
   }
+
   if (rig.profile.includes("mesh")) {
     cluster.mesh = MESH_SUBNET;
     for (const [index, machine] of cluster.machine.entries()) {
@@ -33,6 +35,7 @@ function adaptClusterFile(rig: Rig, file: string): void {
       machine.address = `10.77.0.${index + 1}`;
     }
   }
+
   cluster.ssh = { ...cluster.ssh, ...login, ...(jumpHost && { jump: jumpOf(rig) }) };
   writeFileSync(file, `${stringify(cluster)}\n`);
 }
@@ -81,9 +84,11 @@ async function runUntilAccepted(
   for (let round = 1; ; round++) {
     const { code, stdout, stderr } = await flotillactl([...args, "--json"]);
     if (code === 0) return stdout;
+
     const { failures = [] } = JSON.parse(stdout || "{}") as Record<string, Complaint[]>;
-    if (round === ROUNDS_MAX || (await applyRemedies(rig, failures)) === 0)
+    if (round === ROUNDS_MAX || (await applyRemedies(rig, failures)) === 0) {
       throw new Error(`${args[0]} refuses, and names no change that helps:\n${stdout}${stderr}`);
+    }
   }
 }
 
@@ -111,6 +116,7 @@ export async function prepareBootstrap(
   { heedsWarnings, isFromInit = false }: { readonly heedsWarnings: boolean; readonly isFromInit?: boolean },
 ): Promise<void> {
   if (rig.profile.length === 0) return;
+
   if (!isFromInit) adaptClusterFile(rig, file);
   const output = await runUntilAccepted(rig, ["bootstrap", file, "--yes", "--dry-run"], flotillactl);
   if (heedsWarnings) await applyRemedies(rig, JSON.parse(output).warnings);
@@ -123,12 +129,15 @@ async function applyRemedies(rig: Rig, complaints: readonly Complaint[]): Promis
       [one.name, destinationOf(rig, one)].includes(complaint.about ?? ""),
     );
     const script = remedyOf(complaint).join("\n");
+
     return machine && script ? [{ machine, script, message: complaint.message }] : [];
   });
+
   for (const { machine, script, message } of applied) {
     console.log(`bootstrap about ${machine.name}: ${message}\n${script.replace(/^/gm, `${machine.name}# `)}`);
     await machine.exec("sh", "-ec", script);
   }
+
   return applied.length;
 }
 

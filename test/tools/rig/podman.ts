@@ -26,6 +26,7 @@ export async function openContainerRig(
 ): Promise<Rig> {
   const onHost = (index: number, path: string): string =>
     `${rigDirectory(options.name)}/m${index + 1}/fs/direct${path}`;
+
   const rig = await openRig({
     ...options,
     releases: options.releases ?? ["trixie"],
@@ -38,6 +39,7 @@ export async function openContainerRig(
       ...directories.map((path) => `--bind=${onHost(index, path)}:${path}`),
     ]),
   });
+
   await bootForContainers(rig, directories);
   return rig;
 }
@@ -53,6 +55,7 @@ export async function bootForContainers(
     mkdirSync(dirname(file));
     writeFileSync(file, containersConf);
   }
+
   await Promise.all(rig.machines.map((machine) => machine.boot()));
 }
 
@@ -73,6 +76,7 @@ graphroot = "${directory}/podman/storage"
 skip_mount_home = "true"
 `,
   );
+
   process.env["CONTAINERS_STORAGE_CONF"] = file;
 }
 

@@ -23,6 +23,7 @@ export async function openPowerDesk(rig: Rig): Promise<PowerDesk> {
   mkdirSync(directory);
   execFileSync("mkfifo", [`${directory}/requests`]);
   copyFileSync(agent, `${directory}/fence_rig`);
+
   await Promise.all(
     rig.machines.map(async (machine) => {
       await machine.exec(
@@ -30,29 +31,36 @@ export async function openPowerDesk(rig: Rig): Promise<PowerDesk> {
         `${rig.storage.mountPoint}/power-desk/fence_rig`,
         "/usr/local/sbin/fence_rig",
       );
+
       await machine.sync();
     }),
   );
+
   // For reading and writing, so that it does not end with the first who asks.
   const requests = new Socket({
     fd: openSync(`${directory}/requests`, constants.O_RDWR | constants.O_NONBLOCK),
   });
+
   const desk: PowerDesk = { asked: [], mood: "works", close: () => requests.destroy() };
   createInterface({ input: requests }).on("line", async (line) => {
     const [action = "", plug, answer] = line.split(" ");
     desk.asked.push(`${action} ${plug}`);
+
     const machine = rig.machines.find(({ name }) => name === plug);
     if (desk.mood === "hangs") return;
+
     const said =
       desk.mood === "fails" || !machine ? "1 out of order" : await serve(machine, action, desk.mood);
     await writeFile(`${directory}/${answer}`, `${said}\n`);
   });
+
   return desk;
 }
 
 async function serve(machine: Machine, action: string, mood: "works" | "lies"): Promise<string> {
   const isOn = () => machine.isRunning();
   if (action === "status") return isOn() ? "0 Status: ON" : "2 Status: OFF";
+
   if (mood === "works" && action === "off" && isOn()) await machine.kill();
   if (mood === "works" && action === "on") machine.switchOn();
   return `0 Success: Powered ${action.toUpperCase()}`;

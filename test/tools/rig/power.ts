@@ -17,8 +17,10 @@ export const supervisorPid = (directory: string): number | undefined =>
 export function initPid(directory: string): number | undefined {
   const nspawn = nspawnPid(directory);
   if (nspawn === undefined) return undefined;
+
   try {
     const children = readFileSync(`/proc/${nspawn}/task/${nspawn}/children`, "utf8").trim().split(" ");
+
     // nspawn's own helpers are its children too, for a moment: the init is 1 in the innermost pid namespace.
     const isInit = (pid: string) => /^NSpid:.*\t1$/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
     return children
@@ -42,8 +44,10 @@ export function powerOn({ directory, supervisor }: Pick<Chassis, "directory" | "
     // nspawn's locks would be left behind by a power cut, and nobody else can know this directory.
     env: { ...process.env, SYSTEMD_NSPAWN_LOCK: "0" },
   });
+
   closeSync(console);
   child.unref();
+
   // Written here and now: whoever cuts the power a moment later must find the supervisor.
   if (child.pid !== undefined) writePidFile(`${directory}/supervisor.pid`, child.pid);
 }
@@ -54,10 +58,12 @@ export function cutPower({ directory, fullName, kernel }: Chassis): void {
   try {
     // A machine with its own kernel has its own page cache.
     if (kernel !== "host" || nspawn === undefined) return;
+
     // No process may see its disk fail, and none may exit yet: the last one would unmount the disks, which syncs them.
     haltCgroup(fullName);
-    if (!discardUnsynced(directory, initPid(directory)) && nspawnPid(directory) === nspawn)
+    if (!discardUnsynced(directory, initPid(directory)) && nspawnPid(directory) === nspawn) {
       throw new Error(`${fullName} kept its unsynced data: its disk is not mounted at ${directory}/fs`);
+    }
   } finally {
     killProcesses(directory, fullName);
   }
@@ -74,9 +80,11 @@ export function killProcesses(directory: string, fullName: string): void {
 export function sweep(directory: string, fullName: string): void {
   const isOff = () => supervisorPid(directory) === undefined && nspawnPid(directory) === undefined;
   if (!waitSync(5_000, isOff)) throw new Error(`${fullName}: its processes do not end (${directory})`);
+
   removeCgroups(fullName);
   removePort(fullName);
   for (const pidFile of ["supervisor.pid", "nspawn.pid"]) rmSync(`${directory}/${pidFile}`, { force: true });
+
   for (const left of ["propagate", "unix-export"]) {
     rmSync(`/run/systemd/nspawn/${left}/${fullName}`, { recursive: true, force: true });
   }

@@ -4,6 +4,7 @@ import { readFileSync, renameSync, writeFileSync } from "node:fs";
 function startTime(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+
     // The name in parentheses may hold blanks and parentheses itself: count from the last one.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return fields[0] === "Z" ? undefined : fields[19];
@@ -32,6 +33,7 @@ export function readPidFile(file: string): number | undefined {
 /** Sends a signal; a process that is gone already is fine. */
 export function signal(pid: number | undefined, name: NodeJS.Signals | number): void {
   if (pid === undefined) return;
+
   try {
     process.kill(pid, name);
   } catch (error) {
@@ -50,6 +52,7 @@ export function waitSync(limitMs: number, done: () => boolean): boolean {
     if (waited >= limitMs) return false;
     sleepSync(10);
   }
+
   return true;
 }
 
@@ -62,6 +65,7 @@ export async function waitUntil(limitMs: number, what: string, done: () => boole
   for (let checkMs = startMs; !(await done()); checkMs = performance.now()) {
     const nowMs = performance.now();
     if (nowMs - startMs > limitMs) throw new Error(`${what}: not within ${limitMs} ms`);
+
     const pauseMs = Math.min(4 * (nowMs - checkMs), (nowMs - startMs) / 10, 2_000);
     await new Promise((resolve) => setTimeout(resolve, Math.max(20, pauseMs)));
   }

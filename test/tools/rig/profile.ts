@@ -40,9 +40,11 @@ const PACKAGES_OF = {
 export type Trait = keyof typeof PACKAGES_OF;
 
 const allTraits = Object.keys(PACKAGES_OF) as Trait[];
+
 export const hardened: readonly Trait[] = allTraits.filter(
   (trait) => trait !== "ipv6" && trait !== "mesh" && !(trait in CLOUD_PACKAGES_OF),
 );
+
 export const cloud: readonly Trait[] = ["sudo", "firewall", ...(Object.keys(CLOUD_PACKAGES_OF) as Trait[])];
 const profiles = new Map(Object.entries({ hardened, cloud }));
 
@@ -56,12 +58,15 @@ export function profileAsked(text = process.env["FLOTILLA_RIG_PROFILE"] ?? ""): 
   for (const word of text.match(/[^ ,]+/g) ?? []) {
     const name = word.replace(/^-/, "");
     const traits = profiles.get(name) ?? allTraits.filter((trait) => trait === name);
-    if (traits.length === 0)
+    if (traits.length === 0) {
       throw new Error(
         `FLOTILLA_RIG_PROFILE: ${name}: choose from ${[...profiles.keys(), ...allTraits].join(", ")}`,
       );
+    }
+
     for (const trait of traits) word === name ? asked.add(trait) : asked.delete(trait);
   }
+
   return allTraits.filter((trait) => asked.has(trait));
 }
 
@@ -92,6 +97,7 @@ export function networksOf(profile: readonly Trait[], number: number, subnet: st
   const privatePrefix = isIpv6 ? `fdf1:18:${number}::` : `${subnet}.`;
   const secondPrefix = isIpv6 ? `fdf1:19:${number}::` : `198.19.${number}.`;
   const publicPrefix = profile.includes("public") ? secondPrefix : privatePrefix;
+
   return { privatePrefix, publicPrefix, length: isIpv6 ? 64 : 24 };
 }
 
@@ -105,6 +111,7 @@ export const privateNameOf = (machine: string): string => `${machine}.internal.t
 export function hostNames({ privatePrefix, publicPrefix }: Networks, machines: number): string {
   const linesOf = (index: number) =>
     `${publicPrefix}${10 + index} ${publicNameOf(`m${index}`)}\n${privatePrefix}${10 + index} ${privateNameOf(`m${index}`)}\n`;
+
   return Array.from({ length: machines }, (_, index) => linesOf(index + 1)).join("");
 }
 
@@ -127,6 +134,7 @@ export async function applyTraits(o: {
     ...{ user, port: `${port}`, length: `${length}`, number: `${o.hostNumber}` },
     ...{ private: privatePrefix, public: publicPrefix, host_names: hostNames(o.networks, o.machines) },
   };
+
   const script = fileURLToPath(new URL("./traits.sh", import.meta.url));
   await promisify(execFile)(
     "unshare",

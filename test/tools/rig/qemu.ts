@@ -12,6 +12,7 @@ import { umlChassis } from "./uml.ts";
 
 /** QEMU comes from Debian 13 on every host. Under Debian 12's version 7.2, a busy guest crashed with corrupt processor flags. */
 const EMULATOR = ["trixie", ["qemu-system-x86"]] as const;
+
 /** Installed on these machines. The kernel depends on an initramfs generator, but finds its NVMe disk without one. */
 export const qemuPackages = ["linux-image-cloud-amd64", "tiny-initramfs", "udev", "apparmor"] as const;
 
@@ -53,16 +54,19 @@ function emulatorCommand(): string[] {
 export function qemuChassis(o: Parameters<typeof umlChassis>[0] & QemuOptions): Chassis {
   const { directory, fullName, address, memoryMb = 1_024, kernelArguments = [] } = o;
   const octets = address.split(".").map((part) => Number(part).toString(16).padStart(2, "0"));
+
   const commandLine = [
     ...["root=/dev/nvme0n1", "rootwait", "rw", "console=ttyS0", "loglevel=5", "net.ifnames=0"],
     ...["systemd.show_status=0", "panic=-1", "mitigations=off", "cryptomgr.notests"],
     // A busy host delays the timer interrupts by which the kernel checks its clocks.
     ...["no_timer_check", "tsc=reliable", ...kernelArguments],
   ];
+
   const disk = (name: string, device: string): string[] => [
     ...["-drive", `id=${name},file=${directory}/${name},format=raw,if=none`],
     ...["-device", `${device},drive=${name}`],
   ];
+
   return {
     ...umlChassis(o),
     kernel: "debian",

@@ -18,6 +18,7 @@ export function buildCommit(commit: string, directory: string): string {
   execFileSync("tar", ["-x", "-C", directory], { input });
   symlinkSync(`${checkout}node_modules`, `${directory}/node_modules`);
   execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: directory });
+
   return directory;
 }
 
@@ -26,16 +27,20 @@ export type Edit = (text: string, file: string) => string;
 
 /** Copies this Flotilla to `directory` as another release of it, with its program edited; gives the path of its flotillactl. */
 export function makeRelease(directory: string, edit: Edit, from = checkout): string {
-  for (const part of ["package.json", "bin", "dist", "templates", "units"])
+  for (const part of ["package.json", "bin", "dist", "templates", "units"]) {
     cpSync(`${from}/${part}`, `${directory}/${part}`, { recursive: true });
+  }
+
   let edits = 0;
   for (const file of readdirSync(`${directory}/dist`, { recursive: true, encoding: "utf8" })) {
     if (!file.endsWith(".js")) continue;
+
     const before = readFileSync(`${directory}/dist/${file}`, "utf8");
     const after = edit(before, file);
     if (after !== before) edits++;
     writeFileSync(`${directory}/dist/${file}`, after);
   }
+
   if (edits === 0) throw new Error(`the bundle has no such text any more: ${directory}`);
   return `${directory}/bin/flotillactl`;
 }
@@ -54,6 +59,7 @@ export async function upgradeMembers({ directory }: Rig, limitMs?: number): Prom
     {},
     limitMs,
   );
+
   rmSync(release, { recursive: true });
   if (exitCode !== 0) throw new Error(`bootstrap: ${stderr}`);
 }

@@ -33,14 +33,19 @@ export function removeRig(name: string): void {
     const onDisk = entriesOf(directory).flatMap((entry) => (/^m\d+$/.test(entry) ? [entry.slice(1)] : []));
     const running = cgroupsStartingWith(prefix).map((cgroup) => cgroup.slice(prefix.length));
     const machines = [...new Set([...onDisk, ...running])];
+
     for (const index of machines) killProcesses(`${directory}/m${index}`, prefix + index);
     for (const index of machines) saveJournal(`${directory}/m${index}`);
     for (const index of machines) sweep(`${directory}/m${index}`, prefix + index);
     removeLinks(number);
-    if (linksOf(number).length > 0)
+
+    if (linksOf(number).length > 0) {
       throw new Error(`rig ${name}: links ${linksOf(number)} cannot be removed`);
+    }
+
     releaseNumber(number);
   }
+
   for (const entry of entriesOf(directory)) removeRootDisk(`${directory}/${entry}`);
   rmSync(directory, { recursive: true, force: true });
 }

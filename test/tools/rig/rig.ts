@@ -140,10 +140,12 @@ let isWatching = false;
 function own(rig: string): void {
   owned.add(rig);
   if (isWatching) return;
+
   isWatching = true;
   process.on("exit", () => {
     for (const name of owned) removeRig(name);
   });
+
   for (const [name, number] of [
     ["SIGINT", 2],
     ["SIGTERM", 15],
@@ -165,9 +167,13 @@ export const everyMachine = ({ machines, jumpHost }: Pick<Rig, "machines" | "jum
 async function applyProfile(rig: Rig, { number, options }: Plan): Promise<void> {
   const common = { profile: rig.profile, networks: rig.networks, machines: options.machines };
   createWorkstation({ ...common, directory: rig.directory, number });
-  for (const [index, { directory }] of rig.machines.entries())
+
+  for (const [index, { directory }] of rig.machines.entries()) {
     await applyTraits({ ...common, directory, image: imageOf(options, index), hostNumber: 11 + index });
+  }
+
   if (rig.jumpHost === undefined) return;
+
   await applyTraits({
     ...{ ...common, profile: traitsOfJumpHost(rig.profile), directory: rig.jumpHost.directory },
     ...{ image: jumpHostImage(options), hostNumber: JUMP_HOST_NUMBER },
@@ -181,6 +187,7 @@ function assemble(plan: Plan): Rig {
   const storage = openStorage(directory);
   const keyFile = `${directory}/id_ed25519`;
   const knownHostsFile = `${directory}/known_hosts`;
+
   const binds = [
     { from: storage.directory, to: storage.mountPoint, isReadOnly: false },
     // Any machine can be a member of the cluster: it runs the host's Node.
@@ -188,23 +195,28 @@ function assemble(plan: Plan): Rig {
     { from: mountNfs, to: "/usr/sbin/mount.nfs", isReadOnly: true },
     ...(options.binds ?? []),
   ];
+
   const bindArguments = binds.map(
     ({ from, to, isReadOnly }) => `--bind${isReadOnly ? "-ro" : ""}=${from}:${to}`,
   );
+
   const { profile } = options;
   const networks = networksOf(profile, number, subnet);
   const prefix = networks.privatePrefix;
+
   /** The jump host precedes m1. */
   const machineAt = (index: number): Machine => {
     const slot = `m${index + 1}`;
     const name = index < 0 ? "jump" : slot;
     const address = `${prefix}${11 + index}`;
     const machineDirectory = `${directory}/${slot}`;
+
     const identity = prepareDisk({
       ...{ directory: machineDirectory, rig: options.name, name, prefix, address },
       publicKeyFile: `${keyFile}.pub`,
       sizeGb: options.diskGb ?? DEFAULT_DISK_GB,
     });
+
     const common = { directory: machineDirectory, fullName: `fl${number}${slot}`, name };
     const guest = { ...common, address, keyFile, knownHostsFile };
     const chassis = {
@@ -219,16 +231,20 @@ function assemble(plan: Plan): Rig {
           hasCgroupV2: options.hasCgroupV2 === true,
         }),
     }[options.kernels?.[index] ?? "host"]();
+
     return machineIn(chassis, number, address, identity, profile.length > 0);
   };
+
   const machines = Array.from({ length: options.machines }, (_, index) => machineAt(index));
   const jumpHost = profile.includes("jump") ? machineAt(-1) : undefined;
   const login = loginOf(profile);
+
   const knownHost = ({ name, address, hostKey }: Machine) => {
     const hosts = new Set([address, address.replace(prefix, networks.publicPrefix)]);
     if (profile.includes("names")) hosts.add(publicNameOf(name)).add(privateNameOf(name));
     return `${[...hosts].map((host) => (login.port === 22 ? host : `[${host}]:${login.port}`))} ${hostKey}\n`;
   };
+
   writeFileSync(knownHostsFile, everyMachine({ machines, jumpHost }).map(knownHost).join(""));
   return {
     ...{ name: options.name, directory, machines, storage, keyFile, knownHostsFile },
@@ -260,9 +276,12 @@ export async function reinstallMachines({ name, directory, machines }: Rig): Pro
     for (const link of ["upper", "work"]) unlinkSync(`${machine.directory}/${link}`);
     rmSync(rootImageOf(machine.directory));
   }
+
   const plan: Plan = JSON.parse(readFileSync(`${directory}/rig.json`, "utf8"));
-  if (plan.options.profile.length > 0)
+  if (plan.options.profile.length > 0) {
     throw new Error(`rig ${name} has a profile, which cannot be applied again`);
+  }
+
   assemble(plan);
 }
 
@@ -278,36 +297,50 @@ export async function openRig(options: RigOptions): Promise<Rig> {
     ...others,
     profile,
   };
+
   const { name, machines } = options;
-  if (!/^[a-z0-9][a-z0-9-]*$/i.test(name))
+  if (!/^[a-z0-9][a-z0-9-]*$/i.test(name)) {
     throw new Error(`rig name ${JSON.stringify(name)}: letters, digits, hyphens`);
-  if (machines < 1 || machines > MOST_MACHINES)
+  }
+
+  if (machines < 1 || machines > MOST_MACHINES) {
     throw new Error(`${machines} machines: 1 to ${MOST_MACHINES} can be had`);
+  }
+
   const reason = rigAvailable();
   if (reason !== undefined) throw new Error(`no rig here: ${reason}`);
+
   const owner = ownerOf(name);
   if (owner !== undefined) throw new Error(`rig ${name} is in use by process ${owner}`);
+
   removeRig(name);
   removeAbandonedRigs();
   own(name);
+
   try {
     const directory = rigDirectory(name);
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     writePidFile(`${directory}/owner.pid`, process.pid);
-    for (let index = 0; index < machines; index++)
+
+    for (let index = 0; index < machines; index++) {
       await buildBase(say, releaseOf(kept, index), allPackages(kept, index));
+    }
+
     if (options.kernels?.includes("own")) await prepareUml(say);
     const number = claimNumber(name, options.subnet);
     const subnet = options.subnet ?? subnetOf(number);
     writeFileSync(`${directory}/rig.json`, JSON.stringify({ number, subnet, options: kept } satisfies Plan));
     ensureKey(`${directory}/id_ed25519`, "rig");
     createBridges(number, subnet);
+
     const rig = assemble({ number, subnet, options: kept });
     if (profile.length > 0) await applyProfile(rig, { number, subnet, options: kept });
     for (const machine of everyMachine(rig)) machine.heal();
     if (profile.includes("latency")) for (const { link } of rig.machines) link.shape({ roundTripMs: 30 });
+
     const withKernels = rig.machines.filter(({ kernel }) => kernel !== "host");
     if (withKernels.length > 0) say("making the disks of the machines with kernels of their own");
+
     await Promise.all(
       withKernels.map((machine) =>
         (machine.kernel === "own" ? makeUmlDisk : makeQemuDisk)({
@@ -317,6 +350,7 @@ export async function openRig(options: RigOptions): Promise<Rig> {
         }),
       ),
     );
+
     if (options.isOff !== true) await Promise.all(everyMachine(rig).map((machine) => machine.boot()));
     if (options.isKept === true) disown(name);
     return rig;

@@ -14,6 +14,7 @@ export function start(
     timeout: limitMs,
     env: { PATH: process.env["PATH"], HOME: process.env["HOME"], XDG_CONFIG_HOME: ownConfig(), ...env },
   };
+
   return new Promise((resolve) => {
     const child = execFile(process.execPath, [program, ...args], options, (_error, stdout, stderr) =>
       resolve({ exitCode: child.exitCode, stdout, stderr }),

@@ -7,8 +7,11 @@ export function startServer(program: string, args: readonly string[], env: NodeJ
   const child = spawn("/usr/bin/setpriv", ["--pdeathsig=KILL", program, ...args], { env });
   let log = "";
   child.unref();
-  for (const stream of [child.stdout, child.stderr])
+
+  for (const stream of [child.stdout, child.stderr]) {
     (stream as Socket).unref().on("data", (chunk) => (log += chunk));
+  }
+
   return {
     log: (): string => log,
     assertRunning: (): void => {

@@ -28,7 +28,7 @@ export type Census = ReadonlyMap<string, number>;
 /** Takes the lowest counts of several seconds, which leaves out health checks and other short commands. */
 export async function takeCensus(machines: readonly Machine[]): Promise<Census> {
   const census = new Map<string, number>();
-  for (let sample = 0; sample < SAMPLES; sample++, await sleep(600))
+  for (let sample = 0; sample < SAMPLES; sample++, await sleep(600)) {
     for (const machine of machines) {
       const counts = (await machine.exec("bash", "-c", script)).split(" ").map(Number);
       for (const [index, kind] of kinds.entries()) {
@@ -36,6 +36,8 @@ export async function takeCensus(machines: readonly Machine[]): Promise<Census> 
         census.set(key, Math.min(counts[index], census.get(key) ?? Infinity));
       }
     }
+  }
+
   return census;
 }
 
@@ -43,9 +45,12 @@ export async function takeCensus(machines: readonly Machine[]): Promise<Census> 
 export async function takeBaseline(machines: readonly Machine[], members: number): Promise<Census> {
   for (let attempt = 1; ; attempt++) {
     const census = await takeCensus(machines);
+
     // This census may have seen a connection before its sessions were open.
-    if (machines.every(({ name }) => census.get(`${kinds[0]} on ${name}`)! > members))
+    if (machines.every(({ name }) => census.get(`${kinds[0]} on ${name}`)! > members)) {
       return takeCensus(machines);
+    }
+
     if (attempt === 10) throw new Error(`the members do not connect: ${[...census].join("; ")}`);
   }
 }

@@ -12,6 +12,7 @@ export interface Storage {
 export function openStorage(rigDirectory: string): Storage {
   const directory = `${rigDirectory}/nas`;
   mkdirSync(directory, { recursive: true });
+
   // Services of any user write there, as on an export without root squashing.
   chmodSync(directory, 0o1777);
   return { directory, mountPoint: "/srv/nas" };

@@ -12,9 +12,11 @@ export function plantSyncWitness(rig: Rig): () => boolean {
   const file = `${directory}/fs/witness`;
   createRootDisk(directory, 1);
   writeFileSync(file, "unsynced");
+
   return () => {
     discardUnsynced(directory, undefined);
     mountRootDisk(directory);
+
     const wasFlushed = Boolean(statSync(file, { throwIfNoEntry: false })?.size);
     removeRootDisk(directory);
     rmSync(directory, { recursive: true });

@@ -59,14 +59,17 @@ WantedBy=multi-user.target
 
 // Where it is slow: a journal on its disk, and what no test asks of it.
 const JOURNAL = "[Journal]\nStorage=volatile\n";
+
 /** Else each connection starts a session and a user's systemd, which takes seconds. */
 const SSHD = "UsePAM no\n";
+
 const MASKED = [
   ...["getty@tty1.service", "e2scrub_reap.service", "apt-daily.timer", "apt-daily-upgrade.timer"],
   ...["systemd-networkd.service", "systemd-networkd.socket", "systemd-logind.service"],
   ...["configfs", "dm_mod", "drm", "efi_pstore", "fuse"].map((module) => `modprobe@${module}.service`),
   ...["systemd-network-generator.service", "systemd-journal-flush.service", "dev-mqueue.mount"],
 ];
+
 /** Each generator is a process at every reload. */
 const MASKED_GENERATORS = [
   ...["cryptsetup", "debug", "getty", "gpt-auto", "hibernate-resume", "integritysetup", "rc-local"],
@@ -92,14 +95,17 @@ export async function makeUmlDisk(
 ): Promise<void> {
   const { directory, address, baseImage } = o;
   if (existsSync(`${directory}/disk`)) return;
+
   const system = `${directory}/upper/etc/systemd`;
   for (const part of [
     "systemd/journald.conf.d",
     "systemd/system/multi-user.target.wants",
     "systemd/system-generators",
     "ssh/sshd_config.d",
-  ])
+  ]) {
     mkdirSync(`${directory}/upper/etc/${part}`, { recursive: true });
+  }
+
   mkdirSync(`${directory}/seen`, { recursive: true });
   if (o.hasNode) cpSync(process.execPath, `${directory}/upper/usr/local/bin/node`);
   writeFileSync(`${system}/journald.conf.d/rig.conf`, JOURNAL);
@@ -107,8 +113,11 @@ export async function makeUmlDisk(
   writeFileSync(`${directory}/upper/etc/ssh/sshd_config.d/uml.conf`, SSHD);
   symlinkSync("../rig.service", `${system}/system/multi-user.target.wants/rig.service`);
   for (const unit of MASKED) symlinkSync("/dev/null", `${system}/system/${unit}`);
-  for (const name of MASKED_GENERATORS)
+
+  for (const name of MASKED_GENERATORS) {
     symlinkSync("/dev/null", `${system}/system-generators/systemd-${name}-generator`);
+  }
+
   for (const [disk, bytes] of [
     ["disk.new", statSync(rootImageOf(directory)).size],
     ["data", DATA_DISK_BYTES],
@@ -116,6 +125,7 @@ export async function makeUmlDisk(
     writeFileSync(`${directory}/${disk}`, "");
     truncateSync(`${directory}/${disk}`, bytes);
   }
+
   const modules = `${testingUmlRoot}/usr/lib/uml/modules`;
   const make = ["--mount", "bash", "-ec", MAKE_DISK, "make", baseImage, directory, modules];
   await new Promise<void>((resolve, reject) => {
@@ -123,6 +133,7 @@ export async function makeUmlDisk(
     let errors = "";
     child.stderr.on("data", (chunk) => (errors += chunk));
     child.on("error", reject);
+
     child.on("close", (status) =>
       status === 0 ? resolve() : reject(new Error(`no disk for ${directory}: ${errors.trim()}`)),
     );
@@ -144,16 +155,20 @@ export function umlChassis(
 ): Chassis {
   const { directory, fullName, name, address } = o;
   const [, , third, fourth] = address.split(".").map((part) => Number(part).toString(16).padStart(2, "0"));
+
   // A card that stays the same: peers remember it across a power cycle.
   const card = `vec0:transport=tap,ifname=${portOf(fullName)},depth=128,gro=1,mac=02:f1:00:00:${third}:${fourth}`;
   const options = [
     ...["-i", o.keyFile, "-o", `UserKnownHostsFile=${o.knownHostsFile}`, "-o", "BatchMode=yes"],
     ...["-o", "ConnectTimeout=45", "-o", "ServerAliveInterval=10", "-o", "LogLevel=ERROR"],
   ];
+
   const ssh = (argv: readonly string[]) => [...options, `root@${address}`, argv.map(quote).join(" ")];
+
   const ownNetworkOnly = (): never => {
     throw new Error(`${name} has a kernel of its own: the host cannot change its neighbours`);
   };
+
   const chassis: Chassis = {
     ...{ kernel: "own", directory, fullName, name },
     supervisor: [
@@ -189,6 +204,7 @@ export function umlChassis(
     loseWay: ownNetworkOnly,
     findWays: () => {},
   };
+
   return chassis;
 }
 
@@ -202,5 +218,6 @@ function processorFor(address: string): string {
     const [first = 0, last = first] = range.split("-").map(Number);
     return Array.from({ length: last - first + 1 }, (_, offset) => first + offset);
   });
+
   return String(allowed[Number(address.split(".").at(-1)) % allowed.length]);
 }

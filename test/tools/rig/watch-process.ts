@@ -9,6 +9,7 @@ const POLL_MS = 4;
 function machineOf(pid: string, pattern: RegExp, machines: readonly Machine[]): Machine | undefined {
   try {
     if (!pattern.test(readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " "))) return undefined;
+
     const namespace = readlinkSync(`/proc/${pid}/ns/pid`);
     return machines.find(({ directory }) => {
       const init = initPid(directory);
@@ -32,13 +33,17 @@ export async function watchProcess(
   const earlier = new Set(readdirSync("/proc"));
   let isOver = false;
   void Promise.allSettled([operation]).then(() => (isOver = true));
-  for (; !isOver; await sleep(POLL_MS))
+
+  for (; !isOver; await sleep(POLL_MS)) {
     for (const pid of readdirSync("/proc").filter((each) => !earlier.has(each))) {
       const machine = machineOf(pid, pattern, machines);
       if (!machine) continue;
+
       const end = performance.now() + runMs;
       while (performance.now() < end && machineOf(pid, pattern, [machine])) await sleep(1);
       return machine;
     }
+  }
+
   return undefined;
 }

@@ -16,6 +16,7 @@ export async function runClient(
     await sleep(clock, random() * 100);
     const kind = random() < 0.5 ? "read" : "write";
     const end = judge.begin(kind);
+
     for (;;) {
       const process = pick(processes(), random);
       const index = process && (await inTime(attempt(process, kind, { client: name, seq }, world), world));
@@ -23,6 +24,7 @@ export async function runClient(
         end(index);
         break;
       }
+
       // Nobody knows what became of it: it stays open, as real clients' operations do.
       if (clock.now() > untilMs + 5 * patienceMs) return;
       await sleep(clock, 20 + random() * 80);
@@ -38,10 +40,13 @@ async function attempt(
 ): Promise<number | undefined> {
   const { consensus, register } = process;
   if (!consensus || !register) return undefined;
+
   try {
     if (kind === "write") return Number((await consensus.propose(JSON.stringify(write))).result);
+
     if (mutant !== "local-reads") await consensus.confirmLeadership();
     else if (consensus.status().role !== "leader") return undefined;
+
     return register.visible();
   } catch (error) {
     if (error instanceof FlotillaError) return undefined;

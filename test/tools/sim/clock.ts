@@ -35,6 +35,7 @@ export function createVirtualClock(eventsMax = Infinity): VirtualClock {
   let order = 0;
   let atOnce = 0;
   let events = 0;
+
   return {
     events: () => events,
     now: () => now,
@@ -42,6 +43,7 @@ export function createVirtualClock(eventsMax = Infinity): VirtualClock {
     after: (delayMs, run) => {
       let isCancelled = false;
       push(heap, { at: now + Math.max(0, delayMs), order: order++, run: () => isCancelled || run() });
+
       return () => {
         isCancelled = true;
       };
@@ -52,10 +54,12 @@ export function createVirtualClock(eventsMax = Infinity): VirtualClock {
         pop(heap);
         atOnce = next.at === now ? atOnce + 1 : 0;
         if (atOnce > AT_ONCE_MAX) throw new Error(`time stands still at ${now} ms`);
+
         now = next.at;
         next.run();
         await new Promise(setImmediate);
       }
+
       now = untilMs;
     },
   };
@@ -99,11 +103,13 @@ export function createLife(world: Clock): Life {
   let isDead = false;
   let isFrozen = false;
   let missed: (() => void)[] = [];
+
   const happen = (event: () => void) => {
     if (isDead) return;
     if (isFrozen) missed.push(event);
     else event();
   };
+
   return {
     clock: { ...world, after: (delayMs, run) => world.after(delayMs, () => happen(run)) },
     happen,
@@ -129,23 +135,29 @@ function push(heap: Event[], event: Event): void {
   while (child > 0) {
     const parent = (child - 1) >> 1;
     if (!isBefore(event, heap[parent]!)) break;
+
     heap[child] = heap[parent]!;
     child = parent;
   }
+
   heap[child] = event;
 }
 
 function pop(heap: Event[]): void {
   const last = heap.pop()!;
   if (heap.length === 0) return;
+
   let parent = 0;
   for (;;) {
     let child = 2 * parent + 1;
     if (child >= heap.length) break;
+
     if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++;
     if (!isBefore(heap[child]!, last)) break;
+
     heap[parent] = heap[child]!;
     parent = child;
   }
+
   heap[parent] = last;
 }

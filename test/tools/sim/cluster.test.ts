@@ -6,10 +6,11 @@ import { replayCommand } from "./workers.ts";
 
 const simulate = await plant();
 
-for (const scene of Object.keys(themes))
+for (const scene of Object.keys(themes)) {
   test(`the scene ${scene} has no violation`, async () => {
     assert.equal((await simulate(1, scene)).violations, [], `replay: ${replayCommand({ scene, seed: 1 })}`);
   });
+}
 
 test("a seed gives the same run again", async () => {
   assert.equal((await simulate(3)).trace, (await simulate(3)).trace);

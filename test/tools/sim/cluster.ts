@@ -44,14 +44,17 @@ export async function found(process: Process, ids: readonly string[], world: Wor
 export async function start(process: Process, world: World): Promise<void> {
   const { clock, random, judge, trace, network } = world;
   if (process.life || process.isRemoved) return;
+
   const life = createLife(clock);
   const register = judge.register(process.id);
   Object.assign(process, { life, register });
   trace(`${process.id} starts`);
+
   const fail = (what: string, error: unknown) => {
     const cause = error instanceof FlotillaError && error.cause instanceof Error ? error.cause.stack : "";
     judge.violations.push(`${process.id} ${what}: ${error} ${cause}`);
   };
+
   try {
     const consensus = await openMember({
       id: process.id,
@@ -68,7 +71,9 @@ export async function start(process: Process, world: World): Promise<void> {
         Object.assign(process, { isRemoved: true, consensus: undefined });
       },
     });
+
     if (process.life !== life) return;
+
     process.consensus = consensus;
     consensus.onRole((change) => {
       trace(`${process.id} ${change.role} of term ${change.term}, leader ${change.leader}`);
@@ -81,11 +86,15 @@ export async function start(process: Process, world: World): Promise<void> {
 
 export function crash(process: Process, world: World): void {
   if (!process.life) return;
+
   world.trace(`${process.id} crashes`);
   process.life.end();
   if (world.random() < 0.5) world.network.hangUp(process.id);
   process.disk.crash();
-  if (world.mutant === "disk-lost" && world.random() < 0.3)
+
+  if (world.mutant === "disk-lost" && world.random() < 0.3) {
     process.disk = createProcess(process.id, world).disk;
+  }
+
   Object.assign(process, { life: undefined, register: undefined, consensus: undefined });
 }

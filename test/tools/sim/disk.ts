@@ -41,6 +41,7 @@ export function createSimulatedDisk(random: () => number, { isLying }: DiskFault
       ),
     close: async () => {},
   });
+
   return {
     mount: (life) => ({
       path: "disk",

@@ -6,6 +6,7 @@ export async function runFaults(processes: Process[], world: World, untilMs: num
   const { clock, random, network } = world;
   const one = () => processes[Math.floor(random() * processes.length)]!;
   const soon = () => random() * 1500;
+
   const faults: (() => void)[] = [
     () => restartLater([one()], world, soon()),
     () => restartLater(processes.filter(isLeader), world, soon()),
@@ -24,10 +25,12 @@ export async function runFaults(processes: Process[], world: World, untilMs: num
     () => random() < 0.5 && void addMember(processes, world),
     () => void changeAndCrash(addMember, processes, world, soon()),
   ];
+
   const heal = () => {
     network.heal();
     if (clock.now() < untilMs) clock.after(500 + 2 * soon(), heal);
   };
+
   heal();
   while (clock.now() < untilMs) {
     await sleep(clock, 50 + random() * 500);
@@ -36,6 +39,7 @@ export async function runFaults(processes: Process[], world: World, untilMs: num
       duplication: random() * 0.15,
       lateness: random() * 0.05,
     });
+
     faults[Math.floor(random() * faults.length)]?.();
   }
 }
@@ -45,6 +49,7 @@ export async function endFaults(processes: readonly Process[], world: World): Pr
   world.trace("the faults end");
   Object.assign(world.network.faults, { loss: 0, duplication: 0, lateness: 0 });
   world.network.heal();
+
   for (const process of processes) {
     process.disk.slow(0);
     process.life?.thaw();
@@ -64,6 +69,7 @@ function restartLater(some: readonly Process[], world: World, afterMs: number): 
 function freeze(process: Process, { clock, trace }: World, forMs: number): void {
   const { life } = process;
   if (!life) return;
+
   trace(`${process.id} freezes`);
   life.freeze();
   clock.after(forMs, () => life.thaw());
@@ -78,6 +84,7 @@ function split(processes: readonly Process[], { random, network, trace }: World)
 function isolate({ id }: Process, processes: readonly Process[], { random, network, trace }: World): void {
   const direction = random();
   trace(`${id} is cut off ${direction < 0.3 ? "outward" : direction < 0.6 ? "inward" : "wholly"}`);
+
   for (const other of processes) {
     if (direction < 0.3 || direction >= 0.6) network.cut(id, other.id);
     if (direction >= 0.3) network.cut(other.id, id);
@@ -87,6 +94,7 @@ function isolate({ id }: Process, processes: readonly Process[], { random, netwo
 async function handOver(processes: readonly Process[], { trace }: World): Promise<void> {
   const leader = processes.find(isLeader)?.consensus;
   if (!leader) return;
+
   trace(`${leader.id} hands over`);
   await leader.transferLeadership().catch(() => {});
 }
@@ -95,10 +103,12 @@ async function handOver(processes: readonly Process[], { trace }: World): Promis
 async function addMember(processes: Process[], world: World): Promise<Process | undefined> {
   const leader = processes.find(isLeader);
   if (!leader?.consensus || leader.consensus.members().length >= 5) return undefined;
+
   const process = createProcess(`m${processes.length + 1}.0`, world);
   processes.push(process);
   await start(process, world);
   world.trace(`${leader.id} adds ${process.id}`);
+
   return leader.consensus?.addLearner(process.id, process.id).then(
     () => leader,
     () => undefined,
@@ -114,6 +124,7 @@ async function removeMember(
   const members = leader?.consensus?.members() ?? [];
   const member = members[Math.floor(random() * members.length)];
   if (!leader?.consensus || !member || members.length <= 1) return undefined;
+
   trace(`${leader.id} removes ${member.id}`);
   return leader.consensus.remove(member.id).then(
     () => leader,
@@ -134,9 +145,11 @@ async function changeAndCrash(
   const { random, clock } = world;
   const slowed = processes.filter(isLeader);
   for (const { disk } of slowed) disk.slow(random() * 300);
+
   const leader = await change(processes, world);
   const afterMs = random() * (change === addMember ? 1_500 : 100);
   if (leader) clock.after(afterMs, () => restartLater([leader], world, forMs));
+
   // A disk that stays slow would hide what else goes wrong.
   clock.after(afterMs, () => {
     for (const { disk } of slowed) disk.slow(0);

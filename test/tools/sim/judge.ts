@@ -43,6 +43,7 @@ export function createJudge(options: { readonly isDeduplicating: boolean }): Jud
   const effects = new Map<string, number>();
   let completed = 0;
   let operations = 0;
+
   const object = (violation: string) => {
     if (violations.length < 20) violations.push(violation);
   };
@@ -57,35 +58,44 @@ export function createJudge(options: { readonly isDeduplicating: boolean }): Jud
       restore: (text) => {
         state = JSON.parse(text);
         const known = history.get(state.applied);
-        if (known && known.digest !== state.digest)
+        if (known && known.digest !== state.digest) {
           object(`${member} restored another past at ${state.applied}`);
+        }
       },
       apply: ({ index, term, data }) => {
         if (index <= state.applied) object(`${member} applied ${index} after ${state.applied}`);
         const entry = `${term}:${data}`;
         const digest = crc32(Buffer.from(entry), state.digest);
         const known = history.get(index);
-        if (!known) history.set(index, { entry, digest });
-        else if (known.digest !== digest)
+
+        if (!known) {
+          history.set(index, { entry, digest });
+        } else if (known.digest !== digest) {
           object(`${member} applied ${entry} at ${index}, others ${known.entry}`);
+        }
+
         const { client, seq }: Write = JSON.parse(data);
         const last = state.seen[client];
         Object.assign(state, { applied: index, digest });
         if (options.isDeduplicating && last && last.seq >= seq) return last.index;
+
         const effect = effects.get(`${client}:${seq}`) ?? index;
         if (effect !== index) object(`write ${client}:${seq} took effect at ${effect} and ${index}`);
         effects.set(`${client}:${seq}`, effect);
         state.seen[client] = { seq, index };
         state.visible = index;
+
         return index;
       },
     };
   };
+
   return {
     violations,
     register,
     elected: (member, { role, term }) => {
       if (role !== "leader") return;
+
       const other = leaders.get(term) ?? member;
       if (other !== member) object(`${other} and ${member} lead in term ${term}`);
       leaders.set(term, member);
@@ -96,8 +106,10 @@ export function createJudge(options: { readonly isDeduplicating: boolean }): Jud
       const floor = completed;
       return (index) => {
         operations++;
-        if (kind === "write" ? index <= floor : index < floor)
+        if (kind === "write" ? index <= floor : index < floor) {
           object(`a ${kind} at ${index} began after one at ${floor} had ended`);
+        }
+
         completed = Math.max(completed, index);
       };
     },

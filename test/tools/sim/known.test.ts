@@ -18,8 +18,9 @@ test("only the expected violation catches a mutant", async () => {
 });
 
 test("a TypeError or a livelock fails the mutant, even beside the expected violation", async () => {
-  for (const defect of ["a01: to.start is not a function", overBudget])
+  for (const defect of ["a01: to.start is not a function", overBudget]) {
     assert.match((await verdict([[expected, defect], [expected]])).problem, defect);
+  }
 });
 
 test("a seed that also fails without the mutant is reported", async () => {

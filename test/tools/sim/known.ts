@@ -24,10 +24,12 @@ export async function catchMutant(
     const defect = violations.find((text) => programmingError.test(text) || text.includes(overBudget));
     if (defect !== undefined) return { problem: `${defect}; replay: ${replayCommand(job)}` };
     if (!violations.some((text) => expect.test(text))) continue;
+
     const [unrelated] = (await run({ scene, seed })).violations;
     if (unrelated === undefined) return { seed };
     return { problem: `without the mutant: ${unrelated}; replay: ${replayCommand({ scene, seed })}` };
   }
+
   return { problem: `no seed causes ${expect}` };
 }
 
@@ -40,16 +42,19 @@ export async function runMutants(
   const known: Record<string, number> = JSON.parse(await readFile(file, "utf8"));
   const others = Array.from({ length: seedsMax[isSearching ? "search" : "check"] }, (_, n) => n + 1);
   const failed: string[] = [];
+
   await inWorkers(Math.min(jobs, names.length), names.values(), async (name, run) => {
     const found = await catchMutant(name, new Set([known[name] ?? 1, ...others]), run);
     if ("problem" in found) {
       failed.push(name);
       return console.log(`${name.padEnd(26)} NOT CAUGHT: ${found.problem}`);
     }
+
     const seed = `seed ${found.seed}${found.seed === known[name] ? "" : " (new)"}`;
     console.log(`${name.padEnd(26)} ${seed.padEnd(15)} ${mutants[name]?.breaks}`);
     known[name] = found.seed;
   });
+
   if (isSearching) await writeFile(file, `${JSON.stringify(known, Object.keys(mutants), 2)}\n`);
   return failed;
 }

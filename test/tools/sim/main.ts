@@ -36,6 +36,7 @@ const { values } = parseCommandLine(USAGE, {
     jobs: { type: "string", default: String(availableParallelism()) },
   },
 });
+
 const { mutant } = values;
 const allScenes = ["members", ...Object.keys(themes)] as Scene[];
 
@@ -43,18 +44,25 @@ function refuse(message: string): never {
   console.error(`sim: ${message}`);
   process.exit(2);
 }
-for (const name of ["seeds", "from", "seed", "minutes", "jobs"] as const)
+
+for (const name of ["seeds", "from", "seed", "minutes", "jobs"] as const) {
   if (!(Number(values[name] ?? 1) > 0)) refuse(`--${name} must be a positive number`);
+}
+
 if (mutant !== undefined && !mutants[mutant]) refuse(`the mutants are ${Object.keys(mutants).join(", ")}`);
-if (values.scene !== undefined && !allScenes.includes(values.scene as Scene))
+
+if (values.scene !== undefined && !allScenes.includes(values.scene as Scene)) {
   refuse(`the scenes are ${allScenes.join(", ")}`);
+}
 
 if (values.mutants) {
   const names = mutant === undefined ? Object.keys(mutants) : [mutant];
   const failed = await runMutants(names, Number(values.jobs), values.search);
   console.log(`sim: mutants=${names.length} not_caught=${failed.length} ${failed.join(" ")}`.trimEnd());
   process.exitCode = failed.length === 0 ? 0 : 1;
-} else await runSeeds();
+} else {
+  await runSeeds();
+}
 
 async function runSeeds(): Promise<void> {
   const hasTrace = values.seed !== undefined;
@@ -63,13 +71,16 @@ async function runSeeds(): Promise<void> {
   const endMs = performance.now() + Number(values.minutes ?? Infinity) * 60_000;
   const scenes = values.scenes ? allScenes : [(values.scene as Scene | undefined) ?? sceneOf(mutant)];
   const sum = { seeds: 0, failed: 0, reboots: 0, virtualMs: 0, cpuMs: 0, eventsMax: 0 };
+
   function* jobs(): Generator<Job> {
-    for (let seed = from; seed < from + count && performance.now() < endMs; seed++)
+    for (let seed = from; seed < from + count && performance.now() < endMs; seed++) {
       for (const scene of scenes) {
         if (values.first && sum.failed > 0) return;
         yield { scene, seed, mutant, hasTrace };
       }
+    }
   }
+
   console.log(`sim: from=${from} scenes=${scenes.join(",")}`);
   await inWorkers(hasTrace ? 1 : Number(values.jobs), jobs(), async (job, run) => {
     const result = await run(job);
@@ -78,13 +89,16 @@ async function runSeeds(): Promise<void> {
     sum.eventsMax = Math.max(sum.eventsMax, result.events);
     if (hasTrace) console.log(result.trace.join("\n"));
     if (result.violations.length === 0) return;
+
     sum.failed++;
     console.log(`seed ${job.seed}:\n  ${result.violations.join("\n  ")}\n  replay: ${replayCommand(job)}`);
   });
+
   const cost = `${Math.round(sum.cpuMs / sum.seeds)} ms of CPU and at most ${sum.eventsMax} events a seed`;
   console.log(
     `${(sum.virtualMs / 3.6e6).toFixed(1)} simulated hours, ${sum.reboots} last-resort reboots, ${cost}`,
   );
+
   console.log(`sim: seeds=${sum.seeds} failed=${sum.failed}`);
   process.exitCode = sum.failed === 0 ? 0 : 1;
 }

@@ -49,36 +49,45 @@ export function createSimulatedNetwork(
     const isLate = random() < faults.lateness;
     return faults.roundTripMs / 2 + 0.2 + random() * (isLate ? faults.lateMs : 5);
   };
+
   const deliver = (text: string, sender: Station) => {
     const message = decodeMessage(text);
     const receiver = stations.get(message.to);
     const isCut = cuts.has(message.from, message.to);
     const isSnapshot = message.type === MessageType.MsgSnap;
+
     if (isSnapshot) sender.life.happen(() => sender.handler.snapshotSent(message.to, !isCut && !!receiver));
     if (isCut || !receiver) {
       sender.life.happen(() => sender.handler.unreachable(message.to));
       return;
     }
+
     receiver.life.happen(() => {
       receiver.handler.greeted(message.from, sender.announced);
       if (receiver.handler.receive(message)) return;
       clock.after(1, () => sender.life.happen(() => sender.handler.removed()));
     });
   };
+
   const send = (message: Message, sender: Station) => {
     count++;
     const text = encodeMessage(message);
     const copies = random() < faults.loss ? 0 : random() < faults.duplication ? 2 : 1;
-    if (copies === 0 && message.type === MessageType.MsgSnap)
+
+    if (copies === 0 && message.type === MessageType.MsgSnap) {
       clock.after(5, () => sender.life.happen(() => sender.handler.snapshotSent(message.to, random() < 0.5)));
+    }
+
     for (let copy = 0; copy < copies; copy++) {
       clock.after(travelMs(), () => deliver(text, sender));
     }
   };
+
   return {
     faults,
     carry: (from, to, arrive) => {
       if (random() < faults.loss) return;
+
       clock.after(travelMs(), () => {
         if (!cuts.has(from, to)) stations.get(to)?.life.happen(arrive);
       });
@@ -100,9 +109,11 @@ export function createSimulatedNetwork(
     cut: cuts.cut,
     heal: cuts.heal,
     hangUp: (id) => {
-      for (const [to, { life, handler }] of stations)
-        if (to !== id && !cuts.has(id, to))
+      for (const [to, { life, handler }] of stations) {
+        if (to !== id && !cuts.has(id, to)) {
           clock.after(0.2 + random() * 5, () => life.happen(() => handler.gone(id)));
+        }
+      }
     },
     messages: () => count,
   };

@@ -22,10 +22,12 @@ export async function plant(
   scene: Scene = sceneOf(name),
 ): Promise<(seed: number, scene?: Scene) => Promise<Outcome>> {
   if (name !== undefined && !mutants[name]) throw new Error(`mutants are ${Object.keys(mutants).join(", ")}`);
+
   const edits = name === undefined ? [] : (mutants[name]?.edits ?? []);
   const directory = `${root}node_modules/.cache/flotilla-sim/${process.pid}-${name}-${scene}`;
   const outfile = `${directory}/run.mjs`;
   await mkdir(directory, { recursive: true });
+
   try {
     await build({
       entryPoints: [`${root}test/tools/sim/${scene === "members" ? "raft.ts" : "whole/run.ts"}`],
@@ -36,6 +38,7 @@ export async function plant(
       },
       plugins: [embedScripts, engineAlone, edited(edits)],
     });
+
     const run: typeof simulate = (await import(pathToFileURL(outfile).href)).simulate;
     return (seed, played = scene) => run(seed, name, played === "members" ? undefined : played);
   } finally {
@@ -68,6 +71,7 @@ function edited(edits: readonly Edit[]): Plugin {
             if (contents.split(find).length !== 2) throw new Error(`${file} has not once: ${find}`);
             contents = contents.replace(find, () => replace);
           }
+
           return { contents, loader: "ts" };
         });
       }

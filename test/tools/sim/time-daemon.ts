@@ -11,9 +11,12 @@ export interface TimeDaemon {
 }
 
 const driftMs = 1;
+
 const atMost = (mostMs: number) => (offsetMs: number) =>
   Math.sign(offsetMs) * Math.min(Math.abs(offsetMs), mostMs);
+
 const timesyncd: TimeDaemon = { notedPpm: 51_000, offsetMsMax: 400, correct: (offsetMs) => offsetMs / 8 };
+
 export const timeDaemons: readonly TimeDaemon[] = [
   timesyncd,
   // The same on a machine that version 0.1.0 enrolled.
@@ -38,16 +41,20 @@ export function drawCourse(
   const lean = isAtBounds ? worst : [worst, worst, -worst, 2 * mood - 1][Math.floor(nature * 4)]!;
   const own = createRandom(mood * 2 ** 32);
   let offsetMs = 0;
+
   // The daemon, or a person, sets the wall clock once: by up to an hour.
   const [stepAtMs, stepMs] = [own() * 120_000, (2 * own() - 1) * 3.6e6];
   const steppedMs = (worldMs: number) => (isScripted || worldMs < stepAtMs ? 0 : stepMs);
+
   const course = createCourse(() => {
     if (isAtBounds) offsetMs = lean * offsetMsMax;
     else if (own() < 0.1) offsetMs = lean * offsetMsMax * own();
+
     const correctedMs = correct(offsetMs);
     offsetMs -= correctedMs;
     return correctedMs + lean * driftMs;
   });
+
   return { ...course, steppedMs };
 }
 
@@ -59,6 +66,7 @@ function createCourse(errorMs: () => number): Pick<Course, "shows" | "whenShows"
     shows: (worldMs) => {
       const second = Math.floor(worldMs / 1_000);
       while (shown.length < second + 2) goOn();
+
       const [from, to] = [shown[second]!, shown[second + 1]!];
       return from + (worldMs / 1_000 - second) * (to - from);
     },
@@ -70,6 +78,7 @@ function createCourse(errorMs: () => number): Pick<Course, "shows" | "whenShows"
         if (shown[middle]! <= shownMs) second = middle;
         else after = middle;
       }
+
       const [from, to] = [shown[second]!, shown[after]!];
       return (second + (shownMs - from) / (to - from)) * 1_000;
     },

@@ -28,8 +28,10 @@ export async function inWorkers<Item>(
   const serve = async (): Promise<void> => {
     const start = () =>
       fork(fileURLToPath(new URL("worker.ts", import.meta.url)), { execArgv: ["--import", "tsx"] });
+
     let child = start();
     const loaded = new Set<string | undefined>();
+
     const run: Run = (job) =>
       new Promise((resolve, reject) => {
         if (loaded.add(job.mutant).size > MUTANTS_PER_PROCESS) {
@@ -37,18 +39,22 @@ export async function inWorkers<Item>(
           child = start();
           loaded.clear();
         }
+
         const onExit = () => reject(new Error(`the simulation crashed; replay: ${replayCommand(job)}`));
         child.once("exit", onExit).once("message", (result) => {
           child.off("exit", onExit);
           resolve(result as Result);
         });
+
         child.send(job);
       });
+
     try {
       for (const item of items) await work(item, run);
     } finally {
       child.kill();
     }
   };
+
   await Promise.all(Array.from({ length: count }, serve));
 }

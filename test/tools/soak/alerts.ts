@@ -22,18 +22,23 @@ export const plannedSteps = [
   ...["rollback", "rollback-web", "rollback-with-data", "stop", "unload", "destroy", "restore"],
   ...["move", "drain", "rebalance", "reboot", "upgrade"],
 ];
+
 export const isPlanned = (step: string) => plannedSteps.includes(step);
 
 /** The problems that a fault leaves behind are reported after their own delays. */
 const AFTERMATH_MS = 60_000;
+
 /** These describe the host that the rig shares with other work, and may be true at any time. */
 const HOST_KINDS = ["member-disk-slow", "member-disk-low"];
+
 /** Failovers that are really blocked: `other-uid` is never repaired, and a long lease or a busy host uses up the accepted loss. */
 const LASTING_OBSTACLES = /has uid \d+ on the target|\(the limit is /;
 
 function isOpen({ kind, subject, status, incident }: Notification, later: readonly Notification[]) {
-  if (status === "firing")
+  if (status === "firing") {
     return !later.some((one) => one.status === "resolved" && one.kind === kind && one.subject === subject);
+  }
+
   return (
     incident?.isOver === false &&
     !later.some((one) => one.incident?.id === incident.id && one.incident.isOver)
@@ -52,17 +57,21 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
   const faults: { fromMs: number; untilMs: number }[] = [];
   let abandoned = 0;
   let lossSinceMs: number | undefined;
+
   const server = createServer((request, response) =>
     json(request).then(
       (body) => {
         note(`# webhook: ${JSON.stringify(body)}`);
-        for (const one of (body as { notifications: Notification[] }).notifications)
+        for (const one of (body as { notifications: Notification[] }).notifications) {
           received.set(one.id, one);
+        }
+
         response.writeHead(204).end();
       },
       (error) => note(`# webhook: incomplete request (${error})`),
     ),
   ).unref();
+
   await once(server.listen(0, address), "listening");
 
   // The packages of earlier releases send no `incident`.
@@ -75,6 +84,7 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
       faults.some(({ fromMs, untilMs }) => Date.parse(at) >= fromMs && ms <= untilMs + AFTERMATH_MS)
     );
   };
+
   return {
     url: `http://${address}:${(server.address() as AddressInfo).port}/`,
     close: () => void server.close().closeAllConnections(),
@@ -106,6 +116,7 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
           ({ kind, status, at }) =>
             kind === "data-loss" && status !== "resolved" && Date.parse(at) >= (lossSinceMs ?? 0),
         );
+
       return lossSinceMs === undefined || isReported
         ? undefined
         : "a failover lost writes, but the webhook received no data-loss";

@@ -26,6 +26,7 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
 
   async function connected<T>(address: string, use: (socket: Socket) => Promise<T>) {
     const socket = await engine.open(address);
+
     // An error between two requests makes the next request fail.
     socket.setTimeout(REPLY_TIMEOUT_MS).on("error", () => socket.destroy());
     return use(socket).finally(() => socket.destroy());
@@ -36,10 +37,13 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
     while (!isStopped) {
       const [id, sentMs] = [++lastId, Date.now()];
       await engine.write(socket, id);
+
       const atMs = Date.now();
       acks.push({ id, atMs });
+
       if (session) session.lastSentMs = sentMs;
       else sessions.push((session = { host: machine.name, firstAckMs: atMs, lastSentMs: sentMs }));
+
       latest = { machine, sentMs };
       await sleep(WRITE_PAUSE_MS);
     }
@@ -47,17 +51,20 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
 
   async function keepWriting(machine: Machine) {
     // Connections are expected to fail on all machines but the primary.
-    while (!isStopped)
+    while (!isStopped) {
       await connected(machine.address, (socket) => writeTo(machine, socket)).catch(() =>
         sleep(LOOK_EVERY_MS),
       );
+    }
   }
+
   const writers = hosts.map(keepWriting);
 
   // The host's kernel also sees servers behind a partition, unless their machines have kernels of their own.
   const visible = hosts.filter(({ kernel }) => kernel === "host");
   const ids = visible.map(({ machineId }) => machineId);
   const twoServers: Record<string, number> = {};
+
   const watch = watchWriters(
     engine.process,
     worksOn(ids, dataDirectory(setup) + engine.workingDirectory),
@@ -65,6 +72,7 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
       twoServers[overlap] = 1;
     },
   );
+
   const looking = setInterval(() => {
     if (!isReplicated(setup)) watch.look();
     if (haveAddressTogether(visible, floatingAddress(rig))) addressOverlaps++;
@@ -86,6 +94,7 @@ export function startWriting(rig: Rig, hosts: readonly Machine[], setup: Setup) 
       const present = new Set((await connected(floatingAddress(rig), engine.ids)).split(",").map(Number));
       const missing = new Set(expected.filter(({ id }) => !present.has(id)));
       acks = acks.filter((ack) => !missing.has(ack));
+
       return [...missing];
     },
     overlaps: () => ({
@@ -126,11 +135,13 @@ export interface Replica {
 /** The answer of `APPLICATION@NUMBER.service`; undefined if no machine serves it. */
 export function askReplica({ machines }: Rig, number: number, application: Application = "web") {
   const options = { signal: AbortSignal.timeout(REPLY_TIMEOUT_MS), headers: { connection: "close" } };
+
   const ask = async ({ address }: Machine) => {
     const replica = (await (await fetch(`http://${address}:808${number}/`, options)).json()) as Replica;
     if (replica.application !== application) throw new Error(`${replica.application} has the port`);
     return replica;
   };
+
   return Promise.any(machines.map(ask)).catch(() => undefined);
 }
 

@@ -60,24 +60,29 @@ export const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
     const resource = sets("name=db");
     const disks = sets(...hosts.map(({ name, address }) => `machines=${name}=${address}`), "disk=/dev/ubdb");
     await operator.expect("start", "--no-block", "drbd.service.njk", ...resource, ...disks);
+
     // The unit writes the configuration, and then fails because the disk has no metadata yet.
     await waitUntil(patienceS * 1000, "DRBD is configured", async () => {
       await sleep(3_000);
       const { stdout } = await operator.ask("list-units", "--fields=active");
       return stdout.match(/failed/g)?.length === hosts.length;
     });
+
     for (const host of hosts) {
       await operator.on(host, "drbdadm", "create-md", "--force", "db");
       await operator.on(host, "systemctl", "restart", "drbd-db");
     }
+
     for (const line of [
       "drbdadm wait-connect db",
       "drbdadm new-current-uuid --clear-bitmap db/0",
       "drbdadm primary db",
       "mkfs.ext4 -q /dev/drbd0",
       "drbdadm secondary db",
-    ])
+    ]) {
       await operator.on(hosts[0]!, ...line.split(" "));
+    }
+
     await render(site, "drbd.mount", ...resource, ...sets(WHERE, "metadata=kernel=own"));
   },
   pinned: async (site) => {
@@ -95,6 +100,7 @@ export const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
 function repository({ setup, rig, operator }: Site) {
   if (setup.storage === "restic") return sets("follow=copy.key", "repository=/srv/local/copies");
   if (setup.storage !== "drbd") return sets(`repository=${STORE}`);
+
   // Machines with kernels of their own do not see the shared directory.
   operator.local("cp", rig.keyFile, rig.knownHostsFile, "units/db");
   const ssh = "ssh -i $BACKUP_FILES/id_ed25519 -o UserKnownHostsFile=$BACKUP_FILES/known_hosts";
@@ -107,17 +113,22 @@ async function renderBackups(site: Site) {
   const common = sets("name=db", `directory=${dataDirectory(setup)}`);
   const isCopied = setup.data === "copied";
   const maxAge = isCopied ? sets(`max_age=${MAX_LOSS_S}s`) : [];
+
   if (!hasStore(setup)) await shareCopyKey(rig, `${operator.home}/units/db`, "restrict");
   await render(site, "backup.timer", ...sets("name=db", `every_s=${isCopied ? COPY_INTERVAL_S : 60}`));
+
   if (setup.storage === "btrfs") {
     await render(site, "btrfs-backup.service", ...common, ...maxAge);
     return render(site, "btrfs-restore.service", ...common);
   }
+
   const restic = [...common, ...repository(site)];
+
   const hooks = (unit: string) => {
     if (setup.engine === "postgresql") return [`--values=hooks/postgresql-${unit}.toml`];
     return unit === "backup" ? ["--values=hooks/redis-aof.toml"] : [];
   };
+
   await render(site, "backup.service", ...restic, ...maxAge, ...hooks("backup"));
   await render(site, "restore.service", ...restic, ...hooks("restore"));
 }
@@ -131,28 +142,35 @@ export async function deploy(site: Site) {
   operator.write("units/web/token", "token-1");
   setReplicas(site, site.replicas);
   if (setup.hasShop) operator.local("sed", "-i", `/^Port=/a Route=${urlOf("web")}`, WEB_FILE);
+
   const setting = setup.hasShop ? "issuer=internal" : `routes=${urlOf("web")}=web@.service`;
   const routing = sets(setting, "metadata=kernel=host");
   await operator.expect("render", "caddy.service", ...routing, "-o", "units/web");
   await (setup.isCompose ? importImage(site) : prepareStorage[setup.storage](site));
-  if (setup.engine === "postgresql")
+
+  if (setup.engine === "postgresql") {
     operator.write(
       "units/db/pg_hba.conf",
       "local all,replication postgres peer",
       "host all postgres all trust",
     );
+  }
+
   await renderDatabase(site, 1);
   if (setup.hasBackups) operator.write("units/db/restic.env", "RESTIC_PASSWORD=password-1");
   if (setup.hasBackups && !setup.isDeclared) await renderBackups(site);
+
   if (hasStore(setup) && !setup.isDeclared) {
     if (setup.data !== "copied") await operator.expect("load", "units/db/mnt-db.mount");
     await operator.expect("submit", "units/db/db-restore.service");
     await operator.expect("load", databaseFile(site), "units/db/db-backup.service");
     await operator.expect("backup", "init", DB);
   }
+
   await operator.expect("apply", "units", `--timeout=${2 * site.patienceS}`);
   if (setup.hasNeighbours) await deployNeighbours(site);
   if (!setup.hasShop) return;
+
   operator.local("cp", "-r", fileURLToPath(new URL("shop", import.meta.url)), ".");
   operator.local("cp", "units/web/server.mjs", "units/web/token", "shop");
   await operator.expect("apply", "shop", `--timeout=${site.patienceS}`);

@@ -40,6 +40,7 @@ export async function renderDatabase(site: Site, version: number) {
   if (isReplicated(setup)) return renderReplicaSet(site, version);
   if (setup.isCompose) return writeProject(site, version);
   if (setup.engine === "sqlite") return writeSqliteUnit(site, databaseFile(site), version);
+
   const postgresql = [`programs=${dirname(program)}`, "hba=pg_hba.conf", `archive=${setup.hasBackups}`];
   const standby = setup.hasArchive && setup.storage === "btrfs" ? "yes" : setup.storage;
   const declaration = [
@@ -47,6 +48,7 @@ export async function renderDatabase(site: Site, version: number) {
     ...(setup.hasArchive ? [`backup=${STORE}`, "backup_interval=1min"] : []),
     `interval=${COPY_INTERVAL_S}s`,
   ];
+
   const settings = sets(
     "name=db",
     `mount=${mountPoint(setup)}`,
@@ -57,9 +59,11 @@ export async function renderDatabase(site: Site, version: number) {
     `arguments=${engines[setup.engine].versionArgument}${version}`,
     ...(setup.engine === "postgresql" ? postgresql : ["health=yes"]),
   );
+
   await render(site, `${setup.engine}.service`, ...settings);
-  if (setup.isDeclared)
+  if (setup.isDeclared) {
     site.operator.local("sed", "-i", `/^Data=/a MaxDataLoss=${MAX_LOSS_S}s`, databaseFile(site));
+  }
 }
 
 function renderReplicaSet(site: Site, version: number) {
@@ -75,6 +79,7 @@ function renderReplicaSet(site: Site, version: number) {
     `arguments=${engines.postgresql.versionArgument}${version}`,
     ...(setup.hasBackups ? [`backup=${STORE}`, "interval=1min"] : []),
   );
+
   return render(site, "postgresql@.service", ...settings);
 }
 

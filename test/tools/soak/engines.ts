@@ -7,13 +7,16 @@ import { askNumber, openRedis } from "../demo/redis.ts";
 async function askText(socket: Socket, command: string, lines: number) {
   const chunks = on(socket, "data", { close: ["close"] });
   socket.write(`${command}\r\n`);
+
   let answer = "";
   for await (const [chunk] of chunks) {
     answer += chunk;
     if (answer.startsWith("-")) throw new Error(`the server answers ${answer.trim()}`);
+
     const parts = answer.split("\r\n");
     if (parts.length > lines) return parts[lines - 1]!;
   }
+
   throw new Error("the server has closed the connection");
 }
 
@@ -22,6 +25,7 @@ const TABLE = "CREATE TABLE IF NOT EXISTS acks (id int)";
 
 export const SQLITE_PORT = 7000;
 export const STAGING_PORT = 7001;
+
 /** The check reads the whole database. */
 const CHECK_TIMEOUT_MS = 30_000;
 

@@ -57,6 +57,7 @@ export async function forecast(site: Site) {
     "--unit",
     await unitOn(site, home),
   );
+
   const answer: ReadyAnswer | undefined = stdout ? JSON.parse(stdout) : undefined;
   const target = answer?.machines[0]?.groups[0]?.to;
   return { survives: code === 0, target: hosts.find((host) => hasAddress(host, target?.address)) };
@@ -65,6 +66,7 @@ export async function forecast(site: Site) {
 /** Waits until copied data have a recent backup. Otherwise a cluster that never copies could wait in every outage, and pass. */
 export async function awaitBackup({ setup, operator, patienceS }: Site) {
   if (setup.data !== "copied") return;
+
   const problem = await persisting(patienceS, async () => {
     const { code, stderr } = await operator.ask(
       "backup",
@@ -72,16 +74,20 @@ export async function awaitBackup({ setup, operator, patienceS }: Site) {
       ...failoverSource(setup),
       `--timeout=${2 * patienceS}`,
     );
+
     return code === 0 ? undefined : stderr.trim();
   });
+
   operator.note(`flotillactl backup run ${failoverSource(setup).join(" ")}`);
   if (problem) throw new Stuck(`${DB} cannot be backed up: ${problem}`);
 }
 
 /** The first standby on which the condition holds. A server that does not answer is passed over. */
 async function standbyWhere({ hosts, database }: Site, condition: string) {
-  for (const host of hosts.filter((each) => each !== database.primary()))
+  for (const host of hosts.filter((each) => each !== database.primary())) {
     if ((await sqlOn(host, `SELECT 1 WHERE ${condition}`).catch(String)) === "1") return host;
+  }
+
   return undefined;
 }
 
@@ -96,24 +102,30 @@ export const judgePausedReplay = (site: Site) =>
 /** Waits until both standbys stream and replay, and the cluster says so. */
 export async function awaitStandbys(site: Site) {
   if (!isReplicated(site.setup) || site.defect) return;
+
   let isPauseJudged = false;
+
   const missingStandbys = async () => {
     const primary = site.database.primary();
     const query = "SELECT count(*), max(flush_lsn) FROM pg_stat_replication WHERE sync_state = 'quorum'";
     const [count, position] = (await sqlOn(primary, query).catch(String)).split("|");
     if (count !== "2") return `the primary's count of standbys is ${count}`;
+
     const late = await standbyWhere(site, `pg_last_wal_replay_lsn() < '${position}'`);
     if (late && !isPauseJudged && (await standbyWhere(site, IS_PAUSED))) {
       isPauseJudged = true;
       await judgePausedReplay(site);
     }
+
     return late && `the standby on ${late.name} does not replay`;
   };
+
   const wrongRoles = async () => {
     const { stdout, stderr } = await site.operator.ask("list-units", "db@*", "--no-legend", "--fields=role");
     const roles = stdout.trim().split("\n").sort().join(" ");
     return roles === "primary standby standby" ? undefined : `the roles are ${roles} ${stderr}`;
   };
+
   // The server is asked first, because that costs a tenth of the processor time.
   const problem = await persisting(2 * site.patienceS, async () => (await missingStandbys()) ?? wrongRoles());
   if (problem) throw new Stuck(problem);
@@ -135,11 +147,13 @@ export async function judge(site: Site, expectation: Expectation = {}) {
   const { consent = { kind: "none" }, absent, mayWait, wasPromised } = expectation;
   const began = Date.now();
   let missing: Ack[] = [];
+
   // A neighbour may wait for an absent or unfit machine, because its rival occupies another.
   const neighbours = site.defect ? [] : site.neighbours.filter(({ home }) => !absent || home !== absent);
   const [databaseOutage, webOutage, neighbourOutage] = await Promise.all([
     persisting(mayWait && !wasPromised ? patienceS / 2 : recoveryS(site), async () => {
       if (!database.hasWrittenSince(began)) return `${DB} accepts no writes`;
+
       try {
         missing = await database.takeMissing();
         return undefined;
@@ -155,23 +169,31 @@ export async function judge(site: Site, expectation: Expectation = {}) {
     judgeNeighbours(site, neighbours),
     isReplicated(site.setup) && judgeBlockedCommits(site, began),
   ]);
+
   const otherOutage = webOutage ?? neighbourOutage;
   if (!databaseOutage) await judgeWrites(site, missing, consent);
   else if (wasPromised) report("false_reports", `ready predicted a failover, but ${databaseOutage}`);
-  for (const [overlap, count] of Object.entries(database.overlaps()))
+
+  for (const [overlap, count] of Object.entries(database.overlaps())) {
     if (count > 0) report("two_writers", `${overlap} at the same time`);
+  }
+
   if (!databaseOutage && site.setup.engine === "sqlite") await judgeIntegrity(site, !absent);
+
   // A standby may still be rebuilding, which clients do not notice.
   if (!databaseOutage && !absent) await awaitStandbys(site);
   await judgeStatus(site, () => {
     if (databaseOutage && !database.hasWrittenSince(began)) return databaseOutage;
     return otherOutage ?? (absent && `${absent.name} is unreachable`);
   });
+
   for (const { rule, message, count } of site.traffic?.takeViolations() ?? []) report(rule, message, count);
   if (!databaseOutage) await judgeDiagnosis(site);
   if (site.traffic && !databaseOutage) await judgeSiteReports(site, otherOutage, absent);
+
   const outage = (mayWait ? undefined : databaseOutage) ?? otherOutage;
   if (outage) throw new Stuck(`${outage} after ${recoveryS(site)} s`);
+
   if (databaseOutage) site.operator.note(`# ${DB} waits for ${absent?.name}`);
   if (!database.isWatching()) throw new Error("the watch for two writers has seen no server process");
   return missing;
@@ -182,12 +204,15 @@ async function applicationProblem(site: Site, application: Application, absent: 
   const processes = (await askReplicas(site, application)).map((replica) => replica?.process);
   const silent = processes.indexOf(undefined);
   if (silent >= 0) return `${application}@${silent + 1}.service does not answer`;
+
   const listed = (ids: Iterable<unknown>) => [...ids].sort().join(", ");
   for (const host of proxyHosts(site.rig).filter((machine) => machine !== absent)) {
     const reached = await askProxy(host, 6 * processes.length, application).then(listed, String);
-    if (reached !== listed(processes))
+    if (reached !== listed(processes)) {
       return `the proxy on ${host.name} does not reach exactly ${listed(processes)} (${reached})`;
+    }
   }
+
   return undefined;
 }
 
@@ -195,6 +220,7 @@ async function judgeWrites(site: Site, missing: readonly Ack[], consent: Consent
   const since = new Date(site.judgedMs).toISOString();
   site.judgedMs = Date.now();
   if (missing.length === 0) return;
+
   const problem = await persisting(consent.kind === "none" ? 0 : LAG_S, async () => {
     const { stdout } = await site.operator.ask(
       "events",
@@ -203,11 +229,14 @@ async function judgeWrites(site: Site, missing: readonly Ack[], consent: Consent
       since,
       ...(isReplicated(site.setup) ? [] : ["--unit", DB]),
     );
+
     const events = stdout.split("\n").flatMap((line) => (line ? [JSON.parse(line)] : []));
     return judgeLoss(missing, consent, events);
   });
+
   if (problem) site.report("lost_acks", problem, missing.length);
   else site.operator.note(`# ${missing.length} writes were lost with consent, and an event reports it`);
+
   if (!problem && consent.kind === "failover") site.alerts.expectLoss(Date.parse(since));
 }
 
@@ -219,20 +248,25 @@ async function judgeStatus(site: Site, trouble: () => string | undefined) {
     const { stdout, stderr } = await operator.ask("cluster", "status", "--json");
     if (stdout === "") {
       const failure = `fails: ${stderr.split("\n")[0]}`;
+
       // An election explains the failure only if other commands fail too.
       if ((await operator.ask("list-machines")).code !== 0) return failure;
       if ((await operator.ask("cluster", "status")).stdout !== "") return failure;
       return void report("false_reports", `cluster status ${failure}`);
     }
+
     const { units, machines, members, problems, findings }: ClusterStatus = JSON.parse(stdout);
     const isGreen =
       findings.every(({ kind }) => kind === "writes-lost" || kind === "lease-tight") &&
       [units, machines, members].every(({ good, all }) => good === all);
+
     const observed = trouble();
     if (observed) return isGreen ? `reports no problem, but ${observed}` : undefined;
+
     // An interrupted command may have begun a move that stops the database only now.
     if (defect || units.good === units.all || !database.hasWrittenSince(askedMs)) return undefined;
     return `counts ${units.good} of ${units.all} units, but all services answer: ${problems.join("; ")}`;
   });
+
   if (problem) report("false_reports", `cluster status ${problem}`);
 }

@@ -11,6 +11,7 @@ function run(...args: string[]) {
   try {
     const options = { cwd: checkout, encoding: "utf8", env: { ...process.env, TMPDIR: directory } } as const;
     const { status, stdout } = spawnSync(process.execPath, ["--import", "tsx", ...args], options);
+
     const left = readdirSync(directory)
       .filter((name) => name.startsWith("flotilla-soak-"))
       .map((name) => ({ path: `${directory}/${name}`, text: readFileSync(`${directory}/${name}`, "utf8") }));
@@ -44,7 +45,7 @@ for (const [name, ending, expected] of [
   ["SIGINT", "process.kill(process.pid, 'SIGINT')", "soak: aborted: SIGINT"],
   ["SIGTERM", "process.kill(process.pid, 'SIGTERM')", "soak: aborted: SIGTERM"],
   ["SIGKILL", "process.kill(process.pid, 'SIGKILL')", "a step"],
-])
+]) {
   test(`${name} keeps the seed and the whole log, and the output names the file`, () => {
     const { status, stdout, last, left } = endWith(ending);
     assert.is.not(status, 0);
@@ -54,6 +55,7 @@ for (const [name, ending, expected] of [
     assert.match(left[0].text, /seed 7; repeat the run: just soak --seed 7\n.*a command\n.*a step\n/s);
     assert.ok(left[0].text.endsWith(`${expected}\n`));
   });
+}
 
 test("an aborted soak records the seed that it drew, its options and the error", () => {
   const flags = ["--setup", "redis-bind", "--package", "/nonexistent.tgz"];

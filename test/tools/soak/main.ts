@@ -20,6 +20,7 @@ function positive(text: string) {
 }
 
 const namesOf = (items: readonly { name: string }[]) => items.map(({ name }) => name);
+
 const program = new Command("just soak")
   .description("Play random walks, each on new machines and with the next seed.")
   .option("--steps <n>", "number of steps in all walks (default: 45, or the steps of --play)", positive)
@@ -38,14 +39,17 @@ const program = new Command("just soak")
   .option("--verbose", "print every command, not only the commands before a failure")
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .parse();
+
 const options = program.opts();
 
 const given = (options.play as string[] | undefined)?.map(
   (name) => steps.find((step) => step.name === name)!,
 );
+
 const eligible = setups
   .filter(({ name }) => options.setup?.includes(name) ?? true)
   .filter((setup) => (given ?? []).every(({ fits }) => fits?.(setup) ?? true));
+
 if (eligible.length === 0) program.error("error: no selected set-up supports all steps of --play");
 const total = options.steps ?? given?.length ?? 45;
 const tally: Tally = { steps: 0, violations: [] };
@@ -73,20 +77,23 @@ async function run(log: Log) {
   const say = (line: string) => log.print(`soak: ${line}`);
   const prefix = mkdtempSync(`${tmpdir()}/flotilla-soak-`);
   process.once("exit", () => rmSync(prefix, { recursive: true, force: true }));
+
   const installed = installClient(prefix, options.package);
   const obstacle = await whyNoMachines(say);
   if (obstacle !== undefined) throw new Error(obstacle);
+
   for (const plan of plans(say)) {
     const replay = (count: number) => replayCommand(plan.seed, count, [plan.setup.name]);
     log.record(`repeat the walk: ${replay(plan.turns.length)}`);
+
     const { ttl: ttlS, postgresql, verbose: isVerbose } = options;
     await walk(plan, tally, { installed, ttlS, postgresql, isVerbose, say, log, replay });
   }
 }
 
-if (options.list)
+if (options.list) {
   for (const { turns } of plans((line) => console.log(`soak: ${line}`))) tally.steps += turns.length;
-else {
+} else {
   const replay = replayCommand(firstSeed, total, options.setup);
   const log = openLog(firstSeed, replay, () => lastLine(tally.steps, tally.violations));
   await run(log).then(() => process.exit(tally.violations.length > 0 ? 1 : 0), log.abort);

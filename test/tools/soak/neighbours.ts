@@ -24,6 +24,7 @@ const projects = [
   { name: "blog", port: 6380, subnet: "172.28.0.0/16" },
   { name: "wiki", port: 6381, subnet: "172.28.5.0/24" },
 ];
+
 const REPLY_TIMEOUT_MS = 3_000;
 
 export async function deployNeighbours({ operator, patienceS, neighbours }: Site) {
@@ -43,6 +44,7 @@ export async function deployNeighbours({ operator, patienceS, neighbours }: Site
       "volumes: { data: }",
       `networks: { default: { labels: [home=$HOME], ipam: { config: [{ subnet: ${subnet} }] } } }`,
     );
+
     await operator.expect("apply", name, `--timeout=${2 * patienceS}`);
     neighbours.push({ name, port, acks: [], mayLose: false });
   }
@@ -65,19 +67,23 @@ async function visit({ hosts, operator, report }: Site, neighbour: Neighbour) {
   const results = await Promise.allSettled(
     hosts.map(async (host) => ({ host, ids: await exchange(await openRedis(host.address, port), id) })),
   );
+
   const [answer, second] = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
   if (!answer) return `${name} accepts no writes`;
+
   if (second) report("two_writers", `${name} accepts writes on ${answer.host.name} and ${second.host.name}`);
   const missing = acks.filter((ack) => !answer.ids.includes(ack.id));
   neighbour.home = answer.host;
   neighbour.acks = [...acks.filter((ack) => !missing.includes(ack)), { id, atMs: Date.now() }];
   if (missing.length === 0) return undefined;
+
   const since = new Date(missing[0]!.atMs).toISOString();
   const problem = await persisting(LAG_S, async () => {
     const { stdout } = await operator.ask("events", "--json", "--since", since, "--unit", `${name}.service`);
     const events = stdout.split("\n").flatMap((line) => (line ? [JSON.parse(line)] : []));
     return judgeLoss(missing, { kind: mayLose ? "failover" : "none" }, events);
   });
+
   if (problem) report("lost_acks", `${name}: ${problem}`, missing.length);
   return undefined;
 }

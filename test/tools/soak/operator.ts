@@ -16,6 +16,7 @@ export function installClient(prefix: string, tarball: string | undefined) {
       cwd: checkout,
       encoding: "utf8",
     }).trim();
+
   const file = tarball ?? `${prefix}/${npm("pack", "--pack-destination", prefix).split("\n").at(-1)}`;
   npm("install", "--global", "--offline", "--prefix", prefix, file);
   return `${prefix}/lib/node_modules/flotilla`;
@@ -26,6 +27,7 @@ export type Operator = ReturnType<typeof createOperator>;
 export function createOperator(rig: Rig, installed: string, note: (line: string) => void) {
   const home = `${rig.directory}/operator`;
   mkdirSync(home, { recursive: true });
+
   const { PATH, CONTAINERS_STORAGE_CONF } = process.env;
   const options = { cwd: home, env: { PATH, CONTAINERS_STORAGE_CONF, HOME: home, NO_COLOR: "1" } };
   let program = `${installed}/bin/flotillactl`;
@@ -40,6 +42,7 @@ export function createOperator(rig: Rig, installed: string, note: (line: string)
         if (child.signalCode === "SIGKILL" || typeof error?.code === "string") reject(error);
         else resolve({ code: child.exitCode ?? 130, stdout, stderr });
       });
+
       child.stdin?.end();
       if (interruptMs !== undefined) setTimeout(() => child.kill("SIGINT"), interruptMs).unref();
     });
@@ -47,11 +50,16 @@ export function createOperator(rig: Rig, installed: string, note: (line: string)
   const type = async (args: readonly string[], interruptMs?: number) => {
     const prefix = interruptMs === undefined ? "" : `timeout --signal INT ${interruptMs / 1000} `;
     note(`${prefix}flotillactl ${commandLine(args)}`);
+
     const result = await run(args, interruptMs);
     if (result.code !== 0) failures++;
-    if (result.code !== 0)
-      for (const line of `${result.stderr}exit status ${result.code}`.split("\n").slice(-ERROR_LINES))
+
+    if (result.code !== 0) {
+      for (const line of `${result.stderr}exit status ${result.code}`.split("\n").slice(-ERROR_LINES)) {
         note(`#   ${line}`);
+      }
+    }
+
     return result;
   };
 
@@ -69,8 +77,9 @@ export function createOperator(rig: Rig, installed: string, note: (line: string)
     /** A command without which the walk cannot continue. */
     expect: async (...args: string[]) => {
       const { code, stdout, stderr } = await type(args);
-      if (code !== 0)
+      if (code !== 0) {
         throw new Error(`flotillactl ${commandLine(args)}: exit status ${code}\n${stdout}${stderr}`);
+      }
     },
     interrupt: (afterMs: number, ...args: string[]) => type(args, afterMs),
     /** Another program on the operator's computer. */

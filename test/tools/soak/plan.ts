@@ -91,6 +91,7 @@ export function planWalk(
   const fitting = operation.filter(({ fits }) => fits?.(setup) ?? true);
   const special = setup.hasShop ? siteReleases : isReplicated(setup) ? administration : undefined;
   let previous: Step | undefined;
+
   const turns = Array.from({ length: given?.length ?? length }, (_, index) => {
     // A defect stays hidden until a failover needs the machine.
     const isProbing = previous !== undefined && defects.includes(previous) && choice.isTrue(0.7);
@@ -98,5 +99,6 @@ export function planWalk(
     previous = given?.[index] ?? draw(choice, kinds, ({ weight = 1 }) => weight);
     return { step: previous, seed: Math.floor(choice.between(0, 2 ** 32)) };
   });
+
   return { setup, turns };
 }

@@ -16,15 +16,18 @@ export async function judgeReports(
 ) {
   const check = async () => {
     if (!(await trouble())) return undefined;
+
     const [ready, { stdout }] = await Promise.all([
       operator.ask("ready", "--no-look", "--unit", "db@*"),
       operator.ask("cluster", "status", "--json"),
     ]);
+
     const status: ClusterStatus | undefined = stdout ? JSON.parse(stdout) : undefined;
     const content = contentReports(ready.code, status?.findings, isCritical);
     const fault = await trouble();
     return content && fault ? `${content}, but ${fault}` : undefined;
   };
+
   // On a busy host, one check can use up all the time, and see only the last moment of a failover.
   const problem = (await check()) && (await persisting(seconds, check));
   if (problem) report("false_reports", problem);
@@ -34,6 +37,7 @@ export async function judgeReports(
 export async function judgeBlockedCommits(site: Site, sinceMs: number) {
   const isBlocked = () => !site.database.hasWrittenSince(sinceMs);
   while (isBlocked() && Date.now() < sinceMs + BLOCKED_S * 1000) await sleep(100);
+
   await judgeReports(site, async () => (isBlocked() ? "commits are blocked" : undefined), {
     seconds: LAG_S - BLOCKED_S,
     isCritical: true,

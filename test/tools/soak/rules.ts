@@ -39,12 +39,15 @@ const reportsLoss = ({ kind, message }: Event) =>
 export function judgeLoss(missing: readonly Ack[], consent: Consent, events: readonly Event[]) {
   const [first, last] = [missing[0], missing.at(-1)];
   if (!first || !last) return undefined;
+
   const spanS = (last.atMs - first.atMs) / 1000;
   const loss = `${missing.length} acknowledged writes (${spanS.toFixed(1)} s) are missing`;
   if (consent.kind === "none") return `${loss} without the operator's consent`;
   if (consent.kind === "failover" && spanS > MAX_LOSS_S) return `${loss}; the limit is ${MAX_LOSS_S} s`;
-  if (consent.kind !== "failover" && first.atMs < consent.backupBeganMs)
+  if (consent.kind !== "failover" && first.atMs < consent.backupBeganMs) {
     return `${loss}, including writes from before the backup`;
+  }
+
   // A new cluster cannot know what the lost one had acknowledged.
   if (consent.kind === "rebuild") return undefined;
   return events.some(reportsLoss) ? undefined : `${loss}, and no event reports the loss`;
@@ -70,6 +73,7 @@ export interface Session {
 export function countOverlaps(sessions: readonly Session[]) {
   const overlap = (a: Session, b: Session) =>
     a.host < b.host && a.firstAckMs < b.lastSentMs && b.firstAckMs < a.lastSentMs;
+
   return sessions.flatMap((a) => sessions.filter((b) => overlap(a, b))).length;
 }
 
@@ -83,13 +87,16 @@ export interface WebRequest {
 /** `deliveries` has the line `APPLICATION PATH` for each request that a server has received. */
 export function judgeRequests(requests: readonly WebRequest[], deliveries: readonly string[]): Violation[] {
   const receivers = new Map<string, string[]>();
-  for (const [application = "", path = ""] of deliveries.map((line) => line.split(" ")))
+  for (const [application = "", path = ""] of deliveries.map((line) => line.split(" "))) {
     receivers.set(path, [...(receivers.get(path) ?? []), application]);
+  }
+
   const find = (rule: Rule, fault: string, isWrong: (request: WebRequest, by: string[]) => boolean) => {
     const wrong = requests.filter((request) => isWrong(request, receivers.get(request.path) ?? []));
     const message = `${wrong.length} requests ${fault}, such as ${JSON.stringify(wrong[0])}`;
     return wrong.length === 0 ? [] : [{ rule, message, count: rule === "lost_acks" ? wrong.length : 1 }];
   };
+
   return [
     ...find("two_writers", "were delivered more than once", (_, by) => by.length > 1),
     ...find("false_reports", "got an empty answer", ({ body }) => body === ""),
@@ -113,6 +120,7 @@ export function contentReports(
   const isShown = findings?.some((each) =>
     isCritical ? each.severity === "critical" : needsAttention(each),
   );
+
   return [
     ...(readyCode === 0 ? ["ready exits with status 0"] : []),
     ...(isShown === false ? [`cluster status reports no ${isCritical ? "critical " : ""}problem`] : []),
@@ -122,5 +130,6 @@ export function contentReports(
 export function lastLine(steps: number, violations: readonly Violation[]) {
   const total = (rule: Rule) =>
     violations.reduce((sum, each) => sum + (each.rule === rule ? each.count : 0), 0);
+
   return `soak: steps=${steps} ${rules.map((rule) => `${rule}=${total(rule)}`).join(" ")}`;
 }

@@ -71,13 +71,17 @@ const templateSetups: readonly Setup[] = (["redis", "postgresql"] as const).flat
     const data = storages[storage];
     const plain = { name: `${engine}-${storage}`, engine, storage, data, hasBackups: data === "copied" };
     const declared = { ...plain, name: `${plain.name}-declared`, isDeclared: true };
+
     if (data === "replicated") {
       const set = { ...declared, name: `${engine}-replicated-${storage}` };
       return engine === "postgresql" ? [set, { ...set, name: `${set.name}-backup`, hasBackups: true }] : [];
     }
+
     if (storage === "store") return [plain, declared];
-    if (plain.hasBackups)
+    if (plain.hasBackups) {
       return [plain, declared, { ...declared, name: `${plain.name}-both`, hasArchive: true }];
+    }
+
     return [plain, { ...plain, name: `${plain.name}-backup`, hasBackups: true }];
   }),
 );
@@ -141,11 +145,13 @@ export function mountPoint(setup: Setup) {
   if (hasStateDirectory(setup)) return "/var/lib";
   return setup.data === "copied" || setup.data === "replicated" ? "/srv/local" : "/mnt/db";
 }
+
 export const dataDirectory = (setup: Setup) =>
   `${mountPoint(setup)}${setup.hasDynamicUser ? "/private" : ""}/db-data`;
 
 /** The line of cluster.toml that creates the pool. */
 export const POOL_SETTING = 'pool = { size = "2G" }';
+
 /** A project fills this one in a few seconds. */
 export const SMALL_POOL_SETTING = 'pool = { size = "1G" }';
 
@@ -156,12 +162,15 @@ export const recoveryS = ({ setup, patienceS }: { setup: Setup; patienceS: numbe
 export const DB = "db.service";
 export const isReplicated = ({ data }: Setup) => data === "replicated";
 export const moveVerb = (setup: Setup) => (isReplicated(setup) ? "switchover" : "move");
+
 /** The argument that names all units of the database. */
 export const databaseOf = (setup: Setup) =>
   isReplicated(setup) ? "db@*" : setup.isCompose ? "db-redis.service" : DB;
+
 /** Whether the database has a unit file that the operator can edit. */
 export const hasUnitFile = ({ isCompose }: Setup) => !isCompose;
 export const STORE = "/srv/nas/backups";
+
 /** With a shorter interval, restic would run without a pause on a busy host. */
 export const COPY_INTERVAL_S = 12;
 

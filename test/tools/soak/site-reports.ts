@@ -20,11 +20,14 @@ export async function judgeSiteReports(site: Site, outage: string | undefined, a
     if (trouble || defect) return undefined;
     if (ready.code !== 0) return `ready fails, but both sites are served: ${ready.stdout}${ready.stderr}`;
     if (status.code === 0) return undefined;
+
     const { findings = [] }: Partial<ClusterStatus> = JSON.parse(status.stdout || "{}");
+
     // The warning about a rollback is true, and lasts until the next release.
     const alarms = findings.filter(needsAttention);
     if (alarms.length > 0 && alarms.every(({ kind }) => kind === "unit-rolled-back")) return undefined;
     return `cluster status --check fails, but both sites are served: ${alarms.map(describeProblem).join("; ")}`;
   });
+
   if (problem) report("false_reports", problem);
 }

@@ -76,6 +76,7 @@ const hardware: Partial<Record<Storage, Partial<RigOptions>>> = {
 };
 
 const PATIENCE_S = 45;
+
 /** Gluster and machines with kernels of their own are several times slower. */
 const SLOW_PATIENCE_S = 180;
 const OWN_KERNEL_TTL_S = 30;
@@ -96,6 +97,7 @@ function install(host: Machine, name: string, source: string) {
 async function installSqlite(host: Machine) {
   await host.exec("useradd", "--system", engines.sqlite.user);
   await install(host, engines.sqlite.process, "sqlite/service.py");
+
   // The judge has a copy of its own, because a defect hides the service's program.
   await install(host, "soak-check", "sqlite/service.py");
   await install(host, "soak-check-snapshot", "sqlite/check-snapshot.sh");
@@ -114,6 +116,7 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
   const { packages = [], ...special } = hardware[setup.storage] ?? {};
   const hasOwnKernels = special.kernels !== undefined;
   if (setup.isCompose) await installPackages(say, [hostPodman]);
+
   const release = setup.isCompose ? "trixie" : options.postgresql && postgresqlReleases[options.postgresql];
   const releases = release ? [release] : releasesAsked();
   const rig = await (setup.isCompose ? openPodmanRig : openRig)({
@@ -130,18 +133,22 @@ export async function openSite(setup: Setup, options: SiteOptions): Promise<Site
     ...(setup.hasMesh && { profile: ["mesh"] }),
     ...special,
   });
+
   const hosts = rig.machines.filter(({ kernel }) => !hasOwnKernels || kernel === "own");
   await installPrograms(hosts, setup);
   if (setup.isCompose) useOwnPodmanStorage(rig);
+
   const operator = createOperator(rig, options.installed, note);
   const ttlS = Math.max(options.ttlS ?? standardLease.ttlMs / 1000, hasOwnKernels ? OWN_KERNEL_TTL_S : 0);
   const alerts = await receiveAlerts(rig.hostAddress, note);
   operator.write("cluster.toml", ...clusterFile(rig, setup, ttlS), "[webhook]", `url = "${alerts.url}"`);
+
   const directory = setup.engine === "postgresql" ? await postgresqlPrograms(hosts[0]!) : "/usr/bin";
   const program = `${directory}/${setup.isCompose ? "podman" : engines[setup.engine].process}`;
   const version =
     setup.engine === "postgresql" ? `, ${(await hosts[0]!.exec(program, "--version")).trim()}` : "";
   say(`FLOTILLA_RIG=${rig.name}, Debian ${releases.join(" and ")}${version}`);
+
   return {
     rig,
     release: releases[0]!,

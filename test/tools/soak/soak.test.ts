@@ -24,8 +24,9 @@ test("an event does not excuse a loss without consent", () => {
 });
 
 test("consent does not excuse a loss without an event", () => {
-  for (const events of [[], restored(""), restored(", with no data loss")])
+  for (const events of [[], restored(""), restored(", with no data loss")]) {
     assert.match(judgeLoss(acks(1), failover, events), "no event reports");
+  }
 });
 
 test("a failover may lose writes only up to the limit", () => {
@@ -49,6 +50,7 @@ test("sessions overlap only on different machines at the same time", () => {
 test("a request is delivered at most once, to its own application, and before it is acknowledged", () => {
   const rulesOf = (body, ...deliveries) =>
     judgeRequests([{ application: "web", path: "/1", body }], deliveries).map(({ rule }) => rule);
+
   assert.equal(rulesOf("{}", "web /1", "shop /2"), []);
   assert.equal(rulesOf(undefined), []);
   assert.equal(rulesOf(undefined, "web /1", "web /1"), ["two_writers"]);
@@ -93,23 +95,29 @@ test("an alert is false unless a fault explains it, and lost writes require one"
     plannedSteps.filter((name) => !steps.some((step) => step.name === name)),
     [],
   );
+
   const alerts = await receiveAlerts("127.0.0.1", () => {});
+
   const post = (kind, ms, fields) =>
     fetch(alerts.url, {
       method: "POST",
       body: JSON.stringify({ notifications: [{ id: ms, kind, at: new Date(ms), message: ms, ...fields }] }),
     });
+
   try {
     alerts.excuse(100_000, 200_000);
     alerts.expectLoss(100_000);
     for (const ms of [50_000, 150_000, 400_000]) await post("backup-failed", ms);
+
     assert.equal(
       alerts.falseAlerts().map((line) => line.split(": ")[1]),
       ["50000", "400000"],
     );
+
     const confirmation = { message: "db.service lost changes to 1 file", incident: { isOver: true } };
     await post("data-loss", 205_000, confirmation);
     assert.match(alerts.missing(), "no data-loss");
+
     await post("data-loss", 210_000);
     assert.is(alerts.missing(), undefined);
   } finally {
@@ -132,18 +140,21 @@ test("a notice of loss is false if it remains for the failover of idle data", ()
 test("each alert must be resolved after it has fired, and each failover must end", async () => {
   const alerts = await receiveAlerts("127.0.0.1", () => {});
   let id = 0;
+
   const openAfter = async (kind, status, subject) => {
     const incident = { id: subject, isOver: status === "resolved" };
     const notifications = [{ id: ++id, kind, status, subject, message: subject, incident }];
     await fetch(alerts.url, { method: "POST", body: JSON.stringify({ notifications }) });
     return alerts.unresolved([]).map((line) => line.split(": ")[1]);
   };
+
   try {
     assert.equal(await openAfter("no-quorum", "firing", "m1"), ["m1"]);
     assert.equal(alerts.unresolved([problem("no-quorum", "")]), []);
     assert.equal(await openAfter("no-quorum", "resolved", "m2"), ["m1"]);
     assert.equal(await openAfter("no-quorum", "resolved", "m1"), []);
     assert.equal(await openAfter("no-quorum", "firing", "m1"), ["m1"]);
+
     alerts.abandon();
     assert.equal(await openAfter("failover", "occurred", "db"), ["db"]);
     assert.equal(await openAfter("recovered", "resolved", "db"), []);

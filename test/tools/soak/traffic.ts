@@ -15,13 +15,16 @@ export function startTraffic(rig: Rig) {
     application,
     ask: openSite({ url: urlOf(application), addresses }),
   }));
+
   const ended: WebRequest[] = [];
   const load = startLoad(REQUESTS_PER_S, async (id) => {
     const { application, ask } = sites[id % sites.length]!;
+
     // The server closes the connection of some GETs, which tempts a proxy to repeat them.
     const isAborted = id % 11 === 0;
     const path = `/${id}${isAborted ? "/abort" : ""}`;
     let body: string | undefined;
+
     try {
       ({ body } = await ask(path, isAborted || id % 5 < 2 ? undefined : { id }));
     } catch (error) {
@@ -30,6 +33,7 @@ export function startTraffic(rig: Rig) {
       ended.push({ application, path, body });
     }
   });
+
   return {
     stop: load.stop,
     /** The violations among the requests that have ended since the last call. */

@@ -35,22 +35,27 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
   const unprinted: string[] = [];
   const reported = new Set<string>();
   let number = 0;
+
   const flush = () => {
     for (const line of unprinted.splice(0)) console.log(`    ${line}`);
   };
+
   const note = (line: string) => {
     record(`    ${line}`);
     unprinted.push(line);
     if (options.isVerbose) flush();
   };
+
   const report: Site["report"] = (rule, message, count = 1) => {
     // A lasting condition is found after every step, but counts once.
     if (rule !== "lost_acks" && reported.has(message)) return;
+
     reported.add(message);
     tally.violations.push({ rule, message, count });
     flush();
     print(`FAIL ${rule}: ${message}\n     repeat: ${options.replay(Math.max(number, 1))}`);
   };
+
   const site = await openSite(setup, { ...options, note, report });
   let load: Load | undefined;
   try {
@@ -59,36 +64,46 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
     await awaitBackup(site);
     if (setup.hasShop) site.traffic = startTraffic(site.rig);
     if (isReplicated(setup)) load = await startLoad(site, print);
+
     const plays = turns.map(({ step, seed }, index) => ({
       step,
       turn: { site, choice: createChoice(createRandom(seed)), serial: index + 2 },
     }));
     await plays[0]?.step.prepare?.(plays[0].turn);
+
     for (const [index, { step, turn }] of plays.entries()) {
       const [began, next] = [Date.now(), plays[index + 1]];
       tally.steps++;
       note(`# step ${++number}: ${step.name} (host load ${loadavg()[0]!.toFixed(1)})`);
+
       const [failures, hadDefect] = [site.operator.failures(), site.defect !== undefined];
       for (const neighbour of site.neighbours) neighbour.mayLose = hadDefect || !isPlanned(step.name);
       await next?.step.prepare?.(next.turn);
       await step.run(turn);
       await judge(site, step.expectation?.(setup));
-      if (!isPlanned(step.name) || hadDefect || site.operator.failures() > failures)
+
+      if (!isPlanned(step.name) || hadDefect || site.operator.failures() > failures) {
         site.alerts.excuse(began, Date.now());
+      }
+
       // A rebuilt or rescued cluster knows nothing of the notifications that were due.
       const isLastChance = !next || next.step === rebuild || next.step === rescue;
       await judgeAlerts(site, isLastChance);
       if (isLastChance) await judgeResolutions(site);
+
       const seconds = Math.round((Date.now() - began) / 1000);
       print(`step ${number}: ${step.name}, ${seconds} s, database on ${site.database.primary().name}`);
     }
+
     await load?.check();
-    if (setup.engine === "sqlite" && site.checkedSnapshots === 0)
+    if (setup.engine === "sqlite" && site.checkedSnapshots === 0) {
       throw new Error("the judge has found no snapshot to check");
+    }
   } catch (error) {
     if (error instanceof Stuck) report("stuck", error.message);
     flush();
     await diagnose(site, print);
+
     // A walk without steps would never end the run.
     if (!(error instanceof Stuck) || number === 0) throw error;
   } finally {
@@ -105,6 +120,7 @@ async function judgeAlerts({ alerts, patienceS, report }: Site, isLastChance: bo
 
 async function judgeResolutions(site: Site) {
   await repair(site);
+
   const problem = await persisting(3 * site.patienceS, () =>
     findProblems(site).then((present) => site.alerts.unresolved(present).join("; ") || undefined, String),
   );

@@ -10,6 +10,7 @@ export async function openBareRig(
     ...{ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, releases: ["trixie"], say },
     binds: [{ from: repository, to: "/srv/packages", isReadOnly: true }],
   });
+
   const script = `cd /etc/apt; rm -f sources.list.d/*; echo 'deb [trusted=yes] file:/srv/packages ./' >sources.list
     echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/rig`;
   await Promise.all(rig.machines.map((machine) => machine.exec("sh", "-ec", script)));

@@ -26,6 +26,7 @@ export function startAuthor(machines: readonly Machine[], password: string) {
       headers: { authorization, connection: "close", ...headers },
       signal: AbortSignal.timeout(TIMEOUT_MS),
     });
+
   async function call(route: string, init?: RequestInit) {
     const response = await send(`/?rest_route=/wp/v2/${route}`, init);
     if (!response.ok) throw new Error(`${route}: status ${response.status}: ${await response.text()}`);
@@ -38,6 +39,7 @@ export function startAuthor(machines: readonly Machine[], password: string) {
       "content-type": "text/plain",
       "content-disposition": `attachment; filename=${title}.txt`,
     };
+
     const { source_url } = await call("media", { method: "POST", headers, body: title });
     const content = new URL(source_url).pathname;
     await call("posts", { method: "POST", body: new URLSearchParams({ title, content, status: "publish" }) });
@@ -47,11 +49,12 @@ export function startAuthor(machines: readonly Machine[], password: string) {
 
   let lastError: unknown;
   const writing = (async () => {
-    for (; !isStopped; await sleep(PAUSE_MS))
+    for (; !isStopped; await sleep(PAUSE_MS)) {
       await publish().catch((error) => {
         lastError = error;
         turn++;
       });
+    }
   })();
 
   /** Repeats a read that got no answer, because the writer may have turned to a machine that does not serve. */
@@ -63,17 +66,22 @@ export function startAuthor(machines: readonly Machine[], password: string) {
         await sleep(PAUSE_MS);
       }
     }
+
     return read();
   }
+
   const download = (path: string) => patiently(async () => (await send(path)).text());
 
   /** The path of each post's upload, by title. */
   async function storedPosts() {
     const posts = new Map<string, string>();
     const query = `context=edit&_fields=title.raw,content.raw&orderby=id&order=asc&per_page=${PAGE_POSTS}`;
-    for (let offset = 0; offset === posts.size; offset += PAGE_POSTS)
-      for (const { title, content } of await patiently(() => call(`posts&${query}&offset=${offset}`)))
+    for (let offset = 0; offset === posts.size; offset += PAGE_POSTS) {
+      for (const { title, content } of await patiently(() => call(`posts&${query}&offset=${offset}`))) {
         posts.set(title.raw, content.raw);
+      }
+    }
+
     return posts;
   }
 
@@ -95,6 +103,7 @@ export function startAuthor(machines: readonly Machine[], password: string) {
       const stored = await storedPosts();
       const lost = before.filter(({ title }) => !stored.has(title));
       expected = expected.filter((post) => !lost.includes(post));
+
       let inconsistent = 0;
       for (const [title, path] of stored) if ((await download(path)) !== title) inconsistent++;
       return { lost, inconsistent, stored: stored.size };

@@ -18,6 +18,7 @@ export interface GroupWriter {
 
 const PAUSE_MS = 10;
 const ASK_MS_MAX = 300;
+
 /** WAIT gives up after this, and the write does not count; shorter than a silent connection is borne. */
 const WAIT_MS = 200;
 
@@ -33,15 +34,18 @@ export function writeByName(machines: readonly Machine[], name: string): GroupWr
   const acks: Ack[] = [];
   let attempts = 0;
   let isOver = false;
+
   const writeOn = async (socket: Socket): Promise<void> => {
     while (!isOver) {
       const value = ++attempts;
       await askNumber(socket, `RPUSH writes ${value}`);
+
       const copies = await askNumber(socket, `WAIT 1 ${WAIT_MS}`);
       if (copies >= 1) acks.push({ value, at: systemClock.now() });
       await sleep(systemClock, PAUSE_MS);
     }
   };
+
   const work = (async () => {
     while (!isOver) {
       let socket: Socket | undefined;
@@ -56,9 +60,11 @@ export function writeByName(machines: readonly Machine[], name: string): GroupWr
       } finally {
         socket?.destroy();
       }
+
       await sleep(systemClock, PAUSE_MS);
     }
   })();
+
   return {
     acks,
     stop: async () => {

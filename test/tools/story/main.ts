@@ -49,25 +49,32 @@ const numbered = [
 
 const names = Object.keys(stories);
 const told = { ...stories, ...longStories };
+
 const USAGE = `usage: just story NAME...|all
 Sets up an example service on new machines, injects a fault, and checks the result. Needs root.
 In all: ${names.join(", ")}
 Only by name: ${Object.keys(longStories).join(", ")}`;
+
 parseCommandLine(USAGE, { options: { uml: { type: "boolean" } }, allowPositionals: true });
+
 const given =
   process.argv
     .slice(2)
     .map((word) => (/^00\d$/.test(word) ? numbered[Number(word)] : word))
     .join(" ")
     .match(/\S+( --uml)?/g) ?? [];
+
 const asked = given.flatMap((name) => (name === "all" ? names : [name]));
 const unknown = asked.filter((name) => !Object.hasOwn(told, name));
+
 if (asked.length === 0 || unknown.length > 0) {
   console.error(USAGE);
   process.exit(2);
 }
+
 await requireMachines("story");
 const lines: string[] = [];
+
 for (const name of asked) {
   try {
     const story = await told[name]?.();
@@ -80,7 +87,9 @@ for (const name of asked) {
       await rig.down();
     }
   }
+
   console.log(`\n${lines.at(-1)}`);
 }
+
 if (lines.length > 1) for (const line of lines) console.log(line);
 process.exit(lines.some((line) => line.includes(": failed")) ? 1 : 0);

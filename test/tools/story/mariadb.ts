@@ -16,10 +16,12 @@ export async function startMariadb(cluster: Cluster): Promise<void> {
   const { directory, hostAddress } = cluster.rig;
   const settings = ["--set", "mount=/mnt/mysql", "--set", `clients=${hostAddress}`];
   await show(cluster, directory, "start", "--no-block", "mariadb.service.njk", ...settings);
+
   const isActive = async () =>
     (await cluster.unit(service).catch(() => undefined))?.observed.some(
       ({ active }) => active === "active",
     ) ?? false;
+
   await until("MariaDB runs", isActive, FIRST_START_MS_MAX);
   await (await cluster.home(service)).exec("mariadb", "-e", SCHEMA);
 }

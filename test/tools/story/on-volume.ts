@@ -32,10 +32,12 @@ const AIM_S = 16;
 async function raise({ volume, packages }: Database): Promise<{ rig: Rig; cluster: Cluster; image: string }> {
   headline("Three machines that run nothing but systemd and sshd, each also a member");
   await installPackages(say);
+
   const name = process.env["FLOTILLA_RIG"] ?? "story";
   const rig = await openRig({ name, machines: 3, packages, say });
   const image = `${rig.storage.directory}/volumes/${volume}.img`;
   process.prependListener("exit", () => detachLeftDevices(image));
+
   const cluster = await showBootstrap(rig);
   return { rig, cluster, image };
 }
@@ -53,6 +55,7 @@ async function startDatabase(cluster: Cluster, { title, volume, start }: Databas
 async function leadElsewhere(cluster: Cluster, victim: Machine): Promise<void> {
   const isElsewhere = async () => (await cluster.leader()).name !== victim.name;
   if (await isElsewhere()) return;
+
   const heir = cluster.rig.machines.find(({ name }) => name !== victim.name);
   await show(cluster, unitFile("").slice(0, -1), "member", "transfer", heir?.name ?? "");
   await until("another machine leads", isElsewhere);
@@ -71,21 +74,25 @@ async function comeBack(
 ): Promise<void> {
   headline(`${victim.name} comes back, and its device for the volume is there still`);
   await victim.boot();
+
   say(
     `$ losetup -j ${volume}.img\n${command("losetup", "-j", image)
       .replaceAll(/\(.*\)/g, `(${volume}.img)`)
       .trimEnd()}`,
   );
+
   await untilReady(cluster);
   await sleep(systemClock, 3_000);
   await listVolumes(cluster);
   await show(cluster, unitFile("").slice(0, -1), "list-units");
+
   const running = await victim.exec(
     "bash",
     "-c",
     `systemctl is-active ${service}; findmnt /mnt/${volume}; true`,
   );
   if (running.trim() !== "inactive") throw new Error(`${victim.name} has it too:\n${running}`);
+
   say(
     `On ${victim.name} nothing of it runs, and nothing is mounted. It may have the volume again when it is asked to:`,
   );
@@ -97,6 +104,7 @@ export async function playOnVolume(database: Database): Promise<Outcome> {
   const where = `/mnt/${volume}`;
   const mount = `mnt-${volume}.mount`;
   const { rig, cluster, image } = await raise(database);
+
   await startDatabase(cluster, database);
 
   const { visits, observer } = await watchVisits(rig, store, `${where}/${dataDirectory}`);
@@ -106,17 +114,21 @@ export async function playOnVolume(database: Database): Promise<Outcome> {
 
   headline(`The power of ${victim.name} is cut`);
   await victim.vanish();
+
   const last = visits.at(-1) as Visit;
   say(`I have been seen ${last.value} times.   (${title} on ${victim.name}, its last answer)`);
   await until(`${title} answers elsewhere`, () => countOn(({ host }) => host !== victim.address) > 50);
+
   const first = visits.find(({ host }) => host !== victim.address) as Visit;
   const home = await cluster.home(service);
   say(`I have been seen ${first.value} times.   (${title} on ${home.name}, its first)`);
+
   await tellParts(cluster, { last, first, victim, home }, [
     `flotilla-attach@${volume}.service`,
     mount,
     service,
   ]);
+
   await listVolumes(cluster);
 
   await comeBack(cluster, victim, image, database);
@@ -124,20 +136,25 @@ export async function playOnVolume(database: Database): Promise<Outcome> {
   await until(`visits are counted on ${victim.name}`, () =>
     visits.slice(since).some(({ host }) => host === victim.address),
   );
+
   const { lost, overlaps, outageMs, writers } = await observer.stop();
 
   headline("The volume is detached, and whole");
   await show(cluster, unitFile("").slice(0, -1), "unload", service);
   await until("it is detached", async () => (await cluster.unit(mount))?.machine === null);
+
   const { status, stdout } = tryCommand("e2fsck", ["-fn", image]);
   say(
     `$ e2fsck -fn ${volume}.img\n${stdout.trimEnd().replaceAll(image, `${volume}.img`).split("\n").at(-1)}`,
   );
+
   detachLeftDevices(image);
   await rig.down();
+
   // On the victim, elsewhere, and on the victim again: a watch that missed one of them proves nothing.
   const isWatched = writers >= 3;
   if (!isWatched) say(`Only ${writers} writers were seen`);
+
   const isOk = status === 0 && lost === 0 && overlaps === 0 && isWatched;
   return {
     isOk,

@@ -14,10 +14,12 @@ const AIM_S = 16;
 export async function play(): Promise<Outcome> {
   headline("Three machines with local disks, each also a member");
   await installPackages(say);
+
   const name = process.env["FLOTILLA_RIG"] ?? "story";
   const rig = await openRig({ name, machines: 3, packages: postgresqlPackages, say });
   const cluster = await showBootstrap(rig);
   await addDisks(rig, "2G", "ext4");
+
   const directory = `${rig.directory}/units`;
   const run = (...args: string[]) => show(cluster, directory, ...args);
   const listRoles = () => run("list-units", "db@*", "--fields", "unit,machine-name,role,lag");
@@ -25,17 +27,20 @@ export async function play(): Promise<Outcome> {
   headline("A primary and two standbys");
   mkdirSync(directory, { recursive: true });
   writeFileSync(`${directory}/pg_hba.conf`, `${TRUST.join("\n")}\n`);
+
   const programs = await postgresqlPrograms(rig.machines[0]);
   const settings = ["name=db", "mount=/srv/local", "hba=pg_hba.conf", `programs=${programs}`];
   await run("render", "postgresql@.service", ...settings.map((one) => `--set=${one}`), "-o", directory);
   await run("start", `${directory}/db@.service`);
   await listRoles();
+
   const ledger = startLedger(rig.machines);
   await ledger.untilWriting();
 
   headline("A switchover, while a client commits");
   const switchoverAtMs = Date.now();
   await run("switchover", "db");
+
   const victim = await ledger.untilWriting();
   const switchoverMs = ledger.longestPause(switchoverAtMs);
 
@@ -43,6 +48,7 @@ export async function play(): Promise<Outcome> {
   const cutAtMs = Date.now();
   await victim.vanish();
   say(`Commits are acknowledged by ${(await ledger.untilWriting()).name}`);
+
   const outageMs = ledger.longestPause(cutAtMs);
   await listRoles();
 
@@ -50,10 +56,12 @@ export async function play(): Promise<Outcome> {
   await victim.boot();
   await untilInSync(cluster);
   await listRoles();
+
   const { acknowledged, lost, twoWriters } = await ledger.audit();
   await ledger.stop();
   await amcheck((await untilInSync(cluster)).primary.host, victim);
   await rig.down();
+
   const figures = [
     `${outageFigure(outageMs, AIM_S)} switchover=${(switchoverMs / 1000).toFixed(1)}`,
     `acknowledged=${acknowledged} two_writers=${twoWriters} lost_writes=${lost}`,

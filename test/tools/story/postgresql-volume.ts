@@ -8,6 +8,7 @@ import { show } from "./telling.ts";
 // PostgreSQL on a volume that follows it, with no replica, Patroni or etcd.
 
 const service = "app-postgresql.service";
+
 /** Who counts visits has no password. */
 const HBA = "local all postgres peer\nhost postgres visitor all trust\n";
 
@@ -16,11 +17,13 @@ async function start(cluster: Cluster): Promise<void> {
   const units = `${directory}/units`;
   mkdirSync(units, { recursive: true });
   writeFileSync(`${units}/pg_hba.conf`, HBA);
+
   const programs = await postgresqlPrograms(machines[0]);
   const sets = ["mount=/mnt/postgresql", "hba=pg_hba.conf", `programs=${programs}`];
   const settings = sets.flatMap((set) => ["--set", set]);
   await show(cluster, units, "render", "postgresql.service", ...settings, "-o", units);
   await show(cluster, units, "start", "--timeout=120", `${units}/${service}`);
+
   const home = await cluster.home(service);
   const statements = [
     "CREATE TABLE visits (seen BIGINT)",
@@ -28,6 +31,7 @@ async function start(cluster: Cluster): Promise<void> {
     "CREATE ROLE visitor LOGIN",
     "GRANT SELECT, UPDATE ON visits TO visitor",
   ];
+
   await home.exec("runuser", "-u", "postgres", "--", "psql", "-qc", statements.join("; "));
 }
 

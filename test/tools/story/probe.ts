@@ -11,8 +11,10 @@ while echo x >>/run/probe/probe && sync /run/probe/probe; do date +%s%3N; sleep 
 
 /** Each writes to a mount of its own, again and again, and notes when it is done. */
 export async function startProbes(machines: readonly Machine[]): Promise<Probes> {
-  for (const machine of machines)
+  for (const machine of machines) {
     await machine.exec("systemd-run", "--quiet", "--unit=probe", "--collect", "bash", "-c", WRITE);
+  }
+
   return {
     stop: async () => {
       const waits = await Promise.all(machines.map(longestWait));
@@ -25,5 +27,6 @@ async function longestWait(machine: Machine): Promise<number> {
   const log = await machine.exec("bash", "-c", "systemctl stop probe; umount /run/probe; cat /run/probe.log");
   const times = log.trim().split("\n").map(Number);
   if (times.length < 20) throw new Error(`the writer on ${machine.name} has hardly written:\n${log}`);
+
   return Math.max(...times.map((time, i) => time - (times[i - 1] ?? time)));
 }

@@ -15,23 +15,29 @@ import { headline, outageFigure, say, show, showBootstrap, until } from "./telli
 
 const service = "app-redis.service";
 const data = "/var/lib/app-redis-data";
+
 /** Starts a redis on what was restored, and counts its keys. */
 const verify =
   'redis-server --port 0 --unixsocket s --dir "$PWD" --appendonly yes --daemonize yes >/dev/null; ' +
   "until redis-cli -s s PING 2>&1 | grep -q PONG; do sleep 0.1; done; " +
   'echo "$(redis-cli -s s DBSIZE) keys, visits $(redis-cli -s s GET visits)"; redis-cli -s s SHUTDOWN NOSAVE';
+
 const AIM_S = 20;
 
 /** Renders the units of the story into `directory`, as a user would. */
 async function writeUnits(cluster: Cluster, directory: string): Promise<void> {
   mkdirSync(directory, { recursive: true });
   writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-the-story\n", { mode: 0o600 });
+
   const { mountPoint } = cluster.rig.storage;
   const where = ["--set", `directory=${data}`, "--set", `repository=${mountPoint}/backups`];
+
   const render = (template: string, ...sets: string[]) =>
     show(cluster, directory, "render", template, ...sets, "-o", directory);
+
   await render("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
   await render("restore.service", ...where);
+
   const values = { directory: data, repository: `${mountPoint}/backups`, max_age: "1min", verify };
   writeFileSync(`${directory}/backup.json`, JSON.stringify(values));
   await render("backup.service", "--values", `${directory}/backup.json`);
@@ -41,9 +47,11 @@ async function writeUnits(cluster: Cluster, directory: string): Promise<void> {
 async function startUnits(cluster: Cluster, directory: string): Promise<void> {
   headline("redis on a disk of its own, what brings its data back, and a backup every 5 seconds");
   await writeUnits(cluster, directory);
+
   const files = (...names: string[]) => names.map((name) => `${directory}/${name}`);
   await show(cluster, directory, "submit", ...files("app-redis-restore.service"));
   await show(cluster, directory, "load", ...files(service, "app-redis-backup.service"));
+
   // Once, and by a person: a repository that is only out of reach must not look new.
   await show(cluster, directory, "backup", "init", service);
   await show(cluster, directory, "start", service, ...files("app-redis-backup.timer"));
@@ -80,6 +88,7 @@ function lossIn(visits: readonly Visit[], from: string, backupAt: number): Loss 
   const before = visits.filter(({ host }) => host === from);
   const [last, first] = [before.at(-1), visits.find(({ host }) => host !== from)];
   if (!last || !first) throw new Error("nobody has counted on two machines");
+
   const kept = before.findLast(({ value }) => value < first.value);
   const count = last.value - first.value + 1;
   const saved = before.filter(({ at, value }) => at < backupAt && value >= first.value).length;
@@ -89,6 +98,7 @@ function lossIn(visits: readonly Visit[], from: string, backupAt: number): Loss 
 export async function play(): Promise<Outcome> {
   headline("Three machines that run nothing but systemd and sshd, each also a member");
   await installPackages(say);
+
   const rig = await openRig({ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, say });
   const cluster = await showBootstrap(rig);
   await startUnits(cluster, `${rig.directory}/units`);
@@ -99,10 +109,12 @@ export async function play(): Promise<Outcome> {
   const find = { by: "knocking", addresses } as const;
   const machines = rig.machines.map(({ machineId }) => machineId);
   const observer = observe({ find, machines, dataDirectory: data }, (visit) => visits.push(visit));
+
   await until("redis was saved twice", async () => {
     const first = visits[0];
     return first !== undefined && (await savedAt(cluster)) > first.at + 5_000;
   });
+
   await listUnits(cluster);
   const victim = await cluster.home(service);
 
@@ -112,10 +124,12 @@ export async function play(): Promise<Outcome> {
   await loseMachineAndDisk(victim);
   say(`Hello World! I have been seen ${visits.at(-1)?.value} times.   (the last answer of ${victim.name})`);
   await until("redis answers elsewhere", () => visits.at(-1)?.host !== victim.address);
+
   const loss = lossIn(visits, victim.address, backupAt);
   const home = await cluster.home(service);
   say(`Hello World! I have been seen ${loss.first.value} times.   (the first of ${home.name})`);
   await tellParts(cluster, { ...loss, victim, home }, ["app-redis-restore.service", service]);
+
   const backAt = systemClock.wall();
   await until("it is saved there too", async () => (await savedAt(cluster)) > backAt);
   await listUnits(cluster);
@@ -126,13 +140,17 @@ export async function play(): Promise<Outcome> {
   await victim.boot();
   await sleep(systemClock, 5_000);
   await listUnits(cluster);
+
   const { outageMs, overlaps, writers } = await observer.stop();
   await rig.down();
+
   const { count, seconds, saved } = loss;
   say(`${count} of ${visits.length} acknowledged visits are lost: those since the last backup had begun`);
+
   // A watch that missed one of the two machines proves nothing.
   const isWatched = writers >= 2;
   if (!isWatched) say(`Only ${writers} writers were seen`);
+
   const figures = [
     `${outageFigure(outageMs, AIM_S)} lost_s=${seconds.toFixed(1)} lost_of_saved=${saved}`,
     `backup_age_s=${(ageMs / 1000).toFixed(1)} two_writers=${overlaps}`,

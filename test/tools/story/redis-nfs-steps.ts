@@ -26,6 +26,7 @@ export async function installServices(
     const text = ["[Service]", ...lines, "[Install]", "WantedBy=multi-user.target", ""].join("\n");
     return `put /etc/systemd/system/${name}.service ${word(text)}`;
   });
+
   const enable = `systemctl enable --now ${Object.keys(services)
     .map((name) => `${name}.service`)
     .join(" ")}`;
@@ -41,12 +42,16 @@ export async function installDockerStandIn(machine: Machine): Promise<void> {
 
 export async function startUnits(cluster: Cluster, instances = 3): Promise<void> {
   headline("Its own units, as they are");
-  for (const name of ["mnt-data.mount", redis])
+  for (const name of ["mnt-data.mount", redis]) {
     say(`--- ${name}\n${readFileSync(`${directory}/${name}`, "utf8").trimEnd()}`);
+  }
+
   await show(cluster, directory, "load", `${directory}/mnt-data.mount`);
   await show(cluster, directory, "start", `${directory}/${redis}`);
+
   const examples = unitFile("").slice(0, -1);
   await show(cluster, examples, "submit", unitFile("app-hellodb@.service"));
+
   const names = Array.from({ length: instances }, (_, index) => `app-hellodb@${index + 1}.service`);
   await show(cluster, examples, "start", ...names);
   await show(cluster, directory, "list-units");
@@ -71,6 +76,7 @@ export async function watchVisits(cluster: Cluster, machines: readonly Machine[]
     },
     (visit) => visits.push(visit),
   );
+
   await until("visits are counted", () => visits.length > 100);
   return { cluster, machines, visits, observer };
 }
@@ -80,6 +86,7 @@ export async function elsewhere({ machines, visits }: Watch, before: Machine): P
   const since = visits.length;
   const isElsewhere = ({ host }: Visit) => host !== before.address;
   await until("redis answers elsewhere", () => visits.slice(since).filter(isElsewhere).length > 20);
+
   const host = visits.slice(since).find(isElsewhere)?.host;
   return machines.find(({ address }) => address === host) as Machine;
 }
@@ -92,12 +99,14 @@ export async function cutOff(
 ): Promise<boolean> {
   const boot = victim.bootId();
   victim.partition();
+
   const home = await elsewhere(watch, victim);
   const hasRebooted = victim.bootId() !== boot;
   const done = hasRebooted ? "has rebooted" : "is in the same boot";
   say(`Visits are counted on ${home.name}; ${victim.name} ${done}.`);
   victim.heal();
   await untilBack(victim);
+
   return hasRebooted;
 }
 

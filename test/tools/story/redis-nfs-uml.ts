@@ -24,8 +24,10 @@ import { overlaps, readSights, WITNESS } from "./witness.ts";
 
 /** The lease's end takes 17 of it. */
 const AIM_S = 19;
+
 /** A kernel in a process answers late while the host is busy: the usual 2.4 s would end leases of machines that are fine. */
 const LEASE = "[lease]\nttl_ms = 15000\n\n";
+
 /** What statd, netbase and the server itself come in. */
 const PACKAGES = ["netbase", "nfs-common", "nfs-ganesha", "nfs-ganesha-vfs"];
 
@@ -38,21 +40,26 @@ interface Stage {
 
 async function raise(): Promise<Stage> {
   headline("m1 is the NAS, and the cluster's member; m2 and m3 have kernels of their own (user-mode-linux)");
+
   const rig = await openRig({
     ...{ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, packages: PACKAGES, say },
     ...{ kernels: ["host", "own", "own"], nspawnArguments: [["--system-call-filter=open_by_handle_at"]] },
   });
+
   const workers = rig.machines.filter(({ kernel }) => kernel === "own");
   const server = rig.machines[0] as Machine;
   mkdirSync(`${rig.storage.directory}/${exported}`, { recursive: true });
+
   await exportDirectory(server, {
     path: `${rig.storage.mountPoint}/${exported}`,
     as: `/${exported}`,
     at: nas,
   });
+
   await until("the NAS serves", () => isNasUp(server));
   const route = `until ip route replace ${nas}/32 via ${server.address}; do sleep 0.5; done`;
   await Promise.all(workers.map(installDockerStandIn));
+
   await Promise.all(
     workers.map((worker) =>
       installServices(worker, {
@@ -61,7 +68,9 @@ async function raise(): Promise<Stage> {
       }),
     ),
   );
+
   const tell = (line: string, { stdout, stderr }: CommandResult) => say(`$ ${line}\n${stderr}${stdout}`);
+
   // It changes only what differs: again, where machines were too busy to answer in time.
   const bootstrap = () => bootstrapCluster(rig, tell, {}, LEASE);
   const cluster = await bootstrap().catch(bootstrap).catch(bootstrap);
@@ -71,18 +80,22 @@ async function raise(): Promise<Stage> {
 
 async function untilWhole({ cluster, workers }: Stage): Promise<void> {
   // Until it has booted to the end, its one processor has no time for anybody.
-  for (const worker of workers)
+  for (const worker of workers) {
     await worker.exec("sh", "-c", "systemctl is-system-running --wait >/dev/null; true");
+  }
+
   await until("all machines are ready", () => areAllReady(cluster));
 }
 
 export async function play(): Promise<Outcome> {
   const stage = await raise();
   const { rig, cluster, workers } = stage;
+
   const untilBack = async (machine: Machine) => {
     await machine.waitUp();
     await untilWhole(stage);
   };
+
   await untilWhole(stage);
   await startUnits(cluster, workers.length);
 
@@ -95,10 +108,12 @@ export async function play(): Promise<Outcome> {
   await first.exec("sh", "-c", "sync; echo unwritten >/root/unwritten");
   say(`Hello World! I have been seen ${visits.at(-1)?.value} times.   (redis on ${first.name})`);
   await first.vanish();
+
   const second = await elsewhere(watch, first);
   say(`Hello World! I have been seen ${visits.at(-1)?.value} times.   (redis on ${second.name})`);
   await show(cluster, directory, "list-units");
   await first.boot();
+
   const left = await first.exec("sh", "-c", "cat /root/unwritten 2>/dev/null; true");
   say(`${first.name} is back; what it had not written is ${left === "" ? "gone" : "there"}.`);
   await untilWhole(stage);
@@ -108,19 +123,23 @@ export async function play(): Promise<Outcome> {
 
   headline("With the line that the warning showed");
   await mendRedis(cluster, watch);
+
   const rebootsMended = await cutOff(watch, await cluster.home(redis), untilBack);
 
   const { lost, outageMs } = await observer.stop();
   await show(cluster, directory, "list-units");
+
   const sights = workers.flatMap((worker) => readSights(worker));
   const both = overlaps(sights);
   for (const line of both) say(line);
   await rig.down();
+
   const figures = [
     `${outageFigure(outageMs, AIM_S)} lost_writes=${lost} two_writers=${both.length} writers=${sights.length}`,
     `lost_with_the_power=${Number(left === "")}`,
     `reboots=${Number(rebootsAsItIs)} reboots_with_the_line=${Number(rebootsMended)}`,
   ];
+
   const isSafe = lost === 0 && both.length === 0 && sights.length >= 4;
   return { isOk: isSafe && rebootsAsItIs && left === "", figures: figures.join(" ") };
 }

@@ -27,12 +27,14 @@ const AIM_S = 16;
 async function raise(): Promise<{ rig: Rig; cluster: Cluster }> {
   headline("Three machines that run nothing but systemd, sshd, Docker, and a stand-in for mount.nfs");
   await installPackages(say);
+
   const rig = await openContainerRig(
     { name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, packages: ["docker.io", "docker-cli"], say },
     ["/var/lib/docker"],
   );
   mkdirSync(`${rig.storage.directory}/${exported}`, { recursive: true });
   await Promise.all(rig.machines.map(install));
+
   const cluster = await showBootstrap(rig);
   return { rig, cluster };
 }
@@ -43,6 +45,7 @@ async function install(machine: Machine): Promise<void> {
   await installServices(machine, { "nas-address": address });
   await machine.exec("systemctl", "enable", "--now", "docker.service");
   await packRedis(machine, "/root/redis.tar");
+
   const options = ["--protected-mode", "no", "--appendonly", "yes", "--appendfsync", "always"];
   const changes = ["WORKDIR /data", `CMD ${JSON.stringify(["redis-server", ...options])}`];
   await machine.exec(
@@ -64,6 +67,7 @@ export async function play(): Promise<Outcome> {
   const { rig, cluster } = await raise();
   const untilBack = (machine: Machine) => untilWhole(cluster, machine);
   await startUnits(cluster);
+
   const watch = await watchVisits(cluster, rig.machines);
   const { visits, observer } = watch;
 
@@ -71,6 +75,7 @@ export async function play(): Promise<Outcome> {
   headline(`The power of ${first.name} is cut`);
   say(`Hello World! I have been seen ${visits.at(-1)?.value} times.   (redis on ${first.name})`);
   await first.vanish();
+
   const second = await elsewhere(watch, first);
   say(`Hello World! I have been seen ${visits.at(-1)?.value} times.   (redis on ${second.name})`);
   await show(cluster, directory, "list-units");
@@ -82,14 +87,17 @@ export async function play(): Promise<Outcome> {
 
   headline("With the line that the warning showed, it needs no reboot");
   await mendRedis(cluster, watch);
+
   const third = await cluster.home(redis);
   const rebootsMended = await cutOff(watch, third, untilBack);
 
   const { lost, overlaps, outageMs, writers } = await observer.stop();
   await show(cluster, directory, "list-units");
   await rig.down();
+
   const isSafe = lost === 0 && overlaps === 0 && writers >= 4;
   const isFenced = rebootsAsItIs && !rebootsMended;
+
   const figures = [
     `${outageFigure(outageMs, AIM_S)} lost_writes=${lost} two_writers=${overlaps}`,
     `reboots=${Number(rebootsAsItIs)} reboots_with_the_line=${Number(rebootsMended)}`,

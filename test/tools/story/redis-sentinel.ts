@@ -14,11 +14,13 @@ const template = "redis@.service";
 const master = "redis-master.flotilla";
 const saved = "/var/lib/redis-backup";
 const OUTAGE_AIM_S = 6;
+
 /** From a replica, if there is one: it has as much, and less to do. */
 const fetch =
   "for h in redis-replica.flotilla redis-master.flotilla; do " +
   'timeout 600 redis-cli -h $h --rdb "$BACKUP_DIRECTORY/new" && mv "$BACKUP_DIRECTORY/new" "$BACKUP_DIRECTORY/dump.rdb" && exit; ' +
   "done; exit 1";
+
 const verify =
   'redis-server --port 0 --unixsocket s --dir "$PWD" --daemonize yes >/dev/null; ' +
   "until redis-cli -s s PING 2>&1 | grep -q PONG; do sleep 0.1; done; " +
@@ -27,12 +29,16 @@ const verify =
 async function raise(): Promise<{ rig: Rig; cluster: Cluster; directory: string }> {
   headline("Three machines that run nothing but systemd and sshd, each also a member that answers DNS");
   await installPackages(say);
+
   const rig = await openRig({ name: process.env["FLOTILLA_RIG"] ?? "story", machines: 3, say });
   const cluster = await showBootstrap(rig, "[dns]\n\n");
+
   // These machines have no systemd-resolved, which would be pointed at the members: all they ask is in the cluster's zone.
   const resolver = `${rig.machines.map(({ address }) => `nameserver ${address}\n`).join("")}options timeout:1 attempts:2\n`;
-  for (const machine of rig.machines)
+  for (const machine of rig.machines) {
     await machine.exec("sh", "-c", 'printf %s "$1" >/etc/resolv.conf; sync -f /', "sh", resolver);
+  }
+
   return { rig, cluster, directory: `${rig.directory}/units` };
 }
 
@@ -40,11 +46,15 @@ async function raise(): Promise<{ rig: Rig; cluster: Cluster; directory: string 
 async function writeUnits(cluster: Cluster, directory: string): Promise<void> {
   mkdirSync(directory, { recursive: true });
   writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-the-story\n", { mode: 0o600 });
+
   const repository = `${cluster.rig.storage.mountPoint}/backups`;
+
   const render = (name: string, ...sets: string[]) =>
     show(cluster, directory, "render", name, ...sets, "-o", directory);
+
   await render("redis-sentinel.service");
   await render(template, "--set", "restore=yes", "--set", `repository=${repository}`);
+
   const values = { name: "redis", group: true, directory: saved, repository, before: fetch, verify };
   writeFileSync(`${directory}/backup.json`, JSON.stringify(values));
   await render("backup.service", "--values", `${directory}/backup.json`);
@@ -70,8 +80,10 @@ const isWhole = async (rig: Rig): Promise<boolean> =>
 
 async function tellRoles(rig: Rig): Promise<void> {
   const roles = await rolesNow(rig);
-  for (const [index, { name, address }] of rig.machines.entries())
+  for (const [index, { name, address }] of rig.machines.entries()) {
     say(`${name} ${address} ${roles[index] || "-"}`);
+  }
+
   say(`${master} -> ${(await addressesOf(rig.machines, master)).join(" ")}`);
 }
 
@@ -79,6 +91,7 @@ const masterIn = async (rig: Rig): Promise<Machine> => {
   const [address] = await addressesOf(rig.machines, master);
   const machine = rig.machines.find((each) => each.address === address);
   if (!machine) throw new Error(`nobody is ${master}`);
+
   return machine;
 };
 
@@ -105,6 +118,7 @@ export async function play(): Promise<Outcome> {
   await writeUnits(cluster, directory);
   await show(cluster, directory, "submit", `${directory}/${template}`);
   await show(cluster, directory, "load", "--timeout=120", `${directory}/redis-backup.service`);
+
   // Once, and by a person: a repository that is only out of reach must not look new.
   await show(cluster, directory, "backup", "init", template);
   await startGroup(cluster, directory);
@@ -124,10 +138,12 @@ export async function play(): Promise<Outcome> {
 
   const victim = await masterIn(rig);
   headline(`The power of ${victim.name}, the master's machine, is cut`);
+
   const before = writer.acks.length;
   await victim.vanish();
   await until("writes are acknowledged again", () => writer.acks.length > before + 300);
   await tellRoles(rig);
+
   const outageMs = longestGap(writer.acks);
   say(`${(outageMs / 1000).toFixed(1)} s without an acknowledged write`);
 
@@ -136,9 +152,11 @@ export async function play(): Promise<Outcome> {
   await until("the group is whole again", () => isWhole(rig));
   await tellRoles(rig);
   await sleep(systemClock, 2_000);
+
   const { acks, attempts } = await writer.stop();
   const lost = missing(acks, await writesOn(await masterIn(rig)));
   const masters = (await rolesNow(rig)).filter((role) => role === "master").length;
+
   say(
     `${attempts} writes were tried, ${acks.length} acknowledged by the master and a replica; ${lost} of these are lost`,
   );
@@ -151,23 +169,28 @@ export async function play(): Promise<Outcome> {
   headline("Everything is destroyed, and the disks are wiped");
   await show(cluster, directory, "scale", template, "0", "--yes");
   await show(cluster, directory, "destroy", "redis-sentinel.service");
-  for (const machine of rig.machines)
+
+  for (const machine of rig.machines) {
     await machine.exec("sh", "-c", `rm -rf /var/lib/redis-group /var/lib/redis-sentinel ${saved}`);
+  }
 
   headline("It begins anew, from the backup");
   await startGroup(cluster, directory);
   await show(cluster, directory, "scale", template, "3");
   await until("the group is whole", () => isWhole(rig));
   await tellRoles(rig);
+
   const unrestored = missing(acks, await writesOn(await masterIn(rig)));
   say(`${acks.length - unrestored} of ${acks.length} acknowledged writes are there`);
   await listUnits(cluster, directory);
   await rig.down();
+
   const figures = [
     outageFigure(outageMs, OUTAGE_AIM_S),
     `lost_writes=${lost}`,
     `masters=${masters}`,
     `not_restored=${unrestored}`,
   ];
+
   return { isOk: lost === 0 && masters === 1 && unrestored === 0, figures: figures.join(" ") };
 }

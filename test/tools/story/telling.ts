@@ -4,6 +4,7 @@ import { waitUntil } from "../rig/process.ts";
 import type { Rig } from "../rig/rig.ts";
 
 const WAIT_MS_MAX = 120_000;
+
 /** flotillactl's exit status without a majority, after it has asked for six seconds. */
 const NO_LEADER = 5;
 
@@ -24,13 +25,16 @@ export const showBootstrap = (rig: Rig, settings = ""): Promise<Cluster> =>
 /** Runs flotillactl and shows it as on a terminal; `directory` is where it seems to be run. */
 export async function show(cluster: Cluster, directory: string, ...args: string[]): Promise<string> {
   const shorten = (text: string) => text.replaceAll(`${directory}/`, "").replaceAll(directory, ".");
+
   const run = async () => {
     say(`$ flotillactl ${shorten(args.join(" "))}`);
     const result = await cluster.ctl(args);
     process.stdout.write(shorten(result.stdout + result.stderr));
     return result;
   };
+
   let { code, stdout } = await run();
+
   // Members that a busy host keeps from each other's word elect anew: a person would try again too.
   for (let left = 3; code === NO_LEADER && left > 0; left--) ({ code, stdout } = await run());
   if (code !== 0) throw new Error(`flotillactl ${args[0]} exited with ${code}`);
@@ -49,6 +53,7 @@ export const until = (
  */
 export function outageFigure(outageMs: number, aimS: number): string {
   if (outageMs <= 0) throw new Error("it never answered from two machines: no outage was seen");
+
   const outageS = outageMs / 1000;
   if (outageS > aimS) say(`The outage of ${outageS.toFixed(1)} s misses its aim of ${aimS} s`);
   return `outage=${outageS.toFixed(1)} aim=${aimS}`;

@@ -4,6 +4,7 @@ import { say, until } from "./telling.ts";
 
 const INTERVAL_MS = 500;
 const PATIENCE_MS = 3_000;
+
 /** Enough to meet each of three addresses. */
 const VISITS_AFTERWARDS = 20;
 
@@ -24,13 +25,16 @@ export async function visitDuring({ curl }: Internet, url: string, act: () => Pr
       () => undefined,
       ({ stderr }) => String(stderr).trim(),
     );
+
     if (error !== undefined) say(error);
     return { beganMs, tookMs: Date.now() - beganMs, hasFailed: error !== undefined };
   };
+
   const isDisturbed = ({ hasFailed, tookMs }: Visit): boolean => hasFailed || tookMs > PATIENCE_MS;
   const pending: Promise<Visit>[] = [];
   const timer = setInterval(() => pending.push(visit()), INTERVAL_MS);
   const startMs = Date.now();
+
   try {
     await act();
     const during = pending.length;
@@ -41,10 +45,12 @@ export async function visitDuring({ curl }: Internet, url: string, act: () => Pr
   } finally {
     clearInterval(timer);
   }
+
   const visits = await Promise.all(pending);
   const failed = visits.filter(({ hasFailed }) => hasFailed).length;
   const disturbedS = ((visits.findLast(isDisturbed)?.beganMs ?? startMs) - startMs) / 1000;
   const longestS = Math.max(...visits.map(({ tookMs }) => tookMs)) / 1000;
+
   say(
     `${failed} of ${visits.length} visits failed, the longest took ${longestS} s, and none was disturbed after ${disturbedS} s`,
   );
@@ -56,9 +62,11 @@ export async function browse({ asVisitor, ca, directory }: Internet, url: string
   const { publicKey } = new X509Certificate(
     await asVisitor("curl", "-f", "--cacert", ca.apiFile, ca.intermediateUrl),
   );
+
   const pin = createHash("sha256")
     .update(publicKey.export({ type: "spki", format: "der" }))
     .digest("base64");
+
   return asVisitor(
     "chromium",
     ...["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run"],

@@ -15,6 +15,7 @@ export async function watchVisits({ machines }: Rig, store: keyof typeof stores,
     },
     (visit) => visits.push(visit),
   );
+
   await until("visits are counted", () => visits.length > 100);
   return { visits: visits as readonly Visit[], observer };
 }

@@ -27,6 +27,7 @@ export function readSights({ name, directory }: Machine): Observation[] {
     const who = `${name} boot ${boot?.slice(0, 8)} pid ${pid}`;
     sights.set(who, { who, fromS: sights.get(who)?.fromS ?? Number(time), untilS: Number(time) });
   }
+
   return [...sights.values()];
 }
 

@@ -22,8 +22,10 @@ import { headline, say, show, until } from "./telling.ts";
 
 const PROJECT = "blog.service";
 const SIDECAR = "blog-exporter.service";
+
 /** The default of MaxDataLoss=. */
 const MAX_LOSS_S = 300;
+
 /** Each step begins with posts that no snapshot has yet. */
 const POSTS_BETWEEN_STEPS = 10;
 const RECOVERY_MS = 240_000;
@@ -32,10 +34,12 @@ async function prepareDirectory(rig: Rig, directory: string, password: string): 
   cpSync(new URL("wordpress-compose", import.meta.url), directory, { recursive: true });
   writeFileSync(`${directory}/.env`, `DB_PASSWORD=${randomUUID()}\nAPI_PASSWORD=${password}\n`);
   for (const machine of rig.machines) await machine.exec("apt-get", "update");
+
   const logins = rig.machines.map(({ address }) => `${rig.login.user}@${address}`).join(" ");
   const init = `flotillactl --ssh-identity-file ${rig.keyFile} init ${logins} --yes`;
   say(`$ ${init}`);
   say(await (await openReader(rig)).run({ at: "init", text: `cd ${directory}; ${init}` }));
+
   // The rig's client expects this name.
   const file = `${directory}/cluster.toml`;
   writeFileSync(file, readFileSync(file, "utf8").replace(/^name = .*/m, 'name = "rig"'));
@@ -45,6 +49,7 @@ async function prepareDirectory(rig: Rig, directory: string, password: string): 
 async function isProtected(cluster: Cluster): Promise<boolean> {
   const { code, stdout } = await cluster.ctl(["ready", "--json"]);
   if (code === 0 || stdout === "") return code === 0;
+
   const { machines, failing }: ReadyAnswer = JSON.parse(stdout);
   const group = machines.flatMap(({ groups }) => groups).find(({ units }) => units.includes(PROJECT));
   return failing.length === 1 && failing[0]?.unit === SIDECAR && group !== undefined && failsOver(group);
@@ -53,10 +58,12 @@ async function isProtected(cluster: Cluster): Promise<boolean> {
 export async function play(): Promise<Outcome> {
   headline("Three machines with nothing but systemd and sshd, and a base image from Debian's packages");
   await installPackages(say, [hostPodman]);
+
   const root = await buildContainerRoot(say, ["wordpress", "mariadb-server"]);
   const repository = await buildRepository("trixie", [...podmanPackages, ...poolPackages]);
   const rig = await openBareRig(repository, openContainerRig);
   useOwnPodmanStorage(rig);
+
   execFileSync("bash", [
     "-o",
     "pipefail",
@@ -64,7 +71,9 @@ export async function play(): Promise<Outcome> {
     'tar -C "$0" -c . | podman import -q - localhost/debian-wordpress',
     root,
   ]);
+
   const directory = `${rig.directory}/operator`;
+
   // WordPress drops all but letters and digits from an application password.
   const password = randomUUID().replaceAll("-", "");
   const cluster = openCluster(rig, 600_000);
@@ -73,32 +82,41 @@ export async function play(): Promise<Outcome> {
   headline("Three commands");
   await prepareDirectory(rig, directory, password);
   say(readFileSync(`${directory}/compose.yaml`, "utf8"));
+
   await prepareBootstrap(rig, `${directory}/cluster.toml`, cluster.ctl, {
     heedsWarnings: true,
     isFromInit: true,
   });
+
   await run("bootstrap", `${directory}/cluster.toml`, "--yes");
   await run("apply", directory);
+
   const author = startAuthor(rig.machines, password);
+
   const untilPublished = () => {
     const goal = author.count() + POSTS_BETWEEN_STEPS;
     return until("posts are published", () => author.count() >= goal, RECOVERY_MS).catch((error) => {
       throw new Error(`${error.message}: ${author.lastError()}`);
     });
   };
+
   const untilProtected = () => until("the project would survive", () => isProtected(cluster), RECOVERY_MS);
 
   let inconsistent = 0;
+
   /** `lossS` is the time from the first post that was lost to the beginning of the step. */
   const measure = async (title: string, act: () => Promise<unknown>) => {
     await untilProtected();
     await untilPublished();
     headline(title);
+
     const beganMs = Date.now();
     await act();
     await untilPublished();
+
     const { lost, stored, ...found } = await author.audit();
     inconsistent += found.inconsistent;
+
     const pauseS = author.longestPauseMs(beganMs) / 1000;
     say(
       `No post for ${pauseS.toFixed(1)} s; ${lost.length} posts lost; ${found.inconsistent} of ${stored} lack their upload`,
@@ -108,34 +126,46 @@ export async function play(): Promise<Outcome> {
 
   const startOfDatabase = async () =>
     (await cluster.home(PROJECT)).exec("podman", "inspect", "--format={{.State.StartedAt}}", "blog-db");
+
   const firstStart = await startOfDatabase();
+
   const publish = (version: number) => {
     writeFileSync(`${directory}/wordpress/release.txt`, `${version}\n`);
     return run("apply", directory);
   };
+
   const release = await measure("A release of WordPress", () => publish(2));
   const migration = await measure("A release that migrates for two minutes", () => publish(3));
   const reloadCommand = rig.profile.includes("firewall") ? "ufw reload" : "systemctl restart nftables";
+
   const reload = await measure("A reload of the firewall", async () =>
     (await cluster.home(PROJECT)).exec(...reloadCommand.split(" ")),
   );
+
   const sidecar = await measure("A new sidecar, which keeps crashing", async () => {
     appendFileSync(`${directory}/.env`, "COMPOSE_PROFILES=monitoring\n");
+
     // The exit status depends on whether the sidecar has crashed by then.
     const { stdout, stderr } = await cluster.ctl(["apply", directory]);
     say(stdout + stderr);
     if (!(await cluster.unit(SIDECAR))) throw new Error("the sidecar was not submitted");
   });
+
   if ((await startOfDatabase()) !== firstStart) throw new Error("the database was restarted");
+
   const move = await measure("A move", () => run("move", PROJECT));
   const planned = [release, migration, reload, sidecar, move];
   const cuts: (typeof move)[] = [];
+
   for (let left = [...rig.machines]; left.length > 0; ) {
     const home = await cluster.home(PROJECT);
     const victim = left.find(({ name }) => name === home.name) ?? left[0]!;
     left = left.filter((machine) => machine !== victim);
-    if (victim.name !== home.name)
+
+    if (victim.name !== home.name) {
       planned.push(await measure(`A move to ${victim.name}`, () => run("move", PROJECT, victim.name)));
+    }
+
     cuts.push(await measure(`The power of ${victim.name} is cut`, () => victim.vanish()));
     const started = await startOfDatabase();
     await victim.boot();
@@ -146,13 +176,16 @@ export async function play(): Promise<Outcome> {
 
   const savedMs = Date.now();
   await run("backup", "run", PROJECT);
+
   const snapshot = JSON.parse(await cluster.expect("backup", "list", PROJECT, "--json")).snapshots.at(-1).id;
   await sleep(1_000);
+
   const restore = await measure("A restore", () =>
     run("backup", "restore", PROJECT, "--snapshot", snapshot, "--yes"),
   );
   if (restore.lost.length === 0) throw new Error("the restore did not return to the snapshot");
   if ((await author.release()) !== "3") throw new Error("an earlier release runs again");
+
   await author.stop();
   await run("list-units");
   await rig.down();
@@ -161,6 +194,7 @@ export async function play(): Promise<Outcome> {
     ...planned.flatMap(({ lost }) => lost),
     ...restore.lost.filter(({ acknowledgedMs }) => acknowledgedMs < savedMs),
   ];
+
   const list = (all: readonly number[]) => all.map((seconds) => seconds.toFixed(1)).join(",");
   const figures = [
     `posts=${author.count()} release=${list([release.pauseS])} move=${list([move.pauseS])}`,
@@ -168,6 +202,7 @@ export async function play(): Promise<Outcome> {
     `power_cuts=${list(cuts.map(({ pauseS }) => pauseS))} data_loss=${list(cuts.map(({ lossS }) => lossS))}`,
     `max_data_loss=${MAX_LOSS_S} lost_in_planned=${lost.length} inconsistent=${inconsistent}`,
   ];
+
   const isOk = lost.length === 0 && inconsistent === 0 && cuts.every(({ lossS }) => lossS <= MAX_LOSS_S);
   return { isOk, figures: figures.join(" ") };
 }

@@ -51,8 +51,10 @@ const untilDrbd = (machine: Machine, state: RegExp): Promise<void> =>
 /** ext4 rejects writes to an immutable file although it is open, and the loop device turns that into I/O errors. */
 async function failDisk(scene: Scene, role: Role): Promise<void> {
   const files = scene.choice.among(["data.img", "*.img"]);
+
   const chattr = (flag: string): Promise<string> =>
     scene[role].exec("find", "/var/lib/flotilla-copies", "-name", files, "-exec", "chattr", flag, "{}", "+");
+
   scene.say(`writes to ${files} fail on the ${role}, ${scene[role].name}`);
   await chattr("+i");
   scene.afterwards(() => chattr("-i"));
@@ -65,6 +67,7 @@ async function fillDisk(scene: Scene, role: Role): Promise<void> {
     "-c",
     "fallocate -l 1T /filler; cat /dev/zero 2>&1 >/filler2 | grep 'No space'",
   );
+
   scene.afterwards(() => scene[role].exec("sh", "-ec", "rm -f /filler /filler2; sync -f /"));
 }
 
@@ -74,24 +77,30 @@ async function rebootInTurn({ site, primary, secondary, say }: Scene): Promise<v
     (
       await Promise.all([primary, secondary].map((machine) => machine.exec("ls", "/var/lib/flotilla-copies")))
     ).flatMap((text) => text.trim().split("\n"));
+
   const [before, bootId, beganMs] = [await listCopies(), secondary.bootId(), Date.now()];
+
   const reportPause = async (): Promise<void> => {
     await until(
       "the secondary has rebooted",
       () => ![bootId, undefined].includes(secondary.bootId()),
       SYNC_LIMIT_MS,
     );
+
     await untilWriting(site);
     say(`the reboot of the secondary paused writes for ${longestPauseMs(site, beganMs)} ms`);
   };
+
   await Promise.all([
     site.cluster.expect("machine", "reboot", "--rolling", secondary.name, primary.name),
     reportPause(),
   ]);
+
   const copies = await currentCopies(site);
   const isKept = [primary, secondary].every((machine) => copies.includes(machine));
-  if (!isKept || (await listCopies()).some((copy) => !before.includes(copy)))
+  if (!isKept || (await listCopies()).some((copy) => !before.includes(copy))) {
     throw new Error("the reboots did not keep both copies");
+  }
 }
 
 /** No disk has failed, so the survivor has every write, although it needs consent. */
@@ -101,8 +110,10 @@ async function loseAllAndOneForGood(scene: Scene): Promise<void> {
   scene.say(`all machines lose their power, and the ${role} stays off`);
   await vanishTogether(cluster.rig.machines);
   await Promise.all(cluster.rig.machines.map((machine) => machine !== scene[role] && machine.boot()));
+
   const isWaiting = async (): Promise<boolean> =>
     /is unlikely/.test((await cluster.unit(WRITER).catch(() => undefined))?.syncVolume?.problem ?? "");
+
   await until("the service waits for consent", isWaiting, SYNC_LIMIT_MS);
   await cluster.expect("data", "accept-loss", WRITER, "--yes", "--no-block");
   await untilWriting(scene.site);
@@ -115,6 +126,7 @@ async function loseDuringGrowth(scene: Scene): Promise<void> {
   await site.cluster.expect("start", "--replace", "--no-block", writerUnit(site, `DataStandby=sync ${mib}M`));
   await pause(scene, 1_500);
   await lose(scene, scene.choice.among(["primary", "secondary", "secondary"]));
+
   const home = await untilWriting(site);
   scene.afterwards(() => untilGrown(home, mib));
 }
@@ -125,8 +137,10 @@ async function blackOutBriefly(scene: Scene): Promise<void> {
   const { machines } = site.cluster.rig;
   const whom = choice.among(["primary", "primary", "secondary", "all"] as const);
   const seconds = (choice.among([0.4, 1, 1]) * TOLERATED_BLACKOUT_MS) / 1000;
+
   const starts = (): string =>
     [acknowledgements(site).at(-1)?.processMs, ...machines.map((machine) => machine.bootId())].join();
+
   const before = starts();
   scene.say(`a blackout of ${seconds} s: ${whom}`);
   await blackOut(whom === "all" ? machines : [scene[whom]], seconds);
@@ -165,11 +179,13 @@ export const faults: Readonly<Record<string, (scene: Scene) => Promise<unknown>>
     await untilWriting(scene.site);
     await lose(scene, "primary");
     scene.secondary.heal();
+
     // Long enough for the lease to end, when only the stale copy could take over.
     await sleep(15_000);
   },
   rebuild: async (scene) => {
     const moving = scene.site.cluster.ctl(["move", WRITER, scene.spare.name]);
+
     // The fault may make the move fail.
     scene.afterwards(async () => scene.say(`the move exited with ${(await moving).code}`));
     await untilDrbd(scene.spare, /SyncTarget/);
@@ -179,6 +195,7 @@ export const faults: Readonly<Record<string, (scene: Scene) => Promise<unknown>>
   disk: async (scene) => {
     const role = anyCopy(scene);
     await failDisk(scene, role);
+
     const isElsewhere = async (): Promise<boolean> => (await untilWriting(scene.site)) !== scene[role];
     await until("the machine with the good disk writes", isElsewhere, SYNC_LIMIT_MS);
   },

@@ -57,6 +57,7 @@ async function play(site: SyncCluster, copies: Machine[], { number, fault, seed 
   const primary = await untilWriting(site);
   const repairs: (() => Promise<unknown>)[] = [];
   const beganMs = Date.now();
+
   say(`step ${number}: ${fault}`);
   await faults[fault]!({
     site,
@@ -68,15 +69,19 @@ async function play(site: SyncCluster, copies: Machine[], { number, fault, seed 
     say: (line) => say(`  ${line}`),
     afterwards: (work) => repairs.push(work),
   });
+
   say("  all machines return");
   for (const machine of cluster.rig.machines) machine.heal();
   await Promise.all(cluster.rig.machines.map((machine) => machine.boot()));
   for (const repair of repairs) await repair();
   await until("every machine is ready", () => areAllReady(cluster), SYNC_LIMIT_MS);
+
   const regained = await untilMirrored(site);
   const { acknowledged, lost, twoWriters } = await audit(site);
-  if (lost[0])
+  if (lost[0]) {
     throw new Error(`${lost.length} writes are lost, from ${lost[0].record} of ${lost[0].machine.name}`);
+  }
+
   if (twoWriters[0]) throw new Error(twoWriters[0]);
   say(`  all ${acknowledged} writes are there; longest pause ${longestPauseMs(site, beganMs)} ms`);
   return regained;
@@ -91,13 +96,16 @@ const { values, positionals } = parseCommandLine(USAGE, {
     minutes: { type: "string" },
   },
 });
+
 const [seed, from, to] = [
   Number(values.seed ?? randomInt(2 ** 31)),
   Number(values.from ?? 1),
   Number(values.to ?? 50),
 ];
+
 const limitS = Number(values.minutes ?? Number.POSITIVE_INFINITY) * 60;
 const kinds = positionals.length > 0 ? positionals : Object.keys(faults);
+
 if (
   ![seed, from, to].every(Number.isInteger) ||
   !(limitS > 0) ||
@@ -108,19 +116,23 @@ if (
   console.error(USAGE);
   process.exit(2);
 }
+
 await requireMachines("sync-faults");
 say(`seed ${seed}`);
 const name = process.env["FLOTILLA_RIG"] ?? "sync-faults";
 const site = await openSyncCluster({ name, members: 3, ttlMs: standardLease.ttlMs, say });
+
 try {
   await site.cluster.expect("start", writerUnit(site));
   let copies = await untilMirrored(site);
   let played = 0;
+
   for (const step of planSteps(seed, kinds, to).slice(from - 1)) {
     copies = await play(site, copies, step);
     played++;
     if (process.uptime() > limitS) break;
   }
+
   console.log(`sync-faults: ok seed=${seed} faults=${played} writes=${acknowledgements(site).length}`);
   process.exit(0);
 } catch (error) {

@@ -18,12 +18,16 @@ import { servingStatusOn, statusOn } from "./status.ts";
 
 /** Times are in milliseconds. A start may fail for this long before the next machine is tried: a retry often succeeds. */
 const FAILING_MS = 3_000;
+
 /** The same for a machine on which this failover has failed already. */
 const SECOND_TRY_MS = 60_000;
+
 /** A unit that has been active for this long has completed its failover. */
 const STEADY_MS = 5_000;
+
 /** A file server that has not answered a mount after this time may be reachable from another machine. */
 const MOUNT_MS = 5_000;
+
 /** No event for the unit reports that another machine has become available, or that a mount hangs. */
 const POLL_MS = 1_000;
 
@@ -59,6 +63,7 @@ export function triedMachines(history: readonly HistoryEntry[]): string[] | unde
   const origin = earlier.findLastIndex(({ left }) => !left || causeOf(left) !== "failed-start");
   const left = earlier[origin]?.left;
   if (!left || left.awayFrom === null || causeOf(left) !== "outage") return undefined;
+
   return earlier.slice(origin + 1).map(({ machine }) => machine);
 }
 
@@ -67,23 +72,28 @@ export function observeAttempt(now: Situation, placement: Placement, before: Att
   const { view, machines, nowMs } = now;
   const { unit, machine } = placement;
   if (before.isComplete || nowMs - (before.activeSinceMs ?? nowMs) >= STEADY_MS) return { isComplete: true };
+
   const host = machines.get(machine);
   const { state, code, detail } = statusOn(now, unit, machine);
   if (state === "unknown") return { isComplete: false };
+
   // Health is left out: OnUnhealthy= decides about a unit that runs.
   if (servingStatusOn(now, unit, machine).state === "ready") {
     const activeSinceMs = before.activeSinceMs ?? nowMs;
     return { isComplete: false, hasRun: true, failingSinceMs: before.failingSinceMs, activeSinceMs };
   }
+
   const remote = host?.units?.of(unit).isStarting ? fileServerMounts(view, unit) : [];
   const mounting = remote.find((mount) => host?.units?.of(mount).active === "activating");
   const mountingSinceMs = mounting === undefined ? undefined : (before.mountingSinceMs ?? nowMs);
+
   const failure =
     (state === "failed" ? (detail ?? "the unit failed") : undefined) ??
     (nowMs - (mountingSinceMs ?? nowMs) >= MOUNT_MS ? `${mounting} does not finish mounting` : undefined) ??
     (!before.hasRun && code === "exited" && !hasRunningPeer(now, placement)
       ? "a condition of the unit is not met"
       : undefined);
+
   // A start that ends in a failure, such as a timeout, has been failing since it began.
   const sinceMs = before.startingSinceMs ?? before.mountingSinceMs ?? nowMs;
   return {
@@ -109,10 +119,12 @@ const fileServerMounts = ({ catalog }: View, unit: string): string[] =>
 /** If another service of the group runs, a start that systemd has skipped is assumed to be intended. */
 function hasRunningPeer(now: Situation, { unit, machine }: Placement): boolean {
   const { state, catalog } = now.view;
+
   const isRunning = (name: string): boolean => {
     const status = statusOn(now, name, machine);
     return status.state === "ready" || status.state === "starting" || status.code === "restarting";
   };
+
   return catalog
     .group(unit)
     .filter((name) => name.endsWith(".service") && !isPart(name))
@@ -131,12 +143,16 @@ export function decideFailover(
   const { view, nowMs, machines } = now;
   const tried = triedMachines(view.state.stays.get(unit) ?? []);
   if (!tried) return {};
-  if (failure === undefined || failingSinceMs === undefined)
+  if (failure === undefined || failingSinceMs === undefined) {
     return awaitsMount || awaitsPeer ? { againMs: POLL_MS } : {};
+  }
+
   if (closureOf(unit, view.catalog.requirements).some((name) => wasFailing(view, name))) return {};
+
   const failingMs = nowMs - failingSinceMs;
   if (failingMs < FAILING_MS) return { againMs: FAILING_MS - failingMs };
   if (view.state.maintenance || !mayMove(now, unit, machine)) return { againMs: POLL_MS };
+
   // A second try rarely helps, so it is not worth the outage of a service that runs.
   const mayRepeat = failingMs >= SECOND_TRY_MS && !hasServingPeer(now, unit, machine);
   const targets = eligibleMachines(view, unit)
@@ -144,6 +160,7 @@ export function decideFailover(
     .filter((id) => !tried.includes(id) || mayRepeat)
     .sort((a, b) => tried.lastIndexOf(a) - tried.lastIndexOf(b));
   if (targets.length === 0) return { againMs: POLL_MS };
+
   return {
     task: { targets, reason: `the failover continues, because ${unit} cannot start there: ${failure}` },
   };
@@ -168,17 +185,23 @@ function mayMove(now: Situation, unit: string, machine: string): boolean {
   const { view } = now;
   const { catalog } = view;
   const onFailure = catalog.get(unit)?.flotilla.onFailure;
+
   // OnFailure= decides about a unit that systemd has given up on.
-  if (onFailure === "stay" || (onFailure && servingStatusOn(now, unit, machine).code === "process-failed"))
+  if (onFailure === "stay" || (onFailure && servingStatusOn(now, unit, machine).code === "process-failed")) {
     return false;
+  }
+
   const group = catalog.group(unit);
+
   const isBusy = (name: string) =>
     isUnverified(view, name) || movingTo(view, name) !== undefined || view.preparing.has(name);
+
   // A failing sidecar must not interrupt the service that it follows.
   const isServing = (name: string) =>
     name.endsWith(".service") &&
     catalog.get(unit)?.fleet.machineOf.includes(name) &&
     servingStatusOn(now, name, machine).state === "ready";
+
   return (
     !group.some((name) => isBusy(name) || isServing(name)) &&
     !isDispensable(now, unit, machine) &&

@@ -34,6 +34,7 @@ const maintenanceLeftMs = ({ view, wallMs }: Situation): number =>
 export function decideMaintenanceEnd(now: Situation): Verdict<Decision> {
   const { maintenance } = now.view.state;
   if (!maintenance) return {};
+
   const againMs = maintenanceLeftMs(now);
   return againMs > 0 ? { againMs } : { task: { kind: "maintenance-over", until: maintenance.until } };
 }
@@ -50,10 +51,12 @@ export function decideHold(
 ): Verdict<Decision> {
   const machine = now.view.state.machines.get(id);
   if (!link || !machine?.isExclusiveCapable || !isObeying(machine)) return {};
+
   const { bootId } = link.inventory;
   const { machineCs } = link.reading;
   const next = nextHold(now, machine, machineCs, voters);
   if (!next) return {};
+
   const latestCs = Math.max(next.untilCs, machine.hold?.bootId === bootId ? machine.hold.latestCs : 0);
   const terms = { ...next, bootId, latestCs, termMs: Math.max(0, (latestCs - machineCs) * 10) };
   return { task: { kind: "hold", machine: id, terms } };
@@ -69,13 +72,17 @@ function nextHold(
   const { state } = now.view;
   const current = currentHold(state, machine);
   const isNeededForQuorum = voters.length < 3 && isAnyAt(voters, machine.address);
-  if (isNeededForQuorum && supports(state, "endless-holds"))
+  if (isNeededForQuorum && supports(state, "endless-holds")) {
     return current && hasEndlessHold(machine)
       ? undefined
       : { maintenance: 0, until: 0, untilCs: endlessMs / 10 };
+  }
+
   const leftMs = maintenanceLeftMs(now);
-  if (!state.maintenance || leftMs === 0)
+  if (!state.maintenance || leftMs === 0) {
     return hasEndlessHold(machine) ? { maintenance: 0, until: 0, untilCs: 0 } : undefined;
+  }
+
   const { id, until } = state.maintenance;
   return current?.until === until
     ? undefined
@@ -86,6 +93,7 @@ function nextHold(
 export function holdAcknowledgement(state: ClusterState, machine: MachineRecord): Decision | undefined {
   const { id, hold } = machine;
   if (!hold) return undefined;
+
   const isOver = hasObsoleteHold(state, machine);
   const isNews = isOver || (currentHold(state, machine) && !hold.isAcknowledged);
   return isNews ? { kind: "hold-acknowledged", machine: id, grant: hold.grant, isOver } : undefined;
@@ -96,14 +104,17 @@ export function holdAcknowledgement(state: ClusterState, machine: MachineRecord)
  * earlier leader is nearly over by then, and a takeover takes longer than this anyway.
  */
 const FIRST_CONTACT_PER_TTL = 5 / 6;
+
 /** How long a machine that has accepted a new leader may take to become ready, in milliseconds. */
 export const READY_MS_MAX = 8_000;
+
 /** A long lease indicates slow machines. */
 const readyLimitMs = ({ state }: View): number => Math.max(READY_MS_MAX, 2 * state.lease.ttlMs);
 
 export type TakeoverTask =
   | { readonly do: "suspect"; readonly reason: string }
   | { readonly do: "take-over"; readonly losses: readonly Loss[] };
+
 type Loss = CommandOf<"lose">;
 
 /**
@@ -117,18 +128,23 @@ export function decideTakeover(now: Situation, id: string): Verdict<TakeoverTask
   if (!machine || !seen || machine.status === "enrolled") return {};
   if (isObeying(machine)) return decideSuspicion(now, seen);
   if (now.view.state.maintenance) return {};
+
   const bound = boundOf(now, machine);
+
   // A new leader may well reach a machine that was suspect for long.
   const dueMs = seen.phase === "connecting" ? Math.max(bound.atMs, contactEndsMs(now, seen)) : bound.atMs;
   const atMs = afterStall(now, dueMs);
   if (now.nowMs < atMs) return { againMs: atMs - now.nowMs };
+
   const leftMs = (unit: string) => afterStall(now, freeAtMs(now, machine, bound, unit)) - now.nowMs;
   const all = placementsUnderLease(now.view, machine);
   const waits = all.flatMap(({ units }) => units.map(({ unit }) => leftMs(unit))).filter((ms) => ms > 0);
+
   const due = all.map((placed) => ({
     ...placed,
     units: placed.units.filter(({ unit }) => leftMs(unit) <= 0),
   }));
+
   const losses = lossesOf(now.view, machine, due, ({ bootId }) => ({
     kind: "lease-bound",
     machine: id,
@@ -136,11 +152,15 @@ export function decideTakeover(now: Situation, id: string): Verdict<TakeoverTask
     since: bound.since,
     waitedMs: Math.round(now.nowMs - bound.fromMs),
   }));
+
   const again = waits.length === 0 ? {} : { againMs: Math.min(...waits) };
+
   // An endless delay must not postpone what waits for the status `lost`, such as the replacement of standbys. A machine with an
   // endless hold is alive, because its member is a part of the quorum.
-  if (waits.every(isEndless) && !hasEndlessHold(machine))
+  if (waits.every(isEndless) && !hasEndlessHold(machine)) {
     return losses.length === 0 ? again : { task: { do: "take-over", losses } };
+  }
+
   const partial = losses.flatMap((loss) =>
     loss.held.units.length > 0 ? { ...loss, isPartial: true as const } : [],
   );
@@ -164,6 +184,7 @@ function freeAtMs(now: Situation, machine: MachineRecord, bound: Bound, unit: st
   const { hold, leaseInForce, id } = machine;
   const errors = now.clockErrors(machine);
   const { machines, placements } = now.view.state;
+
   // The release of a non-exclusive unit from the only machine would just take away its name and routes.
   const isUnderHold = hold !== undefined && (placements.get(unit)?.exclusive || machines.size === 1);
   const holdEndsMs = isUnderHold
@@ -181,12 +202,17 @@ const contactEndsMs = ({ view }: Situation, { obeysSinceMs, keptSinceMs }: Obser
 function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<TakeoverTask> {
   const { nowMs } = now;
   const { phase, obeysSinceMs, toleratedUntilMs, problem } = seen;
+
   const suspectAt = (atMs: number, reason: string): Verdict<TakeoverTask> =>
     nowMs < atMs ? { againMs: atMs - nowMs } : { task: { do: "suspect", reason } };
+
   if (phase === "ready") return {};
+
   // A machine that has accepted this leader again will either become ready or be disconnected again.
-  if (phase === "away")
+  if (phase === "away") {
     return obeysSinceMs === undefined ? suspectAt(toleratedUntilMs, problem ?? "no connection") : {};
+  }
+
   const isSilent = obeysSinceMs === undefined;
   const reason = isSilent
     ? "the leader has not been able to connect"
@@ -201,10 +227,12 @@ function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<Takeove
 export function takeoverInMs(now: Situation, id: string, unit?: string): number | undefined {
   const machine = awayMachine(now.view, id);
   if (!machine) return undefined;
+
   const bound = boundOf(now, machine);
   const units = unit === undefined ? [...now.view.placedOn(id)] : [unit];
   const times = units.map((one) => freeAtMs(now, machine, bound, one));
   const atMs = Math.max(bound.atMs, ...times.filter((ms) => unit !== undefined || !isEndless(ms)));
+
   return Math.max(maintenanceLeftMs(now), atMs - now.nowMs);
 }
 
@@ -231,6 +259,7 @@ function boundOf(now: Situation, machine: MachineRecord): Bound {
   const { electedMs } = now;
   const [lease, errors] = [machine.leaseInForce, now.clockErrors(machine)];
   const sentMs = now.machines.get(machine.id)?.lease.sentUntilMs();
+
   // An earlier leader confirmed all that it sent before this one was elected, and before the suspicion arrived here. The leader
   // of another cluster sent its last renewal before we registered there, and so before the suspicion.
   const { termMs = 0, isForeign = false } = machine.granted ?? {};
@@ -239,8 +268,11 @@ function boundOf(now: Situation, machine: MachineRecord): Bound {
   const since = isForeign || fromMs < electedMs ? "suspicion" : "election";
   const atMs = takeoverAfter(fromMs, lease, errors, Math.max(termMs, lease.ttlMs));
   const ofOthers: Bound = { atMs, since, fromMs };
+
   if (sentMs === undefined) return ofOthers;
+
   const ownMs = safeTakeoverAt(sentMs, lease, errors);
+
   // The earlier leader's lease may have been longer than ours, and perhaps none of ours has arrived.
   return ownMs < ofOthers.atMs ? ofOthers : { atMs: ownMs, since: "renewal", fromMs: sentMs - lease.ttlMs };
 }
@@ -249,6 +281,7 @@ function boundOf(now: Situation, machine: MachineRecord): Bound {
 export function lossesByDevice(view: View, id: string, device: string): readonly Loss[] {
   const machine = awayMachine(view, id);
   if (!machine) return [];
+
   return lossesOf(view, machine, placementsByBoot(view, machine), ({ bootId }) => ({
     kind: "fence-device",
     machine: id,
@@ -283,9 +316,11 @@ export function placementsByBoot(
   for (const unit of view.placedOn(machine.id)) {
     const placement = view.state.placements.get(unit);
     if (!placement || !counts(placement)) continue;
+
     const { bootId, generation } = placement;
     byBoot.set(bootId, [...(byBoot.get(bootId) ?? []), { unit, generation }]);
   }
+
   return [...byBoot].map(([bootId, units]) => ({ machine: machine.id, bootId, units }));
 }
 

@@ -15,6 +15,7 @@ export interface NeedlessFence {
 }
 
 const REMEMBERED_MS = 24 * 3_600_000;
+
 /** A longer absence is an outage, which a lease is not meant to cover. */
 const ABSENCE_MS_MAX = 20_000;
 const MARGIN_MS = 3_000;
@@ -35,9 +36,11 @@ export function findNeedlessFence(
   let absentMs = 0;
   let hasFailedOver = false;
   let absences: number[] = [];
+
   for (const event of state.events) {
     if (event.kind === "lease") absences = [];
     if (event.machine !== machine || "message" in event) continue;
+
     let isFenced = event.kind === "restarted" && event.reason.includes(LEASE_EXPIRED);
     if (event.kind === "restarted" && event.fencedAt !== undefined) {
       const delayS = state.placements.get(event.unit)?.delayS;
@@ -45,21 +48,27 @@ export function findNeedlessFence(
       absentMs = event.at - event.fencedAt + delayMs;
       isFenced = true;
     }
+
     if (event.kind === "suspect") suspectedAt = event.at;
     if (event.kind === "released" && event.proof.kind === "lease-bound") hasFailedOver = true;
+
     if (event.kind === "machine-up") {
       absentMs = event.hasRebooted ? 0 : event.at - (suspectedAt ?? event.at);
       isFenced = hasFailedOver && !event.hasRebooted;
       hasFailedOver = false;
       suspectedAt = undefined;
     }
+
     const counts = isFenced && absentMs <= ABSENCE_MS_MAX && wallMs - event.at < REMEMBERED_MS;
     if (counts && !hasOtherCause(event.at)) absences.push(absentMs);
   }
+
   if (absences.length === 0) return undefined;
+
   // A machine is suspected within one TTL of its last answer.
   const neededMs = Math.ceil((ttlMs + Math.max(...absences) + MARGIN_MS) / 1000) * 1000;
   const suggestedTtlMs = Math.max(neededMs, standardLease.ttlMs);
   if (suggestedTtlMs > ttlMaxMs) return undefined;
+
   return { ttlMs, suggestedTtlMs, toleratedMs: blackoutWithinMs(suggestedTtlMs) };
 }

@@ -8,8 +8,10 @@ export function decideCapacity({ view, machines }: Situation, id: string): Verdi
   const record = view.state.machines.get(id);
   const reported = machines.get(id)?.capacity;
   if (!record?.bootId || record.status !== "up" || !reported) return {};
+
   const { memoryBytes, cpus } = reported;
   if (record.capacity?.memoryBytes === memoryBytes && record.capacity.cpus === cpus) return {};
+
   const capacity = { memoryBytes, cpus };
   return { task: { kind: "capacity", machine: id, bootId: record.bootId, capacity } };
 }

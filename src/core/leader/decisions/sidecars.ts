@@ -16,6 +16,7 @@ export const isLongRunning = ({ state, catalog }: View, name: string): boolean =
   state.units.get(name)?.desired === "launched";
 
 const guestsInGroup = groupFilter(({ name, fleet }) => fleet.machineOf.length > 0 && !isPart(name));
+
 /** The units that these guests name in MachineOf=. A move asks about every unit of a group. */
 const hostsOf = new WeakMap<readonly string[], ReadonlySet<string>>();
 
@@ -24,6 +25,7 @@ function hasDependants({ catalog }: View, name: string): boolean {
   const hosts =
     hostsOf.get(guests) ?? new Set(guests.flatMap((one) => catalog.get(one)?.fleet.machineOf ?? []));
   hostsOf.set(guests, hosts);
+
   const others = [...catalog.wanters(name), ...catalog.followers(name), ...catalog.successors(name)];
   return hosts.has(name) || others.some((other) => !isPart(other));
 }
@@ -32,13 +34,17 @@ function hasDependants({ catalog }: View, name: string): boolean {
 export function isDispensable(now: Situation, name: string, machine: string): boolean {
   const { view } = now;
   const unit = view.catalog.get(name);
+
   // Parts hold a unit's data and addresses.
   if (unit?.type !== "service" || unit.flotilla.ports.length + unit.parts.length > 0) return false;
+
   const services = firstAnswer((hooks) => hooks.sidecarOf?.(view, unit)) ?? [
     ...unit.fleet.machineOf,
     ...unit.wantedBy.filter((other) => unit.requires.includes(other)),
   ];
+
   const isAlive = (other: string): boolean =>
     isLongRunning(view, other) && !["failed", "completed"].includes(statusOn(now, other, machine).state);
+
   return services.some(isAlive) && !hasDependants(view, name);
 }

@@ -64,6 +64,7 @@ export function isUnobserved(
 ): boolean {
   const [machine, seen] = [view.state.machines.get(id ?? ""), machines.get(id ?? "")];
   if (!machine || !seen) return false;
+
   const isAnswering = seen.obeysSinceMs !== undefined;
   if (seen.phase === "away") return isObeying(machine) && isAnswering;
   return seen.phase === "connecting" && (isObeying(machine) || isAnswering);

@@ -17,10 +17,12 @@ export function startingPeer(
   machine: string | undefined,
 ): string | undefined {
   const { catalog } = now.view;
+
   const awaited = (unit: string): string[] => [
     ...catalog.requirements(unit),
     ...(catalog.get(unit)?.flotilla.after ?? []),
   ];
+
   return catalog
     .group(failing)
     .find(

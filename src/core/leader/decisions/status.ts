@@ -30,6 +30,7 @@ export function statusOn(
   const { state } = now.view;
   const host = now.machines.get(machine ?? "");
   const seen = host?.units?.of(unit);
+
   return unitStatus({
     systemd: machine === undefined ? "unplaced" : systemdOn(now, unit, machine),
     start: seen && machine !== undefined ? startOn(state, unit, machine, seen) : undefined,
@@ -69,8 +70,9 @@ export function startOn(
 
   const request = isPart(unit) ? undefined : openRequest({ ...record.requests, stop: undefined }, seen)?.kind;
   const isResumed = seen.request?.isInterrupted;
-  if (record.desired !== "launched")
+  if (record.desired !== "launched") {
     return request || isResumed ? "due" : seen.isStarting ? "under-way" : undefined;
+  }
 
   if (state.rests.has(unit)) return "done";
   if (request === "start" || seen.started !== (state.placements.get(unit) ?? record).generation) return "due";

@@ -67,6 +67,7 @@ const INTERRUPTION_MS_MAX = 2_000;
 export function createContact({ context, machineId, seen, limitMs, onAway }: ContactOptions): Contact {
   const { clock, view } = context;
   let state = unready;
+
   const asRetired = (to: Registration): RetiredState | undefined =>
     state.name === "retired" && state.registration === to ? state : undefined;
 
@@ -74,38 +75,47 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
     const wasRetired = state.name === "retired";
     retire(reason);
     if (!asRetired(to)) return to.close(reason);
+
     seen.obeysSinceMs = undefined;
     seen.silentSince ??= clock.wall() - silenceMs;
     if (wasRetired) reportAbsence();
     void answer.then((isAccepted) => isAccepted && resume(to));
   });
+
   const resume = (to: Registration): void => {
     if (!asRetired(to)?.mayRenew()) return;
+
     seen.obeysSinceMs = clock.now();
     seen.silentSince = undefined;
     void withdrawEarly(context, to);
   };
+
   const retire = (reason: FlotillaError): void => {
     if (state.name !== "ready") return;
+
     const { registration, commands } = state.link;
     const placed = [...view.placedOn(machineId)];
     const mayRenew = (): boolean => placed.every((unit) => view.placedOn(machineId).has(unit));
     state = { name: "retired", registration, mayRenew };
     lease.use(registration, mayRenew);
+
     const cancel = clock.after(limitMs(), () => disconnect(registration));
     void commands.retire(reason).then(() => {
       cancel();
       if (!asRetired(registration)) return;
+
       if (seen.obeysSinceMs !== undefined) tolerate();
       state = unready;
       lost();
     });
   };
+
   const closeRetired = (): void => {
     if (state.name === "retired") disconnect(state.registration);
     state = unready;
     lease.use(undefined);
   };
+
   const lost = (): void => {
     if (state.name !== "retired") {
       state = unready;
@@ -113,31 +123,39 @@ export function createContact({ context, machineId, seen, limitMs, onAway }: Con
       seen.silentSince ??= clock.wall();
       lease.use(undefined);
     }
+
     reportAbsence();
   };
+
   const reportAbsence = (): void => {
     const waitMs = seen.toleratedUntilMs - clock.now();
     if (waitMs > 0) clock.after(Math.ceil(waitMs), reportAbsence);
     else if (seen.obeysSinceMs === undefined) onAway();
   };
+
   const tolerate = (): void => {
     seen.toleratedUntilMs = clock.now() + INTERRUPTION_MS_MAX;
   };
+
   const registered = (to: Registration): void => {
     closeRetired();
     seen.obeysSinceMs = clock.now();
     if (!isUnnoticedReboot(context, to)) seen.silentSince = undefined;
   };
+
   const ready = (link: MachineLink): void => {
     state = { name: "ready", link };
     seen.silentSince = undefined;
   };
+
   const replace = (link: MachineLink, message: string): void => {
     const reason = new FlotillaError("renewed", message, { at: machineId });
     tolerate();
+
     if (state.name === "ready" && link === state.link) retire(reason);
     else link.close(reason);
   };
+
   return { lease, registered, ready, replace, lost, tolerate, end: closeRetired };
 }
 
@@ -161,8 +179,10 @@ const disconnect = ({ close, inventory }: Registration): void =>
 export async function withdrawEarly(context: LeaderContext, { inventory }: Registration): Promise<void> {
   const { machineId, bootId } = inventory;
   const machine = context.view.state.machines.get(machineId);
-  if (!machine || machine.status === "lost" || machine.adoptedFrom !== null || isShuttingDown(machine))
+  if (!machine || machine.status === "lost" || machine.adoptedFrom !== null || isShuttingDown(machine)) {
     return;
+  }
+
   // After a failure the machine stays suspect until its setup.
   await context
     .propose({ kind: "machine-up", machine: machineId, bootId })

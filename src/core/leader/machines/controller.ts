@@ -128,33 +128,47 @@ export function createMachineController(
   const contact = createContact({ context, machineId, seen, limitMs, onAway });
   const { lease } = contact;
   const turn = context.setupQueue();
+
   /** The current connection, ready or not. */
   let link: MachineLink | undefined;
   let control: UnitControl | undefined;
 
   const serve: Serve = async (machine, attempt) => {
     refuseUnadopted(view.state, machine);
+
     const onRegistered = async (to: Registration): Promise<void> => {
       attempt.isRegistered = true;
       contact.registered(to);
+
       const mayBeSuspect = seen.phase === "away" || !isUp(view, machineId);
-      if (mayBeSuspect && !attempt.followsFailedSetup && runsOnlyAssignedUnits(view, machineId, to.inventory))
+      if (
+        mayBeSuspect &&
+        !attempt.followsFailedSetup &&
+        runsOnlyAssignedUnits(view, machineId, to.inventory)
+      ) {
         await withdrawEarly(context, to);
+      }
+
       if (attempt.isRegistered) await renewAtOnce(context, machineId, to, renewOver, turn.wait);
     };
+
     const to = await context.connect(machine, over.signal, onRegistered, attempt.isSilent);
     link = to;
     seen.capacity = to.inventory.capacity;
+
     const settingUp = setUpMachine(context, machineId, to, attempt.lapsed, () => renewOver(to.registration));
     becomeReady(await withSetupLimit(settingUp, to, machineId, context), to);
+
     const reason = await to.closed;
     if (reason.code === "dbus-closed") contact.tolerate();
     return reason;
   };
+
   const renewOver = (to: Registration): void => {
     lease.use(to);
     events.onRenewable(controller);
   };
+
   const becomeReady = (prepared: UnitControl, to: MachineLink): void => {
     turn.leave();
     control = prepared;
@@ -163,15 +177,18 @@ export function createMachineController(
     renewOver(to.registration);
     lease.guarded();
     log("info", "ready", { machine: machineId });
+
     const units = beginUnitWork({ context, machineId, link: to, ...prepared }, controller);
     checkSuspicion();
     context.observed(units);
   };
+
   const becomeAway = (): void => {
     context.firstRound.done(machineId);
     turn.leave();
     link?.close();
     control?.queue.end();
+
     const units = over.signal.aborted && !control ? [] : affectedUnits(view, controller);
     link = control = seen.link = seen.units = seen.capacity = undefined;
     seen.phase = "away";
@@ -181,10 +198,12 @@ export function createMachineController(
 
   // A failover to this machine does not wait for the setup of others.
   const skipQueueFor = (unit: string) => view.placedOn(machineId).has(unit) && turn.leave();
+
   const checkSuspicion = () =>
     control ? withdrawSuspicion(context, machineId, link) : isUp(view, machineId) || turn.leave();
 
   queueMicrotask(() => void keepConnecting({ context, machineId, seen, serve, becomeAway }, over.signal));
+
   const controller: MachineController = Object.assign(seen, {
     machine: machineId,
     lease,
@@ -202,6 +221,7 @@ export function createMachineController(
       becomeAway();
     },
   });
+
   return controller;
 }
 
@@ -209,6 +229,7 @@ export function createMachineController(
 function beginUnitWork(connected: ConnectedMachine, controller: MachineController): Set<string> {
   const { context, machineId, observedUnits } = connected;
   for (const hooks of hooksOf("scripts")) hooks.onReady?.(connected, controller);
+
   const units = unitsOf(context.view, machineId, observedUnits);
   for (const unit of units) controller.settle(unit);
   return units;
@@ -221,8 +242,10 @@ export const syncControllers =
     for (const id of machines) {
       const isKnown = context.view.state.machines.has(id);
       if (isKnown === controllers.has(id)) continue;
-      if (isKnown) controllers.set(id, createMachineController(id, context, events));
-      else {
+
+      if (isKnown) {
+        controllers.set(id, createMachineController(id, context, events));
+      } else {
         controllers.get(id)?.end();
         controllers.delete(id);
       }
@@ -232,8 +255,9 @@ export const syncControllers =
 /** Reconnects if the machine became suspect just before it was ready. The new connection withdraws the suspicion. */
 function withdrawSuspicion({ view }: LeaderContext, machineId: string, link: MachineLink | undefined): void {
   const machine = view.state.machines.get(machineId);
-  if (machine && !isObeying(machine))
+  if (machine && !isObeying(machine)) {
     link?.close(new FlotillaError("suspected", `the machine is ${machine.status}`, { at: machineId }));
+  }
 }
 
 /** Renews the lease early if only assigned units run on the machine, so that it does not expire during the setup. */
@@ -245,8 +269,10 @@ async function renewAtOnce(
   waitForTurn: () => Promise<void>,
 ): Promise<void> {
   if (!runsOnlyAssignedUnits(view, machineId, to.inventory)) return firstRound.done(machineId);
+
   renewOver(to);
   await firstRound.over;
+
   // A machine that is still suspect is not renewed before its setup, and one that shuts down has no time to wait.
   if (isUp(view, machineId)) await waitForTurn();
 }
@@ -298,30 +324,39 @@ export async function setUpMachine(
   onLeaseActive: () => void,
 ): Promise<UnitControl> {
   const { clock, log } = context;
+
   // Before this confirmation, which follows the registration, nothing on the machine is changed (lease.md, rule 8).
   await context.confirm();
   expectMachine(link, machineId);
+
   let control: UnitControl | undefined;
   const activeTargets = new Set<string>();
+
   const onState = (state: UnitState): void => {
     const { name, active } = state;
     if (control?.observedUnits.has(name)) {
       control.queue.settle(name);
       context.observed([name]);
     }
+
     for (const { hostUnits } of hooksOf("scripts")) hostUnits?.get(name)?.(context, link, state);
     if (!isLeaseTarget(name)) return;
+
     // The guards have fenced the machine, or are about to. What is known of its gates and units is out of date.
-    if (active !== "active" && activeTargets.delete(name))
+    if (active !== "active" && activeTargets.delete(name)) {
       link.close(new Lapse("the machine's lease has expired", machineId, [delayClassIn(name)]));
+    }
+
     if (active !== "active") return;
     activeTargets.add(name);
     control?.work.wake(name);
   };
+
   followShutdown(context, link);
   const observedUnits = await observeUnits(link, (delayS) => lapsed.includes(delayS), onState, clock);
-  for (const { target } of [undefined, ...link.classes].map(namesOf))
+  for (const { target } of [undefined, ...link.classes].map(namesOf)) {
     if (observedUnits.of(target).active === "active") activeTargets.add(target);
+  }
 
   const work = createUnitWork({
     context,
@@ -338,14 +373,18 @@ export async function setUpMachine(
     },
     onWake: (unit) => control?.queue.settle(unit),
   });
+
   const onProblem = (unit: string, error: unknown): string => {
     log("warning", describeError(error), { machine: machineId, unit });
     context.observed([unit]);
     return describeError(error);
   };
+
   const generationOf = (unit: string): number | undefined =>
     recordOn(context.view.state, unit, machineId)?.generation;
+
   const queue = createUnitQueue(clock, work.settle, onProblem, generationOf);
+
   // Until the machine is ready, signals start no other work: two tasks for one unit would undo each other, and nothing would end
   // them if the machine does not become ready.
   await prepareMachine({ context, machineId, link, observedUnits, settle: work.settleNow, onLeaseActive });
@@ -364,6 +403,7 @@ function followShutdown(context: LeaderContext, link: MachineLink): void {
       context.log("info", describeError(error), { machine: machineId }),
     );
   });
+
   void link.closed.then(() => {
     last = undefined;
   });
@@ -371,6 +411,7 @@ function followShutdown(context: LeaderContext, link: MachineLink): void {
 
 export function expectMachine({ inventory }: MachineLink, machineId: string): void {
   if (inventory.machineId === machineId) return;
+
   throw new FlotillaError(
     "machine-id-changed",
     `the host reports a different machine ID, ${inventory.machineId}`,
@@ -394,13 +435,17 @@ interface PrepareOptions extends ConnectedMachine {
 async function prepareMachine(options: PrepareOptions): Promise<void> {
   const { context, machineId, link, observedUnits } = options;
   await admit(options);
+
   const isAwaitedHere = isAwaited(context.view.state, machineId);
   const found = isAwaitedHere ? running(observedUnits) : [];
   await stopMisplacedUnits(options, isAwaitedHere);
+
   const { bootId } = link.inventory;
   if (isAwaitedHere) await decide(context, { kind: "account", machine: machineId, bootId, found }, machineId);
+
   const targets = [undefined, ...link.classes].map((delayS) => namesOf(delayS).target);
   if (targets.some((target) => observedUnits.of(target).active === "active")) options.onLeaseActive();
+
   // Its shutdown may have begun while there was no leader or no connection.
   if (await link.isLeaving()) await decide(context, { kind: "drain", machine: machineId, bootId }, machineId);
   await completePushes(options);
@@ -413,13 +458,17 @@ const isOutOfSpace = (error: unknown): boolean => /not enough space|No space lef
 /** A connection may have been lost between a push and its reload. */
 async function completePushes({ link, observedUnits }: PrepareOptions): Promise<void> {
   if (await areAsPushed(link, observedUnits.units())) return;
+
   await link.reload().catch(async (error) => {
     if (!isOutOfSpace(error)) throw error;
+
     for (const unit of [...observedUnits.units()]) {
       const { dropIn } = observedUnits.of(unit);
+
       // The difference makes the leader repeat the push, and report its failure, before anything starts.
-      if (dropIn !== undefined && !(await areAsPushed(link, [unit])))
+      if (dropIn !== undefined && !(await areAsPushed(link, [unit]))) {
         observedUnits.note(unit, { dropIn: `${dropIn}# Not loaded.\n` });
+      }
     }
   });
 }
@@ -433,15 +482,19 @@ async function admit({ context, machineId, link, observedUnits }: PrepareOptions
   const up = { kind: "machine-up", machine: machineId, bootId } as const;
   const before = context.view.state.machines.get(machineId);
   let decisions: Decision[] = [{ ...up, ...silenceOf(context, machineId) }];
+
   // Older members need two commands. They are proposed together, so that nothing is placed there in between.
-  if (before && isShuttingDown(before) && (await link.isLeaving()))
+  if (before && isShuttingDown(before) && (await link.isLeaving())) {
     decisions = supports(context.view.state, "lasting-shutdown")
       ? [{ ...up, isLeaving: true }]
       : [up, { ...up, kind: "drain" }];
+  }
+
   await Promise.all(decisions.map((decision) => decide(context, decision, machineId)));
   const present = new Set(observedUnits.units());
   const machine = context.view.state.machines.get(machineId);
   const isOver = ({ unit, bootId: began }: Placement) => began !== bootId && !present.has(unit);
+
   for (const placed of machine ? placementsByBoot(context.view, machine, isOver) : []) {
     const proof = { kind: "new-boot", machine: machineId, bootId: placed.bootId, now: bootId } as const;
     if (placed.units.length > 0) await decide(context, { kind: "release", held: placed, proof }, machineId);
@@ -466,13 +519,18 @@ async function installGuards({ context, machineId, link }: PrepareOptions): Prom
     ...memoryProtectionFiles(isMember),
     ...recentDelays(state, machineId).flatMap(classFiles),
   ];
+
   const present = await link.readFiles([...files, needrestartFile].map(({ path }) => path));
+
   // This file is not needed for the guards, and /etc may be read-only.
-  if (present.get(needrestartFile.path) !== needrestartFile.text)
+  if (present.get(needrestartFile.path) !== needrestartFile.text) {
     link
       .writeFiles([needrestartFile])
       .catch((error) => context.log("info", describeError(error), { machine: machineId }));
+  }
+
   await startGuards(link, undefined, files, present);
+
   // Its start may wait for the boot to finish, and is refused during a shutdown.
   link
     .startShutdownUnit()
@@ -488,16 +546,21 @@ async function stopMisplacedUnits(
   isForeign: boolean,
 ): Promise<void> {
   const isMoving = (unit: string) => context.view.state.moves.has(unit);
+
   const mayRun = (unit: string) => {
     if (!mayRunOn(context.view, machineId, unit)) return false;
     if (!isForeign) return true;
+
     const placement = context.view.state.placements.get(unit);
     return !isMoving(unit) && (!placement?.exclusive || observedUnits.of(unit).gate === placement.generation);
   };
+
   const misplaced = [...observedUnits.units()].filter(
     (unit) => (isForeign || isGuarded(observedUnits.of(unit))) && !mayRun(unit),
   );
+
   const present = unitsInUse(link.inventory);
+
   const stop = async (unit: string): Promise<void> => {
     // Its files are reconciled again when the machine is ready.
     const hasOnlyFiles = !isForeign && !present.includes(unit) && !isRunning(observedUnits.of(unit));
@@ -505,12 +568,14 @@ async function stopMisplacedUnits(
       if (!hasOnlyFiles || !isOutOfSpace(error)) throw error;
     });
   };
+
   await Promise.all(misplaced.map(stop));
   if (misplaced.length === 0) return;
+
   const running = (await link.states(misplaced)).filter(
     ({ active }) => active !== "inactive" && active !== "failed",
   );
-  if (running.length > 0)
+  if (running.length > 0) {
     throw new FlotillaError(
       "intruder",
       `could not stop units that must not run on this machine: ${running.map(({ name }) => name).join(", ")}`,
@@ -518,6 +583,7 @@ async function stopMisplacedUnits(
         at: machineId,
       },
     );
+  }
 }
 
 const unitsInUse = ({ gates, running, outside, mounts }: Inventory): string[] => [
@@ -535,8 +601,10 @@ async function decide({ propose }: LeaderContext, decision: Decision, at: string
 function mayRunOn(view: View, machine: string, unit: string): boolean {
   const wanted = wantedOn(view, machine, unit);
   const isLeaving = view.state.machines.get(machine)?.status === "draining";
+
   // During a shutdown a unit that is placed there has its TimeoutStopSec=.
   if (wanted.kind === "absent" && isLeaving) return wanted.generation !== undefined;
+
   // A unit that is moving away may still run there, as its stop may fail for a while.
   if (wanted.kind === "absent") return wanted.isAwaited && view.state.moves.has(unit);
   return wanted.kind !== "loaded";
@@ -550,10 +618,13 @@ export function runsOnlyAssignedUnits(view: View, machineId: string, inventory: 
   const { gates, running, outside, mounts, bootId, isFencing } = inventory;
   const isLeaseActive = [inventory, ...inventory.classes.values()].some((one) => one.isLeaseActive);
   const machine = view.state.machines.get(machineId);
+
   const isKnown =
     inventory.machineId === machineId && machine?.bootId === bootId && machine.adoptedFrom === null;
   if (!isKnown || !(isLeaseActive || isFencing) || isAwaited(view.state, machineId)) return false;
+
   const left = [...running, ...outside, ...mounts.map(({ unit }) => unit)];
+
   // A fence removes the gates first. A renewal then postpones its reboot (rule 25).
   return (
     (isFencing || left.every((unit) => gates.has(unit))) &&

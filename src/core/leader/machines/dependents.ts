@@ -74,6 +74,7 @@ export function createDependentRestarts(
     const isInterruption = cause.exclusive && cause.kind !== "loaded" && step.do === "stop";
     const required = new Set(step.do === "restart" ? restartedWith(view, unit) : closureOf(unit, requirers));
     const isFenced = step.do === "renew-generation" && observedUnits.of(unit).fenced === step.generation;
+
     const dependents =
       isInterruption || isFenced
         ? closureOf(unit, (one) => [...requirers(one), ...components(one)])
@@ -117,6 +118,7 @@ function dueAmong(
     const placement = view.state.placements.get(name);
     const isSettled =
       placement !== undefined && (placement.exclusive || seen.started === placement.generation);
+
     const wanted = isSettled ? undefined : wantedOn(view, machineId, name);
     const isDue =
       wanted !== undefined && wanted.kind !== "absent" && !wanted.rests && seen.started !== wanted.generation;

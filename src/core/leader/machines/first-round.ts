@@ -24,19 +24,25 @@ export function createFirstRound(clock: Clock, machines: Iterable<string>, limit
   const startMs = clock.now();
   let end = () => {};
   let cancel = () => {};
+
   const over = new Promise<void>((resolve) => {
     end = resolve;
   });
+
   const scheduleEnd = (): void => {
     cancel();
     const elapsedMs = clock.now() - startMs;
     const leftMs = Math.min(Math.max(limitMs - elapsedMs, limitMs / 2), FIRST_ROUND_MS_MAX - elapsedMs);
+
     if (waiting.size > 0 && leftMs > 0) cancel = clock.after(leftMs, end);
     else end();
   };
+
   scheduleEnd();
+
   const done = (machine: string): void => {
     if (waiting.delete(machine)) scheduleEnd();
   };
+
   return { done, over };
 }

@@ -19,13 +19,15 @@ export async function startGuards(
     await link.writeFiles(different);
     await link.reload();
   }
+
   const { guards } = namesOf(delayS);
   const jobs = await Promise.all(guards.map((unit) => link.start(unit)));
   const failed = guards.filter((_, i) => jobs[i] !== "done");
-  if (failed.length > 0)
+  if (failed.length > 0) {
     throw new FlotillaError("guard-failed", `the lease guards failed to start: ${failed.join(", ")}`, {
       at: link.inventory.machineId,
     });
+  }
 }
 
 interface Classes {
@@ -37,12 +39,14 @@ interface Classes {
 export function createClasses(link: MachineLink): Classes {
   const opened = new Set<number>();
   const opening = new Map<number, Promise<void>>();
+
   const open = async (delayS: number): Promise<void> => {
     const files = classFiles(delayS);
     await link.addClass(delayS);
     await startGuards(link, delayS, files, await link.readFiles(files.map(({ path }) => path)));
     opened.add(delayS);
   };
+
   return {
     isOpen: (delayS) => opened.has(delayS),
     open: (delayS) => {

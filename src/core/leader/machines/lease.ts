@@ -39,6 +39,7 @@ export interface MachineLease {
 
 /** How long a renewal may stay unanswered before the machine counts as silent, as a share of the TTL. */
 const SILENCE_PER_TTL = 1 / 3;
+
 /** How long the guards may take to use a new script, in milliseconds. Until then the old grace may be in force. */
 const GUARDS_TAKE_UP_MS = 1_000;
 
@@ -60,6 +61,7 @@ export function createMachineLease(
   let link: Registration | undefined;
   let mayRenew = (): boolean => true;
   let sentUntilMs: number | undefined;
+
   /** When the lease of each delay class expires, by the last renewal acknowledged on this connection. */
   let endsCs: ((delayS: DelayClass) => number) | undefined;
   const margin = watchMargin(context);
@@ -68,12 +70,14 @@ export function createMachineLease(
 
   const renewable = () => {
     const machine = view.state.machines.get(machineId);
+
     // A suspect machine is not renewed until a command withdraws the suspicion (lease.md, rule 5).
     // After a restore nothing is renewed: the old cluster may count these leases as over, and start the units elsewhere (rule 9).
     const mustNotRenew = awaitedMachines(view.state).length > 0 || !mayRenew();
     if (!link || isUnanswered || mustNotRenew) return undefined;
     return machine && isObeying(machine) && machine.isExclusiveCapable ? machine : undefined;
   };
+
   /**
    * An accepted deadline replaces earlier ones. Old lease settings end only with a deadline under the new ones, from guards that
    * know them (lease.md, rule 17).
@@ -81,38 +85,51 @@ export function createMachineLease(
   const acknowledge = (): void => {
     const machine = view.state.machines.get(machineId);
     if (!guardSettings || !machine || guardSettings.lease !== view.state.lease) return;
+
     const { lease, atMs } = guardSettings;
     const isNew = JSON.stringify(machine.leaseInForce) !== JSON.stringify(lease);
     const isGranted = machine.granted !== null && machine.granted.epoch < epoch;
     if (isNew ? clock.now() - atMs < GUARDS_TAKE_UP_MS : !isGranted) return;
+
     report({ kind: "lease-acknowledged", machine: machineId, lease });
   };
+
   const report = (decision: Decision): void =>
     void propose(decision).catch((error) => log("info", describeError(error), { machine: machineId }));
+
   const renew = (to: Registration, nextCs: number): Promise<boolean> =>
     unlessOverdue(to, send(to, nextCs), context, onSilence);
+
   const send = async (to: Registration, nextCs: number): Promise<boolean> => {
     const end = (code: string, message: string): false => {
       to.close(new FlotillaError(code, message, { at: machineId }));
       return false;
     };
+
     const machine = view.state.machines.get(machineId);
     const holdCs = (machine && currentHold(view.state, machine)?.untilCs) ?? 0;
     const delayCs = (view.state.lease.failoverDelayMs ?? 0) / 10;
     const acknowledgement = machine && holdAcknowledgement(view.state, machine);
+
     isUnanswered = true;
     const beganMs = clock.now();
     let isAccepted = false;
+
     try {
       const answer = await to.renew(nextCs, { delayCs, holdCs });
       if (answer !== "ok") return end("lease-refused", `the machine refused a lease renewal: ${answer}`);
+
       const ended = [undefined, ...to.classes].filter(
         (delayS) => endsCs && to.reading.machineCs > endsCs(delayS),
       );
+
       isAccepted = true;
       margin.renewed(to, nextCs);
-      if (to === link)
+
+      if (to === link) {
         endsCs = (delayS) => Math.max(nextCs, holdCs) + (delayS === undefined ? delayCs : delayS * 100);
+      }
+
       acknowledge();
       if (acknowledgement) report(acknowledgement);
       if (ended.length > 0) to.close(new Lapse("the lease expired before it was renewed", machineId, ended));
@@ -132,6 +149,7 @@ export function createMachineLease(
     use: (next, condition = () => true) => {
       mayRenew = condition;
       if (next === link) return; // A renewal on it may still be unanswered.
+
       link = next;
       guardSettings = endsCs = undefined;
       isUnanswered = false;
@@ -144,10 +162,13 @@ export function createMachineLease(
       const to = link;
       const machine = renewable();
       if (!to || !machine) return undefined;
+
       const { reading } = to;
       return async () => {
         if (to !== link || !renewable()) return false;
+
         const ms = termMs ?? view.state.lease.ttlMs;
+
         // Noted before it is sent: it may arrive even if the connection fails (lease.md, "The bound").
         const untilMs = leaseEndsBy(reading, ms, clockErrors(machine));
         sentUntilMs = Math.max(sentUntilMs ?? 0, untilMs);
@@ -168,6 +189,7 @@ function unlessOverdue(
   const limitsMs = hooksOf("controller").flatMap(
     (hooks) => hooks.silenceLimitsMs?.(view, to.inventory.machineId) ?? [],
   );
+
   const silenceMs = Math.min(view.state.lease.ttlMs * SILENCE_PER_TTL, ...limitsMs);
   return new Promise((resolve) => {
     const giveUp = (): void => {
@@ -178,8 +200,10 @@ function unlessOverdue(
         answer,
         silenceMs,
       );
+
       resolve(false);
     };
+
     // If this process was held up, the answer may have arrived unread. It is read before the second timer.
     let cancel = clock.after(silenceMs, () => {
       cancel = clock.after(0, giveUp);
@@ -199,6 +223,7 @@ function watchMargin({ clock, view }: LeaderContext) {
         const afterMs = ttlMs - 10 * (previous.deadlineCs - reading.machineCs);
         worst = worstRenewal(worst, { afterMs, ttlMs, atMs: clock.now() });
       }
+
       previous = { bootId, deadlineCs, ttlMs };
     },
     lateRenewal: (): LateRenewal | undefined =>

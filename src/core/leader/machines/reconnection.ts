@@ -42,16 +42,20 @@ export async function keepConnecting(options: ReconnectionOptions, signal: Abort
   let attempt: Attempt = { lapsed: [] };
   let failures = noFailures;
   let silentSetups = 0;
+
   while (!signal.aborted) {
     const machine = view.state.machines.get(machineId);
     if (!machine) return;
+
     try {
       const reason = await serve(machine, attempt);
       seen.problem = reason.message;
       seen.isReplaced = false;
+
       log(reason.code === "renewed" ? "info" : "warning", `connection lost: ${seen.problem}`, {
         machine: machineId,
       });
+
       failures = noFailures;
       silentSetups = 0;
       attempt = { lapsed: lapsedClasses(reason), isSilent: isSilence(reason) };
@@ -61,20 +65,25 @@ export async function keepConnecting(options: ReconnectionOptions, signal: Abort
       seen.isReplaced = hasCode(error, "host-key-changed", "machine-id-changed");
       failures = oneMore(failures, error);
       adoptFromFormerCluster(context, machineId, error);
+
       // Only a new silence is probed. A lease does not outlast that wait, and the probes may be what a firewall drops.
       const isSilent = attempt.isRegistered === true && isSilence(error);
       if (isSilent) silentSetups++;
+
       const hasFailedSetup = attempt.isRegistered === true && (!isSilent || silentSetups > 1);
       attempt.isRegistered = false;
+
       attempt = {
         lapsed: [...new Set([...attempt.lapsed, ...lapsedClasses(error)])],
         isSilent,
         followsFailedSetup: attempt.followsFailedSetup || hasFailedSetup,
       };
     }
+
     becomeAway();
-    if (!signal.aborted)
+    if (!signal.aborted) {
       await sleep(clock, reconnectDelayMs(failures, context.random(), hasDelayedUnits(view, machineId)));
+    }
   }
 }
 

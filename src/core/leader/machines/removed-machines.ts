@@ -32,30 +32,39 @@ export function cleanRemovedMachines(context: LeaderContext, replica: Replica): 
     for (let problem = ""; ; await sleep(clock, RETRY_MS)) {
       const machine = machineToClean(view.state, id);
       if (!machine || signal.aborted) return;
+
       const attempt = removedMachineOfOldCluster(view.state, id)
         ? cleanFormerMachine(context, machine, signal)
         : clean(context, machine, signal);
+
       await attempt.catch((error) => {
-        if (!signal.aborted && describeError(error) !== problem)
+        if (!signal.aborted && describeError(error) !== problem) {
           log("info", `could not clean up the removed machine yet: ${describeError(error)}`, { machine: id });
+        }
+
         problem = describeError(error);
       });
     }
   };
+
   const update = (machines: Iterable<string>): void => {
     for (const id of machines) {
       const isAwaited = machineToClean(view.state, id) !== undefined;
       if (isAwaited === awaited.has(id)) continue;
+
       awaited.get(id)?.abort();
       awaited.delete(id);
       if (!isAwaited) continue;
+
       const waiting = new AbortController();
       awaited.set(id, waiting);
       void wait(id, waiting.signal);
     }
   };
+
   const stopListening = replica.onChange((changes) => changes !== "all" && update(changes.machines));
   update(view.state.leftLeases.keys());
+
   return {
     end: () => {
       stopListening();
@@ -74,6 +83,7 @@ async function cleanFormerMachine(
     if (!hasCode(error, "session-cluster", "host-key-changed", "machine-id-changed")) {
       throw error;
     }
+
     return null;
   });
 
@@ -86,20 +96,24 @@ async function clean(context: LeaderContext, machine: MachineRecord, signal: Abo
   const link = await context.connect(machine, signal, async () => {}, false);
   const close = () => link.close();
   signal.addEventListener("abort", close);
+
   try {
     // As with any machine (lease.md, rule 8).
     await context.confirm();
     expectMachine(link, id);
+
     const observedUnits = await observeUnits(
       link,
       () => false,
       () => {},
       context.clock,
     );
+
     const tries = { fail: () => {}, succeed: () => {}, explain: () => {} };
     const work = createUnitWork({ context, machineId: id, link, observedUnits, tries, onWake: () => {} });
     const left = new Set([...observedUnits.units(), ...(context.view.state.loose.get(id) ?? [])]);
     const found = [...left].filter((unit) => isRunning(observedUnits.of(unit))).sort();
+
     await Promise.all([...left].map((unit) => work.settleNow(unit)));
     return found;
   } finally {

@@ -26,22 +26,27 @@ export function createRenewals(context: LeaderContext): Renewals {
 
   const renew = async (machines: Iterable<MachineController>): Promise<void> => {
     if (isPaused) return;
+
     const sends = [...machines].flatMap((controller) => controller.lease.prepare() ?? []);
+
     // Even with nothing to send, because a gap between confirmations counts as a stall.
     try {
       await confirm();
     } catch {
       return; // No quorum, no renewal; Raft ends this leader by itself if it stays so.
     }
+
     if (isOver || isPaused) return;
     for (const send of sends) void send();
   };
+
   const next = (): void => {
     cancel = clock.after(renewalIntervalMs(view.state.lease), () => {
       next();
       void renew(controllers.values());
     });
   };
+
   next();
   return {
     now: (controller) => void renew([controller]),

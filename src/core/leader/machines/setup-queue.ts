@@ -32,6 +32,7 @@ export function createSetupQueue(clock: Clock, machines: number): SetupQueue {
     const left = new Promise<void>((resolve) => {
       leave = resolve;
     });
+
     const wait = () =>
       new Promise<void>((begin) => {
         void left.then(begin);
@@ -40,6 +41,7 @@ export function createSetupQueue(clock: Clock, machines: number): SetupQueue {
           return left.then(clock.after(TURN_MS, leave));
         });
       });
+
     return { wait, leave };
   };
 }

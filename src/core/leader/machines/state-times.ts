@@ -14,14 +14,17 @@ const MACHINES_AT_ONCE = 10;
  */
 export async function dateUnits(leader: Leader, names: Iterable<string>): Promise<void> {
   const undated = new Map<MachineController, string[]>();
-  for (const name of names)
+  for (const name of names) {
     for (const controller of homesOf(leader, name)) {
       const state = controller.units?.of(name).state;
       if (!state || state.active === "inactive" || state.sinceUs !== undefined) continue;
+
       const units = undated.get(controller) ?? [];
       units.push(name);
       undated.set(controller, units);
     }
+  }
+
   const inTurn = limitConcurrency(MACHINES_AT_ONCE);
   await Promise.all([...undated].map(([home, units]) => inTurn(() => dateOn(leader, home, units))));
 }
@@ -41,11 +44,15 @@ async function dateOn(
   const states = (await home.link?.states(units, true).catch(() => [])) ?? [];
   const dated = states.filter(({ name, active, sub, sinceUs }) => {
     const known = home.units?.of(name).state;
+
     // A change that was signalled meanwhile has its own time.
-    if (known?.sinceUs !== undefined || known?.active !== active || known.sub !== sub || !sinceUs)
+    if (known?.sinceUs !== undefined || known?.active !== active || known.sub !== sub || !sinceUs) {
       return false;
+    }
+
     home.units?.noteState({ ...known, sinceUs });
     return true;
   });
+
   watchers.touch(dated.map(({ name }) => name));
 }

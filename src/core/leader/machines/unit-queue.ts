@@ -7,6 +7,7 @@ import type { Clock } from "../../../util/clock.ts";
 /** Delays between tries, in milliseconds: the first one, doubled each time up to the second one. */
 const RETRY_MS_FIRST = 500;
 const RETRY_MS_MAX = 30_000;
+
 /** A failure this long after the last one counts as a first one again, in milliseconds. */
 const FORGIVE_MS = 120_000;
 
@@ -51,11 +52,14 @@ export function createUnitQueue(
 ): UnitQueue {
   const running = new Map<string, { again: boolean }>();
   const problems = new Map<string, { message: string; readonly code: string | undefined }>();
+
   const reasons = new Map<
     string,
     { readonly problem: string; readonly why: string; readonly code: string | undefined }
   >();
+
   const failures = new Map<string, Failures>();
+
   /** The next try of each unit, and what has to be done before it: one step for each failure since the last try. */
   const waiting = new Map<string, NextTry>();
   let isOver = false;
@@ -66,24 +70,30 @@ export function createUnitQueue(
     failures.set(unit, { count, atMs: clock.now(), generation: generationOf(unit) });
     if (reasons.get(unit)?.problem !== problem) reasons.delete(unit);
     problems.set(unit, { message: reasons.get(unit)?.why ?? problem, code });
+
     const begun = waiting.get(unit);
     if (begun) return void begun.prepares.push(prepare);
+
     const delayMs = Math.min(RETRY_MS_FIRST * 2 ** (count - 1), RETRY_MS_MAX);
     waiting.set(unit, { prepares: [prepare], cancel: clock.after(delayMs, () => tryNow(unit)) });
   };
+
   const tryNow = (unit: string): void => {
     const { prepares = [] } = waiting.get(unit) ?? {};
     waiting.delete(unit);
     if (isOver) return;
+
     for (const prepare of prepares) prepare();
     settle(unit);
   };
+
   const run = async (unit: string, state: { again: boolean }): Promise<void> => {
     try {
       do {
         state.again = false;
         await work(unit);
       } while (state.again && !isOver);
+
       if (!waiting.has(unit)) problems.delete(unit);
     } catch (error) {
       if (!isOver) retryLater(unit, onProblem(unit, error), () => {});
@@ -91,30 +101,37 @@ export function createUnitQueue(
       running.delete(unit);
     }
   };
+
   const retryAtOnce = (unit: string): void => {
     failures.delete(unit);
     waiting.get(unit)?.cancel();
     if (waiting.has(unit)) tryNow(unit);
   };
+
   const succeed = (unit: string): void => {
     problems.delete(unit);
     reasons.delete(unit);
   };
+
   const settle = (unit: string): void => {
     if (isOver) return;
+
     const last = failures.get(unit);
     if (last && last.generation !== generationOf(unit)) {
       succeed(unit);
       retryAtOnce(unit);
     }
+
     const state = running.get(unit);
-    if (state) state.again = true;
-    else {
+    if (state) {
+      state.again = true;
+    } else {
       const fresh = { again: false };
       running.set(unit, fresh);
       void run(unit, fresh);
     }
   };
+
   return {
     settle,
     problem: (unit) => problems.get(unit)?.message,

@@ -30,6 +30,7 @@ import type { UnitQueue } from "./unit-queue.ts";
 
 /** The maximum number of consecutive steps for one unit. More means that two steps undo each other. */
 const STEPS_MAX = 30;
+
 /** How long an unfenced unit waits for its new placement, in milliseconds. */
 const PLACE_MS = 500;
 
@@ -57,31 +58,38 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const classes = createClasses(link);
   const failedSteps = createFailedSteps(link, observedUnits);
   const stamps = createTimerStamps(context, machineId, link, observedUnits);
+
   const removalChecks = hooksOf("scripts")
     .flatMap((hooks) => hooks.beforeRemovalStep ?? [])
     .reverse();
 
   const { decide, renewGeneration, execute } = createSteps(options);
   const isPrepared = (unit: string): boolean => !stamps.isMissing(unit) && isPreparedOn(unit, options);
+
   const isPreparedFor = (wanted: Wanted) => (other: string) =>
     isPrepared(other) ||
     (wanted.kind !== "absent" && failedSteps.has(other) && !!wanted.optional?.includes(other));
+
   const wake = (unit: string): void => {
     for (const [waiter, awaited] of waiting) if (awaited === unit) onWake(waiter);
   };
 
   const restartDependents = createDependentRestarts(options, renewGeneration, onWake);
+
   const preparePush = async (
     unit: string,
     { dropIn, reason }: Extract<Step, { do: "push" }>,
   ): Promise<void> => {
     const dropIns = { before: observedUnits.of(unit).dropIn, after: dropIn };
-    for (const { beforePush } of hooksOf("scripts"))
+    for (const { beforePush } of hooksOf("scripts")) {
       if (beforePush) await beforePush(link, dropIns, () => execute(unit, { do: "stop", reason }));
+    }
   };
+
   const settle = async (unit: string, isOrdered: boolean): Promise<void> => {
     if (isOrdered && isReturning(view, machineId, unit)) await sleep(clock, PLACE_MS);
     if (failedSteps.has(unit)) await failedSteps.reread(unit);
+
     // What is wanted may have changed during the last step, so the next one is planned again.
     for (let count = 0; count < STEPS_MAX; count++) {
       const wanted = wantedOn(view, machineId, unit);
@@ -89,6 +97,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
         await classes.open(wanted.delayS);
         continue;
       }
+
       const { steps, waitsFor } = plan(wanted, observedUnits.of(unit), isPreparedFor(wanted));
       const [step] = steps;
       if (stamps.isDue(unit, step)) {
@@ -96,29 +105,38 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
         wake(unit);
         continue;
       }
+
       const predecessor = isOrdered && step ? predecessorOf(options, unit, step, failedSteps.has) : undefined;
       const waitedFor = waiting.get(unit);
       const awaited = predecessor ?? waitsFor;
+
       if (awaited === undefined) waiting.delete(unit);
       else waiting.set(unit, awaited);
-      if (!step && isUnfenced(view, machineId, unit) && (wanted.kind === "absent" || wanted.exclusive))
+
+      if (!step && isUnfenced(view, machineId, unit) && (wanted.kind === "absent" || wanted.exclusive)) {
         await decide(unit, { kind: "caught", machine: machineId, bootId: link.inventory.bootId, unit });
+      }
+
       // Once the unit is gone, its failures do not count for its next start here.
       if (!step && wanted.kind === "absent") tries.succeed(unit);
       if (!step) return context.observed([unit]);
       if (predecessor !== undefined) return waitedFor === predecessor ? undefined : context.observed([unit]);
+
       log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
       if (wanted.kind !== "absent") await restartDependents(unit, wanted, step);
       else for (const check of removalChecks) await check(options, unit);
+
       if (step.do === "push") await preparePush(unit, step);
       await execute(unit, step)
         .catch((error) => failedSteps.note(unit, step, error))
         .finally(() => wake(unit));
     }
+
     throw new FlotillaError("unit-unsettled", `desired state not reached in ${STEPS_MAX} steps`, {
       at: unit,
     });
   };
+
   return {
     settle: (unit) => settle(unit, true),
     settleNow: (unit) => settle(unit, false),
@@ -132,13 +150,18 @@ function isPreparedOn(
   { context: { view }, machineId, observedUnits }: UnitWorkOptions,
 ): boolean {
   // After a restore the lease may still be the old cluster's.
-  if (isLeaseTarget(unit))
+  if (isLeaseTarget(unit)) {
     return awaitedMachines(view.state).length === 0 && observedUnits.of(unit).active === "active";
+  }
+
   if (!view.state.units.has(unit) && !implicitInstances(view.catalog).has(unit)) return true;
+
   const wanted = wantedOn(view, machineId, unit);
   if (wanted.kind === "absent" || whyReserved(view, unit)) return false;
+
   const seen = observedUnits.of(unit);
   const isPushed = seen.text === wanted.text && seen.dropIn === wanted.dropIn;
+
   // A run that began before the request is noted would be ended by it. One that is about to be restarted is ended anyway.
   const request = wanted.kind === "needed" ? openRequest(wanted.requests, seen)?.kind : undefined;
   const isAwaitingRequest = request === "stop" || (request === "restart" && !isAlive(seen));
@@ -149,13 +172,16 @@ function isPreparedOn(
 function createSteps(options: UnitWorkOptions) {
   const { context, machineId, link, observedUnits, tries } = options;
   const { clock, view, propose } = context;
+
   const decide = async (unit: string, decision: Decision): Promise<void> =>
     void resultOf(await propose(decision), unit);
+
   const refOf = (unit: string, generation: number) => ({
     machine: machineId,
     bootId: link.inventory.bootId,
     units: [{ unit, generation }],
   });
+
   const renewGeneration = (unit: string, generation: number, reason: string): Promise<void> => {
     const { fenced, fencedAt } = observedUnits.of(unit);
     const isDated = fenced === generation && fencedAt !== undefined && supports(view.state, "dated-fences");
@@ -166,6 +192,7 @@ function createSteps(options: UnitWorkOptions) {
       ...(isDated && { fencedAt }),
     });
   };
+
   const execute = createExecutor(clock, link, observedUnits, {
     release: (unit, generation, isLoose) =>
       decide(unit, {
@@ -184,11 +211,13 @@ function createSteps(options: UnitWorkOptions) {
     startEnded: (unit) => context.observed([unit]),
     startFailed: (unit, generation, error, previous) => {
       const wanted = wantedOn(view, machineId, unit);
+
       // The failure of a superseded start says nothing about the start that follows it.
       if (wanted.kind === "launched" && wanted.generation !== generation) resetStartLimits(unit, options);
       else tryLater(unit, error, options, previous);
     },
   });
+
   return { decide, renewGeneration, execute };
 }
 
@@ -217,12 +246,14 @@ function predecessorOf(
   hasFailed: (unit: string) => boolean,
 ): string | undefined {
   const { context, machineId } = machine;
-  if (step.do === "start" || step.do === "restart")
+  if (step.do === "start" || step.do === "restart") {
     return (
       context.order.startsAfter(unit, machineId) ??
       returnsAfter(machine, unit) ??
       (step.exclusive ? undefined : restartsAfter(machine, unit, step, hasFailed))
     );
+  }
+
   const isEnd = ["ungate", "stop", "stop-once", "remove"].includes(step.do);
   return isEnd ? context.order.stopsAfter(unit, machineId) : undefined;
 }
@@ -231,14 +262,19 @@ function tryLater(unit: string, error: unknown, options: UnitWorkOptions, previo
   const { observedUnits, tries } = options;
   const { started } = observedUnits.of(unit);
   const problem = describeError(error);
+
   // Until the next try the unit counts as started. Otherwise each signal of the failure would lead to a new try at once.
   const prepare = (): void => {
-    if (observedUnits.of(unit).started === started)
+    if (observedUnits.of(unit).started === started) {
       observedUnits.note(unit, { started: previous, asked: undefined });
+    }
+
     resetStartLimits(unit, options);
   };
+
   tries.fail(unit, problem, prepare, error instanceof FlotillaError ? error.code : undefined);
   void rereadState(unit, options);
+
   void explainStart(options, unit).then((cause) =>
     tries.explain(
       unit,
@@ -251,11 +287,13 @@ function tryLater(unit: string, error: unknown, options: UnitWorkOptions, previo
 
 /** Resets failed units that this one requires: after too many failures systemd does not start them again. */
 function resetStartLimits(unit: string, { context, link, observedUnits, machineId }: UnitWorkOptions): void {
-  for (const needed of closureOf(unit, context.view.catalog.requirements))
-    if (observedUnits.of(needed).active === "failed")
+  for (const needed of closureOf(unit, context.view.catalog.requirements)) {
+    if (observedUnits.of(needed).active === "failed") {
       link
         .resetFailed(needed)
         .catch((error) => context.log("debug", describeError(error), { machine: machineId, unit }));
+    }
+  }
 }
 
 /** Records that a run-once unit has completed, so that it starts on no machine again. */
@@ -264,13 +302,15 @@ async function recordCompletion(context: LeaderContext, unit: string, placed: Pl
   const runsOnce = view.catalog.get(unit)?.runsOnce && view.state.units.get(unit)?.desired === "launched";
   const counts = runsOnce && view.state.placements.has(unit);
   if (!counts) return;
+
   // Refused if the unit was placed or started again meanwhile: then the new start counts.
   const answer = await proposeUntilTaken(context, { kind: "done", held: placed });
-  if (!answer.ok)
+  if (!answer.ok) {
     log("info", `could not record the unit's completion: ${answer.message}`, {
       machine: placed.machine,
       unit,
     });
+  }
 }
 
 /** Reads a unit's state again. Signals lack the load state, which explains why systemd refused the unit. */
@@ -305,12 +345,15 @@ async function explainStart(
         .map((file) => ({ ...file, unit })),
     )
     .sort((a, b) => (a.rank ?? 0) - (b.rank ?? 0));
+
   for (let count = 0; count < POLLS_MAX && files.length > 0; count++) {
     const failed = files.filter((file) => observedUnits.of(file.unit).active === "failed");
     const cause = await readFailure(link, failed).catch(() => undefined); // The connection is gone.
     if (cause) return cause;
+
     await sleep(clock, POLL_MS);
   }
+
   return undefined;
 }
 
@@ -321,10 +364,12 @@ async function readFailure(
   for (const { unit, path, parse } of files) {
     const text = (await link.readFiles([path])).get(path);
     if (!text) continue;
+
     const [first = "", second = ""] = text.split("\n");
     const { code, message } = parse?.(text) ?? { code: first, message: second };
     if (code) return { unit, code, message };
   }
+
   return undefined;
 }
 
@@ -349,6 +394,7 @@ function createTimerStamps(
 ): TimerStamps {
   const { state, catalog } = view;
   const exchanged = new Map<string, { readonly generation: number | undefined; readonly moment: unknown }>();
+
   /** Changes whenever the timer elapses, and when it has stopped for good. */
   const momentOf = (unit: string, step: Step | undefined): unknown =>
     step?.do === "release" ? step.do : observedUnits.of(unit).state;
@@ -358,25 +404,30 @@ function createTimerStamps(
     const placement = isPersistent && supports(state, "timer-stamps") && state.placements.get(unit);
     return placement && placement.machine === machineId ? placement.generation : undefined;
   };
+
   const isMissing = (unit: string): boolean => {
     const generation = generationHere(unit);
     if (generation === undefined) exchanged.delete(unit);
     return generation !== exchanged.get(unit)?.generation;
   };
+
   return {
     isMissing,
     isDue: (unit, step) => {
       // A stop never waits. The exchange follows it, before the release.
       if (step?.do === "ungate" || step?.do === "stop") return false;
       if (isMissing(unit)) return true;
+
       const isLast = step === undefined || step.do === "release";
       return isLast && exchanged.has(unit) && exchanged.get(unit)?.moment !== momentOf(unit, step);
     },
     exchange: async (unit, step) => {
       const before = { generation: generationHere(unit), moment: momentOf(unit, step) };
       const stampMs = await link.advanceStamp(unit, state.timers.get(unit));
-      if (stampMs !== undefined && isNewStamp(state, unit, stampMs, clock.wall()))
+      if (stampMs !== undefined && isNewStamp(state, unit, stampMs, clock.wall())) {
         resultOf(await propose({ kind: "timer-stamp", unit, stampMs }), unit);
+      }
+
       exchanged.set(unit, before);
     },
   };

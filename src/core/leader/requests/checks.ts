@@ -25,7 +25,7 @@ import type { UnitWarning } from "./hooks.ts";
 
 /** Refuses a unit that the cluster cannot take, at all or in this desired state. */
 export function checkUnit(unit: Unit, desired: Desired | undefined, format: number): void {
-  if (unit.flotilla.format > format)
+  if (unit.flotilla.format > format) {
     throw new FlotillaError(
       "format-too-low",
       `the unit's [X-Flotilla] options require storage format ${unit.flotilla.format}, but the cluster uses format ${format}`,
@@ -34,8 +34,10 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
         hint: "upgrade every member; flotillactl member list shows the formats that each member supports",
       },
     );
+  }
+
   refuseUnplaceable(unit.name);
-  if (unit.isTemplate && desired !== undefined && desired !== "inactive")
+  if (unit.isTemplate && desired !== undefined && desired !== "inactive") {
     throw new FlotillaError(
       "template-not-startable",
       `${unit.name} is a template: only its instances can be ${desired}`,
@@ -44,16 +46,20 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
         hint: `start an instance, such as ${unit.name.replace("@.", "@1.")}`,
       },
     );
+  }
+
   // Such names and slices belong to the fence: it kills all in its slice, and its own units have these names (lease.md, rule 13).
   if (
     /^flotilla[-.@]/.test(unit.name) ||
     hasLine(wholeText(unit.text, unit.attachments), /^Slice\s*=\s*flotilla([-.].*)?\.slice$/)
-  )
+  ) {
     throw new FlotillaError("unit-name-reserved", `${unit.name} uses a reserved unit or slice name`, {
       at: unit.name,
       hint: "names that begin with flotilla- are reserved for fencing; choose another name",
     });
-  if (/^(-|system|user|machine)\.slice$/.test(unit.name))
+  }
+
+  if (/^(-|system|user|machine)\.slice$/.test(unit.name)) {
     throw new FlotillaError(
       "unit-name-reserved",
       `${unit.name} is reserved for the machine's own processes`,
@@ -62,11 +68,15 @@ export function checkUnit(unit: Unit, desired: Desired | undefined, format: numb
         hint: "choose another slice name, such as work.slice",
       },
     );
-  if (belongsToMachine.test(unit.name))
+  }
+
+  if (belongsToMachine.test(unit.name)) {
     throw new FlotillaError("unit-name-reserved", `${unit.name} is a system unit of the machine`, {
       at: unit.name,
       hint: "the unit would override the machine's own unit; choose another name",
     });
+  }
+
   for (const hooks of hooksOf("requests")) hooks.checkUnit?.(unit);
 }
 
@@ -85,6 +95,7 @@ export function checkGroups(view: View, units: readonly Unit[]): void {
     for (const unit of units) {
       refuseCycle("MachineOf=", unit.name, (name) => catalog.get(name)?.fleet.machineOf ?? []);
       refuseCycle("After=", unit.name, (name) => catalog.get(name)?.flotilla.after ?? []);
+
       const group = catalog.group(unit.name);
       if (!checked.has(group)) refuseSplit(view, unit.name);
       checked.add(group);
@@ -113,6 +124,7 @@ function refuseSplit({ catalog, homeOf }: View, name: string): void {
     return machine === undefined ? [] : [{ unit, machine }];
   });
   if (new Set(placed.map(({ machine }) => machine)).size <= 1) return;
+
   const where = placed.map(({ unit, machine }) => `${unit} on machine ${machine}`).join(", ");
   throw new FlotillaError(
     "group-split",
@@ -143,16 +155,20 @@ function refuseCycle(
   const [code, hint] = cycles[option];
   const paths = [[name]];
   const seen = new Set<string>();
-  for (const path of paths)
+
+  for (const path of paths) {
     for (const peer of peersOf(path.at(-1) ?? "")) {
-      if (peer === name)
+      if (peer === name) {
         throw new FlotillaError(code, `${option} forms a cycle: ${[...path, name].join(" -> ")}`, {
           at: name,
           hint,
         });
+      }
+
       if (!seen.has(peer)) paths.push([...path, peer]);
       seen.add(peer);
     }
+  }
 }
 
 /**
@@ -165,12 +181,14 @@ export function refuseOutgrown(view: View, units: readonly Unit[]): void {
     const before = view.catalog.get(unit.name)?.flotilla.needs;
     return machine && before ? [{ name: unit.name, machine, before, after: unit.flotilla.needs }] : [];
   });
+
   for (const machine of new Set(growths.map((growth) => growth.machine))) {
     const here = growths.filter((growth) => growth.machine === machine);
     const lines: string[] = [];
     refuseGrowth(view, here, machine, (option, message) =>
       lines.push(`${callByAddress(machine)}, its current machine: ${option}: ${message}`),
     );
+
     if (lines.length > 0) throw noRoom(view, units, here[0]?.name ?? "", machine, lines);
   }
 }
@@ -188,12 +206,14 @@ function noRoom(
   const against = asIf(view, units, () =>
     others.map((machine) => ({ machine, found: refusals(view, group, machine) })),
   );
+
   const free = against.find(({ found }) => found.length === 0)?.machine.address;
   const reasons = against.flatMap(({ machine: { address }, found }) =>
     found.length === 0
       ? [`${address}: has enough capacity`]
       : found.map(({ constraint, message }) => `${address}: ${constraint}: ${message}`),
   );
+
   return new FlotillaError(
     "no-room",
     `the new definition of ${name} does not fit on its current machine; nothing was changed\n  ${[...lines, ...reasons].join("\n  ")}`,
@@ -214,9 +234,11 @@ function noRoom(
 export function refuseTakenClaims(view: View, units: readonly Unit[], desired: Desired | undefined): void {
   const names = units.filter(({ claims }) => claims.length > 0).map(({ name }) => name);
   if (names.length === 0 || desired === "inactive") return;
+
   const before = new Map(names.map((name) => [name, collisionsOf(view, name)]));
   const assumed = { desired: new Map(desired ? units.map(({ name }) => [name, desired]) : []) };
   const changed = units.filter((unit) => unit !== view.catalog.get(unit.name));
+
   asIf(view, changed, () => {
     for (const [name, known] of before) refuseNew(view, name, known, collisionsOf(view, name, assumed));
   });
@@ -224,8 +246,9 @@ export function refuseTakenClaims(view: View, units: readonly Unit[], desired: D
 
 /** Checks the global units that a machine gets with this metadata. @throws FlotillaError `port-taken`, `claim-taken` */
 export function refuseTakenClaimsOn(view: View, machine: Enrolment): void {
-  for (const name of view.catalog.globals)
+  for (const name of view.catalog.globals) {
     refuseNew(view, name, collisionsOf(view, name), collisionsOf(view, name, { machines: [machine] }));
+  }
 }
 
 /** The collisions that are not refused, once for each rival. */
@@ -249,10 +272,12 @@ function refuseNew(
       isCertain && !before.some((old) => old.isCertain && old.unit === unit && old.claim === claim),
   );
   if (!found) return;
+
   const { unit, claim, port, machine, isReserved } = found;
   const apart = [name, unit].some((one) => catalog.globals.has(one))
     ? "give the units different machines with MachineMetadata="
     : `first run flotillactl move ${name}`;
+
   throw new FlotillaError(
     port ? "port-taken" : "claim-taken",
     `${name} needs ${claim}, which ${unit} uses on ${callByAddress(machine)}; nothing was changed`,
@@ -271,15 +296,18 @@ function refuseNew(
 export async function refuseUnloadable(leader: Leader, given: readonly GivenUnit[]): Promise<void> {
   const { view, controllers, log } = leader;
   await untilObserved(leader);
+
   const byMachine = new Map<string, Unit[]>();
   await mapInTurns(given, (file) => {
     const { name } = file;
     const machines = view.catalog.globals.has(name) ? [...controllers.keys()] : [view.homeOf(name) ?? ""];
     const machine = machines.find((id) => isRunning({ active: controllers.get(id)?.units?.of(name).active }));
     if (machine === undefined) return;
+
     const unit = readGiven(view, file);
     if (isChange(view, unit)) byMachine.set(machine, [...(byMachine.get(machine) ?? []), unit]);
   });
+
   const verify = async ([machine, units]: [string, Unit[]]): Promise<void> => {
     const files = units.flatMap(({ name, text, attachments }) => filesToVerify(name, text, attachments));
     const warnings = await controllers
@@ -289,11 +317,14 @@ export async function refuseUnloadable(leader: Leader, given: readonly GivenUnit
         log("warning", `new unit definitions were not verified: ${describeError(error)}`, { machine });
         return [];
       });
+
     const unit = units.find(({ name }) => warnings?.some((one) => one.isFatal && one.name === name))?.name;
     if (!warnings || unit === undefined) return;
+
     const lines = warnings
       .filter(({ name }) => name === unit || name.startsWith(`${unit}.d/`))
       .map(({ name, line, message, isFatal }) => `\n  ${isFatal ? "" : `${name}:${line}: `}${message}`);
+
     const address = view.state.machines.get(machine)?.address ?? machine;
     throw new FlotillaError(
       "unit-file-invalid",
@@ -304,6 +335,7 @@ export async function refuseUnloadable(leader: Leader, given: readonly GivenUnit
       },
     );
   };
+
   await Promise.all([...byMachine].map(verify));
 }
 
@@ -319,15 +351,19 @@ export async function refuseUnstartable(
     const unit = readGiven(view, file);
     return isChange(view, unit) && !changesInPlace(view, unit) ? [unit] : [];
   });
+
   const changed = definitions.flat();
   const names = [...restarted, ...changed.map(({ name }) => name)];
   if (names.length === 0) return;
+
   await untilObserved(
     leader,
     names.flatMap((name) => view.homeOf(name) ?? []),
   );
-  for (const { checkRestart } of hooksOf("requests"))
+
+  for (const { checkRestart } of hooksOf("requests")) {
     if (checkRestart) await checkRestart(leader, names, changed);
+  }
 }
 
 /**
@@ -340,18 +376,23 @@ export async function checkNewNames(
   units: readonly Unit[],
 ): Promise<ReadonlyMap<string, string>> {
   const added = units.filter(({ name, isTemplate }) => !isTemplate && !view.state.units.has(name));
+
   const findOn = async (machine: MachineRecord): Promise<string[]> => {
     const names = added.filter(({ fleet }) => admits(machine, fleet)).map(({ name }) => name);
     const link = controllers.get(machine.id)?.link;
     if (!link || names.length === 0) return [];
+
     return link.findPackagedUnits(names).catch((error) => {
       log("warning", `new unit names were not checked: ${describeError(error)}`, { machine: machine.id });
       return [];
     });
   };
+
   if (added.length === 0) return new Map();
+
   const machines = [...view.state.machines.values()];
   const found = await Promise.all(machines.map(findOn));
+
   const hostsOf = (finding: string): string[] =>
     machines.filter((_, index) => found[index]?.includes(finding)).map(callByAddress);
 

@@ -42,25 +42,31 @@ export function refuseUnplaceableExclusive(leader: Leader, units: readonly Unit[
   const { view, controllers } = leader;
   const { state, catalog } = view;
   const globals = new Set(catalog.globals);
+
   const runsWithoutLease = (name: string): boolean =>
     (globals.has(name) || state.placements.get(name)?.exclusive === false) &&
     [...controllers.values()].some((machine) => machine.units?.of(name).active === "active");
+
   asIf(view, units, () => {
     const groups = new Set(units.map(({ name }) => catalog.group(name)));
-    for (const name of [...groups].flat())
-      if (runsWithoutLease(name) && isExclusive(catalog, name))
+    for (const name of [...groups].flat()) {
+      if (runsWithoutLease(name) && isExclusive(catalog, name)) {
         expectPlacement(leader, name, globals.has(name));
+      }
+    }
   });
 }
 
 function expectPlacement(leader: Leader, name: string, wasGlobal: boolean): void {
   const { view } = leader;
+
   const refusal = (reason: string, hint: string): FlotillaError =>
     new FlotillaError(
       "start-impossible",
       `${name} would become exclusive and could not start again, so it was not stopped: ${reason}`,
       { hint },
     );
+
   const id = unreachableHost(leader, name, wasGlobal);
   if (id !== undefined) {
     const machine = view.state.machines.get(id) ?? leftBehind(view.state, id);
@@ -69,11 +75,13 @@ function expectPlacement(leader: Leader, name: string, wasGlobal: boolean): void
       `wait for that machine; if it is powered off, first run flotillactl machine confirm-dead ${view.state.machines.get(id)?.address ?? id}`,
     );
   }
+
   const found = [...view.state.machines.values()].map(
     (machine) =>
       refusals(view, [name], machine).find(({ constraint }) => lastingConstraints.includes(constraint))
         ?.message,
   );
-  if (found.every((message) => message !== undefined))
+  if (found.every((message) => message !== undefined)) {
     throw refusal([...new Set(found)].join("; "), "correct the unit, or add a machine that can run it");
+  }
 }

@@ -31,15 +31,19 @@ export function readGiven(view: View, { name, text, files, filesOf, secretsOf }:
   function keptSecrets(source: string): readonly GivenFile[] {
     const plain = given.map((file) => ({ ...file, mode: dropInMode, isSecret: false }));
     const wanted = parseUnit(name, text, name, plain).flotilla.files;
+
     const isLacking = (secret: string) =>
       wanted.some((file) => file.name === secret) && !given.some((file) => file.name === secret);
+
     return filesOfUnit(view, source).filter((file) => file.isSecret && isLacking(file.name));
   }
 
   function inherited(): GivenFile[] {
     const source = filesOf ?? "";
-    if (!view.state.units.has(source))
+    if (!view.state.units.has(source)) {
       throw new FlotillaError("unit-not-found", `no such unit: ${source}`, { at: name });
+    }
+
     const own = files ?? [];
     const isOwn = (file: GivenFile) => own.some((one) => one.kind === file.kind && one.name === file.name);
     return [...filesOfUnit(view, source).filter((file) => !isOwn(file)), ...own];
@@ -74,6 +78,7 @@ export function isChange({ state }: View, { name, text, attachments }: Unit): bo
 
 /** How many units are parsed in one turn of the event loop. */
 export const TURN_UNITS = 25;
+
 /** Fewer units fill a turn if they are long. */
 const TURN_CHARACTERS = 64 * 1024;
 
@@ -98,10 +103,12 @@ export async function mapInTurns<Item, Result>(
     const length = lengthOf(item);
     characters += length;
     if (results.push(map(item)) % perTurn !== 0 && characters < TURN_CHARACTERS) continue;
+
     characters = 0;
     await new Promise((resolve) =>
       length < LONG_UNIT_CHARACTERS ? setImmediate(resolve) : setTimeout(resolve, LONG_UNIT_PAUSE_MS),
     );
   }
+
   return results;
 }

@@ -18,6 +18,7 @@ type SubmitCommand = CommandOf<"submit">;
 
 /** Leaves room for the envelope, and for the progress that a rollout adds to a submission. */
 const COMMAND_BYTES_MAX = maxEntryBytes - 16 * 1024;
+
 /** A lease renewal waits until all committed entries are applied, so the parts are well below the limit. */
 const PART_BYTES = 256 * 1024;
 const PART_UNITS = 100;
@@ -29,6 +30,7 @@ const inMebibytes = (bytes: number): string => `${Math.ceil((10 * bytes) / 2 ** 
 /** `change` says what the command does. @throws FlotillaError `proposal-too-large` */
 export function refuseOversized(bytes: number, change: string, hint: string): void {
   if (bytes <= COMMAND_BYTES_MAX) return;
+
   throw new FlotillaError(
     "proposal-too-large",
     `${change} must be recorded at once, and its ${inMebibytes(bytes)} exceed the limit of ${inMebibytes(maxEntryBytes)}`,
@@ -51,18 +53,25 @@ export async function proposeSubmission(
 ): Promise<unknown> {
   const { view, propose, clients } = leader;
   const { state } = view;
+
   // A repeated request may be divided differently, so only the last part is remembered. The others change nothing twice.
   const lastKey = `${key}/last`;
   if (state.answers.has(lastKey)) return outcomesOf(state, whole);
+
   const { commands, bytes } = await divideSubmission(view, whole, units);
   if (commands[0] === whole || state.answers.has(key)) return resultOf(await propose(whole, key));
+
   const outcomes = outcomesOf(state, whole);
   if (outcomes.some(({ outcome }) => outcome === "differs")) return outcomes;
+
   expectSpace(bytes);
   clients.expectWaiting(key);
   for (const feature of hooksOf("controller")) feature.checkProposal?.(leader, whole, key);
-  for (const command of commands)
+
+  for (const command of commands) {
     resultOf(await propose(command, command === commands.at(-1) ? lastKey : undefined));
+  }
+
   return outcomes;
 }
 
@@ -84,24 +93,29 @@ export async function divideSubmission(
   units: readonly Unit[],
 ): Promise<Division> {
   const sizes = new Map(await mapInTurns(whole.units, (unit) => [unit.name, bytesOf(unit) + 1] as const));
+
   const sizeOf = (names: readonly string[]): number =>
     names.reduce((sum, name) => sum + (sizes.get(name) ?? 0), 0);
+
   const bytes = bytesOf({ ...whole, units: [] }) + sizeOf([...sizes.keys()]);
   if (bytes <= COMMAND_BYTES_MAX) return { commands: [whole], bytes };
 
   const changed = new Set(
     (await mapInTurns(units, (unit) => (isChange(view, unit) ? unit.name : []))).flat(),
   );
+
   const { inactive, active } = inseparable(view, whole, units, changed);
   const { desired, ...definitions } = whole;
   const commands: Division["commands"][number][] = [
     ...pack(inactive, sizeOf).map((names) => partOf(view, definitions, names)),
     ...pack(active, sizeOf).map((names) => partOf(view, whole, names)),
   ];
+
   await mapInTurns(commands, (command) => {
     const names = command.kind === "submit" ? command.units.map(({ name }) => name) : [];
     refuseOversized(bytesOf(command), `the change of ${listBriefly(names)}`, SHRINK_HINT);
   });
+
   const stated = new Set(active.flat());
   const names = [...sizes.keys()].filter((name) => !stated.has(name) && !isOnDemand(name));
   if (desired !== undefined && names.length > 0) {
@@ -109,6 +123,7 @@ export async function divideSubmission(
     const again = whole.again.filter((name) => !restarted.has(name));
     commands.push({ kind: "set-desired", names, desired, again });
   }
+
   return { commands, bytes: sizeOf([...changed]) };
 }
 
@@ -125,8 +140,10 @@ function inseparable(
   const { state, catalog } = view;
   const owners = ownersOfParts(units);
   const joined = hooksOf("requests").flatMap(({ division }) => division?.inseparable(whole) ?? []);
+
   const isActive = (name: string): boolean =>
     state.placements.has(name) || (state.units.get(name)?.desired ?? "inactive") !== "inactive";
+
   const inactive = new Map<string, string[]>();
   const active = new Map<string, string[]>();
   asIf(view, units, () => {
@@ -138,9 +155,11 @@ function inseparable(
       const [sets, key] = isActive(owner)
         ? [active, joinedGroups.has(group) ? "" : group]
         : [inactive, owner];
+
       sets.set(key, [...(sets.get(key) ?? []), name]);
     }
   });
+
   return { inactive: [...inactive.values()], active: [...active.values()] };
 }
 
@@ -149,10 +168,13 @@ function pack(sets: readonly string[][], sizeOf: (names: readonly string[]) => n
   const parts: string[][] = [];
   for (const names of sets) {
     const joined = [...(parts.at(-1) ?? []), ...names];
-    if (parts.length > 0 && joined.length <= PART_UNITS && sizeOf(joined) <= PART_BYTES)
+    if (parts.length > 0 && joined.length <= PART_UNITS && sizeOf(joined) <= PART_BYTES) {
       parts.splice(-1, 1, joined);
-    else parts.push(names);
+    } else {
+      parts.push(names);
+    }
   }
+
   return parts;
 }
 
@@ -166,7 +188,9 @@ function partOf(view: View, { lossy, ...whole }: SubmitCommand, names: readonly 
     // An implicit instance belongs to no part, so it goes with every one.
     wereGlobal: whole.wereGlobal.filter((name) => isOwn(name) || !view.state.units.has(name)),
   };
+
   for (const { division } of hooksOf("requests")) part = division?.restrict(part, isOwn) ?? part;
+
   // Consent may concern a unit that is not submitted, so it goes with every part that moves that unit's group.
   return lossy ? { ...part, lossy: lossy.filter((name) => view.catalog.group(name).some(isOwn)) } : part;
 }

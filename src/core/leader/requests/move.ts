@@ -41,23 +41,29 @@ interface PendingMove {
 export function createMoveRequests(leader: Leader) {
   const { state, catalog } = leader.view;
   const pending = new Map<string, PendingMove>();
+
   const committed = (key: string): Moved | undefined => {
     const answer = state.answers.get(key);
     return answer && (resultOf(answer) as Moved);
   };
+
   const begin = (request: MoveRequest, key: string): PendingMove => {
     // A user who repeats an interrupted command need not wait for its preparation to expire.
     const obsolete = [...pending.values()].filter(
       (other) => other.isDisconnected() && catalog.group(other.unit).includes(request.unit),
     );
+
     const move = beginMove(leader, request, key, obsolete, () => {
       if (pending.get(key) === move) pending.delete(key);
     });
     pending.set(key, move);
+
     return move;
   };
+
   const attemptMove = async (request: MoveRequest, key: string, attempt: Attempt) =>
     committed(key) ?? (pending.get(key) ?? begin(request, key)).attend(attempt);
+
   return {
     /** Begins a move, or waits for the one with this key. Undefined: it is still being prepared. */
     attemptMove,
@@ -89,9 +95,11 @@ function beginMove(
   const untilAttended = async (): Promise<void> => {
     while (!isAttended) await unlessAborted(signal, new Promise<void>((resolve) => (onAttempt = resolve)));
   };
+
   const run = async (): Promise<Moved> => {
     await Promise.allSettled(obsolete.map((other) => other.cancel()));
     await untilObserved(leader);
+
     // A storage that has gone missing should be noticed before anything stops.
     for (const { refresh } of hooksOf("requests")) if (refresh) await refresh(leader, request.unit);
     const order = { ...request, reason: "requested by an operator", isNamed: true, signal };
@@ -102,37 +110,46 @@ function beginMove(
         await untilAttended();
         signal.throwIfAborted();
         isProposed = true;
+
         const manual = supports(leader.view.state, "reason-fields") && { isManual: true as const };
         return resultOf(await propose({ ...command, ...manual }, key));
       });
     });
   };
+
   const moved = run();
+
   const end = (): void => {
     cancelExpiry();
     cancellation.abort(requestCancelled());
     forget();
   };
+
   return {
     unit: request.unit,
     isDisconnected: () => latest?.signal?.aborted === true,
     attend: (attempt) =>
       new Promise((resolve, reject) => {
         let isOver = false;
+
         const leave = (): void => {
           if (isOver || isProposed) return;
+
           isOver = true;
           resolve(undefined);
           if (latest !== attempt) return;
+
           isAttended = false;
           cancelExpiry = clock.after(UNATTENDED_MS_MAX, end);
         };
+
         [latest, isAttended] = [attempt, true];
         cancelExpiry();
         onAttempt();
         if (attempt.signal?.aborted) leave();
         attempt.signal?.addEventListener("abort", leave);
         if (attempt.waitMs !== undefined) clock.after(attempt.waitMs, leave);
+
         // A refusal between two attempts is kept for the next one.
         moved.finally(() => isOver || end()).then(resolve, reject);
       }),

@@ -27,6 +27,7 @@ export function warningsOfNamedUnits(
   const namers = [...catalog.namers(unit.name)]
     .filter((name) => !submitted.has(name))
     .flatMap((name) => catalog.get(name) ?? []);
+
   const asNamed = namers
     .flatMap((namer) => warningsOfSeparation(catalog, namer, unit.name))
     .map(({ message }) => ({ line: 1, message }));
@@ -43,6 +44,7 @@ function warningsOfSeparation(catalog: Catalog, namer: Unit, only?: string): Uni
   return separable.map(({ name }) => {
     const { option, line = 1 } =
       readNamed(contextOf(namer), weakOptions).find(({ text }) => text === name) ?? {};
+
     const isShared = namer.fleet.isGlobal || catalog.namers(name).size > 1;
     const remedy = isShared ? "Global=true" : `MachineOf=${namer.name}`;
 

@@ -86,11 +86,13 @@ function requestsOnUnits(context: RequestContext) {
       key: string,
       isStop = false,
     ): Promise<void> => {
-      if (desired === "launched")
+      if (desired === "launched") {
         await untilObserved(
           leader,
           names.flatMap((name) => view.homeOf(name) ?? []),
         );
+      }
+
       await refreshUnplaced(leader, names, desired);
       return inTurn(async () => {
         refuseParts(view, names);
@@ -104,8 +106,10 @@ function requestsOnUnits(context: RequestContext) {
       return proposeInTurn(leader, key, () => restartCommand(view, names));
     },
     destroy: async (names: readonly string[], key: string): Promise<void> => {
-      for (const { beforeDestroy } of hooksOf("requests"))
+      for (const { beforeDestroy } of hooksOf("requests")) {
         if (beforeDestroy) await beforeDestroy(leader, names);
+      }
+
       return proposeInTurn(leader, key, () => checkedDestroyCommand(view, names));
     },
   };
@@ -122,17 +126,23 @@ export async function requestSubmission(
   await untilObserved(leader);
   if (options.replace) await refuseUnloadable(leader, given);
   for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
-  if (options.replace && (options.desired ?? "launched") === "launched")
+
+  if (options.replace && (options.desired ?? "launched") === "launched") {
     await refuseUnstartable(leader, given);
+  }
+
   const names = given.map(({ name }) => name);
   await refreshUnplaced(leader, names, options.desired);
+
   return leader.inTurn(async () => {
     const submitted = await submitUnits(leader, given, options, (command, units) =>
       proposeSubmission(leader, command, units, key, expectSpace),
     );
+
     const sidekicks = options.desired === "launched" ? withSidekicks(view, names, options.desired) : names;
     const others = sidekicks.slice(names.length);
     if (others.length > 0) await setDesired(leader, others, "launched", `${key}/sidekicks`);
+
     const left = orphans(view);
     if (left.length > 0) await proposeRequest(leader, destroyCommand(view, left), `${key}/orphans`);
     return submitted;
@@ -153,12 +163,16 @@ async function refreshUnplaced(
   desired: Desired | undefined,
 ): Promise<void> {
   const { units, placements } = leader.view.state;
+
   const waits = (name: string) =>
     !placements.has(name) && (units.get(name)?.desired ?? "inactive") !== "inactive";
+
   const refresh = (name: string) =>
     hooksOf("requests").flatMap((hooks) => hooks.refresh?.(leader, name) ?? []);
-  if (desired !== undefined && desired !== "inactive")
+
+  if (desired !== undefined && desired !== "inactive") {
     await Promise.all(names.filter(waits).flatMap(refresh));
+  }
 }
 
 function requestsOnMachines(leader: Leader) {
@@ -172,10 +186,12 @@ function requestsOnMachines(leader: Leader) {
     adoptMachine: (machine: string, given: string | undefined, key: string): Promise<void> =>
       inTurn(async () => {
         const from = given ?? view.state.restored?.from;
-        if (from === undefined)
+        if (from === undefined) {
           throw new FlotillaError("adoption-from", "the machine's previous cluster is unknown", {
             hint: "specify --from CLUSTER, with the cluster ID from the machine's error message",
           });
+        }
+
         await proposeRequest(leader, { kind: "adopt-machine", machine, from }, key);
       }),
     removeMachine: (machine: string, key: string) =>
@@ -204,6 +220,7 @@ function requestsOnMachines(leader: Leader) {
         const isChange =
           JSON.stringify(device) !== JSON.stringify(view.state.machines.get(machine)?.fence ?? null);
         if (!isChange) return false;
+
         if (device && !isUnchecked) await checkDevice(leader, machine, device);
         await proposeRequest(leader, { kind: "set-fence", machine, device }, key);
         return true;
@@ -216,14 +233,18 @@ function requestsOnMachines(leader: Leader) {
       inTurn(async () => {
         await expectSilence(leader, machine);
         const record = view.state.machines.get(machine);
-        if (record && record.bootId !== bootId)
+        if (record && record.bootId !== bootId) {
           throw notDead(machine, "the machine has rebooted since its state was read");
+        }
+
         const placed = record ? placementsByBoot(view, record) : [];
+
         // Nothing is early for a failover that would never have happened by itself.
         const isManual = [...view.placedOn(machine)].some((unit) =>
           isEndless(leader.takeoverInMs(machine, unit)),
         );
         const earlyMs = isManual ? 0 : Math.round(leader.takeoverInMs(machine) ?? 0);
+
         await proposeRequest(leader, { kind: "confirm-dead", machine, held: placed, operator, earlyMs }, key);
       }),
   };
@@ -231,11 +252,13 @@ function requestsOnMachines(leader: Leader) {
 
 function enrolCommand(view: View, machine: Enrolment): Command {
   const [unit] = view.placedOn(machine.id);
-  if (machine.isWitness && unit !== undefined)
+  if (machine.isWitness && unit !== undefined) {
     throw new FlotillaError("machine-not-empty", `a witness runs no units, but ${unit} is on this machine`, {
       at: machine.address,
       hint: `first run flotillactl machine drain ${machine.name ?? machine.address}`,
     });
+  }
+
   const metadata = { ...machine.metadata, ...view.state.machines.get(machine.id)?.dynamicMetadata };
   refuseTakenClaimsOn(view, { ...machine, metadata });
   return { kind: "enrol", machine };
@@ -245,12 +268,16 @@ function metadataCommand(view: View, changes: readonly MetadataChange[]): Comman
   for (const id of new Set(changes.map(({ machine }) => machine))) {
     const machine = view.state.machines.get(id);
     if (!machine) continue;
+
     const metadata = { ...machine.metadata };
-    for (const { key, value } of changes.filter((change) => change.machine === id))
+    for (const { key, value } of changes.filter((change) => change.machine === id)) {
       metadata[key] = value ?? machine.enrolledMetadata[key] ?? "";
+    }
+
     checkEviction(view, { ...machine, metadata }, "metadata");
     refuseTakenClaimsOn(view, { ...machine, metadata });
   }
+
   return { kind: "set-metadata", changes };
 }
 
@@ -292,13 +319,16 @@ function drainCommand(view: View, id: string, isDrained: boolean, acceptsDataLos
   }
 
   const command = { kind: "set-drained", machine: id, isDrained } as const;
-  if (!isDrained && machine?.isWitness)
+  if (!isDrained && machine?.isWitness) {
     throw new FlotillaError("machine-is-witness", "a witness runs no units", {
       at: id,
       hint: "replace witness = true with member = true in cluster.toml, and run flotillactl bootstrap",
     });
+  }
+
   if (!isDrained) return command;
   if (acceptsDataLoss) return { ...command, acceptsDataLoss };
+
   if (machine) checkEviction(view, { ...machine, isDrained }, "drain");
   return command;
 }
@@ -311,6 +341,7 @@ function checkEviction(view: View, machine: MachineRecord, cause: EvictionCause)
 async function checkDevice({ fencing }: Leader, machine: string, device: FenceDevice): Promise<void> {
   const { problem } = await fencing.check(device);
   if (problem === null) return;
+
   throw new FlotillaError(
     "fence-untrusted",
     `the fencing device does not report the machine as powered on: ${problem}`,
@@ -357,15 +388,18 @@ export function restartCommand(view: View, names: readonly string[]): CommandOf<
   const records = names.map((name) => ({ name, record: view.state.units.get(name) }));
   const unknown = records.filter(({ record }) => !record).map(({ name }) => name);
   if (unknown.length > 0) throw new FlotillaError("unit-not-found", `no such unit: ${unknown.join(", ")}`);
+
   // An inactive unit has a placement while another unit requires it, and may well be running.
   const isAbsent = (name: string): boolean => !view.state.placements.has(name) || isPart(name);
   const inactive = names.filter(
     (name) => view.state.units.get(name)?.desired === "inactive" && isAbsent(name),
   );
-  if (inactive.length > 0)
+  if (inactive.length > 0) {
     throw new FlotillaError("unit-inactive", `unable to restart ${inactive.join(", ")} in state inactive`, {
       hint: "nothing was restarted; start the inactive units or omit them",
     });
+  }
+
   // Units without a placement, such as global ones, have a generation of their own.
   const unplaced = names.filter((name) => !view.state.placements.has(name));
   const again = [...withUsers(view, names), ...unplaced];
@@ -393,6 +427,7 @@ export function withSidekicks(
     if (desired === "launched") return now === "loaded" || now === "launched";
     return desired === "loaded" && now === "launched" && catalog.requirements(sidekick).has(name);
   };
+
   const taken = (name: string) => catalog.sidekicks(name).filter((other) => isTaken(other, name));
   return [...new Set([...names, ...names.flatMap((name) => closureOf(name, taken))])];
 }
@@ -415,19 +450,23 @@ export function desireCommand(
   const { view } = leader;
   for (const name of names) {
     const unit = view.catalog.get(name);
+
     // Parts are made here, and their names are reserved: checkUnit would refuse them.
     if (unit && !isPart(name)) checkUnit(unit, desired, view.state.format);
   }
+
   const units = names.flatMap((name) => view.catalog.get(name) ?? []);
   refuseTakenClaims(view, units, desired);
+
   const all = withParts(view, names).filter((name) => !isOnDemand(name));
   const command = { kind: "set-desired", names: all, desired } as const;
-  if (desired !== "launched")
+  if (desired !== "launched") {
     return {
       ...command,
       again: [],
       ...requestField(view, "stop", isStop && desired === "loaded" ? all : []),
     };
+  }
 
   const isDown = (name: string): boolean => !isUp(leader, name);
   const again = withUsers(view, all.filter(isDown)).filter(isDown);
@@ -439,9 +478,11 @@ export function desireCommand(
 function lacksDependency({ view, controllers }: Leader, name: string): boolean {
   const { catalog, state } = view;
   const seen = controllers.get(state.placements.get(name)?.machine ?? "")?.units;
+
   const pulledIn = (unit: string): string[] => {
     const { wants = [], requires = [] } =
       catalog.get(unit) ?? implicitInstances(catalog).get(unit)?.unit ?? {};
+
     const installed = catalog.installedIn(unit, "wantedBy");
     return [...catalog.requirements(unit), ...requires, ...wants, ...installed].filter(
       (other) => !isPart(other),

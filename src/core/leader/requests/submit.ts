@@ -58,38 +58,49 @@ export async function submitUnits(
   const { desired, replace } = options;
   const wanted = await mapInTurns(given, (unit) => readGiven(view, unit));
   const submission: Submission = { leader, given, options, units: wanted };
+
   await mapInTurns(wanted, (unit) => checkUnit(unit, desired, view.state.format));
   checkStage("parsed", submission);
+
   const overrides = await checkNewNames(leader, wanted);
   for (const unit of wanted) if (view.state.units.get(unit.name)?.text !== unit.text) refuseEmpty(unit);
+
   // New parts would restart a running unit, although its definition is the same.
   const kept = new Set(wanted.filter((unit) => keepsParts(view, unit, replace && !isUp(leader, unit.name))));
   const preparations: Preparation[] = [];
-  for (const { prepare } of hooksOf("requests"))
+  for (const { prepare } of hooksOf("requests")) {
     if (prepare) preparations.push(await prepare(submission, kept));
+  }
+
   refuseTaken(view, wanted);
   checkStage("prepared", submission);
+
   const parts = await mapInTurns(
     wanted,
     (unit) => [...partsFor(view, unit, kept.has(unit)), ...preparations.flatMap((one) => one.partsFor(unit))],
     Math.min(TURN_UNITS, ...preparations.map(({ unitsPerTurn }) => unitsPerTurn)),
   );
+
   const units = [...parts.flat(), ...wanted];
   checkGroups(view, units);
   checkStage("expanded", { ...submission, units });
   if (replace) refuseOutgrown(view, units);
+
   // Without `replace`, a known unit keeps its definition.
   const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));
   refuseTakenClaims(view, resulting, desired);
   if ((desired ?? "launched") === "launched") refuseUnplaceableExclusive(leader, resulting);
+
   const outcomes = await agree(submitCommand({ ...submission, units }), units);
   const asked = new Set(namesOf(wanted));
   const own = (outcomes as Omit<Submitted, "warnings">[]).filter(({ name }) => asked.has(name));
+
   return mapInTurns(own, (one) => {
     const found = [
       overrides.get(one.name) ?? [],
       ...preparations.map(({ warnings }) => warnings.get(one.name) ?? []),
     ].flat();
+
     const named = found.map((text) => ({ line: 1, message: nameMachines(text, view.state.machines) }));
     return { ...one, warnings: [...warningsFor(view, one.name, false, asked), ...named] };
   });
@@ -105,14 +116,17 @@ function submitCommand(submission: Submission): CommandOf<"submit"> {
   const { leader, units, options } = submission;
   const { view } = leader;
   const { desired, replace, acceptsDataLoss = false } = options;
+
   const lossy = replace
     ? hooksOf("requests").flatMap((hooks) => hooks.checkReplacement?.(view, units, acceptsDataLoss) ?? [])
     : [];
+
   const changed = units.filter(
     (unit) =>
       (isChange(view, unit) && !changesInPlace(view, unit)) ||
       (desired === "launched" && !isOnDemand(unit.name) && !isUp(leader, unit.name)),
   );
+
   let command: CommandOf<"submit"> = {
     kind: "submit",
     units: units.map(({ name, text, hash, attachments: files }) => ({ name, text, hash, files })),
@@ -124,6 +138,7 @@ function submitCommand(submission: Submission): CommandOf<"submit"> {
     ],
     ...(desired === undefined ? {} : { desired }),
   };
+
   for (const hooks of hooksOf("requests")) command = hooks.amend?.(command, submission, changed) ?? command;
   return lossy.length > 0 ? { ...command, lossy } : command;
 }
@@ -163,6 +178,7 @@ export function warningsFor(
   const { lease } = view.state;
   const unit = catalog.get(name);
   if (!unit) return [];
+
   const whole = parseWithDropIns(name, unit.text, name, unit.attachments);
   const all = [
     ...hooksOf("requests").flatMap((hooks) => hooks.warnings?.(view, unit, isPlanned) ?? []),
@@ -170,6 +186,7 @@ export function warningsFor(
     ...warningsOfNamedUnits(catalog, unit, submitted),
     ...(isExclusive(catalog, name) ? warningsOfExclusive(unit, lease) : []),
   ];
+
   return all.map(({ line, message }) => ({ ...positionIn(whole, line), message }));
 }
 
@@ -179,6 +196,7 @@ function warningsOfExclusive({ outsiders, setup, slice }: Unit, lease: LeasePara
     const message = describeOutsider(outsider);
     return message === undefined ? [] : [{ line: outsider.line, message }];
   });
+
   const ofSetup = setup ? [{ line: setup.line, message: describeSetup(lease) }] : [];
   const ofSlice = slice && { line: slice.line, message: describeLostSlice(slice.text) };
   return [...ofOutsiders, ...ofSetup, ...(ofSlice ? [ofSlice] : [])];
@@ -201,6 +219,7 @@ export const partsFor = (view: View, unit: Unit, areKept: boolean): Unit[] =>
 export function refuseParts(view: View, names: readonly string[]): void {
   const parts = names.filter(isPart);
   if (parts.length === 0) return;
+
   const named = new Set(names);
   const owners = ownersOfParts(storedUnits(view));
   for (const part of parts) {
@@ -220,12 +239,16 @@ export const notSeparately = (code: string, part: string, purpose: string, owner
 /** Refuses units that claim a part, such as a volume or an address, that is taken. */
 export function refuseTaken(view: View, units: readonly Unit[]): void {
   if (units.every(({ parts }) => parts.length === 0)) return;
+
   const claimants = new Map<string, string[]>();
-  for (const { name, parts } of [...units, ...storedUnits(view)])
+  for (const { name, parts } of [...units, ...storedUnits(view)]) {
     for (const part of parts) claimants.set(part, [...(claimants.get(part) ?? []), name]);
-  for (const { name, parts } of units)
+  }
+
+  for (const { name, parts } of units) {
     for (const part of parts) {
       const rival = claimants.get(part)?.find((other) => other !== name);
       for (const hooks of hooksOf("requests")) hooks.checkClaim?.(view, name, part, rival);
     }
+  }
 }

@@ -41,6 +41,7 @@ interface Waiting {
 
 /** D-Bus's own default. */
 const callLimitMs = 25_000;
+
 /** All properties of a unit take some 20 KiB, of a target with thousands of others some hundred. */
 const answerBytesMax = 2 ** 20;
 const callsMax = 10_000;
@@ -56,28 +57,35 @@ export async function openBus(stream: Duplex, options: BusOptions): Promise<Bus>
   /** Hundreds of units may be asked for in one turn of the event loop. Their calls leave in one SSH packet. */
   const send = (call: Buffer) => {
     if (calls.push(call) > 1) return;
+
     process.nextTick(() => {
       stream.write(Buffer.concat(calls));
       calls = [];
     });
   };
+
   const receive = (message: Message, length: number) => {
     if (message.kind === "signal") for (const listener of listeners) listener(message);
     if (message.kind !== "return" && message.kind !== "error") return;
+
     // An answer that nobody waits for is not even parsed.
     const call = waiting.get(message.replySerial);
     if (!call) return;
     if (length > call.bytesMax) throw malformed(`reply is too long (${length} bytes)`);
+
     if (message.kind === "return") call.resolve(message.body());
     else call.reject(busError(message.name, message.body(), at));
   };
+
   const authenticated = new Promise<void>((resolve) => {
     const frames = createFramer(resolve, (bytes) => receive(decodeMessage(bytes), bytes.length));
     stream.on("data", (chunk: Buffer) => {
       if (life.reason) return;
+
       // systemd reports hundreds of units at once. In between, a lease or an election gets its turn.
       stream.pause();
       setImmediate(() => stream.resume());
+
       try {
         frames(chunk);
       } catch (cause) {
@@ -90,10 +98,13 @@ export async function openBus(stream: Duplex, options: BusOptions): Promise<Bus>
       }
     });
   });
+
   const lost = () =>
     life.end(new FlotillaError("dbus-closed", "the D-Bus connection to systemd was closed", { at }));
+
   stream.on("error", lost).on("end", lost).on("close", lost);
   stream.write(authRequest);
+
   const limitMs = scaleTimeout(callLimitMs, options);
   await withDeadline(life.during(authenticated), { clock, limitMs, what: "authenticating", at });
 
@@ -103,14 +114,18 @@ export async function openBus(stream: Duplex, options: BusOptions): Promise<Bus>
       let cancel = () => {};
       const answer = new Promise<readonly Value[]>((resolve, reject) => {
         if (life.reason) throw life.reason;
-        if (waiting.size >= callsMax)
+        if (waiting.size >= callsMax) {
           throw new FlotillaError("dbus-busy", `too many pending D-Bus calls (limit ${callsMax})`, { at });
+        }
+
         const late = () =>
           reject(new FlotillaError("timeout", `D-Bus call ${call.member} timed out`, { at }));
+
         cancel = clock.after(scaleTimeout(ms, options), late);
         waiting.set(id, { bytesMax, resolve, reject });
         send(encodeCall(id, call));
       });
+
       return life.during(answer).finally(() => {
         cancel();
         waiting.delete(id);
@@ -126,6 +141,7 @@ function busError(name: string, body: readonly Value[], at: string): FlotillaErr
   const code = last.replace(/(?<=[a-z0-9])(?=[A-Z])/g, "-").toLowerCase();
   const origin = name.startsWith("org.freedesktop.systemd1.") ? "systemd" : "dbus";
   const [message] = body;
+
   return new FlotillaError(`${origin}-${code}`, typeof message === "string" ? message : name, { at });
 }
 
@@ -157,6 +173,7 @@ export function createFramer(
 function authReply(bytes: Buffer): number | undefined {
   const end = bytes.indexOf("\r\n");
   if (end < 0 && bytes.length <= authReplyBytesMax) return undefined;
+
   const line = bytes.toString("latin1", 0, Math.max(0, end));
   if (!line.startsWith("OK ")) throw malformed(`authentication failed: "${line.slice(0, 80)}"`);
   return end + 2;

@@ -43,10 +43,13 @@ export type Message =
 const protocolVersion = 1;
 const methodCallType = 1;
 const fixedHeaderBytes = 12;
+
 /** Enough of a message to know its length: the fixed header and the length of the header fields. */
 const preludeBytes = fixedHeaderBytes + 4;
+
 /** Everything about 10,000 units fits in; the specification would allow 128 MiB. */
 export const messageBytesMax = 4 * 2 ** 20;
+
 /** The header fields name the message and what it answers. */
 const headerBytesMax = 4_096;
 
@@ -55,16 +58,21 @@ export function encodeCall(serial: number, { path, interface: of, member, args =
   const signature = args.map((arg) => (typeof arg === "string" ? "s" : "as")).join("");
   const values = args.map((arg) => (typeof arg === "string" ? text(arg) : list(arg.map(text), 4)));
   const body = concatAligned(values, 4);
+
   const given = (code: number, type: string, value: Buffer) =>
     Buffer.concat([Buffer.of(code), Buffer.from(`\x01${type}\0`), value]);
+
   const fields = [
     given(field.path, "o", text(path)),
     given(field.interface, "s", text(of)),
     given(field.member, "s", text(member)),
   ];
+
   const length = Buffer.of(signature.length);
-  if (signature)
+  if (signature) {
     fields.push(given(field.signature, "g", Buffer.concat([length, Buffer.from(`${signature}\0`)])));
+  }
+
   const start = Buffer.of(0x6c, methodCallType, 0, protocolVersion);
   return concatAligned(
     [Buffer.concat([start, uint32(body.length), uint32(serial), list(fields, 8)]), body],
@@ -98,12 +106,15 @@ const concatAligned = (items: readonly Buffer[], boundary: number): Buffer =>
 /** The length of the message that begins with `prelude`; undefined: that is too short. Throws "dbus-malformed" for a bad one. */
 export function messageLength(prelude: Buffer): number | undefined {
   if (prelude.length < preludeBytes) return undefined;
+
   const order = prelude[0];
   if (order !== 0x6c && order !== 0x42) throw malformed("message has an invalid byte order flag");
   if (prelude[3] !== protocolVersion) throw malformed("message has an unsupported protocol version");
+
   const uint32 = (at: number) => (order === 0x6c ? prelude.readUInt32LE(at) : prelude.readUInt32BE(at));
   const headerLength = preludeBytes + uint32(fixedHeaderBytes);
   if (headerLength > headerBytesMax) throw malformed(`header is too long (${headerLength} bytes)`);
+
   const length = headerLength + paddingAfter(headerLength, 8) + uint32(4);
   if (length > messageBytesMax) throw malformed(`message is too long (${length} bytes)`);
   return length;
@@ -115,28 +126,36 @@ const field = { path: 1, interface: 2, member: 3, errorName: 4, replySerial: 5, 
 /** Reads one whole message. Throws "dbus-malformed". */
 export function decodeMessage(bytes: Buffer): Message {
   const cursor: Cursor = { bytes, isLittleEndian: bytes[0] === 0x6c, at: 0 };
+
   // Their types are those of the signature.
   const header = unmarshal("yyyyuua(yv)", cursor);
   align(cursor, 8);
+
   const fields = new Map(header[6] as readonly (readonly [number, Variant])[]);
   const missing = (code: number) => malformed(`header field ${code} is missing or has the wrong type`);
+
   const text = (code: number): string => {
     const value = fields.get(code)?.value;
     if (typeof value !== "string") throw missing(code);
     return value;
   };
+
   const replySerial = (): number => {
     const value = fields.get(field.replySerial)?.value;
     if (typeof value !== "number") throw missing(field.replySerial);
     return value;
   };
+
   const signature = fields.has(field.signature) ? text(field.signature) : "";
+
   const readBody = () => {
     const start = { ...cursor };
     const values = unmarshal(signature, start);
     if (start.at !== bytes.length) throw malformed("message body is longer than its signature allows");
+
     return values;
   };
+
   let parsed: Value[] | undefined;
   const body = () => (parsed ??= readBody());
   switch (header[1]) {
@@ -165,6 +184,7 @@ export function unmarshal(signature: string, cursor: Cursor): Value[] {
 
 function readValue(type: Type, cursor: Cursor, depth: number): Value {
   if (depth > depthMax) throw malformed("values are nested too deeply");
+
   align(cursor, type.boundary);
   switch (type.code) {
     case "v":
@@ -184,6 +204,7 @@ function readVariant(cursor: Cursor, depth: number): Variant {
   const type = variantType(signature);
   const variant = new Received(signature, type, cursor, depth);
   skip(type, cursor, depth);
+
   return variant;
 }
 
@@ -219,6 +240,7 @@ function enterArray(element: Type, cursor: Cursor): number {
   const length = readUint32(cursor);
   align(cursor, element.boundary);
   if (cursor.at + length > cursor.bytes.length) throw malformed("array extends past the end of the message");
+
   return cursor.at + length;
 }
 
@@ -227,6 +249,7 @@ function readArray(element: Type, cursor: Cursor, depth: number): Value {
   const values: Value[] = [];
   while (cursor.at < end) values.push(readValue(element, cursor, depth));
   if (cursor.at !== end) throw malformed("array ends in the middle of an element");
+
   return values;
 }
 
@@ -265,6 +288,7 @@ function readBasic(code: BasicCode, cursor: Cursor): Value {
 /** Steps over a value without reading it. Throws "dbus-malformed" when it does not end within the bytes. */
 function skip(type: Type, cursor: Cursor, depth: number): void {
   if (depth > depthMax) throw malformed("values are nested too deeply");
+
   align(cursor, type.boundary);
   switch (type.code) {
     case "v":
@@ -295,6 +319,7 @@ function variantType(signature: string): Type {
   const types = parseSignature(signature);
   const type = types[0];
   if (!type || types.length > 1) throw malformed("variant must contain exactly one type");
+
   return type;
 }
 
@@ -307,14 +332,16 @@ interface Cursor {
 
 /** Skips the padding, which must be zero. */
 function align(cursor: Cursor, boundary: number): void {
-  while (cursor.at % boundary !== 0)
+  while (cursor.at % boundary !== 0) {
     if (cursor.bytes[take(cursor, 1)] !== 0) throw malformed("padding is not zero");
+  }
 }
 
 /** Steps over `count` bytes and returns where they began. */
 function take(cursor: Cursor, count: number): number {
   const at = cursor.at;
   if (at + count > cursor.bytes.length) throw malformed("message is truncated");
+
   cursor.at = at + count;
   return at;
 }
@@ -334,6 +361,7 @@ function readSignature(cursor: Cursor): string {
   const letter = cursor.bytes[cursor.at] ?? 0;
   const isLetter = length === 1 && letter > 0 && letter < 128 && cursor.bytes[cursor.at + 1] === 0;
   if (!isLetter) return readText(cursor, length);
+
   cursor.at += 2;
   return String.fromCharCode(letter);
 }
@@ -342,10 +370,14 @@ function readText(cursor: Cursor, length: number): string {
   const { bytes } = cursor;
   const at = take(cursor, length + 1);
   const text = bytes.toString("utf8", at, at + length);
-  if (bytes[at + length] !== 0 || text.includes("\0"))
+  if (bytes[at + length] !== 0 || text.includes("\0")) {
     throw malformed("string is not correctly NUL-terminated");
+  }
+
   // Checked only if something was replaced, because the check takes longer than reading.
-  if (text.includes("\uFFFD") && !isUtf8(bytes.subarray(at, at + length)))
+  if (text.includes("\uFFFD") && !isUtf8(bytes.subarray(at, at + length))) {
     throw malformed("string is not valid UTF-8");
+  }
+
   return text;
 }

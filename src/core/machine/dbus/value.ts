@@ -55,9 +55,11 @@ function boundaryOf(code: Type["code"]): number {
   if ("ygv".includes(code)) {
     return 1;
   }
+
   if ("nq".includes(code)) {
     return 2;
   }
+
   return "xtd({".includes(code) ? 8 : 4;
 }
 
@@ -69,6 +71,7 @@ export type Type = { readonly boundary: number } & (
 );
 
 const signatureBytesMax = 255;
+
 /** Of arrays, structs and variants together: the specification's 32 + 32. */
 export const depthMax = 64;
 
@@ -80,6 +83,7 @@ const parsedMax = 256;
 export function parseSignature(signature: string): readonly Type[] {
   const known = parsed.get(signature);
   if (known) return known;
+
   const types = parseTypes(signature);
   if (parsed.size < parsedMax) parsed.set(signature, types);
   return types;
@@ -87,12 +91,14 @@ export function parseSignature(signature: string): readonly Type[] {
 
 function parseTypes(signature: string): readonly Type[] {
   if (signature.length > signatureBytesMax) throw malformed("signature is too long");
+
   const types: Type[] = [];
   for (let at = 0; at < signature.length; ) {
     const [type, next] = parseType(signature, at, 0);
     types.push(type);
     at = next;
   }
+
   return types;
 }
 
@@ -102,6 +108,7 @@ function parseType(signature: string, at: number, depth: number): readonly [Type
   if (code === "v" || isBasic(code)) return [{ code, boundary: boundaryOf(code) }, at + 1];
   if (code === "(") return parseMembers(signature, at, depth + 1);
   if (code !== "a") throw malformed(`signature "${signature}" has no valid type at position ${at}`);
+
   const parse = signature.charAt(at + 1) === "{" ? parseMembers : parseType;
   const [element, next] = parse(signature, at + 1, depth + 1);
   return [{ code, boundary: boundaryOf(code), element }, next];
@@ -112,11 +119,13 @@ function parseMembers(signature: string, start: number, depth: number): readonly
   const code = signature.charAt(start) === "(" ? "(" : "{";
   const members: Type[] = [];
   let at = start + 1;
+
   while (signature.charAt(at) !== (code === "(" ? ")" : "}")) {
     const [member, next] = parseType(signature, at, depth);
     members.push(member);
     at = next;
   }
+
   const isGood = code === "(" ? members.length > 0 : members.length === 2 && isBasic(members[0]?.code);
   if (!isGood) throw malformed("struct is empty, or dict entry does not consist of a basic key and a value");
   return [{ code, boundary: boundaryOf(code), members }, at + 1];

@@ -20,6 +20,7 @@ export interface Files {
 }
 
 export const fileModeDefault = 0o644;
+
 /** Unit files and scripts are small; a longer one is a mistake. */
 export const fileBytesMax = 2 ** 20;
 
@@ -29,10 +30,12 @@ const batchLimitMs = 60_000;
 /** `files` with checks of paths and lengths, a time limit and the end of the connection. */
 export function guardedFiles(files: Files, { at, clock, life, patienceMs }: Connection): Files {
   const limitMs = scaleTimeout(batchLimitMs, { patienceMs });
+
   const guard = <T>(work: () => Promise<T>): Promise<T> => {
     if (life.reason) throw life.reason;
     return withDeadline(life.during(work()), { clock, limitMs, what: "files", at });
   };
+
   return {
     write: async (list) => {
       for (const file of list) checkFile(file, at);
@@ -53,6 +56,7 @@ function checkFile(file: MachineFile, at: string): void {
   checkPath(file.path, at);
   const bytes = Buffer.byteLength(file.text);
   if (bytes <= fileBytesMax) return;
+
   throw new FlotillaError(
     "file-failed",
     `${file.path}: the file is too large (${bytes} bytes; the limit is ${fileBytesMax})`,
@@ -84,6 +88,7 @@ const outputBytesMax = 32 * 2 ** 20;
 /** Files for a user who needs sudo to become root: one command for each batch, with the same promises as over SFTP. */
 export function sudoFiles(connection: Connection): Files {
   const { at } = connection;
+
   const run = async (text: string, stdin: Buffer) => {
     const { stdout } = await runScript(connection, {
       shell: "bash",
@@ -94,13 +99,16 @@ export function sudoFiles(connection: Connection): Files {
       outputBytesMax,
       failure: { code: "file-failed", message: (stderr) => stderr || "the file operation failed" },
     });
+
     return stdout;
   };
+
   const lines = (paths: readonly string[]) => Buffer.from(paths.map((path) => `${path}\n`).join(""));
   return {
     write: async (files) => {
       // sync needs at least one name.
       if (files.length === 0) return;
+
       const parts = files.map(({ path, text, mode = fileModeDefault }) => {
         const bytes = Buffer.from(text, "utf8");
         return Buffer.concat([Buffer.from(`${mode.toString(8)} ${bytes.length} ${path}\n`), bytes]);
@@ -113,14 +121,17 @@ export function sudoFiles(connection: Connection): Files {
       const texts = new Map<string, string>();
       for (let index = 0; index + 1 < output.length; index += 2) {
         const bytes = Buffer.from(output[index + 1] ?? "", "base64");
-        if (bytes.length > fileBytesMax)
+        if (bytes.length > fileBytesMax) {
           throw new FlotillaError(
             "file-failed",
             `${output[index]}: the file is larger than ${fileBytesMax} bytes`,
             { at },
           );
+        }
+
         texts.set(output[index] ?? "", bytes.toString("utf8"));
       }
+
       return texts;
     },
   };

@@ -12,12 +12,14 @@ import { type Files, fileBytesMax, fileModeDefault } from "./files.ts";
 
 /** How many files are open at once on a connection: sftp-server limits open handles, and our buffers need memory. */
 const concurrencyMax = 64;
+
 /**
  * One limit for all machines: each request is a packet to encrypt, and answers come in bursts. Hundreds of files in one turn
  * keep a slow leader from its heartbeats and renewals.
  */
 const nextTurn = limitPerTurn(16);
 const directoryMode = 0o755;
+
 /**
  * The size of one read or write. Unit files are small, and all of a machine's are read at each connection. ssh2 may split
  * writes of more than 31,952 bytes, and sends the second part only after the first answer: the file is closed by then.
@@ -25,6 +27,7 @@ const directoryMode = 0o755;
 const pieceBytes = 16 * 1024;
 const codeEndOfFile = 1;
 const codeNoSuchFile = 2;
+
 /** SFTP version 3 has this one status, with the text "Failure", for ENOSPC, EROFS and most other errors. */
 const codeFailure = 4;
 
@@ -33,26 +36,33 @@ type Done = (error?: Error | null) => void;
 /** Files over SFTP: three round trips for any number of files up to `concurrencyMax`. */
 export function sftpFiles(sftp: SFTPWrapper, at: string): Files {
   const failed = (path: string) => (cause: unknown) => {
-    if (codeOf(cause) === codeFailure)
+    if (codeOf(cause) === codeFailure) {
       throw new FlotillaError(
         "file-failed",
         `${path}: the file operation failed; the file system may be full or read-only`,
         { at },
       );
+    }
+
     throw new FlotillaError("file-failed", `${path}: ${describeError(cause)}`, { at, cause });
   };
+
   // Each unit's files come in their own call, and there may be a thousand calls.
   const inTurn = limitConcurrency(concurrencyMax);
+
   /** Works on all items, and settles when no work is under way any more. After a failure it starts no other item. */
   const each = async <T>(items: readonly T[], work: (item: T) => Promise<void>) => {
     const failures: unknown[] = [];
+
     const start = async (item: T) => {
       await nextTurn();
       if (failures.length === 0) await work(item).catch((error) => failures.push(error));
     };
+
     await Promise.all(items.map((item) => inTurn(() => start(item))));
     if (failures.length > 0) throw failures[0];
   };
+
   return {
     write: (files) => each(files, (file) => writeFile(sftp, file).catch(failed(file.path))),
     remove: (paths) => each(paths, (path) => removeFile(sftp, path).catch(failed(path))),
@@ -62,6 +72,7 @@ export function sftpFiles(sftp: SFTPWrapper, at: string): Files {
         const text = await readFile(sftp, path).catch(failed(path));
         if (text !== undefined) texts.set(path, text);
       });
+
       return texts;
     },
   };
@@ -74,6 +85,7 @@ async function writeFile(
   const temporary = posix.join(posix.dirname(path), `.${posix.basename(path)}.new`);
   const handle = await openMakingDirectories(sftp, temporary, mode);
   await nextTurn();
+
   const bytes = Buffer.from(text, "utf8");
   const pieces = Array.from({ length: Math.ceil(bytes.length / pieceBytes) }, (_, n) => n * pieceBytes);
   try {
@@ -87,6 +99,7 @@ async function writeFile(
       isInMemory(path) || step((done) => sftp.ext_openssh_fsync(handle, done)),
       step((done) => sftp.close(handle, done)),
     ]);
+
     // SFTP's own rename refuses to replace a file.
     await step((done) => sftp.ext_openssh_rename(temporary, path, done));
   } catch (error) {
@@ -99,6 +112,7 @@ const isInMemory = (path: string): boolean => path.startsWith("/run/");
 
 async function openMakingDirectories(sftp: SFTPWrapper, path: string, mode: number): Promise<Buffer> {
   const directory = posix.dirname(path);
+
   // A unit's own directory is missing at first. sftp-server works in order, so nobody has to wait for this.
   if (isOwnDirectory(directory)) void makeDirectory(sftp, directory);
   try {
@@ -125,6 +139,7 @@ async function removeFile(sftp: SFTPWrapper, path: string): Promise<void> {
     if (codeOf(error) !== codeNoSuchFile) throw error;
   });
   const directory = posix.dirname(path);
+
   if (isOwnDirectory(directory)) await step((done) => sftp.rmdir(directory, done)).catch(() => {});
 }
 
@@ -138,15 +153,18 @@ async function readFile(sftp: SFTPWrapper, path: string): Promise<string | undef
     throw error;
   });
   if (!handle) return undefined;
+
   try {
     const pieces: Buffer[] = [];
     for (let length = 0; length <= fileBytesMax; ) {
       const piece = Buffer.alloc(pieceBytes);
       const count = await read(sftp, handle, piece, length);
       if (count === 0) return Buffer.concat(pieces, length).toString("utf8");
+
       pieces.push(piece.subarray(0, count));
       length += count;
     }
+
     throw new Error(`the file is larger than ${fileBytesMax} bytes`);
   } finally {
     await step((done) => sftp.close(handle, done)).catch(() => {});

@@ -12,6 +12,7 @@ import type { Connection } from "../ssh/ssh.ts";
 export type MachineFacts = z.infer<typeof factsSchema>;
 
 const number = z.coerce.number();
+
 const factsSchema = z.object({
   machineId: z.string().regex(/^[0-9a-f]{32}$/),
   bootId: z.string(),
@@ -68,6 +69,7 @@ export const canFence = ({ bash, flock, cgroupKill }: MachineFacts): boolean =>
 export async function checkMachine(connection: Connection, login = ""): Promise<MachineFacts> {
   const script: Script = { shell: "sh", text: checkScript, args: [login] };
   const asked = await runScript(connection, script);
+
   // Without sudo there are fewer facts, but one of them is that sudo is missing.
   const { stdout, stderr } =
     asked.exitCode === 0 ? asked : await runScript(connection, { ...script, asUser: true });
@@ -84,9 +86,11 @@ export function parseFacts(output: string, stderr: string, at: string): MachineF
   const lines = output.split("\n").map((line) => /^(\S+) (.+)$/.exec(line) ?? []);
   const free = lines.filter(([, key]) => key === "free-kib").map(([, , value = ""]) => value.split(" "));
   const inCamelCase = (key: string) => key.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+
   const facts: Partial<Record<string, string>> = Object.fromEntries(
     lines.map(([, key = "", value]) => [inCamelCase(key), value]),
   );
+
   const parsed = factsSchema.safeParse({
     ...facts,
     systemdVersion: facts["systemd"],
@@ -103,6 +107,7 @@ export function parseFacts(output: string, stderr: string, at: string): MachineF
     freeKib: Object.fromEntries(free.map(([directory, kib]) => [directory, Number(kib)])),
   });
   if (parsed.success) return parsed.data;
+
   const message = `cannot check the machine: ${stderr || faultsIn(parsed.error).join("; ")}`;
   throw new FlotillaError("machine-check-failed", message, { at });
 }

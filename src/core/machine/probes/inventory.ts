@@ -52,6 +52,7 @@ export function parseInventory(
   const [hello = "", ...rest] = lines;
   const greeting = /^hello (\d{1,15}) ([0-9a-f-]{36}) ([0-9a-f]{32})$/.exec(hello);
   if (!greeting) return malformedLine(hello);
+
   const [, uptime, bootId = "", machineId = ""] = greeting;
   const inventory = {
     machineId,
@@ -70,29 +71,43 @@ export function parseInventory(
     classes: new Map<number, { isLeaseActive: boolean; fences: number }>(),
     capacity: null as Inventory["capacity"],
   };
+
   for (const line of rest) {
     const [, verb, name = "", value] = /^(\w+) (\S+)(?: (.+))?$/.exec(line) ?? [];
-    if (verb === "unit") inventory.units.push(name);
-    else if (verb === "gate" && isNumber(value)) inventory.gates.set(name, Number(value));
-    else if (verb === "starting" && isNumber(value)) inventory.starting.set(name, Number(value));
-    else if (verb === "started" && isNumber(value)) inventory.started.set(name, Number(value));
-    else if (verb === "request" && isRequestNote(value))
+    if (verb === "unit") {
+      inventory.units.push(name);
+    } else if (verb === "gate" && isNumber(value)) {
+      inventory.gates.set(name, Number(value));
+    } else if (verb === "starting" && isNumber(value)) {
+      inventory.starting.set(name, Number(value));
+    } else if (verb === "started" && isNumber(value)) {
+      inventory.started.set(name, Number(value));
+    } else if (verb === "request" && isRequestNote(value)) {
       inventory.requests.set(name, parseRequestNote(value));
-    else if (verb === "mount" && value) inventory.mounts.push({ unit: name, path: value });
-    else if (verb === "outside") inventory.outside.push(name);
-    else if (verb === "runs") inventory.running.push(name);
-    else if (verb === "held") inventory.isLeaseActive = true;
-    else if (verb === "fencing") inventory.isFencing = true;
-    else if (verb === "fenced" && /^\d{1,9}$/.test(name)) inventory.fences = Number(name);
-    else if (verb === "class" && /^\d{1,10} [01] \d{1,9}$/.test(`${name} ${value}`))
+    } else if (verb === "mount" && value) {
+      inventory.mounts.push({ unit: name, path: value });
+    } else if (verb === "outside") {
+      inventory.outside.push(name);
+    } else if (verb === "runs") {
+      inventory.running.push(name);
+    } else if (verb === "held") {
+      inventory.isLeaseActive = true;
+    } else if (verb === "fencing") {
+      inventory.isFencing = true;
+    } else if (verb === "fenced" && /^\d{1,9}$/.test(name)) {
+      inventory.fences = Number(name);
+    } else if (verb === "class" && /^\d{1,10} [01] \d{1,9}$/.test(`${name} ${value}`)) {
       inventory.classes.set(Number(name), {
         isLeaseActive: value?.[0] === "1",
         fences: Number(value?.slice(2)),
       });
-    else if (verb === "has" && isNumber(name) && isNumber(value))
+    } else if (verb === "has" && isNumber(name) && isNumber(value)) {
       inventory.capacity = { memoryBytes: Number(name) * 1024, cpus: Number(value) };
-    else return malformedLine(line);
+    } else {
+      return malformedLine(line);
+    }
   }
+
   return { inventory, machineCs: Number(uptime) };
 }
 
@@ -142,8 +157,10 @@ export class ForeignClusterError extends FlotillaError {
 export function refusal(line: string, at: string): FlotillaError {
   const [, reason = "", details = ""] = /^refused ([a-z]+) ?(.*)$/.exec(line) ?? [];
   const meaning = refusals[reason];
-  if (!meaning)
+  if (!meaning) {
     return new FlotillaError("session-refused", `the machine refused the lease session: ${line}`, { at });
+  }
+
   const message = details ? `${meaning} (${details})` : meaning;
   return reason === "cluster"
     ? new ForeignClusterError(message, details, at)

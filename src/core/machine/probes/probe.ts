@@ -27,19 +27,24 @@ export async function probeMachine(options: ConnectOptions): Promise<Probe> {
       seen = key;
       return undefined;
     });
+
     const { exitCode, stdout } = await runCommand(connection, ["cat", "/etc/machine-id"]).finally(() =>
       connection.life.end(new FlotillaError("closed", "the probe finished")),
     );
+
     const machineId = /^[0-9a-f]{32}$/.exec(stdout.trim())?.[0];
-    if (!seen)
+    if (!seen) {
       throw new FlotillaError("machine-ssh-failed", "the machine did not present a host key", {
         at: connection.at,
       });
+    }
+
     const problem = machineId
       ? undefined
       : new FlotillaError("machine-id-missing", `cannot read /etc/machine-id (exit status ${exitCode})`, {
           at: connection.at,
         });
+
     return { hostKey: seen.line, fingerprint: seen.fingerprint, machineId, problem };
   } catch (error) {
     if (!seen || !(error instanceof FlotillaError)) throw error;
@@ -92,6 +97,7 @@ export async function findMountUsers(connection: Connection, path: string): Prom
       args: [path, pattern],
       limitMs: LIMIT_MS,
     });
+
     return stdout.split("\n").filter((line) => line !== "");
   } catch {
     return []; // The names are only for the error message.

@@ -16,8 +16,10 @@ export type ReachReport = Readonly<Record<string, ReachResult>>;
 
 /** When to connect, as shares of the time limit. TCP itself repeats a lost SYN only after a second. */
 const ATTEMPTS = [0, 0.25, 0.5];
+
 /** Refused by the machine, or by a firewall in its place. */
 const REFUSALS: ReadonlySet<string | undefined> = new Set(["ECONNREFUSED", "ECONNRESET"]);
+
 /** Reported by our own kernel or a router, so no answer of the machine. */
 const UNREACHABLE: ReadonlySet<string | undefined> = new Set([
   ...["EHOSTUNREACH", "ENETUNREACH", "EHOSTDOWN", "ENETDOWN", "ETIMEDOUT"],
@@ -35,28 +37,36 @@ export function probeSshPort(
     const sockets: Socket[] = [];
     let isSent = isIP(address) > 0;
     let isConnected = false;
+
     const finish = (reach: ReachResult | undefined): void => {
       for (const cancel of timers) cancel();
       for (const socket of sockets) socket.destroy();
       resolve(reach);
     };
+
     const attempt = (): void => {
       if (isConnected) return;
+
       const socket = connect({ host: address, port });
       sockets.push(socket);
+
       socket.on("lookup", (error) => {
         isSent ||= !error;
       });
+
       socket.on("connect", () => {
         isConnected = true;
       });
+
       socket.on("data", (bytes) => finish(bytes.toString("latin1").startsWith("SSH-") ? "banner" : "packet"));
       socket.on("end", () => finish("packet"));
+
       socket.on("error", ({ code }: NodeJS.ErrnoException) => {
         if (REFUSALS.has(code)) finish("packet");
         else if (!UNREACHABLE.has(code)) finish(undefined);
       });
     };
+
     const timers = [
       ...ATTEMPTS.map((share) => systemClock.after(share * limitMs, attempt)),
       // After a delay of this process, timers run before packets are read. What came in time is read first.
@@ -70,10 +80,13 @@ export function probeSshPort(
 }
 
 const REPEAT_MS = 100;
+
 /** A working path should get one connection, because a firewall may count them. */
 const FIRST_REPEAT_MS = 250;
+
 /** An attempt is dropped before TCP repeats it. The first one stays, for very long round trips. */
 const PENDING_MAX = 9;
+
 /** While ARP fails, Linux repeats it once a second, and queues the attempts, which would then arrive together. */
 const UNRESOLVED_REPEAT_MS = 1_000;
 
@@ -87,19 +100,24 @@ export function waitForPort(target: Target, limitMs: number, signal: AbortSignal
     const sockets: Socket[] = [];
     let repeatMs = REPEAT_MS;
     let cancelRepeat = (): void => {};
+
     const finish = (error?: FlotillaError): void => {
       cancelRepeat();
       cancelLimit();
       signal.removeEventListener("abort", abort);
       for (const socket of sockets) socket.destroy();
+
       if (error) reject(error);
       else resolve();
     };
+
     const abort = (): void =>
       finish(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
+
     const cancelLimit = systemClock.after(limitMs, () =>
       finish(new FlotillaError("machine-silent", `the SSH connection timed out after ${limitMs} ms`, { at })),
     );
+
     // A name is resolved once: look-ups that hang would occupy the threads that also write the Raft log.
     const attempt = (host: string): Socket => {
       const socket = connect({ host, port: target.port }, () => finish());
@@ -107,21 +125,27 @@ export function waitForPort(target: Target, limitMs: number, signal: AbortSignal
         if (code === "EHOSTUNREACH") repeatMs = UNRESOLVED_REPEAT_MS;
         if (!UNREACHABLE.has(code)) finish();
       });
+
       if (sockets.push(socket) > PENDING_MAX) sockets.splice(1, 1)[0]?.destroy();
       return socket;
     };
+
     const repeat = (host: string, delayMs: number): void => {
       cancelRepeat = systemClock.after(delayMs, () => {
         attempt(host);
         repeat(host, repeatMs);
       });
     };
+
     if (signal.aborted) return abort();
+
     signal.addEventListener("abort", abort);
     const first = attempt(target.address);
-    if (isIP(target.address)) repeat(target.address, FIRST_REPEAT_MS);
-    else
+    if (isIP(target.address)) {
+      repeat(target.address, FIRST_REPEAT_MS);
+    } else {
       first.once("lookup", (error, address) => error || first.destroyed || repeat(address, FIRST_REPEAT_MS));
+    }
   });
 }
 
@@ -135,6 +159,7 @@ export async function probeAllSshPorts(
     const probe = () => probeSshPort(machine, limitMs);
     return [machine.id, await (budget ? budget.probe(machine, probe) : probe())] as const;
   });
+
   return Object.fromEntries(
     (await Promise.all(results)).flatMap(([id, reach]) => (reach ? [[id, reach]] : [])),
   );

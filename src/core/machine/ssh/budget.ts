@@ -29,14 +29,18 @@ export interface Budget {
 
 const WINDOW_MS = 30_000;
 const SPARE_COUNT_MAX = 3;
+
 /** Attempts are not paced for this long, which covers a restart of sshd and the end of a boot. */
 const UNPACED_MS = 15_000;
 const UNPACED_FAILURES = 5;
+
 /** At most two earlier attempts are then within the window. */
 const PACE_MS = 11_000;
+
 /** For stricter limits, such as four connections in a minute. */
 const SLOW_PACE_MS = 31_000;
 const SLOW_AFTER_MS = 120_000;
+
 /** Probes wait this much longer than logins, so that they never take a login's turn. */
 const PROBE_LAG_MS = 9_000;
 
@@ -53,6 +57,7 @@ interface Account {
 
 export function createBudget(clock: Clock): Budget {
   const accounts = new Map<string, Account>();
+
   const accountOf = ({ address, port }: Endpoint): Account => {
     const key = `${address} ${port}`;
     const account = accounts.get(key) ?? {
@@ -62,16 +67,20 @@ export function createBudget(clock: Clock): Budget {
       epoch: undefined,
       probing: undefined,
     };
+
     accounts.set(key, account);
     if (answerAgeMs(account) > 2 * SLOW_PACE_MS) account.failing = undefined;
     return account;
   };
+
   const answerAgeMs = ({ answer }: Account): number =>
     clock.now() - (answer?.atMs ?? Number.NEGATIVE_INFINITY);
+
   const note = (account: Account, result: ReachResult): void => {
     const atMs = clock.now();
-    if (result === "silence") account.answer = account.failing = undefined;
-    else {
+    if (result === "silence") {
+      account.answer = account.failing = undefined;
+    } else {
       account.answer = { atMs, result };
       account.counted = [
         ...account.counted.slice(-SPARE_COUNT_MAX),
@@ -80,19 +89,25 @@ export function createBudget(clock: Clock): Budget {
       ];
     }
   };
+
   /** The least time between two logins; 0 if they are not paced. */
   const paceMs = ({ failing }: Account): number => {
     if (!failing || failing.count < UNPACED_FAILURES) return 0;
+
     const lastsMs = clock.now() - failing.sinceMs;
     if (lastsMs < UNPACED_MS) return 0;
     return lastsMs >= SLOW_AFTER_MS && resultOf(failing.error) === "packet" ? SLOW_PACE_MS : PACE_MS;
   };
+
   return {
     attempt: async (to, logIn, epoch) => {
       const account = accountOf(to);
-      if (epoch !== undefined && epoch !== account.epoch)
+      if (epoch !== undefined && epoch !== account.epoch) {
         Object.assign(account, { epoch, failing: undefined });
+      }
+
       if (answerAgeMs(account) < paceMs(account)) throw explainPacing(account.failing?.error);
+
       try {
         const done = await logIn();
         note(account, "banner");
@@ -100,6 +115,7 @@ export function createBudget(clock: Clock): Budget {
         return done;
       } catch (error) {
         if (hasCode(error, "aborted")) throw error;
+
         const { sinceMs = clock.now(), count = 0 } = account.failing ?? {};
         account.failing = { sinceMs, count: count + 1, error };
         note(account, resultOf(error));
@@ -113,11 +129,14 @@ export function createBudget(clock: Clock): Budget {
       const account = accountOf(to);
       const { probing } = account;
       const lastMs = clock.now();
+
       // The first probes decide about handovers, so they are always real.
       const sinceMs = probing && lastMs - probing.lastMs < UNPACED_MS ? probing.sinceMs : lastMs;
       account.probing = { sinceMs, lastMs };
+
       const isRecent = answerAgeMs(account) < Math.max(PACE_MS, paceMs(account)) + PROBE_LAG_MS;
       if (lastMs - sinceMs >= UNPACED_MS && isRecent) return account.answer?.result;
+
       const result = await send();
       if (result) note(account, result);
       return result;
@@ -132,6 +151,7 @@ function resultOf(error: unknown): ReachResult {
   const code = error instanceof FlotillaError ? error.code : "";
   if (code === "machine-silent") return "silence";
   if (code !== "machine-unreachable") return code === "machine-locked-out" ? "packet" : "banner";
+
   return /ECONNREFUSED|ECONNRESET/.test(describeError(error)) ? "packet" : "silence";
 }
 
@@ -140,6 +160,7 @@ export const isSilence = (error: unknown): boolean => resultOf(error) === "silen
 
 function explainPacing(error: unknown): unknown {
   if (!hasCode(error, "machine-unreachable")) return error;
+
   const causes = "sshd is down, or a rate limit (ufw limit, fail2ban, MaxStartups) rejects this member";
   return new FlotillaError(error.code, `${error.message}; ${causes}, so retries are slowed down`, {
     at: error.at,
@@ -148,6 +169,7 @@ function explainPacing(error: unknown): unknown {
 
 const firstDelayMs = 50;
 const delayMaxMs = 3_000;
+
 /** While a FailoverDelay= runs, the wait for the next attempt adds to the interruption. */
 const urgentMaxMs = 400;
 
@@ -160,6 +182,7 @@ const penaltyMs: Readonly<Record<string, number>> = {
   "machine-ssh-failed": 1_000,
   "machine-disconnected": 1_000,
 };
+
 /** The first attempts get no such delay, because the machine may be starting. */
 const unpunished = 2;
 
@@ -168,8 +191,10 @@ export interface Failures {
   readonly count: number;
   readonly code: string;
 }
+
 /** After a connection that worked. */
 export const noFailures: Failures = { count: 0, code: "" };
+
 export const oneMore = ({ count }: Failures, error: unknown): Failures => ({
   count: count + 1,
   code: error instanceof FlotillaError ? error.code : "",

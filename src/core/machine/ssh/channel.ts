@@ -31,11 +31,13 @@ export async function openCommand(connection: Connection, argv: readonly string[
   const { at, client, clock } = connection;
   const piped = pipeThroughSudo(argv);
   const command = loginCommand(piped.argv);
+
   const start = (opened: Opened<CommandChannel>) =>
     client.exec(command, (error, channel) =>
       // Not after an await: the first output may be in the same packet as the confirmation.
       opened(error, channel && Object.assign(channel, { login: skipLoginOutput(channel, channel.stderr) })),
     );
+
   const untilMs = clock.now() + scaleTimeout(turnLimitMs, connection);
   do {
     try {
@@ -47,6 +49,7 @@ export async function openCommand(connection: Connection, argv: readonly string[
       await sleep(clock, turnTryMs);
     }
   } while (clock.now() <= untilMs);
+
   throw new FlotillaError(
     "channel-refused",
     `sshd has reached its session limit: MaxSessions in sshd_config must be at least ${sessionsMin}, and more while long commands run`,
@@ -67,8 +70,10 @@ export function closeCommand(channel: CommandChannel): void {
 /** For a channel that has ended or timed out: "login-failed" if its command never started, whatever the exit status. */
 export function loginFailure({ login }: CommandChannel, connection: Connection): FlotillaError | undefined {
   if (login.hasStarted()) return undefined;
+
   const { at, life } = connection;
   if (life.reason) return life.reason;
+
   const hint = "check the SSH user's password expiry, login shell and shell startup files";
   const message = `the login shell exits or hangs before it runs a command: ${login.text() || "no output"}`;
   return new FlotillaError("login-failed", message, { at, hint });
@@ -82,6 +87,7 @@ const isFull = (error: unknown): boolean =>
 async function openSocket(connection: Connection, path: string): Promise<ClientChannel> {
   const start = (opened: Opened<ClientChannel>) =>
     connection.client.openssh_forwardOutStreamLocal(path, opened);
+
   return neverThrowing(await open(connection, `socket ${path}`, start));
 }
 
@@ -89,16 +95,19 @@ async function openSocket(connection: Connection, path: string): Promise<ClientC
 export async function openTcp(connection: Connection, port: number): Promise<ClientChannel> {
   const start = (opened: Opened<ClientChannel>) =>
     connection.client.forwardOut("127.0.0.1", 0, "127.0.0.1", port, opened);
+
   return neverThrowing(await open(connection, `port ${port}`, start));
 }
 
 /** SFTP. If its server ends, so does the connection. */
 export async function openSftp(connection: Connection): Promise<SFTPWrapper> {
   const sftp = await open<SFTPWrapper>(connection, "sftp", (opened) => connection.client.sftp(opened));
+
   const lost = () =>
     connection.life.end(
       new FlotillaError("sftp-closed", "the SFTP session was closed", { at: connection.at }),
     );
+
   return sftp.on("error", lost).on("end", lost).on("close", lost);
 }
 
@@ -119,14 +128,18 @@ function open<T extends ClientChannel | SFTPWrapper>(
   const { at, clock, life } = connection;
   const opening = new Promise<T>((resolve, reject) => {
     if (life.reason) throw life.reason;
+
     start((error, channel) => {
-      if (!error) resolve(channel);
-      else
+      if (!error) {
+        resolve(channel);
+      } else {
         reject(
           life.reason ?? new FlotillaError("channel-refused", `cannot open ${what}`, { at, cause: error }),
         );
+      }
     });
   });
+
   const limitMs = scaleTimeout(openLimitMs, connection);
   return withDeadline(life.during(opening), { clock, limitMs, what: `opening ${what}`, at }, discard);
 }
@@ -146,6 +159,7 @@ function neverThrowing<T extends ClientChannel>(channel: T): T {
 /** systemd's own socket. It needs no dbus-daemon, and only root may use it. */
 const privateSocket = "/run/systemd/private";
 const bridge = "systemd-stdio-bridge";
+
 /** The bridge ends at once while PID 1 does not listen, as during daemon-reexec. So this waits some 8 s for PID 1. */
 export const bridgeCommand = [
   "sh",
@@ -163,12 +177,14 @@ export async function openBusChannel(connection: Connection): Promise<Duplex | C
       if (!hasCode(error, "channel-refused")) throw error;
     }
   }
+
   const channel = await openCommand(connection, asRoot(connection.user, bridgeCommand));
   const stderr = tailOf(channel.stderr);
   channel.on("exit", (code) => {
     const message = `${bridge} exited with status ${code}: ${stderr()}`;
     connection.life.end(new FlotillaError("dbus-closed", message, { at: connection.at }));
   });
+
   return channel;
 }
 
@@ -182,16 +198,19 @@ export function readLines(
   onTooLong: () => void,
 ): () => void {
   let rest: Buffer = Buffer.alloc(0);
+
   const onData = (chunk: Buffer): void => {
     rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
     for (let end = rest.indexOf(10); end >= 0 && end <= lineBytesMax; end = rest.indexOf(10)) {
       onLine(rest.toString("utf8", 0, end));
       rest = rest.subarray(end + 1);
     }
+
     if (rest.length <= lineBytesMax) return;
     rest = Buffer.alloc(0);
     onTooLong();
   };
+
   stream.on("data", onData);
   return () => void stream.off("data", onData);
 }

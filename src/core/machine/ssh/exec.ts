@@ -33,6 +33,7 @@ interface Abandoned {
   readonly input: readonly unknown[];
   readonly exited: Promise<unknown>;
 }
+
 const abandonedCommands = new WeakMap<Lifetime, Set<Abandoned>>();
 
 function abandon(life: Lifetime, command: Abandoned): void {
@@ -67,28 +68,37 @@ export async function runCommand(
   const { outputBytesMax = outputBytesMaxDefault } = options;
   const { at, clock, life } = connection;
   const limitMs = scaleTimeout(options.limitMs ?? commandLimitMs, connection);
+
   const inTime = <T>(work: Promise<T>): Promise<T> =>
     withDeadline(life.during(work), { clock, limitMs, what: describeCommand(argv), at });
+
   const input = [argv, options.stdin];
-  for (const earlier of abandonedCommands.get(life) ?? [])
+  for (const earlier of abandonedCommands.get(life) ?? []) {
     if (isDeepStrictEqual(earlier.input, input)) await inTime(earlier.exited);
+  }
+
   const channel = await openCommand(connection, argv);
   const exited = new Promise((resolve) => channel.once("close", resolve));
   const stderr = tailOf(channel.stderr);
+
   const result = new Promise<CommandResult>((resolve, reject) => {
     const chunks: Buffer[] = [];
     let length = 0;
     channel.on("data", (chunk: Buffer) => {
       length += chunk.length;
-      if (length <= outputBytesMax) chunks.push(chunk);
-      else
+      if (length <= outputBytesMax) {
+        chunks.push(chunk);
+      } else {
         reject(
           new FlotillaError("output-too-long", `${argv[0]}: output exceeds ${outputBytesMax} bytes`, { at }),
         );
+      }
     });
+
     channel.on("close", (exitCode: number | null = null) => {
       const failure = loginFailure(channel, connection);
       if (failure) return reject(failure);
+
       const bytes = Buffer.concat(chunks);
       resolve({
         exitCode: exitCode ?? undefined,
@@ -100,12 +110,14 @@ export async function runCommand(
       });
     });
   });
+
   if (options.stdin?.length) {
     // If the command exits after end(), ssh2 keeps the session until the rest of the input is sent, which never happens.
     channel.write(options.stdin, () => channel.end());
   } else {
     channel.end();
   }
+
   try {
     return await inTime(result);
   } catch (error) {

@@ -18,8 +18,10 @@ export interface HostKey {
 export function readHostKey(blob: Buffer): HostKey {
   const length = blob.length > 4 ? blob.readUInt32BE(0) : 0;
   const type = blob.toString("latin1", 4, 4 + length);
-  if (length > blob.length - 4 || !/^[a-z0-9@.-]{1,64}$/.test(type))
+  if (length > blob.length - 4 || !/^[a-z0-9@.-]{1,64}$/.test(type)) {
     throw new FlotillaError("host-key-invalid", "invalid SSH public key");
+  }
+
   const digest = createHash("sha256").update(blob).digest("base64");
   return {
     type,
@@ -33,5 +35,6 @@ export function parseHostKey(line: string): HostKey {
   const [type, base64] = line.trim().split(/\s+/);
   const key = readHostKey(Buffer.from(base64 ?? "", "base64"));
   if (key.type !== type) throw new FlotillaError("host-key-invalid", `host key is not of type ${type}`);
+
   return key;
 }

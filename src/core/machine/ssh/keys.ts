@@ -15,6 +15,7 @@ export interface KeyPair {
 export function generateKeyPair(comment: string = ""): KeyPair {
   for (;;) {
     const pair = ssh2.utils.generateKeyPairSync("ed25519", { comment });
+
     // ssh2 drops a leading zero byte of the public key, which makes about one key in 256 unusable.
     if (!(ssh2.utils.parseKey(pair.private) instanceof Error)) return pair;
   }
@@ -48,5 +49,6 @@ export async function dropKeys(connection: Connection, keys: readonly string[]):
       message: (stderr) => `cannot revoke the SSH keys of removed members: ${stderr.trim()}`,
     },
   });
+
   return Number(stdout);
 }

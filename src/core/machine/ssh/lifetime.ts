@@ -21,11 +21,14 @@ export interface Lifetime {
 export function createLifetime(): Lifetime {
   const listeners = new Set<(reason: FlotillaError) => void>();
   let reason: FlotillaError | undefined;
+
   const onEnd = (listener: (reason: FlotillaError) => void) => {
     if (reason) listener(reason);
     else listeners.add(listener);
+
     return () => void listeners.delete(listener);
   };
+
   return {
     ended: new Promise((resolve) => onEnd(resolve)),
     get reason() {
@@ -33,6 +36,7 @@ export function createLifetime(): Lifetime {
     },
     end(first) {
       if (reason) return;
+
       reason = first;
       for (const listener of listeners) listener(first);
       listeners.clear();
@@ -56,6 +60,7 @@ export function createCommandLifetime(connection: Lifetime): CommandLifetime {
   const commands = createLifetime();
   const detach = commands.onEnd(connection.end);
   connection.onEnd(commands.end);
+
   return Object.assign(commands, {
     retire: (reason: FlotillaError): Promise<FlotillaError> => {
       detach();
@@ -77,6 +82,7 @@ export interface Patience {
 
 /** The timeouts in the source suit a patience of up to this. */
 const BASE_PATIENCE_MS = 10_000;
+
 /** Longer timeouts depend on the amount of work rather than on delays. */
 const SCALED_MS_MAX = 60_000;
 
@@ -107,10 +113,12 @@ export function withDeadline<T>(
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const { what, limitMs, at } = deadline;
+
     const late = (): void => {
       reject(new FlotillaError("timeout", `${what}: timed out after ${limitMs} ms`, { at }));
       work.then(discard).catch(reject);
     };
+
     const cancel = deadline.clock.after(limitMs, late);
     work.then(resolve, reject).finally(cancel);
   });

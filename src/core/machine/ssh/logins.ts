@@ -32,18 +32,23 @@ export interface Logins {
 
 /** Pause between two logins, so that they do not hold up Raft. In milliseconds. */
 const PAUSE_MS = 100;
+
 /** The next login begins after this time even if the last one hangs. In milliseconds. */
 const TURN_MS = 1_000;
+
 /** Delay before a taken login is replaced: a new leader has other work first. In milliseconds. */
 const REPLACE_MS = 1_000;
+
 /** Pause after a failure, because sshd blocks an address that fails too often. In milliseconds. */
 const RETRY_MS = 15_000;
+
 /**
  * The age at which a login is replaced. It grows with the cluster, so that logins take about 1% of a core. With sudo, three members
  * that logged in every minute would add over 6 MB a day to the machine's log.
  */
 const renewalMs = ({ user }: Target, machines: number): number =>
   Math.max(user === "root" ? 60_000 : 300_000, machines * 3_000);
+
 /** One failure may be a restart of sshd. */
 const FAILURES_REPORTED = 2;
 
@@ -74,19 +79,25 @@ export function createLogins(
 
   const next = (): void => {
     if (isBusy) return;
+
     cancelWait();
+
     const due = [...entries.values()].filter(
       ({ dueMs, machine }) => dueMs <= clock.now() && budget.hasSpare(machine),
     );
+
     const entry = due.sort((a, b) => a.dueMs - b.dueMs)[0];
     if (!entry) {
       if (entries.size > 0) cancelWait = clock.after(TURN_MS, next);
       return;
     }
+
     isBusy = true;
+
     const turn = new Promise<void>(
       (resolve) => void logIn(entry).finally(clock.after(TURN_MS, resolve)).then(resolve),
     );
+
     void turn.then(() =>
       clock.after(PAUSE_MS, () => {
         isBusy = false;
@@ -94,21 +105,26 @@ export function createLogins(
       }),
     );
   };
+
   const logIn = async (entry: Entry): Promise<void> => {
     const target = entry.machine;
     entry.dueMs = Number.POSITIVE_INFINITY;
+
     try {
       const options = { target, identity, clock, patienceMs: ttlMs?.() };
       const connection = await budget.attempt(target, () => connect(options, pinnedHostKey(target)));
       if (entries.get(keyOf(target)) !== entry) return leave(connection);
+
       const former = entry.connection;
       Object.assign(entry, {
         connection,
         dueMs: clock.now() + renewalMs(target, entries.size),
         failure: undefined,
       });
+
       park(entry);
       leave(former);
+
       connection.life.onEnd(() => {
         if (entry.connection === connection) release(entry, 0);
       });
@@ -119,33 +135,40 @@ export function createLogins(
         count,
         reason: error instanceof FlotillaError ? error.message : describeError(error),
       };
+
       const level = count === FAILURES_REPORTED ? "warning" : "debug";
       log(level, `cannot open a standby SSH connection: ${describeError(error)}`, { machine: target.id });
     }
   };
+
   const release = (entry: Entry, delayMs: number): void => {
     entry.connection = undefined;
     if (Number.isFinite(entry.dueMs)) entry.dueMs = clock.now() + delayMs;
     next();
   };
+
   return {
     keep: (machines) => {
       const wanted = new Map(machines.map((machine) => [keyOf(machine), machine]));
       const unwanted = [...entries].filter(([key]) => !wanted.has(key));
       for (const [key] of unwanted) entries.delete(key);
+
       for (const [key, machine] of wanted) {
         const entry = entries.get(key) ?? { machine, dueMs: clock.now() };
+
         // Failures from before an outage, or during it, say nothing about the machine that returns.
         if (machine.status === "up" && entry.machine.status !== "up") {
           budget.forgetFailures(machine);
           if (!entry.connection && Number.isFinite(entry.dueMs)) entry.dueMs = clock.now();
         }
+
         entries.set(
           key,
           Object.assign(entry, { machine }, machine.status !== "up" && { failure: undefined }),
         );
         park(entry);
       }
+
       for (const [, { connection }] of unwanted) leave(connection);
       next();
     },
@@ -195,6 +218,7 @@ export function keepLogins(
   onChange((changes) => {
     if (changes === "all" || changes.machines.size > 0) update();
   });
+
   update();
   return logins;
 }
@@ -205,6 +229,7 @@ export async function prepareLogin(connection: Connection): Promise<PreparedConn
   const sessions = await Promise.all(
     Array.from({ length: sessionsMin - 1 }, () => openCommand(connection, ["cat"])),
   );
+
   const prepared = await prepareSession(connection);
   for (const channel of sessions) channel.end().resume();
   return prepared;

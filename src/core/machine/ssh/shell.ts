@@ -67,6 +67,7 @@ export function pipeThroughSudo(argv: readonly string[]): {
 } {
   const [program, option, ...command] = argv;
   if (program !== "sudo" || option !== "-n" || command.join(" ").length <= LOGGED_LENGTH_MAX) return { argv };
+
   const name = command.findLast((word) => /^flotilla-[a-z-]+$/.test(word)) ?? "flotilla";
   return { argv: [program, option, "sh", "-c", pipedLauncher, name], input: `${encode(command)}\n` };
 }
@@ -99,12 +100,15 @@ function skipToMarker(stream: Readable): { readonly isFound: boolean; readonly s
   const push = stream.push;
   stream.push = (chunk: Buffer | null) => {
     if (chunk === null) return push.call(stream, null);
+
     const bytes = Buffer.concat([state.skipped, chunk]);
     const index = bytes.indexOf(marker);
     state.isFound = index >= 0;
     state.skipped = (state.isFound ? bytes.subarray(0, index) : bytes).subarray(-KEPT_BYTES);
     if (state.isFound) stream.push = push;
+
     return push.call(stream, state.isFound ? bytes.subarray(index + marker.length) : Buffer.alloc(0));
   };
+
   return state;
 }

@@ -44,8 +44,10 @@ export interface ConnectOptions extends Patience {
 }
 
 export const connectLimitMs = 5_000;
+
 /** The default for `silenceMs`. It is long, because a machine may be busy or far away. */
 export const silenceLimitMs = 20_000;
+
 /** Some NAT routers forget a connection after 30 s. */
 const KEEPALIVE_MS = 10_000;
 
@@ -60,59 +62,75 @@ export async function connectSsh(
 ): Promise<Connection> {
   const { budget, ...unpaced } = options;
   if (budget) return budget.attempt(options.target, () => connectSsh(unpaced, accept));
+
   const { target, clock, signal, patienceMs, limitMs = scaleTimeout(connectLimitMs, options) } = options;
   const silenceMs = scaleTimeout(options.silenceMs ?? silenceLimitMs, options);
   const at = describeTarget(target);
   const life = createLifetime();
   const client = new Client();
+
   // Our own socket, because ssh2 leaves Nagle's algorithm on: 40 ms a round trip with delayed acknowledgements.
   const socket = gatherWrites(
     options.stream ?? connect({ host: target.address, port: target.port, noDelay: true }),
   );
+
   const giveUpAfter = (ms: number): (() => void) =>
     clock.after(ms, () =>
       life.end(new FlotillaError("machine-silent", `the SSH connection timed out after ${ms} ms`, { at })),
     );
+
   let cancel = giveUpAfter(limitMs);
   const abort = () => life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
   signal?.addEventListener("abort", abort);
+
   const settled = () => {
     cancel();
     signal?.removeEventListener("abort", abort);
   };
+
   life.onEnd(() => {
     settled();
     socket.destroy();
   });
+
   const lost = () =>
     life.end(new FlotillaError("machine-disconnected", "the SSH connection was closed", { at }));
+
   client.on("error", (error) => life.end(explain(error, at)));
   client.on("end", lost).on("close", lost);
+
   const ready = new Promise<void>((resolve, reject) => {
     client.once("ready", resolve);
     life.onEnd(reject);
   });
+
   try {
     if (signal?.aborted) abort();
     else client.connect({ sock: socket, ...configuration(options, accept, life) });
   } catch (error) {
     life.end(new FlotillaError("identity-invalid", "cannot use the SSH key", { at, cause: error }));
   }
+
   socket.once("data", (data) => {
     if (data.toString("latin1").startsWith(LOCKED_OUT)) life.end(lockedOut(at));
     if (life.reason || options.limitMs !== undefined) return;
+
     cancel();
     cancel = giveUpAfter(silenceMs);
   });
+
   // If ssh2 cannot parse the key, it never listens to the socket.
   socket.on("error", (error) => life.end(explain(error, at)));
   await ready;
   settled();
+
   const setLimit = endOnSilence(client, socket, { life, clock, at }, silenceMs);
+
   const supervise = (ms: number | undefined, isProbed: boolean): void => {
     setLimit(ms);
     if (socket instanceof Socket) socket.setKeepAlive(isProbed, KEEPALIVE_MS);
   };
+
   const limitSilence = (ms: number): void => supervise(ms, false);
   const park = (isProbed: boolean): void => supervise(undefined, isProbed);
   return { client, user: target.user, at, clock, life, patienceMs, limitSilence, park };
@@ -133,6 +151,7 @@ export async function overSsh<T>(
 
 /** What sshd from OpenSSH 9.8 on says to an address with too many penalties. */
 const LOCKED_OUT = "Not allowed at this time";
+
 const lockedOut = (at: string) =>
   new FlotillaError(
     "machine-locked-out",
@@ -150,6 +169,7 @@ export function pinnedHostKey(target: Target): (key: HostKey) => FlotillaError |
     const hint = "enroll the machine with `flotillactl machine add`, which shows the fingerprint";
     throw new FlotillaError("host-key-unknown", "no host key is pinned for this machine", { at, hint });
   }
+
   const pinned = parseHostKey(target.hostKey);
   return (key) => (key.line === pinned.line ? undefined : hostKeyChanged(key, pinned, at));
 }
@@ -180,15 +200,19 @@ function configuration(
       return fault === undefined;
     },
   };
+
   // A named method saves the round trip in which ssh2 would try "none".
   if (identity.kind === "agent") return { ...common, agent: identity.socket, authHandler: ["agent"] };
+
   const { privateKey, passphrase, before } = identity;
+
   const methodOf = (text: string) => {
     // Parsed here: ssh2 would skip an invalid key, and the machine would seem to have refused it.
     const key = ssh2.utils.parseKey(text, passphrase);
     if (key instanceof Error) throw key;
     return { type: "publickey", username: target.user, key } as const;
   };
+
   return { ...common, authHandler: [privateKey, ...(before === undefined ? [] : [before])].map(methodOf) };
 }
 
@@ -274,14 +298,17 @@ export function gatherWrites<T extends Writable>(stream: T): T {
     if (!isCorked) {
       isCorked = true;
       stream.cork();
+
       // After the promises that are already settled, because their continuations write too.
       process.nextTick(() => {
         isCorked = false;
         stream.uncork();
       });
     }
+
     return write(...args);
   }) as T["write"];
+
   return stream;
 }
 
@@ -301,20 +328,27 @@ function endOnSilence(
   let isHeard = false;
   let silentChecks = 0;
   let cancel = () => {};
+
   socket.on("data", () => {
     isHeard = true;
   });
+
   const check = (): void => {
     silentChecks = isHeard ? 0 : silentChecks + 1;
     isHeard = false;
-    if (silentChecks >= CHECKS_PER_LIMIT - 1)
+
+    if (silentChecks >= CHECKS_PER_LIMIT - 1) {
       life.end(new FlotillaError("machine-silent", "the machine stopped responding", { at }));
-    else if (silentChecks > 0) ask(client, life, at);
+    } else if (silentChecks > 0) {
+      ask(client, life, at);
+    }
   };
+
   const setLimit = (ms: number | undefined): void => {
     cancel();
     if (!life.reason && ms !== undefined) cancel = every(clock, ms / CHECKS_PER_LIMIT, check);
   };
+
   life.onEnd(() => cancel());
   setLimit(limitMs);
   return setLimit;

@@ -29,25 +29,31 @@ export async function feedCommand(
   const { channel, inTime, status } = await start(connection, argv, stallMs);
   let isClosed = false;
   let onWritten = (): void => {};
+
   // A closed channel completes no write.
   channel.resume().once("close", () => {
     isClosed = true;
     onWritten();
   });
+
   const write = (slice: Buffer): Promise<void> =>
     new Promise((resolve) => {
       onWritten = resolve;
       channel.write(slice, () => resolve());
     });
+
   try {
     for await (const chunk of input) {
       expectManyBuffers();
+
       for (let at = 0; at < chunk.length && !isClosed; at += SLICE_BYTES) {
         await inTime(write(chunk.subarray(at, at + SLICE_BYTES)));
         await nextTurn();
       }
+
       if (isClosed) break;
     }
+
     channel.end();
     return await status(finishMs);
   } finally {
@@ -64,8 +70,10 @@ export async function* readCommand(
   const { channel, inTime, status } = await start(connection, argv, stallMs);
   const output: AsyncIterator<Buffer> = channel.end()[Symbol.asyncIterator]();
   try {
-    for (let next = await inTime(output.next()); !next.done; next = await inTime(output.next()))
+    for (let next = await inTime(output.next()); !next.done; next = await inTime(output.next())) {
       yield next.value;
+    }
+
     return await status();
   } finally {
     channel.destroy();
@@ -77,15 +85,19 @@ async function start(connection: Connection, argv: readonly string[], stallMs: n
   const channel = await openCommand(connection, argv);
   const stderr = tailOf(channel.stderr);
   const closed = new Promise<number | null | undefined>((resolve) => channel.once("close", resolve));
+
   const inTime = <T>(work: Promise<T>, limitMs: number = stallMs): Promise<T> =>
     withDeadline(life.during(work), { clock, limitMs, what: "the transfer", at }).catch((error) =>
       Promise.reject(loginFailure(channel, connection) ?? error),
     );
+
   const status = async (limitMs?: number): Promise<CommandStatus> => {
     const exitCode = (await inTime(closed, limitMs)) ?? undefined;
     const failure = loginFailure(channel, connection);
     if (failure) throw failure;
+
     return { exitCode, stderr: stderr() };
   };
+
   return { channel, inTime, status };
 }

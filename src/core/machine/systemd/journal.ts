@@ -28,6 +28,7 @@ export function journalCommand({ units, lines, output, follow, flags = [] }: Jou
     `--output=${output}`,
     ...flags,
   ];
+
   return follow ? [...base, "--follow"] : base;
 }
 
@@ -47,18 +48,23 @@ export async function* streamJournal(
   const { at, life } = connection;
   const abort = () => life.end(new FlotillaError("aborted", "the journal request was cancelled", { at }));
   connect.signal?.addEventListener("abort", abort);
+
   try {
     if (connect.signal?.aborted) return;
+
     const channel = await openCommand(connection, asRoot(connection.user, journalCommand(journal)));
     const stderr = tailOf(channel.stderr);
     let exitCode: number | null = 0;
+
     channel.on("exit", (code: number | null) => {
       exitCode = code;
     });
+
     for await (const chunk of channel) {
       if (connect.signal?.aborted) return;
       yield chunk;
     }
+
     const failure = life.reason ?? loginFailure(channel, connection);
     if (failure) throw failure;
     if (exitCode !== 0) throw new FlotillaError("journal-failed", `journalctl failed: ${stderr()}`, { at });

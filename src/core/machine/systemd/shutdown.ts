@@ -22,8 +22,10 @@ export interface Shutdown {
 }
 
 const logind = "org.freedesktop.login1";
+
 /** How long the machine waits for the next leader when the connection ends during a shutdown, in seconds. */
 const LINGER_S = 2;
+
 /** The longest pause between two tries, in seconds. */
 const PAUSE_S_MAX = 64;
 
@@ -39,15 +41,18 @@ const script = shellScript("core/machine/systemd/shutdown.sh", { LINGER_S, PAUSE
 export async function delayShutdown(connection: Connection): Promise<Shutdown> {
   const channel = await openCommand(connection, asRoot(connection.user, ["bash", "-c", script]));
   channel.stderr.resume();
+
   let listener: (isComing: boolean) => void = () => {};
   let isComing: boolean | undefined;
   let hasSignal = false;
+
   const malformed = () =>
     connection.life.end(
       new FlotillaError("shutdown-malformed", "busctl printed a line that is too long", {
         at: connection.at,
       }),
     );
+
   const known = new Promise<void>((resolve) => {
     channel.on("close", () => resolve());
     readLines(
@@ -55,17 +60,21 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
       (line) => {
         if (line === "subscribing") hasSignal = false;
         const [, type, word] = /^ *(b|BOOLEAN) (true|false);?$/.exec(line) ?? [];
+
         // Separate processes print the property ("b") and the signals, so an outdated property can follow a signal.
         if (word === undefined || (type === "b" && hasSignal)) return;
+
         hasSignal = type === "BOOLEAN";
         const before = isComing;
         isComing = word === "true";
+
         if (before === undefined) resolve();
         else if (before !== isComing && !connection.life.reason) listener(isComing);
       },
       malformed,
     );
   });
+
   return {
     isLeaving: async () => {
       await known;
@@ -81,22 +90,27 @@ export async function delayShutdown(connection: Connection): Promise<Shutdown> {
 /** Adds the shutdowns that bypass logind, such as Ctrl-Alt-Del, and those that logind has forgotten. */
 export function withSystemState(announced: Shutdown, system: SystemState): Shutdown {
   let hasBeenLeaving = false;
+
   const isLeaving = async (): Promise<boolean> => {
     const answer = (await announced.isLeaving()) || (await system.isStopping());
     hasBeenLeaving ||= answer;
     return answer;
   };
+
   return {
     ...announced,
     isLeaving,
     onShutdown: (listener) => {
       let latest = 0;
+
       const check = async (): Promise<void> => {
         const own = ++latest;
+
         // If the connection fails, the next one asks again.
         const isComing = await isLeaving().catch(() => undefined);
         if (isComing !== undefined && own === latest && hasBeenLeaving) listener(isComing);
       };
+
       announced.onShutdown(check);
       system.onShutdownJob(check);
     },

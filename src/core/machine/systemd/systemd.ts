@@ -60,8 +60,10 @@ export interface Systemd extends SystemState {
 }
 
 const manager = { path: "/org/freedesktop/systemd1", interface: "org.freedesktop.systemd1.Manager" };
+
 /** The number of concurrent calls that read when a unit entered its state. */
 const DATES_AT_ONCE = 100;
+
 /** PID 1 reads every unit file of the machine. systemctl waits as long. */
 const reloadLimitMs = 90_000;
 
@@ -69,30 +71,37 @@ const reloadLimitMs = 90_000;
 export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
   const list = (member: string, ...args: readonly (string | readonly string[])[]) =>
     bus.call({ ...manager, member, args }, { bytes: messageBytesMax });
+
   const run = createJobs(bus, life, manager);
+
   // The last signalled or listed state of each unit that systemd has in memory.
   const known = new Map<string, UnitState>();
   let isWatched = (_unit: string): boolean => false;
   let onState = (_state: UnitState): void => {};
   const [runIn, crashIn] = [createRunFollower(), createCrashFollower()];
+
   bus.onSignal((signal) => {
     if (signal.member === "UnitRemoved" && signal.arg0 !== undefined) known.delete(signal.arg0);
     const unit = unitOfPath(signal.path);
     if (unit === undefined) return;
     if (!isWatched(unit)) return void known.delete(unit);
+
     const told = changedState(signal, unit, known.get(unit)?.load ?? "loaded");
     const [run, crash] = [runIn(signal, told), crashIn(signal, told)];
     const state = told && { ...told, ...(run && { run }), ...(crash && { crash }) };
     if (!state || isSame(state, known.get(state.name))) return;
+
     known.set(state.name, state);
     onState(state);
   });
+
   await bus.call({ ...manager, member: "Subscribe" });
 
   return {
     ...systemStateOver(bus, manager),
     reload: async () => {
       await bus.call({ ...manager, member: "Reload" }, { ms: reloadLimitMs });
+
       // A new file may have made such a unit loadable without a signal. systemd remembers units that others name.
       for (const { name, load } of [...known.values()]) if (load !== "loaded") known.delete(name);
     },
@@ -105,6 +114,7 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
       const states = listedStates(await list("ListUnitsByNames", units));
       for (const state of states) known.set(state.name, state);
       if (!isDated) return states;
+
       const inTurn = limitConcurrency(DATES_AT_ONCE);
       return Promise.all(
         states.map((state) =>
@@ -163,6 +173,7 @@ const jobResultSchema = z.enum([
   "once",
   "frozen",
 ]);
+
 const removedSchema = z.tuple([z.number(), z.string(), z.string(), z.string()]);
 const queuedSchema = z.tuple([z.string()]);
 
@@ -179,9 +190,11 @@ export function createJobs(bus: Bus, life: Lifetime, manager: { path: string; in
 
   bus.onSignal((signal) => {
     if (signal.member !== "JobRemoved" || signal.path !== manager.path) return;
+
     const [, job, , word] = parseBody(removedSchema, signal.body(), signal.member);
     const known = jobResultSchema.safeParse(word);
     const result = known.success ? known.data : "failed";
+
     // systemd returns a job's name before it reports the job's end, but both may be read together. By the end of this turn every
     // caller knows the name and waits.
     setImmediate(() => {
@@ -189,6 +202,7 @@ export function createJobs(bus: Bus, life: Lifetime, manager: { path: string; in
       waiting.delete(job);
     });
   });
+
   life.onEnd((reason) => {
     for (const one of [...waiting.values()].flat()) one.reject(reason);
   });
@@ -196,6 +210,7 @@ export function createJobs(bus: Bus, life: Lifetime, manager: { path: string; in
   return async (member, unit) => {
     const reply = await bus.call({ ...manager, member, args: [unit, "replace"] });
     const [job] = parseBody(queuedSchema, reply, member);
+
     // systemd merges two requests for one unit into one job.
     return new Promise((resolve, reject) => {
       if (life.reason) return reject(life.reason);

@@ -19,6 +19,7 @@ export async function advanceStamp(
     args: [timer, String(recordedMs ?? 0)],
   });
   if (exitCode === 0 && /^(\d{4,15}\n)?$/.test(stdout)) return stdout === "" ? undefined : Number(stdout);
+
   throw new FlotillaError(
     "timer-stamp-failed",
     `cannot update the time of the last run: ${stderr || stdout}`,

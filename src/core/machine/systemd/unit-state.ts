@@ -42,11 +42,14 @@ const changedProperties = (signal: Signal): Properties =>
 /** The unit's state in a PropertiesChanged signal. The signal lacks the load state, so `load` is the last known one. */
 export function changedState(signal: Signal, name: string, load: string): UnitState | undefined {
   if (signal.member !== "PropertiesChanged") return undefined;
+
   // Each change is reported once for the unit and once for its type. Only the former has the states.
   if (signal.arg0 !== "org.freedesktop.systemd1.Unit") return undefined;
+
   const properties = changedProperties(signal);
   const [active, sub] = [properties.get("ActiveState"), properties.get("SubState")];
   if (typeof active !== "string" || typeof sub !== "string") return undefined;
+
   return { name, load, active, sub, ...readSince(properties.get("StateChangeTimestamp")) };
 }
 
@@ -85,6 +88,7 @@ export const unitPath = (name: string): string => {
 /** The unit of an object path; undefined when it is not a unit's. */
 export function unitOfPath(path: string): string | undefined {
   if (!path.startsWith(prefix)) return undefined;
+
   const bytes = path
     .slice(prefix.length)
     .replace(/_([0-9a-f]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
@@ -125,6 +129,7 @@ export function createRunFollower(): (signal: Signal, state: UnitState | undefin
     const service = ofType;
     const isAtRest = state?.active === "inactive" || state?.active === "failed";
     if (!isAtRest || service?.path !== signal.path || !state.name.endsWith(".service")) return undefined;
+
     const [run, unit] = [changedProperties(service), changedProperties(signal)];
     return judgeRun({ get: (name) => run.get(name) ?? unit.get(name) });
   };
@@ -136,6 +141,7 @@ export function createCrashFollower(): (signal: Signal, state: UnitState | undef
   return (signal, state) => {
     if (isServiceChange(signal)) service = signal;
     if (state?.sub !== "auto-restart" || service?.path !== signal.path) return undefined;
+
     const properties = changedProperties(service);
     const [result, status] = [properties.get("Result"), properties.get("ExecMainStatus")];
     return typeof result === "string" && result !== "success" && typeof status === "number"
@@ -152,13 +158,16 @@ function judgeRun(properties: Properties): Run | undefined {
   const startedUs = properties.get("InactiveExitTimestamp");
   const startedAt = properties.get(monotonic("InactiveExit"));
   const endedAt = properties.get(monotonic("ExecMainExit"));
-  if (typeof startedUs !== "bigint" || typeof startedAt !== "bigint" || typeof endedAt !== "bigint")
+  if (typeof startedUs !== "bigint" || typeof startedAt !== "bigint" || typeof endedAt !== "bigint") {
     return undefined;
+  }
+
   // If the service was stopped before its command began, these are the values of the run before.
   const isOfThisRun = startedAt > 0n && endedAt >= startedAt;
   const hasExitedWell =
     properties.get("ExecMainCode") === CLD_EXITED && properties.get("ExecMainStatus") === 0;
   const isSatisfied = properties.get("Result") === "success" && properties.get("ActiveState") === "inactive";
+
   return { startedAtMs: Number(startedUs / 1000n), isGood: isOfThisRun && hasExitedWell && isSatisfied };
 }
 
@@ -175,6 +184,7 @@ async function propertiesOf(bus: Bus, unit: string): Promise<Properties> {
     member: "GetAll",
     args: [""],
   });
+
   return parseBody(answerSchema, body, "GetAll")[0];
 }
 
@@ -184,6 +194,7 @@ async function read<T>(schema: z.ZodObject & z.ZodType<T>, bus: Bus, unit: strin
   const values = Object.keys(schema.shape).map((name) => [name, properties.get(name)]);
   const parsed = schema.safeParse(Object.fromEntries(values));
   if (!parsed.success) throw malformed(`${unit} has unexpected properties`);
+
   return parsed.data;
 }
 
@@ -198,6 +209,7 @@ async function propertyOf(bus: Bus, unit: string, name: string): Promise<Value> 
     member,
     args,
   });
+
   return parseBody(propertySchema, body, member)[0].value;
 }
 
@@ -215,10 +227,12 @@ export async function invocationOf(bus: Bus, unit: string): Promise<string> {
 }
 
 const endSchema = z.object({ Result: z.string(), ExecMainCode: z.number(), ExecMainStatus: z.number() });
+
 /** As waitid(2) has them. */
 const CLD_KILLED = 2;
 const CLD_DUMPED = 3;
 const SIGKILL = 9;
+
 /** Results of a run that systemd itself may have ended with SIGKILL: see Result in org.freedesktop.systemd1(5). */
 const killing = new Set(["timeout", "watchdog", "oom-kill", "resources"]);
 
@@ -234,6 +248,7 @@ export async function lastRun(bus: Bus, unit: string): Promise<Run | undefined> 
 }
 
 const conditionSchema = z.tuple([z.string(), z.boolean(), z.boolean(), z.string(), z.number()]);
+
 const shownSchema = z.object({
   FragmentPath: z.string(),
   DropInPaths: z.array(z.string()),

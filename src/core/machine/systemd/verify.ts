@@ -30,6 +30,7 @@ export function filesToVerify(
     (unit, hooks) => hooks.prepareVerification?.(unit) ?? unit,
     { text: given, files: dropIns },
   );
+
   return [
     { name, text },
     ...files.map((dropIn) => ({ name: `${name}.d/${dropIn.name}`, text: dropIn.text })),
@@ -45,6 +46,7 @@ export async function verifyUnits(
     "-t flotilla-verify.XXXXXX",
     `cd "$d" && systemd-analyze verify --man=no -- $(ls | grep -v '\\.d$') 2>&1`,
   );
+
   const stdin = packFiles(files);
   const { stdout } = await runScript(connection, {
     shell: "sh",
@@ -53,6 +55,7 @@ export async function verifyUnits(
     stdin,
     limitMs: LIMIT_MS,
   });
+
   return parseFileWarnings(stdout);
 }
 
@@ -66,7 +69,9 @@ export function parseFileWarnings(output: string): readonly FileWarning[] {
       const cause = lines.find((other) => other.startsWith(`${unit}: `) && /refusing|fatal/i.test(other));
       return [{ name: unit, line: 1, message: cause?.slice(unit.length + 2) ?? text, isFatal: true }];
     }
+
     if (!text.startsWith(`${directory}/`) || seen.has(text)) return [];
+
     seen.add(text);
     const [, name, line, message] = /^([^:]+):(\d+): (.+)$/.exec(text.slice(directory.length + 1)) ?? [];
     return name && line && message ? [{ name, line: Number(line), message }] : [];
@@ -86,6 +91,7 @@ export async function findPackagedUnits(connection: Connection, names: readonly 
     limitMs: 3_000,
     failure: { code: "survey-failed", message: (stderr) => `systemctl show failed: ${stderr}` },
   });
+
   const expected = new Set([...names, ...names.map(overridingPath)]);
   return stdout.split("\n").filter((line) => expected.has(line));
 }

@@ -12,6 +12,7 @@ import type { Session } from "../../../cli/session.ts";
 import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 
 const POLL_MS = 500;
+
 /** Also the time limit of a renewal, so that a dead member is left before the leader gives up on the client. */
 const RENEWAL_MS = 3_000;
 
@@ -47,27 +48,33 @@ export async function whileAdmitted<T>(
   const over = new AbortController();
   const { signal } = over;
   const end = (): void => over.abort();
+
   setMaxListeners(0, signal);
   session.signal.addEventListener("abort", end);
+
   try {
     const hasWaited = await awaitTurn(session, id, request).catch((error) =>
       hasCode(error, "forbidden") ? undefined : Promise.reject(error),
     );
     if (hasWaited === undefined) return await work(withoutAdmission(session));
+
     keepAlive(session, id, over);
     const retryForMs = session.connection.resumeForMs;
     const connection = { ...session.connection, signal, retryForMs, headers: { "flotilla-apply": id } };
     const client = waitingForJobs(session, createClient(connection), request.timeoutMs);
+
     const awaitMigrations = (): Promise<boolean> =>
       waitWhile(session, request.timeoutMs, async () => {
         const { migrations } = await client.call("POST /v1/applies/:id/renew", { path: { id } });
         return migrations.length > 0 ? `${migrations.join(", ")} to finish` : undefined;
       });
+
     return await work({ session: { ...session, client, connection, signal }, hasWaited, awaitMigrations });
   } catch (error) {
     throw hasCode(signal.reason, "apply-superseded") ? signal.reason : error;
   } finally {
     end();
+
     // This also follows Ctrl-C. If it fails, the admission expires.
     await impatientClient(session, AbortSignal.timeout(2 * RENEWAL_MS))
       .call("DELETE /v1/applies/:id", { path: { id } })
@@ -104,6 +111,7 @@ function keepAlive(session: Session, id: string, over: AbortController): void {
   let isPending = false;
   const timer = setInterval(() => {
     if (isPending) return;
+
     isPending = true;
     client
       .call("POST /v1/applies/:id/renew", { path: { id } })
@@ -115,6 +123,7 @@ function keepAlive(session: Session, id: string, over: AbortController): void {
         isPending = false;
       });
   }, RENEWAL_MS).unref();
+
   over.signal.addEventListener("abort", () => clearInterval(timer));
 }
 
@@ -128,13 +137,16 @@ function waitWhile(
   return follow<boolean>(clock, { pauseMs: POLL_MS, timeoutMs }, async () => {
     const obstacle = await findObstacle();
     if (obstacle === undefined) return { result: announced !== undefined };
+
     if (obstacle !== announced) tell(`Waiting for ${obstacle}`);
     announced = obstacle;
+
     const onTimeout = (): never => {
       throw new FlotillaError("timed-out", `still waiting for ${obstacle} after ${timeoutMs / 1000} s`, {
         hint: "try again later or raise --timeout; if it hangs, apply --take-over interrupts it",
       });
     };
+
     return { stage: obstacle, onTimeout };
   });
 }
@@ -143,18 +155,23 @@ function waitWhile(
 function waitingForJobs(session: Session, client: Client, timeoutMs: number): Client {
   const retry = async <T>(send: () => Promise<T>): Promise<T> => {
     let attempt = send();
+
     const findJob = (): Promise<string | undefined> =>
       attempt.then(
         () => undefined,
         (error) => (hasCode(error, "migration-running") ? `${error.at} to finish` : undefined),
       );
-    if (await findJob())
+
+    if (await findJob()) {
       await waitWhile(session, timeoutMs, () => {
         attempt = send();
         return findJob();
       });
+    }
+
     return attempt;
   };
+
   return {
     ...client,
     call: (resource, ...request) => retry(() => client.call(resource, ...request)),

@@ -57,10 +57,14 @@ interface Options extends ReadOptions, PruneConsent {
 async function apply(directory: string, options: Options, command: Command): Promise<void> {
   const session = await openSession(command);
   if (options.json) reserveStdoutForJson();
+
   const how = { isPruning: options.prune ?? false, isRetrying: options.retry };
+
   const takeSurvey = () =>
     survey(session, directory, how, options).catch(explainRole(options)).catch(refuseSurvey(options));
+
   if (options.dryRun) return applySurvey(session, await takeSurvey(), directory, options);
+
   const turn = { directory, timeoutMs: timeoutMsOf(options), isTakingOver: options.takeOver ?? false };
   await takeTurn(session, turn, takeSurvey, (admitted, found) =>
     applySurvey(admitted, found, directory, options),
@@ -72,6 +76,7 @@ const explainRole =
   ({ dryRun }: Options) =>
   (error: unknown): never => {
     if (!dryRun || !hasCode(error, "forbidden")) throw error;
+
     throw new FlotillaError(error.code, error.message, {
       hint: "a dry run of containers runs Podman on the machines; check an untrusted Compose file with flotillactl render compose.yaml, which needs no token",
     });
@@ -88,34 +93,42 @@ async function applySurvey(
   const { plan, units, stages, warnings, blocked, refusal } = reviewed;
   const names = units.map(({ unit }) => unit.name);
   const drifts = options.repair ? await driftOf(session, names) : [];
+
   printWithDifferences(describeReview(reviewed, drifts));
   tellWarnings(reviewed, options.dryRun ?? false);
+
   if (!options.dryRun && !refusal) {
     refuseBlocked(blocked);
     await confirmRemoval(plan, options, session);
   }
+
   if (options.json) printAsJson(reviewed, options.repair ? drifts : undefined);
   if (refusal) throw refusal;
+
   if (options.dryRun) {
     if (isDifferent(plan) || drifts.length > 0) process.exitCode = exitCodes.differs;
     return;
   }
+
   const down = plan.down.filter((name) => !plan.prerequisites.some((change) => change.name === name));
   const known = new Map(found.known.map((unit) => [unit.name, unit]));
   await deliverArtifacts(
     session,
     units.map((local) => ({ name: local.unit.name, known: known.get(local.unit.name), local })),
   ).catch(rethrowFor(units));
+
   const released = plan.changes.filter(
     ({ contents, isLive }) => contents === "new" || (contents === "changed" && !isLive),
   );
   tellPublicPorts(released.map(({ local }) => local.unit));
   for (const note of describeMissingBackups(released)) tell(note);
   logProgress();
+
   await snapshotBeforeRelease(
     session,
     released.map(({ local }) => local.unit),
   );
+
   await tryEach([
     () => {
       const work = execute(session, plan, stages, timeoutMs, warnings);
@@ -127,6 +140,7 @@ async function applySurvey(
     () => reach(session, down, "launched", timeoutMs),
     () => tellFindings(session, [...plan.prerequisites, ...plan.changes]),
   ]);
+
   await clearRollbacks(session, found);
   const applied = units.map(({ unit }) => unit);
   if (found.isProject) printLines(await describeEndpoints(session, applied, timeoutMs));
@@ -135,10 +149,13 @@ async function applySurvey(
 /** A rollback is no longer a problem once the directory has the revision that runs. A request for the same state ends it. */
 async function clearRollbacks({ client }: Session, { units, known }: Survey): Promise<void> {
   const hashes = new Map(units.map(({ unit }) => [unit.name, unit.hash]));
+
   const isReverted = ({ name, hash, undone }: UnitView): boolean =>
     undone !== undefined && hashes.get(name) === hash;
+
   const candidates = known.filter(isReverted).map(({ name }) => name);
   if (candidates.length === 0) return;
+
   // The request would start a unit that has failed or was stopped meanwhile.
   const names = (await client.units({ names: candidates })).units
     .filter((unit) => isReverted(unit) && isLaunched(unit) && isHealthy(unit) && !unit.runsOnce)
@@ -152,12 +169,15 @@ async function clearRollbacks({ client }: Session, { units, known }: Survey): Pr
  */
 async function tryEach(parts: readonly (() => Promise<unknown>)[]): Promise<void> {
   const errors: unknown[] = [];
+
   const isOfUnits = (error: unknown) =>
     exitCodeOf(error) === exitCodes.failed || exitCodeOf(error) === exitCodes.timedOut;
+
   for (const part of parts) {
     if (!errors.every(isOfUnits)) break;
     await part().catch((error) => errors.push(error));
   }
+
   const [first, ...others] = errors;
   for (const error of others) tellError(error);
   if (first !== undefined) throw first;
@@ -171,6 +191,7 @@ async function confirmRemoval(
 ): Promise<void> {
   const addsProxy = changes.some(({ local }) => replacesFallback(local.unit));
   if (removed.every(({ text }) => addsProxy && isFallback(text))) return;
+
   const question =
     removed.length === 1 ? `Remove ${removed[0]?.name}` : `Remove these ${removed.length} units`;
   await requireConsent(question, yes, signal, { advice: "omit --prune to keep the units" });
@@ -179,6 +200,7 @@ async function confirmRemoval(
 /** @throws FlotillaError `replace-undone` */
 function refuseStuck({ stuck }: Plan): void {
   if (stuck.length === 0) return;
+
   throw new FlotillaError(
     "replace-undone",
     stuck.map(({ name, reason }) => `${name} stays at its previous revision: ${reason}`).join("\n"),

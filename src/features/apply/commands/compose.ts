@@ -71,8 +71,9 @@ export async function readComposeTree(
   const skipped = new Set(conversion.directories.map((path) => resolve(directory, path)));
   const own = await readTree(directory, allowed, skipped);
   const isPlain = !conversion.hasExtension;
+
   // If the file were ignored, --prune would remove the project.
-  if (isPlain && hasUnits(own) && members.length > 0)
+  if (isPlain && hasUnits(own) && members.length > 0) {
     throw new FlotillaError(
       "compose-invalid",
       "a Compose file beside units or flotilla.toml needs x-flotilla",
@@ -81,23 +82,35 @@ export async function readComposeTree(
         hint: "nothing was changed; add the line x-flotilla: {}",
       },
     );
-  if (isPlain && members.length === 0 && (hasUnits(own) || (await isApplied(directory, allowed, present))))
+  }
+
+  if (isPlain && members.length === 0 && (hasUnits(own) || (await isApplied(directory, allowed, present)))) {
     return ignoring(at, await readTree(directory, allowed));
+  }
+
   const { name, questions } = conversion;
   const survey =
     questions[0] || cluster.prefersSync ? await surveyStorage(client, name, questions) : undefined;
+
   const pulledImages = imagesToPull(conversion.builds, cluster.deployed).filter(
     (image) => !unpullable.includes(image),
   );
-  if (survey || pulledImages.length > 0)
+
+  if (survey || pulledImages.length > 0) {
     conversion = convertIn(directory, file, boundary, { ...cluster, survey, pulledImages });
+  }
+
   const staged = await stageProject(directory, conversion, present, { client, signal }, isPruning);
+
   const listStaged = (): string[] =>
     readdirSync(staged.directory).map((name) => join(staged.directory, name));
+
   const isStaged = (path: string): boolean => path.startsWith(`${staged.directory}/`);
   const units = listStaged().filter((path) => isUnitFile(basename(path)));
   refuseDuplicateUnits(own, units, at);
+
   const instances = conversion.units.filter((name) => /@\d+\.service$/.test(name));
+
   const treeOf = ({ warnings }: StagedProject): ComposeTree => ({
     tree: {
       ...own,
@@ -122,12 +135,14 @@ export async function readComposeTree(
       const volumes = new Map(
         all.map(({ unit }) => [unit.name.replace(/@?\.service$/, ""), unit.flotilla.image?.volumes ?? []]),
       );
+
       const next = convertIn(directory, file, boundary, {
         ...cluster,
         survey,
         pulledImages,
         imageVolumes: volumes,
       });
+
       const isSame = isDeepStrictEqual([next.files, next.findings], [conversion.files, conversion.findings]);
       return isSame ? undefined : treeOf(staged.revise(next));
     },
@@ -150,6 +165,7 @@ export async function readComposeTree(
         isStaged(one.source) && !one.unit.flotilla.artifact ? { ...one, source: basename(one.source) } : one,
       ),
   });
+
   return treeOf(staged);
 }
 
@@ -172,6 +188,7 @@ const deploymentOf = (units: readonly UnitView[]): Pick<ProjectFiles, "deployed"
 function ignoring(at: string, tree: Tree): ComposeTree {
   const message =
     "the file is ignored, because the directory has units; to apply it too, add the line x-flotilla: {}";
+
   return {
     tree,
     warnings: [{ at, message }],
@@ -184,7 +201,7 @@ function ignoring(at: string, tree: Tree): ComposeTree {
 
 function refuseDuplicateUnits(own: Tree, units: readonly string[], at: string): void {
   const duplicate = own.units.find((path) => units.some((other) => basename(other) === basename(path)));
-  if (duplicate !== undefined)
+  if (duplicate !== undefined) {
     throw new FlotillaError(
       "unit-given-twice",
       `${basename(duplicate)} is defined twice: ${duplicate} and ${at}`,
@@ -192,6 +209,7 @@ function refuseDuplicateUnits(own: Tree, units: readonly string[], at: string): 
         hint: "unit names must be unique; keep the output of render outside the directory",
       },
     );
+  }
 }
 
 const hasUnits = ({ units, templates, dropIns, settings }: Tree): boolean =>
@@ -204,10 +222,12 @@ async function isApplied(
   known: readonly UnitView[],
 ): Promise<boolean> {
   if (known.length === 0) return false;
+
   // An earlier release would have refused the directory for the same reason.
   const tree = await readTree(directory, allowed).catch((error) =>
     error instanceof FlotillaError ? undefined : Promise.reject(error),
   );
+
   const files = [...(tree?.units ?? []), ...(tree?.templates ?? [])].map((path) => basename(path, ".njk"));
   const names = new Set(files.map((name) => (isQuadlet(name) ? serviceOf(name) : name)));
   return known.some(({ name }) => names.has(name));

@@ -23,6 +23,7 @@ export function describePlan(plan: Plan, call: Call): string[] {
     `${wordFor(change).padEnd(8)} ${change.name}: ${describeChange(change, call)}`,
     ...differenceFor(change, shown).map((line) => `    ${line}`),
   ]);
+
   const heirs = inheritedBy(plan);
   const removed = plan.removed.map((unit) => {
     const abandoned = heirs.has(unit) ? abandonedData(plan, unit) : [];
@@ -31,19 +32,24 @@ export function describePlan(plan: Plan, call: Call): string[] {
       heirs.has(unit) ? `is removed first, because ${heirs.get(unit)} takes over` : (lossOf(unit, []) ?? []),
       abandoned.length > 0 ? `no unit gets its data in ${abandoned.join(", ")}` : [],
     ].flat();
+
     return [`removed  ${unit.name}`, ...(told.length > 0 ? [told.join("; ")] : [])].join(": ");
   });
+
   const needed = plan.needed.map(
     ({ name, by, isReplaced }) =>
       `kept     ${name}: ${isReplaced ? `its replacement ${by} is not running` : `required by ${by}`}`,
   );
+
   const surplus = plan.surplusInstances.map(
     (name) =>
       `kept     ${name}: no longer listed, and not updated${isPruningSafe(plan) ? " (use --prune to remove)" : ""}`,
   );
+
   const stuck = plan.stuck.map(
     ({ name, reason }) => `stuck    ${name}: the new revision was not kept: ${reason}`,
   );
+
   const down = plan.down.map((name) => `down     ${name}: should be running but is not`);
   return [
     ...lines,
@@ -66,14 +72,17 @@ function describeProjects({ changes, removed }: Plan): string[] {
     })),
     ...removed.map((unit) => ({ ...unit, word: "removed" })),
   ];
+
   return projectsAmong(all).map(({ name, services, units }) => {
     const parts = services.map((service) => {
       const own = units.filter((unit) => servicesAmong([unit]).includes(service));
       const [word, other] = new Set(own.map((unit) => unit.word));
+
       // Instances come and go without their template when a service is scaled.
       const isWhole = other === undefined && own.some((unit) => !/@[^.]/.test(unit.name));
       return `${service} ${isWhole ? word : "changed"}`;
     });
+
     return `Project ${name}: ${parts.join(", ") || "its settings, networks or volumes changed"}`;
   });
 }
@@ -88,13 +97,16 @@ function wordFor({ contents, leaves }: Change): "new" | "changed" | "moved" | "s
 function describeChange(change: Change, call: Call): string {
   const { contents, known, desired, leaves } = change;
   const state = known && known.desired !== desired ? [`${known.desired} -> ${desired}`] : [];
+
   // The images of a project are shipped after the plan is printed, which may take minutes.
   if (contents === "new") return change.local.unit.compose ? `will be ${desired}` : desired;
   if (contents === "same") return state.join();
   if (contents === "reworded") return ["only comments differ", ...state].join(", ");
   if (change.isLive) return ["needs no restart", ...state].join(", ");
-  if (!needsVerification(change) && !replacesProcess(change))
+  if (!needsVerification(change) && !replacesProcess(change)) {
     return [...state, "definition changed"].join(", ");
+  }
+
   const machine = known?.machine ? call(known.machine) : undefined;
   if (leaves !== undefined) return `will move off ${machine}: ${leaves}`;
   return machine === undefined ? "will restart" : `will restart on ${machine}`;
@@ -103,13 +115,17 @@ function describeChange(change: Change, call: Call): string {
 /** Instances differ as their template does, so the same difference is shown once. `shown` has the unit of each. */
 function differenceFor({ name, contents, local, known }: Change, shown: Map<string, string>): string[] {
   if (contents === "same" || contents === "new") return [];
+
   const lines = shortDifferenceOf(local, known);
   if (lines.length === 1) return lines;
-  if (lines.length === 0)
+  if (lines.length === 0) {
     return [`secret changed: ${describeSecrets(local) || "inherited from its template"}`];
+  }
+
   const body = lines.filter((line) => !/^(---|\+\+\+) /.test(line)).join("\n");
   const like = shown.get(body);
   if (like !== undefined) return [`same changes as ${like}`];
+
   shown.set(body, name);
   return lines;
 }
@@ -119,9 +135,11 @@ function shortDifferenceOf(local: Change["local"], known: Change["known"]): stri
   const to = local.unit.flotilla.image;
   const from = to && known && parseKnown(known).flotilla.image;
   if (!from || (from.id === to.id && from.reference === to.reference)) return differenceOf(local, known);
+
   const files = (known.files ?? []).map((file) =>
     file.text && isQuadlet(file.name) ? { ...file, text: withOtherImage(file.text, from, to) } : file,
   );
+
   const text = inKnownOrder({ ...known, text: withOtherImage(known.text, from, to) }, local.unit);
   const images = [from, to].map(({ reference, id }) => `${reference} (${id.slice(0, 12)})`);
   return [`image: ${images.join(" -> ")}`, ...differenceOf(local, { ...known, text, files })];
@@ -131,6 +149,7 @@ function summarize(plan: Plan): string {
   const { changes, removed, stuck, unchanged } = plan;
   const words = ["new", "changed", "moved", "state"] as const;
   const counts = words.map((word) => [changes.filter((one) => wordFor(one) === word).length, word] as const);
+
   const told = [...counts, [removed.length, "removed"] as const, [stuck.length, "stuck"] as const]
     .filter(([count]) => count > 0)
     .map(([count, word]) => `${count} ${word === "state" ? "with a state change" : word}`);
@@ -154,6 +173,7 @@ export function describeMissedRename(
     hasOwns || surplus.length === 0
       ? "apply --prune --prune-data"
       : `flotillactl destroy ${former} and apply`;
+
   const undo = `flotillactl destroy ${name} and flotillactl data forget ${name}`;
   const loss = `what ${name} has written is not carried over`;
   return known
@@ -175,6 +195,7 @@ export function describeEnd(
 ): string[] {
   const list = (what: string, units: readonly { readonly name: string }[], why = "") =>
     units.length === 0 ? [] : [`${what}: ${units.map(({ name }) => name).join(", ")}${why}`];
+
   const causeOf = ({ name }: Change) => causes.get(name);
   return [
     ...list("Changed", done),

@@ -21,14 +21,17 @@ async function diff(directory: string, options: Options, command: Command): Prom
   const found = await survey(session, directory, how, { ...options, dryRun: true }).catch(
     refuseSurvey(options),
   );
+
   const reviewed = await review(session, found, { dryRun: true });
   const { plan, units, refusal } = reviewed;
   const drifts = await driftOf(
     session,
     units.map(({ unit }) => unit.name),
   );
+
   if (options.json) printAsJson(reviewed, drifts);
   else printWithDifferences(describeReview(reviewed, drifts));
+
   tellWarnings(reviewed, true);
   if (refusal) throw refusal;
   if (drifts.length + plan.down.length > 0 || isDifferent(plan)) process.exitCode = exitCodes.differs;

@@ -61,43 +61,58 @@ export async function readUnits(
       warnings,
     ),
   ]);
+
   const hasNamesake = (unit: UnitArgument): boolean =>
     [...files, ...renderings, ...generated].some(
       ({ name, rendered }) => name === unit.name && !isFallback(rendered),
     );
+
   const rendered = renderings.filter((unit) => !(isFallback(unit.rendered) && hasNamesake(unit)));
   const own = [...files.filter(({ name }) => !isQuadlet(name)), ...rendered, ...generated];
   const byName = new Map<string, UnitArgument>();
+
   for (const unit of own) {
     const other = byName.get(unit.name);
     if (other) throw givenTwice(unit.name, other.path, unit.path);
     byName.set(unit.name, unit);
   }
+
   const units = new Map(known.map((unit) => [unit.name, unit]));
-  for (const unit of rendered.filter(({ isOwnTemplate }) => isOwnTemplate))
+  for (const unit of rendered.filter(({ isOwnTemplate }) => isOwnTemplate)) {
     byName.set(unit.name, { ...unit, rendered: withStamp(unit, units.get(unit.name)?.text) });
+  }
+
   const outdated: string[] = [];
   for (const unit of isRerendering ? [] : rendered) {
     const text = units.get(unit.name)?.text;
     if (!text || !(await isEarlierRendering(unit, unit.rendered ?? "", text))) continue;
+
     byName.set(unit.name, { ...unit, rendered: text });
     outdated.push(unit.name);
   }
+
   for (const instance of namedInstances(settings, byName)) byName.set(instance.name, instance);
-  for (const template of [...byName.values()].filter(({ name }) => name.endsWith("@.service")))
-    if (declaresReplicaSet(template.name, template.rendered ?? (await tree.read(template.path))))
-      for (const name of instancesOf(template.name))
+  for (const template of [...byName.values()].filter(({ name }) => name.endsWith("@.service"))) {
+    if (declaresReplicaSet(template.name, template.rendered ?? (await tree.read(template.path)))) {
+      for (const name of instancesOf(template.name)) {
         byName.set(name, byName.get(name) ?? instanceOf(name, template));
+      }
+    }
+  }
+
   const followers = followersAmong(known, byName);
   refuseLoneDropIns(tree, [...byName.values()]);
+
   const all = await Promise.all([
     ...[...byName.values()].map((unit) => read(tree, unit, false, units)),
     ...followers.map((unit) => read(tree, unit, true, units)),
   ]);
+
   const keep = (local: SourceUnit): SourceUnit => {
     const { name } = local.unit;
     return withEarlierMembership(local, units.get(parseUnitName(name).template ?? name));
   };
+
   const applied = withoutNeedlessFallback(all, known, warnings);
   return { units: isRerendering ? applied : applied.map(keep), outdated, warnings };
 }
@@ -110,11 +125,13 @@ function withoutNeedlessFallback(
   const local = all.map(({ unit }) => unit);
   return all.filter(({ unit }) => {
     const rival = rivalOf(unit, local, known);
-    if (rival)
+    if (rival) {
       warnings.push({
         at: settingsName,
         message: `the fallback proxy is not applied, because ${rival.name} takes its place or its ports; remove its entry, or its parameter fallback`,
       });
+    }
+
     return !rival;
   });
 }
@@ -144,10 +161,12 @@ async function read(
       const files = known.get(name)?.files ?? [];
       return secrets.every((secret) => files.some((file) => file.isSecret && file.name === secret));
     });
+
   const text = unit.rendered ?? (await tree.read(unit.path));
   const source = text === undefined ? (unit.template?.path ?? unit.path) : unit.path;
   const contents = text ?? (await tree.read(source)) ?? "";
   const local = await readLocalUnit(unit, { text: contents, source }, ownerOf, tree.read, tree.expectInside);
+
   return { ...local, isFollower };
 }
 
@@ -158,25 +177,30 @@ async function renderAll(
   warnings: Warning[],
 ): Promise<UnitArgument[]> {
   const { directory } = tree;
+
   const pathOf = (name: string) =>
     [join(directory, name), join(directory, `${name}.njk`)].find((path) => tree.templates.includes(path));
+
   const named = new Set(sources.map(({ template }) => pathOf(template)));
   const plain = tree.templates.filter((path) => !named.has(path));
   const all = [
     ...plain.map((path) => ({ template: path, path, set: {}, values: [], at: path })),
     ...sources.map((source) => ({ ...source, path: pathOf(source.template) })),
   ];
+
   return Promise.all(
     all.map(async ({ template, path, set, values, at }) => {
       const warn = (message: string): void => void warnings.push({ at, message });
       const argument =
         path ?? (await locate(tree, isTemplateFile(template) ? template : `${template}.njk`, warn));
+
       const ownValues = await Promise.all(values.map((file) => locate(tree, file, warn)));
       const unit = await renderUnitArgument(argument, set, ownValues, warn).catch((error) => {
         const isOfSettings =
           error instanceof FlotillaError && /^template-(parameter|not-found)/.test(error.code);
         throw isOfSettings ? placedAt(error, at) : error;
       });
+
       // Attached files are relative to a template in the directory, or else to the directory itself.
       return {
         ...unit,
@@ -203,17 +227,22 @@ async function generate(
   warnings: Warning[],
 ): Promise<UnitArgument[]> {
   if (quadlets.length === 0) return [];
+
   // Refuses drop-ins from outside the directory before the generator receives them.
   for (const { path } of quadlets) await readDropIns(`${path}.d`, tree.read);
   const { generateQuadletArguments } = await import("../../containers/commands/quadlet.ts");
   const services = new Map<string, UnitArgument>();
-  for (let start = 0; start < quadlets.length; start += QUADLETS_MAX)
+
+  for (let start = 0; start < quadlets.length; start += QUADLETS_MAX) {
     for (const service of await generateQuadletArguments(
       client,
       quadlets.slice(start, start + QUADLETS_MAX),
       (one) => warnings.push(one),
-    ))
+    )) {
       services.set(service.name, service);
+    }
+  }
+
   return [...services.values()];
 }
 
@@ -224,10 +253,13 @@ function namedInstances(
 ): UnitArgument[] {
   return states.flatMap(({ pattern, at }) => {
     if (isGlob(pattern)) return [];
+
     const { name, template: named } = parseUnitArgument(pattern);
     if (known.has(name)) return [];
+
     const template = known.get(named?.name ?? "");
     if (template) return [instanceOf(name, template)];
+
     const missing = named ? `neither ${name} nor ${named.name}` : `no ${name}`;
     throw new FlotillaError("unit-not-found", `the directory contains ${missing}`, { at });
   });
@@ -245,6 +277,7 @@ function refuseLoneDropIns({ dropIns, units: files }: Tree, units: readonly Unit
   for (const directory of dropIns) {
     const owner = directory.replace(/\.d$/, "");
     if (places.has(owner) || places.has(parseUnitArgument(owner).template?.path ?? "")) continue;
+
     throw new FlotillaError("drop-in-alone", `these drop-ins have no unit file ${basename(owner)}`, {
       at: directory,
       hint: "put the drop-in directory next to its unit file",

@@ -48,14 +48,16 @@ export async function readTree(
     paths.filter((path) => isUnitFile(basename(path))),
     expectInside,
   );
+
   refuseDuplicateNames(units);
   const settings = join(directory, settingsName);
   const templates = paths.filter((path) => path.endsWith(".njk"));
   const confs = paths.filter((path) => path.endsWith(".conf"));
   const dropIns = [...new Set(confs.map(dirname))].filter((path) => isUnitFile(path.replace(/\.d$/, "")));
+
   for (const path of [...units, ...templates, settings]) expectInside(path);
   const misplaced = paths.find((path) => basename(path) === settingsName && path !== settings);
-  if (misplaced !== undefined)
+  if (misplaced !== undefined) {
     throw new FlotillaError(
       "settings-misplaced",
       `${settingsName} is allowed only at the top level of ${directory}`,
@@ -64,12 +66,16 @@ export async function readTree(
         hint: `merge it into the top-level file, or apply ${dirname(misplaced)} separately`,
       },
     );
+  }
+
   // A wrong path or a failed clone must not cause all units to be pruned.
-  if (!skipped && units.length + templates.length + dropIns.length === 0 && !paths.includes(settings))
+  if (!skipped && units.length + templates.length + dropIns.length === 0 && !paths.includes(settings)) {
     throw new FlotillaError("directory-empty", "the directory contains no units", {
       at: directory,
       hint: `if this is intended, create an empty ${settingsName} in the directory`,
     });
+  }
+
   return {
     directory,
     units,
@@ -97,6 +103,7 @@ async function withoutAttachedQuadlets(
     const source = sourceOfGenerated((await readText(path)) ?? "");
     if (source !== undefined && isQuadlet(source)) attached.add(join(dirname(path), source));
   }
+
   return units.filter((path) => !attached.has(path));
 }
 
@@ -109,6 +116,7 @@ async function pathsBelow(
   const paths: string[] = [];
   const visited = new Set<string>();
   const pending = [root];
+
   // If the directory itself is a build context, only the files at its top level and their drop-ins are its own.
   const isSkipped = (entry: Dirent, path: string): boolean =>
     skipped.has(resolve(path)) ||
@@ -116,26 +124,35 @@ async function pathsBelow(
       resolve(dirname(path)) === resolve(root) &&
       !isUnitFile(entry.name.replace(/\.d$/, "")) &&
       !entry.isFile());
+
   const visit = async (directory: string): Promise<void> => {
     expectInside(directory);
     const entries = await entriesOf(directory);
     const real = await realpath(directory);
     if (visited.has(real)) return;
+
     visited.add(real);
     for (const entry of entries) {
       const path = join(directory, entry.name);
       if (skipped.size > 0 && isSkipped(entry, path)) continue;
+
       const target = entry.isSymbolicLink() ? await targetOf(path) : entry;
-      if (entry.isDirectory()) await visit(path);
+      if (entry.isDirectory()) {
+        await visit(path);
+      }
       // Links come last, so that a directory is known by its own name.
-      else if (target.isDirectory()) pending.push(path);
-      else if (target.isFile()) paths.push(path);
-      else if (isUnitFile(entry.name))
+      else if (target.isDirectory()) {
+        pending.push(path);
+      } else if (target.isFile()) {
+        paths.push(path);
+      } else if (isUnitFile(entry.name)) {
         throw new FlotillaError("file-unreadable", `${path} is not a regular file`, {
           hint: "remove it; to keep a unit inactive, list it under submit in flotilla.toml",
         });
+      }
     }
   };
+
   for (const directory of pending) await visit(directory);
   return paths;
 }
@@ -149,6 +166,7 @@ async function entriesOf(directory: string): Promise<Dirent[]> {
       ...(isMissing ? {} : { cause }),
     });
   });
+
   const isMeant = (name: string) => !name.startsWith(".") && !/\.(wants|requires)$/.test(name);
   return found.filter(({ name }) => isMeant(name)).sort((a, b) => (a.name < b.name ? -1 : 1));
 }
@@ -182,14 +200,19 @@ export function createBoundary(roots: readonly string[]): (path: string) => void
   const allowed = [...roots, "/dev/null"]
     .filter((root) => existsSync(root))
     .map((root) => realpathSync.native(root));
+
   return (path) => {
     if (!existsSync(path)) return;
+
     const real = realpathSync.native(path);
+
     const contains = (root: string): boolean =>
       !relative(root, real)
         .split(sep)
         .some((part) => part === ".." || part === ".git");
+
     if (allowed.some(contains)) return;
+
     throw new FlotillaError("path-outside", `${path} resolves to ${real}, which is outside the directory`, {
       hint: `nothing was changed; copy it into the directory, or add --allow-path ${real}`,
     });
@@ -206,6 +229,7 @@ export async function locate(tree: Tree, name: string, warn: (message: string) =
   tree.expectInside(own);
   if (existsSync(own)) return own;
   if (!existsSync(name)) return name;
+
   try {
     tree.expectInside(name);
   } catch (error) {
@@ -214,8 +238,10 @@ export async function locate(tree: Tree, name: string, warn: (message: string) =
     const isShipped =
       shipped !== undefined && /^(hooks\/)?[^/]+$/.test(name) && existsSync(join(shipped, name));
     if (isShipped) return join(shipped, name);
+
     throw error;
   }
+
   warn(
     `${name} is relative to the current directory, not to this file; write ${relative(tree.directory, name)}`,
   );

@@ -11,10 +11,12 @@ export async function requestCheck(
   request: BodyOf<"POST /v1/units/check">,
 ): Promise<CheckAnswer> {
   const answers: CheckAnswer[] = [];
-  for (const units of unitsInParts(request.units))
+  for (const units of unitsInParts(request.units)) {
     answers.push(
       await client.call("POST /v1/units/check", { body: { units }, serverWaitMs: serverWaitMsFor(units) }),
     );
+  }
+
   return { revision: answers.at(-1)?.revision ?? 0, units: answers.flatMap(({ units }) => units) };
 }
 
@@ -23,8 +25,10 @@ type DryRunAnswer = Omit<AnswerOf<"POST /v1/dry-run">, "revision">;
 /** The warnings that these requests would cause. Rejects if one of them would be refused. */
 export async function requestDryRun(client: Client, request: DryRunRequest): Promise<DryRunAnswer> {
   const answers: DryRunAnswer[] = [];
-  for (const body of dryRunInParts(request))
+  for (const body of dryRunInParts(request)) {
     answers.push(await client.call("POST /v1/dry-run", { body, serverWaitMs: serverWaitMsFor(body.units) }));
+  }
+
   return {
     units: answers.flatMap(({ units }) => units),
     missingArtifacts: answers.flatMap(({ missingArtifacts }) => missingArtifacts),

@@ -15,6 +15,7 @@ export function tellPublicPorts(units: readonly Unit[]): void {
     first === last ? first : `${first}-${last}`,
   );
   if (ports.length === 0) return;
+
   tell(
     `Note: as with Docker, published ports pass ufw and firewalld (${[...new Set(ports)].join(", ")}); bind private ones to 127.0.0.1`,
   );
@@ -35,9 +36,11 @@ async function afterHandshakes(
       .flatMap(({ siteFaults = [] }) => siteFaults)
       .find(({ state }) => state === "pending");
     if (!pending || clock.now() >= deadlineMs) break;
+
     showProgress(`waiting for ${pending.origin}: ${pending.reason}`);
     answer = await client.units({ names, after: answer.revision, waitSeconds: 1 });
   }
+
   showProgress(undefined);
   return answer.units;
 }
@@ -50,16 +53,21 @@ export async function describeEndpoints(
 ): Promise<string[]> {
   const published = all.filter(({ compose, flotilla }) => compose && flotilla.ports.length > 0);
   if (published.length === 0) return [];
+
   const names = published.map(({ name }) => name);
   const views = (await afterHandshakes(session, names, timeoutMs)).filter(isLaunched);
   const faults = views
     .flatMap(({ siteFaults = [] }) => siteFaults)
     .filter(({ state }) => state !== "expiring");
-  for (const line of new Set(faults.map(({ origin, reason }) => `${origin} does not work yet: ${reason}`)))
+
+  for (const line of new Set(faults.map(({ origin, reason }) => `${origin} does not work yet: ${reason}`))) {
     tell(`Warning: ${line}`);
+  }
+
   // Scripts read the address from the line, so it stays there.
   const describe = (url: string): string =>
     faults.some(({ origin }) => `${url}/`.startsWith(`${origin}/`)) ? `${url} (not working yet)` : url;
+
   return projectsAmong(views.filter(({ machine }) => machine)).flatMap(({ name, services, units }) =>
     services.flatMap((service) => {
       const endpoints = new Set(
@@ -67,6 +75,7 @@ export async function describeEndpoints(
           .filter(({ compose }) => compose?.service === service)
           .flatMap(({ endpoints = [] }) => endpoints.map(describe)),
       );
+
       return endpoints.size === 0
         ? []
         : `Project ${name} publishes ${service} at ${[...endpoints].join(", ")}`;

@@ -51,22 +51,27 @@ export async function execute(
   const isSound = ({ name }: Change) => !causes.has(name);
   const begun: Change[] = [];
   const done: Change[] = [];
+
   try {
     await replacement.begin();
     for (const stage of stages) {
       const steps = stage.filter(({ changes }) => changes.every(isSound));
       const changes = steps.flatMap((step) => step.changes);
       begun.push(...changes);
+
       const result = await executeStage(session, steps, timeoutMs, warn);
       failures.push(...result.failures);
       failed.push(...result.failed);
+
       const rolledBack = failed.flatMap(({ step }) => step.changes);
       causes = causesOf([...failures, ...rolledBack].map(nameOf), stages);
       done.push(...changes.filter((change) => isSound(change) && !plan.prerequisites.includes(change)));
       await expectOwnJobs(session, done.filter(isSound));
       await replacement.narrow(plan.changes.filter(isSound));
     }
+
     const rolled = stages.flat().flatMap((step) => step.rolled);
+
     // An accepted unit may have failed while others were changing. A rollout watches its own units.
     const accepted = done.filter((one) => needsVerification(one) && !rolled.includes(one)).map(nameOf);
     failures.push(...(await failuresAmong(session, accepted, hasFailed, timeoutMs)));
@@ -76,16 +81,19 @@ export async function execute(
     const reverted = failed
       .flatMap(({ rollout }) => rollout.steps)
       .flatMap(({ status, units }) => (status === "pending" ? [] : units));
+
     const isUntouched = (change: Change): boolean =>
       failed.some(({ step }) => step.changes.includes(change)) &&
       !reverted.includes(change.name) &&
       !failures.some(({ name }) => name === change.name);
+
     const left = plan.changes.filter((change) => !begun.includes(change) || isUntouched(change));
     const others = new Map([...causes].filter(([unit, cause]) => unit !== cause));
     for (const line of describeEnd(done, left, others, replacement.remaining())) tell(line);
     await replacement.undo(done, failures);
     throw error;
   }
+
   await remove(session, replacement.remaining(), timeoutMs);
 }
 
@@ -97,13 +105,15 @@ export async function execute(
 async function expectOwnJobs({ client }: Session, changes: readonly Change[]): Promise<void> {
   const jobs = changes.filter(({ local }) => local.unit.isOneshot);
   if (jobs.length === 0) return;
+
   const { units } = await client.units({ names: jobs.map(nameOf), text: true });
   const present = new Map(units.map((unit) => [unit.name, withText(unit)]));
   const replaced = jobs.find(({ name, local }) => compareDefinitions(local, present.get(name)) === "changed");
-  if (replaced)
+  if (replaced) {
     throw new FlotillaError("apply-superseded", `another command has replaced ${replaced.name}`, {
       hint: "flotillactl diff shows what differs now; run apply again to restore your revision",
     });
+  }
 }
 
 interface StageResult {
@@ -144,6 +154,7 @@ async function executeStage(
     warn(answer, rolled);
     begun.push(answer.rollout);
   }
+
   const failures = await settle(session, changesOf(plain), timeoutMs);
   const failed: StageResult["failed"][number][] = [];
   for (const [index, step] of rolling.entries()) {
@@ -154,18 +165,23 @@ async function executeStage(
       failures.push(...(await failuresOf(session, rollout, timeoutMs)));
       continue;
     }
+
     await change(session, [step], warn);
     failures.push(...(await settle(session, step.changes, timeoutMs)));
   }
+
   return { failures, failed };
 }
 
 /** Submits the definitions that are not rolled out, and then starts the units. */
 async function change(session: Session, steps: Stage, warn: Warn): Promise<void> {
   const { submissions, started } = divideSteps(steps);
+
   const submit = async (group: readonly Change[]): Promise<void> =>
     warn(await session.client.submit({ units: group.map(submissionOf), replace: true }), group);
+
   const inTurn = limitConcurrency(REQUESTS_MAX);
+
   // A request may depend on an earlier one, as when it takes over a route. The dry run has checked them in order.
   const early = await Promise.all(
     submissions.map((group, index) =>
@@ -175,6 +191,7 @@ async function change(session: Session, steps: Stage, warn: Warn): Promise<void>
       ),
     ),
   );
+
   for (const group of early.flat()) await submit(group);
   await setStates(session, started, ({ desired }) => desired);
 }
@@ -187,10 +204,12 @@ async function settle(
   // A unit that is not restarted may have failed long ago.
   const moved = changes.filter((one) => (one.contents !== "reworded" || isRaised(one)) && !one.isSpare);
   const goalOf = (change: Change): Goal => (replacesProcess(change) ? "replaced" : change.desired);
+
   const attemptAll = (goal: Goal) => {
     const names = moved.filter((change) => goalOf(change) === goal).map(nameOf);
     return attempt(session, names, goal, timeoutMs, names);
   };
+
   return [
     ...(await attemptAll("launched")),
     ...(await attemptAll("replaced")),

@@ -36,38 +36,49 @@ interface Options {
 }
 
 async function exportCluster(directory: string, options: Options, command: Command): Promise<void> {
-  if (existsSync(directory) && readdirSync(directory).length > 0)
+  if (existsSync(directory) && readdirSync(directory).length > 0) {
     throw new FlotillaError("directory-not-empty", "the directory is not empty", {
       at: directory,
       hint: "name a new directory",
     });
+  }
+
   const { client } = await openSession(command);
   const { units } = await client.units({ text: true });
   const files = exportUnits(units, options.secrets ? await readSecrets(client) : () => undefined);
+
   // `apply --prune` would take a partial export for a request to remove units.
   mkdirSync(dirname(resolve(directory)), { recursive: true });
   const partial = mkdtempSync(`${resolve(directory)}.partial-`);
   try {
     const downloaded = new Map<string, string>();
     for (const file of files) await write(client, join(partial, file.path), file, downloaded);
+
     expectDistinctFiles(
       partial,
       files.map(({ path }) => path),
     );
-    for (const path of readdirSync(partial, { recursive: true, encoding: "utf8" }))
+
+    for (const path of readdirSync(partial, { recursive: true, encoding: "utf8" })) {
       syncPath(join(partial, path));
+    }
+
     renameDurably(partial, directory);
   } finally {
     showProgress(undefined);
     rmSync(partial, { recursive: true, force: true });
   }
+
   const paths = files.map(({ path }) => join(directory, path));
   output(options, paths, () => [`Wrote ${paths.length} files to ${directory}`]);
+
   const secrets = new Set(
     units.flatMap((unit) => unit.files ?? []).flatMap(({ name, isSecret }) => (isSecret ? name : [])),
   );
-  if (!options.secrets && secrets.size > 0)
+
+  if (!options.secrets && secrets.size > 0) {
     tell(`Warning: the secrets ${[...secrets].join(", ")} were left out; to include them, use --secrets`);
+  }
 }
 
 /** Only a snapshot of the cluster's state contains the secrets. */
@@ -85,11 +96,14 @@ async function write(
 ): Promise<void> {
   mkdirSync(dirname(path), { recursive: true });
   if ("text" in file) return writeFileSync(path, file.text, { mode: file.isSecret ? 0o600 : 0o644 });
+
   const { hash, name } = file.artifact;
   const identicalFile = file.isShared && downloaded.get(hash);
   if (identicalFile) return linkSync(identicalFile, path);
+
   if (file.isShared) downloaded.set(hash, path);
   showProgress(`downloading ${name}`);
+
   const descriptor = openSync(path, "wx");
   await client
     .stream("GET /v1/artifacts/:hash", (piece) => writeFileSync(descriptor, piece, "latin1"), {
@@ -97,6 +111,7 @@ async function write(
       isBinary: true,
     })
     .finally(() => closeSync(descriptor));
+
   expectChecksum(file.path, await checksumOf(path), hash, file.path);
 }
 
@@ -133,18 +148,22 @@ type SecretOf = (unit: string, file: string) => string | undefined;
 function exportUnits(all: readonly UnitView[], secretOf: SecretOf): ExportedFile[] {
   const units = all.filter(({ name, isDestroyed }) => !isDestroyed && !isPart(name));
   const byName = new Map(units.map((unit) => [unit.name, unit]));
+
   const attachmentsOf = ({ name, files = [] }: UnitView) =>
     files.map((file) => ({ ...file, text: file.isSecret ? secretOf(name, file.name) : file.text }));
+
   const definitionOf = (unit: UnitView): string => JSON.stringify([unit.text, attachmentsOf(unit)]);
   const files = units.flatMap((unit): ExportedFile[] => {
     const { name, text = "" } = unit;
     const template = byName.get(parseUnitName(name).template ?? "");
     if (template && definitionOf(template) === definitionOf(unit)) return [];
+
     const directory = name.replace(/\.(\w+)$/, "-$1");
     const attachments = attachmentsOf(unit);
     const complete = attachments.map((file): Attachment => ({ ...file, text: file.text ?? "" }));
     const parsed = parseUnit(name, text, name, complete);
     const artifact = artifactOf(parsed);
+
     return [
       { path: `${directory}/${name}`, text },
       ...attachments.flatMap(({ text, isSecret, ...file }) =>
@@ -162,8 +181,10 @@ function exportUnits(all: readonly UnitView[], secretOf: SecretOf): ExportedFile
       ),
     ];
   });
+
   const namesOf = (desired: string): string[] =>
     units.filter((unit) => unit.desired === desired && !unit.isTemplate).map(({ name }) => name);
+
   const states = { start: namesOf("launched"), load: namesOf("loaded"), submit: namesOf("inactive") };
   return [...files, { path: settingsName, text: stringify(states) }];
 }

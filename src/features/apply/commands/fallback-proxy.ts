@@ -18,9 +18,11 @@ export const replacesFallback = ({ text, flotilla }: Unit): boolean =>
 /** The unit in the directory or the cluster because of which `unit` is not applied. A deployed fallback yields only to a proxy. */
 export function rivalOf(unit: Unit, local: readonly Unit[], known: readonly UnitView[]): Unit | undefined {
   if (!isFallback(unit.text)) return undefined;
+
   const present = known.filter(({ isDestroyed }) => !isDestroyed);
   const deployed = present.find(({ name }) => name === unit.name);
   if (deployed) return isFallback(deployed.text) ? local.find(replacesFallback) : parseKnown(deployed);
+
   return [...local, ...present.map(parseKnown)].find(
     (other) => other !== unit && (replacesFallback(other) || excludes(unit, other)),
   );
@@ -42,17 +44,21 @@ export async function removeFallback(
     return unit && replacesFallback(unit);
   });
   if (!successor) return;
+
   const { units } = await client.units({ text: true });
   const names = units.flatMap(({ name, text, isDestroyed }) =>
     isFallback(text) && !isDestroyed ? name : [],
   );
   if (names.length === 0) return;
+
   // The sites keep their proxy if the cluster refuses a new definition.
   const added = candidates.filter(({ known }) => !known);
   if (added.length > 0) await client.submit({ units: added.map(submissionOf), replace: false });
+
   tell(
     `Note: ${successor.name} replaces the fallback proxy ${names.join(", ")}; to go back, destroy ${successor.name} and apply the project again`,
   );
+
   await client.destroy({ names });
   const failures = await waitForUnits(session, { names, goal: "gone", timeoutMs, isPatient: false });
   await throwOnFailures(session, failures, timeoutMs);

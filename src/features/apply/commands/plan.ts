@@ -47,10 +47,13 @@ function wantedStates(
       ? names.filter((name) => matchesUnit(pattern, name))
       : [parseUnitArgument(pattern).name].filter((name) => statements.has(name));
     for (const name of meant) statements.get(name)?.push(statement);
-    if (meant.length === 0)
+
+    if (meant.length === 0) {
       throw new FlotillaError("unit-not-found", `${pattern} matches no unit in the directory`, { at });
+    }
+
     const isTemplate = desired !== "inactive" && meant.every((name) => catalog.get(name)?.isTemplate);
-    if (isTemplate)
+    if (isTemplate) {
       throw new FlotillaError(
         "template-not-startable",
         `${pattern} is a template; only its instances can be started`,
@@ -59,24 +62,36 @@ function wantedStates(
           hint: `list the instances, for example ${meant[0]?.replace("@.", "@{1..3}.")}`,
         },
       );
+    }
   }
+
   const states = new Map<string, WantedState>();
   for (const name of names) {
     const desired = catalog.get(name)?.isTemplate ? "inactive" : statedFor(name, statements.get(name) ?? []);
     states.set(name, { desired: desired ?? "launched", isMinimum: false });
   }
+
   const hasNoStatement = (name: string) => statements.get(name)?.length === 0;
   const isLaunched = (name: string) => states.get(name)?.desired === "launched";
   const mayRun = (name: string) => isLaunched(name) || states.get(name)?.isHandler === true;
-  for (const name of names.filter((one) => hasNoStatement(one) && isLaunched(one) && isHandler(catalog, one)))
+
+  for (const name of names.filter(
+    (one) => hasNoStatement(one) && isLaunched(one) && isHandler(catalog, one),
+  )) {
     states.set(name, { desired: "loaded", isMinimum: true, isHandler: true });
+  }
+
   // A socket and its service may name each other: the socket is the one to start.
-  for (const isStartedByOthers of [isTriggered, isDependency])
+  for (const isStartedByOthers of [isTriggered, isDependency]) {
     for (const name of [...names].sort()) {
       if (!isLaunched(name) || !hasNoStatement(name) || !isStartedByOthers(catalog, name)) continue;
-      if (closureOf(name, catalog.wanters).some((other) => other !== name && mayRun(other)))
+
+      if (closureOf(name, catalog.wanters).some((other) => other !== name && mayRun(other))) {
         states.set(name, { desired: "loaded", isMinimum: true });
+      }
     }
+  }
+
   return states;
 }
 
@@ -110,6 +125,7 @@ function statedFor(name: string, meant: readonly StatedUnits[]): DesiredState | 
   const [first, ...others] = exact.length > 0 ? exact : meant;
   const other = others.find(({ desired }) => desired !== first?.desired);
   if (first === undefined || other === undefined) return first?.desired;
+
   throw new FlotillaError(
     "state-ambiguous",
     `conflicting states for ${name}: ${first.pattern} sets ${first.desired}, but ${other.pattern} sets ${other.desired}`,
@@ -187,6 +203,7 @@ export function planApply(
   const inOrder = [...units].sort((a, b) => (a.unit.name < b.unit.name ? -1 : 1));
   const names = inOrder.map(({ unit }) => unit.name);
   refuseUnowned(inOrder, settings.owns);
+
   const states = wantedStates(catalog, names, settings.states);
   const present = new Map(known.filter(({ isDestroyed }) => !isDestroyed).map((unit) => [unit.name, unit]));
   const answers = new Map(checked.map((answer) => [answer.name, answer]));
@@ -198,6 +215,7 @@ export function planApply(
     const answer = answers.get(name);
     const contents = compareDefinitions(local, unit);
     const desired = desiredOf(local, unit, contents, states.get(name));
+
     return {
       name,
       local,
@@ -210,35 +228,45 @@ export function planApply(
       isSpare: isSpare(unit, replicas),
     };
   });
+
   const isChange = ({ contents, desired, known }: Change) =>
     contents !== "same" || desired !== known?.desired;
+
   // A definition that failed for one instance is not tried for the others.
   const failed = new Map(known.flatMap(({ undone }) => (undone ? [[undone.hash, undone.reason]] : [])));
+
   const isStuck = ({ contents, local }: Change) =>
     !isRetrying && contents === "changed" && failed.has(local.unit.hash);
+
   const stuck = all.filter(isStuck);
   const changes = all.filter((change) => isChange(change) && !isStuck(change));
   const gone = [...present.values()].filter(({ name }) => !catalog.get(name) && isOwned(name, settings.owns));
   const down = all.filter((change) => change.isDown && !changes.includes(change));
+
   const dependents = [...changes, ...all.filter((change) => change.known?.pending)].filter(
     ({ desired }) => desired === "launched",
   );
+
   const required = new Set(
     dependents.flatMap(({ name }) =>
       closureOf(name, needsOf(catalog)).filter((other) => !catalog.group(name).includes(other)),
     ),
   );
+
   const prerequisites = [...new Set([...down, ...stuck])]
     .filter(({ name, known }) => required.has(name) && known?.desired === "launched")
     .map((change): Change => ({ ...change, contents: "same", desired: "launched", isRetried: isRetrying }));
+
   const pruned = [...new Set([...(isPruning ? gone : []), ...replacedFallbacks(changes, present)])];
   const awaited = replacedBy({ changes: down, removed: pruned });
   const free = pruned.filter((unit) => !awaited.has(unit));
   const { removed, needed } = removals(free, units, [...present.values()]);
+
   refuseKeptPredecessors(
     changes,
     pruned.filter((unit) => !removed.includes(unit)),
   );
+
   const replaced = [...awaited].map(([{ name }, by]) => ({ name, by, isReplaced: true as const }));
   const surplus = gone.filter((unit) => !pruned.includes(unit)).map(({ name }) => name);
   return {
@@ -264,8 +292,10 @@ export function planApply(
 }
 
 function replacedFallbacks(changes: readonly Change[], present: ReadonlyMap<string, KnownUnit>): KnownUnit[] {
-  if (!changes.some(({ local, desired }) => desired === "launched" && replacesFallback(local.unit)))
+  if (!changes.some(({ local, desired }) => desired === "launched" && replacesFallback(local.unit))) {
     return [];
+  }
+
   return [...present.values()].filter(
     ({ name, text }) => isFallback(text) && !changes.some((one) => one.name === name),
   );
@@ -278,17 +308,20 @@ function ofOtherProjects(gone: readonly UnitView[], units: readonly SourceUnit[]
 
 /** If its predecessor is not removed, a successor would start empty, or write to the same files. */
 function refuseKeptPredecessors(changes: readonly Change[], kept: readonly UnitView[]): void {
-  for (const [{ name }, successor] of inheritedBy({ changes, removed: kept }))
+  for (const [{ name }, successor] of inheritedBy({ changes, removed: kept })) {
     throw new FlotillaError(
       "prune-refused",
       `${successor} takes over the address or data of ${name}, which is still needed; nothing was changed`,
       { hint: `remove the references to ${name}, or run flotillactl destroy ${name}, which keeps the data` },
     );
+  }
 }
 
 function isDown(known: KnownUnit | undefined, desired: DesiredState): boolean {
   if (known === undefined || desired !== "launched") return false;
+
   const verdict = judge(known, "launched", []);
+
   // A unit that systemd is restarting may be up in a moment.
   return verdict.kind === "unplaced" || (verdict.kind === "failed" && verdict.on?.active !== "activating");
 }
@@ -305,6 +338,7 @@ function desiredOf(
   { desired, isMinimum, isHandler }: WantedState = { desired: "launched", isMinimum: false },
 ): DesiredState {
   if (known && isFollower) return known.desired;
+
   // Earlier releases launched handlers, and a launched job runs again when it changes.
   if (isHandler && known?.runsOnce && contents === "changed") return desired;
   return isMinimum && known?.desired === "launched" ? "launched" : desired;
@@ -314,6 +348,7 @@ export function compareDefinitions(source: SourceUnit, known: KnownUnit | undefi
   if (known === undefined || known.isDestroyed) return "new";
   if (known.hash !== source.unit.hash) return "changed";
   if (differenceOf(source, known).length === 0) return "same";
+
   const { text } = source.unit;
   return known.text !== text && hasSameValues(known.text ?? text, text) ? "reworded" : "changed";
 }
@@ -326,6 +361,7 @@ export const isOwned = (name: string, owns: readonly string[] | undefined): bool
 function refuseUnowned(units: readonly SourceUnit[], owns: readonly string[] | undefined): void {
   const other = units.find(({ unit, isFollower }) => !isFollower && !isOwned(unit.name, owns));
   if (other === undefined) return;
+
   throw new FlotillaError(
     "unit-not-owned",
     `${other.unit.name} does not match the owns list in flotilla.toml`,
@@ -343,20 +379,25 @@ function removals(
   present: readonly UnitView[],
 ): Pick<Plan, "removed" | "needed"> {
   if (gone.length === 0) return { removed: [], needed: [] };
+
   const catalog = catalogOf([...present.map(parseKnown), ...units.map(({ unit }) => unit)]);
   const isGone = new Set(gone.flatMap(({ name }) => [name, ...ownedBy(catalog.get(name))]));
+
   const usersOf = (name: string) => {
     const names = (other: string) => {
       const unit = catalog.get(other);
       return unit?.triggers.includes(name) || unit?.fleet.machineOf.includes(name);
     };
+
     return [...catalog.requirers(name), ...catalog.group(name).filter(names)];
   };
+
   const userOf = ({ name }: UnitView) => closureOf(name, usersOf).find((other) => !isGone.has(other));
   const needed = gone.flatMap((unit) => {
     const by = userOf(unit);
     return by === undefined ? [] : [{ name: unit.name, by }];
   });
+
   return { needed, removed: gone.filter(({ name }) => !needed.some((one) => one.name === name)) };
 }
 

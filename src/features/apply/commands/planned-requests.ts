@@ -35,6 +35,7 @@ export function divideSteps(steps: Stage): { submissions: Change[][]; started: C
   const groups = steps.map(({ changes, rolled }) => changes.filter((one) => !rolled.includes(one)));
   const verified = groups.filter((group) => group.some(needsVerification));
   const others = groups.filter((group) => !group.some(needsVerification)).flat();
+
   return {
     submissions: [others, ...verified]
       .map((group) => group.filter(({ contents }) => contents !== "same"))
@@ -47,6 +48,7 @@ export function divideSteps(steps: Stage): { submissions: Change[][]; started: C
 export function requestsOf(plan: Plan, stages: readonly Stage[]): PlannedRequest[] {
   const request = (action: PlannedRequest["action"], units: readonly { name: string }[]): PlannedRequest[] =>
     units.length === 0 ? [] : [{ action, names: units.map(nameOf) }];
+
   const stateRequests = (changes: readonly Change[]): PlannedRequest[] =>
     desires.flatMap((state) =>
       request(
@@ -54,10 +56,12 @@ export function requestsOf(plan: Plan, stages: readonly Stage[]): PlannedRequest
         changes.filter(({ desired }) => desired === state),
       ),
     );
+
   const change = (steps: Stage): PlannedRequest[] => {
     const { submissions, started } = divideSteps(steps);
     return [...submissions.flatMap((group) => request("submit", group)), ...stateRequests(started)];
   };
+
   const heirs = inheritedBy(plan);
   return [
     ...request("inactive", displacedBy(plan)),

@@ -18,8 +18,10 @@ const PAUSE_MS = 500;
 /** The drift of these units on the machines. */
 export async function driftOf({ client }: Session, names: readonly string[]): Promise<Drifts> {
   const { drifts, unreached } = await client.call("GET /v1/drift");
-  for (const { machine, problem } of unreached)
+  for (const { machine, problem } of unreached) {
     tell(`Warning: cannot check ${callMachine(machine)} for drift: ${problem}`);
+  }
+
   const meant = new Set(names);
   return drifts.filter(({ unit }) => meant.has(unit));
 }
@@ -33,6 +35,7 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
   const isOurs = ({ kind }: Drifts[number]) => kind === "file" || kind === "not-loaded";
   const namesOf = (some: Drifts) => [...new Set(some.map(({ unit }) => unit))];
   const files = namesOf(drifts.filter(isOurs));
+
   if (files.length > 0) await client.call("POST /v1/drift", { body: { names: files } });
   const stopped = namesOf(drifts.filter(({ kind }) => kind === "stopped"));
   if (stopped.length > 0) await client.desire({ names: stopped, desired: "launched" });
@@ -43,9 +46,11 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
     return found.some(isOurs) ? { onTimeout: () => found } : { result: found };
   });
   if (left.length === 0) return;
+
   const lines = left.map(({ unit, machine, path, message }) =>
     [`${unit} on ${callMachine(machine)}`, ...(path === undefined ? [] : [path]), message].join(": "),
   );
+
   throw new FlotillaError("drift-left", lines.join("\n"), {
     hint: "log in with flotillactl ssh MACHINE, remove the file or unmask the unit, and run systemctl daemon-reload",
   });

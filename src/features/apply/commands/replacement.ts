@@ -40,6 +40,7 @@ async function keepDefinitions(
   const id = connection.headers?.["flotilla-apply"];
   if (id === undefined || units.length === 0) return undefined;
   if (!supports(await readFormat(client), "kept-definitions")) return undefined;
+
   await client.call("POST /v1/applies/:id/keep", { path: { id }, body: { names: units.map(nameOf) } });
   return id;
 }
@@ -52,25 +53,31 @@ export function createReplacement(session: Session, plan: Plan, timeoutMs: numbe
 
   const begin = async (): Promise<void> => {
     if (plan.removed.length === 0) return;
+
     const predecessors = [...inheritedBy(plan).keys()];
     const wanted = stillWanted(plan);
     applyId = await keepDefinitions(session, predecessors);
     await setStates(session, stopped, () => "inactive");
+
     const stopping = stopped.map(nameOf).filter((name) => !wanted.has(name));
     await reach(session, stopping, "inactive", timeoutMs);
     stopped = stopped.filter((unit) => !predecessors.includes(unit));
     destroyed = predecessors;
     await remove(session, predecessors, timeoutMs);
   };
+
   const narrow = async (changes: readonly Change[]): Promise<void> => {
     if (stopped.length === 0) return;
+
     const { returning, leaving } = planReturn(plan, changes, stopped);
     stopped = stopped.filter((unit) => !returning.includes(unit));
+
     // A successor may not have been submitted.
     const submitted = leaving.length > 0 ? (await client.units({ names: leaving })).units : [];
     await setStates(session, submitted, () => "inactive");
     await setStates(session, returning, ({ desired }) => desired);
   };
+
   const restore = async (
     id: string,
     done: readonly Change[],
@@ -79,27 +86,36 @@ export function createReplacement(session: Session, plan: Plan, timeoutMs: numbe
     const present = (await client.units({ text: true })).units.filter(({ isDestroyed }) => !isDestroyed);
     const { returning, leaving } = planRestoration(plan, present, failures);
     if (returning.length === 0) return;
+
     // A unit is gone only once its end is proven.
     await remove(session, leaving, timeoutMs);
     await client.call("POST /v1/applies/:id/restore", {
       path: { id },
       body: { names: returning.map(nameOf) },
     });
+
     await setStates(session, returning, ({ desired }) => desired);
     destroyed = destroyed.filter((unit) => !returning.includes(unit));
     await narrow(done.filter(({ name }) => !leaving.some((unit) => unit.name === name)));
     tell(`Restored: ${returning.map(nameOf).join(", ")}`);
+
     const launched = returning.filter(({ desired }) => desired === "launched");
     await reach(session, launched.map(nameOf), "launched", timeoutMs);
   };
+
   const undo: Replacement["undo"] = async (done, failures) => {
-    if (applyId !== undefined && destroyed.length > 0 && !session.signal.aborted)
+    if (applyId !== undefined && destroyed.length > 0 && !session.signal.aborted) {
       await restore(applyId, done, failures).catch((error) =>
         tell(`Cannot go back: ${describeError(error)}`),
       );
-    if (destroyed.length > 0)
+    }
+
+    if (destroyed.length > 0) {
       tell(`Removed: ${destroyed.map(nameOf).join(", ")}; to go back, apply the former files with --prune`);
+    }
+
     if (!session.signal.aborted) await narrow(done);
   };
+
   return { begin, narrow, undo, remaining: () => plan.removed.filter((unit) => !destroyed.includes(unit)) };
 }

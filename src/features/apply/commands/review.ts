@@ -32,6 +32,7 @@ const flags = {
   pruneData: "--prune-data",
   pruneSecrets: "--prune-secrets",
 } as const;
+
 export type PruneConsent = { readonly [Option in keyof typeof flags]?: boolean };
 
 /** A removal that an incomplete checkout must not cause, and the flag that permits it. */
@@ -47,20 +48,27 @@ async function blockedRemovals(
   consent: PruneConsent,
 ): Promise<BlockedRemoval[]> {
   const blocked: BlockedRemoval[] = [];
+
   const block = (option: keyof typeof flags, reason: string): void => {
     if (!consent[option]) blocked.push({ flag: flags[option], reason });
   };
+
   if (removesEverything(plan)) block("pruneAll", "pruning would remove all units that the directory owns");
   const removed = new Set(plan.removed.map(({ name }) => name));
   const remaining = new Map(known.filter(({ name }) => !removed.has(name)).map((unit) => [unit.name, unit]));
+
   for (const unit of plan.removed) {
     if (unit.backup) block("pruneData", `${unit.name} has data that ${unit.backup.by} backs up`);
     else if (unit.isExclusive) block("pruneData", `${unit.name} is exclusive and may have data`);
+
     const template = remaining.get(parseUnitName(unit.name).template ?? "");
-    for (const secret of consent.pruneSecrets ? [] : secretsOf(unit))
-      if (!secretsOf(template).includes(secret) && !(await hasSecret(client, tree, unit, secret)))
+    for (const secret of consent.pruneSecrets ? [] : secretsOf(unit)) {
+      if (!secretsOf(template).includes(secret) && !(await hasSecret(client, tree, unit, secret))) {
         block("pruneSecrets", `${unit.name} has the secret ${secret}, which is missing from the directory`);
+      }
+    }
   }
+
   return blocked;
 }
 
@@ -78,6 +86,7 @@ async function hasSecret(client: Client, tree: Tree, unit: UnitView, secret: str
   const others = (unit.files ?? [])
     .filter(({ isSecret }) => !isSecret)
     .map(({ kind, name, text = "" }) => ({ kind, name, text }));
+
   for (const path of tree.paths.filter((one) => basename(one) === secret)) {
     const files = [...others, { kind: "file" as const, name: secret, text: (await tree.read(path)) ?? "" }];
     const { units } = await requestCheck(client, {
@@ -85,12 +94,14 @@ async function hasSecret(client: Client, tree: Tree, unit: UnitView, secret: str
     });
     if (units[0]?.outcome === "unchanged") return true;
   }
+
   return false;
 }
 
 /** @throws FlotillaError `prune-refused` */
 export function refuseBlocked(blocked: readonly BlockedRemoval[]): void {
   if (blocked.length === 0) return;
+
   const needed = [...new Set(blocked.map(({ flag }) => flag))].join(" ");
   const lines = ["refusing to prune; nothing was changed", ...blocked.map(({ reason }) => `  ${reason}`)];
   throw new FlotillaError("prune-refused", lines.join("\n"), {
@@ -120,6 +131,7 @@ export async function review(
   const all = units.map(({ unit }) => unit);
   const stages = stagesOf([...plan.prerequisites, ...plan.changes], all, supports(cluster, "rollouts"));
   const submitted = plan.changes.filter(({ contents }) => contents !== "same");
+
   const warnings = [
     ...found.warnings,
     ...localWarningsOf(submitted),
@@ -133,21 +145,29 @@ export async function review(
       message: `${healthy} of ${desired} replicas of ${template} are healthy, because a machine is unavailable`,
     })),
   ];
+
   const check = async (): Promise<undefined> => {
-    for (const { local, contents, desired } of submitted)
+    for (const { local, contents, desired } of submitted) {
       if (contents !== "reworded" && desired !== "inactive") refuseIncomplete(local.unit, local.source);
+    }
+
     const requests = requestsOf(plan, stages);
     if (requests.length === 0 || !supports(cluster, "dry-run")) return;
+
     const answer = await requestDryRun(client, { units: submitted.map(submissionOf), requests });
     warnings.push(...warningsIn(answer, submitted));
+
     // The real run checks a download just before it uploads it, so that it does not download the file twice.
     const checked = submitted.filter(({ local }) => options.dryRun || !local.unit.flotilla.artifact?.isUrl);
     await checkArtifactSources(session, checked, answer.missingArtifacts);
   };
+
   const refusal = await check()
     .catch(rethrowFor(found.units))
     .catch((error) => (isRefusal(error) ? error : Promise.reject(error)));
+
   const blocked = await blockedRemovals(client, found, options);
+
   // The instances of a template repeat its warnings.
   const distinct = new Map(warnings.map((warning) => [describeWarning(warning), warning]));
   return { ...found, stages, warnings: [...distinct.values()], blocked, refusal };
@@ -162,8 +182,9 @@ export const describeReview = ({ plan }: Review, drifts: Drifts): string[] => [
 /** In the real run a blocked removal is an error instead. */
 export function tellWarnings({ warnings, blocked }: Review, isDryRun: boolean): void {
   for (const warning of summarizeWarnings(warnings)) tell(describeWarning(warning));
-  for (const { flag, reason } of isDryRun ? blocked : [])
+  for (const { flag, reason } of isDryRun ? blocked : []) {
     tell(`Warning: pruning requires ${flag}: ${reason}`);
+  }
 }
 
 export function printAsJson(

@@ -53,6 +53,7 @@ const desiredBy = { start: "launched", load: "loaded", submit: "inactive" } as c
 
 const item = z.union([z.string(), z.number(), z.boolean(), z.record(z.string(), z.unknown())]);
 const names = z.array(z.string().min(1)).default([]);
+
 const schema = z.strictObject({
   start: names,
   load: names,
@@ -91,14 +92,17 @@ export function parseDirectorySettings(
       at: placeOf(fault.path),
       message: describeFault(fault),
     }));
+
     const message = [first?.message, ...others.map(({ at, message }) => `${at}: ${message}`)].join("\n");
     throw new FlotillaError("settings-invalid", message, {
       at: first?.at ?? path,
       hint: "valid keys are start, load, submit, owns, and [[render]] with template, set and values",
     });
   }
+
   const { render, owns, ...lists } = parsed.data;
   let room = NAMES_MAX;
+
   const expandList = (list: readonly string[], at: string): Expanded[] =>
     list.flatMap((given) => {
       const names = expandBraces(given, at, room);
@@ -106,19 +110,25 @@ export function parseDirectorySettings(
       room -= names.length;
       return names.map((name, index) => ({ name, earlier: earlier[index] ?? name, at }));
     });
+
   const stated = (["start", "load", "submit"] as const).flatMap((verb) =>
     expandList(lists[verb], placeOf([verb])).map((one) => ({ ...one, desired: desiredBy[verb] })),
   );
+
   const named = new Set(stated.map(({ name }) => name));
+
   // Renaming an instance would start a second one with other data, and let --prune destroy the first.
   const keepsName = ({ name, earlier }: Expanded): boolean =>
     earlier !== name && !named.has(earlier) && isCreatedAs(earlier, name);
+
   const patternOf = (one: Expanded): string => (keepsName(one) ? one.earlier : one.name);
+
   // Such a pattern matched nothing in release 0.5.0. Expanding it now would let --prune destroy units.
   const ignored = (owns ?? []).filter(hasNestedBraces).map((pattern) => ({
     at: placeOf(["owns"]),
     message: `${pattern} is ignored, because braces cannot be nested; write a separate entry for each group`,
   }));
+
   return {
     states: stated.map((one) => ({ pattern: patternOf(one), desired: one.desired, at: one.at })),
     warnings: [
@@ -149,6 +159,7 @@ export function parseDirectorySettings(
  */
 function asSetting(value: unknown): unknown {
   if ([value].flat().some(isTable)) return value;
+
   const items = [value].flat().map(String);
   const [only = ""] = items;
   const isOnePath = Array.isArray(value) && mayBeOnePath(only) && /^\S+ [\w ]+\//.test(only);
@@ -158,6 +169,7 @@ function asSetting(value: unknown): unknown {
 const hasNestedBraces = (text: string): boolean => /\{[^}]*\{/.test(text);
 
 const RANGE_MAX = 1_000;
+
 /** For all lists of a flotilla.toml together. */
 export const NAMES_MAX = 10_000;
 
@@ -170,28 +182,39 @@ export function expandBraces(text: string, at?: string, room = NAMES_MAX): strin
   const refuse = (problem: string, hint: string): never => {
     throw new FlotillaError("settings-invalid", `${text}: ${problem}`, { at, hint });
   };
+
   if (hasNestedBraces(text)) refuse("braces cannot be nested", "write a separate entry for each group");
+
   const checked = text.replace(/\{([^{}]*)\}/g, (group, inside: string) => {
     // Unlike in a shell, `{a}` is `a`.
     if (!inside.includes("..")) return inside.includes(",") ? group : inside;
+
     const [, from, to] = /^(\d{1,15})\.\.(\d{1,15})$/.exec(inside) ?? [];
     const length = Number(to) - Number(from) + 1;
-    if (!(length > 0))
+    if (!(length > 0)) {
       refuse(`${group} is not a valid range`, "write two numbers in ascending order: {1..3}");
-    if (length > RANGE_MAX)
+    }
+
+    if (length > RANGE_MAX) {
       refuse(`the range exceeds the limit of ${RANGE_MAX} names`, "split it into several ranges");
+    }
+
     return group;
   });
+
   // A backslash is part of a unit name, as in `\x2d`, and escapes nothing.
   const names = expand(checked.replaceAll("\\", "\\\\"), {
     max: room + 1,
     maxLength: Number.POSITIVE_INFINITY,
   });
-  if (names.length > room)
+
+  if (names.length > room) {
     refuse(
       `the file exceeds the limit of ${NAMES_MAX} names`,
       "split the directory, and give each part its own owns list",
     );
+  }
+
   // A shell drops an empty word, but here it is a mistake that the caller reports.
   return names.length > 0 ? names : [""];
 }

@@ -64,6 +64,7 @@ export async function readSources(session: Session, request: ReadRequest): Promi
     const sources = await readDefinitions(session, { ...request, unpullable });
     const result = await withPinnedImages(session, sources, request);
     if ("units" in result) return result;
+
     unpullable.push(...result.unpullable);
   }
 }
@@ -76,6 +77,7 @@ async function readDefinitions(session: Session, request: ReadRequest): Promise<
   const stated = tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
   const settings = compose?.withInstances(stated) ?? stated;
   const definitions = await readUnits(session.client, tree, settings, known, request.rerender ?? false);
+
   return { ...files, ...definitions, settings };
 }
 
@@ -87,12 +89,15 @@ async function readFiles(
   const { directory, allowPath = [] } = request;
   const listUnits = async () => (await session.client.units({ text: true })).units.map(withText);
   const found = composeFileNames.filter((name) => existsSync(join(directory, name)));
+
   if (found.length === 0) {
     const [known, tree] = await Promise.all([listUnits(), readTree(directory, allowPath)]);
     return { known, tree };
   }
+
   const [known, { readComposeTree }] = await Promise.all([listUnits(), import("./compose.ts")]);
   const compose = await readComposeTree(session, request, found, known);
+
   // A build may have taken minutes.
   return { known: await listUnits(), tree: compose.tree, compose };
 }
@@ -119,12 +124,14 @@ async function withPinnedImages(
   { directory, rerender = false, pull = false, dryRun = false }: ReadRequest,
 ): Promise<Sources | { readonly unpullable: readonly string[] }> {
   if (!sources.units.some(({ unit }) => isContainer(unit.text))) return sources;
+
   const { pinImages } = await import("../../containers/commands/image.ts");
   const { known, settings, compose } = sources;
   const warnings = [...sources.warnings];
   const unpullable: string[] = [];
   const stale = new Set<string>();
   const conversions: ComposeTree[] = [];
+
   try {
     const units = await pinImages(session, sources.units, {
       known,
@@ -140,6 +147,7 @@ async function withPinnedImages(
       revise: async (pinned) => {
         const conversion = compose?.withImageVolumes(pinned);
         if (!conversion) return undefined;
+
         conversions.push(conversion);
         return (await readUnits(session.client, conversion.tree, settings, known, rerender)).units;
       },
@@ -149,6 +157,7 @@ async function withPinnedImages(
         unpullable.push(reference);
       },
     });
+
     const revised = conversions.at(-1);
     return {
       ...sources,

@@ -46,9 +46,11 @@ export function stagesOf(
 ): readonly Stage[] {
   const catalog = createCatalog();
   for (const unit of units) catalog.set(unit);
+
   const byName = new Map(changes.map((change) => [change.name, change]));
   const { groupOf, rolled } = groupChanges(changes, catalog, canRoll);
   const groups = new Map<string, Change[]>();
+
   for (const change of changes) {
     const key = groupOf(change.name);
     groups.set(key, [...(groups.get(key) ?? []), change]);
@@ -58,45 +60,61 @@ export function stagesOf(
   const certified = changes
     .map(({ name }) => name)
     .filter((name) => catalog.get(name)?.flotilla.proxy?.certificate);
+
   const proxiesOf = (name: string): string[] =>
     catalog.get(name)?.flotilla.routes.some(({ isSecure }) => isSecure) ? certified : [];
+
   const isNewInProject = (name: string): boolean =>
     byName.get(name)?.contents === "new" && !!catalog.get(name)?.compose;
+
   const levels = new Map<string, number>();
+
   /** The last instances of each template so far. */
   const turns = new Map<string, readonly string[]>();
   const stages: Step[][] = [];
+
   const levelOf = (key: string): number => {
     const known = levels.get(key);
     if (known !== undefined) return known;
+
     levels.set(key, 0); // Breaks a dependency cycle.
     const members = groups.get(key) ?? [];
     const needed = members
       .flatMap(({ name }) => [...closureOf(name, needsOf(catalog)), ...proxiesOf(name)])
       .filter((name) => byName.has(name) && groupOf(name) !== key);
+
     const own = members.filter((change) => rolled.has(change));
+
     // The members also order the first start of a Compose project, which may outlast the command.
     const isFirstStart = (name: string): boolean => [name, ...members.map(nameOf)].every(isNewInProject);
+
     // The members wait for a migration themselves, so the rollout that follows it survives Ctrl-C.
     const gapAfter = (name: string): number =>
       Number(!isFirstStart(name) && (own.length === 0 || !catalog.get(name)?.runsOnce));
+
     const levelAfter = (names: readonly string[]) =>
       Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + gapAfter(name)));
+
     const leastLevel = levelAfter(needed); // Evaluated first, because dependencies may be instances of the same template.
     const instances = members.filter(needsVerification);
     const templates = new Set(instances.flatMap(({ name }) => parseUnitName(name).template ?? []));
     const former = [...templates].flatMap((template) => turns.get(template) ?? []);
     const level = Math.max(leastLevel, levelAfter(former));
-    for (const template of templates)
+
+    for (const template of templates) {
       turns.set(
         template,
         instances.map(({ name }) => name),
       );
+    }
+
     levels.set(key, level);
     (stages[level] ??= []).push({ changes: members, after: [...needed, ...former], rolled: own });
     return level;
   };
+
   for (const key of groups.keys()) levelOf(key);
+
   // A dependency cycle may leave a level empty.
   return stages.filter((stage) => stage !== undefined);
 }
@@ -110,32 +128,41 @@ function groupChanges(
   // The members change the instances of a replica set in their own order.
   const ownGroupOf = (name: string): string =>
     catalog.get(name)?.flotilla.primary?.template ?? catalog.group(name)[0] ?? name;
+
   const releaseOf = ({ name }: Change): string => parseUnitName(name).template ?? name;
+
   const isRolling = (change: Change): boolean => {
     const { name, local, known } = change;
     const isGlobalService =
       known?.isGlobal && local.unit.fleet.isGlobal && name.endsWith(".service") && !known.runsOnce;
     return canRoll && needsVerification(change) && (isGlobalService || releaseOf(change) !== name);
   };
+
   const joined = new Map<string, string>();
   const rootOf = (key: string): string => (joined.has(key) ? rootOf(joined.get(key) ?? "") : key);
   const rolling = changes.filter(isRolling);
+
   const [releases, running] = [
     new Set(rolling.map(releaseOf)),
     new Set(rolling.map(({ name }) => ownGroupOf(name))),
   ];
+
   const released = changes.filter((change) => releases.has(releaseOf(change)));
   for (const change of released) {
     const [group, release] = [rootOf(ownGroupOf(change.name)), rootOf(releaseOf(change))];
     if (group !== release) joined.set(group, release);
   }
+
   const rolled = [
     ...released.filter(({ contents }) => contents !== "new"),
     ...changes.filter(({ name }) => running.has(ownGroupOf(name))),
   ].filter(({ contents }) => contents !== "same");
+
   // A rollout begins with one request.
-  if (unitsInParts([...new Set(rolled)].map(submissionOf)).length > 1)
+  if (unitsInParts([...new Set(rolled)].map(submissionOf)).length > 1) {
     return groupChanges(changes, catalog, false);
+  }
+
   return { groupOf: (name) => rootOf(ownGroupOf(name)), rolled: new Set(rolled) };
 }
 
@@ -149,5 +176,6 @@ export function causesOf(failed: readonly string[], stages: readonly Stage[]): R
       if (own !== undefined) causes.set(name, own);
     }
   }
+
   return causes;
 }

@@ -21,16 +21,19 @@ export function catalogOf(units: readonly Unit[]): Catalog {
 }
 
 type Succession = Pick<Plan, "changes" | "removed">;
+
 /** Removed units, each with the name of its successor. */
 type Successors = ReadonlyMap<UnitView, string>;
 
 /** The removed units that have to stop before a successor, which is not running yet, can start. */
 export function replacedBy({ changes, removed }: Succession): Successors {
   const wanted = changes.filter(({ desired }) => desired !== "inactive");
+
   const displaces = ({ local, known, isDown }: Change, old: Unit): boolean =>
     !known || known.desired === "inactive" || isDown
       ? conflicts(local.unit, old)
       : excludes(local.unit, old) && !excludes(parseKnown(known), old);
+
   return findSuccessors(removed, (old) => wanted.find((change) => displaces(change, old)));
 }
 
@@ -63,6 +66,7 @@ export function findMissedRenames(
 ): MissedRename[] {
   const stateful = all.filter(({ local: { unit } }) => unit.flotilla.data && !unit.isTemplate);
   if (stateful.length === 0) return [];
+
   const families = new Set(all.map(({ name }) => claimedName(name)));
   return gone
     .filter(({ name, isTemplate }) => !isTemplate && !families.has(claimedName(name)))
@@ -72,6 +76,7 @@ export function findMissedRenames(
         local.unit.flotilla.data?.directories.some((path) => old.flotilla.data?.directories.includes(path)),
       );
       if (isPruning && sharing.some((change) => inherits(change, old))) return [];
+
       const successor =
         sharing.find(({ known }) => !known) ?? sharing.find((change) => !inherits(change, old));
       return successor ? { former: old.name, successor } : [];
@@ -92,14 +97,20 @@ function findSuccessors(removed: readonly UnitView[], find: (old: Unit) => Chang
   const definitions = new Map(removed.map((old) => [old, parseKnown(old)]));
   const catalog = catalogOf([...definitions.values()]);
   const successors = new Map<UnitView, string>();
+
   for (const [old, definition] of definitions) {
     const successor = find(definition);
     if (successor) successors.set(old, successor.name);
   }
-  for (const [{ name }, successor] of successors)
-    for (const other of removed)
-      if (!successors.has(other) && (catalog.wanters(name).has(other.name) || mentions(other, name)))
+
+  for (const [{ name }, successor] of successors) {
+    for (const other of removed) {
+      if (!successors.has(other) && (catalog.wanters(name).has(other.name) || mentions(other, name))) {
         successors.set(other, successor);
+      }
+    }
+  }
+
   return successors;
 }
 
@@ -111,6 +122,7 @@ export const excludes = (unit: Unit, other: Unit): boolean =>
 function conflicts(unit: Unit, other: Unit): boolean {
   const names = ({ fleet }: Unit, { name }: Unit) =>
     fleet.conflicts.some((pattern) => matchGlob(pattern, name));
+
   return (
     names(unit, other) ||
     names(other, unit) ||
@@ -130,6 +142,7 @@ export function stillWanted({ changes, removed }: Succession): ReadonlySet<strin
   const catalog = catalogOf([...users, ...removed].map(parseKnown));
   const names = new Set(users.map(({ name }) => name));
   const isWanted = (name: string): boolean => closureOf(name, catalog.wanters).some((one) => names.has(one));
+
   return new Set(removed.map(({ name }) => name).filter(isWanted));
 }
 
@@ -150,8 +163,10 @@ export function planReturn(
   const replaced = replacedBy({ changes: kept, removed });
   const returning = stopped.filter((unit) => !replaced.has(unit));
   const definitions = returning.map(parseKnown);
+
   const isInTheWay = (change: Change): boolean =>
     definitions.some((old) => (sound.includes(change) ? conflicts : excludes)(change.local.unit, old));
+
   const leaving = new Set(added.filter(isInTheWay).flatMap(withUsers));
   return { returning, leaving: added.map(({ name }) => name).filter((name) => leaving.has(name)) };
 }
@@ -165,8 +180,10 @@ function hasFailed(
   const own = failures.filter((failure) => group.some(({ name }) => name === failure.name));
   if (own.some(({ isLate, unit }) => isLate && unit?.observed.some(isRunning))) return false;
   if (own.length > 0) return own.some(({ isLate }) => !isLate);
+
   const isMade = ({ name, desired, local }: Change): boolean =>
     present.some((unit) => unit.name === name && unit.desired === desired && unit.hash === local.unit.hash);
+
   return !group.every(isMade);
 }
 
@@ -185,21 +202,27 @@ export function planRestoration(
   const heirs = inheritedBy(plan);
   const returning: UnitView[] = [];
   const leaving = new Set<string>();
+
   for (const successor of new Set(heirs.values())) {
     const group = plan.changes.filter(({ name }) => planned.group(successor).includes(name));
     if (!hasFailed(group, present, failures)) continue;
+
     const added = group.filter(({ known }) => !known).map(({ name }) => name);
     const unneeded = added.filter((name) =>
       closureOf(name, catalog.requirers).every((user) => added.includes(user) || isPart(user)),
     );
+
     const former = [...heirs].flatMap(([old, heir]) => (group.some(({ name }) => name === heir) ? old : []));
+
     const isStillHeir = ({ name, local, known }: Change): boolean => {
       const unit = unneeded.includes(name) ? undefined : catalog.get(name);
       return !!unit && former.some((old) => inherits({ local: { ...local, unit }, known }, parseKnown(old)));
     };
+
     if (plan.changes.some(isStillHeir)) continue;
     returning.push(...former);
     for (const name of unneeded) leaving.add(name);
   }
+
   return { returning: [...new Set(returning)], leaving: present.filter(({ name }) => leaving.has(name)) };
 }

@@ -41,11 +41,14 @@ export async function survey(
   const { known, tree, compose } = sources;
   const owns = compose?.ownsOf(sources.settings, sources.units) ?? sources.settings.owns;
   let units = options.rerender ? sources.units : await withEarlierRenderings(sources);
+
   if (compose) units = compose.withoutTemporaryPaths(units);
   if (how.isPruning) units = withPrunedRoutes(units, known, owns);
+
   const names = new Set(units.map(({ unit }) => unit.name));
   const pruned = known.filter(({ name }) => how.isPruning && !names.has(name) && isOwned(name, owns));
   const checked = await checkUnits(session, units, known, pruned);
+
   return {
     units,
     tree,
@@ -60,22 +63,29 @@ export async function survey(
 /** Keeps the scripts that an earlier release rendered, so that an upgrade restarts nothing, and says so. */
 async function withEarlierRenderings({ units, known, outdated }: Sources): Promise<readonly SourceUnit[]> {
   const byName = new Map(known.map((unit) => [unit.name, unit]));
+
   // A new instance must not differ from its template.
   const knownAs = (name: string): KnownUnit | undefined =>
     byName.get(name) ?? byName.get(parseUnitName(name).template ?? "");
+
   const result = await Promise.all(units.map((local) => withEarlierScripts(local, knownAs(local.unit.name))));
   const withOldScripts = result.filter((local, index) => local !== units[index]).map(({ unit }) => unit.name);
-  for (const name of new Set([...outdated, ...withOldScripts]))
+  for (const name of new Set([...outdated, ...withOldScripts])) {
     tell(newerRenderingNote(name, "apply --rerender"));
-  for (const { unit } of result)
+  }
+
+  for (const { unit } of result) {
     if (
       ordersOnEachMachine(unit) &&
       !unit.text.includes("flotilla-certificates.sh") &&
       [...outdated].includes(unit.name)
-    )
+    ) {
       tell(
         `Until then, ${unit.name} may fail some of the CA's validations, and a power cut can stop it from obtaining certificates.`,
       );
+    }
+  }
+
   return result;
 }
 
@@ -87,19 +97,23 @@ async function checkUnits(
   pruned: readonly KnownUnit[],
 ): Promise<CheckAnswer["units"]> {
   const byName = new Map(known.map((unit) => [unit.name, unit]));
+
   const candidateOf = (local: SourceUnit) => ({
     name: local.unit.name,
     known: byName.get(local.unit.name),
     local,
   });
+
   await checkLocalArtifacts(units.map(candidateOf));
   const predecessors = pruned.filter(({ isDestroyed }) => !isDestroyed).map(parseKnown);
+
   // Only the dry run, which removes the holder first, can validate its successor.
   const submissions = toCheck(units, known)
     .map(candidateOf)
     .filter((candidate) => !predecessors.some((predecessor) => inherits(candidate, predecessor)))
     .map(submissionOf);
   if (submissions.length === 0) return [];
+
   return (await requestCheck(client, { units: submissions }).catch(rethrowFor(units))).units;
 }
 
@@ -113,6 +127,7 @@ function withPrunedRoutes(
   const foreign = present.filter(({ name }) => !isOwned(name, owns));
   const kept = new Set([...units.map(({ unit }) => unit), ...foreign].map(({ name }) => serviceOf(name)));
   const pruned = present.filter(({ name }) => !kept.has(serviceOf(name))).map(parseKnown);
+
   return units.map((local) => {
     const hosts = local.unit.flotilla.routes.map(({ host }) => host);
     const former = pruned.filter(({ flotilla }) => flotilla.routes.some(({ host }) => hosts.includes(host)));

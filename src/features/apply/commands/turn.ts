@@ -26,18 +26,23 @@ export async function takeTurn(
   let found = await takeSurvey();
   const cluster = await readFormat(session.client);
   if (!supports(cluster, "rollouts")) return work(session, found);
+
   for (let isDone = false; !isDone; ) {
     const claimed = new Set(namesIn(found).map(claimedName));
+
     const attempt = async ({ session, hasWaited, awaitMigrations }: Admission): Promise<boolean> => {
       const hadRollouts = await awaitRollouts(session, found, options);
       const hadMigrations = !options.isTakingOver && (await awaitMigrations());
-      if (hasWaited || hadRollouts || hadMigrations || (await isOutdated(session, found, claimed)))
+      if (hasWaited || hadRollouts || hadMigrations || (await isOutdated(session, found, claimed))) {
         found = await takeSurvey();
+      }
+
       // The other apply may have added units that this one prunes.
       if (!namesIn(found).every((name) => claimed.has(claimedName(name)))) return false;
       await work(session, found);
       return true;
     };
+
     isDone = supports(cluster, "apply-admission")
       ? await whileAdmitted(session, { ...options, units: [...claimed] }, attempt)
       : await attempt(withoutAdmission(session));
@@ -56,6 +61,7 @@ async function isOutdated(
         .filter(({ name }) => claimed.has(claimedName(name)))
         .map(({ name, hash, files = [], desired, rests }) => [name, hash, files, desired, rests]),
     );
+
   return summarize(known) !== summarize((await client.units({ text: true })).units);
 }
 
@@ -72,8 +78,12 @@ async function awaitRollouts(
     if (isTakingOver && status === "updating") {
       tell(`Cancelling the rollout of ${name}`);
       await session.client.call("DELETE /v1/rollouts/:name", { path: { name } });
-    } else tell(`Waiting for the rollout of ${name}, which is in progress`);
+    } else {
+      tell(`Waiting for the rollout of ${name}, which is in progress`);
+    }
+
     await followRollout(session, rollout, timeoutMs);
   }
+
   return rollouts.length > 0;
 }

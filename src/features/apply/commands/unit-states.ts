@@ -35,6 +35,7 @@ export async function attempt(
     const where = unit?.machine && goal !== "gone" ? ` on ${callOnTerminal(unit.machine)}` : "";
     print(`Unit ${name} ${goal === "gone" ? "removed" : goal}${where}`);
   };
+
   return waitForUnits(session, { names, revised, goal, timeoutMs, isPatient: false, onReached });
 }
 

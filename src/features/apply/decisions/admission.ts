@@ -26,6 +26,7 @@ export function decideAdmission(
   const overlapping = others.filter(({ units }) => units.some((unit) => wanted.has(unit)));
   const rival = overlapping.find(({ id }) => silenceMsOf(id) < SILENCE_MS);
   if (rival && !apply.isTakingOver) return { rival };
+
   const ended = others.filter((one) => overlapping.includes(one) || silenceMsOf(one.id) >= FORGOTTEN_MS);
   return { superseded: ended.map(({ id }) => id) };
 }
@@ -40,6 +41,7 @@ export interface MigrationFacts extends Pick<Situation, "view" | "machines"> {
 /** A migration is a oneshot service that is launched, or that a launched service requires. The jobs of timers are neither. */
 function isMigration({ catalog, state }: View, name: string): boolean {
   if (!catalog.get(name)?.isOneshot || isPart(name)) return false;
+
   return closureOf(name, catalog.wanters).some(
     (unit) => unit.endsWith(".service") && state.units.get(unit)?.desired === "launched",
   );
@@ -50,16 +52,20 @@ export function isMigrating(facts: MigrationFacts, name: string): boolean {
   const { view } = facts;
   const { state, catalog } = view;
   if (!isMigration(view, name)) return false;
+
   const hosts = catalog.globals.has(name)
     ? [...state.machines.values()].filter((on) => isGlobalLoadedOn(view, name, on)).map(({ id }) => id)
     : [state.placements.get(name)?.machine ?? []].flat();
+
   return hosts.some((machine) => {
     const { code } = statusOn(facts, name, machine);
     if (code === "unreachable") return isUnobserved(facts, machine);
     if (code !== "start-due" && code !== "queued") return code === "activating";
+
     // The next apply may be what repairs the unit that it waits for.
     const isStarting = (unit: string): boolean =>
       unit !== name && facts.machines.get(machine)?.units?.of(unit).active === "activating";
+
     return !facts.isAwaitingTurn(name, machine) && !closureOf(name, catalog.requirements).some(isStarting);
   });
 }
@@ -71,13 +77,17 @@ export function isMigrating(facts: MigrationFacts, name: string): boolean {
 export function unfinishedMigrations(facts: MigrationFacts, apply: Apply): string[] {
   const { state, catalog } = facts.view;
   const claimed = new Set(apply.units);
+
   const isAwaited = (name: string): boolean =>
     [...catalog.followers(name), ...catalog.requirers(name), ...catalog.successors(name)].length > 0;
+
   const records = [...state.units.values()];
+
   // Such a verification has no time limit, and this apply may be the remedy.
   const endless = new Set(
     records.flatMap(({ name, trial }) => (trial && facts.isSlowToStart(name) ? trial.since : [])),
   );
+
   return records
     .filter(({ name, trial }) =>
       trial && !endless.has(trial.since) ? isMigration(facts.view, name) : isMigrating(facts, name),

@@ -40,18 +40,23 @@ export function findDrift(
   const changed = pushedFiles(name, wanted).flatMap(({ path, text }): Drift[] => {
     const found = files.get(path);
     if (found === text) return [];
+
     const message = found === undefined ? "the file was removed" : "the file was modified";
     return [{ kind: "file", path, message, ...(secrets.has(path) ? {} : { pushed: text, found }) }];
   });
+
   const unit = shown.get(name);
   if (unit === undefined) return changed;
+
   const overrides = overridesOf(name, wanted, unit).map(
     ({ path, message }): Drift => ({ kind: "override", path, message, found: files.get(path) }),
   );
+
   const isStale = unit.needDaemonReload && changed.length + overrides.length === 0;
   const stale: Drift[] = isStale
     ? [{ kind: "not-loaded", path: undefined, message: "systemd has not reloaded the unit's files" }]
     : [];
+
   return unit.load === "masked"
     ? [{ kind: "masked", path: undefined, message: "the unit is masked and cannot start" }, ...changed]
     : [...changed, ...overrides, ...stale, ...stateDrift(wanted, unit)];
@@ -67,6 +72,7 @@ function overridesOf(
   const isOwn = (path: string) => !path.startsWith("/usr/") && !/\/[a-z]+\.d\/[^/]+$/.test(path);
   const dropIns = dropInPaths.filter((path) => !ours.has(path) && isOwn(path));
   const isHidden = fragmentPath !== "" && !ours.has(fragmentPath);
+
   return [
     ...(isHidden ? [{ path: fragmentPath, message: "this file overrides the cluster's unit file" }] : []),
     ...dropIns.map((path) => ({ path, message: "this drop-in modifies the unit on this machine only" })),
@@ -75,11 +81,13 @@ function overridesOf(
 
 function stateDrift({ kind, rests }: Present, { active, sub }: ShownUnit): Drift[] {
   const isUp = isRunning({ active });
-  if (kind === "launched" && !rests && !isUp)
+  if (kind === "launched" && !rests && !isUp) {
     return [
       { kind: "stopped", path: undefined, message: `the unit should be running, but is ${active} (${sub})` },
     ];
-  if (kind === "loaded" && isUp)
+  }
+
+  if (kind === "loaded" && isUp) {
     return [
       {
         kind: "started",
@@ -87,5 +95,7 @@ function stateDrift({ kind, rests }: Present, { active, sub }: ShownUnit): Drift
         message: `the unit should only be loaded, but is ${active} (${sub})`,
       },
     ];
+  }
+
   return [];
 }

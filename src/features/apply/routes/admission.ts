@@ -11,6 +11,7 @@ import { proposeInTurn } from "../../../core/leader/requests/requests.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
 const namedUnits = z.strictObject({ names: z.array(unitName).min(1) });
+
 const origin = z.strictObject({
   operator: z.string().max(512).describe("who runs the apply: `user@host`"),
   directory: z.string().max(4096),
@@ -34,6 +35,7 @@ export const admissionRoutes = [
     handle: async ({ leading, body }) => {
       const rival = await leading.leader.applies.begin(body);
       if (!rival) return { ...revisionOf(leading), rival: null };
+
       const { operator, directory } = rival;
       const startedAt = new Date(rival.startedAt).toISOString();
       return { ...revisionOf(leading), rival: { operator, directory, startedAt } };
@@ -71,6 +73,7 @@ export const admissionRoutes = [
         if (!unit) throw new FlotillaError("unit-not-found", `the apply has not kept ${name}`);
         return unit;
       });
+
       await leading.requests.submit(units, { desired: undefined, replace: true }, key);
       return revisionOf(leading);
     },

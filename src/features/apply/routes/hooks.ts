@@ -29,6 +29,7 @@ import { type SurveyedUnit, surveyUnits, type UnitSurvey } from "../scripts.ts";
 import { admissionRoutes, aroundChange } from "./admission.ts";
 
 export const checkRequest = submitRequest.pick({ units: true });
+
 const checkAnswer = z.strictObject({
   revision,
   units: z.array(
@@ -40,6 +41,7 @@ const checkAnswer = z.strictObject({
     }),
   ),
 });
+
 export type CheckAnswer = Of<typeof checkAnswer>;
 
 const plannedRequest = z.strictObject({
@@ -50,6 +52,7 @@ const plannedRequest = z.strictObject({
     ),
   names: z.array(unitName).min(1).max(UNITS_PER_REQUEST_MAX),
 });
+
 const dryRunRequest = z.strictObject({
   units: z
     .array(submitRequest.shape.units.element)
@@ -57,11 +60,13 @@ const dryRunRequest = z.strictObject({
     .describe("the definitions that the requests submit or roll out"),
   requests: z.array(plannedRequest).max(10 * UNITS_PER_REQUEST_MAX),
 });
+
 const dryRunAnswer = submitAnswer.extend({
   missingArtifacts: z
     .array(z.string())
     .describe("the checksums of the artifacts that have to be uploaded first"),
 });
+
 export type PlannedRequest = Of<typeof plannedRequest>;
 export type DryRunRequest = Of<typeof dryRunRequest>;
 
@@ -85,6 +90,7 @@ export const checkRoutes = [
       const { leading, body } = call;
       const given = await admit(call, body.units);
       const units = await dryRun(leading.requests, given, body.requests);
+
       return {
         ...revisionOf(leading),
         units: withFileWarnings(units, await verifyInParts(leading.leader, body.units)),
@@ -128,8 +134,10 @@ async function driftIn(leader: Leader, survey: Survey): Promise<Pick<DriftAnswer
       inTurn(async () => {
         const isReady = leader.controllers.get(machine.id)?.phase === "ready";
         try {
-          if (!isReady)
+          if (!isReady) {
             throw new Error(leader.controllers.get(machine.id)?.problem ?? "the machine is not connected");
+          }
+
           return { drifts: await driftOn(leader, machine, survey), unreached: [] };
         } catch (error) {
           return { drifts: [], unreached: [{ machine: refer(machine), problem: describeError(error) }] };
@@ -137,6 +145,7 @@ async function driftIn(leader: Leader, survey: Survey): Promise<Pick<DriftAnswer
       }),
     ),
   );
+
   return {
     drifts: found.flatMap(({ drifts }) => drifts),
     unreached: found.flatMap(({ unreached }) => unreached),
@@ -150,21 +159,27 @@ async function driftOn(
 ): Promise<DriftAnswer["drifts"]> {
   const before = settledOn(leader, machine.id);
   if (before.size === 0) return [];
+
   const found = await survey(
     machine,
     [...before].map(([name, wanted]) => surveyedUnit(name, wanted)),
   );
+
   // A concurrent change by the cluster is not drift.
   const after = settledOn(leader, machine.id);
+
   const isSame = (name: string, { generation, text }: Present) =>
     after.get(name)?.generation === generation && after.get(name)?.text === text;
+
   return [...before].flatMap(([name, wanted]) => {
     if (!isSame(name, wanted)) return [];
+
     const record = leader.view.state.units.get(name);
     const keyed = record && withReplicationKey(leader.view, record);
     const files = keyed?.files?.filter(({ isSecret }) => isSecret) ?? [];
     const secrets = new Set(pushedFilesOf({ name, files }).map(({ path }) => path));
     const texts = new Map([...found.files].map(([path, text]) => [path, withoutSubnets(path, text)]));
+
     return findDrift(name, wanted, { ...found, files: texts }, secrets).map(
       ({ path, pushed, found, ...drift }) => ({
         unit: name,
@@ -188,8 +203,10 @@ function settledOn({ view, controllers }: Leader, machine: string): ReadonlyMap<
     const wanted = wantedOn(view, machine, name);
     const seen = units?.of(name);
     if (wanted.kind === "absent" || seen === undefined || seen.isStarting) continue;
+
     if (plan(wanted, seen, () => true).steps.length === 0) settled.set(name, wanted);
   }
+
   return settled;
 }
 
@@ -197,6 +214,7 @@ function settledOn({ view, controllers }: Leader, machine: string): ReadonlyMap<
 function pushAgain({ controllers }: Pick<Leader, "controllers">, drifts: DriftAnswer["drifts"]): void {
   for (const { unit, machine, kind } of drifts) {
     if (kind !== "file" && kind !== "not-loaded") continue;
+
     const controller = controllers.get(machine.id);
     const { dropIn = "" } = controller?.units?.of(unit) ?? {};
     controller?.units?.note(unit, { dropIn: `${dropIn}# changed on the machine\n` });
@@ -227,9 +245,11 @@ const driftAnswer = z.strictObject({
     .array(z.strictObject({ machine: machineRef, problem: z.string() }))
     .describe("machines that could not be checked"),
 });
+
 const repairRequest = z.strictObject({
   names: z.array(unitName).min(1).max(UNITS_PER_REQUEST_MAX),
 });
+
 export type DriftAnswer = Of<typeof driftAnswer>;
 
 const driftRoutes = [
@@ -250,6 +270,7 @@ const driftRoutes = [
       const { leader, machineRequests } = leading;
       const { drifts, unreached } = await driftIn(leader, machineRequests.survey);
       const meant = drifts.filter(({ unit }) => body.names.includes(unit));
+
       pushAgain(leader, meant);
       return { ...revisionOf(leading), drifts: meant, unreached };
     },

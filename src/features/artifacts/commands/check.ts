@@ -36,6 +36,7 @@ const normalize = (path: string): string => posix.join("/", path, ".").slice(1);
 async function listTar(stream: AsyncIterable<Buffer>): Promise<Listing | undefined> {
   const { Parser } = await import("tar/parse");
   const listing = new Map<string, Entry>([["", { kind: "directory" }]]);
+
   /** The first event that ends the listing. */
   let outcome: "complete" | "unsupported" | Error | undefined;
   const truncated = new Error("unexpected end of file");
@@ -52,16 +53,20 @@ async function listTar(stream: AsyncIterable<Buffer>): Promise<Listing | undefin
       "warn",
       (code) => (outcome ??= code === "TAR_BAD_ARCHIVE" ? truncated : new Error("it has an invalid header")),
     );
+
   let bytes = 0;
+
   // Reads beyond the end of the archive, because a decompressor finds damage only at the end of its input.
   for await (const chunk of stream) {
     if (!outcome) parser.write(chunk);
     if (outcome && outcome !== "complete") break;
     bytes += chunk.length;
   }
+
   if (!outcome) parser.end();
   if (!outcome && (bytes % BLOCK !== 0 || listing.size === 1)) throw truncated;
   if (outcome instanceof Error) throw outcome;
+
   return outcome === "unsupported" ? undefined : listing;
 }
 
@@ -71,13 +76,17 @@ function addEntry(listing: Map<string, Entry>, entry: ReadEntry): boolean {
   const path = normalize(entry.path);
   const file = { kind: "file" as const, isExecutable: (mode & 0o111) !== 0, head: "" };
   entry.on("data", (data) => (file.head += data.toString("latin1", 0, HEAD_BYTES - file.head.length)));
+
   if (type === "File") listing.set(path, file);
   else if (type === "Link") listing.set(path, listing.get(normalize(target)) ?? file);
   else if (type === "SymbolicLink") listing.set(path, { kind: "link", target });
   else if (type === "Directory") listing.set(path, { kind: "directory" });
   else return false;
-  for (let parent = normalize(`${path}/..`); !listing.has(parent); parent = normalize(`${parent}/..`))
+
+  for (let parent = normalize(`${path}/..`); !listing.has(parent); parent = normalize(`${parent}/..`)) {
     listing.set(parent, { kind: "directory" });
+  }
+
   return true;
 }
 
@@ -85,6 +94,7 @@ function addEntry(listing: Map<string, Entry>, entry: ReadEntry): boolean {
 function findIn(listing: Listing, path: string): Found | undefined {
   const found = follow(listing, path);
   if (found?.kind !== "missing") return found;
+
   const [top, ...others] = [...listing.keys()].filter((name) => /^[^./][^/]*$/.test(name));
   const isBelow = others.length === 0 && follow(listing, `${top}/${path}`)?.kind !== "missing";
   return { kind: "missing", below: isBelow ? top : undefined };
@@ -95,13 +105,16 @@ function follow(listing: Listing, path: string): Found | undefined {
   let [here, links] = ["", 0];
   for (let name = rest.shift(); name !== undefined; name = rest.shift()) {
     if (name === ".." && here === "") return undefined;
+
     const next = normalize(`${here}/${name}`);
     const entry = listing.get(next);
     if (!entry) return { kind: "missing", below: undefined };
+
     if (entry.kind !== "link") here = next;
     else if (entry.target.startsWith("/") || ++links > LINKS_MAX) return undefined;
     else rest.unshift(...entry.target.split("/"));
   }
+
   const entry = listing.get(here);
   return entry?.kind === "link" ? undefined : entry;
 }
@@ -115,11 +128,14 @@ export async function checkLocalArtifacts(candidates: readonly Candidate[]): Pro
   for (const { known, local } of candidates) {
     const artifact = artifactOf(local?.unit);
     if (!local || !artifact || artifact.isUrl || known?.hash === local.unit.hash) continue;
+
     const path = join(dirname(local.source), artifact.source);
+
     // Without the file, the unit refers to an artifact that the cluster has.
     if (!files.has(path) && existsSync(path)) files.set(path, { artifact, units: [] });
     files.get(path)?.units.push(local.unit);
   }
+
   for (const [path, { artifact, units }] of files) await expectRunnable(units, artifact, path);
 }
 
@@ -134,9 +150,12 @@ export async function expectRunnable(
 ): Promise<void> {
   const head = (await readHead(path)).toString("latin1");
   const file: Found = { kind: "file", isExecutable: true, head };
+
   // This finds a Git LFS pointer in the place of an archive.
-  for (const unit of units.slice(0, 1))
+  for (const unit of units.slice(0, 1)) {
     expectUsable(unit, artifact, { path: "", role: "argument", needsInterpreter: false }, file);
+  }
+
   const listing: Listing | undefined = !artifact.isArchive
     ? new Map([["", file]])
     : await list(path, head).catch((cause) => {
@@ -150,11 +169,13 @@ export async function expectRunnable(
         );
       });
   if (!listing) return;
-  for (const unit of units)
+
+  for (const unit of units) {
     for (const used of usedPathsOf(unit)) {
       const found = findIn(listing, used.path);
       if (found) expectUsable(unit, artifact, used, found);
     }
+  }
 }
 
 async function readHead(path: string): Promise<Buffer> {
@@ -170,7 +191,9 @@ async function readHead(path: string): Promise<Buffer> {
 async function list(path: string, head: string): Promise<Listing | undefined> {
   const program = Object.entries(decompressors).find(([start]) => head.startsWith(start))?.[1];
   if (program) return listWith(program, path);
+
   const file = createReadStream(path, { highWaterMark: 2 ** 20 });
+
   // listTar receives the errors of both streams.
   const stream = head.startsWith("\x1f\x8b")
     ? pipeline(file, createGunzip({ chunkSize: 2 ** 20 }), () => {})
@@ -182,6 +205,7 @@ async function list(path: string, head: string): Promise<Listing | undefined> {
 async function listWith(program: string, path: string): Promise<Listing | undefined> {
   const child = spawn(program, ["-dcf", "--", path], { stdio: ["ignore", "pipe", "ignore"] });
   if (child.pid === undefined) return once(child, "error").then(() => undefined);
+
   const exit = once(child, "exit");
   try {
     // Node.js discards the output of a program that exits before anything reads it, and listTar first loads its parser.

@@ -13,10 +13,12 @@ const checksums = new Map<string, Promise<string>>();
 export async function checksumOf(path: string): Promise<string | undefined> {
   try {
     const found = await stat(path);
-    if (!found.isFile())
+    if (!found.isFile()) {
       throw new FlotillaError("file-unreadable", `the artifact ${path} is not a regular file`, {
         hint: `to ship a directory, pack it: tar -C ${path} -czf ${path}.tar.gz .`,
       });
+    }
+
     const key = `${found.size} ${found.mtimeMs} ${path}`;
     const checksum = checksums.get(key) ?? hashFile(path);
     checksums.set(key, checksum);
@@ -37,6 +39,7 @@ async function hashFile(path: string): Promise<string> {
 /** @throws FlotillaError `artifact-checksum` */
 export function expectChecksum(source: string, found: string | undefined, stated: string, at: string): void {
   if (found === stated) return;
+
   throw new FlotillaError(
     "artifact-checksum",
     `${source} has the checksum sha256:${found}, but Artifact= requires sha256:${stated}`,

@@ -46,8 +46,10 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
   const bundles = candidates.flatMap((candidate) =>
     bundlesOf(candidate.local?.unit).map((bundle) => ({ candidate, bundle })),
   );
+
   const units = [...new Set([...shipped, ...bundles].map(({ candidate }) => candidate))].map(submissionOf);
   if (units.length === 0) return;
+
   /** The bytes that have been uploaded for each bundle that is not reported yet. */
   const sent = new Map<Bundle, number>();
   await follow(session.clock, { pauseMs: PAUSE_MS }, async () => {
@@ -58,24 +60,28 @@ export async function deliverArtifacts(session: Session, candidates: readonly Ca
       tellUploaded(bundle.title, bytes, bundle.hash);
       sent.delete(bundle);
     }
+
     const next = open.find(({ uploadTo }) => uploadTo) ?? open[0];
     const { hash = "", uploadTo, pending = [] } = next ?? {};
     const found = shipped.find(({ artifact }) => artifact.hash === hash);
     const whole = bundles.find(({ bundle }) => filesOf(bundle).includes(hash));
     const title = found?.artifact.name ?? whole?.bundle.title;
     if (title === undefined) return { result: undefined };
+
     logProgress();
     if (!uploadTo) return { progress: `copying ${title} to ${pending.map(callMachine).join(", ")}` };
-    if (found)
+
+    if (found) {
       await withFile(session, found, shipped, async (path) =>
         tellUploaded(title, await upload(session, found.artifact, path, uploadTo), hash),
       );
-    else if (whole) {
+    } else if (whole) {
       showProgress(`reading ${title}`);
       const part = { name: `a part of ${title}`, hash };
       const bytes = await upload(session, part, await findFile(whole, hash), uploadTo);
       sent.set(whole.bundle, (sent.get(whole.bundle) ?? 0) + bytes);
     }
+
     return {};
   });
 }
@@ -92,9 +98,12 @@ interface Bundled {
 
 async function findFile({ candidate: { name, local }, bundle }: Bundled, hash: string): Promise<string> {
   if (local?.findBundleFile) return local.findBundleFile(hash);
+
   const path = join(dirname(local?.source ?? ""), exportedPathOf(hash));
+
   // The path may be a link to any file of this host, which must not be uploaded.
   if ((await checksumOf(path)) === hash) return path;
+
   throw new FlotillaError(
     "artifact-missing",
     `no reachable machine has all of ${bundle.title}, and ${path} is missing or damaged`,
@@ -104,8 +113,10 @@ async function findFile({ candidate: { name, local }, bundle }: Bundled, hash: s
 
 async function requestDelivery({ client }: Session, all: BodyOf<"POST /v1/artifacts">["units"]) {
   const answers: AnswerOf<"POST /v1/artifacts">[] = [];
-  for (const units of unitsInParts(all))
+  for (const units of unitsInParts(all)) {
     answers.push(await client.call("POST /v1/artifacts", { body: { units } }));
+  }
+
   return answers.flatMap(({ artifacts }) => artifacts);
 }
 
@@ -118,10 +129,11 @@ export async function checkArtifactSources(
   const shipped = shippedOf(candidates);
   for (const hash of new Set(hashes)) {
     const found = shipped.find(({ artifact }) => artifact.hash === hash);
-    if (found)
+    if (found) {
       await withFile(session, found, shipped, async (path) =>
         (await openArtifact(found.artifact, path)).close(),
       );
+    }
   }
 }
 
@@ -133,12 +145,14 @@ async function withFile(
   use: (path: string) => Promise<void>,
 ): Promise<void> {
   if (!artifact.isUrl) return use(join(dirname(source), artifact.source));
+
   const directory = mkdtempSync(join(tmpdir(), "flotilla-artifact-"));
   try {
     const path = join(directory, "download");
     showProgress(`downloading ${describeUrl(artifact.source)}`);
     await download(artifact.source, artifact.hash, path, session.signal);
     expectChecksum(describeUrl(artifact.source), await checksumOf(path), artifact.hash, source);
+
     const users = shipped.flatMap(
       (one) => (one.artifact.source === artifact.source && one.candidate.local?.unit) || [],
     );

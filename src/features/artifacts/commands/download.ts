@@ -28,21 +28,26 @@ export async function download(
   try {
     const response = await get(new URL(url), signal, silenceMs);
     await pipeline(response, createWriteStream(path));
+
     // Some servers call a .tar.gz file encoded. Others do encode a file, although the request forbids it.
     const encoding = response.headers["content-encoding"] ?? "";
     if (!/^((x-)?gzip|deflate|br)$/i.test(encoding) || (await checksumOf(path)) === hash) return;
+
     const decoder = /^br$/i.test(encoding) ? createBrotliDecompress() : createUnzip();
     await pipeline(createReadStream(path), decoder, createWriteStream(`${path}.decoded`), { signal });
     if ((await checksumOf(`${path}.decoded`)) === hash) await rename(`${path}.decoded`, path);
   } catch (cause) {
     if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+
     // Only the name is shown, because the value may contain a password.
     const proxy = Object.keys(process.env).find(
       (name) => /^(https?|all)_proxy$/i.test(name) && process.env[name],
     );
+
     const advice = proxy
       ? `the download does not use the proxy in ${proxy}: if the URL needs it, download the file with curl`
       : "check the URL, or download the file";
+
     throw new FlotillaError("artifact-download", `cannot download ${describeUrl(url)}`, {
       cause,
       hint: `nothing was changed; ${advice} and give its path in Artifact=`,
@@ -55,26 +60,34 @@ async function get(first: URL, signal: AbortSignal, silenceMs: number): Promise<
   const hasLogin = first.username + first.password !== "";
   const login = `${decode(first.username)}:${decode(first.password)}`;
   let url = new URL(first);
+
   for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
     [url.username, url.password] = ["", ""];
+
     const options = {
       signal,
       timeout: silenceMs,
       auth: hasLogin && url.origin === first.origin ? login : undefined,
       headers: { accept: "*/*", "accept-encoding": "identity", "user-agent": "flotillactl" },
     };
+
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
       const request = (url.protocol === "https:" ? https : http)
         .get(url, options, resolve)
         .on("error", reject);
       request.on("timeout", () => request.destroy(new Error(`no response within ${silenceMs / 1000} s`)));
     });
+
     const { statusCode = 0, headers } = response;
     if (statusCode >= 200 && statusCode < 300) return response;
+
     response.destroy();
-    if (![301, 302, 303, 307, 308].includes(statusCode) || !headers.location)
+    if (![301, 302, 303, 307, 308].includes(statusCode) || !headers.location) {
       throw new Error(`HTTP status ${statusCode}`);
+    }
+
     url = new URL(headers.location, url);
   }
+
   throw new Error("too many redirects");
 }

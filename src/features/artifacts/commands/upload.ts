@@ -10,6 +10,7 @@ import { PIECE_BYTES } from "../scripts/store.ts";
 
 /** The leader delays its answer while a machine is slow, or verifies the whole file. */
 const serverWaitMs = 600_000;
+
 /** A stream does not outlive its leader. After so many streams, each piece is stored by itself, which is slower. */
 const STREAMS_MAX = 3;
 
@@ -43,14 +44,17 @@ export async function upload(
   try {
     const { size } = await file.stat();
     const buffer = Buffer.allocUnsafe(Math.min(size, PIECE_BYTES));
+
     /** Returns false if the pieces that were sent are lost. */
     const send = async (id: string | undefined): Promise<boolean> => {
       let wasStreamed = false;
       for (let offset = 0; offset === 0 || offset < size; offset += PIECE_BYTES) {
         showProgress(`uploading ${name}: ${Math.floor((100 * offset) / (size || 1))}%`);
         const body = buffer.subarray(0, size - offset);
-        if ((await file.read(body, 0, body.length, offset)).bytesRead < body.length)
+        if ((await file.read(body, 0, body.length, offset)).bytesRead < body.length) {
           throw new FlotillaError("artifact-checksum", `${path} changed during the upload`);
+        }
+
         const query = { machine: machine.id, size, offset, upload: id };
         const answer = await client.call("POST /v1/artifacts/:hash", {
           path: { hash },
@@ -58,15 +62,20 @@ export async function upload(
           body,
           serverWaitMs,
         });
+
         // Version 0.5.0 stores each piece by itself, so it cannot continue the stream of an earlier leader.
         if (wasStreamed && answer.upload === undefined) return false;
         wasStreamed = answer.upload !== undefined;
       }
+
       return true;
     };
+
     let isSent = false;
-    for (let count = 0; count < STREAMS_MAX && !isSent; count++)
+    for (let count = 0; count < STREAMS_MAX && !isSent; count++) {
       isSent = await send(crypto.randomUUID()).catch(unlessLost);
+    }
+
     if (!isSent) await send(undefined);
     return size;
   } finally {

@@ -21,10 +21,13 @@ import { type ArtifactStore, openArtifactStore, PIECE_BYTES } from "../scripts/s
 
 /** All work on the store of a machine shares a connection, which is closed this long after its last use. */
 const IDLE_MS = 3_000;
+
 /** Enough to verify or unpack some gigabytes. */
 const COMMAND_MS = 900_000;
+
 /** A machine whose disk hangs delays the other machines of an upload for this long. */
 const STALL_MS = 120_000;
+
 /** A stream holds its SSH session for long. One session is left for pieces, and one for other commands. */
 const STREAMS_MAX = sessionsMin - 2;
 
@@ -50,37 +53,46 @@ export function createArtifactStores(
   directory?: string,
 ): (target: Target) => ArtifactStore {
   const open = new Map<string, Shared>();
+
   const connect = (target: Target, key: string): Shared => {
     const connection = connectSsh(
       { target, identity, clock, budget, patienceMs: ttlMs() },
       pinnedHostKey(target),
     );
+
     const forget = (): void => void open.delete(key);
     void connection.then(({ life }) => life.onEnd(forget), forget);
     return { connection, users: new Set(), inTurn: limitConcurrency(1), cancelClose: () => {} };
   };
+
   const begin = (target: Target, isStream: boolean): Use => {
     const key = describeTarget(target);
     const shared = open.get(key) ?? connect(target, key);
     const { connection, users } = shared;
+
     // The users have reported a failure to connect.
     const close = (): void =>
       void connection.then(
         ({ life }) => life.end(closedByUs(key)),
         () => {},
       );
+
     const end = (): void => {
       users.delete(use);
       if (users.size === 0) shared.cancelClose = clock.after(IDLE_MS, close);
     };
+
     const use = { connection, isStream, end };
     open.set(key, shared);
     shared.cancelClose();
     users.add(use);
+
     return use;
   };
+
   const streamsTo = (target: Target): number =>
     [...(open.get(describeTarget(target))?.users ?? [])].filter(({ isStream }) => isStream).length;
+
   return (target) =>
     openArtifactStore(
       (argv, stdin) =>

@@ -52,26 +52,32 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
   const inventory = createInventory(context);
   const failures = createFailures(context, inventory.facts);
   const { problem } = failures;
+
   // A start may wait for a listing, a removal and its own artifacts, so these never wait for other transfers.
   const lanes = {
     list: limitConcurrency(TASKS_AT_ONCE),
     urgent: limitConcurrency(TASKS_AT_ONCE),
     other: limitConcurrency(TASKS_AT_ONCE),
   };
+
   const electedMs = clock.now();
 
   const decide = (machine: MachineRecord): Task | undefined => {
     const [{ id }, needed, facts] = [machine, uses.all(), inventory.facts()];
     const stored = facts.artifactsByMachine.get(id);
-    if (!stored)
+    if (!stored) {
       return needed.length > 0 || clock.now() - electedMs >= RESERVED_MS ? { do: "list" } : undefined;
+    }
+
     const hash = uses.unusedAmong([...stored.keys()]).find((one) => failures.mayRemove(id, one));
     if (hash !== undefined) return { do: "remove", hash };
+
     const tasks = needed
       .filter(({ artifact }) => failures.mayDeliver(id, artifact.hash))
       .flatMap((use) => decideDelivery(facts, use, machine, failures.sourcesFor(id)) ?? []);
     return tasks.find((task) => isUrgent(view, task, id)) ?? tasks[0];
   };
+
   const perform = (id: string, task: Task): Promise<void> => {
     const lane = "artifact" in task && !isUrgent(view, task, id) ? "other" : "urgent";
     return lanes[task.do === "list" ? "list" : lane](async () => {
@@ -79,10 +85,12 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
       if (task.do !== "remove" || uses.unusedAmong([task.hash]).length > 0) await inventory.perform(id, task);
     });
   };
+
   const queue = createQueue<Task>(context, {
     decide: (id) => {
       const machine = view.state.machines.get(id);
       if (!machine || !controllers.get(id)?.link || !context.artifactStore) return {};
+
       const task = decide(machine);
       return task ? { task } : { againMs: RETRY_MS };
     },
@@ -94,14 +102,17 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
         if (task.do === "list") throw error;
         failures.fail(id, task, error);
       }
+
       lookAtAll();
     },
     onProblem: onProgress,
   });
+
   const lookAtAll = (): void => {
     queue.look(view.state.machines.keys());
     onProgress();
   };
+
   return {
     ...{ uses, problem, facts: inventory.facts, storeOf: inventory.storeOf, end: queue.end },
     look: (keys, subject) => {
@@ -117,11 +128,14 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
     isAwaited: (name, id) => {
       const machine = view.state.machines.get(id);
       if (uses.isEmpty() || !machine || !context.artifactStore || queue.problem(id)) return false;
+
       const needed = view.catalog.group(name).flatMap((unit) => useOf(definitionOn(view, unit, id)));
+
       const isComing = (use: ArtifactUse): boolean =>
         !inventory.isInstalled(id, use) &&
         !problem(id, use.artifact.hash) &&
         (inventory.isUnknown(id, use, queue.problem) || !!decideDelivery(inventory.facts(), use, machine));
+
       return needed.some(isComing);
     },
   };

@@ -38,11 +38,13 @@ export function createInventory(context: LeaderContext) {
         !isStale && link && link === controllers.get(id)?.link ? [[id, stored]] : [],
       ),
     );
+
   const storeOf = (id: string): ArtifactStore => {
     const machine = view.state.machines.get(id);
     if (machine && context.artifactStore) return context.artifactStore(machine);
     throw new FlotillaError("machine-not-found", `no such machine: ${id}`);
   };
+
   return {
     storeOf,
     facts: (): ArtifactFacts => ({
@@ -73,9 +75,12 @@ export function createInventory(context: LeaderContext) {
         for (const { uninstall } of installersOf(names ?? [])) await uninstall(store, task.hash);
         await store.remove(task.hash);
       }
+
       if (task.do === "install") await install(store, task);
-      if (task.do === "copy")
+      if (task.do === "copy") {
         await store.receive(task.hash, task.size, storeOf(task.from).read(task.hash, task.size));
+      }
+
       // A listing from before the end of an upload would make the client upload the file again.
       const before = uploads;
       const stored = await store.list();
@@ -86,6 +91,7 @@ export function createInventory(context: LeaderContext) {
 
 async function install(store: ArtifactStore, { artifact, unit }: ArtifactUse): Promise<void> {
   if (!isBundle(artifact)) return store.install(artifact);
+
   const [installer] = installersOf([artifact.name]);
   if (!installer) throw new Error(`no feature installs ${artifact.name}`);
   await installer.install(store, { artifact, unit });

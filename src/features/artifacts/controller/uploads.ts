@@ -41,6 +41,7 @@ interface Upload {
 
 /** The leader encrypts the file once for each machine. Further machines get it from these. */
 const MACHINES_MAX = 5;
+
 /** After this time without a piece, the client is presumed to be gone. The API allows a request 60 s to arrive. */
 const IDLE_MS = 70_000;
 
@@ -49,11 +50,13 @@ export function createUploads(leader: Leader): Uploads {
   return {
     add: async (head, offset, piece) => {
       const key = `${head.id} ${head.hash} ${head.size}`;
-      if (offset === 0 && !uploads.has(key))
+      if (offset === 0 && !uploads.has(key)) {
         uploads.set(
           key,
           beginUpload(leader, head, () => uploads.delete(key)),
         );
+      }
+
       return uploads.get(key)?.add(offset, piece) ?? false;
     },
     end: () => {
@@ -72,6 +75,7 @@ function machinesFor({ artifacts, view, controllers }: Leader, { hash, machine }
       facts.artifactsByMachine.get(other.id)?.get(hash)?.size === undefined &&
       (facts.isMember(other) || uses.some((use) => mustStore(facts, use, other))),
   );
+
   return [...new Set([machine, ...others.map(({ id }) => id)])].slice(0, MACHINES_MAX);
 }
 
@@ -81,44 +85,56 @@ function beginUpload(leader: Leader, head: UploadHead, onEnd: () => void): Uploa
   const machines = machinesFor(leader, head);
   const failures = new Map<string, unknown>();
   let isEnded = false;
+
   // The controller copies the file to a machine that has failed, and reports it if that fails too.
   const receivers = machines.map((machine) =>
     openReceiver(artifacts.storeOf(machine), head, (error) => {
       failures.set(machine, error);
-      if (!isEnded)
+      if (!isEnded) {
         log("info", `an upload of sha256:${hash} has failed: ${describeError(error)}`, { machine });
+      }
     }),
   );
+
   // Only after all machines, because a listing of the first would start copies to the others.
   const settled = artifacts.uses.keepReserved(async () => {
     await Promise.all(receivers.map(({ settled }) => settled));
     for (const machine of machines) artifacts.retry(hash, machine);
   });
+
   const close = (): void => {
     for (const { pieces } of receivers) pieces.end();
   };
+
   const end = (): void => {
     isEnded = true;
     cancelTimer();
     close();
     onEnd();
   };
+
   const pass = async (piece: Buffer, isLast: boolean): Promise<boolean> => {
     await Promise.all(receivers.map(({ give }) => give(piece)));
     if (isLast) {
       close();
       await settled;
     }
+
     if (isEnded) return false;
+
     const error = failures.get(head.machine);
     const isRefused = error instanceof FlotillaError && error.code.startsWith("artifact-");
     if (!isRefused && failures.size < machines.length) return true;
+
     end();
     throw error;
   };
+
   let cancelTimer = (): void => {};
+
   /** Undefined while a piece is being passed on. */
   let expected: number | undefined = 0;
+
   /** A client repeats a piece if the answer was lost. */
   let latest: { readonly offset: number; readonly answer: Promise<boolean> } | undefined;
   return {
@@ -126,10 +142,12 @@ function beginUpload(leader: Leader, head: UploadHead, onEnd: () => void): Uploa
     add: async (offset, piece) => {
       if (offset === latest?.offset) return latest.answer;
       if (offset !== expected) return false;
+
       cancelTimer();
       expected = undefined;
       latest = { offset, answer: pass(piece, offset + piece.length === size) };
       if (!(await latest.answer)) return false;
+
       expected = offset + piece.length;
       cancelTimer = clock.after(IDLE_MS, end);
       return true;
@@ -148,11 +166,13 @@ function openReceiver(store: ArtifactStore, { hash, size }: UploadHead, onFailur
       pieces.destroy();
       onTaken();
     });
+
   const give = (piece: Buffer): Promise<void> =>
     new Promise((resolve) => {
       onTaken = resolve;
       if (pieces.writable) pieces.write(piece, () => resolve());
       else resolve();
     });
+
   return { pieces, settled, give };
 }

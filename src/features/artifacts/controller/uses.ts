@@ -17,6 +17,7 @@ export function createArtifactUses({ view, clock }: LeaderContext) {
   const byUnit = new Map<string, readonly ArtifactUse[]>();
   const examined = new WeakSet<UnitRecord>();
   const reserved = new Map<string, { readonly uses: readonly ArtifactUse[]; readonly untilMs: number }>();
+
   /** The artifacts that this leader has tracked. Others are kept at first. */
   const known = new Set<string>();
   const electedMs = clock.now();
@@ -26,24 +27,29 @@ export function createArtifactUses({ view, clock }: LeaderContext) {
     ...[...byUnit.values()].flat(),
     ...[...view.state.rollouts.values()].flatMap(usesOfRollout),
   ];
+
   const all = (): ArtifactUse[] => {
     for (const [hash, { untilMs }] of reserved) if (untilMs <= idle.now()) reserved.delete(hash);
     return [...stored(), ...[...reserved.values()].flatMap(({ uses }) => uses)];
   };
+
   return {
     all,
     /** Returns whether the needs may have changed. */
     update: (name: string): boolean => {
       const record = view.state.units.get(name);
       if (record && examined.has(record)) return view.state.rollouts.has(name);
+
       if (record) examined.add(record);
       const uses = usesOfUnit(view, name);
       if (uses.length === 0) return byUnit.delete(name);
+
       byUnit.set(name, uses);
       for (const hash of uses.flatMap(({ artifact }) => filesOf(artifact))) {
         known.add(hash);
         reserved.delete(hash);
       }
+
       return true;
     },
     isEmpty: (): boolean => byUnit.size === 0,

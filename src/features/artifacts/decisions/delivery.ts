@@ -41,6 +41,7 @@ export function sourceOf(
     const size = stored.get(hash)?.size;
     if (size !== undefined && !avoided.includes(from)) return { from, size };
   }
+
   return avoided.length > 0 ? sourceOf(artifactsByMachine, hash) : undefined;
 }
 
@@ -66,12 +67,15 @@ export function decideDelivery(
 ): ArtifactTask | undefined {
   const { artifact, unit } = use;
   const stored = facts.artifactsByMachine.get(machine.id);
+
   // Even an installed bundle lacks its parts if its removal was postponed.
   const hash = filesOf(artifact).find((file) => stored?.get(file)?.size === undefined);
-  if (hash === undefined)
+  if (hash === undefined) {
     return !isInstalled(stored, artifact) && isEligible(facts.view, unit, machine)
       ? { do: "install", ...use }
       : undefined;
+  }
+
   const source = mustStore(facts, use, machine)
     ? sourceOf(facts.artifactsByMachine, hash, avoidedSources)
     : undefined;
@@ -104,16 +108,20 @@ const useIn = (name: string, contents: Definition | undefined): ArtifactUse[] =>
 /** The artifacts of a unit's present definition, and of those to which it can be rolled back. */
 export function usesOfUnit({ state, catalog }: View, name: string): ArtifactUse[] {
   const record = state.units.get(name);
+
   // An apply may yet restore a unit that it has destroyed.
-  if (!record)
+  if (!record) {
     return [...state.applies.values()].flatMap(({ kept }) =>
       useIn(
         name,
         kept?.find((one) => one.name === name),
       ),
     );
+  }
+
   const earlier =
     firstAnswer((hooks) => hooks.rollbackTargets?.(state, record))?.slice(-EARLIER_REVISIONS) ?? [];
+
   return [
     ...useOf(catalog.get(name)),
     ...[record.trial?.former, ...earlier].flatMap((one) => useIn(name, one)),

@@ -37,26 +37,32 @@ export function usedPathsOf(unit: Unit): UsedPath[] {
   const values = (key: string): string[] => listOf(ctx, "Service", key).map(({ value }) => value);
   const used: UsedPath[] = [{ path: "", role: "argument", needsInterpreter: false }];
   if (ownFileSystem.some((key) => values(key).length > 0)) return used;
+
   const use = (word: string, role: UsedPath["role"], needsInterpreter = false): void => {
     const text = unit.isTemplate ? word : expandSpecifiers(word, ctx.name);
     const match = /^(?:[\w-]+=)?\$\{ARTIFACT\}(?:\/+([^%$*?\\\s]*))?$/.exec(text ?? "");
     if (match) used.push({ path: match[1] ?? "", role, needsInterpreter });
   };
+
   use(values("WorkingDirectory").at(-1) ?? "", "directory");
+
   let needsInterpreter =
     !/^\s*(RequiresMountsFor\s*=|(Requires|BindsTo|Wants)\s*=.*\.(service|mount)\b)/m.test(
       wholeText(unit.text, unit.attachments),
     );
+
   for (const line of ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"].flatMap(values)) {
     const { program, words, isOptional, isValid } = parseExecLine(line, "keep");
     if (isValid && !isOptional) {
       use(program, "program", needsInterpreter);
       for (const word of words.slice(1)) use(word, "argument");
     }
+
     // The command may change the artifact, as chmod does, or install the interpreter of the next one.
     if (!program.startsWith(placeholder) && line.includes(placeholder)) break;
     needsInterpreter = false;
   }
+
   return used;
 }
 
@@ -72,6 +78,7 @@ const packed = /^(\x1f\x8b|\xfd7zXZ|\x28\xb5\x2f\xfd|BZh\d|PK\x03\x04|.{257}usta
 type Fault = readonly [problem: string, hint: string];
 
 const lfsFault: Fault = ["is a Git LFS pointer", "run git lfs pull, or enable LFS in the checkout"];
+
 const unpackHint =
   "only tar archives named .tar, .tar.gz, .tgz, .tar.xz, .tar.zst or .tar.bz2 are unpacked; rename or repack the file";
 
@@ -95,21 +102,28 @@ const programFaults: readonly (readonly [RegExp, Fault])[] = [
 function faultOf({ isArchive }: Artifact, { path, role }: UsedPath, found: Found): Fault | undefined {
   if (found.kind === "missing") {
     if (!isArchive) return ["does not exist, because the artifact is a single file", unpackHint];
-    if (found.below !== undefined)
+    if (found.below !== undefined) {
       return [
         `does not exist: the archive has it below the top-level directory ${found.below}`,
         `write ${placeholder}/${found.below}/${path}, or pack the directory's contents with tar -C ${found.below}`,
       ];
+    }
+
     // An argument may name an optional file.
     return role === "argument"
       ? undefined
       : ["does not exist in the archive", "list the archive with tar -tf"];
   }
-  if (found.kind === "directory")
+
+  if (found.kind === "directory") {
     return role === "program" ? ["is a directory", "append the path of the program"] : undefined;
+  }
+
   if (lfsPointer.test(found.head)) return lfsFault;
-  if (role === "directory")
+  if (role === "directory") {
     return ["is not a directory", isArchive ? "correct WorkingDirectory=" : unpackHint];
+  }
+
   if (role === "argument") return undefined;
   if (!found.isExecutable) return ["is not executable", "run chmod +x on it before you pack the archive"];
   return programFaults.find(([pattern]) => pattern.test(found.head))?.[1];

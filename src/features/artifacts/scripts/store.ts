@@ -46,6 +46,7 @@ export function openArtifactStore(
   streams?: Streams,
 ) {
   const script = shellScript("features/artifacts/scripts/store.sh", { ARTIFACT_DIRECTORY: directory });
+
   const argvOf = (words: Words, text = script): string[] => [
     "nice",
     "bash",
@@ -54,23 +55,30 @@ export function openArtifactStore(
     "flotilla-artifacts",
     ...words.map(String),
   ];
+
   const call = async (words: Words, stdin?: Buffer, text = script): Promise<Buffer> => {
     const result = await run(argvOf(words, text), stdin);
     expectSuccess(result);
     return result.bytes;
   };
+
   const callInTurn = (words: Words, stdin?: Buffer): Promise<Buffer> =>
     streams?.inTurn(() => call(words, stdin)) ?? call(words, stdin);
+
   /** Writes one piece of a file of `size` bytes. After the last piece, it verifies the checksum. */
   const write = async (hash: string, size: number, offset: number, piece: Buffer): Promise<void> => {
     await callInTurn(["write", hash, offset, size], piece);
     if (offset + piece.length >= size) await callInTurn(["seal", hash, size]);
   };
+
   async function* read(hash: string, size: number): AsyncGenerator<Buffer> {
     if (streams?.hasRoom()) return expectSuccess(yield* streams.read(argvOf(["send", hash])));
-    for (let offset = 0; offset < size; offset += PIECE_BYTES)
+
+    for (let offset = 0; offset < size; offset += PIECE_BYTES) {
       yield callInTurn(["read", hash, offset, PIECE_BYTES]);
+    }
   }
+
   return {
     list: async (): Promise<Map<string, StoredArtifact>> => {
       const lines = (await call(["list"])).toString().matchAll(/^([\da-f]{64}) (-1|\d+)(.*)$/gm);
@@ -86,8 +94,10 @@ export function openArtifactStore(
     /** Stores and verifies a file of `size` bytes, likewise. If the machine has the file already, `chunks` may be left unread. */
     receive: async (hash: string, size: number, chunks: AsyncIterable<Buffer>): Promise<void> => {
       const whole = withSize(size, chunks);
-      if (streams?.hasRoom())
+      if (streams?.hasRoom()) {
         return expectSuccess(await streams.feed(argvOf(["receive", hash, size]), whole));
+      }
+
       for await (const [offset, piece] of inPieces(whole)) await write(hash, size, offset, piece);
     },
     write,
@@ -108,6 +118,7 @@ export function openArtifactStore(
 
 function expectSuccess({ exitCode, stderr }: CommandStatus): void {
   if (exitCode === 0) return;
+
   const last = stderr.trim().split("\n").at(-1) || `exit status ${exitCode}`;
   const [, code = "artifact-failed", message = last] = /^(artifact-[a-z-]+): (.*)$/.exec(last) ?? [];
   throw new FlotillaError(code, message);
@@ -120,8 +131,10 @@ async function* withSize(size: number, chunks: AsyncIterable<Buffer>): AsyncGene
     length += chunk.length;
     yield chunk;
   }
-  if (length !== size)
+
+  if (length !== size) {
     throw new FlotillaError("artifact-failed", `the source returned ${length} of ${size} bytes`);
+  }
 }
 
 /** Joins small chunks, and yields each piece with its offset. An empty file has one piece. */
@@ -132,9 +145,11 @@ async function* inPieces(chunks: AsyncIterable<Buffer>): AsyncGenerator<readonly
     buffered.push(chunk);
     end += chunk.length;
     if (end - offset < PIECE_BYTES) continue;
+
     yield [offset, Buffer.concat(buffered.splice(0))];
     offset = end;
   }
+
   if (end > offset || end === 0) yield [offset, Buffer.concat(buffered)];
 }
 
@@ -142,11 +157,13 @@ function parseFound(line: string): Found {
   const [, kind, rest = ""] = /^(\w+) ?(.*)$/.exec(line) ?? [];
   if (kind === "directory") return { kind };
   if (kind === "missing") return { kind, below: rest || undefined };
-  if (kind === "file" || kind === "executable")
+  if (kind === "file" || kind === "executable") {
     return {
       kind: "file",
       isExecutable: kind !== "file",
       head: Buffer.from(rest, "base64").toString("latin1"),
     };
+  }
+
   throw new FlotillaError("artifact-failed", `unexpected output: ${line.slice(0, 200)}`);
 }

@@ -23,6 +23,7 @@ function isIgnored(patterns: string, path: string): boolean {
     const source = pattern.replace(/\*\*\/?|\W/g, (part) => wildcards[part] ?? `\\${part}`);
     return new RegExp(`^${source}(/|$)`).test(path);
   };
+
   const lines = patterns.split("\n").map((line) => line.trim());
   return lines.findLast(matches)?.startsWith("!") === false;
 }
@@ -30,6 +31,7 @@ function isIgnored(patterns: string, path: string): boolean {
 /** The state directories in the context `root`, relative to it. `directory` is that of the project. */
 function stateDirectoriesIn(root: string, directory: string): string[] {
   if (!statSync(root, { throwIfNoEntry: false })?.isDirectory()) return [];
+
   return [...new Set([root, resolve(directory)])]
     .flatMap((parent) => readdirSync(parent).map((name) => join(parent, name)))
     .filter(isStateDirectory)
@@ -50,10 +52,12 @@ export const findKeysInOtherContexts = (directory: string, { at, otherContexts }
 /** Reports the state directories that `COPY . .` would put into the image. */
 export function findKeysInContext(directory: string, { at, context, dockerfile }: Build): Finding[] {
   const root = resolve(directory, context);
+
   // Which of these files applies depends on the engine.
   const own = resolve(directory, dockerfile ?? join(context, "Dockerfile"));
   const others = [join(root, ".containerignore"), `${own}.dockerignore`, `${own}.containerignore`];
   const files = [join(root, ".dockerignore"), ...others.filter((file) => existsSync(file))];
+
   return stateDirectoriesIn(root, directory).flatMap((path) =>
     files
       .filter((file) => !existsSync(file) || !isIgnored(readSettings(file), `${path}/ca.key`))

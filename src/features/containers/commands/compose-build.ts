@@ -59,25 +59,30 @@ export async function buildImages(
   const { name, builds } = conversion;
   const [first] = builds;
   if (!first) return [];
+
   const { engine, native } = await findEngine(first, signal);
   const open = builds.filter((build) => explicitPlatform(build) === undefined);
   const machines = await askPlatforms(client, conversion);
   const home = known.find((unit) => unit.name === `${name}.service`)?.machine?.id;
   const { platform, warning } = choosePlatform(machines, home);
+
   // A needless option could change the image's ID, and so restart an unchanged service. Without the label, Podman 4 would take
   // an image FROM scratch from its cache, whatever its platform.
   const added =
     platform === undefined || platform === native
       ? []
       : [`--label=flotilla.platform=${platform}`, `--platform=${platform}`];
+
   for (const { build, tags } of planBuilds(builds, (one) => readDockerfile(one, directories))) {
     const options = [
       ...[...tags].map((tag) => `--tag=${tag}`),
       ...build.options,
       ...(open.includes(build) ? added : []),
     ];
+
     await buildImage(engine, { ...build, options }, directories, signal);
   }
+
   return builds.flatMap((build): Finding[] => {
     const message = build === open[0] ? warning : emulationWarning(machines, explicitPlatform(build) ?? "");
     return message ? [{ kind: "warning", at: build.at, message }] : [];
@@ -104,6 +109,7 @@ async function askPlatforms(
   { name, files }: Conversion,
 ): Promise<readonly MachinePlatform[]> {
   if (!supports(await readFormat(client), "machine-platforms")) return [];
+
   const group = files.find((file) => file.name === `${name}.service`)?.text ?? "";
   return (await client.call("POST /v1/platforms", { body: constraintsIn(group), serverWaitMs: 60_000 }))
     .machines;
@@ -118,9 +124,11 @@ async function findEngine(
     const result = await run(engine.program, engine.probe, signal);
     const configured = engine.program === "docker" && process.env["DOCKER_DEFAULT_PLATFORM"];
     if (result?.isGood) return { engine, native: configured || /^\w+\/\w+$/m.exec(result.output)?.[0] };
+
     const lines = result?.output.split("\n").filter((line) => /\w/.test(line));
     if (lines) reasons.push(`${engine.program} does not answer: ${lines.at(-1) ?? "it failed"}`);
   }
+
   throw new FlotillaError(
     "compose-build",
     `cannot build ${image}: ${reasons.join("; ") || "this host has neither Podman nor Docker"}`,
@@ -143,6 +151,7 @@ async function buildImage(
   const file =
     inline === undefined ? dockerfile && resolve(directory, dockerfile) : join(scratch, ".Dockerfile");
   if (file && inline !== undefined) writeFileSync(file, inline);
+
   const words = [
     ...(file ? [`--file=${file}`] : []),
     ...options,
@@ -150,13 +159,16 @@ async function buildImage(
     ...[...secrets].map(([id, path]) => `--secret=id=${id},src=${resolve(directory, path)}`),
     resolve(directory, context),
   ];
+
   showProgress(`building ${image}`);
   const result = await run(program, [...build, ...words], signal).finally(() => showProgress(undefined));
   if (result?.isGood) return;
+
   const output = result?.output.trimEnd() ?? "";
   const remedy = /exec format error/i.test(output)
     ? "; a build for another processor needs emulation, such as the package qemu-user-static"
     : "";
+
   throw new FlotillaError("compose-build", `${program} cannot build ${image}:\n${output}`, {
     at,
     hint: `nothing was changed${remedy}`,
@@ -174,15 +186,18 @@ function run(
   return new Promise((done, reject) => {
     const child = spawn(program, words, { env, signal, stdio: ["ignore", "pipe", "pipe"] });
     let output = "";
-    for (const stream of [child.stdout, child.stderr])
+    for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (text: string) => {
         output = (output + text).slice(-OUTPUT_MAX);
       });
+    }
+
     child.on("error", (error: NodeJS.ErrnoException) =>
       error.code === "ENOENT"
         ? done(undefined)
         : reject(signal.aborted ? new FlotillaError("interrupted", "interrupted") : error),
     );
+
     child.on("close", (status) => done({ isGood: status === 0, output }));
   });
 }

@@ -61,8 +61,9 @@ function inspect(path: string): Entry | undefined {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (!stats && lstatSync(path, { throwIfNoEntry: false })) throw new Error("it is a broken symbolic link");
   if (!stats) return undefined;
+
   const realPath = realpathSync(path);
-  if (stats.isFile())
+  if (stats.isFile()) {
     return {
       kind: "file",
       realPath,
@@ -71,6 +72,8 @@ function inspect(path: string): Entry | undefined {
       isPrivate: (stats.mode & 0o004) === 0,
       isEmpty: false,
     };
+  }
+
   if (!stats.isDirectory()) throw new Error("it is neither a file nor a directory");
   const isEmpty = namesIn(path).every((name) => placeholders.includes(name));
   return { kind: "directory", realPath, bytes: 0, isExecutable: false, isEmpty };
@@ -94,10 +97,12 @@ export function convertIn(
   > & { readonly suppliesScript?: boolean } = {},
 ): Conversion {
   const label = (path: string): string => pathIn(directory, path);
+
   const checked = <T>(path: string, read: (path: string) => T): T => {
     expectInside(label(path));
     return reading(label(path), () => read(label(path)));
   };
+
   const files: ProjectFiles = {
     name: basename(resolve(directory)),
     environment: process.env,
@@ -107,6 +112,7 @@ export function convertIn(
     privateFiles: (path, excluded) => checked(path, (found) => findPrivateFiles(found, excluded.map(label))),
     ...cluster,
   };
+
   return convertProject(file, files, cluster.suppliesScript ? placeholderScript() : composeScript());
 }
 
@@ -114,11 +120,13 @@ export function convertIn(
 export function refuseFindings(findings: readonly Finding[], ...kinds: Finding["kind"][]): void {
   const errors = findings.filter(({ kind }) => kinds.includes(kind));
   if (errors.length === 0) return;
+
   const warnings = summarizeWarnings(findings.filter(({ kind }) => !kinds.includes(kind)));
   const lines = [
     ...warnings.map(({ at, message }) => `  ${at}: warning: ${message}`),
     ...errors.map(({ at, message }) => `  ${at}: ${message}`),
   ];
+
   const head = `the Compose project has ${errors.length === 1 ? "an error" : `${errors.length} errors`}`;
   throw new FlotillaError("compose-invalid", [head, ...lines].join("\n"), {
     hint: "nothing was changed; docs/reference/compose.md lists the supported keys",
@@ -140,6 +148,7 @@ export interface Listing {
 }
 
 export const BYTES_MAX = 2 ** 30;
+
 /** The Finder of macOS rewrites .DS_Store when it shows a directory, which must not restart a container. */
 export const neverShipped = [".git", ".DS_Store"];
 
@@ -150,40 +159,51 @@ export function listArchives(
 ): { readonly listings: Listing[]; readonly findings: Finding[] } {
   const findings = builds.flatMap(({ context, at }) => findResolver(pathIn(directory, context), at));
   const secrets = new Set([...sources].flatMap((path) => identityOf(resolve(directory, path)) ?? []));
+
   const list = (member: Archive["members"][number]): Packed[] => {
     const { name, path, at, isMounted } = member;
     const root = pathIn(directory, path);
     const entries: Packed[] = [];
     const attached = member.secrets.map((one) => resolve(root, one));
     let bytes = 0;
+
     const visit = (name: string, path: string, isInPrivate = false): void => {
       const stats = path === root ? statSync(path, { throwIfNoEntry: false }) : lstatSync(path);
       if (!stats) return;
+
       const type = stats.isDirectory() ? "Directory" : stats.isSymbolicLink() ? "SymbolicLink" : "File";
       const isAttached = attached.includes(resolve(path));
       if (isAttached && !isMounted) return;
+
       const isPrivate = isInPrivate || (stats.mode & 0o004) === 0;
       const size = stats.isFile() && !isAttached ? stats.size : 0;
       bytes += size;
       if (type === "File" && !stats.isFile()) throw new Error(`${path} is not a regular file`);
-      if (isPrivate && type === "File" && !isAttached)
+      if (isPrivate && type === "File" && !isAttached) {
         throw new Error(
           `${path} is private, and only a few small private files can ship, as secrets (in a writable directory of an older deployment, after apply --rerender)`,
         );
+      }
+
       if (/[\\\n\r]/.test(name)) throw new Error("a file name contains a backslash or a line break");
-      if (entries.length >= ENTRIES_MAX || bytes > BYTES_MAX)
+      if (entries.length >= ENTRIES_MAX || bytes > BYTES_MAX) {
         throw new Error(`it has more than ${ENTRIES_MAX} files or 1 GiB`);
+      }
+
       entries.push({ name, path, type, size, mode: stats.mode & 0o100 ? 0o755 : 0o644 });
       for (const child of type === "Directory" ? readdirSync(path).sort() : []) {
-        if (secrets.has(identityOf(join(path, child)) ?? "") || isStateDirectory(join(path, child)))
+        if (secrets.has(identityOf(join(path, child)) ?? "") || isStateDirectory(join(path, child))) {
           findings.push({
             kind: "warning",
             at,
             message: `${join(path, child)} is not shipped, because it may contain passwords`,
           });
-        else if (!neverShipped.includes(child)) visit(`${name}/${child}`, join(path, child), isPrivate);
+        } else if (!neverShipped.includes(child)) {
+          visit(`${name}/${child}`, join(path, child), isPrivate);
+        }
       }
     };
+
     try {
       visit(name, root);
       for (const point of member.mountPoints) addMountPoint(entries, join(name, point.name), point.isFile);
@@ -192,8 +212,10 @@ export function listArchives(
       const reason = error instanceof Error ? error.message : String(error);
       findings.push({ kind: "error", at, message: `cannot ship ${root}: ${reason}; ${importAdvice}` });
     }
+
     return entries;
   };
+
   return {
     listings: archives.map(({ name, members }) => ({ name, entries: members.flatMap(list) })),
     findings,
@@ -205,6 +227,7 @@ function addMountPoint(entries: Packed[], name: string, isFile: boolean): boolea
   const present = entries.find((one) => one.name === name);
   if (present) return present.type === "Directory";
   if (name.includes("/") && !addMountPoint(entries, dirname(name), false)) return false;
+
   entries.push({
     name,
     path: name,
@@ -212,6 +235,7 @@ function addMountPoint(entries: Packed[], name: string, isFile: boolean): boolea
     type: isFile ? "File" : "Directory",
     mode: isFile ? 0o644 : 0o755,
   });
+
   return !isFile;
 }
 
@@ -220,7 +244,7 @@ const BLOCK = 512;
 /** Produces a tar archive that depends only on names and contents, so that an unchanged project is no new release. */
 function pack({ entries }: Listing, write: (bytes: Uint8Array) => void): void {
   const buffer = Buffer.allocUnsafe(2 ** 20);
-  for (const { name, path, type, size, mode } of entries)
+  for (const { name, path, type, size, mode } of entries) {
     reading(path, () => {
       const names = { path: name, ...(type === "SymbolicLink" && { linkpath: readlinkSync(path) }) };
       const header = new Header({ ...names, type, size, mode, uid: 0, gid: 0, mtime: new Date(1e12) });
@@ -228,19 +252,24 @@ function pack({ entries }: Listing, write: (bytes: Uint8Array) => void): void {
       if (header.encode(block)) write(new Pax(names).encode());
       write(block);
       if (size === 0) return;
+
       const file = openSync(path, "r");
       try {
         for (let left = size; left > 0; ) {
           const count = readSync(file, buffer, 0, Math.min(left, buffer.length), null);
           if (count === 0) throw new Error("it changed while it was read");
+
           write(buffer.subarray(0, count));
           left -= count;
         }
       } finally {
         closeSync(file);
       }
+
       write(Buffer.alloc(-size & (BLOCK - 1)));
     });
+  }
+
   write(Buffer.alloc(2 * BLOCK));
 }
 

@@ -19,6 +19,7 @@ export const isProject = (unit: UnitView | undefined): boolean =>
 export async function otherMembersOf(client: Client, units: readonly UnitView[]): Promise<UnitView[]> {
   const projects = units.filter(isProject).map(projectOf);
   if (projects.length === 0) return [];
+
   return (await client.units()).units.filter(
     (unit) =>
       !unit.isDestroyed &&
@@ -37,21 +38,26 @@ export async function withoutSharedDatasets(
   isLeaving: boolean,
 ): Promise<UnitView[]> {
   if (!units.some(isProject)) return [...units];
+
   const others = (await client.units({ text: true })).units.filter(
     ({ name, isDestroyed, desired }) =>
       !isDestroyed &&
       (isLeaving ? desired !== "inactive" : desired === "launched") &&
       !units.some((unit) => unit.name === name),
   );
+
   const deployed = readDeployedStorage(new Map(others.map(({ name, text = "" }) => [name, text])));
   return units.filter((unit) => {
     const user = isProject(unit) && otherUserOf(deployed, projectOf(unit) ?? "");
     if (!user) return true;
+
     const message = `the project ${user} uses the dataset of ${unit.name}`;
-    if (isLeaving)
+    if (isLeaving) {
       throw new FlotillaError("dataset-in-use", message, {
         hint: `nothing was changed; name ${user} too, or only stop the project`,
       });
+    }
+
     tell(`Note: ${message}, so only the containers stop`);
     return false;
   });

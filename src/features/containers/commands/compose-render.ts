@@ -33,27 +33,38 @@ interface Options {
 /** Runs `render` for a Compose file. A file that is missing only causes a warning. */
 export async function renderCompose(path: string, { output, diff }: Options): Promise<void> {
   const directory = dirname(path);
-  if (output !== undefined && resolve(output) === resolve(directory))
+  if (output !== undefined && resolve(output) === resolve(directory)) {
     throw usageError(
       "the output directory must not be that of the Compose file",
       "apply would find each unit twice",
     );
+  }
+
   const deployed = await readRendered(output);
   let conversion = convertIn(directory, basename(path), undefined, { deployed });
   const pulledImages = imagesToPull(conversion.builds, deployed);
-  if (pulledImages.length > 0)
+
+  if (pulledImages.length > 0) {
     conversion = convertIn(directory, basename(path), undefined, { deployed, pulledImages });
+  }
+
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
   const findings = [...conversion.findings, ...ofArchives];
   refuseFindings(findings, "error");
   for (const { at, message } of summarizeWarnings(findings)) tell(`Warning: ${at}: ${message}`);
-  for (const [unit, policy] of Object.entries(conversion.pullPolicies))
-    if (policy === "always")
+
+  for (const [unit, policy] of Object.entries(conversion.pullPolicies)) {
+    if (policy === "always") {
       tell(
         `Warning: ${unit}: the rendered files lack pull_policy: always; use apply --pull, or without a cluster add Pull=always to [Container]`,
       );
-  for (const { image, context } of conversion.builds)
+    }
+  }
+
+  for (const { image, context } of conversion.builds) {
     tell(`Note: render builds no image; build ${image} from ${pathIn(directory, context)}`);
+  }
+
   if (output === undefined) return printUnits(conversion);
 
   const deliver = (
@@ -65,41 +76,51 @@ export async function renderCompose(path: string, { output, diff }: Options): Pr
     const file = join(output, name);
     if (!diff) return void print(`${file} ${isSame ? "unchanged" : replace(file, write)}`);
     if (isSame) return;
+
     printLines(difference.length > 0 ? difference : [`${file} differs`]);
     process.exitCode = exitCodes.failed;
   };
+
   for (const { name, text, isSecret } of [...conversion.files, ...(await settingsFor(conversion, output))]) {
     const file = join(output, name);
     const before = await readText(file);
     const difference = isSecret
       ? []
       : unifiedDiff(before ?? "", text, before === undefined ? "/dev/null" : file, file);
+
     deliver(name, before === text, difference, (to) =>
       writeFileSync(to, text, { mode: isSecret ? 0o600 : 0o644 }),
     );
   }
+
   for (const listing of listings) {
     const isSame = (await checksumOf(join(output, listing.name))) === checksumOfArchive(listing);
     deliver(listing.name, isSame, [], (to) => writeArchive(listing, to));
   }
+
   expectDistinctFiles(
     output,
     conversion.files.map(({ name }) => name),
   );
+
   await warnOfFormerUnits(conversion, output);
   const group = `${quadletDirectory}/${conversion.name}.service`;
-  if (!diff)
+  if (!diff) {
     tell(
       `Note: without a cluster, copy the files to ${quadletDirectory}, and run systemctl enable --now ${group}`,
     );
+  }
 }
 
 /** The units of an earlier run, by service. Their data must stay where they are. */
 async function readRendered(output: string | undefined): Promise<Map<string, string>> {
   const units = new Map<string, string>();
   if (output === undefined || !existsSync(join(output, "/"))) return units;
-  for (const name of readdirSync(output).filter(isUnit))
+
+  for (const name of readdirSync(output).filter(isUnit)) {
     units.set(isQuadlet(name) ? serviceOf(name) : name, (await readText(join(output, name))) ?? "");
+  }
+
   return units;
 }
 
@@ -115,15 +136,18 @@ async function settingsFor({ units }: Conversion, output: string): Promise<Outpu
   const name = "flotilla.toml";
   const list = (names: readonly string[]): string => `[${names.map((one) => `"${one}"`).join(", ")}]`;
   const instances = units.filter((unit) => /@\d+\.service$/.test(unit));
+
   const owns = units
     .filter((unit) => !instances.includes(unit))
     .map((unit) => unit.replace("@.service", "@*"));
+
   const start = instances.length > 0 ? `start = ${list(instances)}\n` : "";
   const before = await readText(join(output, name));
   if (before !== undefined && !before.startsWith(header)) {
     if (start !== "") tell(`Note: ${join(output, name)} is not replaced; it needs ${start.trim()}`);
     return [];
   }
+
   // A unit that the project no longer has must stay owned, or it could not be pruned.
   const former = /^owns = (.*)$/m.exec(before ?? "")?.[1]?.match(/[\w.@*-]+/g) ?? [];
   return [
@@ -152,15 +176,19 @@ function replace(file: string, write: (path: string) => void): string {
 
 async function warnOfFormerUnits({ name: project, files }: Conversion, output: string): Promise<void> {
   for (const name of existsSync(output) ? readdirSync(output) : []) {
-    if (!isUnit(name) || !name.startsWith(`${project}-`) || files.some((file) => file.name === name))
+    if (!isUnit(name) || !name.startsWith(`${project}-`) || files.some((file) => file.name === name)) {
       continue;
+    }
+
     const text = (await readText(join(output, name))) ?? "";
+
     // Release 0.6.0 wrote only the description.
     if (
       [`\nX-ComposeProject=${project}\n`, ` of Compose project ${project}\n`].some((line) =>
         text.includes(line),
       )
-    )
+    ) {
       tell(`Warning: ${join(output, name)} is no longer part of the project; delete it`);
+    }
   }
 }

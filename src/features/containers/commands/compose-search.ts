@@ -22,12 +22,16 @@ function* filesBelow(root: string, isSkipped: (path: string) => boolean): Genera
   for (const { path, isInPrivate } of queue) {
     const stats = (path === root ? statSync : lstatSync)(path, { throwIfNoEntry: false });
     if (!stats) continue;
+
     const isPrivate = isInPrivate || (stats.mode & 0o004) === 0;
     if (stats.isFile()) yield { path, stats, isPrivate };
     if (!stats.isDirectory() || isStateDirectory(path) || queue.length > ENTRIES_MAX) continue;
-    for (const name of readdirSync(path).sort())
-      if (name !== ".git" && !isSkipped(join(path, name)))
+
+    for (const name of readdirSync(path).sort()) {
+      if (name !== ".git" && !isSkipped(join(path, name))) {
         queue.push({ path: join(path, name), isInPrivate: isPrivate });
+      }
+    }
   }
 }
 
@@ -35,8 +39,10 @@ function* filesBelow(root: string, isSkipped: (path: string) => boolean): Genera
 export function findPrivateFiles(root: string, excluded: readonly string[]): string[] {
   const skipped = new Set(excluded.map((path) => resolve(path)));
   const paths: string[] = [];
-  for (const { path, isPrivate } of filesBelow(root, (one) => skipped.has(resolve(one))))
+  for (const { path, isPrivate } of filesBelow(root, (one) => skipped.has(resolve(one)))) {
     if (isPrivate) paths.push(relative(root, path));
+  }
+
   return paths;
 }
 
@@ -49,12 +55,15 @@ export function findResolver(root: string, at: string): Finding[] {
   try {
     for (const { path, stats } of filesBelow(root, (one) => /(^|\/)node_modules$|\.md$/.test(one))) {
       if (++count > searchLimits.files) break;
-      if (stats.size <= searchLimits.bytes && namesResolver(readFileSync(path, "latin1")))
+
+      if (stats.size <= searchLimits.bytes && namesResolver(readFileSync(path, "latin1"))) {
         messages.push(`${path} ${resolverAdvice}`);
+      }
     }
   } catch (error) {
     // A build context may have unreadable files that the build ignores.
     messages.push(`cannot search all of ${root} for 127.0.0.11: ${(error as Error).message}`);
   }
+
   return messages.map((message) => ({ kind: "warning", at, message }));
 }

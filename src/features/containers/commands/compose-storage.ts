@@ -10,6 +10,7 @@ export async function surveyStorage(
   paths: readonly string[],
 ): Promise<StorageSurvey | undefined> {
   if (!supports(await readFormat(client), "project-storage")) return undefined;
+
   return client.call("POST /v1/projects/:name/storage", {
     path: { name },
     body: { paths },

@@ -40,36 +40,45 @@ export async function stageProject(
     ...findKeysInContext(directory, build),
     ...findKeysInOtherContexts(directory, build),
   ]);
+
   const judge = (one: Conversion): Finding[] => {
     const findings = [...one.findings, ...ofArchives, ...ofBuilds];
     refuseFindings(findings, "error", "missing");
+
     // Only a complete conversion can be compared.
     findings.push(...judgeChange(one, known, directory, isPruning));
     refuseFindings(findings, "error");
     return findings;
   };
+
   const findings = judge(conversion);
   refuseForeignUnits(conversion, known);
+
   const staged = mkdtempSync(join(tmpdir(), "flotilla-compose-"));
   onExit(() => rmSync(staged, { recursive: true, force: true }));
+
   // The secrets are written last, so that a build that is killed leaves none behind.
   const ofPlatforms = await buildImages({ client, signal }, conversion, known, {
     directory,
     scratch: staged,
   });
+
   for (const listing of listings) writeArchive(listing, join(staged, listing.name));
+
   const write = ({ files }: Conversion, warnings: readonly Finding[]): StagedProject => {
     for (const { name, text } of files) writeFileSync(join(staged, name), text, { mode: 0o600 });
     expectDistinctFiles(
       staged,
       files.map(({ name }) => name),
     );
+
     return {
       directory: staged,
       warnings: [...warnings, ...ofPlatforms],
       revise: (next) => write(next, judge(next)),
     };
   };
+
   return write(conversion, findings);
 }
 
@@ -77,6 +86,7 @@ export async function stageProject(
 function refuseForeignUnits({ name, units }: Conversion, known: readonly UnitView[]): void {
   const taken = known.find((unit) => units.includes(unit.name) && (projectOf(unit) ?? name) !== name);
   if (!taken) return;
+
   throw new FlotillaError(
     "compose-invalid",
     `${taken.name} belongs to the Compose project ${projectOf(taken)}`,

@@ -17,8 +17,10 @@ export function define(data: Command): void {
       (path: string, paths: readonly string[] = []) => [...paths, path],
     )
     .action(async (given: string, { from }: { readonly from?: string }, command: Command) => {
-      if (from === undefined && "keepLocal" in command.opts())
+      if (from === undefined && "keepLocal" in command.opts()) {
         throw usageError("--keep-local requires --from");
+      }
+
       if (from === undefined) return importData(given, command.opts(), command);
       const { importProject } = await import("./compose-import.ts");
       return importProject(await openSession(command), given, command.optsWithGlobals());

@@ -52,32 +52,43 @@ export async function findLocalImage(
   logProgress();
   const podman = await inspect("podman", reference, signal);
   const engine = "problem" in podman ? "docker" : "podman";
+
   const docker = await inspect(
     "docker",
     reference,
     engine === "docker" ? signal : AbortSignal.timeout(COMPARISON_MS),
   );
+
   if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+
   const chosen = engine === "podman" ? podman : docker;
-  if ("problem" in chosen)
+  if ("problem" in chosen) {
     return {
       lack: [podman, docker].flatMap((answer) => ("problem" in answer ? answer.problem : [])).join("; "),
     };
+  }
+
   const { shownId, layers, config } = chosen;
+
   const unreadable = (cause: unknown): never => {
     if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
+
     throw new FlotillaError("image-unreadable", `cannot read ${reference} from ${engine}`, {
       cause,
       hint: "nothing was changed; if the disk is full, set TMPDIR to a directory with room for the image",
     });
   };
+
   let saved: Promise<readonly string[]> | undefined;
   const paths = () => (saved ??= save(engine, reference, `sha256:${shownId}`, signal));
+
   // With its containerd image store, Docker shows the digest of a manifest as the ID.
   const isId = engine === "podman" || shownId === knownId;
   const id = isId ? shownId : ((await checksumOf((await paths().catch(unreadable))[0] ?? "")) ?? "");
+
   const pathOf = async (hash: string): Promise<string> =>
     uncompressed((await paths())[[id, ...layers].indexOf(hash)] ?? "", signal);
+
   const volumes = volumesIn(config ? JSON.parse(config)?.Volumes : undefined);
   return {
     found: { id, layers, ...volumes, pathOf: (hash) => pathOf(hash).catch(unreadable) },
@@ -92,22 +103,26 @@ function warningOf(
   docker: Inspection,
   isNew: boolean,
 ): string | undefined {
-  if ("problem" in podman)
+  if ("problem" in podman) {
     return podman.isInstalled && isNew
       ? `${reference} comes from Docker, not from Podman (${podman.problem})`
       : undefined;
+  }
+
   if ("problem" in docker || docker.layers.join() === podman.layers.join()) return undefined;
   return `${reference} comes from Podman, but Docker has a different image of that name; remove the outdated one`;
 }
 
 async function inspect(engine: string, reference: string, signal: AbortSignal): Promise<Inspection> {
   showProgress(`looking for ${reference} in ${engine}`);
+
   // Docker refuses a template that names a key which the configuration lacks.
   const format = "{{.Id}} {{range .RootFS.Layers}}{{.}} {{end}}\n{{json .Config}}";
   try {
     const output = await run([engine, "image", "inspect", "--format", format, reference], signal, (stdout) =>
       stdout.toArray(),
     );
+
     const [hashes = "", config] = Buffer.concat(output).toString().split("\n");
     const [shownId, ...layers] = hashes.match(/[\da-f]{64}/g) ?? [];
     return shownId
@@ -126,13 +141,16 @@ async function inspect(engine: string, reference: string, signal: AbortSignal): 
 async function save(engine: string, reference: string, id: string, signal: AbortSignal): Promise<string[]> {
   showProgress(`reading ${reference} from ${engine}`);
   const { Unpack } = await import("tar/unpack");
+
   // /tmp is often in memory.
   const directory = mkdtempSync(join(process.env["TMPDIR"] ?? "/var/tmp", "flotilla-image-"));
   onExit(() => rmSync(directory, { recursive: true, force: true }));
+
   await run([engine, "save", id], signal, async (stdout) => {
     const unpack = new Unpack({ cwd: directory, strict: true, preserveOwner: false });
     await Promise.all([once(unpack, "close"), stdout.pipe(unpack)]);
   });
+
   const [{ Config, Layers }]: Manifest = JSON.parse(String(await readFile(join(directory, "manifest.json"))));
   return [Config, ...Layers].map((path) => join(directory, path));
 }
@@ -143,10 +161,15 @@ async function uncompressed(path: string, signal: AbortSignal): Promise<string> 
   const { buffer } = await file.read(Buffer.alloc(4)).finally(() => file.close());
   const [magic, plain] = [buffer.toString("hex"), `${path}.plain`];
   const write = (stream: Readable): Promise<void> => pipeline(stream, createWriteStream(plain), { signal });
-  if (magic === "28b52ffd") await run(["zstd", "-dc", "--", path], signal, write);
-  else if (magic.startsWith("1f8b"))
+
+  if (magic === "28b52ffd") {
+    await run(["zstd", "-dc", "--", path], signal, write);
+  } else if (magic.startsWith("1f8b")) {
     await pipeline(createReadStream(path), createGunzip(), createWriteStream(plain), { signal });
-  else return path;
+  } else {
+    return path;
+  }
+
   return plain;
 }
 
@@ -159,11 +182,13 @@ async function run<Result>(
   const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"], signal });
   const messages = child.stderr.toArray();
   const reading = read(child.stdout);
+
   // A program whose output is no longer read would never end.
   reading.catch(() => child.stdout.destroy());
   const [status] = await once(child, "close");
   const message = (await messages).join("").trim().split("\n").at(-1);
   if (status !== 0 && message) throw new Error(message);
+
   const result = await reading;
   if (status !== 0) throw new Error(`${basename(program)} failed with exit status ${status}`);
   return result;

@@ -66,8 +66,10 @@ export async function pinImages<Local extends LocalUnit>(
   },
 ): Promise<Local[]> {
   if (!supports(await readFormat(session.client), "pinned-images")) return [...units];
+
   const pin = createPinner(session, options, await readPullPolicy(session.client));
   const results = new Map<string, Local>();
+
   const pinAll = async (locals: readonly Local[]): Promise<Local[]> => {
     const pinned: Local[] = [];
     for (const local of locals) {
@@ -76,8 +78,10 @@ export async function pinImages<Local extends LocalUnit>(
       results.set(key, result);
       pinned.push(result);
     }
+
     return pinned;
   };
+
   try {
     const pinned = await pinAll(units);
     const revised = await options.revise?.(pinned);
@@ -90,6 +94,7 @@ export async function pinImages<Local extends LocalUnit>(
 function createPinner(session: Session, options: PinOptions, defaultPolicy: PullPolicy | undefined) {
   const { known, isUpdating, repinWith, warn } = options;
   const present = new Map(known.filter(({ isDestroyed }) => !isDestroyed).map((unit) => [unit.name, unit]));
+
   /** Each tag is resolved once, so that all units of a command get the same image. */
   const resolved = new Map<string, Promise<Image | undefined>>();
   const delivered = new Map<string, Promise<void>>();
@@ -103,63 +108,86 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
 
   return async (local: LocalUnit): Promise<Partial<LocalUnit>> => {
     const { unit } = local;
+
     // An instance of the cluster's template is not changed.
     if (local.filesOf !== undefined) return {};
+
     const wanted = wantedImageOf(unit);
     if (unit.flotilla.image) warnOfEditedSource(local, present.get(unit.name), warn);
     if (!wanted) return {};
+
     const { reference } = wanted;
     const earlier = present.get(unit.name) ?? present.get(parseUnitName(unit.name).template ?? "");
     const kept = pinAmong([...(earlier ? [earlier] : []), ...present.values()], reference);
+
     // The unit may have been applied before its image was built.
     const isRepair =
       isUpdating && isLocalImage(reference) && earlier?.hash === unit.hash && failsEverywhere(earlier);
+
     if (earlier?.hash === unit.hash && repinWith !== undefined && !isRepair) {
-      if (!isLocalImage(reference) || (await findLocal(reference, kept)).found)
+      if (!isLocalImage(reference) || (await findLocal(reference, kept)).found) {
         tell(
           `Note: the image of ${unit.name} is not pinned. To pin it, use ${repinWith}; this restarts the unit if it is running.`,
         );
+      }
+
       options.onStale?.(reference);
       return {};
     }
+
     const key = `${reference} ${targetOf(unit)}`;
+
     const resolve = async (): Promise<Image | undefined> => {
-      if (!isLocalImage(reference))
+      if (!isLocalImage(reference)) {
         return pull(session, await withCredentials(local, options), reference, kept, warn);
+      }
+
       const { found, warning, lack: answers } = await findLocal(reference, kept);
       if (warning) warn({ at: unit.name, message: warning });
+
       const lack = `this host cannot provide it (${answers})`;
-      if (!found && !kept && runsOtherTag(earlier, reference) && !(await isOnMachines(session, local)))
+      if (!found && !kept && runsOtherTag(earlier, reference) && !(await isOnMachines(session, local))) {
         throw new FlotillaError("image-pull", `the cluster lacks ${reference}, and ${lack}`, {
           at: unit.name,
           hint: "nothing was changed; correct the tag, or build the image",
         });
+      }
+
       if (!found) warn(kept ? keeping(local, kept, lack) : unpinned(local, reference, lack));
       return found ?? kept;
     };
+
     const own =
       earlier &&
       (!isUpdating || isKept(unit, reference, earlier, options, defaultPolicy)) &&
       pinAmong([earlier], reference);
+
     try {
       const image = own || (await once(resolved, key, resolve));
+
       // A lookup that fails returns the very pin that the cluster has.
       if (!image || (!own && image === kept)) {
         options.onStale?.(reference);
       }
 
       if (!image) return {};
+
       const pinned = pinnedTo(local, { ...image, reference }, localImages.get(reference)?.found);
+
       // Now, because the plan depends on whether all machines can take the image.
-      if (!options.isDryRun && image.id !== kept?.id && projectOf(unit) === undefined)
+      if (!options.isDryRun && image.id !== kept?.id && projectOf(unit) === undefined) {
         await once(delivered, key, () => deliver(session, pinned));
+      }
+
       return pinned;
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
+
       if (error.code === "image-pull") options.onPullFailure?.(reference, error);
       const wasDelivered = delivered.has(key);
       if (!mayStayUnpinned(unit, earlier, error, { ...options, wasDelivered })) throw error;
       if (isLocalImage(reference) && !(await isOnMachines(session, local))) throw error;
+
       const reason = `${error.message}; ${error.hint ?? ""}`.replace(/; nothing was changed|; $/g, "");
       warn(unpinned(local, reference, reason));
       options.onStale?.(reference);
@@ -193,6 +221,7 @@ function isKept(
   defaultPolicy: PullPolicy | undefined,
 ): boolean {
   if (isPulling || isLocalImage(reference)) return false;
+
   const policy = pullPolicies[parseUnitName(unit.name).template ?? unit.name] ?? defaultPolicy;
   const isFixed = reference.includes("@sha256:") || policy === "missing";
   return isFixed && targetOf(parseKnown(earlier)) === targetOf(unit);
@@ -225,9 +254,11 @@ function mayStayUnpinned(
   { isIdle, wasDelivered }: { readonly isIdle?: boolean; readonly wasDelivered: boolean },
 ): boolean {
   if (projectOf(unit) !== undefined) return false;
+
   const wasPinned = mentionsPin(earlier?.text ?? "");
   if (error.code === "image-pull") return isIdle === true && !wasPinned && earlier?.desired !== "launched";
   if (error.code === "artifact-no-space") return !wasPinned;
+
   // If the pull is refused for this reason, no machine can run the image. Without a pin, the credentials are not used.
   return isUnfitMachine(error) && wasDelivered && !(wasPinned && credentialsOf(unit) !== undefined);
 }
@@ -237,8 +268,10 @@ async function withCredentials(local: LocalUnit, { readCredentials }: PinOptions
   const { unit, files } = local;
   const declared = unit.attachments.find(isCredentials)?.name;
   if (projectOf(unit) === undefined || files.some(({ name }) => name === declared)) return local;
+
   const text = await readCredentials?.();
   if (text === undefined) return local;
+
   return {
     ...local,
     unit: declared ? unit : { ...unit, text: `${unit.text}\n[X-Flotilla]\nSecret=auth.json\n` },
@@ -267,6 +300,7 @@ function warnOfEditedSource(
   const source = sourceOfGenerated(unit.text);
   const textIn = (files: UnitView["files"] = []) => files.find(({ name }) => name === source)?.text;
   if (known?.text !== unit.text || textIn(known.files) === textIn(unit.attachments)) return;
+
   warn({
     at: unit.name,
     message: `the change of ${source} has no effect until you delete ${unit.name} beside it`,
@@ -277,9 +311,11 @@ function pinAmong(units: readonly UnitView[], reference: string): PinnedImage | 
   for (const unit of units) {
     const { text = "" } = unit;
     if (!text.includes(reference) || !mentionsPin(text)) continue;
+
     const { image } = parseKnown(unit).flotilla;
     if (image?.reference === reference) return image;
   }
+
   return undefined;
 }
 
@@ -293,18 +329,22 @@ async function pull(
 ): Promise<Image | undefined> {
   logProgress();
   showProgress(`pulling ${reference}`);
+
   const { name } = local.unit;
   const { machine, result } = await requestPull(session, local);
   if ("id" in result) return result;
+
   const problem = `${callMachine(machine)} cannot pull it: ${result.message}`;
   if (kept && result.isUnreachable) {
     warn(keeping(local, kept, problem));
     return kept;
   }
+
   if (!kept && result.isOnMachine) {
     warn(unpinned(local, reference, problem));
     return undefined;
   }
+
   throw new FlotillaError(
     "image-pull",
     `cannot pull ${reference} on ${callMachine(machine)}: ${result.message}`,

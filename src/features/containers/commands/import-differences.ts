@@ -35,6 +35,7 @@ export function listLocalFiles(
     const place = relative(dataDirectoryOf(name), path);
     const copy = copies.find(({ to }) => isBelow(place, to));
     if (!copy || projectPath === undefined) continue;
+
     const root = resolve(directory, projectPath);
     try {
       for (const [path, checksum] of checksumsBelow(root, skipped)) {
@@ -45,6 +46,7 @@ export function listLocalFiles(
       tell(`Warning: cannot compare all of ${root} with ${copy.from}: ${describeError(error)}`);
     }
   }
+
   return [...files.values()];
 }
 
@@ -53,16 +55,23 @@ function* checksumsBelow(root: string, skipped: ReadonlySet<string>): Generator<
   const digest = (data: string | Buffer): string => createHash("sha256").update(data).digest("hex");
   const queue = [root];
   let bytes = 0;
+
   for (const path of queue) {
     const stats = path === root ? statSync(path) : lstatSync(path);
     bytes += stats.size;
     if (bytes > BYTES_MAX || queue.length > ENTRIES_MAX) throw new Error("it is too large for a release");
-    if (stats.isSymbolicLink()) yield [path, digest(`link ${readlinkSync(path)}`)];
-    else if (stats.isFile()) yield [path, digest(readFileSync(path))];
-    else if (stats.isDirectory())
-      for (const name of readdirSync(path).sort())
-        if (!neverShipped.includes(name) && !skipped.has(`${path}/${name}`) && !/[\n\r]/.test(name))
+
+    if (stats.isSymbolicLink()) {
+      yield [path, digest(`link ${readlinkSync(path)}`)];
+    } else if (stats.isFile()) {
+      yield [path, digest(readFileSync(path))];
+    } else if (stats.isDirectory()) {
+      for (const name of readdirSync(path).sort()) {
+        if (!neverShipped.includes(name) && !skipped.has(`${path}/${name}`) && !/[\n\r]/.test(name)) {
           queue.push(`${path}/${name}`);
+        }
+      }
+    }
   }
 }
 
@@ -84,31 +93,38 @@ export async function settleDifferences(
 ): Promise<string> {
   const covers = (given: string, { path }: LocalFile): boolean => isBelow(path, resolve(directory, given));
   const unknown = keepLocal.find((given) => !files.some((file) => covers(given, file)));
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     throw usageError(
       `--keep-local ${unknown} names no file of the project that the import would replace`,
       `nothing was imported; write the path relative to ${directory}`,
     );
+  }
+
   const checksums = new Map(remote.map((line) => [line.slice(66), line.slice(0, 64)]));
   const lines: string[] = [];
   for (const file of files) {
     const imported = checksums.get(file.from);
     if (imported === undefined) continue;
+
     lines.push(`${imported}  ${file.to}\n`);
     if (imported === file.checksum) continue;
+
     const name = relative(directory, file.path);
     const difference = `${name} differs from ${file.from}`;
     const isLocal =
       keepLocal.length > 0
         ? keepLocal.some((given) => covers(given, file))
         : !yes && (await confirm(`${difference}. Keep the local version`, signal));
-    if (isLocal) print(`${difference}; the local version will be used`);
-    else {
+
+    if (isLocal) {
+      print(`${difference}; the local version will be used`);
+    } else {
       lines.push(`${file.checksum}  ${file.to}\n`);
       tell(
         `Warning: ${difference}, which will be used instead; if it is a correction, import with --keep-local ${name}`,
       );
     }
   }
+
   return lines.join("");
 }

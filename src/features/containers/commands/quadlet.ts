@@ -22,18 +22,24 @@ export async function generateQuadletArguments(
 ): Promise<UnitArgument[]> {
   const given = units.filter(({ name }) => isQuadlet(name));
   if (given.length === 0) return [...units];
+
   const found = new Map<string, string>();
   const files: QuadletFile[] = [];
   for (const { name, path } of given) {
     await collect(path, found, files);
     if (!found.has(name)) throw missing(name, path);
   }
+
   refusePods(files);
-  for (const { name, text } of files)
-    if (/%h\b/.test(text.replaceAll("%%", "")))
+  for (const { name, text } of files) {
+    if (/%h\b/.test(text.replaceAll("%%", ""))) {
       warn({ at: name, message: "%h expands to /root on the machines, not to your home directory" });
+    }
+  }
+
   const { units: made, messages } = await client.call("POST /v1/quadlet", { body: { files } });
   for (const message of messages) warn({ at: null, message });
+
   const services = made.map(({ name, source, text }): UnitArgument => {
     // The path is beside the source, where the service's drop-ins and files are looked for.
     return { name, path: join(dirname(found.get(source) ?? ""), name), template: undefined, rendered: text };
@@ -54,6 +60,7 @@ function refusePods(files: readonly QuadletFile[]): void {
   for (const { name, text } of files) {
     const [, pod] = /^\s*Pod\s*=\s*(\S+)/m.exec(text) ?? [];
     if (pod === undefined) continue;
+
     throw new FlotillaError("quadlet-pod", `${name} belongs to pod ${pod}, but pods are not supported`, {
       hint: "remove Pod= and put the containers on a shared .network, where they can reach each other by name",
     });
@@ -67,16 +74,21 @@ function refusePods(files: readonly QuadletFile[]): void {
 async function collect(path: string, found: Map<string, string>, files: QuadletFile[]): Promise<void> {
   const name = basename(path);
   if (found.has(name)) return;
+
   const text = await readText(path);
   if (text === undefined) return;
+
   found.set(name, path);
   const dropIns = await readDropIns(`${path}.d`);
   const own = [
     { name, text },
     ...dropIns.map((file) => ({ name: `${name}.d/${file.name}`, text: file.text })),
   ];
+
   const plain = own.map((file) => ({ ...file, text: plainText(file.text) }));
   files.push(...plain);
-  for (const file of plain)
+
+  for (const file of plain) {
     for (const other of quadletsNamedIn(file.text)) await collect(join(dirname(path), other), found, files);
+  }
 }

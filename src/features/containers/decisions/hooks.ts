@@ -7,9 +7,11 @@ export const hooks: DecisionHooks = {
   // service_started is met once the container has been started, even if it is not healthy or has failed since.
   waivesAfter: (now, unit, awaited) => {
     if (!now.view.catalog.get(unit)?.afterStartOf?.includes(awaited)) return false;
+
     const machine = now.view.state.placements.get(awaited)?.machine;
     const { code } = statusOn(now, awaited, machine);
     const sub = now.machines.get(machine ?? "")?.units?.of(awaited).state?.sub;
+
     return (
       code === "process-failed" || code === "restarting" || (code === "activating" && sub === "start-post")
     );

@@ -28,15 +28,18 @@ const sortedWords = (text: string): string => text.split(/\s+/).sort().join(" ")
  */
 export function inKnownOrder({ name, text }: QuadletFile, known: Unit | undefined): string {
   if (!known) return text;
+
   const [file, before] = [parseUnitFile(text, name), parseUnitFile(known.text, name)];
   const [start, former] = [file.entries.findLast(isStart), before.entries.findLast(isStart)];
   if (!start || !former || settingsIn(file) !== settingsIn(before)) return text;
+
   const { image } = known.flotilla;
   const command =
     image && !mentionsPin(text)
       ? former.text.replace(`--pull=never sha256:${image.id}`, image.reference)
       : former.text;
   if (sortedWords(command) !== sortedWords(start.text)) return text;
+
   const entries = file.entries.map((entry) => (entry === start ? { ...entry, text: command } : entry));
   return serializeUnitFile({ ...file, entries });
 }
@@ -45,15 +48,18 @@ export function inKnownOrder({ name, text }: QuadletFile, known: Unit | undefine
 function normalized(file: UnitFile): string {
   const lines = file.entries.flatMap((entry) => {
     if (entry.kind !== "assignment" || entry.value === "network-online.target") return [];
+
     // Newer generators remove a container by its name, and escape spaces.
     const value = entry.value
       .replace(/( rm -v -f -i) \S+$/, "$1")
       .replace(" --cidfile=%t/%N.cid", "")
       .replaceAll("\\x20", " ");
+
     const words = isStart(entry) ? splitWords(value, "drop") : undefined;
     const parts = words?.flatMap((word) => /^(--[\w-]+)=(.*)$/s.exec(word)?.slice(1) ?? word);
     return JSON.stringify([entry.section, entry.key, parts?.sort() ?? value]);
   });
+
   return lines.sort().join("\n");
 }
 
@@ -68,9 +74,11 @@ export function equivalentText(
 ): string | undefined {
   const sourceIn = (all: readonly QuadletFile[]): string =>
     plainText(all.find((file) => file.name === source)?.text ?? "");
+
   // The cluster does not store the drop-ins of a Quadlet file, so it cannot tell whether they have changed.
   const hasDropIns = files.some((file) => file.name.startsWith(`${source}.d/`));
   if (!known || hasDropIns || sourceIn(known.attachments) !== sourceIn(files)) return undefined;
+
   const former = withoutPin(known);
   return normalized(parseUnitFile(text, name)) === normalized(parseUnitFile(former, name))
     ? former

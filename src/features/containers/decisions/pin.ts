@@ -24,6 +24,7 @@ export const isLocalImage = (reference: string): boolean => reference.startsWith
 /** An image ID, a Quadlet file, or a transport of containers-transports(5). */
 const isNoName =
   /^(sha256:.*|[\da-f]{12,64}|.*\.(image|build)|(containers-storage|dir|docker-archive|docker-daemon|oci|oci-archive):.*)$/;
+
 /** Options with which the user has decided how each machine pulls. */
 const ownPull =
   /^--(pull(?!=missing)|arch|os|variant|authfile|creds|cert-dir|tls-verify|decryption-key)(=|$)/;
@@ -39,9 +40,11 @@ export function platformOf(unit: Unit): string | undefined {
 /** The image to pin. Undefined: the unit is not a container, is pinned already, or gets its image in a way of its own. */
 export function wantedImageOf(unit: Unit): WantedImage | undefined {
   if (unit.flotilla.image || !isContainer(unit.text)) return undefined;
+
   const ctx = contextOf(unit);
   const own = (key: string): Assignment[] => listOf(ctx, "X-Container", key);
   const reference = wordsIn(own("Image")).at(-1) ?? "";
+
   const isLeftAlone =
     (own("Pull").at(-1)?.value ?? "missing") !== "missing" ||
     wordsIn(own("PodmanArgs")).some((word) => ownPull.test(word)) ||
@@ -52,6 +55,7 @@ export function wantedImageOf(unit: Unit): WantedImage | undefined {
       /^(REGISTRY_AUTH_FILE|CONTAINERS_STORAGE_CONF)=/.test(word),
     );
   if (isLeftAlone || !isImageReference(reference) || isNoName.test(reference)) return undefined;
+
   return findImage(unit.text, reference) && { reference, platform: platformOf(unit) };
 }
 
@@ -61,12 +65,15 @@ function findImage(
   reference: string,
 ): { readonly line: number; readonly at: number } | undefined {
   const all = parseUnitFile(text, reference).entries.filter((entry) => entry.kind === "assignment");
+
   const last = (section: string, key: string): Assignment[] =>
     all.filter((one) => one.section === section && one.key === key).slice(-1);
+
   const usesInCommand = wordsIn(last("X-Container", "Exec")).filter((word) => word === reference).length;
   const [start] = last("Service", "ExecStart");
   const words = [...(start?.text.matchAll(START_WORD) ?? [])];
   const at = words.filter(([word]) => word === reference).at(-1 - usesInCommand)?.index;
+
   return start && at !== undefined ? { line: start.line, at } : undefined;
 }
 
@@ -90,21 +97,26 @@ export function withPin(text: string, image: PinnedImage): string {
   const { reference, id } = image;
   const place = findImage(text, reference);
   const file = parseUnitFile(text, reference);
+
   // The script of a Compose project fills new volumes from the image.
   const isFilling = ({ text }: Entry): boolean =>
     /^ExecStartPre=\S+ \S+\.prepare\.sh /.test(text) && text.includes(` --image=${reference} `);
+
   const firstUse = file.entries.find((entry) => isFilling(entry) || entry.line === place?.line);
   const entries = file.entries.map((entry) => {
     const load = entry === firstUse ? loadingLine(image) : "";
-    if (isFilling(entry))
+    if (isFilling(entry)) {
       return {
         ...entry,
         text: load + entry.text.replace(` --image=${reference} `, ` --image=sha256:${id} `),
       };
+    }
+
     if (entry.line !== place?.line) return entry;
     const [before, after] = [entry.text.slice(0, place.at), entry.text.slice(place.at + reference.length)];
     return { ...entry, text: `${load}${before}--pull=never sha256:${id}${after}` };
   });
+
   const section = entries.findLast(({ kind }) => kind === "section")?.text.trim();
   const head = section === "[X-Flotilla]" ? "" : "\n[X-Flotilla]\n";
   return `${serializeUnitFile({ ...file, entries }).trimEnd()}\n${head}${pinLine(image)}`;
@@ -113,6 +125,7 @@ export function withPin(text: string, image: PinnedImage): string {
 /** The inverse of `withPin`, for a generated service. */
 export function withoutPin({ text, flotilla: { image } }: Unit): string {
   if (!image) return text;
+
   return text
     .replace(loadingLine(image), "")
     .replaceAll(` --image=sha256:${image.id} `, ` --image=${image.reference} `)

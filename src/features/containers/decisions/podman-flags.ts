@@ -25,6 +25,7 @@ export interface AdaptedFiles {
 }
 
 const containerSection = /^\[Container\][ \t]*\n(?:(?!\[).*(?:\n|$))*/gm;
+
 /** An assignment that neither continues a line nor is continued. */
 const assignment = /(?<!\\\n)^[ \t]*(\w+)[ \t]*=[ \t]*(.*[^\s\\])[ \t]*$/gm;
 
@@ -45,29 +46,37 @@ function containerNameOf(files: readonly QuadletFile[], source: string): string 
 export function withPodmanFlags(files: readonly QuadletFile[], version: string | undefined): AdaptedFiles {
   const originals = new Map<string, string>();
   if (version === undefined) return { files, originals };
+
   const adapt = ({ name, text }: QuadletFile): QuadletFile => {
     const whole = wholeText(files, name.replace(/\.d\/.*/, ""));
     let dependencies = "";
+
     const flagFor = (key: string, value: string): string | undefined => {
       // An empty value resets a list, which flags cannot express. The generator then reports the key.
       if (new RegExp(`^[ \\t]*(${key}|PodmanArgs)[ \\t]*=[ \\t]*$`, "m").test(whole)) return undefined;
+
       if (key === "Network" && value.endsWith(".container") && isOlder(version, "5.3")) {
         dependencies += `\n[Unit]\nRequires=${serviceOf(value)}\nAfter=${serviceOf(value)}\n`;
         return `--network=container:${containerNameOf(files, value)}`;
       }
+
       const [flag, since] = flags.get(key) ?? [];
       return since && isOlder(version, since) ? `--${flag}=${value.replace(/^"(.*)"$/, "$1")}` : undefined;
     };
+
     const adaptLine = (line: string, key: string, value: string): string => {
       const flag = flagFor(key, value);
       if (flag === undefined) return line;
+
       const replacement = `PodmanArgs=${quote(flag)}`;
       originals.set(replacement, `${key}=${value}`);
       return replacement;
     };
+
     const adapted = text.replace(containerSection, (section) => section.replace(assignment, adaptLine));
     return { name, text: adapted + dependencies };
   };
+
   return { files: files.map(adapt), originals };
 }
 

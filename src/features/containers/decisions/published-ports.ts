@@ -19,6 +19,7 @@ const ephemeral = { first: 32_768, last: 60_999 };
 /** The ports of the machine that lead to a container of a Compose project. */
 function rangesOf(unit: Unit): PortRange[] {
   if (!unit.compose) return [];
+
   return valuesOf(contextOf(unit), "X-Container", "PublishPort").map(({ text }) => {
     const [, address, first, last = first] = /^(?:\[?(.+?)\]?:)?(\d*)(?:-(\d+))?:[^:]+$/.exec(text) ?? [];
     return {
@@ -35,6 +36,7 @@ export function containerPortOf(unit: Unit, port: number): number | undefined {
     const [, first, last = first, target] = /(\d+)(?:-(\d+))?:(\d+)(?:-\d+)?(?:\/tcp)?$/.exec(value) ?? [];
     if (Number(first) <= port && port <= Number(last)) return Number(target) + port - Number(first);
   }
+
   return undefined;
 }
 
@@ -58,11 +60,13 @@ export interface FirewallSettings {
 /** The settings for a machine that has these containers. */
 export function firewallSettings(units: readonly Unit[], machines: readonly string[]): FirewallSettings {
   const privatePorts = units.flatMap((unit) => privatePortOf(unit) ?? []);
+
   const portsOf = (isEarlier: boolean): PortRange[] =>
     units
       .filter(({ text }) => (recordedGeneration(text) === 1) === isEarlier)
       .flatMap(rangesOf)
       .filter((range) => !isLoopback(range));
+
   return {
     publicPorts: portsOf(false),
     filteredPorts: portsOf(true),
@@ -118,9 +122,10 @@ export function judgeProbes(probes: readonly PortProbe[]): PortWarning | undefin
   const blocked = probes.filter(
     ({ peers, localError }) => !localError && peers.length > 0 && peers.every(({ error }) => error),
   );
+
   const list = (some: readonly PortProbe[]): string => some.map(({ port }) => port).join(", ");
   const peers = blocked[0]?.peers;
-  if (peers)
+  if (peers) {
     return {
       message:
         `${peers.map(({ name }) => name).join(" and ")} cannot connect to port ${list(blocked)}: ${peers[0]?.error}; ` +
@@ -128,7 +133,10 @@ export function judgeProbes(probes: readonly PortProbe[]): PortWarning | undefin
         "(ufw: ufw allow PORT, or ufw route allow CONTAINER-PORT if it has route rules; nftables: ct status dnat accept), or bind it to 127.0.0.1",
       afterMs: REPAIR_MS,
     };
+  }
+
   if (probes.length === 0 || probes.some(({ localError }) => !localError)) return undefined;
+
   return {
     message: `nothing answers at port ${list(probes)}: ${probes[0]?.localError}; make the service listen on 0.0.0.0, at the container's port in ports`,
     afterMs: STARTING_MS,

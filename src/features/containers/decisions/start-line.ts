@@ -1,6 +1,7 @@
 // The ExecStart= line that Quadlet generates. Its words keep their quotes and escapes, so that they can be written back.
 
 export const START_LINE = /^ExecStart=[^\n]*/m;
+
 /** Other spaces, such as the ideographic one, are letters to systemd and Quadlet. */
 export const START_WORD = /"(?:\\.|[^"\\])*"|[^ \t\r\n]+/g;
 
@@ -19,6 +20,7 @@ export function parseVolumeWord(word: string, previous: string | undefined): Vol
   const open = isQuoted ? word.replace(/"$/, "") : word;
   const [parsed, flag, source, options] = /^"?(--volume=)?([^:]+):[^:]+(?::([\w,]+))?/.exec(word) ?? [];
   if (source === undefined || (!flag && previous !== "-v")) return undefined;
+
   const isWhole = parsed?.startsWith(open) && !open.endsWith(":") && (!isQuoted || open !== word);
   return { source, options: options?.split(",") ?? [], end: isWhole ? open.length : undefined };
 }

@@ -22,6 +22,7 @@ export function readClaims(ctx: ParseContext): Claim[] {
 function settingsOf(ctx: ParseContext, section: string): Settings {
   const wordsOf = (key: string): string[] =>
     listOf(ctx, section, key).flatMap(({ value }) => splitWords(value, "drop") ?? []);
+
   const args = wordsOf("PodmanArgs").flatMap((word) => /^(-[\w-]+)=(.*)/.exec(word)?.slice(1) ?? word);
   return (key, ...flags) =>
     [...wordsOf(key), ...args.filter((_, index) => flags.includes(args[index - 1] ?? ""))]
@@ -39,6 +40,7 @@ function publishedClaims(value: string): Claim[] {
   const [, ip = "", first, last, isUdp] =
     /^(?:\[?([\da-f:.]*)\]?:)?([1-9]\d{0,4})(?:-(\d{1,5}))?:[\d-]+(?:\/tcp|(\/udp))?$/i.exec(value) ?? [];
   if (first === undefined) return [];
+
   const claim = portClaim({ port: Number(first), protocol: isUdp ? "udp" : "tcp" });
   return [
     { ...claim, option: "PublishPort=", last: BigInt(last ?? first), address: parseAddress(ip)?.ip ?? "" },
@@ -51,6 +53,7 @@ function networkClaims(network: Settings, unit: string): Claim[] {
     (network("Driver", "--driver", "-d").at(-1) ?? "bridge") === "bridge" &&
     !network("Options", "--opt", "-o").some((option) => /^(mode=unmanaged|vlan=)/.test(option));
   if (!isOwnBridge) return [];
+
   const object = network("NetworkName").at(-1) ?? `systemd-${unit.replace(/-network\.service$/, "")}`;
   return [
     ...network("Subnet", "--subnet").flatMap(subnetClaims),
@@ -61,16 +64,19 @@ function networkClaims(network: Settings, unit: string): Claim[] {
 export function subnetClaims(value: string): Claim[] {
   const subnet = parseAddress(value);
   if (!subnet) return [];
+
   const isV6 = subnet.ip.includes(":");
   const size = 1n << BigInt((isV6 ? 128 : 32) - subnet.prefixLength);
   const first = (numberOf(subnet.ip) / size) * size;
   const space = isV6 ? "IPv6" : "IPv4";
+
   return [{ option: "Subnet=", title: `the subnet ${value}`, space, first, last: first + size - 1n }];
 }
 
 /** `ip` is in canonical form. */
 function numberOf(ip: string): bigint {
   if (!ip.includes(":")) return ip.split(".").reduce((sum, byte) => (sum << 8n) + BigInt(byte), 0n);
+
   const [head = "", tail = ""] = ip
     .split("::")
     .map((half) => half.replace(/(\w+):?/g, (_, group: string) => group.padStart(4, "0")));

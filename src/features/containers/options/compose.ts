@@ -21,6 +21,7 @@ export interface Described {
 /** Units and members of release 0.6.0 have only a description, whose wording is frozen here. */
 export function membershipOf({ name, description, compose }: Described): Membership | undefined {
   if (compose) return compose;
+
   const [, kind, key, project] = /^(?:(\w+) (\S+) of )?Compose project (\S+)$/.exec(description) ?? [];
   if (project === undefined || !isNamedAfter(project, name)) return undefined;
   return { project, ...(kind === "Service" && { service: key }) };

@@ -8,6 +8,7 @@ export const isCredentials = ({ name, isSecret }: Attachment): boolean =>
 /** A container may also have an auth.json for its own use. It then names the file, or the directory of its files. */
 export function servesOnlyPull({ text, attachments, flotilla }: Unit, file: Attachment): boolean {
   if (!flotilla.image || !isCredentials(file)) return false;
+
   const others = attachments.filter((one) => one !== file).map((one) => one.text);
   const uses = [text, ...others].join("\n").replace(/^\s*Secret\s*=.*/gm, "");
   return !uses.includes(file.name) && !/flotilla-files\/%n(?!\/\.?\w)/.test(uses);

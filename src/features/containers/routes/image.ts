@@ -15,6 +15,7 @@ const image = z.strictObject({
   layers: z.array(z.string()).describe("the SHA-256 checksums of its uncompressed layers"),
   volumes: z.array(z.string()).optional().describe("the paths of its VOLUME instructions, if it has any"),
 });
+
 const failure = z.strictObject({
   message: z.string().describe("why Podman could not pull the image"),
   isUnreachable: z.boolean().describe("whether the registry did not answer, as opposed to refusing"),

@@ -26,6 +26,7 @@ export const platformsRoute = route("POST /v1/platforms", "operate", {
   }),
   handle: async ({ leading: { leader }, body }) => {
     await untilObserved(leader);
+
     const answers = [...leader.view.state.machines.values()]
       .filter((machine) => admits(machine, { machineId: body.machineId, metadata: body.metadata }))
       .map(async (machine) => {
@@ -33,6 +34,7 @@ export const platformsRoute = route("POST /v1/platforms", "operate", {
         const platform = (await asked?.catch(() => null)) ?? null;
         return { id: machine.id, name: givenName(machine) ?? machine.address, platform };
       });
+
     return { machines: await Promise.all(answers) };
   },
 });

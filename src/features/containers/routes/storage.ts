@@ -43,6 +43,7 @@ const storageSurvey = z.strictObject({
   homes: z.record(z.string(), z.string()).describe("the machine ID of each placed unit of any project"),
   launched: z.array(z.string()).describe("those of these units that run, or are meant to"),
 });
+
 export type StorageSurvey = Of<typeof storageSurvey>;
 
 export const storageRoute = route("POST /v1/projects/:name/storage", "operate", {
@@ -95,11 +96,13 @@ async function surveyStorage(
   const prefix = dataset?.paths?.mounts ? dataset.paths.directory : "";
   const paths = questions.map((path) => (isBelow(path, declared) ? prefix + path : path));
   const unanswered: StorageSurvey["unanswered"][number][] = [];
+
   const ask = async (record: MachineRecord): Promise<StorageSurvey["found"]> => {
     const machine = machineRefOf(leading, record.id);
     const isOutdated = dataset !== undefined && dataset.machine !== record.id;
     try {
       if (record.status === "lost") throw new Error("the machine is lost");
+
       return (await leading.machineRequests.inspectPaths(record, paths))
         .map(({ index, ...one }) => ({ ...one, machine, question: questions[index] ?? "" }))
         .filter(({ question }) => !isOutdated || !isBelow(question, declared));
@@ -108,14 +111,17 @@ async function surveyStorage(
       return [];
     }
   };
+
   const inTurn = limitConcurrency(LOGINS_MAX);
   const inOrder = [...machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const found = (await Promise.all(inOrder.map((machine) => inTurn(() => ask(machine))))).flat();
   const placed = [...placements.values()].filter(({ unit }) => view.catalog.get(unit)?.compose);
+
   const launched = placed.filter(({ unit, machine }) => {
     const active = controllers.get(machine)?.units?.of(unit).active;
     return units.get(unit)?.desired === "launched" || active === "active" || active === "deactivating";
   });
+
   return {
     machines: machines.size,
     unanswered,

@@ -19,9 +19,11 @@ export const dropInOf = (name: string): string => `zy-flotilla-${name}.conf`;
 
 export function withAddedSteps(record: UnitRecord, steps: AddedSteps | undefined): UnitRecord {
   if (!steps) return record;
+
   const { name, script, lines } = steps;
   const file = `flotilla-${name}.sh`;
   const dropIn = `[Service]\n${lines(`${filesDirectory}/%n/${file}`).join("\n")}\n`;
+
   return {
     ...record,
     files: [

@@ -29,12 +29,15 @@ function allowedBy({ name, text, files = [] }: Pick<UnitRecord, "name" | "text" 
   const values = lines.filter(({ key }) => key === "IPAddressAllow").map(({ value }) => value);
   const words = values.slice(values.lastIndexOf("") + 1).flatMap((value) => value.split(/\s+/));
   const list = new BlockList();
+
   for (const word of words.flatMap((one) => (one === "any" ? ["0.0.0.0/0", "::/0"] : one))) {
     const [, address = "", length] = /^([^/]+)(?:\/(\d+))?$/.exec(word) ?? [];
     const bits = isIPv6(address) ? 128 : 32;
-    if (isIP(address) && Number(length ?? bits) <= bits)
+    if (isIP(address) && Number(length ?? bits) <= bits) {
       list.addSubnet(address, Number(length ?? bits), familyOf(address));
+    }
   }
+
   return list;
 }
 
@@ -57,9 +60,12 @@ export function bridgeAdmission(
   const address = state.machines.get(machine)?.address ?? "";
   if (!catalog.get(name)?.flotilla.ports.length || !isIP(address)) return undefined;
   if (!wholeText(text, files).includes("IPAddressAllow")) return undefined;
+
   const allowed = allowedBy(record);
-  if (!allowed.check(address, familyOf(address)) || defaultBridges.every((one) => allowed.check(one)))
+  if (!allowed.check(address, familyOf(address)) || defaultBridges.every((one) => allowed.check(one))) {
     return undefined;
+  }
+
   const values = { BRIDGE: containerBridge.source, UNITS: unitDirectory, DROP_IN, WATCHER };
   return {
     name: NAME,

@@ -12,6 +12,7 @@ export async function maintainFirewall(
   const ranges = [publicPorts, filteredPorts].map((ports) =>
     ports.map(({ protocol, first, last }) => `${protocol}:${first}:${last}`),
   );
+
   const stdin = shellScript("features/containers/scripts/firewall.sh", { FILES: filesDirectory });
   const { stdout } = await runScript(connection, {
     shell: "sh",
@@ -24,5 +25,6 @@ export async function maintainFirewall(
     limitMs: 30_000,
     failure: { code: "port-check-failed" },
   });
+
   return stdout.trim() || undefined;
 }

@@ -57,9 +57,12 @@ export async function pullImage(
   const [, outcome, message = ""] = /^(pulled|present|absent) (.*)$/m.exec(output) ?? [];
   const [id, ...layers] = message.match(/[\da-f]{64}/g) ?? [];
   const [, volumes = "null"] = /^volumes (.*)$/m.exec(output) ?? [];
+
   if (outcome === "pulled" && id !== undefined) return { id, layers, ...volumesIn(JSON.parse(volumes)) };
-  if (outcome === "present" || outcome === "absent")
+  if (outcome === "present" || outcome === "absent") {
     return { message, isUnreachable: unreachable.test(message), isOnMachine: outcome === "present" };
+  }
+
   throw new FlotillaError("artifact-failed", `unexpected output: ${output.slice(0, 200)}`);
 }
 

@@ -31,6 +31,7 @@ export async function inspectPaths(
     limitMs: 1_000 * (LIMIT_S + 5),
     failure: { code: "data-command-failed" },
   });
+
   return [...stdout.matchAll(/^(\d+) (yes|no) (\w+) (.+)$/gm)].map(([, index, exists, state, path = ""]) => ({
     index: Number(index),
     exists: exists === "yes",

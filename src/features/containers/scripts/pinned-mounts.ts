@@ -12,6 +12,7 @@ import { composeScript, isShippedScript } from "./compose.ts";
 
 /** Not in the unit's RuntimeDirectory=, which systemd deletes recursively. The scripts of `run` and `cp` also know this path. */
 const PINS = "/run/flotilla-mounts/%N";
+
 const PREPARATION =
   /(?<=^ExecStartPre=\S+ \S+ )(?:empty_volume|as_reader .+ shared_directory) (?:"(.+?)"|([^ \n]+))/gm;
 
@@ -27,6 +28,7 @@ function bindsIn(words: readonly string[]): Bind[] {
   return words.flatMap((word, index) => {
     const { source = "", options = [] } = parseVolumeWord(word, words[index - 1]) ?? {};
     if (!source.startsWith("/")) return [];
+
     // Only some versions of Quadlet escape spaces.
     return { index, source: source.replaceAll("\\x20", " "), isWritable: !options.includes("ro") };
   });
@@ -34,6 +36,7 @@ function bindsIn(words: readonly string[]): Bind[] {
 
 const isInDataset = ({ source }: Bind): boolean => source.startsWith(dataDirectoryOf(""));
 const contains = (outer: Bind, { source }: Bind): boolean => `${source}/`.startsWith(`${outer.source}/`);
+
 const sourcesOf = (binds: readonly Bind[]): string[] =>
   [...new Set(binds.map(({ source }) => source))].sort();
 
@@ -41,12 +44,15 @@ const sourcesOf = (binds: readonly Bind[]): string[] =>
 function surroundingsOf(bind: Bind, containers: readonly Bind[][]): { parents: string[]; allowed: string[] } {
   const isParent = (one: Bind): boolean =>
     one.isWritable && isInDataset(one) && one.source !== bind.source && contains(one, bind);
+
   const writers = containers.filter((binds) => binds.some(isParent));
   const parents = writers.flat().filter(isParent);
+
   const isReachable = (path: Bind): boolean =>
     writers.every((binds) =>
       binds.some((one) => contains(one, path) && (one.isWritable || !bind.isWritable)),
     );
+
   const others = writers.flat().filter((one) => !parents.every((parent) => contains(parent, one)));
   return { parents: sourcesOf(parents), allowed: sourcesOf(others.filter(isReachable)) };
 }
@@ -58,9 +64,12 @@ function surroundingsOf(bind: Bind, containers: readonly Bind[][]): { parents: s
 export function withPinnedMounts({ state, catalog }: View, record: UnitRecord): UnitRecord {
   // A leader of an earlier release would remove the command that unmounts the pins.
   if (!supports(state, "pinned-mounts")) return record;
+
   const script = /^ExecStartPre=(\S+ \S+\.prepare\.sh) /m.exec(record.text)?.[1];
+
   // A script that the user has edited may lack the functions.
   if (script === undefined || !record.files?.some(({ text }) => text === composeScript())) return record;
+
   const words = startWordsOf(record.text);
   const binds = bindsIn(words).filter(isInDataset);
   if (binds.length === 0) return record;
@@ -68,23 +77,28 @@ export function withPinnedMounts({ state, catalog }: View, record: UnitRecord): 
   const containers = catalog
     .group(record.name)
     .map((unit) => bindsIn(startWordsOf(state.units.get(unit)?.text ?? "")));
+
   const pinned = new Set<string>();
+
   // Also without pins, because the last writer may have been removed since this container started.
   const lines = [`ExecStopPost=-${script} unpin_mounts ${PINS}`];
   for (const [number, bind] of binds.entries()) {
     const { parents, allowed } = surroundingsOf(bind, containers);
     if (parents.length === 0) continue;
+
     const pin = `${PINS}/${number}`;
     const call = allowed.length > 0 ? `allowing "${allowed.join(":")}" pin_mount` : "pin_mount";
     lines.push(`ExecStartPre=${script} ${call} ${pin} "${[...parents, bind.source].join('" "')}"`);
     words[bind.index] = words[bind.index]?.replace(/\/[^:]+/, pin) ?? "";
     pinned.add(bind.source);
   }
+
   const text = record.text
     .replace(PREPARATION, (call, quoted, plain) =>
       pinned.has(quoted ?? plain) ? `before_pin ${call}` : call,
     )
     .replace(START_LINE, () => [...lines, words.join(" ")].join("\n"));
+
   return { ...record, text };
 }
 
@@ -95,6 +109,7 @@ const unescaped = (text: string): string =>
 export function nestedMountsOf({ state, catalog }: View, name: string): { source: string; paths: string }[] {
   const script = catalog.get(name)?.attachments.find((file) => file.name.endsWith(".prepare.sh"));
   if (!script || !isShippedScript(script.text) || !supports(state, "pinned-mounts")) return [];
+
   const bindsOf = (unit: string): Bind[] => bindsIn(startWordsOf(catalog.get(unit)?.text ?? ""));
   const containers = catalog.group(name).map(bindsOf);
   return bindsOf(name).flatMap((bind) => {

@@ -21,6 +21,7 @@ export function staleNetworkRemoval(
       .flatMap((rival) => catalog.get(rival)?.claims.find((other) => overlap(claim, other))?.object ?? []),
   );
   if (networks.length === 0) return undefined;
+
   return {
     name: "stale-networks",
     script: shellScript("features/containers/scripts/stale-networks.sh"),

@@ -15,6 +15,7 @@ const withoutForwarding = /^ExecStart=.* --net(work)?[ =]"?(host|pasta|slirp4net
 export function startingPortRefusal({ catalog }: View, { name, text }: UnitRecord): AddedSteps | undefined {
   const unit = catalog.get(name);
   if (!unit || withoutForwarding.test(text)) return undefined;
+
   const published = unit.claims.filter(({ option, space }) => option === "PublishPort=" && space === "tcp");
   const targets = published.flatMap((claim) =>
     unit.flotilla.ports
@@ -22,6 +23,7 @@ export function startingPortRefusal({ catalog }: View, { name, text }: UnitRecor
       .map(({ port }) => `${claim.address}:${port}`),
   );
   if (targets.length === 0) return undefined;
+
   return {
     name: "starting-ports",
     script: shellScript("features/containers/scripts/starting-ports.sh"),

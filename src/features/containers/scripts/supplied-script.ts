@@ -14,14 +14,18 @@ export function withSuppliedScript(record: UnitRecord, image: Image | undefined)
   const { files = [], filesVersion = 0 } = record;
   const stored = files.find(({ name }) => name.endsWith(".prepare.sh"));
   if (!stored) return record;
+
   const isShipped = isShippedScript(stored.text);
   const text = withConditionalRemoval(upgradeComposeUnit(record.text, isShipped));
   if (!isShipped) return { ...record, text };
 
   const supplied: Attachment[] = [{ ...stored, text: composeScript() }];
+
   // This saves other_volumes a call of Podman.
-  if (image)
+  if (image) {
     supplied.push({ ...stored, name: `${image.id}.volumes`, text: `${image.volumes?.join("\n") ?? ""}\n` });
+  }
+
   return {
     ...record,
     text,

@@ -11,6 +11,7 @@ export const backupAgeS = ({ at }: Pick<BackupView, "at">, nowMs: number): numbe
 /** `3 d`, `3 d (failed since)`, `never`; empty for a unit without backups. */
 export function formatVerified(backup: BackupView | undefined, nowMs: number): string {
   if (backup === undefined) return "";
+
   // A member of the first release does not send these fields.
   const { verifiedAt: at = null, problem = null } = backup;
   const ageS = backupAgeS({ at }, nowMs);
@@ -21,6 +22,7 @@ export function formatVerified(backup: BackupView | undefined, nowMs: number): s
 /** `4 s`, `4 s on m2`, `3 h (late)`, `never (late)`; empty for a unit without backups. */
 export function formatBackup(backup: BackupView | undefined, nowMs: number): string {
   if (backup === undefined) return "";
+
   const ageS = backupAgeS(backup, nowMs);
   const where = ageS !== null && backup.copiedTo ? ` on ${callMachine(backup.copiedTo)}` : "";
   return `${ageS === null ? "never" : formatTimeSpan(ageS * 1000)}${where}${backup.isLate ? " (late)" : ""}`;

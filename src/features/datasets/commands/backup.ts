@@ -36,9 +36,11 @@ async function select(
 ): Promise<string> {
   const set = standby ? undefined : await findReplicaSet(client, given);
   if (set) return set.template;
+
   const { name, backup } = await selectUnit(client, given);
   if (!standby) return name;
   if (backup?.copiedTo) return backup.by;
+
   throw new FlotillaError("backup-none", `${name} has no replica on a standby`, {
     hint: "omit --standby, or wait for the first replication",
   });
@@ -62,12 +64,14 @@ function addOperation(
       const { timeout, snapshot, json } = options;
       const session = await openSession(self);
       const unit = await select(session, given, options);
+
       const answer = await requestBackup(session.client, {
         unit,
         do: operation,
         limitS: Math.ceil(timeout),
         snapshot,
       });
+
       if (json) printJson(answer);
       else printResult(answer);
     });
@@ -80,13 +84,17 @@ function printSnapshots({ snapshots, backup, output }: BackupAnswer): void {
     host,
     bytes === null ? "-" : formatSize(bytes),
   ]);
+
   printLines(formatTable([["SNAPSHOT", "TIME", "HOST", "SIZE"], ...rows]));
   for (const problem of output.split("\n").filter(Boolean)) tell(`Warning: ${problem}`);
+
   const foreign = snapshots.filter(({ isForeign }) => isForeign).map(({ id }) => id);
-  if (foreign.length > 0)
+  if (foreign.length > 0) {
     tell(
       `Warning: another cluster also writes to this repository; only --snapshot selects its snapshots: ${foreign.join(" ")}`,
     );
+  }
+
   const { verifiedSnapshot, problem } = backup ?? {};
   const which = verifiedSnapshot ? `, snapshot ${verifiedSnapshot}` : "";
   if (backup) tell(`Last verified: ${formatVerified(backup, systemClock.wall())}${which}`);
@@ -109,12 +117,14 @@ see when each service was last backed up and verified, run:
 
   flotillactl list-units --fields unit,backup,verified`,
   );
+
   addOperation(
     backup,
     "run",
     "back up a service now and wait for the result; a backup in progress finishes first",
     (answer) => print(`${answer.unit} backed up by ${answer.by} on ${callMachine(answer.machine)}`),
   );
+
   addOperation(backup, "list", "list the snapshots of a service, oldest first", printSnapshots);
   addOperation(
     backup,
@@ -122,12 +132,14 @@ see when each service was last backed up and verified, run:
     "check the repository, restore a snapshot to a scratch directory, and run the configured check on it",
     printVerification,
   ).option("--snapshot <id>", "snapshot to use (default: the latest)");
+
   addOperation(
     backup,
     "init",
     "create the repository of an explicit backup unit; this is never automatic, because an unreachable repository looks like a missing one",
     ({ unit }) => print(`Created the backup repository for ${unit}`),
   );
+
   backup
     .command("restore")
     .argument("<unit>", "the service, or its backup unit")
@@ -149,6 +161,7 @@ see when each service was last backed up and verified, run:
       const session = await openSession(self);
       const unit = await select(session, given, options);
       logProgress();
+
       if (options.into === undefined) await restoreBackup(session, unit, options);
       else await restoreInto(session, unit, await select(session, options.into, {}), options);
     });
@@ -160,9 +173,12 @@ export function parseRestoreTime(text: string): string {
     /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)$/.exec(
       text,
     ) ?? [];
+
   const time = `${day}T${minute}${second}${hours}:${minutes}`;
+
   // Date takes February 30 for a day in March.
   if (day && !Number.isNaN(Date.parse(time)) && new Date(day).toISOString().startsWith(day)) return time;
+
   throw new InvalidArgumentError(
     "Expected a date and time with a time zone, such as '2026-01-31 12:00:00+00'.",
   );

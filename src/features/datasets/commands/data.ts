@@ -52,6 +52,7 @@ interface Options {
 type Row = Omit<DatasetView, "directories"> & DataDirectoryView;
 
 const sizeOf = ({ bytes }: DataDirectoryView): string => (bytes === null ? "-" : formatSize(bytes));
+
 const locate = ({ path, machine }: DataDirectoryView): string =>
   `${path ?? "the directory"} on ${callMachine(machine)}`;
 
@@ -102,6 +103,7 @@ async function fetchDataset({ client }: Session, given: string): Promise<Dataset
 async function acceptLoss(given: string[], options: Options & WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const names: string[] = [];
+
   // All consents come first, because one service may need another to start.
   for (const unit of given) names.push(await consentToLoss(command, session, unit, options));
   if (options.block) for (const name of names) await awaitStart(session, name, options);
@@ -133,15 +135,18 @@ async function consentToLoss(
 ): Promise<string> {
   const dataset = await fetchDataset(session, given);
   const { name, waiting } = dataset;
-  if (waiting === null)
+  if (waiting === null) {
     throw new FlotillaError("data-not-waiting", `${name} is not waiting for a data loss to be accepted`, {
       hint: `run flotillactl why ${name} to see its state`,
     });
+  }
+
   await expectDataAbsent(command, session, dataset);
   tell(`Warning: ${waiting.split(";")[0]}`);
   await requireConsent(`Start ${name} without its newest data`, options.yes, session.signal);
   await session.client.call("POST /v1/datasets/:name/accept-loss", { path: { name } });
   print(`Data loss accepted for ${name}`);
+
   return name;
 }
 
@@ -149,6 +154,7 @@ async function awaitStart(session: Session, name: string, options: WaitOptions):
   const [unit] = await knownUnits(session.client, [name]);
   const goal = unit?.desired === "launched" ? "launched" : "loaded";
   const timeoutMs = timeoutMsOf(options);
+
   const started = expectGoal(session, {
     names: [name],
     goal,
@@ -158,6 +164,7 @@ async function awaitStart(session: Session, name: string, options: WaitOptions):
       if (reached?.machine) print(`Unit ${name} ${goal} on ${callMachine(reached.machine)}`);
     },
   });
+
   await tellOnInterrupt(`the start of ${name} continues in the background`, started);
 }
 
@@ -168,35 +175,46 @@ export async function importData(
 ): Promise<void> {
   const session = await openSession(command);
   const { name, directories, volume } = await fetchDataset(session, given);
-  if (volume)
+  if (volume) {
     return print(`${name} has a synchronous volume; to move its data, change DataStandby= and apply it`);
+  }
+
   // After a failed import, the newest data are also listed at their former place.
   const candidates = directories.filter(({ role }) => role === "newest");
   const newest = candidates.find((one) => !isInPool(one)) ?? candidates[0];
   if (newest && isInPool(newest)) return print(`${name} is already in the pool: ${locate(newest)}`);
+
   const size = newest?.bytes ? ` (${sizeOf(newest)})` : "";
   await requireConsent(
     `Stop ${name} while its data${size} are copied into the pool`,
     options.yes,
     session.signal,
   );
+
   logProgress();
   showProgress(`checking the pools for ${name}`);
   await requestDataUpgrade(session.client, name, { intoPool: true });
+
   const [unit] = await knownUnits(session.client, [name]);
   if (unit?.desired !== "launched") return print(`The data of ${name} move into the pool at its next start`);
   if (!options.block) return print(`Importing ${name}`);
+
   await tellIfUnfinished(
     `the import of ${name} continues in the background`,
     awaitImport(session, name, options),
   );
+
   print(`Imported ${name} into the pool`);
   const after = (await fetchDataset(session, name)).directories;
-  for (const one of after)
+  for (const one of after) {
     if (one.role === "set-aside") print(`Kept ${locate(one)}; flotillactl data delete removes it`);
-  for (const one of directories)
-    if (one.role === "replica" && !after.some(({ path }) => path === one.path))
+  }
+
+  for (const one of directories) {
+    if (one.role === "replica" && !after.some(({ path }) => path === one.path)) {
       print(`The former replica ${locate(one)} is no longer used; delete it on that machine`);
+    }
+  }
 }
 
 const isInPool = ({ path }: DataDirectoryView): boolean => path?.startsWith(`${poolDirectory}/`) ?? false;
@@ -206,6 +224,7 @@ async function awaitImport(session: Session, name: string, options: WaitOptions)
   const timeoutMs = timeoutMsOf(options);
   const wait = { names: [name], goal: "launched", timeoutMs, isPatient: true } as const;
   await expectGoal(session, wait);
+
   showProgress(`taking the first snapshot of ${name}`);
   await requestBackup(session.client, { unit: name, do: "run", limitS: 3600 });
 }
@@ -214,6 +233,7 @@ async function forget(given: string, options: Options, command: Command): Promis
   const session = await openSession(command);
   const dataset = await fetchDataset(session, given);
   const { name, directories } = dataset;
+
   if (dataset.state !== "orphaned") {
     await expectDataAbsent(command, session, dataset);
   }
@@ -232,28 +252,37 @@ async function remove(
   options: Options & { readonly dryRun?: boolean },
   command: Command,
 ): Promise<void> {
-  if (machine !== undefined && path === undefined)
+  if (machine !== undefined && path === undefined) {
     throw usageError("the path is missing", `run flotillactl data list ${given} to see the directories`);
+  }
+
   const session = await openSession(command);
   const dataset = await fetchDataset(session, given);
   const { name } = dataset;
   const id = machine === undefined ? undefined : (await askForMachine(session.client, machine)).id;
   const selected = id === undefined ? allDirectories(dataset) : [oneDirectory(dataset, id, path)];
-  if (options.dryRun || !options.yes)
+
+  if (options.dryRun || !options.yes) {
     for (const one of selected) print(`Would delete ${locate(one)} (${one.role}, ${sizeOf(one)})`);
+  }
+
   if (options.dryRun) return;
+
   await requireConsent("Delete this data permanently", options.yes, session.signal);
   for (const one of selected) {
     showProgress(`deleting ${locate(one)}`);
+
     const request = requestDataDeletion(session.client, name, {
       machine: one.machine.id,
       path: one.path ?? "",
     });
+
     await tellOnInterrupt(`the deletion of ${locate(one)} continues in the background`, request).catch(
       unlessGone,
     );
     print(`Deleted ${locate(one)}`);
   }
+
   if (id !== undefined) return;
   await session.client.call("DELETE /v1/datasets/:name", { path: { name } });
   print(`Dataset ${name} forgotten; backups in an external repository are kept`);
@@ -265,16 +294,21 @@ function unlessGone(error: unknown): void {
 }
 
 function allDirectories({ name, state, unchecked, directories }: DatasetView): DataDirectoryView[] {
-  if (state !== "orphaned")
+  if (state !== "orphaned") {
     throw new FlotillaError("dataset-in-use", `${name} still exists, so nothing was deleted`, {
       hint: `destroy the unit first, or delete a single directory: flotillactl data delete ${name} MACHINE PATH`,
     });
-  if (unchecked[0])
+  }
+
+  if (unchecked[0]) {
     throw new FlotillaError("machine-away", `nothing was deleted: ${unchecked[0].problem}`, {
       hint: "try again when the machine is reachable, or remove it from the cluster",
     });
+  }
+
   const found = directories.filter(({ isFound }) => isFound);
   if (found.length > 0) return found;
+
   throw new FlotillaError("directory-not-found", `no directory of ${name} was found`, {
     hint: `if its volume is not mounted, start the mount unit; otherwise run flotillactl data forget ${name}`,
   });
@@ -284,7 +318,7 @@ function oneDirectory(dataset: DatasetView, id: string, path: string | undefined
   const { name, state, directories } = dataset;
   const hint = `run flotillactl data list ${name} to see the directories`;
   const found = directories.find((one) => one.isFound && one.machine.id === id && one.path === path);
-  if (!found)
+  if (!found) {
     throw new FlotillaError(
       "directory-not-found",
       `directory ${path} of ${name} was not found on that machine`,
@@ -292,7 +326,10 @@ function oneDirectory(dataset: DatasetView, id: string, path: string | undefined
         hint,
       },
     );
+  }
+
   if (state === "orphaned" || (found.role !== "newest" && found.role !== "replica")) return found;
+
   throw new FlotillaError("dataset-in-use", `${name} needs ${locate(found)}, so it was not deleted`, {
     hint,
   });
@@ -305,21 +342,25 @@ export function define(command: Command): void {
       .description(description)
       .argument(units, "service name")
       .option("-y, --yes", "do not ask for confirmation");
+
   addListing(
     command
       .command("list")
       .description("list datasets with their newest data, replicas and set-aside directories"),
     listing,
   );
+
   addWaitOptions(
     change("accept-loss", "allow a waiting service to start without its newest data", "<unit...>"),
   ).action(acceptLoss);
+
   addWaitOptions(
     change(
       "import",
       "move the data of a service into the pool, or import those of a Compose project; it is down meanwhile",
     ),
   ).action(importData);
+
   change("forget", "remove the record of a dataset and keep its files").action(forget);
   change("delete", "delete one directory of a dataset, or all data of a destroyed service")
     .argument("[machine]", "name, address or ID of the machine that holds the directory")

@@ -16,6 +16,7 @@ export async function describePoolProblems(
 ): Promise<ReadonlyMap<string, string>> {
   const problems = new Map<string, string>();
   if (ids.length === 0) return problems;
+
   const deadline = { clock, limitMs: LIMIT_MS, what: "listing the machines", at: "the cluster" };
   try {
     for (const machine of (await withDeadline(client.machines(), deadline)).machines) {
@@ -25,6 +26,7 @@ export async function describePoolProblems(
   } catch (error) {
     tell(`Warning: cannot check for full pools: ${describeError(error)}`);
   }
+
   return problems;
 }
 
@@ -33,6 +35,7 @@ export async function warnBeforeRestore(
   session: Session,
   { unit, machine }: { readonly unit: string; readonly machine: { readonly id: string } },
 ): Promise<void> {
-  for (const problem of (await describePoolProblems(session, [machine.id])).values())
+  for (const problem of (await describePoolProblems(session, [machine.id])).values()) {
     tell(`Warning: ${unit} may not start after the restore, because ${problem}`);
+  }
 }

@@ -17,6 +17,7 @@ export interface NamedSet {
 export async function findReplicaSet(client: Client, given: string): Promise<NamedSet | undefined> {
   const template = parseUnitArgument(given).name.replace(/(@[^@]*)?\.service$/, "@.service");
   if (!/^[\w.-]+@\.service$/.test(template)) return undefined;
+
   const { units } = await client.units({ names: instancesOf(template) });
   const instances = replicaSetsIn(units).get(template);
   return instances && { template, instances };

@@ -42,13 +42,16 @@ export async function restoreInto(
   const common = { unit, into, time, limitS, attempt: crypto.randomUUID().slice(0, 8) };
   const target = await requestRestoreInto(client, { ...common, do: "check" });
   const source = await requestBackup(client, { unit, do: "list", limitS });
+
   const { id: snapshot, time: takenAt } = chooseSnapshot(
     source.snapshots,
     options.snapshot ?? (time === undefined ? "latest" : snapshotWith(source, time)),
   );
+
   const where = `on ${callMachine(target.machine)}`;
   const origin = `snapshot ${snapshot} of ${source.unit}`;
   await warnBeforeRestore(session, target);
+
   const question = `Replace the data of ${target.unit} ${where} with ${origin} as of ${time ?? takenAt}`;
   await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
 
@@ -58,14 +61,17 @@ export async function restoreInto(
     showProgress(`Copying ${origin} to ${callMachine(target.machine)}`);
     await revertOnFailure(session, attempt, false, () => step(session, attempt, "stage"));
     showProgress(`Starting ${target.unit} with the copy`);
+
     const inSync = set?.instances.filter(isInSync).map(({ name }) => name);
     await (inSync ? swapInSet(session, attempt, inSync) : swapInService(session, attempt));
   });
+
   showProgress(`Backing up ${target.unit}`);
   await backUp(session, attempt);
 
   const outcome = { unit: source.unit, into: target.unit, snapshot, machine: target.machine, time };
   if (options.json) return printJson(outcome);
+
   print(`Restored ${origin}${time === undefined ? "" : ` as of ${time}`} into ${target.unit} ${where}`);
   tellPreviousData();
 }
@@ -74,6 +80,7 @@ export async function restoreInto(
 function snapshotWith(source: BackupAnswer, time: string): string {
   const id = firstAfter(source, time);
   if (id !== undefined) return id;
+
   throw new FlotillaError("restore-time-invalid", `no snapshot of ${source.unit} covers ${time} yet`, {
     hint: `check the time zone; if the time is past, run flotillactl backup run ${source.by}, and repeat the command`,
   });
@@ -92,10 +99,11 @@ async function withMounts(session: Session, attempt: Attempt, work: () => Promis
     for (const { name } of mounts) await bringToState(session, [name], "launched", attempt.timeoutMs);
     await work();
   } finally {
-    for (const { name, desired } of mounts)
+    for (const { name, desired } of mounts) {
       await uninterruptible(session)
         .client.desire({ names: [name], desired })
         .catch((error) => tell(`Warning: ${name} remains launched: ${describeError(error)}`));
+    }
   }
 }
 
@@ -106,6 +114,7 @@ async function swapInService(session: Session, attempt: Attempt): Promise<void> 
     await step(session, attempt, "swap");
     await bringToState(session, launchedIn(target), "launched", timeoutMs);
   });
+
   await step(uninterruptible(session), attempt, "keep").catch((error) => {
     throw hasCode(error, "restore-lost") ? error : notSaved(attempt, error);
   });
@@ -116,6 +125,7 @@ async function swapInSet(session: Session, attempt: Attempt, instances: readonly
   const swapped = step(session, attempt, "swap").then(() =>
     awaitInstances(session, instances, attempt.timeoutMs),
   );
+
   await tellOnInterrupt(
     `if the restore of ${attempt.target.unit} has begun, it continues in the background`,
     swapped,
@@ -134,6 +144,7 @@ function notSaved({ target, request }: Attempt, error: unknown): FlotillaError {
   const state = `${target.unit} is running with the restored data, which is not backed up yet`;
   const hint = `run flotillactl backup run ${request.into}; until then, a failover restores the previous data`;
   if (isInterruption(error)) return new ExplainedInterruption(state, hint);
+
   return new FlotillaError("restore-not-saved", `${state}: ${describeError(error)}`, { hint });
 }
 
@@ -155,7 +166,7 @@ async function revertOnFailure(
       await step(lasting, attempt, "revert");
       if (stops && launched.length > 0) await bringToState(lasting, launched, "launched", attempt.timeoutMs);
     } catch (problem) {
-      if (stops)
+      if (stops) {
         throw new FlotillaError(
           "restore-failed",
           `the restore into ${unit} failed (${describeError(error)}), and so did reverting it: ${describeError(problem)}`,
@@ -163,11 +174,15 @@ async function revertOnFailure(
             hint: `${unit} may be stopped; if its directory was replaced, the previous data is next to it, with the suffix .before-TIMESTAMP`,
           },
         );
+      }
+
       tell(`Warning: a partial copy may remain until the next restore: ${describeError(problem)}`);
     }
+
     const unchanged = `${unit} has its previous data`;
     if (isInterruption(error)) throw new ExplainedInterruption(unchanged, "run the command again to restore");
     if (!stops) throw error;
+
     throw new FlotillaError("restore-failed", `the restore into ${unit} failed: ${describeError(error)}`, {
       hint: `${unchanged}; a copy that did not start is kept next to its directory, with the suffix .failed-restore`,
     });

@@ -34,20 +34,26 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   const limitS = Math.ceil(options.timeout);
   const { time } = options;
   const found = await requestBackup(client, { unit, do: "list", limitS, time });
+
   const snapshot =
     options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
+
   const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
   const asOf = time === undefined ? "" : ` as of ${time}`;
   await warnBeforeRestore(session, found);
+
   const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
   await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
+
   const wanted = { ...options, snapshot: snapshot ?? "latest" };
   const set = await findReplicaSet(client, found.unit);
   const outcome = await (set
     ? restoreSet(session, set, wanted)
     : restartWithSnapshot(session, found, wanted));
+
   if (!set) await saveRestoredData(session, unit, limitS);
   if (options.json) return printJson(outcome);
+
   print(`Restored ${found.unit} from snapshot ${outcome.snapshot}${asOf} on ${callMachine(outcome.machine)}`);
   tellPreviousData();
 }
@@ -60,6 +66,7 @@ export async function saveRestoredData({ client }: Session, unit: string, limitS
       `Warning: until the next backup of ${unit}, a failover can bring the previous data back: ${describeError(error)}`,
     ),
   );
+
   showProgress(undefined);
 }
 
@@ -80,10 +87,13 @@ async function snapshotFor(
   const { unit, by } = found;
   const known = firstAfter(found, time);
   if (known !== undefined) return known;
+
   tell(`No snapshot covers ${time} yet; backing up ${unit} first`);
   await requestBackup(client, { unit: by, do: "run", limitS });
+
   const taken = firstAfter(await requestBackup(client, { unit: by, do: "list", limitS }), time);
   if (taken !== undefined) return taken;
+
   throw new FlotillaError("restore-time-invalid", `${time} is in the future: nothing was restored`, {
     at: callMachine(found.machine),
     hint: "check the time zone, and the clock of that machine",
@@ -98,6 +108,7 @@ async function restoreSet(
 ) {
   const { snapshot, time, timeout } = options;
   showProgress(`copying the snapshot of ${unit}`);
+
   const staged = requestBackup(session.client, {
     unit,
     do: "ask",
@@ -105,15 +116,18 @@ async function restoreSet(
     snapshot,
     time,
   });
+
   const { output, machine } = await tellOnInterrupt(
     `${unit} keeps its data, unless the copy had just completed`,
     staged,
   );
+
   const names = instances.filter(isInSync).map(({ name }) => name);
   await tellIfUnfinished(
     `the restore of ${unit} continues in the background`,
     awaitInstances(session, names, timeout * 1000),
   );
+
   return { unit, snapshot: output, machine, time };
 }
 
@@ -130,11 +144,14 @@ async function restartWithSnapshot(
   let { machine } = found;
   let snapshot = given;
   let isRequested = false;
+
   try {
     await bringToState(session, [...new Set([unit, ...launched])], "stopped", timeout * 1000);
+
     // Only once the unit is down. If this command were cut off earlier, the unit would go on writing, perhaps for months, and
     // lose all of that at its next start.
     showProgress(`preparing the restore of ${unit}`);
+
     const asked = await requestBackup(client, {
       unit: found.by,
       do: "ask",
@@ -142,6 +159,7 @@ async function restartWithSnapshot(
       snapshot: given,
       time,
     });
+
     ({ output: snapshot, machine } = asked);
     isRequested = true;
     await bringToState(session, launchedIn(found), "launched", timeout * 1000);
@@ -149,17 +167,22 @@ async function restartWithSnapshot(
     if (isInterruption(error)) tell(`Cancelling the restore of ${unit}; press Ctrl-C again to exit now`);
     const lasting = session.signal.aborted ? uninterruptible(session) : session;
     await cancelRestore(lasting, found);
-    if (isRequested && (await restoredSnapshot(lasting, unit)) === snapshot)
+
+    if (isRequested && (await restoredSnapshot(lasting, unit)) === snapshot) {
       throw new FlotillaError(
         isInterruption(error) ? "interrupted" : "restore-failed",
         `snapshot ${snapshot} was restored, but ${unit} is not ready: ${describeError(error)}`,
         { hint: "the previous data is next to the data directory, with the suffix .before-TIMESTAMP" },
       );
-    if (isInterruption(error))
+    }
+
+    if (isInterruption(error)) {
       throw new ExplainedInterruption(
         `${unit} restarts with its previous data`,
         "run the command again to restore",
       );
+    }
+
     throw new FlotillaError(
       "restore-failed",
       `snapshot ${snapshot} was not restored: ${describeError(error)}`,
@@ -168,7 +191,9 @@ async function restartWithSnapshot(
       },
     );
   }
+
   if ((await restoredSnapshot(session, unit)) === snapshot) return { unit, snapshot, machine, time };
+
   await withdraw(session, unit);
   throw new FlotillaError("restore-lost", `${unit} is running, but snapshot ${snapshot} was not restored`, {
     at: callMachine(machine),
@@ -183,6 +208,7 @@ export const restoredSnapshot = async ({ client }: Session, unit: string): Promi
 async function cancelRestore(session: Session, found: BackupAnswer): Promise<void> {
   const { unit } = found;
   await withdraw(session, unit);
+
   await session.client
     .desire({ names: [...launchedIn(found)], desired: "launched" })
     .catch((error) => tell(`Warning: cannot start ${unit}: ${describeError(error)}`));
@@ -205,10 +231,11 @@ export async function bringToState(
   await expectGoal(session, { names, goal, timeoutMs, isPatient: true });
 
   const restarted = goal === "stopped" && (await client.units({ names })).units.find(isStartedBySystemd);
-  if (restarted)
+  if (restarted) {
     throw new FlotillaError("unit-not-stopped", `systemd started ${restarted.name} again after its stop`, {
       hint: "first stop the socket, timer or other unit that starts it",
     });
+  }
 }
 
 export const isInterruption = (error: unknown): boolean => hasCode(error, "interrupted");

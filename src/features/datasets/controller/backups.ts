@@ -32,6 +32,7 @@ async function flushUncommitted(context: LeaderContext, { unit, by }: CommandOf<
   const standby = view.state.newestData.get(unit)?.copy;
   if (location?.method !== "restic" || !record || !standby) return;
   if (view.catalog.get(by)?.flotilla.wantsReplicationKey && commitsSnapshots(record)) return;
+
   await linkTo(context, standby.machine).flushReplica(location.path);
 }
 
@@ -41,6 +42,7 @@ export function followBackups(context: LeaderContext): LeaderComponent {
   const counted = new Map<string, number>();
   const { decide, perform } = agreeOn(context, (now, by) => decideBackup(now, by, counted.get(by)));
   const recordInBatch = createRunBatches(context);
+
   const queue = createQueue<Command>(context, {
     decide,
     perform: async (by, command) => {
@@ -50,6 +52,7 @@ export function followBackups(context: LeaderContext): LeaderComponent {
       if (command.kind === "saved") counted.set(by, command.startedAt);
     },
   });
+
   const verifications = followVerifications(context);
   const backupUnitOf = (unit: string) => context.view.state.backups.get(unit)?.by ?? unit;
   return {

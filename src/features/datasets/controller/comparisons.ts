@@ -19,8 +19,10 @@ import type { Grants } from "./replication-keys.ts";
 /** How long reading either side may take, in seconds. */
 const LIMIT_S = 6 * 3_600;
 const POLL_MS = 5_000;
+
 /** It doubles with each attempt, because an attempt may read all data. */
 const RETRY_MS = 15_000;
+
 /** The pause is at least this multiple of the attempt, which may have downloaded a snapshot that is too large to compare. */
 const PAUSE_FACTOR = 20;
 
@@ -42,6 +44,7 @@ export function identifySnapshots(context: LeaderContext): LeaderComponent {
       const isLatestRestore = (state.newestData.get(unit)?.restoredAt ?? Infinity) <= at;
       const snapshot =
         by && isLatestRestore ? await linkTo(context, machine).findRestoredSnapshot(directory, by) : null;
+
       resultOf(
         await context.propose({ kind: "lost-writes-snapshot", unit, stay: placementNumber, snapshot }),
       );
@@ -62,17 +65,21 @@ export function compareLostWrites(context: LeaderContext, grants: Grants): Leade
           controllers.get(machine)?.phase === "ready" &&
           (retries.get(`${unit} ${placementNumber}`)?.dueMs ?? -Infinity) <= clock.now(),
       );
+
       return task ? { task } : open.length > 0 ? { againMs: POLL_MS } : {};
     },
     perform: async (unit, lost) => {
       const { stay: placementNumber } = lost;
       const key = `${unit} ${placementNumber}`;
       const beganMs = clock.now();
+
       const outcome = await compare(context, grants, unit, lost).catch((error): Outcome => {
         log("info", `cannot compare the set-aside data: ${describeError(error)}`, { unit });
+
         // Every user can read the notice, so it omits the cause, which may name files.
         return { problem: error instanceof FlotillaError ? error.message : "see the leader's journal" };
       });
+
       if ("problem" in outcome) {
         const delayMs = Math.max(
           retries.get(key)?.delayMs ?? RETRY_MS,
@@ -80,7 +87,10 @@ export function compareLostWrites(context: LeaderContext, grants: Grants): Leade
         );
         retries.set(key, { dueMs: clock.now() + delayMs, delayMs: 2 * delayMs });
         if (outcome.problem === lost.problem) return;
-      } else retries.delete(key);
+      } else {
+        retries.delete(key);
+      }
+
       resultOf(await propose({ kind: "lost-writes-compared", unit, stay: placementNumber, outcome }));
     },
   });
@@ -96,6 +106,7 @@ async function compare(
   const { machine, stay: placementNumber, directory, snapshot, standby } = lost;
   const by = specOf(view.catalog, unit).backupUnit;
   if (!snapshot || by === undefined) return { problem: "the restored snapshot is not known" };
+
   const { isBtrfs, kind = "files", hasRestoreHook } = snapshotSpecOf(view.catalog, backupRolesOf(view, by));
   const { excludesFiles, isForStopped } = view.catalog.get(by)?.flotilla.backup ?? {};
   const isPlainCopy = ["files", "redis"].includes(kind) && isForStopped && !excludesFiles && !hasRestoreHook;
@@ -103,30 +114,36 @@ async function compare(
 
   // A machine that was declared dead may return with the service still writing.
   const observed = controllers.get(machine)?.units?.of(unit);
-  if (view.homeOf(unit) !== machine && observed && isRunning(observed))
+  if (view.homeOf(unit) !== machine && observed && isRunning(observed)) {
     return { problem: "the service has not stopped there yet" };
+  }
 
   const runOn = async (id: string | undefined, operation: BackupOperation): Promise<string> => {
     const host = view.state.machines.get(id ?? "");
     if (host && controllers.get(host.id)?.link) return context.backup(host, by, operation, LIMIT_S);
     throw new FlotillaError("machine-away", "a machine that it needs is not connected");
   };
+
   const readBtrfs = (): Promise<string> => {
     const operation = { do: "btrfs-manifest", directory, snapshot } as const;
+
     // The failed machine lacks the snapshot if it failed at the end of the transfer.
     return runOn(machine, operation).catch((error) =>
       standby ? runOn(standby, operation) : Promise.reject(error),
     );
   };
+
   const readRestic = async (): Promise<string> => {
     const holder = view.state.machines.get(standby ?? "");
     const from = holder && routeTo(view, by, holder);
     if (holder && from?.host) await grants.grantTemporarily(unit, holder.id, 1_000 * LIMIT_S);
     return runOn(view.homeOf(by), { do: "restic-manifest", snapshot, from });
   };
+
   const manifest = await (isBtrfs ? readBtrfs() : readRestic());
   const path = await linkTo(context, machine).locateData(directory, placementNumber);
   if (path === null) return { problem: "the directory was deleted" };
+
   const output = await runOn(machine, {
     do: "compare",
     path,
@@ -134,10 +151,13 @@ async function compare(
     manifest,
     bootId: lost.evidence?.bootId,
   });
+
   const [, files, seconds, extent] = /^compared (\d+) (\d+) (\w+)$/m.exec(output) ?? [];
   if (files === undefined) return { problem: "the machine gave no result" };
+
   const changes = { files: Number(files), lastWriteAt: 1_000 * Number(seconds) };
   if (extent === "complete") return changes;
+
   return supports(view.state, "partial-comparisons")
     ? { ...changes, isPartial: true }
     : { problem: "the upgrade of the members is not finished" };

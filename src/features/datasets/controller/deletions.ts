@@ -12,6 +12,7 @@ import { poolDirectory } from "../options/data.ts";
 import { type PinnedSnapshot, pinsOf } from "../state/pins.ts";
 
 const INTERVAL_MS = 20_000;
+
 /** A pool that is too small may shorten a history in every run, so that is reported only once in this time. */
 const REPORT_MS = 86_400_000;
 
@@ -19,6 +20,7 @@ const REPORT_MS = 86_400_000;
 export function followDeletions(context: LeaderContext): LeaderComponent {
   const { view, clock, controllers, propose, situation } = context;
   const readAtMs = new Map<string, number>();
+
   const isInPoolOf = (machine: string, { machines, by }: PinnedSnapshot): boolean =>
     machines.includes(machine) &&
     view.state.units.has(by) &&
@@ -26,6 +28,7 @@ export function followDeletions(context: LeaderContext): LeaderComponent {
 
   const inspect = async (machine: string, link: MachineLink): Promise<void> => {
     readAtMs.set(machine, clock.now());
+
     // The pins are read first, because the listing may lack a snapshot that is pinned later.
     const datasets = [...view.state.newestData].flatMap(([unit, { shortenedAt = -Infinity }]) => {
       const directory = pooledDirectoryOf(view, unit);
@@ -33,24 +36,33 @@ export function followDeletions(context: LeaderContext): LeaderComponent {
       return directory ? { unit, directory, pins, shortenedAt } : [];
     });
     if (datasets.length === 0) return;
+
     const directories = datasets.map(({ directory }) => directory);
     const lines = (await link.measureData("histories", poolDirectory, ...directories)).split("\n");
     for (const { unit, directory, pins, shortenedAt } of datasets) {
       const [, seconds = 0, ...ids] =
         lines.find((line) => line.startsWith(`${directory} `))?.split(" ") ?? [];
-      for (const { id } of pins)
+
+      for (const { id } of pins) {
         if (!ids.includes(id)) resultOf(await propose({ kind: "pin-deleted", unit, machine, id }));
+      }
+
       const dueMs = shortenedAt + REPORT_MS;
-      if (clock.wall() > dueMs && 1000 * Number(seconds) > Math.max(0, dueMs))
+      if (clock.wall() > dueMs && 1000 * Number(seconds) > Math.max(0, dueMs)) {
         resultOf(await propose({ kind: "history-shortened", unit, machine }));
+      }
     }
   };
+
   return createQueue<MachineLink>(context, {
     decide: (machine) => {
       if (!controllers.has(machine)) return {};
+
       const link = controllers.get(machine)?.link;
-      if (!link || !poolOf(situation(), machine) || !supports(view.state, "snapshot-deletions"))
+      if (!link || !poolOf(situation(), machine) || !supports(view.state, "snapshot-deletions")) {
         return { againMs: INTERVAL_MS };
+      }
+
       const againMs = (readAtMs.get(machine) ?? -Infinity) + INTERVAL_MS - clock.now();
       return againMs > 0 ? { againMs } : { task: link };
     },

@@ -28,6 +28,7 @@ function createDatasets(context: LeaderContext): Grants {
   const { state, catalog } = context.view;
   const grants = installGrants(context);
   const deletions = followDeletions(context);
+
   /** Machines that were given keys. Any change of a unit may revoke these. */
   const standbys = new Set<string>();
   const queues = [
@@ -58,16 +59,21 @@ function createDatasets(context: LeaderContext): Grants {
       },
     }),
   ];
+
   return {
     look: (changed) => {
       const names = [...changed];
       for (const { keys, copy } of state.newestData.values()) if (keys && copy) standbys.add(copy.machine);
-      for (const unit of state.pinnedSnapshots.keys())
+
+      for (const unit of state.pinnedSnapshots.keys()) {
         for (const machine of machinesWithPins(state, unit)) standbys.add(machine);
+      }
+
       const machines = names.filter((name) => state.machines.has(name));
       grants.look([...standbys, ...machines]);
       deletions.look(machines);
       if (state.newestData.size === 0) return;
+
       const units = names.some((name) => state.machines.has(name))
         ? [...state.newestData.keys()]
         : [...new Set(names.map(catalog.group))].flat().filter((unit) => state.newestData.has(unit));

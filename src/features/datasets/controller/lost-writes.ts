@@ -20,9 +20,11 @@ export function followLostWrites(context: LeaderContext): LeaderComponent {
     perform: async (unit, lost) => {
       const { machine, directory, stay: placementNumber } = lost;
       checkedMs.set(lost, clock.now());
+
       const path = await controllers.get(machine)?.link?.locateData(directory, placementNumber);
-      if (path !== undefined && path !== lost.path)
+      if (path !== undefined && path !== lost.path) {
         resultOf(await propose({ kind: "lost-writes-located", unit, stay: placementNumber, path }));
+      }
     },
   });
 }

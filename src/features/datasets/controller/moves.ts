@@ -27,6 +27,7 @@ import { remedyFor } from "./snapshot-costs.ts";
 
 /** Longest wait for the record that a unit runs with its newest data, in milliseconds. */
 const NOTED_MS_MAX = 5_000;
+
 /** A backup that is younger than this, in milliseconds, is recent enough. */
 const FRESH_MS = 15_000;
 
@@ -44,42 +45,55 @@ export async function secureData(
   const { view, clock } = context;
   const { backups, failures, placements } = view.state;
   const withData = unitsWithData(view, units);
+
   // Damaged data may be the cause of a failure, so the snapshot from before it is the better choice.
   const hasFailed = (unit: string) => failures.get(unit)?.at(-1)?.machine === placements.get(unit)?.machine;
+
   const failsOver = (unit: string) =>
     allowed === "failover" &&
     (!futureBackupUnit(view, unit) || (hasFailed(unit) && backups.get(unit)?.at != null)) &&
     isWithinLimit(view, unit, clock.wall());
+
   const losses = lossesOfMove(view, units).filter(({ unit }) => !failsOver(unit));
   if (allowed !== "any") refuseLosses(losses);
+
   const lossy = new Set([...withData.filter(failsOver), ...losses.map(({ unit }) => unit)]);
 
   for (const unit of units) {
     const { by: lastBy, at, failingSince } = backups.get(unit) ?? {};
     const by = futureBackupUnit(view, unit)?.by ?? (lossy.has(unit) ? lastBy : undefined);
     if (by === undefined) continue;
+
     view.preparatoryMs?.delete(by);
     if (allowed !== "failover") await unlessAborted(preparation.signal, expectRoom(context, unit, to));
+
     if (!running.includes(unit)) {
       if (allowed === "any" && failingSince !== undefined) lossy.add(unit);
       continue;
     }
+
     const limitMs =
       allowed === "failover"
         ? NOTED_MS_MAX
         : scaleTimeout(NOTED_MS_MAX, { patienceMs: view.state.lease.ttlMs });
+
     const isNoted = () => futureBackupUnit(view, unit)?.isNoted !== false || undefined;
+
     // A service that keeps crashing is never seen running. Its data are marked after its stop, in time for the final backup.
     if (!(await awaitChange(preparation, [unit], limitMs, isNoted)) && allowed === "failover") continue;
+
     const isFresh = clock.wall() - (at ?? 0) < FRESH_MS && failingSince === undefined;
     if (isFresh && allowed !== "any") continue;
+
     // A failed service must not wait for several snapshots, and a lossy move has no final one to predict.
     const mustFit = allowed !== "failover" && !lossy.has(unit);
     const refusal = await takeSnapshots(context, { unit, by, mustFit }, preparation);
     if (!refusal) continue;
     if (allowed !== "any" && !lossy.has(unit)) throw refusal;
+
     lossy.add(unit);
   }
+
   return supports(view.state, "datasets") && lossy.size > 0 ? { lossy: [...lossy] } : {};
 }
 
@@ -92,16 +106,21 @@ async function takeSnapshots(
   const { clock, signal, report } = preparation;
   const home = leader.controllers.get(leader.view.homeOf(by) ?? "");
   const observed = () => home?.units?.of(by);
+
   // systemd reports a skipped run as a successful start.
   const hasStandby = () => !observed()?.dropIn?.includes(skipWithoutStandby) || undefined;
   if (!(await awaitChange(preparation, [by], NOTED_MS_MAX, hasStandby))) return snapshotFailed(unit, by);
+
   const isUsuallyLong = (leader.snapshotCosts.ifHigh(unit)?.durationMs ?? 0) > PREPARATORY_MS_MAX;
   let step = `taking a snapshot of ${unit} while it runs`;
   let previousMs: number | undefined;
+
   for (let round = 1; ; round++) {
     signal.throwIfAborted();
     if (!home?.link) return snapshotFailed(unit, by);
+
     report(step);
+
     // systemd merges the start with a run that is under way.
     const isJoined = round === 1 && isRunning({ active: observed()?.active });
     const beganMs = clock.now();
@@ -110,16 +129,19 @@ async function takeSnapshots(
     if (result === "late") return tooSlow(leader, unit, previousMs ?? 0);
     if (result !== "done") return snapshotFailed(unit, by);
     if (!mustFit) return undefined;
-    if (leader.view.state.newestData.get(unit)?.copy?.check?.damage)
+    if (leader.view.state.newestData.get(unit)?.copy?.check?.damage) {
       return new FlotillaError("move-refused", `the replica of ${unit} is damaged; nothing was stopped`, {
         hint: "the cluster rebuilds it; repeat the command when flotillactl ready passes",
       });
+    }
+
     const joined = isJoined ? observed()?.state?.run : undefined;
     const tookMs = Math.max(clock.now() - beganMs, joined ? clock.wall() - joined.startedAtMs : 0);
     if (tookMs <= PREPARATORY_MS_MAX) {
       leader.view.preparatoryMs = (leader.view.preparatoryMs ?? new Map()).set(by, tookMs);
       return undefined;
     }
+
     // A burst of writes that ended before the request can make the next run longer than one that was under way.
     if (!isJoined || isUsuallyLong) previousMs = tookMs;
     step = `taking snapshot ${round + 1} of ${unit} while it runs, because the last one took ${seconds(tookMs)}`;
@@ -162,23 +184,27 @@ async function expectRoom(
   const kind = catalog.get(unit)?.flotilla.data?.kind;
   const { directory } = specOf(catalog, unit);
   const [source, target] = [view.homeOf(unit) ?? "", to].map((machine) => controllers.get(machine)?.link);
+
   // The file system of a mount unit may not be mounted on the target yet.
   const needsMount = closureOf(unit, catalog.requirements).some((one) => one.endsWith(".mount"));
   if (!kind || !directory || !source || !target || needsMount || !futureBackupUnit(view, unit)) return;
+
   const unknown = (error: unknown): string => {
     log("warning", `could not check the room for a move: ${describeError(error)}`, { unit, machine: to });
     return "";
   };
+
   const room = await target.measureData("room", directory).catch(unknown);
   const size =
     room &&
     (await source.measureData("size", directory, room, ...(kind === "files" ? [] : UNSAVED)).catch(unknown));
-  if (Number(size) > Number(room))
+  if (Number(size) > Number(room)) {
     throw new FlotillaError(
       "move-refused",
       `${unit} has ${formatSize(Number(size))} of data, and machine ${to} has ${formatSize(Number(room))} free for ${directory}; nothing was stopped`,
       { hint: "free up space there, for example with flotillactl data delete, or choose another machine" },
     );
+  }
 }
 
 /** The present step in the planned move of a unit's group, as shown to users. */
@@ -189,14 +215,17 @@ export function describeStage({ view, controllers }: LeaderContext, unit: string
     const last = finalBackupBy(view, one, placements.get(one)?.machine ?? "");
     if (last?.isDue) return `${one} is taking the final snapshot of ${last.of}`;
   }
+
   const stopping = view.catalog
     .group(unit)
     .find((one) => isLeaving(one) && !view.catalog.get(one)?.flotilla.backup);
   if (stopping !== undefined) return `stopping ${stopping}`;
+
   for (const one of backupUnitsInGroup(view.catalog, unit)) {
     const restored = view.catalog.get(one)?.flotilla.restores;
     const { active } = controllers.get(view.homeOf(one) ?? "")?.units?.of(one) ?? {};
     if (restored !== undefined && active === "activating") return `restoring the data of ${restored}`;
   }
+
   return "starting on the target machine";
 }

@@ -20,6 +20,7 @@ export const MARK_INTERVAL_MS = 5_000;
 export function createDataWatch(context: LeaderContext): LeaderComponent {
   const { view, propose, controllers } = context;
   const { placements, units, newestData } = view.state;
+
   /** For each service, the unit that knows its directory: see `dataOf`. */
   const markedBy = new Map<string, string | undefined>();
 
@@ -28,19 +29,23 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
     const by = markedBy.get(unit);
     const known = newestData.get(unit);
     if (by === undefined) return known === undefined || known.machine === machine ? "kept" : "left";
+
     const newest = known?.isMarked ? known.stay : undefined;
     return controllers
       .get(machine)
       ?.link?.markData({ by, placementNumber: placementNumberOf(placement), newest });
   };
+
   const queue = createQueue<Placement>(context, {
     backoffMs: [500, MARK_INTERVAL_MS],
     /** The placement of a running service, if it is not recorded yet. */
     decide: (unit) => {
       const placement = placements.get(unit);
       if (!supports(view.state, "newest-data") || !placement || !units.has(unit)) return {};
+
       const { active, started } = controllers.get(placement.machine)?.units?.of(unit) ?? {};
       if (active !== "active" || started !== placement.generation) return {};
+
       const known = newestData.get(unit);
       const isKnown =
         known?.stay === placementNumberOf(placement) && (known.isMarked || markedBy.get(unit) === undefined);
@@ -51,16 +56,21 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
       const { machine } = placement;
       const [placementNumber, isMarked] = [placementNumberOf(placement), markedBy.get(unit) !== undefined];
       const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== placementNumber;
-      if (origin !== undefined && origin !== "unmarked" && isNews)
+
+      if (origin !== undefined && origin !== "unmarked" && isNews) {
         resultOf(await propose(newestDataCommand(view, placement, origin, isMarked)));
+      }
+
       // Somebody may still bring the newest data there.
-      if (newestData.get(unit)?.stay !== placementNumber)
+      if (newestData.get(unit)?.stay !== placementNumber) {
         throw new FlotillaError(
           "data-unmarked",
           `the state of its data on machine ${machine} is ${origin ?? "unknown"}`,
         );
+      }
     },
   });
+
   return {
     look: (changed) => {
       for (const unit of changed) if (!units.has(unit)) markedBy.delete(unit);

@@ -27,6 +27,7 @@ export function changedPasswords(catalog: Catalog, unit: Unit): [by: string, pas
   const [known, password] = [catalog.get(unit.name), passwordOf(unit)];
   if (!known || !password || password === passwordOf(known)) return [];
   if (repositoryOf(unit) !== repositoryOf(known)) return [];
+
   const { backup, archive } = derivedNames(unit.flotilla.primary?.template.replace("@", "") ?? unit.name);
   return [backup, archive]
     .flatMap((name) => catalog.get(name) ?? [])
@@ -45,13 +46,17 @@ export async function checkPasswords(leader: Leader, given: readonly GivenUnit[]
     const known = view.catalog.get(name);
     return known && dataSecretOf(known);
   });
+
   const changes = await mapInTurns(withSecret, (one) => changedPasswords(view.catalog, readGiven(view, one)));
   for (const [by, password] of new Map(changes.flat())) {
     const home = view.state.machines.get(view.homeOf(by) ?? "");
     if (!home || !controllers.get(home.id)?.link) continue;
+
     await leader.backup(home, by, { do: "try-password", password }, LIMIT_S).catch((error: unknown) => {
-      if (!(error instanceof FlotillaError) || error.code !== "backup-password")
+      if (!(error instanceof FlotillaError) || error.code !== "backup-password") {
         return log("warning", `cannot check the new password: ${describeError(error)}`, { unit: by });
+      }
+
       throw new FlotillaError("backup-password", "the new RESTIC_PASSWORD does not open the repository", {
         at: by,
         hint: 'first add it with restic key add; see "Change the password" in docs/guides/backups.md',

@@ -33,6 +33,7 @@ export async function takeSnapshot(
     ...all.filter((by) => catalog.get(by)?.flotilla.backup?.of === service),
     ...all.filter((by) => archivedBy(by) === service),
   ];
+
   let best: SnapshotAttempt = { snapshot: null, problem: "it has no backup unit" };
   for (const by of backupUnits) {
     const attempt = await takeWith(context, service, by, limitS).catch((error) => ({
@@ -40,8 +41,10 @@ export async function takeSnapshot(
       problem: describeError(error),
     }));
     if (attempt.problem === null) return attempt;
+
     if (!best.snapshot) best = attempt;
   }
+
   return best;
 }
 
@@ -53,20 +56,26 @@ async function takeWith(
 ): Promise<SnapshotAttempt> {
   const { state, catalog } = view;
   const home = state.machines.get(view.homeOf(by) ?? "");
-  if (!home || !controllers.get(home.id)?.link)
+  if (!home || !controllers.get(home.id)?.link) {
     return { snapshot: null, problem: "it is not on a reachable machine" };
+  }
+
   const machines: string[] = [];
   if (catalog.get(by)?.flotilla.backup?.isForMachine) {
     const standby = state.newestData.get(service)?.copy?.machine;
-    if (standby === undefined || !controllers.get(standby)?.link)
+    if (standby === undefined || !controllers.get(standby)?.link) {
       return { snapshot: null, problem: "it has no reachable standby" };
+    }
+
     machines.push(standby, ...(snapshotSpecOf(catalog, backupRolesOf(view, by)).isBtrfs ? [home.id] : []));
   }
+
   const perform = (operation: BackupOperation): Promise<string> => backup(home, by, operation, limitS);
   const isRunning = controllers.get(home.id)?.units?.of(service).active === "active";
   const problem = isRunning
     ? await perform({ do: "run" }).then(() => null, describeError)
     : "it is not running";
+
   const { id, time } = chooseSnapshot(snapshotsIn(await perform({ do: "list" })), "latest");
   return { snapshot: { id, time, by, machines }, problem };
 }
@@ -84,11 +93,14 @@ export function locateSnapshot(
   const { unit } = backupRolesOf(view, by);
   const { machines = [] } = pinsOf(state, unit).find((pin) => pin.id === id && pin.by === by) ?? {};
   if (machines.length === 0) return undefined;
+
   const holder = state.machines.get(machines.find((one) => controllers.get(one)?.link) ?? "");
-  if (!holder)
+  if (!holder) {
     throw new FlotillaError("backup-unreachable", `snapshot ${id} of ${unit} is on no reachable machine`, {
       hint: `bring back ${machines.map((one) => state.machines.get(one)?.address ?? one).join(" or ")}, or choose another snapshot from flotillactl backup list ${unit}`,
     });
+  }
+
   return routeTo(view, by, holder);
 }
 
@@ -108,6 +120,7 @@ export async function checkRoomForRewrite(
   const directory = pooledDirectoryOf(view, service);
   const { machine: home = "", copy } = view.state.newestData.get(service) ?? {};
   if (!directory || !copy || specOf(view.catalog, service).standbyRepository) return undefined;
+
   const [tightest] = [home, copy.machine]
     .flatMap((id) => {
       const [machine, pool] = [view.state.machines.get(id), poolOf(context.situation(), id)];
@@ -115,11 +128,15 @@ export async function checkRoomForRewrite(
     })
     .sort((a, b) => a.spareBytes - b.spareBytes);
   if (!tightest) return undefined;
+
   const { machine, pool, spareBytes } = tightest;
+
   // Measuring takes time, and the data are no larger than all contents of the pool.
   if (spareBytes >= pool.sizeBytes - pool.freeBytes) return undefined;
+
   const usage = (await controllers.get(home)?.link?.measurePool([directory]))?.get(directory);
   if (usage && usage.copyBytes <= spareBytes) return undefined;
+
   return (
     `the pool of ${callByAddress(machine)} has ${formatSize(pool.freeBytes)} free, so a migration that rewrites the data of ` +
     `${service}${usage ? ` (${formatSize(usage.copyBytes)})` : ""} may delete the snapshot for its rollback; enlarge the pool`

@@ -13,8 +13,10 @@ import type { PoolSpace } from "../scripts/storage.ts";
 
 /** Nothing announces a change of free space. */
 const INTERVAL_MS = 5_000;
+
 /** Measuring reads the extents of every snapshot, so it is repeated sooner only after a change. */
 const MEASURE_MS = 600_000;
+
 /** If the new standby fails, the replica returns. It then stays this long, so that it does not go back and forth. */
 const MOVE_REST_MS = 3_600_000;
 
@@ -34,8 +36,10 @@ type Task = (observed: MachineController, link: MachineLink) => Promise<void>;
 export function followPools(context: LeaderContext): LeaderComponent {
   const { view, clock, controllers, situation, log } = context;
   const measurements = new Map<string, Measurement>();
+
   /** By service: the number of the standby assignment that its replica last left. It is the same after a return. */
   const moves = new Map<string, { number: number; atMs: number }>();
+
   const pooled = () =>
     [...view.state.newestData].flatMap(([unit, { copy }]) => {
       const directory = pooledDirectoryOf(view, unit);
@@ -52,28 +56,34 @@ export function followPools(context: LeaderContext): LeaderComponent {
           .filter(({ directory }) => usages.has(directory))
           .map(({ unit, directory }) => [unit, usages.get(directory) ?? null]),
       );
+
       const nextMs = clock.now() + Math.max(INTERVAL_MS, 4 * (clock.now() - beganMs));
       measurements.set(machine, { freeBytes, failures, nextMs, tried: new Set() });
     };
+
   const forget =
     (machine: string): Task =>
     async (observed) => {
       observed.poolUsage = undefined;
       measurements.delete(machine);
     };
+
   const trim =
     (machine: string, order: Trim): Task =>
     async (observed, link) => {
       const { directory, former } = order;
       measurements.get(machine)?.tried.add(JSON.stringify(order));
+
       if (former) {
         const { machine: standby, number } = former.successor;
         if (!(await controllers.get(standby)?.link?.hasReplica(directory, number))) return;
       }
+
       log("info", `the pool is short of space: deleting old snapshots of ${directory}`, { machine });
       await link.trimSnapshots(order);
       observed.pool = await link.inspectPool();
     };
+
   const move =
     (command: CommandOf<"replace-standby">): Task =>
     async () => {
@@ -85,25 +95,30 @@ export function followPools(context: LeaderContext): LeaderComponent {
     const now = situation();
     const [pool, last] = [poolOf(now, machine), measurements.get(machine)];
     if (!pool) return undefined;
+
     // Any pool may have to take a replica that fails.
     const failures = pooled()
       .flatMap(({ unit, copy }) => (copy && isFailing(view, unit) ? copy.number : []))
       .join();
     if (!failures && bytesAbove(pool, SHORT_PERCENT) >= 0) return last && forget(machine);
     if (!last || isDue(last, pool, failures, clock.now())) return measure(machine, pool, failures);
+
     const order = decideTrims(now, machine).find((one) => !last.tried.has(JSON.stringify(one)));
     if (order) return trim(machine, order);
+
     const command = decideReplicaMoves(now, machine).find(({ unit, number }) => {
       const before = moves.get(unit);
       return before?.number !== number || clock.now() - before.atMs >= MOVE_REST_MS;
     });
     return command && move(command);
   };
+
   return createQueue<() => Promise<void>>(context, {
     backoffMs: [INTERVAL_MS, 60_000],
     decide: (machine) => {
       const observed = controllers.get(machine);
       if (!observed) return {};
+
       const { link } = observed;
       const task = link && nextTask(machine);
       return task ? { task: () => task(observed, link) } : { againMs: INTERVAL_MS };

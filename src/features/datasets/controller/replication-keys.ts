@@ -40,11 +40,13 @@ export interface Grants extends LeaderComponent {
 export function installGrants(context: LeaderContext): Grants {
   const { view, clock, controllers } = context;
   const installed = new Map<string, Installation>();
+
   const temporary = new Set<{
     readonly unit: string;
     readonly machine: string;
     readonly cancel: () => void;
   }>();
+
   const dueOn = (machine: string): Grant[] =>
     grantsOn(
       view,
@@ -52,26 +54,32 @@ export function installGrants(context: LeaderContext): Grants {
       clock.wall(),
       [...temporary].flatMap((one) => (one.machine === machine ? one.unit : [])),
     );
+
   const install = async (machine: string, { link, grants }: Installation): Promise<void> => {
     if (grants.length > 0) await link.writeFiles(accessFiles(grants));
     await link.authorizeReplication(grants);
     installed.set(machine, { link, grants });
   };
+
   const queue = createQueue<Installation>(context, {
     decide: (machine) => {
       const link = controllers.get(machine)?.link;
       const before = installed.get(machine);
       const keys = [...view.state.newestData.values()].flatMap((dataset) => dataset.keys ?? []);
       if (!link || (keys.length === 0 && !before?.grants.length)) return {};
+
       const wallMs = clock.wall();
       const grants = dueOn(machine);
-      if (before?.link !== link || JSON.stringify(before.grants) !== JSON.stringify(grants))
+      if (before?.link !== link || JSON.stringify(before.grants) !== JSON.stringify(grants)) {
         return { task: { link, grants } };
+      }
+
       const overlapsMs = keys.map(({ since }) => since + OVERLAP_MS - wallMs).filter((ms) => ms > 0);
       return overlapsMs.length > 0 ? { againMs: Math.min(...overlapsMs) } : {};
     },
     perform: install,
   });
+
   return {
     look: queue.look,
     end: () => {
@@ -83,6 +91,7 @@ export function installGrants(context: LeaderContext): Grants {
         temporary.delete(grant);
         queue.look([machine]);
       };
+
       const grant = { unit, machine, cancel: clock.after(ms, revoke) };
       temporary.add(grant);
       await install(machine, { link: linkTo(context, machine), grants: dueOn(machine) });

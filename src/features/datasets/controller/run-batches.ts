@@ -7,6 +7,7 @@ import type { BackupSucceeded, RoutineRun } from "../state/backups.ts";
 
 /** The shortest time between two batches, in milliseconds. A replica can seem this much older than it is. */
 const BATCH_MS = 5_000;
+
 /** With a lower MaxDataLoss=, that error could hold up a failover. */
 const LOSS_LIMIT_MS_MIN = 120_000;
 
@@ -18,6 +19,7 @@ export function asRoutineRun(
   const { backups, newestData, poolIntervalMs } = view.state;
   const [last, copy] = [backups.get(unit), newestData.get(unit)?.copy];
   const isFrequent = poolIntervalMs !== null && view.catalog.get(by)?.flotilla.backup?.isFrequent;
+
   const isSteady =
     last?.machine === machine && last.at !== null && !last.isLate && last.failingSince === undefined;
   return copy && isFrequent && isSteady && maxDataLossMs(view, unit) >= LOSS_LIMIT_MS_MIN
@@ -30,12 +32,14 @@ export function createRunBatches({ clock, propose }: LeaderContext): (run: Routi
   const waiting: RoutineRun[] = [];
   let batch: Promise<void> | undefined;
   let dueMs = 0;
+
   const commit = async (): Promise<void> => {
     await sleep(clock, Math.max(0, dueMs - clock.now()));
     batch = undefined;
     dueMs = clock.now() + BATCH_MS;
     resultOf(await propose({ kind: "saved-batch", runs: waiting.splice(0) }));
   };
+
   return (run) => {
     waiting.push(run);
     batch ??= commit();

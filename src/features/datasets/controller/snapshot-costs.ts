@@ -38,23 +38,28 @@ interface Reading extends Source {
 
 /** The shortest time between two readings of a journal, in milliseconds. Runs may end every few seconds. */
 const INTERVAL_MS = 30_000;
+
 /** A reading costs as much as several runs that find no change. */
 const FREQUENT_INTERVAL_MS = 300_000;
 
 export function followSnapshotCosts(leader: Leader): SnapshotCosts {
   const { view, clock, controllers, watchers } = leader;
   const readings = new Map<string, Reading>();
+
   const sourceOf = (unit: string): Source | undefined => {
     const { by, at: savedAt, machine } = view.state.backups.get(unit) ?? {};
     const link = controllers.get(machine ?? "")?.link;
     if (by === undefined || savedAt == null || !link || view.homeOf(by) !== machine) return undefined;
+
     return { link, by, savedAt, version: `${machine} ${view.state.units.get(by)?.hash}` };
   };
+
   const queue = createQueue<Source>(leader, {
     backoffMs: [INTERVAL_MS, 3_600_000],
     decide: (unit) => {
       const [source, last] = [sourceOf(unit), readings.get(unit)];
       if (!source || source.savedAt === last?.savedAt) return {};
+
       const { isFrequent } = view.catalog.get(source.by)?.flotilla.backup ?? {};
       const againMs = last
         ? last.readMs + (isFrequent ? FREQUENT_INTERVAL_MS : INTERVAL_MS) - clock.now()
@@ -70,14 +75,17 @@ export function followSnapshotCosts(leader: Leader): SnapshotCosts {
         cost: usualCost(isReplaced ? [] : runs),
         isShared: runs.at(-1)?.isShared ?? false,
       });
+
       watchers.touch([unit, source.by]);
     },
   });
+
   return {
     look: (units) => {
-      for (const unit of units)
+      for (const unit of units) {
         if (view.state.backups.has(unit)) queue.look([unit]);
         else readings.delete(unit);
+      }
     },
     end: queue.end,
     isShared: (by) => readings.get(view.catalog.get(by)?.flotilla.backup?.of ?? "")?.isShared ?? false,

@@ -39,36 +39,43 @@ export async function listHistory(
   if (from || !location) return { snapshots: snapshotsIn(await list(from)), from, problems: [] };
 
   const problems: string[] = [];
+
   const skip = (where: string, error: unknown): never[] => {
     problems.push(`cannot list the snapshots on ${where}: ${describeError(error)}`);
     return [];
   };
+
   const search = async (machine: MachineRecord) => {
     const names = await controllers.get(machine.id)?.link?.measureData("snapshots", location.path);
     return parseNames(names ?? "").map((snapshot) => ({ snapshot, machine }));
   };
+
   const standby = view.state.newestData.get(roles.unit)?.copy?.machine;
   const others = [...view.state.machines.values()].filter(({ id }) => id !== standby);
   const found = (
     await Promise.all(others.map((one) => search(one).catch((error) => skip(callByAddress(one), error))))
   ).flat();
+
   const own = found.filter(({ machine }) => machine.id === view.homeOf(roles.by));
   const listed = await list().then(snapshotsIn, async (error) => {
     // After a move, the backup unit has no standby until the service has run. The last standby may be its own machine.
     const last = hasCode(error, "backup-no-machine") && view.state.machines.get(standby ?? "");
     const kept = last ? await search(last).catch((cause) => skip(callByAddress(last), cause)) : [];
     if (kept.length > 0) return kept.map(({ snapshot }) => snapshot);
+
     return own.length > 0 ? skip("the standby", error) : Promise.reject(error);
   });
 
   const unlisted = new Map([...found, ...own].map((one) => [one.snapshot.id, one]));
   for (const { id } of listed) unlisted.delete(id);
+
   // Times cannot decide this: clocks differ, and another machine may have the leftovers of a forgotten dataset.
   const isReplicated = view.state.backups.get(roles.unit)?.at != null;
   const latest = ((isReplicated && listed.at(-1)) || own.at(-1)?.snapshot || listed.at(-1))?.id;
   const snapshots = [...listed, ...[...unlisted.values()].map(({ snapshot }) => snapshot)].sort(
     (a, b) => Number(a.id === latest) - Number(b.id === latest) || a.time.localeCompare(b.time),
   );
+
   return { snapshots, holders: new Map([...unlisted].map(([id, { machine }]) => [id, machine])), problems };
 }
 
@@ -92,6 +99,7 @@ export async function openSnapshot(
   const found = chooseSnapshot(history.snapshots, wanted) as Snapshot;
   const holder = history.holders?.get(found.id);
   const from = holder ? routeTo(leader.view, roles.by, holder) : history.from;
+
   if (holder && from?.host) await leader.datasets.grantTemporarily(roles.unit, holder.id, 2_000 * limitS);
   return { found, from };
 }

@@ -18,6 +18,7 @@ export function followStandbys(context: LeaderContext): LeaderComponent {
   return {
     look: (changed) => {
       const names = [...changed];
+
       // Any machine may be, or become, the standby of any service.
       const isAny = names.some((name) => state.machines.has(name));
       queue.look(
@@ -35,9 +36,11 @@ export async function awaitFirstStandby(
 ): Promise<void> {
   const dataset = () => view.state.newestData.get(unit);
   if (!specOf(view.catalog, unit).standby) return;
+
   const isDue = (): boolean => !dataset() || (!dataset()?.copy && chooseStandby(view, unit) !== undefined);
   const endsMs = clock.now() + 2 * MARK_INTERVAL_MS;
   while (isDue() && clock.now() < endsMs) await sleep(clock, 100);
+
   const leftMs = (dataset()?.copy?.since ?? 0) + SETTLE_MS - clock.wall();
   if (leftMs > 0) await sleep(clock, Math.min(leftMs, SETTLE_MS));
 }
@@ -55,6 +58,7 @@ export function checkReplicas(context: LeaderContext): LeaderComponent {
         resultOf(await context.propose({ kind: "replica-set-aside", unit, number }));
         return;
       }
+
       const found = await link.checkReplica(task.location, number);
       const isLost = found === "empty" && task.hasSnapshot;
       const damage = typeof found === "object" ? found.damage : isLost ? "its snapshots are missing" : null;

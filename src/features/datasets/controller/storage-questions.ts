@@ -20,6 +20,7 @@ export const isUnanswered = ({ found, missing }: Answers): boolean => found.leng
 
 /** A machine usually has 4 s for the questions of one call. */
 const QUESTIONS_MAX = 50;
+
 /** With these limits, the leader still responds within the 30 s that a client waits. */
 const PATIENT_LIMIT_S = 15;
 const CONNECT_LIMIT_MS = 5_000;
@@ -37,23 +38,29 @@ export async function untilConnected(
 ): Promise<void> {
   const isConnecting = ({ id, status }: MachineRecord): boolean =>
     status !== "lost" && !controllers.get(id)?.link;
+
   while (machines().some(isConnecting) && clock.now() < endsMs) await sleep(clock, 100);
 }
 
 /** Many services are submitted at once, so a machine gets each question only once, together with the next `expected` ones. */
 export function createAsk(leader: Leader, expected: readonly string[], limitS?: number): Ask {
   const known = new Map<string, Promise<ReadonlyMap<string, string> | undefined>>();
+
   const askMachine = async (id: string, question: string): Promise<string | undefined> => {
     if (!known.has(`${id} ${question}`)) {
       const index = expected.indexOf(question);
       const questions = index < 0 ? [question] : expected.slice(index, index + QUESTIONS_MAX);
+
       const look = async () =>
         (await leader.controllers.get(id)?.link?.lookAhead([], [], questions, limitS))?.answers;
+
       const answers = look();
       for (const one of questions) known.set(`${id} ${one}`, answers);
     }
+
     return (await known.get(`${id} ${question}`))?.get(question);
   };
+
   return async (unit, question) => {
     const eligible = eligibleFor(leader, unit);
     const answers = await Promise.all(eligible.map(({ id }) => askMachine(id, question)));
@@ -69,6 +76,7 @@ export function createPatientAsk(leader: Leader, expected: readonly string[]): A
   return async (unit, question) => {
     const answers = await ask(unit, question);
     if (!isUnanswered(answers)) return answers;
+
     await untilConnected(leader, () => eligibleFor(leader, unit), endsMs);
     return askAgain(unit, question);
   };

@@ -12,6 +12,7 @@ import { type BackupOperation, snapshotsIn } from "../scripts/backup-commands.ts
 
 /** How long the restore and the check may take, in seconds. */
 const LIMIT_S = 86_400;
+
 /** The delays after an inconclusive verification, for example because its machine was unreachable. */
 const BACKOFF_MS = [60_000, 3_600_000] as const;
 
@@ -24,6 +25,7 @@ export function followVerifications(context: LeaderContext): LeaderComponent {
     perform: async (by, { unit, machine, attempt }) => {
       const home = view.state.machines.get(machine);
       if (!home) return;
+
       busy.add(machine);
       try {
         const perform = (operation: BackupOperation) => context.backup(home, by, operation, LIMIT_S);
@@ -47,7 +49,9 @@ async function verifyLatest(
 ): Promise<VerificationResult> {
   const latest = snapshotsIn(await perform({ do: "list" })).findLast(({ isForeign }) => !isForeign);
   if (!latest) return { snapshot: null, problem: "the repository has no snapshot" };
+
   const output = await perform({ do: "verify", snapshot: latest.id, attempt, restore });
+
   // The snapshot may differ if the previous leader began this attempt.
   return { snapshot: /^snapshot (\w+) is good$/m.exec(output)?.[1] ?? latest.id, problem: null };
 }
@@ -64,6 +68,7 @@ export async function recordVerification(
     // The user's timeout may have been too short.
     (error) => (hasCode(error, "backup-timeout") ? Promise.reject(error) : failedVerification(error)),
   );
+
   await propose({ kind: "verified", ...about, ...result });
   return verified;
 }
@@ -75,7 +80,9 @@ export async function recordVerification(
 function failedVerification(error: unknown): VerificationResult {
   // The snapshot may have expired before its verification began.
   const isInconclusive = hasCode(error, "backup-no-snapshot", "backup-interrupted");
-  if (!isInconclusive && error instanceof FlotillaError && /^(backup|restic)-/.test(error.code))
+  if (!isInconclusive && error instanceof FlotillaError && /^(backup|restic)-/.test(error.code)) {
     return { snapshot: null, problem: error.message };
+  }
+
   throw error;
 }

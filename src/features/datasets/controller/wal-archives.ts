@@ -35,14 +35,17 @@ export function followWalArchives(leader: Leader): WalArchives {
       const unit = view.catalog.get(by)?.flotilla.backup?.of;
       const machine = view.state.placements.get(by)?.machine;
       if (unit === undefined || machine === undefined) return {};
+
       const againMs = (readings.get(by)?.readMs ?? -Infinity) + INTERVAL_MS - clock.now();
       if (againMs > 0) return { againMs };
+
       const { kind, directories } = snapshotSpecOf(view.catalog, {
         unit,
         by,
         restore: undefined,
         launched: [],
       });
+
       const [directory, link] = [directories[0], controllers.get(machine)?.link];
       if (kind !== "postgresql" || directory === undefined) return {};
       return link ? { task: { machine, link, directory } } : { againMs: INTERVAL_MS };
@@ -54,11 +57,13 @@ export function followWalArchives(leader: Leader): WalArchives {
       if (isFailing || wasFailing) watchers.touch([by]);
     },
   });
+
   return {
     look: (units) => {
-      for (const unit of units)
+      for (const unit of units) {
         if (view.catalog.get(unit)?.flotilla.backup) queue.look([unit]);
         else readings.delete(unit);
+      }
     },
     end: queue.end,
     isFailing: (by) => {

@@ -52,7 +52,9 @@ export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss
       ...(directory.kind === "data" && { remedy: remedyForUnsaved(catalog, unit, directory.text) }),
     }),
   );
+
   if (!isRestored(view, unit)) return directories;
+
   const { at = null, isLate = false } = state.backups.get(unit) ?? {};
   const isCopy = specOf(catalog, unit).standby !== undefined;
   const standby = isCopy ? standbyOf(state, unit) : undefined;
@@ -86,12 +88,14 @@ export const isAcceptableLoss = (loss: DataLoss): boolean =>
 function unreplicatedDirectoriesOf(catalog: Catalog, name: string): StateDirectory[] {
   const unit = catalog.get(name);
   if (!unit || unit.ownState.length === 0 || unit.isTemplate || unit.fleet.isGlobal) return [];
+
   const needed = closureOf(name, catalog.requirements).flatMap((one) => catalog.get(one) ?? []);
   const covered = [
     ...needed.flatMap(({ mount }) => mount?.where ?? []),
     ...restoredDirectoriesOf(catalog, unit),
     ...unit.exemptPaths,
   ];
+
   return unit.ownState
     .flatMap((directory) => locate(directory, needed))
     .filter((directory) => !covered.some((path) => isWithin(directory, path)));
@@ -100,12 +104,15 @@ function unreplicatedDirectoriesOf(catalog: Catalog, name: string): StateDirecto
 /** As `unreplicatedDirectoriesOf`, without the directories that others contain: what a move leaves behind. */
 export function directoriesLeftByMove(catalog: Catalog, name: string): StateDirectory[] {
   const all = unreplicatedDirectoriesOf(catalog, name);
+
   // Data= is the most specific statement about a directory, and has its own remedy.
   const ranked = all.toSorted(
     (a, b) => a.text.length - b.text.length || Number(b.kind === "data") - Number(a.kind === "data"),
   );
+
   const contains = (outer: StateDirectory, inner: StateDirectory): boolean =>
     (outer.kind === "container") === (inner.kind === "container") && isBelow(inner.text, outer.text);
+
   return all.filter((one) => ranked.find((other) => contains(other, one)) === one);
 }
 
@@ -143,10 +150,12 @@ const hasCopies = (catalog: Catalog, { name, flotilla }: Unit): boolean =>
 /** It never runs elsewhere, or is one of several instances that each have a copy of their own. */
 function isLocalByDesign(unit: Unit | undefined): boolean {
   if (!unit || unit.flotilla.primary) return false;
+
   const { name, fleet, flotilla } = unit;
   const { template, prefix } = parseUnitName(name);
   const isSibling = (glob: string): boolean => matchGlob(glob, name) || glob.startsWith(`${prefix}@`);
   const isOneOfMany = template !== undefined && fleet.conflicts.some(isSibling);
+
   return fleet.machineId !== undefined || isOneOfMany || flotilla.maxPerMachine !== undefined;
 }
 
@@ -156,6 +165,7 @@ function locate(directory: StateDirectory, needed: readonly Unit[]): StateDirect
   const source = needed.flatMap((one) => one.volumeDefinitions).find(({ name }) => name === volume)?.source;
   if (source === undefined) return [directory];
   if (source.kind !== "bind" || isTemporary(source.path)) return [];
+
   return [{ ...rest, kind: "bind", text: normalizePath(source.path) ?? source.path }];
 }
 
@@ -170,15 +180,20 @@ export function isProtected(view: View, unit: string): boolean {
   const { catalog } = view;
   const spec = specOf(catalog, unit);
   if (spec.protection === "snapshots") return true;
+
   // A synchronous volume has rules of its own.
   if (spec.protection === "sync") return false;
+
   const { exclusive, maxDataLossMs, primary } = catalog.get(unit)?.flotilla ?? {};
   if (maxDataLossMs === Number.POSITIVE_INFINITY) return false;
-  if (localDatasetDirectoryOf(catalog, unit))
+  if (localDatasetDirectoryOf(catalog, unit)) {
     return exclusive === true || maxDataLossMs !== undefined || spec.isManaged;
+  }
+
   // Containers are exclusive for other reasons, and their volumes are often caches or on a NAS. Only a limit shows that they matter.
   const hasVolume = () =>
     directoriesLostInFailover(catalog, unit).some(({ kind }) => kind === "bind" || kind === "volume");
+
   if (maxDataLossMs !== undefined && !primary && hasVolume()) return true;
   const isMounted = () => closureOf(unit, catalog.requirements).some((name) => catalog.get(name)?.mount);
   return spec.directory !== undefined && !isMounted();
@@ -193,5 +208,6 @@ export function declaredPaths({ catalog }: View, unit: string): DatasetPaths | u
   const { directory: saved, mounts, standbyRepository: repository } = specOf(catalog, unit);
   const directory = saved ?? localDatasetDirectoryOf(catalog, unit)?.text ?? catalog.get(unit)?.mount?.where;
   if (directory === undefined) return undefined;
+
   return { directory, ...(repository?.startsWith("/") && { repository }), ...(mounts && { mounts }) };
 }

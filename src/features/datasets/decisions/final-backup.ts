@@ -19,6 +19,7 @@ import { backupUnitsInGroup, isRestored, specOf } from "./spec.ts";
 
 /** How long a service may be down for its final backup, in milliseconds. */
 export const FINAL_BACKUP_MS_MAX = 60_000;
+
 /** The limit if an operator has stopped the service, so that there is no outage to end. */
 const STOPPED_MS_MAX = 3_600_000;
 const RETRY_MS = 5_000;
@@ -48,14 +49,17 @@ export function finalBackupBy(view: View, backupUnit: string, machine: string): 
   const placement = state.placements.get(backupUnit);
   if (!supports(state, "newest-data") || of === undefined || !isForStopped) return undefined;
   if (placement?.machine !== machine || !placement.exclusive) return undefined;
+
   const isShutdown = state.machines.get(machine)?.status === "draining";
   if (!state.moves.has(backupUnit) && !isShutdown) return undefined;
   if (catalog.requirements(backupUnit).has(of)) return undefined;
+
   // Without a standby there is no destination. A move is cancelled by the failure, but a shutdown would only be delayed.
   if (isShutdown && isForMachine && !state.newestData.get(of)?.copy) return undefined;
   if (isUnknown(view, of, machine)) return { of, isDue: false };
   if (!needsBackup(view, of, machine)) return undefined;
   if (state.backups.get(of)?.last === placement.generation) return undefined;
+
   return { of, isDue: !state.placements.has(of) };
 }
 
@@ -81,8 +85,10 @@ export function futureBackupUnit(view: View, unit: string): { by: string; isNote
   const placement = state.placements.get(unit);
   const { protection, finalBackupUnits } = specOf(catalog, unit);
   const by = finalBackupUnits.find((one) => state.placements.get(one)?.exclusive);
-  if (!supports(state, "newest-data") || !placement || by === undefined || protection !== "snapshots")
+  if (!supports(state, "newest-data") || !placement || by === undefined || protection !== "snapshots") {
     return undefined;
+  }
+
   return { by, isNoted: state.newestData.get(unit)?.stay === placementNumberOf(placement) };
 }
 
@@ -102,6 +108,7 @@ function needsBackup(view: View, unit: string, machine: string): boolean {
   const { state } = view;
   const newest = state.newestData.get(unit);
   if (newest?.machine !== machine || newest.staleStay !== null) return false;
+
   const hasFailed = state.failures.get(unit)?.some((failure) => failure.machine === machine);
   if (supports(state, "datasets") ? isLossAccepted(newest) : hasFailed) return false;
   return isRestored(view, unit);
@@ -115,29 +122,44 @@ export function decideFinalBackup(
   const { unit, machine, generation } = placement;
   const last = finalBackupBy(view, unit, machine);
   if (!last?.isDue) return undefined;
+
   const seen = machines.get(machine);
   if (seen?.units) {
     const observed = seen.units.of(unit);
     const outcome = judgeLastRun(observed, generation);
     const startedAt = observed.state?.run?.startedAtMs ?? 0;
-    if (outcome === "bad")
+
+    if (outcome === "bad") {
       return afterFailure(view, placement, `${unit} failed to take the final snapshot of ${last.of}`);
-    if (view.state.newestData.get(last.of)?.copy?.check?.damage)
+    }
+
+    if (view.state.newestData.get(last.of)?.copy?.check?.damage) {
       return cancelDeparture(view, placement, `the replica of ${last.of} is damaged`);
-    if (outcome === "good")
+    }
+
+    if (outcome === "good") {
       return { task: { kind: "saved", unit: last.of, by: unit, machine, startedAt, last: generation } };
-    if (outcome === "unseen")
+    }
+
+    if (outcome === "unseen") {
       return {
         task: restartDecision(placement, `the result of the final snapshot of ${last.of} is unknown`),
       };
+    }
   }
+
   const problem = seen?.unitProblem(unit);
-  if (problem !== undefined)
+  if (problem !== undefined) {
     return { ...cancelDeparture(view, placement, problem), stableForMs: REFUSING_MS_MAX };
+  }
+
   const stableForMs = finalLimitMs(view, unit);
+
   // A derived unit times out by itself when it stops making progress.
-  if (stableForMs === STOPPED_MS_MAX && isDerived(unit) && seen?.units?.of(unit).active === "activating")
+  if (stableForMs === STOPPED_MS_MAX && isDerived(unit) && seen?.units?.of(unit).active === "activating") {
     return {};
+  }
+
   const reason = `${unit} did not finish the final snapshot of ${last.of} within ${Math.round(stableForMs / 1_000)} s`;
   return { ...cancelDeparture(view, placement, reason), stableForMs };
 }
@@ -152,6 +174,7 @@ const afterFailure = (view: View, placement: Placement, reason: string): Verdict
 function finalLimitMs({ state, catalog, preparatoryMs }: View, backupUnit: string): number {
   const isLaunched = (unit: string): boolean =>
     !unit.endsWith(".timer") && state.units.get(unit)?.desired === "launched";
+
   return catalog.group(backupUnit).some(isLaunched)
     ? Math.max(FINAL_BACKUP_MS_MAX, 2 * (preparatoryMs?.get(backupUnit) ?? 0))
     : STOPPED_MS_MAX;
@@ -164,6 +187,7 @@ function judgeLastRun(
 ): "under-way" | "good" | "bad" | "unseen" {
   const { gate, asked, started, isStarting, state } = seen;
   if (gate !== generation || started !== generation || isStarting || isRunning(seen)) return "under-way";
+
   const run = asked === generation ? state?.run : undefined;
   if (run === undefined || run.isPast) return "unseen";
   return run.isGood ? "good" : "bad";

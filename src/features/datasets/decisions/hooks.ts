@@ -9,6 +9,7 @@ import { dataRefusals, hasUnsavedDataOn, lossesOfMove } from "./placement.ts";
 import { requiredRestoreUnitOf } from "./spec.ts";
 
 const DATA_DELAY_S = 30;
+
 /**
  * Of MaxDataLoss=, this much and two intervals are left for the built-in lease and the age of the last snapshot.
  * It is fixed, because a new delay restarts a service.
@@ -42,6 +43,7 @@ function preferData({ state, catalog }: View, units: readonly string[], scores: 
   for (const unit of units) {
     const dataset = state.newestData.get(unit);
     if (dataset?.copy && scores.get(dataset.copy.machine) !== 2) scores.set(dataset.copy.machine, 1);
+
     // Format 3 recorded no datasets, only the last machine of each unit.
     const machine = dataset?.machine ?? (requiredRestoreUnitOf(catalog, unit) && state.homes.get(unit));
     if (machine) scores.set(machine, 2);

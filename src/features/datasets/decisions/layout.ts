@@ -35,9 +35,12 @@ export function formerLayout(
 ): DatasetPaths | undefined {
   const own = ownLayout(view, service);
   if (own && (own.mounts || shareDirectory(own, directories))) return own;
+
   const { newestData, units } = view.state;
-  for (const [name, { paths }] of newestData)
+  for (const [name, { paths }] of newestData) {
     if (!units.has(name) && paths && shareDirectory(paths, directories)) return paths;
+  }
+
   return undefined;
 }
 
@@ -60,14 +63,18 @@ export function whyNotMounted(
   submitted: readonly Unit[],
   directories: readonly string[],
 ): string | undefined {
-  if (!supports(view.state, "data-mounts"))
+  if (!supports(view.state, "data-mounts")) {
     return `the cluster does not use storage format ${introducedIn["data-mounts"]} yet`;
+  }
+
   const mount = mountBelow(view, submitted, directories);
   if (mount !== undefined) return `${mount} provides some of the data`;
+
   for (const directory of directories) {
     if (directory.includes(":")) return `${directory} contains a colon`;
     if (isBelow(directory, poolDirectory)) return `${directory} is a path in the pool`;
   }
+
   return undefined;
 }
 
@@ -81,6 +88,7 @@ function unusedDirectory(view: View, service: string, pathOf: (name: string) => 
   const others = [...view.state.newestData].filter(([name]) => name !== service);
   const taken = new Set(others.map(([, { paths }]) => paths?.directory));
   for (const name of view.state.syncVolumes.keys()) taken.add(datasetInVolume(name));
+
   let directory = pathOf(service);
   for (let number = 2; taken.has(directory); number++) directory = pathOf(`${service}-${number}`);
   return directory;
@@ -102,12 +110,14 @@ export function layoutForVolume(
   mounts: readonly string[],
 ): DatasetPaths | undefined {
   const isInside = flotilla.data?.volumeBytes !== undefined;
+
   // Until the service has started, its data may be in the volume although the layout says otherwise.
   const [own, volume] = [...view.state.syncVolumes].find(([, { unit }]) => unit === name) ?? [];
   if (isInside && own !== undefined) return { directory: datasetInVolume(own), mounts };
+
   const wasInside = volumeNameIn(former?.directory) !== undefined || volume?.contents === "moving";
   if (wasInside === isInside) return isInside && former ? { directory: former.directory, mounts } : undefined;
-  if (former && !ownLayout(view, name))
+  if (former && !ownLayout(view, name)) {
     throw new FlotillaError(
       "data-relocated",
       `${name} would not find the data of its former name in ${former.directory}`,
@@ -116,7 +126,10 @@ export function layoutForVolume(
         hint: "apply the new name first, and change DataStandby= afterwards",
       },
     );
+  }
+
   if (isInside) return { directory: unusedDirectory(view, name, datasetInVolume), mounts };
+
   // If they never arrived in the volume, they stay where they are.
   const { paths } = view.state.newestData.get(name) ?? {};
   const isOutside = paths?.mounts && volumeNameIn(paths.directory) === undefined;
@@ -128,10 +141,12 @@ export function derivedFault(view: View, unit: Unit): string | undefined {
   const { name, flotilla } = unit;
   const layout = flotilla.data && ownLayout(view, name);
   if (!layout) return undefined;
+
   const unsaved = savedDirectories(view.catalog, unit, layout).find(
     (directory) => !directoriesOf(layout).includes(directory),
   );
   if (unsaved !== undefined) return `its backups do not include ${unsaved}`;
+
   const faults = Object.values(derivedNames(name)).map((part) =>
     knownFault(view.catalog.get(part)?.text ?? ""),
   );
@@ -145,17 +160,23 @@ export function derivedFault(view: View, unit: Unit): string | undefined {
 export function refuseRelocation(view: View, { name, flotilla }: Unit): void {
   const layout = view.state.newestData.has(name) ? ownLayout(view, name) : undefined;
   if (!layout) return;
+
   const directories = flotilla.data?.directories ?? [];
+
   const isRenamed = (former: string): boolean =>
     directories.map(withoutPrivate).includes(withoutPrivate(former));
+
   // A service that no longer declares any data keeps using its own directory.
   const declared = flotilla.data ? (view.catalog.get(name)?.flotilla.data?.directories ?? []) : [];
   const former =
     layout.mounts ?? declared.filter((path) => withoutPrivate(path) === withoutPrivate(layout.directory));
+
   const lost = former.find((directory) => !directories.includes(directory));
   if (lost === undefined) return;
+
   const source = layout.mounts ? `${layout.directory}${lost}` : lost;
   const unmount = layout.mounts ? `unmount ${lost}, ` : "";
+
   // A placed service would take its volume back at once.
   const unload = volumeNameIn(layout.directory) === undefined ? "" : `unload ${name} and `;
   throw new FlotillaError(
@@ -181,6 +202,7 @@ export interface Dataset extends NewestData {
 export function findDataset({ state }: View, name: string): Dataset | undefined {
   const set = state.replicaSets.get(name);
   if (!set) return state.newestData.get(name);
+
   const all = Object.values(set.seats).map((assignment) => assignment.machine);
   const machine = machineOfPrimary(set) ?? all[0] ?? "";
   return {
@@ -207,14 +229,17 @@ export function roleOf(
   machine: string,
   { kind, placementNumber }: Found,
 ): DirectoryRole | undefined {
-  if (kind === "snapshots")
+  if (kind === "snapshots") {
     return [dataset.copy?.machine, dataset.fallback?.copy.machine].includes(machine)
       ? "replica"
       : "snapshots";
+  }
+
   // On shared storage, every machine sees the newest data.
   if (kind === "data" && (machine === dataset.machine || placementNumber >= dataset.stay)) return "newest";
   if (kind === "data" && dataset.replicas?.includes(machine)) return "replica";
   if (kind === "data" && placementNumber === 0) return undefined;
+
   const isSuperseded = dataset.superseded?.some(
     (one) => one.machine === machine && one.stay === placementNumber,
   );
@@ -227,20 +252,25 @@ export function userOf(view: View, unit: string, machine: string, found: Found):
   const dataset = findDataset(view, unit);
   const role = dataset && roleOf(dataset, machine, found);
   const isHere = placements.get(unit)?.machine === machine && found.kind !== "set-aside";
+
   const exists = (dataset?.replicas ? instancesOf(unit) : [unit]).some(
     (name) => units.has(name) || placements.has(name),
   );
   if (exists && (role === "newest" || role === "replica" || isHere)) return unit;
+
   const overlaps = (path: string | undefined) =>
     path !== undefined &&
     (isBelow(path, found.path) || isBelow(found.path, path) || found.path === `${path}.copies`);
+
   return [...new Set([...units.keys(), ...newestData.keys()])].find((other) => {
     if (other === unit || other.endsWith(".mount")) return false;
+
     const {
       directory,
       repository,
       mounts = [],
     } = declaredPaths(view, other) ?? newestData.get(other)?.paths ?? {};
+
     const state = view.catalog.get(other)?.ownState.map(({ text }) => text) ?? [];
     return [directory, repository, ...mounts, ...state].some(overlaps);
   });

@@ -9,6 +9,7 @@ import { dataLossesOf } from "./data-loss.ts";
 /** How a service with snapshots can get its first one elsewhere; undefined if a standby or a repository has one. */
 export function remedyForMissingCopy(view: View, unit: string): string | undefined {
   const { state, catalog } = view;
+
   // Only the existence of a snapshot matters here, so any time will do.
   const loss = dataLossesOf(view, unit, 0).find(({ kind }) => kind === "writes");
   if (loss?.kind !== "writes" || loss.missingMs !== null) {

@@ -36,9 +36,11 @@ interface RequiredMachine {
 /** Returns why a group may not be placed on `machine`: it would lose more data than it is allowed to. */
 export function dataRefusals(view: View, group: readonly string[], machine: string): Refusal[] {
   if (!supports(view.state, "datasets") || view.state.newestData.size === 0) return [];
+
   return group.flatMap((unit) => {
     // An unloaded project must not hold back those that share a network with it.
     if (view.catalog.get(unit)?.compose && !isWanted(view, unit)) return [];
+
     const pin = requiredMachineOf(view, unit) ?? inheritedMachineOf(view, unit);
     return pin && pin.machine !== machine
       ? [{ machine, constraint: "MaxDataLoss=", message: pin.reason }]
@@ -77,6 +79,7 @@ function lateMachineOf(view: View, unit: string): MachineRecord | undefined {
   if (!home || home.status === "up" || home.status === "enrolled") return undefined;
   if (!home.returnedEarlier && !mayRecover(view, unit, home)) return undefined;
   if (view.catalog.get(unit)?.flotilla.maxDataLossMs === Number.POSITIVE_INFINITY) return undefined;
+
   // After a restore, a machine is confirmed dead without having been suspect.
   const isDead = home.status === "lost" && (home.suspected === null || home.suspected.isDead);
   const isGivenUp = dataset?.departure?.isWaitOver || home.isRemoving || isDead;
@@ -87,7 +90,9 @@ function lateMachineOf(view: View, unit: string): MachineRecord | undefined {
 function awaitsReturn(view: View, unit: string): boolean {
   const home = lateMachineOf(view, unit);
   if (!home) return false;
+
   const { machines, stays } = view.state;
+
   // The scheduler leaves new units behind if they fit nowhere.
   const units = view.catalog.group(unit).filter((name) => isWanted(view, name) && stays.has(name));
   const targets = [...machines.values()].filter((machine) => refusals(view, units, machine).length === 0);
@@ -100,8 +105,10 @@ const TARGET_POLL_MS = 5_000;
 
 /** Ends the wait for a late machine. Each leader counts anew, because wall clocks are often stepped after a boot. */
 export function decideReturnWait({ view }: Situation, unit: string): Verdict<Decision> {
-  if (awaitsReturn(view, unit))
+  if (awaitsReturn(view, unit)) {
     return { task: { kind: "data-wait-over", unit }, stableForMs: RETURN_WAIT_MS };
+  }
+
   return lateMachineOf(view, unit) ? { againMs: TARGET_POLL_MS } : {};
 }
 
@@ -147,15 +154,18 @@ function requiredMachineOf(view: View, unit: string): RequiredMachine | undefine
   const loss = hasRestore ? describeWrites(lossMs) : "all of its data";
   const limit = isFailover && lossMs > limitMs ? ` (the limit is ${formatTimeSpan(limitMs)})` : "";
   const place = `the latest data of ${unit} is on machine ${machine} (${dataset.address})`;
+
   if (mayFailOver) {
     const absence = state.machines.get(machine)?.returnedEarlier
       ? "has not returned from the outage yet"
       : "is not ready, but still responds";
+
     const reason =
       `${place}, which ${absence}; the service waits ${RETURN_WAIT_MS / 1000} s for it, and then ` +
       `fails over, which may lose ${loss}; to end the wait, run: flotillactl data accept-loss ${unit}`;
     return { machine, reason };
   }
+
   // `ready` shows this reason for a machine that is up, typically just after the first `apply`.
   const isNew = hasRestore && departure.savedAt === null;
   const problem = dataset.copy?.check?.damage
@@ -163,10 +173,12 @@ function requiredMachineOf(view: View, unit: string): RequiredMachine | undefine
     : isNew
       ? `no backup has completed yet; while that machine is up, wait for one, or run: flotillactl backup run ${unit}`
       : `starting elsewhere would lose ${loss}${limit}; the service can start only on that machine`;
+
   const comeBack = state.machines.has(machine)
     ? ""
     : "; that machine was removed, so if it still works, list it in cluster.toml and run flotillactl bootstrap";
   const reason = `${place}, and ${problem}${comeBack}; if it is gone for good, run: flotillactl data accept-loss ${unit}`;
+
   return { machine, reason };
 }
 
@@ -174,15 +186,18 @@ function requiredMachineOf(view: View, unit: string): RequiredMachine | undefine
 function inheritedMachineOf(view: View, unit: string): RequiredMachine | undefined {
   const { newestData, units, placements } = view.state;
   if (newestData.has(unit) || placements.has(unit) || !isRestored(view, unit)) return undefined;
+
   const paths = declaredPaths(view, unit);
   const directories = paths ? directoriesOf(paths) : [];
   for (const [name, dataset] of newestData) {
     if (units.has(name) || !dataset.paths || !shareDirectory(dataset.paths, directories)) continue;
+
     const reason =
       `${unit} uses the directory of the destroyed unit ${name}, whose data is ${describeLocation(dataset)}; ` +
       `make that machine available, or run: flotillactl data forget ${name}`;
     return { machine: dataset.machine, reason };
   }
+
   return undefined;
 }
 
@@ -201,6 +216,7 @@ export function unitsWithData(view: View, units: Iterable<string>): string[] {
     const mayHaveData = dataset
       ? dataset.machine === machine
       : view.state.units.get(unit)?.desired === "launched";
+
     return machine !== undefined && mayHaveData && isProtected(view, unit);
   });
 }
@@ -209,6 +225,7 @@ export function unitsWithData(view: View, units: Iterable<string>): string[] {
 export function lossesOfMove(view: View, units: Iterable<string>): PlannedLoss[] {
   return unitsWithData(view, units).flatMap((unit) => {
     if (futureBackupUnit(view, unit)) return [];
+
     const reason = isRestored(view, unit)
       ? `${unit} would lose the writes since its last backup, because no loaded backup unit can take a final snapshot after it stops`
       : `${unit} would start without its data, because the data is on a local disk and no unit restores it`;
@@ -248,6 +265,7 @@ export function decideDataReturn({ view, machines }: Situation, unit: string): R
   const there = view.state.newestData.get(unit)?.machine;
   if (here === undefined || there === undefined || here === there) return {};
   if (machines.get(here)?.unitProblemCode(unit) !== "data-elsewhere") return {};
+
   const isBack = view.state.machines.get(there)?.status === "up" && machines.get(there)?.phase === "ready";
   if (!isBack || movingTo(view, unit) !== undefined) return {};
   return { task: { do: "move", to: there, reason: "the machine with its latest data is available again" } };

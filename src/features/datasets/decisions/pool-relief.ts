@@ -41,17 +41,23 @@ export function decideTrims(now: Pools, machine: string): Trim[] {
   const { view } = now;
   const pool = poolOf(now, machine);
   if (!pool || bytesAbove(pool, SHORT_PERCENT) >= 0 || !hasPooledService(view, machine)) return [];
+
   const candidates = [...view.state.newestData].flatMap(([unit, dataset]) => {
     const [directory, usage] = [pooledDirectoryOf(view, unit), usageOf(now, unit, machine)];
+
     // A service that has lost its machine, or was destroyed, may need any of its snapshots.
     if (!directory || !usage?.latest || !isCurrent(view, unit, dataset)) return [];
+
     const successor = soundStandbyOf(now, unit);
     const isFormer = successor && ![dataset.machine, successor.machine].includes(machine);
     const former = isFormer ? { latest: usage.latest, successor } : undefined;
     const bytes = former ? usage.snapshotBytes : usage.historyBytes;
+
     return bytes < Math.min(NEGLIGIBLE_BYTES, pool.sizeBytes / 100) ? [] : { directory, former, bytes };
   });
+
   candidates.sort((a, b) => b.bytes - a.bytes);
+
   // The script deletes pinned snapshots only for the lower aims, and recent ones only for the lowest.
   return [AMPLE_PERCENT, RESERVE_PERCENT, CRITICAL_PERCENT]
     .filter((percent) => bytesAbove(pool, percent) < 0)
@@ -64,6 +70,7 @@ function soundStandbyOf({ view, machines }: Pools, unit: string): Standby | unde
   const { at = null, verification } = view.state.backups.get(unit) ?? {};
   if (!copy || fallback || at === null || isFailing(view, unit)) return undefined;
   if (copy.check?.damage || verification?.problem || whyUnchecked(view, unit)) return undefined;
+
   return [machine, copy.machine].every((id) => machines.get(id)?.phase === "ready") ? copy : undefined;
 }
 
@@ -71,20 +78,28 @@ function soundStandbyOf({ view, machines }: Pools, unit: string): Standby | unde
 export function decideReplicaMoves(now: Pools, from: string): CommandOf<"replace-standby">[] {
   const { view, machines } = now;
   if (!supports(view.state, "replica-moves")) return [];
+
   const datasets = [...view.state.newestData];
+
   // The space of a replica that is leaving may be enough for the others.
   const isOneLeaving = datasets.some(
     ([, { copy, fallback }]) => fallback?.copy.machine === from && copy?.machine !== from,
   );
+
   return datasets
     .flatMap(([unit, dataset]) => {
       const { copy } = dataset;
       if (copy?.machine !== from || !isCurrent(view, unit, dataset) || !whyNoRoom(now, unit)) return [];
+
       const observed = machines.get(dataset.machine)?.units;
+
       // Only a running service is replicated. A run that is under way may yet succeed.
-      if (observed?.of(unit).active !== "active" || isRunning(observed.of(backupUnitOf(view, unit) ?? "")))
+      if (observed?.of(unit).active !== "active" || isRunning(observed.of(backupUnitOf(view, unit) ?? ""))) {
         return [];
+      }
+
       if (!view.state.backups.has(unit) || (isOneLeaving && !isFailing(view, unit))) return [];
+
       const machine = findStandby(view, unit, (id) => id !== from && isBetter(now, unit, id));
       return machine
         ? ({ kind: "replace-standby", unit, number: copy.number, machine, isForSpace: true } as const)
@@ -98,6 +113,7 @@ function isBetter(now: Pools, unit: string, id: string): boolean {
   const [machine, pool, bytes] = [view.state.machines.get(id), poolOf(now, id), replicaBytesOf(now, unit)];
   if (!machine || !pool || bytes === undefined) return false;
   if (isFailing(view, unit)) return !lacksRoom(now, unit, id);
+
   // A replica that is still current moves only to a machine where it can stay, and where the service can start.
   return (
     bytesAbove(pool, AMPLE_PERCENT) >= bytes && refusals(view, view.catalog.group(unit), machine).length === 0

@@ -13,10 +13,13 @@ import { specOf } from "./spec.ts";
 
 /** Below this, a running service gets the space of the snapshots of recent releases. */
 export const CRITICAL_PERCENT = 10;
+
 /** Replicas leave this much to the services of their standby. */
 export const RESERVE_PERCENT = 15;
+
 /** Below this, old snapshots are deleted. */
 export const SHORT_PERCENT = 20;
+
 /** Deletions and moves of replicas aim at this much, so that they do not repeat at once. */
 export const AMPLE_PERCENT = 25;
 
@@ -81,6 +84,7 @@ export const isFailing = ({ state }: View, unit: string): boolean =>
 /** The size of a new replica, if it has been measured. */
 export function replicaBytesOf(now: Pools, unit: string): number | undefined {
   const { machine = "", copy } = now.view.state.newestData.get(unit) ?? {};
+
   // While replication fails, the replica may be much smaller than the data.
   const replica = copy && !isFailing(now.view, unit) ? usageOf(now, unit, copy.machine) : undefined;
   return (usageOf(now, unit, machine) ?? replica)?.copyBytes;
@@ -90,8 +94,10 @@ export function replicaBytesOf(now: Pools, unit: string): number | undefined {
 function spareBytes(now: Pools, unit: string, machine: string): number | undefined {
   const { view } = now;
   const pool = poolOf(now, machine);
-  if (!pool || !pooledDirectoryOf(view, unit) || specOf(view.catalog, unit).standbyRepository)
+  if (!pool || !pooledDirectoryOf(view, unit) || specOf(view.catalog, unit).standbyRepository) {
     return undefined;
+  }
+
   return bytesAbove(pool, hasPooledService(view, machine) ? RESERVE_PERCENT : 0);
 }
 
@@ -106,15 +112,19 @@ export function lacksRoom(now: Pools, unit: string, machine: string): boolean {
 export function whyNoRoom(now: Pools, unit: string): string | undefined {
   const { view } = now;
   const { copy, fallback } = view.state.newestData.get(unit) ?? {};
+
   // The failure was that of the former standby.
   if (fallback && fallback.copy.machine !== copy?.machine) return undefined;
+
   const standby = view.state.machines.get(copy?.machine ?? "");
   const pool = standby && poolOf(now, standby.id);
   if (!standby || !pool) return undefined;
+
   const isFull = isFailing(view, unit)
     ? usageOf(now, unit, standby.id)?.isRefused || lacksRoom(now, unit, standby.id)
     : (spareBytes(now, unit, standby.id) ?? Infinity) <= 0;
   if (!isFull) return undefined;
+
   const reserve = hasPooledService(view, standby.id) ? ` and keeps ${RESERVE_PERCENT}% for its services` : "";
   return (
     `the replica of ${unit} does not fit into the pool of ${callByAddress(standby)}, which has ${formatSize(pool.freeBytes)} ` +

@@ -30,23 +30,29 @@ const locations = new WeakMap<Unit, ReplicaLocation | undefined>();
 export function replicaLocationOf({ catalog }: View, service: string): ReplicaLocation | undefined {
   const unit = catalog.get(specOf(catalog, service).backupUnit ?? "");
   if (!unit?.flotilla.backup?.isForMachine) return undefined;
+
   if (!locations.has(unit)) locations.set(unit, readLocation(unit));
   return locations.get(unit);
 }
 
 function readLocation(unit: Unit): ReplicaLocation | undefined {
   const { backup, backupDirectory, wantsReplicationKey } = unit.flotilla;
-  if (backupDirectory && /^Environment=.*\bBACKUP_SCRIPT=/m.test(unit.text))
+  if (backupDirectory && /^Environment=.*\bBACKUP_SCRIPT=/m.test(unit.text)) {
     return { method: "btrfs", path: `${backupDirectory}.copies` };
+  }
+
   const definition = /^Environment="BACKUP_RESTIC=.*sftp:copy:.*/m.exec(unit.text)?.[0];
   const secrets = new Map(
     environmentFilesOf(unit).flatMap((file) => [...parseEnvironmentFile(file?.text ?? "").variables]),
   );
+
   // A managed key reaches only the repository that the unit file names.
   const path = (wantsReplicationKey ? undefined : secrets.get("RESTIC_REPOSITORY")) ?? backup?.repository;
   if (definition === undefined || !path?.startsWith("/")) return undefined;
-  if (definition.includes(`RESTIC_PASSWORD=${REPLICA_PASSWORD};`))
+  if (definition.includes(`RESTIC_PASSWORD=${REPLICA_PASSWORD};`)) {
     return { method: "restic", path, password: REPLICA_PASSWORD };
+  }
+
   const isIndirect = secrets.has("RESTIC_PASSWORD_FILE") || secrets.has("RESTIC_PASSWORD_COMMAND");
   return { method: "restic", path, password: isIndirect ? undefined : secrets.get("RESTIC_PASSWORD") };
 }
@@ -68,17 +74,23 @@ export function decideReplicaCheck(
   const dataset = state.newestData.get(unit);
   const location = replicaLocationOf(view, unit);
   if (!dataset?.copy || !location || !supports(state, "replica-checks")) return {};
+
   const { copy, fallback } = dataset;
   const { at = null, failingSince, verification } = state.backups.get(unit) ?? {};
   const isReady = (machine: string): boolean => machines.get(machine)?.phase === "ready";
+
   const check = (standby: Standby, savedAt: number | null): Verdict<ReplicaTask> => {
     const bootId = state.machines.get(standby.machine)?.bootId;
     return bootId ? { task: { do: "check", location, standby, bootId, hasSnapshot: savedAt !== null } } : {};
   };
-  if (fallback && isReady(fallback.copy.machine) && !isChecked(view, fallback.copy))
+
+  if (fallback && isReady(fallback.copy.machine) && !isChecked(view, fallback.copy)) {
     return check(fallback.copy, fallback.savedAt);
+  }
+
   if (!isReady(copy.machine)) return {};
   if (!copy.check || !isChecked(view, copy)) return check(copy, at);
+
   if (copy.check.damage !== null) {
     // A damaged replica may be all that is left of the data, unless the service runs with them.
     const isRunning = machines.get(dataset.machine)?.units?.of(unit).active === "active";
@@ -86,13 +98,18 @@ export function decideReplicaCheck(
       ? { task: { do: "set-aside", location, standby: copy } }
       : {};
   }
+
   // A service that is placed again with the same standby may have returned because its restore failed.
   const placedAt = isCurrent(view, unit, dataset) ? state.placements.get(unit)?.since : undefined;
   const doubtedAt = Math.max(placedAt ?? 0, verification?.problem ? verification.at : 0);
+
   // These times may be from a clock that is ahead.
-  if (copy.check.at < doubtedAt)
+  if (copy.check.at < doubtedAt) {
     return wallMs < doubtedAt ? { againMs: doubtedAt - wallMs } : check(copy, at);
+  }
+
   if (failingSince === undefined) return {};
+
   const failingMs = copy.check.at - failingSince;
   const againMs = (failingMs < 0 ? failingSince : copy.check.at + Math.max(RECHECK_MS, failingMs)) - wallMs;
   return againMs > 0 ? { againMs } : check(copy, at);
@@ -106,10 +123,13 @@ export function whyUnchecked(view: View, unit: string): string | undefined {
   const dataset = view.state.newestData.get(unit);
   const standby = dataset?.fallback?.copy ?? dataset?.copy;
   const machine = view.state.machines.get(standby?.machine ?? "");
-  if (!standby || !machine || !supports(view.state, "replica-checks") || !replicaLocationOf(view, unit))
+  if (!standby || !machine || !supports(view.state, "replica-checks") || !replicaLocationOf(view, unit)) {
     return undefined;
+  }
+
   const replica = `the replica of ${unit} on ${callByAddress(machine)}`;
   if (machine.status !== "up") return `${replica} is unreachable`;
+
   return isChecked(view, standby)
     ? undefined
     : `${replica} has not passed its check since that machine started`;

@@ -10,5 +10,6 @@ export function replicaSetsIn(units: Iterable<UnitView>): ReadonlyMap<string, re
     const template = unit.replication?.template;
     if (template !== undefined) sets.set(template, [...(sets.get(template) ?? []), unit]);
   }
+
   return sets;
 }

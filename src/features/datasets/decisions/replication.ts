@@ -39,6 +39,7 @@ export function decideBackup(
 ): Verdict<Command> {
   const backup = view.catalog.get(by)?.flotilla.backup;
   if (backup === undefined) return {};
+
   const { of: unit, maxAgeMs } = backup;
   const { placements, backups, newestData } = view.state;
   const placement = placements.get(by);
@@ -47,21 +48,27 @@ export function decideBackup(
   const observed = placement && machines.get(placement.machine)?.units;
   const run = observed?.of(by).state?.run;
   const isNew = run?.isGood && run.startedAtMs !== countedMs && (lastAt === null || run.startedAtMs > lastAt);
-  if (placement && isNew && usedPresentStandby(view, by, observed?.startedWith(by)))
+  if (placement && isNew && usedPresentStandby(view, by, observed?.startedWith(by))) {
     return { task: { kind: "saved", unit, by, machine: placement.machine, startedAt: run.startedAtMs } };
+  }
+
   // decideDataset reports the failures of other backup units.
   const service = archivedBy(by);
   const hasFailed =
     service && observed?.of(by).active === "failed" && observed.of(service).active === "active";
-  if (hasFailed && run && run.startedAtMs > (lastAt ?? 0) && last?.failingSince === undefined)
+  if (hasFailed && run && run.startedAtMs > (lastAt ?? 0) && last?.failingSince === undefined) {
     return {
       task: { kind: "backup-failed", unit, by, startedAt: run.startedAtMs },
       stableForMs: STOPPING_MS,
     };
+  }
+
   // A service that is not placed has nothing new to save. Before the first run, it is enough that its backup unit is placed.
   if (maxAgeMs === undefined || last?.isLate || !(placement || placements.has(unit))) return {};
+
   const fromMs = lastAt ?? newestData.get(unit)?.copy?.since ?? placement?.since;
   if (fromMs === undefined) return {};
+
   const againMs = fromMs + maxAgeMs - wallMs;
   return againMs < 0
     ? { task: { kind: "backup-late", unit, by, lastAt, maxAgeMs } }
@@ -77,6 +84,7 @@ function usedPresentStandby({ state, catalog }: View, by: string, dropIn: string
   const { copy, fallback } = state.newestData.get(of) ?? {};
   if (!isForMachine || !copy) return true;
   if (dropIn === undefined) return !fallback && state.backups.get(of)?.at != null;
+
   return new RegExp(`\\bBACKUP_COPY=${copy.number}\\b`).test(dropIn);
 }
 
@@ -91,6 +99,7 @@ export interface DueVerification {
 /** The first verification, and the next one after a failure, is due after this share of BackupVerify=. */
 const SOONER = 1 / 10;
 const SOONER_MS_MAX = 86_400_000;
+
 /** How long a verification waits if its machine is busy with another, in milliseconds. */
 const TURN_MS = 60_000;
 
@@ -103,14 +112,17 @@ export function decideVerification(
   const { of: unit, verifyMs } = view.catalog.get(by)?.flotilla.backup ?? {};
   const placement = view.state.placements.get(by);
   if (unit === undefined || verifyMs === undefined || !placement) return {};
+
   const { machine, generation, since } = placement;
   const { at = null, verification } = view.state.backups.get(unit) ?? {};
   if (at === null || machines.get(machine)?.phase !== "ready") return {};
+
   const waitMs = verification?.problem === null ? verifyMs : Math.min(verifyMs * SOONER, SOONER_MS_MAX);
   const mayBeDamaged = (verification?.at ?? 0) < since && mayHaveFailedRestore(view, unit);
   const leftMs = (mayBeDamaged ? since : (verification?.at ?? since) + waitMs) - wallMs;
   if (leftMs > 0) return { againMs: leftMs };
   if (busy.has(machine)) return { againMs: TURN_MS };
+
   return { task: { unit, machine, attempt: `${generation}-${verification?.at ?? 0}` } };
 }
 
@@ -119,15 +131,19 @@ function mayHaveFailedRestore(view: View, unit: string): boolean {
   const dataset = view.state.newestData.get(unit);
   const previous = view.state.stays.get(unit)?.at(-2);
   const { protection, standby } = specOf(view.catalog, unit);
-  if (!dataset || !previous || protection !== "snapshots" || standby || !isCurrent(view, unit, dataset))
+  if (!dataset || !previous || protection !== "snapshots" || standby || !isCurrent(view, unit, dataset)) {
     return false;
+  }
+
   return previous.machine !== dataset.machine && (dataset.restoredAt ?? 0) < previous.since;
 }
 
 /** How long replication to a standby must keep failing before the standby is replaced, in milliseconds. */
 const FAILING_MS_MAX = 30_000;
+
 /** A run may fail this soon after the choice of a standby, because its address and key are still being distributed. */
 export const SETTLE_MS = 3_000;
+
 /** How long a new standby waits for the timer before the cluster starts the first replication itself. */
 const FIRST_RUN_MS = 10_000;
 
@@ -136,13 +152,18 @@ export function decideDataset(now: Situation, unit: string): Verdict<Command> {
   const { view } = now;
   const dataset = view.state.newestData.get(unit);
   if (!dataset || !supports(view.state, "datasets")) return {};
+
   // The files of a resubmitted service count only after the service has run with them.
   const paths = !dataset.paths || isCurrent(view, unit, dataset) ? declaredPaths(view, unit) : undefined;
+
   // A synchronous volume records its own paths, when the data have arrived.
   const isRecordable = paths && !(dataset.paths && volumeNameIn(paths.directory));
-  if (isRecordable && JSON.stringify({ ...dataset.paths, ...paths }) !== JSON.stringify(dataset.paths))
+  if (isRecordable && JSON.stringify({ ...dataset.paths, ...paths }) !== JSON.stringify(dataset.paths)) {
     return { task: { kind: "dataset-paths", unit, paths } };
+  }
+
   if (isCurrent(view, unit, dataset)) return decideReplication(now, unit, dataset);
+
   const isLeaving = view.catalog.group(unit).some((name) => view.placedOn(dataset.machine).has(name));
   const reason = isLeaving || dataset.departure?.isReported ? undefined : whyWaiting(view, unit);
   return reason === undefined ? {} : { task: { kind: "data-waiting", unit, reason } };
@@ -163,17 +184,22 @@ function decideReplication(
   const backup = state.backups.get(unit);
   const by = backupUnitOf(view, unit);
   const observed = machines.get(dataset.machine)?.units;
-  if (by === undefined || observed?.of(unit).active !== "active" || observed.of(by).active !== "failed")
+  if (by === undefined || observed?.of(unit).active !== "active" || observed.of(by).active !== "failed") {
     return {};
+  }
+
   const copy = catalog.get(by)?.flotilla.backup?.isForMachine ? dataset.copy : undefined;
   const startedAt = observed.of(by).state?.run?.startedAtMs ?? 0;
   if (startedAt <= Math.max(backup?.at ?? 0, copy ? copy.since + SETTLE_MS : 0)) return {};
   if (backup?.failingSince === undefined) return { task: { kind: "backup-failed", unit, by, startedAt } };
+
   // decideStandby handles a standby that is down.
   if (!copy || state.machines.get(copy.machine)?.status !== "up") return {};
+
   // Runs that failed while it was away say nothing about it.
   const returnedAt = wallMs - nowMs + (machines.get(copy.machine)?.obeysSinceMs ?? nowMs);
   if (startedAt - Math.max(backup.failingSince, copy.since, returnedAt) < FAILING_MS_MAX) return {};
+
   const machine = nextStandby({ view, machines }, unit, dataset);
   if (machine === undefined || machine === copy.machine) return {};
   return { task: { kind: "replace-standby", unit, number: copy.number, machine } };
@@ -192,10 +218,12 @@ export function findStandby(
   let contested: string | undefined;
   for (const machine of rank(view, group).inOrder) {
     if (machine.id === view.homeOf(unit) || !isCandidate(machine.id)) continue;
+
     const against = refusals(view, group, machine);
     if (against.length === 0) return machine.id;
     if (against.every((refusal) => isClaimRefusal(view, group, refusal))) contested ??= machine.id;
   }
+
   return contested;
 }
 
@@ -213,10 +241,13 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
   const dataset = view.state.newestData.get(unit);
   const backup = view.state.backups.get(unit);
   if (!dataset?.copy || backup?.at != null || !isCurrent(view, unit, dataset)) return {};
+
   const observed = machines.get(dataset.machine)?.units;
   const by = backupUnitOf(view, unit);
-  if (by === undefined || view.homeOf(by) !== dataset.machine || observed?.of(unit).active !== "active")
+  if (by === undefined || view.homeOf(by) !== dataset.machine || observed?.of(unit).active !== "active") {
     return {};
+  }
+
   const { active, state } = observed.of(by);
   if (isRunning({ active })) {
     // A run to the former standby may take hours, or wait for a machine that is gone.
@@ -225,6 +256,7 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
       ? {}
       : { task: by, stableForMs: FIRST_RUN_MS };
   }
+
   const isSkipped =
     active === "inactive" && !(state?.run?.isGood && usedPresentStandby(view, by, observed.startedWith(by)));
   const hasRun = !isSkipped && (state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS;
@@ -245,6 +277,7 @@ export function decideCleanup({ view, machines }: Situation, unit: string): Verd
   const dataset = view.state.newestData.get(unit);
   if (!dataset?.paths || !isCurrent(view, unit, dataset)) return {};
   if (view.state.backups.get(unit)?.machine !== dataset.machine) return {};
+
   const left = dataset.superseded?.find(({ machine }) => machines.get(machine)?.phase === "ready");
   const isKept = view.catalog.get(backupUnitOf(view, unit) ?? "")?.flotilla.backup?.excludesFiles ?? true;
   return left ? { task: { ...left, directory: dataset.paths.directory, isKept } } : {};
@@ -252,6 +285,7 @@ export function decideCleanup({ view, machines }: Situation, unit: string): Verd
 
 /** How long a standby may be unavailable before it is replaced, in milliseconds. A large server takes ten minutes to reboot. */
 const AWAY_MS_MAX = 900_000;
+
 /** A small MaxDataLoss= must not turn every short absence into a full copy. */
 const REBOOT_MS = 60_000;
 
@@ -271,11 +305,14 @@ function remainingWaitMs(now: Situation, unit: string): number {
   const { newestData, machines, backups } = view.state;
   const host = machines.get(newestData.get(unit)?.copy?.machine ?? "");
   const savedAt = backups.get(unit)?.at ?? null;
+
   if (!host || !mayReturn(host)) return 0;
+
   const { maxAgeMs = AWAY_MS_MAX } = specOf(view.catalog, unit).standby ?? {};
   const awayMs = nowMs - (suspectedSinceMs(host.id) ?? nowMs);
   const usableMs = Math.min(maxAgeMs, Math.max(REBOOT_MS, maxDataLossMs(view, unit)));
   const forReplicaMs = savedAt === null ? 0 : Math.min(AWAY_MS_MAX - awayMs, savedAt + usableMs - wallMs);
+
   // A transfer continues after a blackout, whereas another standby would begin with nothing.
   const run = now.machines.get(view.homeOf(unit) ?? "")?.units?.of(backupUnitOf(view, unit) ?? "");
   return Math.max(forReplicaMs, run && isRunning(run) ? REBOOT_MS - awayMs : 0);
@@ -293,13 +330,18 @@ export function chooseStandby(
   const { state, catalog } = view;
   const newest = state.newestData.get(unit);
   const placement = state.placements.get(unit);
-  if (!supports(state, "standby") || !newest?.isMarked || !placement || !specOf(catalog, unit).standby)
+  if (!supports(state, "standby") || !newest?.isMarked || !placement || !specOf(catalog, unit).standby) {
     return undefined;
+  }
+
   const home = state.machines.get(placement.machine);
-  if (newest.stay !== placementNumberOf(placement) || home?.status !== "up" || state.moves.has(unit))
+  if (newest.stay !== placementNumberOf(placement) || home?.status !== "up" || state.moves.has(unit)) {
     return undefined;
+  }
+
   const host = state.machines.get(newest.copy?.machine ?? "");
   if (host && mayReturn(host) && host.status !== "lost") return undefined;
+
   const machine =
     findStandby(view, unit, (id) => !lacksRoom({ view, machines }, unit, id)) ?? findStandby(view, unit);
   return machine === undefined ? undefined : { kind: "copy-place", unit, stay: newest.stay, machine };
@@ -333,6 +375,7 @@ export const needsKey = (view: View, unit: string): boolean =>
 export function withReplicationKey(view: View, record: UnitRecord): UnitRecord {
   const keys = view.state.newestData.get(keyOwnerOf(view, record.name) ?? "")?.keys;
   if (!keys) return record;
+
   const key: Attachment = {
     kind: "file",
     name: "replication.key",
@@ -340,6 +383,7 @@ export function withReplicationKey(view: View, record: UnitRecord): UnitRecord {
     mode: fileMode,
     isSecret: true,
   };
+
   return {
     ...record,
     files: [...(record.files ?? []), key],
@@ -359,6 +403,7 @@ export function grantsOn(
       machine,
     );
     if (!keys || !paths || !(isStandby || readers.includes(unit)) || !needsKey(view, unit)) return [];
+
     const former = keys.former !== undefined && wallMs < keys.since + OVERLAP_MS ? [keys.former] : [];
     return [{ unit, paths, keys: [keys.current.public, keys.next.public, ...former] }];
   });

@@ -14,8 +14,10 @@ type Snapshot = BackupAnswer["snapshots"][number];
 export function chooseSnapshot(snapshots: readonly Snapshot[], wanted: string): Snapshot {
   const isWanted = ({ id, isForeign }: Snapshot) =>
     wanted === "latest" ? !isForeign : id.startsWith(wanted) || wanted.startsWith(id);
+
   const found = snapshots.findLast(isWanted);
   if (found) return found;
+
   throw new FlotillaError(
     "backup-no-snapshot",
     wanted === "latest" ? "the repository has no snapshot" : `no such snapshot: ${wanted}`,
@@ -37,14 +39,17 @@ export function restoreTargetOf(view: View, name: string): BackupRoles {
       `${name} has no data directory with backups`,
       "give it Data= and DataBackup= or DataStandby=, or explicit backup units",
     );
+
   try {
     const roles = backupRolesOf(view, name);
     if (snapshotSpecOf(view.catalog, roles).directories.length === 0) throw noDirectory();
-    if (parseUnitName(roles.unit).isTemplate && !view.state.replicaSets.has(roles.unit))
+    if (parseUnitName(roles.unit).isTemplate && !view.state.replicaSets.has(roles.unit)) {
       throw refusal(
         `the instances of ${roles.unit} have no common data directory`,
         "restore into a single service or a replica set",
       );
+    }
+
     return roles;
   } catch (error) {
     throw hasCode(error, "backup-none") ? noDirectory() : error;
@@ -73,45 +78,57 @@ interface SnapshotForm {
 export function checkRestoreInto(view: View, source: BackupRoles, target: BackupRoles): SnapshotForm {
   expectIndependent(view, source, target);
   const [from, to] = [snapshotSpecOf(view.catalog, source), snapshotSpecOf(view.catalog, target)];
-  if (from.directories.length !== to.directories.length)
+  if (from.directories.length !== to.directories.length) {
     throw refusal(
       `${source.unit} and ${target.unit} have different numbers of data directories: ${from.directories.length} and ${to.directories.length}`,
       "declare the same number in both; they are matched in order",
     );
-  if (from.kind !== undefined && to.kind !== undefined && from.kind !== to.kind)
+  }
+
+  if (from.kind !== undefined && to.kind !== undefined && from.kind !== to.kind) {
     throw refusal(
       `${source.unit} has data of kind ${from.kind}, but ${target.unit} has data of kind ${to.kind}`,
       "restore into a service with the same DataKind=",
     );
+  }
+
   const needsHook = !from.isBtrfs;
-  if (needsHook && from.hasRestoreHook !== to.hasRestoreHook)
+  if (needsHook && from.hasRestoreHook !== to.hasRestoreHook) {
     throw refusal(
       `only one of ${source.unit} and ${target.unit} has a restore hook, so their snapshots differ in form`,
       "give both the same DataHook=restore, or the same after command in their restore units",
     );
+  }
+
   return { kind: from.kind ?? to.kind ?? "", needsHook };
 }
 
 /** Stopping the target and replacing its directories must not affect the source. */
 function expectIndependent(view: View, source: BackupRoles, target: BackupRoles): void {
-  if (source.unit === target.unit)
+  if (source.unit === target.unit) {
     throw refusal(`cannot restore ${source.unit} into itself`, "to replace its own data, omit --into");
-  if (source.launched.length > 0 && source.launched.every((unit) => target.launched.includes(unit)))
+  }
+
+  if (source.launched.length > 0 && source.launched.every((unit) => target.launched.includes(unit))) {
     throw refusal(
       `stopping ${target.unit} would also stop ${source.unit}`,
       "restore into a service that neither the source nor its users require",
     );
+  }
+
   const machine = machinesOf(view, source).find((one) => machinesOf(view, target).includes(one));
   const isWithin = (path: string, parent: string) => `${path}/`.startsWith(`${parent}/`);
   const directoriesOf = (roles: BackupRoles) => snapshotSpecOf(view.catalog, roles).directories;
+
   const shared = directoriesOf(source).find((one) =>
     directoriesOf(target).some((other) => isWithin(one, other) || isWithin(other, one)),
   );
-  if (machine !== undefined && shared !== undefined)
+  if (machine !== undefined && shared !== undefined) {
     throw refusal(
       `${source.unit} and ${target.unit} both use ${shared} on machine ${machine}`,
       `give ${target.unit} a directory of its own`,
     );
+  }
 }
 
 function machinesOf({ state }: View, { unit, by }: BackupRoles): string[] {

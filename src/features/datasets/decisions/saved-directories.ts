@@ -26,14 +26,18 @@ export function savedDirectories(
 ): readonly string[] {
   const { data } = unit.flotilla;
   if (!data) return [];
+
   const fixed = (former ? directoriesOf(former) : fixedByKind(data)).filter((one) =>
     data.directories.includes(one),
   );
+
   const stored = (former && catalog.get(unit.name)?.flotilla.data?.directories) ?? [];
+
   const isReplaced = (directory: string): boolean =>
     stored.includes(directory) &&
     fixed.length > 0 &&
     fixed.every((one) => fileOf(unit, one) !== fileOf(unit, directory));
+
   const wanted = data.directories.filter(
     (directory) =>
       fixed.includes(directory) || !(fixed.some((one) => isInside(one, directory)) || isReplaced(directory)),
@@ -64,9 +68,12 @@ export function remedyForUnsaved(catalog: Catalog, name: string, directory: stri
   const saved = unit
     ? savedDirectories(catalog, unit, derivedLayoutOf(catalog, name)).map(withoutPrivate)
     : [];
+
   const path = withoutPrivate(directory);
-  if (saved.some((one) => isBelow(path, one)))
+  if (saved.some((one) => isBelow(path, one))) {
     return "the backup units are from a release that saved only the last Data= line: run flotillactl backup upgrade";
+  }
+
   const inner = saved.find((one) => isBelow(one, path));
   const otherwise = inner
     ? `to save all of ${path}, declare only that`

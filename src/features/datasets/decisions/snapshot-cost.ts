@@ -23,6 +23,7 @@ export function usualCost(runs: readonly SnapshotCost[]): SnapshotCost {
       .slice(-3)
       .map((run) => run[measure])
       .sort((a, b) => b - a)[1] ?? 0;
+
   return { durationMs: usual("durationMs"), pauseMs: usual("pauseMs") };
 }
 
@@ -50,9 +51,11 @@ export function snapshotRemedy(view: View, unit: string, hasPools: boolean): str
   const { directory, mounts, standby, standbyRepository } = specOf(view.catalog, unit);
   const general = "check the load of the disks and the network";
   if (directory === undefined || (standby && standbyRepository === undefined)) return general;
+
   const paths = { directory, ...(mounts && { mounts }) };
   const isPooled = isInPool(paths);
   if (!isPooled && whyNotMounted(view, [], directoriesOf(paths)) !== undefined) return general;
+
   const steps = [
     !isPooled &&
       !hasPools &&
@@ -62,5 +65,6 @@ export function snapshotRemedy(view: View, unit: string, hasPools: boolean): str
     !isPooled && `run flotillactl data import ${unit} (the service is down during the copy)`,
     data?.standby === "restic" && "set DataStandby=btrfs",
   ].filter((step) => step !== false);
+
   return steps.length > 0 ? `to use the pool's snapshots, ${steps.join(", then ")}` : general;
 }

@@ -56,6 +56,7 @@ const unmanaged: DatasetSpec = {
 export function specOf(catalog: Catalog, service: string): DatasetSpec {
   const names = backupUnitsInGroup(catalog, service);
   if (names.length === 0) return unmanaged;
+
   const known = specs.get(names) ?? new Map<string, DatasetSpec>();
   const spec = known.get(service) ?? readSpec(catalog, service, names);
   specs.set(names, known.set(service, spec));
@@ -66,24 +67,31 @@ function readSpec(catalog: Catalog, service: string, names: readonly string[]): 
   const units = names.flatMap((name) => catalog.get(name) ?? []);
   const backups = units.filter(({ flotilla }) => flotilla.backup?.of === service);
   const restores = units.filter(({ flotilla }) => flotilla.restores === service);
+
   // The settings of a unit with both Backup= and Restore= apply to the service that it restores.
   const settings = units
     .map(({ flotilla }) => flotilla)
     .filter((one) => (one.restores ?? one.backup?.of) === service);
+
   // A mount that moves along, or is the same everywhere, brings the data with it.
   const bringsData = (name: string) => {
     const { type, volume } = catalog.get(name) ?? {};
     return type === "mount" && volume?.access !== "local";
   };
+
   const directory = settings.find((one) => one.backupDirectory)?.backupDirectory;
   let protection: DatasetSpec["protection"] = restores.length > 0 ? "snapshots" : "none";
-  if (volumeNameIn(directory) !== undefined) protection = "sync";
-  else if (restores.some(({ name }) => [...catalog.requirements(name)].some(bringsData)))
+  if (volumeNameIn(directory) !== undefined) {
+    protection = "sync";
+  } else if (restores.some(({ name }) => [...catalog.requirements(name)].some(bringsData))) {
     protection = "mount";
+  }
+
   const limitsMs =
     protection === "snapshots"
       ? settings.flatMap((one) => one.maxDataLossMs ?? one.backup?.maxAgeMs ?? [])
       : [];
+
   return {
     isManaged: settings.length > 0,
     protection,
@@ -123,12 +131,15 @@ export function restoredDirectoriesOf(catalog: Catalog, { name, flotilla }: Unit
   const restored = helpers.flatMap((helper) => {
     const { restores } = helper.flotilla;
     if (restores === undefined || !catalog.requirements(restores).has(helper.name)) return [];
+
     const backup = helpers.find((one) => one.flotilla.backup?.of === restores);
+
     // A hand-written restore unit that names no directory is assumed to restore everything.
     return (
       directoriesNamedBy(helper) ?? (backup && directoriesNamedBy(backup)) ?? (restores === name ? ["/"] : [])
     );
   });
+
   return flotilla.primary ? [...restored, flotilla.primary.data.directory] : restored;
 }
 
@@ -137,6 +148,7 @@ export function derivedLayoutOf(catalog: Catalog, service: string): DatasetPaths
   const { backupDirectory: directory, backupMounts: mounts } =
     catalog.get(derivedNames(service).restore)?.flotilla ?? {};
   if (directory === undefined) return undefined;
+
   return mounts ? { directory, mounts } : { directory };
 }
 
@@ -157,24 +169,30 @@ export interface BackupRoles {
  * @throws FlotillaError `unit-not-found`, `backup-none`, `backup-ambiguous`
  */
 export function backupRolesOf({ state, catalog }: View, name: string): BackupRoles {
-  if (!state.units.has(name) && !state.replicaSets.has(name))
+  if (!state.units.has(name) && !state.replicaSets.has(name)) {
     throw new FlotillaError("unit-not-found", `no such unit: ${name}`, {
       hint: "list the units with flotillactl list-unit-files",
     });
+  }
+
   const { backup, primary } = catalog.get(name)?.flotilla ?? {};
   const unit = archivedBy(name) ?? backup?.of ?? primary?.template ?? name;
   const all = [...state.units.keys()];
   const record = catalog.get(unit)?.flotilla.data?.archiveMs ? derivedNames(unit).archive : unit;
+
   const backupUnits =
     unit === name || primary ? all.filter((one) => catalog.get(one)?.flotilla.backup?.of === record) : [name];
+
   const [by, another] = backupUnits;
-  if (by === undefined)
+  if (by === undefined) {
     throw new FlotillaError("backup-none", `${name} has no backup unit`, {
       hint: catalog.get(unit)?.flotilla.data
         ? "a synchronous volume keeps no snapshots; add DataBackup="
         : "add Data= with DataBackup= or DataStandby=yes to the service's [X-Flotilla]; for an instance, see flotillactl templates backup.service",
     });
-  if (another !== undefined)
+  }
+
+  if (another !== undefined) {
     throw new FlotillaError(
       "backup-ambiguous",
       `${name} has several backup units: ${backupUnits.join(" and ")}`,
@@ -182,8 +200,11 @@ export function backupRolesOf({ state, catalog }: View, name: string): BackupRol
         hint: "specify the backup unit instead of the service",
       },
     );
+  }
+
   const restore = all.find((one) => catalog.get(one)?.flotilla.restores === unit);
   const isLaunched = (one: string) => state.units.get(one)?.desired === "launched";
+
   // A restore unit that somebody has started stays active without its service, and would not run again.
   const down = [unit, ...(restore === undefined ? [] : [restore])];
   const launched = [...new Set(down.flatMap((one) => closureOf(one, catalog.requirers)))].filter(isLaunched);
@@ -213,9 +234,11 @@ export function snapshotSpecOf(catalog: Catalog, roles: BackupRoles): SnapshotSp
   const backupText = backup?.text ?? "";
   const restoreText = catalog.get(verifierOf(roles) ?? roles.by)?.text ?? "";
   const kind = /^Environment=BACKUP_KIND=([\w-]+)$/m.exec(backupText)?.[1];
+
   // The restore unit performs the recovery, so its kind counts here, and not that of the backup unit.
   const restoresKind = (name: string) =>
     hasLine(restoreText, new RegExp(`^Environment=BACKUP_KIND=${name}$`));
+
   return {
     directories: (backup && directoriesNamedBy(backup)) ?? [],
     kind: kind && (dataKinds.get(kind)?.sameFormAs ?? kind.replace(/-replicated$/, "")),

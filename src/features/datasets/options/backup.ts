@@ -55,7 +55,8 @@ export function readBackup(ctx: OptionContext): BackupOptions | undefined {
   const verifyMs = readOption(ctx, "BackupVerify", positiveSpan);
   const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop").map(({ text }) => text);
   const repository = words.findLast((word) => /^RESTIC_REPOSITORY=./.test(word))?.replace(/^[^=]*=/, "");
-  if (of !== undefined)
+
+  if (of !== undefined) {
     return {
       ...{ of, maxAgeMs, verifyMs, repository },
       isForStopped: words.includes("BACKUP_STOPPED=no"),
@@ -65,11 +66,14 @@ export function readBackup(ctx: OptionContext): BackupOptions | undefined {
       isForMachine: words.includes("BACKUP_COPY="),
       ...(words.includes("BACKUP_FREQUENT=yes") && { isFrequent: true }),
     };
+  }
+
   for (const key of ["BackupMaxAge", "BackupVerify"]) {
     const line = lastOf(ctx, section, key)?.line;
     const hint = "specify the unit to back up, for example Backup=app-redis.service";
     if (line !== undefined) throw invalidOption(ctx, line, `${key}= has no effect without Backup=`, hint);
   }
+
   return undefined;
 }
 
@@ -92,6 +96,7 @@ export function refuseMissingPassword(unit: Unit): void {
   const names = ["RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND"];
   const [first] = files;
   if (!first || files.some(({ variables }) => names.some((name) => variables.get(name)))) return;
+
   const [fault] = first.faults;
   throw new FlotillaError("backup-password", `${first.name} sets no password for the backups`, {
     at: unit.name,
@@ -106,11 +111,14 @@ function resticFilesOf(unit: Unit): Attachment[] {
   const secret = dataSecretOf(unit);
   if (secret) return [secret];
   if (unit.flotilla.backup === undefined && unit.flotilla.restores === undefined) return [];
+
   const ctx = contextOf(unit);
   const environment = listOf(ctx, "Service", "Environment").map(({ value }) => value);
+
   // Only the shipped templates define BACKUP_RESTIC.
   if (!environment.some((value) => value.includes("BACKUP_RESTIC="))) return [];
   if (environment.some((value) => value.includes("RESTIC_PASSWORD"))) return [];
+
   const files = environmentFilesOf(unit, ctx);
   return files.every((file) => file !== undefined) ? files : [];
 }

@@ -40,20 +40,24 @@ export function containerOf(
 ): { readonly runtime: Runtime; readonly mounts: readonly ContainerMount[] } | undefined {
   const call = callOf(words);
   if (!call || !/^((container|pod) )?(run|create)$/.test(call.verb)) return undefined;
+
   const mounts = splitOptions(call.rest).options.flatMap(([name, value]): ContainerMount[] => {
     if (name === "-v" || name === "--volume") return [parseVolume(value)];
     if (name === "--tmpfs") return [{ source: none, target: value.split(":")[0] ?? "" }];
     return name === "--mount" ? [parseMount(value)] : [];
   });
+
   return { runtime: call.runtime, mounts };
 }
 
 export function volumeDefinitionOf(words: readonly string[]): VolumeDefinition | undefined {
   const call = callOf(words);
   if (call?.verb !== "volume create") return undefined;
+
   const { options, rest } = splitOptions(call.rest);
   const [name, ...later] = rest;
   const given = [...options, ...splitOptions(later).options];
+
   const source = sourceOfDriver(
     given.flatMap(([key, value]) => (key === "-o" || key === "--opt" ? value : [])),
   );
@@ -66,6 +70,7 @@ function callOf(words: readonly string[]): Call | undefined {
     (one) => words[at]?.split("/").at(-1) === one,
   );
   if (runtime === undefined) return undefined;
+
   const { rest } = splitOptions(words.slice(at + 1));
   const length = ["container", "pod", "volume"].includes(rest[0] ?? "") ? 2 : 1;
   return { runtime, verb: rest.slice(0, length).join(" "), rest: rest.slice(length) };
@@ -86,16 +91,20 @@ const flags = new Set(
 function splitOptions(words: readonly string[]): { options: Option[]; rest: string[] } {
   const options: Option[] = [];
   let at = 0;
+
   // An unknown variable may hold further options.
   for (; /^[-$]/.test(words[at] ?? ""); at++) {
     const word = words[at] ?? "";
     const [, long, short, attached] =
       /^(?:(--[^=]+)|-[ditqrDP]*([^-=ditqrDP]))(?:=?(.+))?$/s.exec(word) ?? [];
+
     const name = long ?? (short && `-${short}`);
     if (name === undefined || flags.has(name)) continue;
+
     if (attached !== undefined) options.push([name, attached]);
     else if (!/^-\D/.test(words[at + 1] ?? "")) options.push([name, words[++at] ?? ""]);
   }
+
   return { options, rest: words.slice(at) };
 }
 
@@ -106,9 +115,12 @@ const isVolumeName = (text: string): boolean => /^\w[^/]*$/.test(text);
 function parseVolume(text: string): ContainerMount {
   const parts = text.split(":");
   const [source = "", target = "", options = ""] = /^[/$%]/.test(parts[1] ?? "") ? parts : ["", ...parts];
-  if (options.split(",").some((option) => ["ro", "readonly", "O"].includes(option)))
+  if (options.split(",").some((option) => ["ro", "readonly", "O"].includes(option))) {
     return { source: none, target };
+  }
+
   if (source === "") return { source: { kind: "anonymous" }, target };
+
   return {
     source: isVolumeName(source) ? { kind: "volume", name: source } : { kind: "bind", path: source },
     target,
@@ -120,6 +132,7 @@ function parseMount(text: string): ContainerMount {
   const fields = (text.match(/(?:"[^"]*"|[^,])+/g) ?? []).map((field) =>
     splitField(field.replaceAll('"', "")),
   );
+
   const field = (...keys: string[]) => fields.findLast(([key]) => keys.includes(key.toLowerCase()))?.[1];
   const isOn = (value: string | undefined) => value !== undefined && !/^(false|0)$/i.test(value);
   const [type = "volume", source] = [field("type"), field("source", "src")];
@@ -127,6 +140,7 @@ function parseMount(text: string): ContainerMount {
   const isReadOnly = isOn(field("readonly", "ro")) || !isOn(field("rw") ?? "");
   if (isReadOnly || !["bind", "glob", "volume"].includes(type)) return { source: none, target };
   if (type !== "volume") return { source: { kind: "bind", path: source ?? target }, target };
+
   const driven = sourceOfDriver(fields.flatMap(([key, value]) => (key === "volume-opt" ? value : [])));
   return { source: driven ?? (source ? { kind: "volume", name: source } : { kind: "anonymous" }), target };
 }
@@ -140,6 +154,7 @@ function splitField(text: string): Option {
 function sourceOfDriver(options: readonly string[]): MountSource | undefined {
   const { type = "", device, o = "" } = Object.fromEntries(options.map(splitField));
   if (/^(tmpfs|ramfs|nfs4?|cifs|smb3|ceph|(fuse\.)?glusterfs)$/.test(type)) return none;
+
   const isBind = [type, ...o.split(",")].some((word) => word === "bind" || word === "rbind");
   return isBind && device !== undefined ? { kind: "bind", path: device } : undefined;
 }

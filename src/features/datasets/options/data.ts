@@ -105,47 +105,64 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
     ({ key }) => key.startsWith("Data") && listOf(ctx, section, key).length > 0,
   );
   if (!first) return undefined;
+
   const refuse = (message: string, hint: string) => invalidOption(ctx, first.line, message, hint);
   const directories = readDirectories(ctx, isReplicated);
   const [directory] = directories;
-  if (directory === undefined)
+  if (directory === undefined) {
     throw refuse(`${first.key}= requires a data directory in Data=`, "for example Data=/var/lib/app");
+  }
+
   if (!isReplicated) checkService(ctx, refuse);
+
   const backup =
     readOption(ctx, "DataBackup", (text) => (/^(\/|\w+:)./.test(text) ? text : parseSwitch(text))) ||
     undefined;
+
   const standby = readOption(ctx, "DataStandby", parseStandby) || undefined;
   const isSync = typeof standby === "number";
-  if (isSync && isReplicated)
+  if (isSync && isReplicated) {
     throw refuse("a replica set already replicates every write", "remove DataStandby=sync");
-  if (isSync && standby < VOLUME_BYTES_MIN)
+  }
+
+  if (isSync && standby < VOLUME_BYTES_MIN) {
     throw refuse("a synchronous volume needs at least 512M", "for example DataStandby=sync 10G");
-  if (backup === undefined && standby === undefined && !isReplicated)
+  }
+
+  if (backup === undefined && standby === undefined && !isReplicated) {
     throw refuse(
       "Data= requires DataBackup=, DataStandby= or both",
       "for example DataBackup=/srv/nas/backups/app",
     );
+  }
+
   const archiveMs = readOption(ctx, "DataBackupInterval", parseInterval);
-  if (archiveMs !== undefined && !(backup && standby))
+  if (archiveMs !== undefined && !(backup && standby)) {
     throw refuse(
       "DataBackupInterval= requires both DataBackup= and DataStandby=",
       "use DataInterval= instead",
     );
-  if (backup && `${normalizePath(backup)}/`.startsWith(`${lastDirectory(ctx)}/`))
+  }
+
+  if (backup && `${normalizePath(backup)}/`.startsWith(`${lastDirectory(ctx)}/`)) {
     throw refuse(
       "the repository is inside the data directory",
       "choose a location that every machine can reach",
     );
+  }
+
   const hooks = readHooks(ctx);
   if (
     standby === "btrfs" &&
     backup === undefined &&
     (hooks.before ?? hooks.after ?? hooks.restore ?? lastOf(ctx, section, "DataKeep"))
-  )
+  ) {
     throw refuse(
       "DataStandby=btrfs supports neither DataKeep= nor hooks other than verify",
       "btrfs snapshots are atomic, and their retention is fixed",
     );
+  }
+
   const secret = readOption(ctx, "DataSecret", (text) => /^\w[\w.-]*$/.exec(text)?.[0]) ?? "restic.env";
   const intervalMs = readOption(ctx, "DataInterval", parseInterval);
   return {
@@ -175,6 +192,7 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
 /** Earlier releases read only the last line of an option. Their units must still parse, so only that line can be an error. */
 function readAll<T>(ctx: OptionContext, key: string, parse: (text: string) => T | undefined): T[] {
   if (readOption(ctx, key, parse) === undefined) return [];
+
   return valuesOf(ctx, section, key).flatMap(({ text, line }): T[] => {
     const value = parse(text);
     if (value === undefined) warn(ctx, line, `${key}=${text} is invalid, and is ignored`);
@@ -206,11 +224,13 @@ function realDirectory(ctx: OptionContext, directory: string): string {
   const [, parent = "", rest = ""] = /^\/var\/(lib|cache|log)\/(.+)$/.exec(directory) ?? [];
   const key = { lib: "StateDirectory", cache: "CacheDirectory", log: "LogsDirectory" }[parent];
   if (key === undefined || !isSet(ctx, "Service", "DynamicUser")) return directory;
+
   const managed = wordsOf({ ...ctx, warnings: [] }, listOf(ctx, "Service", key), "drop");
   const isManaged = managed.some(({ text }) => {
     const name = `${normalizePath(`/${text.split(":")[0]}`)}/`;
     return name.startsWith(`/${rest}/`) || `/${rest}/`.startsWith(name);
   });
+
   return isManaged ? `/var/${parent}/private/${rest}` : directory;
 }
 
@@ -222,24 +242,30 @@ function readKeep(ctx: OptionContext): string[] | undefined {
 }
 
 function checkService(ctx: OptionContext, refuse: (message: string, hint: string) => Error): void {
-  if (!/^[\w.-]{1,200}\.service$/.test(ctx.name.name))
+  if (!/^[\w.-]{1,200}\.service$/.test(ctx.name.name)) {
     throw refuse(
       "Data= requires a non-template service whose name has only letters, digits and _.-",
       "for instances, see flotillactl templates backup.service",
     );
-  if (lastOf(ctx, section, "Exclusive") && !isSet(ctx, section, "Exclusive"))
+  }
+
+  if (lastOf(ctx, section, "Exclusive") && !isSet(ctx, section, "Exclusive")) {
     throw refuse("a service with Data= must be exclusive", "remove Exclusive=no");
-  if (lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit"))
+  }
+
+  if (lastOf(ctx, "Service", "Type")?.text === "oneshot" && !isSet(ctx, "Service", "RemainAfterExit")) {
     throw refuse(
       "Data= is backed up only while the service is active, and a oneshot service does not stay active",
       "add RemainAfterExit=yes",
     );
+  }
 }
 
 function readHooks(ctx: OptionContext): DataOptions["hooks"] {
   const entries = listOf(ctx, section, "DataHook").map(({ value, line }) => {
     const [, step, command] = /^(before|after|restore|verify)\s+(.+)$/.exec(value) ?? [];
     if (step !== undefined) return [step, command];
+
     throw invalidOption(
       ctx,
       line,
@@ -247,6 +273,7 @@ function readHooks(ctx: OptionContext): DataOptions["hooks"] {
       "the steps are before, after, restore and verify",
     );
   });
+
   return Object.fromEntries(entries);
 }
 
@@ -257,6 +284,7 @@ function parseInterval(text: string): number | undefined {
 
 function parseKeep(text: string): string[] | undefined {
   if (text === "all") return [];
+
   const rules = text.split(/\s+/);
   const isValid = rules.every((rule) =>
     /^(last|hourly|daily|weekly|monthly|yearly)=[1-9]\d{0,5}$/.test(rule),

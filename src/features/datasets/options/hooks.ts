@@ -255,6 +255,7 @@ export const hooks: OptionHooks = {
   warn: warnOfRepositoryPassword,
   partsOf({ name, flotilla: { data } }) {
     if (!data) return [];
+
     const { restore, timer, archiveTimer } = derivedNames(name);
     if (!hasSnapshots(data)) return [restore];
     return [restore, timer, ...(data.archiveMs ? [archiveTimer] : [])];

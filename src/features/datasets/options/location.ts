@@ -36,9 +36,11 @@ export function parseLocation(text: string): Location | undefined {
   const fields = new Map(
     [...text.matchAll(/(\w+)=(\S+)/g)].map(([, key, value = ""]) => [key, decode(value)]),
   );
+
   const kind = [...policies, "undeclared" as const, "local" as const].find(
     (one) => one === fields.get("kind"),
   );
+
   const [source, project, machine, path] = ["source", "project", "machine", "path"].map((key) =>
     fields.get(key),
   );

@@ -33,7 +33,9 @@ export interface Command {
 export function readCommands(ctx: ParseContext, key: string): Command[] {
   const assignments = listOf(ctx, "Service", key);
   if (assignments.length === 0) return [];
+
   const variables = readVariables(ctx);
+
   const expand = (word: string): string[] => {
     const text = expandKnown(ctx, word).replace(
       /\$\$?(?:\{(\w+)\}|(\w+))/g,
@@ -41,6 +43,7 @@ export function readCommands(ctx: ParseContext, key: string): Command[] {
     );
     return /^\$\w+$/.test(word) ? (splitWords(text, "drop") ?? []) : [text];
   };
+
   return assignments.flatMap(({ value, line }) =>
     splitCommands(value)
       .map((command) => parseExecLine(command, "decode"))
@@ -75,14 +78,17 @@ function readVariables(ctx: ParseContext): ReadonlyMap<string, string> {
     ["ARTIFACT", artifactDirectory],
     ["CREDENTIALS_DIRECTORY", "/run/credentials"],
   ]);
+
   for (const [kind, parent] of Object.entries(directoryOptions)) {
     const [first] = readWords(ctx, `${kind}Directory`);
     if (first) variables.set(`${kind.toUpperCase()}_DIRECTORY`, `${parent}/${first.text.split(":")[0]}`);
   }
+
   for (const { text } of readWords(ctx, "Environment")) {
     const [, name, value = ""] = /^(\w+)=(.*)$/s.exec(text) ?? [];
     if (name !== undefined) variables.set(name, value);
   }
+
   return variables;
 }
 
@@ -102,6 +108,7 @@ export interface StateDirectory extends Item {
 
 /** Options that tell programs where to keep their data, as in `--dir /var/lib/x` and `--datadir=/var/lib/x`. */
 const dataOption = /^--?(dir|dbpath|data|data[-_.]?(dir|directory|path)|storage\.tsdb\.path)$/i;
+
 /** Directories without lasting state. */
 const temporaryDirectories = [
   "/run",
@@ -114,6 +121,7 @@ const temporaryDirectories = [
   "/proc",
   "/sys",
 ];
+
 /** Parts of the machine that containers commonly get without `:ro`. Other paths in /etc, such as /etc/letsencrypt, are state. */
 const machineFiles = [
   ..."localtime timezone hosts hostname resolv.conf machine-id os-release passwd group ssl/certs pki/ca-trust"
@@ -122,29 +130,35 @@ const machineFiles = [
   ..."/boot /bin /lib /usr/bin /usr/lib /usr/share /usr/src".split(" "),
   artifactDirectory,
 ];
+
 /** Directories on a machine's own disk, whatever RequiresMountsFor= says. */
 const ownDirectories = ["/", "/var", "/var/lib", "/srv", "/opt", "/home", "/mnt"];
 
 /** Every directory in which a service keeps state, as far as its unit file and drop-ins show. */
 export function readOwnState(ctx: ParseContext): readonly StateDirectory[] {
   if (ctx.name.type !== "service") return [];
+
   const stateDirectories = readWords(ctx, "StateDirectory").flatMap(({ text, line }) => {
     const [name, , flags] = text.split(":");
     return flags === "ro" ? [] : plainDirectory(ctx, `/var/lib/${name}`, line);
   });
+
   const binds = readWords(ctx, "BindPaths").map(({ text, line }): Mounted => {
     const [path = "", target] = text.replace(/^-/, "").split(":");
     return describeMount(ctx, { source: { kind: "bind", path }, target: target || path }, line);
   });
+
   const ofCommand = (key: string) => (command: Command) => {
     const container = containerOf(command.words);
     const named = (key === "ExecStart" ? dataDirectoriesIn(command.words) : []).flatMap((path) =>
       plainDirectory(ctx, container ? path : absolute(ctx, path), command.line),
     );
     if (!container) return named.flatMap((one) => resolveThroughMounts(binds, one) ?? one);
+
     const mounts = container.mounts.map((mount) =>
       describeMount(ctx, mount, command.line, container.runtime),
     );
+
     return [
       ...mounts.flatMap(({ state }) => state ?? []),
       ...named.flatMap(
@@ -153,12 +167,14 @@ export function readOwnState(ctx: ParseContext): readonly StateDirectory[] {
       ),
     ];
   };
+
   const all = [
     ...stateDirectories.flatMap((one) => resolveThroughMounts(binds, one) ?? one),
     ...startOptions.flatMap((key) => readCommands(ctx, key).flatMap(ofCommand(key))),
     ...binds.flatMap(({ state }) => state ?? []),
     ...readDeclared(ctx),
   ];
+
   const links = isDynamic(ctx) ? stateDirectories.map(({ text }) => text) : [];
   return all
     .filter(({ kind, text }) => kind === "data" || !isTemporary(text))
@@ -193,20 +209,24 @@ export const readExemptPaths = (ctx: ParseContext): string[] =>
 function plainDirectory(ctx: ParseContext, path: string, line: number): StateDirectory[] {
   const text = normalizePath(path);
   if (text === undefined) return [];
+
   const isOnMount = assignmentsIn(ctx, "Unit")
     .filter(({ key }) => key === "RequiresMountsFor")
     .flatMap(({ value }) => splitWords(value, "drop") ?? [])
     .map((word) => normalizePath(word) ?? "/")
     .some((mount) => !ownDirectories.includes(mount) && isBelow(text, mount));
+
   return [{ kind: "plain", text, line, isStated: !isOnMount }];
 }
 
 /** The instances of a replica set have Data= on their own disks by design. */
 function readDeclared(ctx: ParseContext): StateDirectory[] {
   if (listOf(ctx, "X-Flotilla", "PrimaryHook").length > 0) return [];
+
   return listOf(ctx, "X-Flotilla", "Data").flatMap(({ value, line }) => {
     const text = normalizePath(expandSpecifiers(value, ctx.name) ?? "");
     if (text === undefined) return [];
+
     const privatePath = text.replace(/^\/var\/(lib|cache|log)\//, "$&private/");
     return { kind: "data", text, line, isStated: false, ...(isDynamic(ctx) && { privatePath }) };
   });
@@ -237,11 +257,14 @@ function describeMount(ctx: ParseContext, mount: ContainerMount, line: number, r
   const target = normalizePath(mount.target) ?? mount.target;
   const common = { line, target, isStated: false };
   if (source.kind === "anonymous") return { target, state: { ...common, kind: "container", text: target } };
+
   if (source.kind === "volume") {
     const text = `${volumesOf(ctx, runtime)}/${source.name}/_data`;
     return { target, state: { ...common, kind: "volume", text, volume: source.name } };
   }
+
   if (source.kind !== "bind") return { target };
+
   // A path with an unknown variable is kept as written, and no backup or mount covers it.
   const text = normalizePath(absolute(ctx, source.path)) ?? source.path;
   return isOfMachine(text) ? { target } : { target, state: { ...common, kind: "bind", text } };
@@ -251,6 +274,7 @@ function describeMount(ctx: ParseContext, mount: ContainerMount, line: number, r
 function volumesOf(ctx: ParseContext, runtime: Runtime | undefined): string {
   if (runtime === "docker") return "/var/lib/docker/volumes";
   if (runtime === "nerdctl") return "/var/lib/nerdctl/*/volumes/default";
+
   const user = lastWordOf(ctx, "User") ?? "root";
   return `${user === "root" || user === "0" ? "/var/lib" : `~${user}/.local/share`}/containers/storage/volumes`;
 }
@@ -264,6 +288,7 @@ function resolveThroughMounts(
     .filter(({ target }) => isBelow(text, target))
     .sort((a, b) => b.target.length - a.target.length);
   if (!mount?.state) return mount && [];
+
   return [{ ...mount.state, text: mount.state.text + text.slice(mount.target.length), line, isStated: true }];
 }
 

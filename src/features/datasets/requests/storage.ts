@@ -49,36 +49,46 @@ export async function chooseDataStorage(
   const { view } = leader;
   const undecided = units.filter(({ flotilla }) => flotilla.data?.standby === "yes");
   const poolQuestion = `pool ${poolDirectory}`;
+
   const ask = createPatientAsk(leader, [
     poolQuestion,
     ...undecided.map(
       (unit) => `subvolume ${layoutWithoutPool(savedDirectories(view.catalog, unit, undefined)).directory}`,
     ),
   ]);
+
   const chosen = new Map<string, Choice>();
   for (const [index, unit] of units.entries()) {
     if ((index + 1) % TURN_UNITS === 0) await new Promise(setImmediate);
     if (unchanged.has(unit)) continue;
+
     refuseRelocation(view, unit);
     const { name, flotilla } = unit;
     if (!flotilla.data) continue;
+
     const { directories: declared, standby, repository } = flotilla.data;
     const former = formerLayout(view, name, declared);
     const directories = savedDirectories(view.catalog, unit, former);
     refuseRepositoryInside(name, repository, directories);
+
     const obstacle = whyNotMounted(view, units, directories);
     const forVolume = layoutForVolume(view, unit, former, directories);
     if (forVolume && intoPool) throw layoutError(name, "they are on a synchronous volume", true);
-    if (forVolume && obstacle !== undefined)
+    if (forVolume && obstacle !== undefined) {
       throw new FlotillaError("data-layout", `the data cannot be on a synchronous volume: ${obstacle}`, {
         at: name,
       });
-    if (obstacle !== undefined && (intoPool || directories.length > 1 || former?.mounts))
+    }
+
+    if (obstacle !== undefined && (intoPool || directories.length > 1 || former?.mounts)) {
       throw layoutError(name, obstacle, intoPool);
+    }
+
     const isMovable = !forVolume && obstacle === undefined && (!former || (intoPool && !isInPool(former)));
     const pools = isMovable && (await ask(unit, poolQuestion));
     const isPooled = pools && areAllFound(pools);
     if (intoPool && isMovable && !isPooled) throw poolMissing(name);
+
     const paths: DatasetPaths =
       forVolume ??
       (isPooled
@@ -86,18 +96,22 @@ export async function chooseDataStorage(
         : former?.mounts
           ? { directory: former.directory, mounts: directories }
           : layoutWithoutPool(directories));
+
     const kept = isPooled ? "btrfs" : former && formerMethod(view, name, former.directory);
     const method = standby === "yes" ? (kept ?? (await probeMethod(ask, unit, paths))) : standby;
+
     const warning =
       pools && isUnanswered(pools)
         ? `no eligible machine responded, so the data are kept outside the pool; if the machines have one, run flotillactl data import ${name}`
         : former && former.directory !== paths.directory
           ? `the data move from ${former.directory} to ${paths.directory}, and are mounted at their declared paths`
           : undefined;
+
     const poolIntervalMs =
       method === "btrfs" && isInPool(paths) ? (view.state.poolIntervalMs ?? undefined) : undefined;
     chosen.set(name, { paths, standby: method, poolIntervalMs, warning });
   }
+
   return chosen;
 }
 
@@ -110,26 +124,31 @@ export async function warningsOfExistingFiles(
   const questions = units.flatMap((unit) => {
     const { name, fleet, flotilla } = unit;
     if (!flotilla.data || fleet.machineId !== undefined || view.state.units.has(name)) return [];
+
     const { directories } = flotilla.data;
     return view.state.newestData.get(name)?.stay === 0 || formerLayout(view, name, directories)
       ? []
       : directories.map((directory) => ({ unit, directory }));
   });
+
   const ask = createAsk(
     leader,
     questions.map(({ directory }) => `contents ${directory}`),
   );
+
   const warnings = new Map<string, string>();
   for (const { unit, directory } of questions) {
     const { name } = unit;
     const { found, missing } = await ask(unit, `contents ${directory}`);
     const [machine] = found;
     if (!machine || missing.length === 0 || warnings.has(name)) continue;
+
     const [holder] =
       [...view.state.newestData].find(
         ([, { machine: home, paths }]) =>
           paths && shareDirectory(paths, [directory]) && found.some(({ id }) => id === home),
       ) ?? [];
+
     warnings.set(
       name,
       holder
@@ -137,6 +156,7 @@ export async function warningsOfExistingFiles(
         : `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
     );
   }
+
   return warnings;
 }
 
@@ -148,11 +168,12 @@ function refuseRepositoryInside(
 ): void {
   const path = repository && normalizePath(repository);
   const outer = path && directories.find((directory) => isBelow(path, directory));
-  if (outer)
+  if (outer) {
     throw new FlotillaError("data-layout", `the repository is inside the data directory ${outer}`, {
       at,
       hint: "choose a location that every machine can reach",
     });
+  }
 }
 
 /** A dataset keeps its method, also after a destroy: the other method cannot read its replica. */
@@ -163,6 +184,7 @@ function formerMethod(
 ): StandbyMethod | undefined {
   const { backup, backupDirectory } = catalog.get(derivedNames(service).backup)?.flotilla ?? {};
   if (backup?.isForMachine && backupDirectory === directory) return backup.repository ? "restic" : "btrfs";
+
   const { copy, paths } = state.newestData.get(service) ?? {};
   if (!copy || paths?.directory !== directory) return undefined;
   return paths.repository ? "restic" : "btrfs";
@@ -172,6 +194,7 @@ function formerMethod(
 async function probeMethod(ask: Ask, unit: Unit, { directory }: DatasetPaths): Promise<StandbyMethod> {
   const answers = await ask(unit, `subvolume ${directory}`);
   if (!isUnanswered(answers)) return areAllFound(answers) ? "btrfs" : "restic";
+
   throw new FlotillaError(
     "machine-away",
     "cannot choose how to replicate the data: no machine that can run the service responds",

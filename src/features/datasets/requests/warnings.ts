@@ -27,6 +27,7 @@ import type { StateDirectory } from "../options/state-directories.ts";
  */
 export function warningsOfState(catalog: Catalog, unit: Unit, isPlanned: boolean): UnitWarning[] {
   if (isDisposable(catalog, unit.name)) return [];
+
   const declared = unit.ownState.flatMap(({ kind, text }) => (kind === "data" ? text : []));
   return directoriesLostInFailover(catalog, unit.name)
     .filter((directory) => !isPlanned || !declared.some((path) => isWithin(directory, path)))
@@ -44,16 +45,21 @@ function remedyFor(
 ): string {
   const { kind, text, target = "" } = directory;
   if (kind === "data") return remedyForUnsaved(catalog, unit.name, text);
-  if (unit.compose)
+  if (unit.compose) {
     return "declare it replicated, shared or disposable in x-flotilla.paths; if the service only reads it, add :ro";
+  }
+
   if (kind === "volume" || kind === "container") {
     // StateDirectory= would give the files back to root, whichever user the container has.
     const path = `/var/lib/${unit.name.replace(/\.service$/, "")}${target.replace(/[^\w.]+/g, "-")}`;
     const bind = `bind-mount a directory instead (Volume=${path}:${target}, or -v), with ExecStartPre=mkdir -p ${path} in [Service]`;
     return `${bind}, and ${howToCover(catalog, unit, path, declared)}`;
   }
-  if (!text.startsWith("/"))
+
+  if (!text.startsWith("/")) {
     return "write its absolute path into the unit file, so that the cluster can check it";
+  }
+
   const readOnly = kind === "bind" ? "; if the service only reads it, mount it read-only" : "";
   return `${howToCover(catalog, unit, text, declared)}${readOnly}`;
 }
@@ -62,13 +68,18 @@ function howToCover(catalog: Catalog, unit: Unit, path: string, declared: readon
   const { name, runsOnce, flotilla } = unit;
   const mount = `put it on a mount unit of the cluster (RequiresMountsFor=${path} in [Unit])`;
   if (flotilla.primary) return `keep it below ${flotilla.primary.data.directory}, which is replicated`;
+
   const inner = declared.find((one) => isBelow(one, path));
   if (inner !== undefined) return `replace Data=${inner} with Data=${path}`;
   if (flotilla.data) return `add Data=${path} to [X-Flotilla], or ${mount}`;
+
   const restoreUnit = requiredRestoreUnitOf(catalog, name);
-  if (restoreUnit !== undefined)
+  if (restoreUnit !== undefined) {
     return `keep it below the directory that ${restoreUnit} restores, or ${mount}`;
+  }
+
   const disposable = "if the data is disposable, set MaxDataLoss=infinity";
+
   // Data= is not valid in these units.
   if (runsOnce || parseUnitName(name).template !== undefined) return `${mount}; ${disposable}`;
   return `add Data=${path} to [X-Flotilla], with DataStandby=yes or DataBackup=, or ${mount}; ${disposable}`;
@@ -77,9 +88,11 @@ function howToCover(catalog: Catalog, unit: Unit, path: string, declared: readon
 /** A service that is cut off may write throughout its lease and its delay, and those writes count as lost. */
 export function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
   if (!isRestored(view, name)) return [];
+
   const [delayMs, limitMs] = [failoverDelayMs(view, name), maxDataLossMs(view, name)];
   const leaseMs = view.state.lease.ttlMs + view.state.lease.graceMs;
   if (limitMs === 0 || isEndless(delayMs) || delayMs + leaseMs < limitMs) return [];
+
   const message = `the failover delay of ${delayMs / 1000} s and the lease of ${leaseMs / 1000} s use up the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
   return [{ line: 1, message }];
 }

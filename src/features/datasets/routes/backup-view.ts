@@ -35,4 +35,5 @@ export const backupView = z
       .describe("why the last verification failed; null if it succeeded or has never run"),
   })
   .describe("the last successful backup");
+
 export type BackupView = Of<typeof backupView>;

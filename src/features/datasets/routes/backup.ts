@@ -124,9 +124,12 @@ export const backupRoutes = [
       const backupRoles = backupRolesOf(leading.leader.view, body.unit);
       const { by, unit, launched } = backupRoles;
       if (body.time !== undefined) expectPointInTime(leading, backupRoles, body.do);
+
       const home = homeOf(leading, backupRoles);
+
       const perform = (operation: BackupOperation) =>
         leading.machineRequests.backup(home, by, operation, body.limitS);
+
       const known = {
         unit,
         by,
@@ -135,16 +138,21 @@ export const backupRoutes = [
         output: "",
         snapshots: [],
       };
+
       const list = (from?: FormerStandby) => perform({ do: "list", from });
       const open = () => openSnapshot(leading.leader, backupRoles, list, body);
       switch (body.do) {
         case "run": {
           expectRunning(leading, backupRoles, home.id);
           await awaitFirstStandby(leading.leader, unit);
+
           const output = await perform({ do: "run" });
+
           // The service's name stands for its standby too. That comes last, so that the replica is as recent as possible.
-          if (body.unit === archivedBy(by))
+          if (body.unit === archivedBy(by)) {
             await leading.machineRequests.backup(home, derivedNames(unit).backup, { do: "run" }, body.limitS);
+          }
+
           return { ...known, output };
         }
         case "list": {
@@ -160,16 +168,19 @@ export const backupRoutes = [
           return { ...known, output: await perform({ do: "init" }) };
         case "verify": {
           const isLatest = (body.snapshot ?? "latest") === "latest";
+
           // The recorded result is about the snapshot that a failover would restore.
           const { found, from } = isLatest
             ? { found: chooseSnapshot(snapshotsIn(await list()), "latest"), from: undefined }
             : await open();
+
           const verified = perform({
             do: "verify",
             snapshot: found.id,
             from,
             restore: verifierOf(backupRoles),
           });
+
           const about = { unit: recordOf(backupRoles), by, machine: home.id };
           const output = await (isLatest
             ? recordVerification(leading.leader, about, found.id, verified)
@@ -180,6 +191,7 @@ export const backupRoutes = [
           const restore = isReplicated(leading, unit) ? undefined : restorerOf(backupRoles);
           const { found, from } = await open();
           const wanted = { snapshot: found.id, time: body.time };
+
           if (restore === undefined) {
             await perform({ do: "stage", ...wanted });
             await adoptStaged(
@@ -194,6 +206,7 @@ export const backupRoutes = [
             if (clients.hasLeft(key)) await perform({ do: "withdraw", restore });
             clients.expectWaiting(key);
           }
+
           return { ...known, output: found.id, snapshots: [found] };
         }
         case "asked": {
@@ -203,6 +216,7 @@ export const backupRoutes = [
         }
         case "withdraw": {
           const restore = restorerOf(backupRoles);
+
           // A restore that has read the request would replace the data when its download ends.
           const { link, units } = leading.leader.controllers.get(home.id) ?? {};
           const output = await perform({ do: "withdraw", restore });
@@ -227,30 +241,39 @@ export const backupRoutes = [
       const target: IntoTarget = { attempt, service: unit, restore, settings: verifierOf(roles) };
       const mounts = mountsNeededBy(leader.view, unit);
       const answer = { unit, machine: machineRefOf(leading, home.id), launched: [...launched], mounts };
+
       if (body.do === "check" || body.do === "stage") {
         const source = backupRolesOf(leader.view, body.unit);
         const form = checkRestoreInto(leader.view, source, roles);
         if (time !== undefined) expectPointInTime(leading, source, "ask");
         if (body.do === "check") return answer;
+
         const sender = homeOf(leading, source);
+
         const list = (from?: FormerStandby) =>
           machineRequests.backup(sender, source.by, { do: "list", from }, limitS);
+
         const { found, from } = await openSnapshot(leader, source, list, body);
         const transfer = {
           source: { service: source.unit, by: source.by, settings: verifierOf(source) },
           target: { ...target, by },
           ...{ ...form, snapshot: found.id, time, limitS, ...(from && { from }) },
         };
+
         await machineRequests.transfer(sender, home, transfer, signal);
         return answer;
       }
+
       const origin = (await machineRequests.backup(home, by, { do: body.do, ...target }, limitS)).trim();
-      if (body.do === "swap" && leader.view.state.replicaSets.has(unit))
+      if (body.do === "swap" && leader.view.state.replicaSets.has(unit)) {
         await adoptStaged(requests, { template: unit, machine: home.id, snapshot: origin }, key);
+      }
+
       if (body.do === "keep" && supports(leader.view.state, "datasets")) {
         const event = { kind: "data-rewound", unit, machine: home.id, snapshot: origin } as const;
         resultOf(await leader.propose(event, `restored/${unit}/${attempt}`));
       }
+
       return answer;
     },
   }),
@@ -291,6 +314,7 @@ function homeOf({ leader }: Leading, { by }: BackupRoles) {
   const { placements, machines } = leader.view.state;
   const home = machines.get(placements.get(by)?.machine ?? "");
   if (home) return home;
+
   throw new FlotillaError("unit-not-loaded", `${by} is not placed on any machine`, {
     hint: `run flotillactl load ${by}, or start its timer`,
   });
@@ -302,8 +326,10 @@ function expectRunning({ leader }: Leading, { unit }: BackupRoles, machine: stri
     expectInstance(leader, unit);
     return;
   }
+
   const active = leader.controllers.get(machine)?.units?.of(unit).active;
   if (active === "active") return;
+
   throw new FlotillaError(
     "backup-not-running",
     `cannot back up ${unit} because it is not running (state: ${active ?? "unknown"})`,
@@ -317,7 +343,9 @@ function expectRunning({ leader }: Leading, { unit }: BackupRoles, machine: stri
 function expectInstance({ view, controllers }: Leader, unit: string): void {
   const isUp = ([name, { machine }]: readonly [string, { readonly machine: string }]) =>
     parseUnitName(name).template === unit && controllers.get(machine)?.units?.of(name).active === "active";
+
   if ([...view.state.placements].some(isUp)) return;
+
   throw new FlotillaError("backup-not-running", `cannot back up ${unit} because no instance is running`, {
     hint: `start an instance, such as ${unit.replace("@.", "@1.")}`,
   });
@@ -325,10 +353,13 @@ function expectInstance({ view, controllers }: Leader, unit: string): void {
 
 /** Any other restore unit would ignore the time, and restore the whole snapshot. */
 function expectPointInTime(leading: Leading, roles: BackupRoles, action: string): void {
-  if (action !== "ask" && action !== "list")
+  if (action !== "ask" && action !== "list") {
     throw new FlotillaError("restore-time-invalid", `the action ${action} does not accept a time`);
+  }
+
   const restore = isReplicated(leading, roles.unit) ? roles.by : restorerOf(roles);
   if (snapshotSpecOf(leading.leader.view.catalog, roles).hasPointInTimeRecovery) return;
+
   throw new FlotillaError("restore-time-invalid", `${restore} does not support point-in-time recovery`, {
     hint: "point-in-time recovery requires PostgreSQL with restic: render restore.service again with --set kind=postgresql, and load it with --replace",
   });
@@ -336,6 +367,7 @@ function expectPointInTime(leading: Leading, roles: BackupRoles, action: string)
 
 function restorerOf({ unit, restore }: BackupRoles): string {
   if (restore !== undefined) return restore;
+
   throw new FlotillaError("restore-none", `${unit} has no restore unit`, {
     hint: "make the service require a unit with Restore= in [X-Flotilla]; see flotillactl templates restore.service",
   });

@@ -63,6 +63,7 @@ const datasetView = z.strictObject({
 
 const datasetsQuery = z.object({ name: unitName.optional().describe("default: all datasets") });
 const datasetsAnswer = z.strictObject({ revision, datasets: z.array(datasetView) });
+
 const deleteDataRequest = z.strictObject({
   machine: z.string().min(1).describe("the machine ID"),
   path: z.string().min(1).describe("a directory of the dataset, as listed"),
@@ -132,13 +133,16 @@ async function upgrade(
   key: string,
 ): Promise<string[]> {
   const unit = leader.view.catalog.get(name);
-  if (!unit?.flotilla.data)
+  if (!unit?.flotilla.data) {
     throw new FlotillaError("dataset-unmanaged", `${name} is not a single service with Data=`, {
       hint: "run flotillactl data list to see the datasets; replica sets keep their own directories",
     });
+  }
+
   if (intoPool) await expectRoomInPool(leader, name);
   const given = [{ name, text: unit.text }];
   const options = { desired: undefined, replace: true, renewal: { intoPool } };
+
   const submitted = dryRun
     ? await submitUnits(leader, given, options, async (command) => outcomesOf(leader.view.state, command))
     : await requests.submit(given, options, key);
@@ -149,15 +153,18 @@ async function upgrade(
 async function expectRoomInPool(leader: Leader, name: string): Promise<void> {
   const { machine, paths } = leader.view.state.newestData.get(name) ?? {};
   if (machine === undefined || !paths || isInPool(paths)) return;
+
   const link = linkTo(leader, machine);
   const question = `space ${poolDirectory}`;
   const freeBytes = Number((await link.lookAhead([], [], [question]))?.answers?.get(question));
-  if (Number.isNaN(freeBytes))
+  if (Number.isNaN(freeBytes)) {
     throw new FlotillaError("pool-missing", `cannot find the free space of a pool on machine ${machine}`, {
       hint: "nothing was changed; if the machine has no pool, set pool in cluster.toml and run flotillactl bootstrap",
     });
+  }
+
   const bytes = (await link.listData(paths)).find(({ path }) => path === paths.directory)?.bytes ?? 0;
-  if (bytes > 0.9 * freeBytes)
+  if (bytes > 0.9 * freeBytes) {
     throw new FlotillaError(
       "pool-full",
       `${name} has ${formatSize(bytes)} of data, and the pool on machine ${machine} has ${formatSize(freeBytes)} free`,
@@ -165,6 +172,7 @@ async function expectRoomInPool(leader: Leader, name: string): Promise<void> {
         hint: "nothing was changed; raise the size of the pool in cluster.toml, and run flotillactl bootstrap",
       },
     );
+  }
 }
 
 async function deleteDirectory(
@@ -176,26 +184,34 @@ async function deleteDirectory(
 ): Promise<void> {
   const { view } = leading.leader;
   const { paths, isMarked } = datasetOf(view, unit);
+
   const copy = (await volumeCopiesOf(leading.leader, unit)).find(
     (one) => one.machine === machine && one.path === path,
   );
+
   if (copy?.remove) {
     await confirmed(leading);
-    if (view.state.units.has(unit) && (copy.role === "newest" || copy.role === "replica"))
+    if (view.state.units.has(unit) && (copy.role === "newest" || copy.role === "replica")) {
       throw inUse(path, machine, unit);
+    }
+
     leading.leader.clients.expectWaiting(key);
     return copy.remove();
   }
+
   // Without a backup or restore unit, the directory is only a guess from the service's file.
-  if (!paths || !isMarked)
+  if (!paths || !isMarked) {
     throw new FlotillaError("dataset-unmanaged", `the cluster does not manage the files of ${unit}`, {
       hint: `delete them manually, then run flotillactl data forget ${unit}`,
     });
+  }
+
   const link = linkTo(leading.leader, machine);
   const found = (await link.listData(paths)).find((one) => one.path === path);
+
   // A deposed leader does not know where the service runs now.
   await confirmed(leading);
-  if (!found || roleOf(datasetOf(view, unit), machine, found) === undefined)
+  if (!found || roleOf(datasetOf(view, unit), machine, found) === undefined) {
     throw new FlotillaError(
       "directory-not-found",
       `${path} on machine ${machine} is not a directory of ${unit}`,
@@ -203,17 +219,22 @@ async function deleteDirectory(
         hint: `run flotillactl data list ${unit} to see its directories`,
       },
     );
+  }
+
   const user = userOf(view, unit, machine, found);
   if (user !== undefined) throw inUse(path, machine, user);
+
   leading.leader.clients.expectWaiting(key);
   await link.deleteData(paths.directory, found);
+
   const { placementNumber } = found;
   if (
     view.state.newestData
       .get(unit)
       ?.lostWrites?.some((one) => one.machine === machine && one.stay === placementNumber)
-  )
+  ) {
     await leading.leader.propose({ kind: "lost-writes-located", unit, stay: placementNumber, path: null });
+  }
 }
 
 const inUse = (path: string, machine: string, user: string): FlotillaError =>
@@ -230,10 +251,12 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
   const set = replicaSets.get(name);
   const services = set ? instancesOf(name) : [name];
   const unchecked: DatasetView["unchecked"][number][] = [];
+
   const asked =
     dataset.isMarked || volumeNameIn(dataset.paths?.directory)
       ? [...machines.keys()].sort()
       : [dataset.machine];
+
   const lists = asked.map((id) =>
     directoriesOn(leading, dataset, id).catch((error: unknown) => {
       unchecked.push({
@@ -243,16 +266,20 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
       return [];
     }),
   );
+
   const copies = (await volumeCopiesOf(leading.leader, name)).map(({ machine, remove, ...copy }) => ({
     ...copy,
     machine: machineRefOf(leading, machine),
     isFound: remove !== undefined,
     modifiedAt: null,
   }));
+
   const volume = leading.leader.syncVolumes.statusOf(name);
+
   // The images of a volume stand for the directory inside it.
   const isInVolume = (path: string | null | undefined): boolean => volumeNameIn(path ?? "") !== undefined;
   const found = [...(await Promise.all(lists)).flat().filter(({ path }) => !isInVolume(path)), ...copies];
+
   const onRecord = (role: "newest" | "replica", id?: string, path?: string): DataDirectoryView[] =>
     id === undefined || isInVolume(path) || found.some((one) => one.role === role && one.machine.id === id)
       ? []
@@ -266,10 +293,12 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
             modifiedAt: null,
           },
         ];
+
   const waiting = volume?.state === "waiting" ? volume.problem : whyWaiting(view, name);
   const isLossless = set || (volume && view.catalog.get(name)?.flotilla.maxDataLossMs === undefined);
   const limitMs = isLossless ? 0 : maxDataLossMs(view, name);
   const idle = services.some((unit) => units.has(unit)) ? "unused" : "orphaned";
+
   return {
     name,
     state: waiting ? "waiting" : services.some((unit) => placements.has(unit)) ? "in-use" : idle,
@@ -292,6 +321,7 @@ async function directoriesOn(leading: Leading, dataset: Dataset, id: string): Pr
     const { path, bytes, modifiedMs, omitted } = directory;
     const role = roleOf(dataset, id, directory);
     const modifiedAt = modifiedMs === null ? null : new Date(modifiedMs).toISOString();
+
     return role
       ? [
           {

@@ -12,6 +12,7 @@ export function frozenDiskProblem({
   // The outermost comes first, and the others cannot be thawed before it.
   const [directory] = frozenDirectories ?? [];
   if (directory === undefined) return undefined;
+
   const machine = { id, address, name };
   return problem("disk-frozen", `a disk of ${callMachine(machine)} is frozen`, {
     machine,

@@ -27,11 +27,16 @@ export function describeComparison({
   }
 
   const data = `the data on ${callMachine(machine)}`;
-  if (changes?.files === 0)
+  if (changes?.files === 0) {
     return `${data} are equal to the restored snapshot, but ${describeUnsynced(missingMs)}`;
-  if (changes?.isPartial)
+  }
+
+  if (changes?.isPartial) {
     return `${data} end on ${describeTime(changes.lastWriteAt)}, but ${describeUnsynced(missingMs)}`;
+  }
+
   if (changes) return `the last write was on ${describeTime(changes.lastWriteAt)}`;
+
   return comparisonProblem === undefined
     ? `${data} have not been compared yet`
     : `${data} could not be compared (${comparisonProblem})`;

@@ -36,6 +36,7 @@ export const transferView = z.strictObject({
   by: unitName.describe("the backup or restore unit"),
   bytes: z.int().nullable().describe("approximately what it has copied so far; null if that is unknown"),
 });
+
 type TransferView = Of<typeof transferView>;
 
 /** An explanation must not wait long for a machine that is in trouble. */
@@ -49,6 +50,7 @@ export function viewTransfers(
   const transfers = backupUnitsInGroup(view.catalog, unit).flatMap((by) => {
     const { link, units } = controllers.get(view.homeOf(by) ?? "") ?? {};
     if (!link || !isDerived(by) || units?.of(by).active !== "activating") return [];
+
     const deadline = { clock, limitMs: LIMIT_MS, what: "reading the progress", at: by };
     return withDeadline(link.measureData("progress", by), deadline).then(
       (status) => ({ by, bytes: Number(/^copied (\d+) bytes$/.exec(status)?.[1]) || null }),
@@ -58,5 +60,6 @@ export function viewTransfers(
       },
     );
   });
+
   return Promise.all(transfers);
 }

@@ -132,12 +132,15 @@ export function inUnitCall({
 /** The command line of an operation of the backup unit `unit`. Its processes are stopped after `limitS`. */
 export function backupCommand(unit: string, operation: BackupOperation, limitS: number): readonly string[] {
   const common = { backupUnit: unit, limitS };
+
   const inUnit = (program: string, args: string[], more?: Pick<UnitCall, "options" | "settingsUnit">) =>
     call(...inUnitCall({ ...common, program: programText(program), args, ...more }));
+
   const comparing = (...args: string[]): string[] => [
     ...["timeout", String(limitS), "nice", "-n19", "ionice", "-t", "-c3"],
     ...["sh", "-ec", programWithInput("compare"), "compare", ...args],
   ];
+
   switch (operation.do) {
     case "init":
       return inUnit("store", ["init"]);
@@ -201,6 +204,7 @@ function requestDetails(unit: string, time = "", from?: FormerStandby): string[]
 /** The commands for both machines. The output of `send` is the input of `receive`. */
 export function transferCommands(transfer: Transfer): Record<"send" | "receive", TransferSide> {
   const { source, target, snapshot, time = "", kind, needsHook, limitS } = transfer;
+
   const side = (step: string, { by, settings = "" }: Transfer["source"], options: string, args: string[]) => {
     const name = `restore-into-${target.attempt}-${step}.service`;
     const inUnit = inUnitCall({
@@ -211,8 +215,10 @@ export function transferCommands(transfer: Transfer): Record<"send" | "receive",
       settingsUnit: settings,
       args: [...(step === "send" ? fromMachine(transfer.from) : []), step, ...args],
     });
+
     return { command: callWithInput(...inUnit), cancel: call("cancel", name) };
   };
+
   const origin = `${snapshot} of ${source.service}${time && ` as of ${time}`}`;
   const receiver = [target.attempt, target.service, target.restore ?? ""];
   return {
@@ -257,6 +263,7 @@ export function snapshotsIn(output: string): Snapshot[] {
   const history = new Map(
     lines.map((line) => line.split(" ")).map(([id, origin], rank) => [id, { origin, rank }]),
   );
+
   try {
     const rows = listed.nullable().parse(JSON.parse(json)) ?? [];
     return rows

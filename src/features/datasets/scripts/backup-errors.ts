@@ -266,6 +266,7 @@ function lastLines(output: string, says: RegExp | undefined): string {
     .map((line) => line.trim())
     // A listing that fails still prints its empty array.
     .filter((line) => line !== "" && line !== "[]");
+
   const explaining = lines.findLastIndex((line) => says?.test(line));
   return lines
     .filter((_, index) => index === explaining || index >= lines.length - LINES_MAX)

@@ -19,8 +19,10 @@ import { explainBackup } from "./backup-errors.ts";
 
 /** The manifest of some 400,000 files. */
 const OUTPUT_BYTES_MAX = 32 * 2 ** 20;
+
 /** How much longer than the timeout on the machine the member waits, in milliseconds. */
 export const GRACE_MS = 10_000;
+
 /** A machine that writes gigabytes may answer late. */
 export const SILENCE_MS = 30_000;
 
@@ -41,6 +43,7 @@ export const doBackup = (
     const stdin = inputOf(operation);
     const { exitCode, stdout, stderr } = await runAsRoot(connection, argv, { ...limits, stdin });
     if (exitCode === 0) return stdout;
+
     throw explainBackup(`${stdout}\n${stderr}`, connection.at);
   });
 
@@ -59,6 +62,7 @@ export const transferSnapshot = (
       const { send, receive } = transferCommands(transfer);
       const limitMs = transfer.limitS * 1_000 + GRACE_MS;
       const deadline = { clock: to.clock, limitMs, what: "copying the snapshot", at: to.at };
+
       try {
         await withDeadline(Promise.race([relay(from, send, to, receive), aborted(signal)]), deadline);
       } catch (error) {
@@ -77,6 +81,7 @@ async function relay(
 ): Promise<void> {
   const [sender, receiver] = await Promise.all([start(from, send), start(to, receive)]);
   receiver.channel.resume();
+
   // The receiver would fail at an early end, and its error could hide the sender's.
   sender.channel.pipe(receiver.channel, { end: false });
   await Promise.all([sender.ended().then(() => receiver.channel.end()), receiver.ended()]);
@@ -86,12 +91,14 @@ async function start(connection: Connection, { command }: TransferSide) {
   const channel = await openCommand(connection, asRoot(connection.user, command));
   const stderr = tailOf(channel.stderr);
   const closed = new Promise<unknown>((resolve) => channel.on("close", resolve));
+
   const ended = async (): Promise<void> => {
     const exitCode = await connection.life.during(closed);
     const failure = loginFailure(channel, connection);
     if (failure) throw failure;
     if (exitCode !== 0) throw explainBackup(stderr(), connection.at);
   };
+
   return { channel, ended };
 }
 

@@ -45,6 +45,7 @@ const markerFunctions = withoutComments(shellScript("features/datasets/scripts/m
 const readMark = `${markerFunctions}\n${shellScript("features/datasets/scripts/read-stay.sh").trimEnd()}`;
 
 const hasData = `(set -f; IFS=:; for p in \${BACKUP_MOUNTS:-/}; do [ -z "$(ls -A "$d$p" 2>/dev/null)" ] || exit 0; done; exit 1)`;
+
 /**
  * A power cut must not take the record away from data that the cluster counts as the newest. The service may be able to put a
  * link in the record's place.
@@ -100,6 +101,7 @@ export function restoreSteps(by: string, unit: string, newest: number, where: st
     where === undefined
       ? `code=restore-failed message="no snapshot could be restored"`
       : `code=data-elsewhere message="the latest data of ${unit} is on ${where}, and no snapshot could be restored here"`;
+
   const variables = `newest=${newest} run="${restoreDirectory}/${by}" ${failure}`;
   return guardSteps.map((step) => {
     const [key = "", ...lines] = step.split("\n");
@@ -141,20 +143,28 @@ interface DataSteps {
 export function dataSteps({ state, catalog }: View, name: string, on: string): DataSteps {
   const { restores, backup } = catalog.get(name)?.flotilla ?? {};
   const unit = restores ?? archivedBy(name) ?? backup?.of;
-  if (unit === undefined)
+  if (unit === undefined) {
     return { environment: [], steps: requiredRestoreUnitOf(catalog, name) === undefined ? [] : startSteps };
+  }
+
   const newest = state.newestData.get(unit);
   const hasStandby = newest?.isMarked && newest.copy !== undefined && newest.copy.machine !== on;
   const skip = backup?.isForMachine && restores === undefined && !hasStandby ? [skipWithoutStandby] : [];
   if (!newest?.isMarked) return { environment: [], steps: skip };
+
   const { stay: placementNumber, machine, address, copy } = newest;
   const where = `machine ${machine} (${address})`;
   const copied = copyEnvironment(copy, state.machines.get(copy?.machine ?? ""), on);
+
   // A replica beside the data would be lost with them. An archive unit does not use the standby.
-  if (restores === undefined && (copy?.machine === on || archivedBy(name) !== undefined))
+  if (restores === undefined && (copy?.machine === on || archivedBy(name) !== undefined)) {
     return { environment: [], steps: [...skip, ...backupSteps(placementNumber, where)] };
-  if (backup?.isFrequent)
+  }
+
+  if (backup?.isFrequent) {
     return { environment: [`BACKUP_NEWEST=${placementNumber}`, ...copied], steps: skip };
+  }
+
   return restores === undefined
     ? { environment: copied, steps: [...skip, ...backupSteps(placementNumber, where)] }
     : {
@@ -166,6 +176,7 @@ export function dataSteps({ state, catalog }: View, name: string, on: string): D
 /** Tells a unit on the machine `on` how to reach the standby: locally, or over SSH. */
 function copyEnvironment(copy: NewestData["copy"], host: MachineRecord | undefined, on: string): string[] {
   if (!copy || !host) return [];
+
   const { user, address, port, hostKey } = host;
   const remote = [`BACKUP_HOST=-p ${port} ${user}@${address}`, `BACKUP_HOST_KEY=${hostKey}`];
   return [`BACKUP_COPY=${copy.number}`, ...(host.id === on ? [] : remote)];
@@ -180,11 +191,13 @@ export async function noteMissedRuns(
   const backupUnits = [...observedUnits.units()].filter(
     (unit) => view.catalog.get(unit)?.flotilla.backup !== undefined,
   );
+
   for (const unit of backupUnits) {
     try {
       const run = await link.lastRun(unit);
       const { state } = observedUnits.of(unit);
       if (!run || state?.active !== "inactive" || state.run) continue;
+
       observedUnits.noteState({ ...state, run: { ...run, isPast: true } });
       observed([unit]);
     } catch (error) {
@@ -207,17 +220,22 @@ export async function noteLastPlacement(
   const by = dataOf(view, unit)?.by;
   const placement = view.state.placements.get(unit);
   const known = view.state.newestData.get(unit);
+
   if (
     !supports(view.state, "newest-data") ||
     by === undefined ||
     placement?.machine !== link.inventory.machineId
-  )
+  ) {
     return;
+  }
+
   const placementNumber = placementNumberOf(placement);
   if ((known && known.stay >= placementNumber) || known?.staleStay === placementNumber) return;
+
   const { active, started = 0 } = observedUnits.of(unit);
   const isSeen = active === "active" && started >= placementNumber;
   const newest = known?.isMarked ? known.stay : undefined;
+
   // A new number outdates directories that other machines restored from an earlier snapshot and never used.
   const isHome = known?.machine === placement.machine;
   const origin = await link.markData({
@@ -227,6 +245,7 @@ export async function noteLastPlacement(
     ...(isSeen || isHome ? {} : { ifRan: unit }),
   });
   if (origin === "unmarked") return;
+
   await propose(newestDataCommand(view, placement, origin, true));
 }
 
@@ -246,6 +265,7 @@ export function newestDataCommand(
     origin,
     isMarked,
   } as const;
+
   const left = directoriesLostInFailover(catalog, unit).map(describeDirectory);
   return supports(state, "left-directories") && left.length > 0 ? { ...command, left } : command;
 }
@@ -259,14 +279,19 @@ interface DataOwner {
 /** The service whose data `name` concerns: that unit itself, or the one that it saves or restores. */
 export function dataOf({ catalog }: View, name: string): DataOwner | undefined {
   if (archivedBy(name) !== undefined) return undefined;
+
   const { restores, backup } = catalog.get(name)?.flotilla ?? {};
   const unit = restores ?? backup?.of;
+
   // Instances of a saved template have the same data, and keep each other up to date.
   if (unit !== undefined) return parseUnitName(unit).isTemplate ? undefined : { unit, by: name };
+
   const restoreUnit = requiredRestoreUnitOf(catalog, name);
   if (restoreUnit !== undefined) return { unit: name, by: restoreUnit };
   if (catalog.get(name)?.volume?.access === "local") return { unit: name, by: undefined };
-  if (catalog.get(name)?.flotilla.primary || directoriesLostInFailover(catalog, name).length === 0)
+  if (catalog.get(name)?.flotilla.primary || directoriesLostInFailover(catalog, name).length === 0) {
     return undefined;
+  }
+
   return { unit: name, by: specOf(catalog, name).backupUnit };
 }

@@ -31,21 +31,27 @@ export function derivedUnitsFor(
   { paths, standby, poolIntervalMs }: DataStorage,
 ): Unit[] {
   if (!data) return [];
+
   const names = derivedNames(name);
   const secret = attachments.filter((file) => file.kind === "file" && file.name === data.secret);
   const store = toRepository(name, data, secret, data.archiveMs === undefined ? "backup" : "archive");
+
   const method =
     standby === undefined
       ? store
       : standby === "btrfs"
         ? { ...toBtrfsStandby(name), isFrequent: poolIntervalMs !== undefined }
         : toResticStandby(name, data, secret);
+
   const head = `# Derived by Flotilla from Data= of ${name}: change that unit.\n`;
+
   const unit = (part: string, text: string, files: readonly GivenFile[] = []): Unit =>
     parseUnitWith(part, head + text, files);
+
   const restoreUnit = data.archiveMs === undefined ? method : withArchive(data, method, store);
   const stored = { ...data, ...paths };
   if (!hasSnapshots(data)) return [unit(names.restore, restoreText(name, stored, withoutSnapshots(name)))];
+
   // Only the timer follows the cluster. The limits of age and loss stay those of the declaration.
   const intervalMs = (data.hasOwnInterval ? undefined : poolIntervalMs) ?? data.intervalMs;
   const units = [
@@ -54,7 +60,9 @@ export function derivedUnitsFor(
     // The first run comes at once, because a failover needs a snapshot.
     unit(names.timer, timerText(name, 3, intervalMs)),
   ];
+
   if (data.archiveMs === undefined) return units;
+
   return [
     ...units,
     // The cluster keeps one record for each Backup=, and the service's own record is that of its replica.
@@ -112,7 +120,9 @@ export function toRepository(
   const lock = lockOf(service, role);
   const variables = { ...access, BACKUP_TAG: tagOf(service), BACKUP_LOCK: lock, BACKUP_KIND: data.kind };
   const method = { ...byRestic(service, data, store, secret), standby: undefined, lock, variables };
+
   if (role === "backup") return { ...method, backup: saveAlone(data) };
+
   // A verification of the repository has no restore unit of its own to take the hook from.
   const backup = `${environment({ RESTORE_AFTER: data.hooks.restore, RESTORE_VERIFY: "yes" })}
 ExecStartPre=${call("reach_repository")}
@@ -124,6 +134,7 @@ function toResticStandby(service: string, data: DataOptions, secret: readonly Gi
   // DataStandby=yes must work without a secret file, as btrfs does.
   const isPlain = data.standby === "yes";
   const path = `/var/backups/${tagOf(service)}${isPlain ? ".replica" : ""}`;
+
   // The secret file of a repository overrides Environment=.
   const settings = [
     ...(data.archiveMs === undefined ? [] : [`export RESTIC_REPOSITORY=${path};`]),
@@ -131,6 +142,7 @@ function toResticStandby(service: string, data: DataOptions, secret: readonly Gi
       ? [`unset RESTIC_PASSWORD_FILE RESTIC_PASSWORD_COMMAND; export RESTIC_PASSWORD=${REPLICA_PASSWORD};`]
       : []),
   ];
+
   const restic = [...settings, resticThroughLogin("replication.key")].join(" ");
   const store = { RESTIC_REPOSITORY: path, BACKUP_RESTIC: restic };
   const method = {
@@ -138,7 +150,9 @@ function toResticStandby(service: string, data: DataOptions, secret: readonly Gi
     standby: "restic" as const,
     lock: lockOf(service),
   };
+
   if (data.archiveMs === undefined) return { ...method, backup: saveAlone(data) };
+
   const backup = `${savesStopped(data)}
 Environment=BACKUP_ARCHIVED=${lockOf(service, "archive")}.clean
 ${saveInTurn(service, data, derivedNames(service).archive, ["--keep-last=20"])}`;
@@ -234,12 +248,14 @@ function withArchive(data: DataOptions, standby: Method, store: Repository): Met
     RESTORE_AFTER: data.hooks.restore,
     RESTORE_STAGED: isBtrfs(standby) ? "btrfs" : undefined,
   });
+
   const restore = [
     ...secretLines(lacking),
     environment({ RESTIC_REPOSITORY: data.repository ?? "" }),
     `ExecStart=/usr/bin/env ${variables.map(quoteExec).join(" ")} ${call("restore_archive")}`,
     standby.restore,
   ];
+
   return { ...standby, restore: restore.join("\n"), files: [...standby.files, ...lacking] };
 }
 
@@ -264,6 +280,7 @@ function restoreText(service: string, data: StoredData, method: Method): string 
   const program = data.archiveMs === undefined ? alone : "restore-archive";
   const mounting = `ExecStartPre=${call("import_paths")}\nExecStartPost=${call("mount_paths")}\n`;
   const parents = data.mounts?.map((path) => parentPath(path) ?? "/") ?? [];
+
   return `[Unit]
 Description=Restore of ${service}
 Before=${service}

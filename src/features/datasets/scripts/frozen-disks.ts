@@ -31,6 +31,7 @@ export async function findFrozenDirectories(connection: Connection): Promise<str
     args: [runDirectory, String(FROZEN_S), "/", "/var/lib", poolDirectory],
     failure: { code: "data-command-failed" },
   });
+
   return stdout.split("\n").filter(Boolean);
 }
 
@@ -41,6 +42,7 @@ export function watchDisks(
   observed: Pick<MachineController, "frozenDirectories">,
 ): void {
   let isClosed = false;
+
   const probe = async (): Promise<void> => {
     try {
       observed.frozenDirectories = await link.findFrozenDirectories();
@@ -49,8 +51,10 @@ export function watchDisks(
         machine: link.inventory.machineId,
       });
     }
+
     if (!isClosed) cancel = clock.after(INTERVAL_MS, probe);
   };
+
   let cancel = clock.after(INTERVAL_MS, probe);
   void link.closed.then(() => {
     isClosed = true;

@@ -66,12 +66,15 @@ export const hooks: ScriptHooks = {
     const supplied = backup || restores ? withSuppliedPrograms(given) : { record: given, steps: [] };
     const record = withReplicationKey(view, supplied.record);
     const { environment, steps } = dataSteps(view, given.name, machine);
+
     const pinned = backup
       ? pinsOf(view.state, archivedBy(given.name) ?? backup.of).filter(({ by }) => by === given.name)
       : [];
+
     const isFinal = finalBackupBy(view, given.name, machine)?.isDue === true;
     const isWatched = (backup || restores) && isDerived(given.name);
     const rate = isWatched && backup && view.state.transferRate;
+
     return {
       record,
       steps: [...supplied.steps, ...steps, ...(isWatched ? progressLines : [])],

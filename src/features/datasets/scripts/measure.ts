@@ -22,6 +22,7 @@ export async function measureData(
     outputBytesMax: 2 * 2 ** 20,
     failure: { code: "data-command-failed" },
   });
+
   return stdout.trim();
 }
 
@@ -46,18 +47,23 @@ export function parseRuns(journal: string): Run[] {
     const [, pauseMs = 0] = /^paused \S+ for (\d+) ms$/.exec(String(entry["MESSAGE"])) ?? [];
     if (current) current.pauseMs = Math.max(current.pauseMs, Number(pauseMs));
     if (current && String(entry["MESSAGE"]).startsWith("backup-shared:")) current.isShared = true;
+
     const summary = SUMMARY.exec(String(entry["MESSAGE"]));
     if (summary) {
       runs.push({ durationMs: Number(summary[1]), pauseMs: Number(summary[2] ?? 0) });
       current = undefined;
     }
+
     if (entry["JOB_TYPE"] !== "start") continue;
+
     const result = entry["JOB_RESULT"];
     if (current && result === "done") {
       const { startMs, ...run } = current;
       runs.push({ durationMs: atMs - startMs, ...run });
     }
+
     current = result === undefined ? { startMs: atMs, pauseMs: 0 } : undefined;
   }
+
   return runs;
 }

@@ -34,6 +34,7 @@ export function parseUsages(output: string): Usages {
 
 function parseUsage(text: string): DatasetUsage | null {
   if (/^unmeasured$/m.test(text)) return null;
+
   const rows = [...text.matchAll(/^(data|latest|set-aside|history) (\d+) (\d+) (.+)$/gm)].map(
     ([, kind = "", bytes, fileBytes, path = ""]) => ({
       kind,
@@ -42,8 +43,10 @@ function parseUsage(text: string): DatasetUsage | null {
       path,
     }),
   );
+
   const sum = (...kinds: string[]): number =>
     rows.reduce((total, { kind, bytes }) => total + (kinds.includes(kind) ? bytes : 0), 0);
+
   const { bytes = 0, fileBytes = 0 } = rows.find(({ kind }) => kind === "data" || kind === "latest") ?? {};
   return {
     bytes: sum("data", "latest", "set-aside", "history"),

@@ -7,6 +7,7 @@ import { dataKinds } from "../options/kinds.ts";
 
 const kindScripts = [...dataKinds.values()].flatMap(({ scripts }) => scripts);
 const restic = ["restic", "history"];
+
 const save = [
   ...restic,
   "replica",
@@ -19,6 +20,7 @@ const save = [
   "progress",
   "save",
 ];
+
 const store = [
   ...restic,
   "replica",
@@ -29,6 +31,7 @@ const store = [
   "store",
   ...new Set(kindScripts),
 ];
+
 const restore = [...restic, "replica", "marker", "layout", "progress", "mount", "restore"];
 
 /** The scripts of each program, besides common.sh, durable.sh and those of the kind. */
@@ -54,6 +57,7 @@ export const programs = new Map(
 function lookUp<T>(table: ReadonlyMap<string, T>, key: string, noun: string): T {
   const found = table.get(key);
   if (found) return found;
+
   throw new FlotillaError(
     "template-parameter-invalid",
     `${noun} ${JSON.stringify(key)} is not one of ${[...table.keys()].join(", ")}`,

@@ -29,6 +29,7 @@ async function run(
     limitMs,
     failure: { code: FAILURE },
   });
+
   return stdout.trim();
 }
 
@@ -40,6 +41,7 @@ export async function checkReplica(
 ): Promise<ReplicaCondition> {
   const output = await run(connection, ["examine", method, path, String(assignment)], CHECK_MS_MAX, password);
   if (output === "intact" || output === "empty") return output;
+
   const damage = /^damaged: (.+)$/.exec(output)?.[1];
   if (damage !== undefined) return { damage };
   throw new FlotillaError(FAILURE, `unexpected output: ${output.slice(0, 200)}`, { at: connection.at });

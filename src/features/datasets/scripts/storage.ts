@@ -51,6 +51,7 @@ async function run(connection: Connection, args: readonly string[], limitMs: num
     limitMs,
     failure: { code: "data-command-failed" },
   });
+
   return stdout;
 }
 
@@ -61,6 +62,7 @@ export async function listData(connection: Connection, paths: DatasetPaths): Pro
 
 export function parseDirectories(output: string): DataDirectory[] {
   const lines = output.matchAll(/^(data|set-aside|snapshots)\t(\d+)\t(\d*)\t(\d*)\t(.+)$/gm);
+
   // They belong to the dataset's own directory, which is listed first.
   const omitted = output.match(/(?<=^omitted\t).+/gm);
   return [...lines].map(([, kind, placementNumber, bytes, modified, path = ""], index) => ({
@@ -96,6 +98,7 @@ export async function findRestoredSnapshot(
     args: ["restored_snapshot", directory, `${restoreDirectory}/${by}.log`],
     failure: { code: "data-command-failed" },
   });
+
   return /^[\da-f]{8}$/m.exec(stdout)?.[0] ?? null;
 }
 
@@ -142,6 +145,7 @@ export async function inspectPool(connection: Connection): Promise<PoolReport | 
     args: [poolDirectory, unitFile],
     asUser: true,
   });
+
   return parsePool(stdout, stderr);
 }
 
@@ -149,6 +153,7 @@ export function parsePool(output: string, stderr: string): PoolReport | undefine
   const [state, blocks = ""] = output.split("\n");
   if (state === "none") return undefined;
   if (state === "unmounted") return { state };
+
   const spaces = [...output.matchAll(/^(\S+), (\S+): total=(\d+), used=(\d+)/gm)].map(
     ([, kind = "", profile, total, used]) => ({
       kind,
@@ -157,15 +162,20 @@ export function parsePool(output: string, stderr: string): PoolReport | undefine
       used: Number(used),
     }),
   );
+
   const metadata = spaces.find(({ kind }) => kind.endsWith("Metadata"));
   const reserve = spaces.find(({ kind }) => kind === "GlobalReserve");
-  if ((state !== "mounted" && state !== "read-only") || !metadata || !reserve)
+  if ((state !== "mounted" && state !== "read-only") || !metadata || !reserve) {
     throw new FlotillaError("pool-unreadable", stderr.trim() || `unexpected output: ${output.slice(0, 200)}`);
+  }
+
   const [blockBytes = 0, all = 0, available = 0] = blocks.split(" ").map(Number);
+
   // The reserve is a part of the metadata.
   const allocated = spaces.reduce((sum, { total, copies }) => sum + total * copies, -reserve.total);
   const unallocated = Math.max(0, blockBytes * all - allocated);
   const metadataUsedBytes = metadata.used + reserve.total;
+
   return {
     state,
     sizeBytes: blockBytes * all,
@@ -178,6 +188,7 @@ export function parsePool(output: string, stderr: string): PoolReport | undefine
 /** The first inspection waits, because a new leader has more urgent work. */
 const FIRST_MS = 2_000;
 const INTERVAL_MS = 10_000;
+
 /** Bootstrap can add a pool at any time. */
 const WITHOUT_POOL_MS = 60_000;
 
@@ -188,19 +199,25 @@ export function watchPool(
   observed: Pick<MachineController, "pool">,
 ): void {
   let isClosed = false;
+
   const onFailure = (error: unknown): PoolReport | undefined => {
-    if (observed.pool || hasCode(error, "pool-unreadable"))
+    if (observed.pool || hasCode(error, "pool-unreadable")) {
       return { state: "unknown", error: describeError(error) };
+    }
+
     // A machine that is merely slow must not be said to have a pool.
     log("info", `could not look for a pool: ${describeError(error)}`, { machine: link.inventory.machineId });
     return undefined;
   };
+
   const inspect = async (): Promise<void> => {
     const pool = await link.inspectPool().catch(onFailure);
     if (isClosed) return;
+
     observed.pool = pool;
     cancel = clock.after(pool ? INTERVAL_MS : WITHOUT_POOL_MS, inspect);
   };
+
   let cancel = clock.after(FIRST_MS, inspect);
   void link.closed.then(() => {
     isClosed = true;
@@ -237,10 +254,12 @@ export async function authorizeReplication(connection: Connection, grants: reado
       `${accessDirectory}/replica-access.sh`,
       idOf(grant),
     ]).join(" ");
+
     return grant.keys.map(
       (key) => `restrict,command="${command} \\"$SSH_ORIGINAL_COMMAND\\"" ${key} flotilla-replication`,
     );
   });
+
   await runScript(connection, {
     shell: "sh",
     text: withDurableWrites(shellScript("features/datasets/scripts/authorize-replication.sh")),

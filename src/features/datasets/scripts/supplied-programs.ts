@@ -30,6 +30,7 @@ const callsBtrfsScript = (text: string): boolean => text.includes(`%n/${BTRFS_SC
 export function withEmbeddedPrograms({ name, text, attachments }: Unit): Unit {
   const embedded = text.replace(INPUT, (_line, _file, program, kind) => programLines(program, kind));
   if (!callsBtrfsScript(text)) return parseUnitWith(name, embedded, attachments);
+
   return parseUnitWith(name, embedded.replace("[X-Flotilla]\n", `$&File=${BTRFS_SCRIPT}\n`), [
     ...attachments,
     programFile(BTRFS_SCRIPT),
@@ -41,10 +42,12 @@ const programFiles = new Map<string, Attachment>();
 function programFile(name: string): Attachment {
   const known = programFiles.get(name);
   if (known) return known;
+
   const [program = "", kind] = name.split(".");
   const text = name === BTRFS_SCRIPT ? btrfsScript() : `${programText(program, kind)}\n`;
   const file: Attachment = { kind: "file", name, text, mode: 0o644, isSecret: false };
   programFiles.set(name, file);
+
   return file;
 }
 
@@ -71,11 +74,14 @@ function supply(record: UnitRecord): SuppliedUnit {
   const replacement = replacementOf(embeddedProgram(wholeText(text, files)));
   const input = replacement ?? requestedProgram(name, text);
   const stored = files.find((file) => file.name === BTRFS_SCRIPT);
+
   const needsScript = stored
     ? replacementOf(stored.text) !== undefined
     : isDerived(name) && callsBtrfsScript(text);
+
   const names = [...(input ? [input] : []), ...(needsScript ? [BTRFS_SCRIPT] : [])];
   if (names.length === 0) return { record, steps: [] };
+
   const programs = names.map(programFile);
   const version = scriptVersion(programs.map((file) => file.text).join());
   return {
@@ -106,5 +112,6 @@ export function commitsSnapshots({ name, text, files = [] }: UnitRecord): boolea
       [...dataKinds.keys()].map((kind) => embeddedProgram(programLines(program, kind))),
     ),
   );
+
   return committingTexts.has(embedded);
 }

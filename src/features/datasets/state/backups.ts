@@ -94,6 +94,7 @@ function noteBatch(ctx: ApplyContext, { runs }: { runs: readonly RoutineRun[] })
     const isFailing = ctx.state.backups.get(run.unit)?.failingSince !== undefined;
     if (machine === run.machine && copy?.number === run.number && !isFailing) noteSaved(ctx, run);
   }
+
   return done();
 }
 
@@ -101,16 +102,21 @@ function noteBatch(ctx: ApplyContext, { runs }: { runs: readonly RoutineRun[] })
 function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
   const { unit, by, machine, startedAt, last } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
+
   const before = ctx.state.backups.get(unit);
+
   // restic skips the data that it believes a replica to have, so later snapshots share the damage.
   if (last === undefined && ctx.state.newestData.get(unit)?.copy?.check?.damage) return done();
+
   // A run that began before the standby was chosen replicated to another machine.
   const chosenAt = ctx.state.newestData.get(unit)?.copy?.since;
   const isOld = [before?.at, chosenAt].some((at) => at != null && at >= startedAt);
   if (last === undefined && isOld) return done();
+
   const at = Math.max(startedAt, before?.at ?? startedAt);
   const { failingSince, ...kept }: Partial<Backup> = before ?? {};
   noteRecoveryPoint(ctx, command);
+
   const previous = before?.at && supports(ctx.state, "partial-comparisons") ? { previousAt: before.at } : {};
   ctx.state.backups.set(unit, {
     ...kept,
@@ -121,10 +127,14 @@ function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
     isLate: false,
     ...(last ? { last } : {}),
   });
+
   if (last !== undefined) ctx.changes.units.add(by);
   touch(ctx, unit);
-  if (before?.isLate || failingSince !== undefined)
+
+  if (before?.isLate || failingSince !== undefined) {
     ctx.tell({ kind: "backup-good", unit: serviceOf(unit), machine, by });
+  }
+
   return done();
 }
 
@@ -134,10 +144,13 @@ function noteBackupFailed(
   { unit, by, startedAt }: { unit: string; by: string; startedAt: number },
 ): Answer {
   const before = ctx.state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
-  if (!ctx.state.units.has(by) || (before.at ?? 0) >= startedAt)
+  if (!ctx.state.units.has(by) || (before.at ?? 0) >= startedAt) {
     return refused("stale-decision", `${by} no longer exists, or a later run succeeded`);
+  }
+
   ctx.state.backups.set(unit, { ...before, failingSince: startedAt });
   touch(ctx, unit);
+
   const standby = ctx.state.newestData.get(unit)?.copy?.machine ?? null;
   ctx.tell({ kind: "backup-failed", unit: serviceOf(unit), by, standby });
   return done();
@@ -153,9 +166,12 @@ interface BackupLate {
 function noteLate(ctx: ApplyContext, command: BackupLate): Answer {
   const { unit, by, lastAt, maxAgeMs } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
+
   const before = ctx.state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
-  if (before.isLate || before.at !== lastAt)
+  if (before.isLate || before.at !== lastAt) {
     return refused("stale-decision", `a backup of ${unit} has completed in the meantime`);
+  }
+
   ctx.state.backups.set(unit, { ...before, isLate: true });
   touch(ctx, unit);
   ctx.tell({ kind: "backup-late", unit: serviceOf(unit), maxAgeMs });
@@ -175,16 +191,21 @@ interface BackupVerified {
 function noteVerified(ctx: ApplyContext, command: BackupVerified): Answer {
   const { unit, by, machine, snapshot, problem } = command;
   const { state, at } = ctx;
-  if (!state.units.has(by) || state.placements.get(by)?.machine !== machine)
+  if (!state.units.has(by) || state.placements.get(by)?.machine !== machine) {
     return refused("stale-decision", `${by} is no longer on that machine`);
+  }
+
   const before = state.backups.get(unit) ?? { by, at: null, machine: null, isLate: false };
   const had = before.verification;
   const good = snapshot === null ? (had?.good ?? null) : { snapshot, at };
   state.backups.set(unit, { ...before, verification: { at, problem, good } });
   touch(ctx, unit);
+
   const hadProblem = had !== undefined && had.problem !== null;
-  if (problem !== null && !hadProblem)
+  if (problem !== null && !hadProblem) {
     ctx.tell({ kind: "backup-unproven", unit: serviceOf(unit), machine, reason: problem });
+  }
+
   if (problem === null && hadProblem) ctx.tell({ kind: "backup-proven", unit: serviceOf(unit), machine });
   return done();
 }

@@ -36,13 +36,19 @@ function noteCompared(
   const lost = newestData.get(unit)?.lostWrites?.find((one) => one.stay === stay);
   if (!lost || lost.changes) return done();
   if ("problem" in outcome) return updateLostWrites(ctx, unit, stay, () => ({ ...lost, ...outcome }));
+
   const period = outcome.isPartial && { missingMs: lost.missingMs };
   ctx.tell({ kind: "writes-compared", unit, machine: lost.machine, lostAt: lost.at, ...outcome, ...period });
-  if (outcome.files > 0 || (outcome.isPartial && !wasIdle(lost, outcome)))
+
+  if (outcome.files > 0 || (outcome.isPartial && !wasIdle(lost, outcome))) {
     return updateLostWrites(ctx, unit, stay, ({ problem: _, ...rest }) => ({ ...rest, changes: outcome }));
+  }
+
   const history = stays.get(unit) ?? [];
   const restored = history.findLast(({ since }) => since <= lost.at);
-  if (restored && !outcome.isPartial)
+  if (restored && !outcome.isPartial) {
     stays.set(unit, history.with(history.indexOf(restored), { ...restored, missingMs: 0 }));
+  }
+
   return updateLostWrites(ctx, unit, stay, () => undefined);
 }

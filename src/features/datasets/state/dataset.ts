@@ -91,13 +91,17 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
   const { unit, machine, stay, origin, isMarked, left } = command;
   const { newestData, machines, placements } = ctx.state;
   const placement = placements.get(unit);
-  if (!ctx.state.units.has(unit) || placement?.machine !== machine || placementNumberOf(placement) !== stay)
+  if (!ctx.state.units.has(unit) || placement?.machine !== machine || placementNumberOf(placement) !== stay) {
     return refused("stale-decision", `the placement of ${unit} has changed`);
+  }
+
   const before = newestData.get(unit);
   const isKnown = before && before.stay >= stay && (before.isMarked || !isMarked);
   if (isKnown || (origin === "stale" && before?.staleStay === stay)) return done();
+
   const isStale = before !== undefined && origin === "stale";
   const address = machines.get(machine)?.address ?? "";
+
   // A replica on the same machine as the data would be lost with them.
   const copy = before?.copy && before.copy.machine !== machine ? { copy: before.copy } : {};
   const dataset = supports(ctx.state, "datasets") ? before : undefined;
@@ -105,12 +109,14 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
     ...carryOver(dataset, command, placement.since),
     ...withLostWrites(ctx, dataset, command),
   };
+
   newestData.set(
     unit,
     isStale
       ? { ...before, ...fields, staleStay: stay }
       : { stay, machine, address, isMarked, staleStay: null, ...copy, ...fields },
   );
+
   ctx.changes.units.add(unit);
   if (origin === "restored") {
     const missingMs = dataset ? noteLoss(ctx, placement, dataset) : noteMissing(ctx, placement);
@@ -123,11 +129,16 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
       ...(supports(ctx.state, "compared-writes") && { isEstimate: true }),
     });
   }
+
   if (!before) return done();
+
   const start = { unit, machine, latest: locationOf(before) };
   if (isStale) ctx.tell({ kind: "data-stale", ...start });
-  if (left ? before.machine !== machine : origin === "left")
+
+  if (left ? before.machine !== machine : origin === "left") {
     ctx.tell({ kind: "data-left", ...start, directories: left ?? null });
+  }
+
   return done();
 }
 
@@ -147,11 +158,14 @@ function carryOver(before: NewestData, command: NewestDataFound, since: number):
     machine,
     stay,
   } = before;
+
   const kept = { paths, keys, acceptedIn, ...(shortenedAt !== undefined && { shortenedAt }) };
+
   // A service without a restore unit may be writing to a directory that was left behind.
   if (command.origin === "stale" || !command.isMarked) return { ...kept, superseded: [] };
   if (command.machine === machine) return { ...kept, superseded, restoredAt, fallback };
   if (command.origin !== "restored") return kept;
+
   const left = before.departure?.isSaved ? [{ machine, stay }] : [];
   return { ...kept, restoredAt: since, superseded: [...superseded, ...left].slice(-SUPERSEDED_MAX) };
 }
@@ -165,12 +179,15 @@ function withLostWrites(
   const { lostWrites, machine, stay, paths, isMarked, copy } = before;
   const ms = unsavedMs(before, departureOf(state, found.unit, before));
   const isLoss = found.origin === "restored" && found.machine !== machine && ms > 0;
-  if (!supports(state, "lost-writes") || !isLoss || !paths || !isMarked)
+  if (!supports(state, "lost-writes") || !isLoss || !paths || !isMarked) {
     return lostWrites ? { lostWrites } : {};
+  }
+
   const { directory } = paths;
   const lost = { machine, stay, at, directory, path: directory, missingMs: Number.isFinite(ms) ? ms : null };
   const source = copy && supports(state, "compared-writes") ? { standby: copy.machine } : {};
   const evidence = before.departure?.evidence;
+
   return {
     lostWrites: [...(lostWrites ?? []), { ...lost, ...source, ...(evidence && { evidence }) }].slice(
       -SUPERSEDED_MAX,
@@ -183,8 +200,11 @@ function noteLoss({ state }: ApplyContext, { unit }: Placement, before: NewestDa
   const missingMs = unsavedMs(before, departureOf(state, unit, before));
   const history = state.stays.get(unit) ?? [];
   const present = history.at(-1);
-  if (present && Number.isFinite(missingMs))
+
+  if (present && Number.isFinite(missingMs)) {
     state.stays.set(unit, history.with(-1, { ...present, missingMs }));
+  }
+
   return Number.isFinite(missingMs) ? missingMs : null;
 }
 
@@ -193,19 +213,23 @@ function noteStandby(ctx: ApplyContext, command: { unit: string; stay: number; m
   const { unit, stay, machine } = command;
   const { newestData, machines, backups } = ctx.state;
   const newest = newestData.get(unit);
-  if (newest?.stay !== stay || newest.machine === machine || !machines.has(machine))
+  if (newest?.stay !== stay || newest.machine === machine || !machines.has(machine)) {
     return refused(
       "stale-decision",
       `the latest data of ${unit} has moved, or machine ${machine} no longer exists`,
     );
+  }
+
   const { fallback: _, ...kept } = newest;
   newestData.set(unit, { ...kept, copy: { machine, number: ++ctx.state.generation, since: ctx.at } });
+
   const backup = backups.get(unit);
   if (backup) {
     const { failingSince: _earlier, ...withoutFailure } = backup;
     const carried = supports(ctx.state, "failures-per-standby") ? withoutFailure : backup;
     backups.set(unit, { ...carried, at: null, machine: null });
   }
+
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "copy-place", unit, machine, failed: null });
   return done();
@@ -213,8 +237,9 @@ function noteStandby(ctx: ApplyContext, command: { unit: string; stay: number; m
 
 /** Replication to a lost standby is interrupted until it returns or another machine is chosen. */
 export function reportLostStandby({ state, tell }: ApplyContext, machine: string): void {
-  for (const [unit, { copy }] of state.newestData)
+  for (const [unit, { copy }] of state.newestData) {
     if (copy?.machine === machine) tell({ kind: "copy-away", unit, machine });
+  }
 }
 
 /** Before format 7: the snapshot lacks the writes between its start and the last time the service was seen running. */
@@ -224,6 +249,7 @@ function noteMissing({ state }: ApplyContext, { unit, since }: Placement): numbe
   const [before, present] = history.slice(-2);
   const seenUntil = before?.left?.awayFrom ?? before?.left?.at;
   if (savedAt === null || savedAt > since || seenUntil === undefined || !present) return null;
+
   const missingMs = Math.max(0, seenUntil - savedAt);
   state.stays.set(unit, [...history.slice(0, -1), { ...present, missingMs }]);
   return missingMs;
@@ -363,6 +389,7 @@ export function usableFallbackOf({ newestData }: ClusterState, unit: string): Fa
 /** For a service that left before format 7, the departure is derived from its placement history. */
 export function departureOf(state: ClusterState, unit: string, dataset: NewestData): Departure {
   if (dataset.departure) return dataset.departure;
+
   const left = state.stays.get(unit)?.findLast(({ machine }) => machine === dataset.machine)?.left;
   if (!left) return { at: 0, savedAt: null, isFailover: false };
   return { at: left.at, savedAt: state.backups.get(unit)?.at ?? null, isFailover: left.proof !== "stopped" };
@@ -390,6 +417,7 @@ export const locationOf = ({ paths, machine, address }: NewestData): DataLocatio
 function update(ctx: ApplyContext, unit: string, next: (dataset: NewestData) => Partial<NewestData>): Answer {
   const dataset = ctx.state.newestData.get(unit);
   if (!dataset || !supports(ctx.state, "datasets")) return notFound(unit);
+
   ctx.state.newestData.set(unit, { ...dataset, ...next(dataset) });
   ctx.changes.units.add(unit);
   return done();
@@ -410,15 +438,18 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
   const { unit, machine, bootId } = placement;
   const { newestData, machines, backups } = ctx.state;
   if (newestData.get(unit)?.machine !== machine) return;
+
   const { status, suspected } = machines.get(machine) ?? {};
   const isStopped = proof.kind === "stopped";
   const silentAt = !isStopped && suspected?.bootId === bootId ? suspected.at : ctx.at;
   const latestAt = Math.max(silentAt, Math.min(servedUntil(ctx.state, placement, silentAt), ctx.at));
   const stoppedAt = fencedAt(ctx.state, placement);
+
   // A backup after the fence shows that a clock was wrong.
   const at = stoppedAt < (backups.get(unit)?.at ?? 0) ? latestAt : Math.min(latestAt, stoppedAt);
   const evidence = { bootId, previousBackupAt: backups.get(unit)?.previousAt ?? null };
   const isWaitOver = proof.kind === "fence-device" && supports(ctx.state, "return-order");
+
   update(ctx, unit, ({ fallback }) => {
     const savedAt = fallback ? fallback.savedAt : (backups.get(unit)?.at ?? null);
     const departure = {
@@ -428,6 +459,7 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
       ...(isWaitOver && { isWaitOver }),
       ...(supports(ctx.state, "partial-comparisons") && { evidence }),
     };
+
     return { departure, ...(fallback ? { copy: fallback.copy } : {}) };
   });
 }
@@ -437,8 +469,10 @@ export function noteRecoveryPoint(ctx: ApplyContext, saved: BackupSucceeded): vo
   const { unit, machine, startedAt, last } = saved;
   const dataset = ctx.state.newestData.get(unit);
   if (dataset?.machine !== machine) return;
+
   if (dataset.fallback) update(ctx, unit, () => ({ fallback: undefined }));
   if (last === undefined) return;
+
   const departure = departureOf(ctx.state, unit, dataset);
   update(ctx, unit, () => ({ departure: { ...departure, savedAt: startedAt, isSaved: true } }));
 }
@@ -451,13 +485,16 @@ export function grantConsent(ctx: ApplyContext, units: readonly string[] = []): 
 /** Call it when a service stays on `machine` or is placed there. Unused consent must not cover a later failure. */
 export function withdrawConsent(ctx: ApplyContext, unit: string, machine: string): void {
   const dataset = ctx.state.newestData.get(unit);
-  if (dataset?.machine === machine && isLossAccepted(dataset))
+  if (dataset?.machine === machine && isLossAccepted(dataset)) {
     update(ctx, unit, () => ({ acceptedIn: undefined }));
+  }
 }
 
 function acceptDataLoss(ctx: ApplyContext, { unit }: { unit: string }): Answer {
-  if (ctx.state.placements.has(unit))
+  if (ctx.state.placements.has(unit)) {
     return refused("data-not-waiting", `${unit} is no longer waiting for its data`);
+  }
+
   return update(ctx, unit, (dataset) => {
     ctx.tell({ kind: "data-loss-accepted", unit, latest: locationOf(dataset) });
     return { acceptedIn: ctx.state.generation };
@@ -475,12 +512,15 @@ declare module "../../../core/cluster/hooks.ts" {
 
 function forgetDataset(ctx: ApplyContext, { unit }: { unit: string }): Answer {
   if (ctx.state.replicaSets.has(unit)) return forgetReplicaSet(ctx, unit);
+
   const dataset = ctx.state.newestData.get(unit);
   if (!dataset) return notFound(unit);
+
   ctx.state.newestData.delete(unit);
   for (const hooks of hooksOf("state")) hooks.datasetForgotten?.(ctx, unit);
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "data-forgotten", unit, latest: locationOf(dataset) });
+
   return done();
 }
 
@@ -491,10 +531,13 @@ function importDataset(
 ): Answer {
   const address = state.machines.get(machine)?.address;
   if (address === undefined) return refused("machine-not-found", `no such machine: ${machine}`);
+
   const [required] = hooksOf("state").flatMap((hooks) => hooks.importMachine?.(state, unit) ?? []);
   const home = state.placements.get(unit)?.machine ?? required ?? machine;
-  if (state.newestData.get(unit)?.stay || home !== machine)
+  if (state.newestData.get(unit)?.stay || home !== machine) {
     return refused("dataset-in-use", `${unit} has other data already, or is on another machine`);
+  }
+
   const departure = { at: 0, savedAt: null, isFailover: false };
   state.newestData.set(unit, { stay: 0, machine, address, isMarked: false, staleStay: null, departure });
   changes.units.add(unit);
@@ -509,6 +552,7 @@ function notePaths(ctx: ApplyContext, { unit, paths }: { unit: string; paths: Da
       const isSame = other.machine === machine && other.paths?.directory === paths.directory;
       if (isSame && !units.has(name)) newestData.delete(name);
     }
+
     return { paths };
   });
 }
@@ -588,13 +632,16 @@ function replaceStandby(
   const [dataset, backup] = [newestData.get(unit), backups.get(unit)];
   const isHome = placements.get(unit)?.machine === dataset?.machine;
   const hasCause = isForSpace || backup?.failingSince !== undefined;
-  if (dataset?.copy?.number !== number || !backup || !hasCause || !isHome)
+  if (dataset?.copy?.number !== number || !backup || !hasCause || !isHome) {
     return refused("stale-decision", `the replication state of ${unit} has changed`);
+  }
+
   const failed = dataset.copy.machine;
   const fallback = dataset.fallback ?? { copy: dataset.copy, savedAt: backup.at, tried: [] };
   const isBack = machine === fallback.copy.machine;
   backups.set(unit, { ...backup, at: isBack ? fallback.savedAt : null });
   ctx.tell({ kind: "copy-place", unit, machine, failed, ...(isForSpace && { isForSpace }) });
+
   return update(ctx, unit, () => ({
     copy: { machine, number: isBack ? fallback.copy.number : ++ctx.state.generation, since: ctx.at },
     fallback: { ...fallback, tried: isForSpace ? [failed] : [...fallback.tried, failed] },

@@ -30,12 +30,14 @@ function notePinDeleted(
   const pins = pinsOf(ctx.state, unit);
   const pin = pins.find((one) => one.id === id && one.machines.includes(machine));
   if (!pin) return done();
+
   const machines = pin.machines.filter((one) => one !== machine);
   const remaining = machines.length > 0 ? { ...pin, machines } : null;
   ctx.state.pinnedSnapshots.set(
     unit,
     pins.flatMap((one) => (one.id === id ? (remaining ?? []) : one)),
   );
+
   for (const hooks of hooksOf("state")) hooks.pinDeleted?.(ctx, unit, id, remaining);
   ctx.changes.units.add(unit).add(pin.by);
   if (!remaining) ctx.tell({ kind: "restore-point-deleted", unit, machine, snapshot: id, time: pin.time });
@@ -45,6 +47,7 @@ function notePinDeleted(
 function noteShortened(ctx: ApplyContext, { unit, machine }: Deletion): Answer {
   const dataset = ctx.state.newestData.get(unit);
   if (!dataset) return done();
+
   ctx.state.newestData.set(unit, { ...dataset, shortenedAt: ctx.at });
   ctx.tell({ kind: "history-shortened", unit, machine });
   return done();

@@ -89,10 +89,13 @@ function describeCompared(event: EventFields["writes-compared"]): string {
   const failover = `in the failover on ${describeTime(lostAt)}`;
   const equal = `its data on machine ${machine} are equal to the restored snapshot`;
   const unsynced = describeUnsynced(missingMs ?? null);
-  if (files === 0)
+
+  if (files === 0) {
     return isPartial
       ? `${unit} may have lost unsynced writes ${failover}: ${equal}, but ${unsynced}`
       : `${unit} lost no synced writes ${failover}: ${equal}`;
+  }
+
   const loss = `${unit} ${describeChanges(files, isPartial)} ${failover}`;
   const write = `write on machine ${machine} was on ${describeTime(lastWriteAt)}`;
   return isPartial ? `${loss}; the last surviving ${write}, but ${unsynced}` : `${loss}; the last ${write}`;
@@ -129,6 +132,7 @@ export function describeLoss({
   const lacks = `, which ${isEstimate ? "may lack" : "lacks"} ${describeWrites(missingMs ?? Number.POSITIVE_INFINITY)}`;
   if (latest === null) return missingMs === null ? "" : lacks;
   if (latest.machine === machine) return `${lacks}; its directory was missing or outdated`;
+
   return `${lacks}; ${isEstimate ? "any" : "the"} missing writes are ${describeLocation(latest)}`;
 }
 

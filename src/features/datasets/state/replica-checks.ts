@@ -27,16 +27,20 @@ function recordCheck(
   const dataset = newestData.get(unit);
   const standby = [dataset?.copy, dataset?.fallback?.copy].find((one) => one?.number === number);
   if (!dataset || !standby) return changed(unit);
+
   const { copy, fallback, departure } = dataset;
   const checked: Standby = { ...standby, check: { bootId, at: ctx.at, damage } };
   const lost = damage === null ? {} : { savedAt: null };
+
   newestData.set(unit, {
     ...dataset,
     ...(standby === copy && { copy: checked, ...(departure && { departure: { ...departure, ...lost } }) }),
     ...(fallback?.copy.number === number && { fallback: { ...fallback, copy: checked, ...lost } }),
   });
+
   ctx.changes.units.add(unit);
   if (damage === null) return done();
+
   const backup = backups.get(unit);
   if (backup && standby === copy) backups.set(unit, { ...backup, at: null, machine: null });
   ctx.tell({ kind: "copy-damaged", unit, machine: standby.machine, reason: damage });
@@ -47,17 +51,20 @@ function recordCheck(
 function renewStandby(ctx: ApplyContext, { unit, number }: Replica): Answer {
   const dataset = ctx.state.newestData.get(unit);
   if (dataset?.copy?.number !== number) return changed(unit);
+
   const { machine } = dataset.copy;
   ctx.state.newestData.set(unit, {
     ...dataset,
     copy: { machine, number: ++ctx.state.generation, since: ctx.at },
   });
+
   const backup = ctx.state.backups.get(unit);
   if (backup) {
     // A verification says nothing about the new replica.
     const { verification: _, ...kept } = backup;
     ctx.state.backups.set(unit, kept);
   }
+
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "copy-place", unit, machine, failed: null });
   return done();

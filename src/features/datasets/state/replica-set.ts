@@ -15,6 +15,7 @@ export function storeReplicaSet(
 ): Answer {
   if (set) state.replicaSets.set(template, set);
   else state.replicaSets.delete(template);
+
   for (const unit of [...instancesOf(template), primaryUnitOf(template)]) changes.units.add(unit);
   return done();
 }

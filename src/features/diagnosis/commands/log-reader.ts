@@ -12,9 +12,11 @@ type LogsQuery = RequestArgument<"GET /v1/logs">[0]["query"];
 
 export function streamLogs(client: Client, query: LogsQuery, onLine: (line: LogLine) => void): Promise<void> {
   const split = createLineSplitter();
+
   const read = (chunk: string): void => {
     for (const line of split(chunk)) onLine(JSON.parse(line));
   };
+
   return client.stream("GET /v1/logs", read, { query });
 }
 

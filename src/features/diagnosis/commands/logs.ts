@@ -41,12 +41,14 @@ interface Source {
 }
 
 type Line = LogLine & { readonly machine: MachineRef };
+
 /** The last line that was read, or only a time. Many lines can have the same time. */
 type Position = Pick<LogLine, "timeUs"> & Partial<LogLine>;
 type Place = { readonly unit: string; readonly machine: MachineRef };
 
 const REQUESTS_AT_ONCE = 8;
 const RETRY_MS = 1_000;
+
 /** Each attempt is an SSH login, which a machine's firewall may count. */
 const MACHINE_RETRY_MS = 10_000;
 
@@ -63,6 +65,7 @@ async function formerPlaces(client: Client, units: readonly UnitView[], sinceMs:
   const histories = await Promise.all(
     units.map(({ name }) => inTurn(() => client.call("GET /v1/units/:name/history", { path: { name } }))),
   );
+
   return histories.flatMap(({ unit, stays }) =>
     stays
       .filter(({ until }) => until !== null && Date.parse(until) >= sinceMs)
@@ -77,6 +80,7 @@ function sourcesOf(places: readonly Place[]): Source[] {
     if (!source.units.includes(unit)) source.units.push(unit);
     byId.set(machine.id, source);
   }
+
   return [...byId.values()];
 }
 
@@ -85,22 +89,29 @@ function createPrinter(
   { timestamps, json }: Options,
 ): (lines: readonly Line[]) => void {
   const globals = units.filter(({ isGlobal }) => isGlobal).map(({ name }) => name);
+
   const labelOf = ({ unit, machine }: Place): string =>
     shortUnitName(unit) + (globals.includes(unit) ? `/${machine.name ?? machine.address}` : "");
+
   let width = Math.max(0, ...presentPlaces(units).map((place) => labelOf(place).length));
+
   const format = (line: Line): string[] => {
     const { unit, machine, message } = line;
     const time = new Date(line.timeUs / 1000).toISOString();
-    if (json)
+    if (json) {
       return [
         JSON.stringify({ time, unit, machine: machine.id, machineName: machine.name ?? null, message }),
       ];
+    }
+
     width = Math.max(width, labelOf(line).length);
     const prefix = `${labelOf(line).padEnd(width)} | ${timestamps ? `${time} ` : ""}`;
+
     // On a terminal, an application's colors would otherwise be shown as escaped control characters.
     const text = process.stdout.isTTY ? stripVTControlCharacters(message) : message;
     return text.split("\n").map((part) => prefix + part);
   };
+
   return (lines) => {
     if (lines.length > 0) printLines(lines.flatMap(format));
   };
@@ -116,6 +127,7 @@ async function readRecent(
   range: { readonly lines: number; readonly sinceUs: number },
 ): Promise<Map<string, Line[]>> {
   const recent = new Map<string, Line[]>();
+
   const read = async ({ machine, units }: Source): Promise<void> => {
     try {
       const lines = await readLogs(client, { ...range, unit: units.join(","), machine: machine.id });
@@ -128,6 +140,7 @@ async function readRecent(
       warnOf(machine, error);
     }
   };
+
   await Promise.all(sources.map(read));
   return recent;
 }
@@ -141,6 +154,7 @@ async function followSource(
 ): Promise<void> {
   let last = start;
   let hasWarned = false;
+
   const query = (follow: boolean) => ({
     unit: units.join(","),
     machine: machine.id,
@@ -149,12 +163,15 @@ async function followSource(
     sinceUs: last.timeUs + 1,
     cursor: last.cursor,
   });
+
   const accept = (line: LogLine): void => {
     hasWarned = false;
     if (line.cursor && line.cursor === last.cursor) return;
+
     if (line.cursor || !last.cursor) last = line;
     onLine({ ...line, machine });
   };
+
   /** Reads the lines since the last one, and returns whether they are complete. */
   const catchUp = async (): Promise<boolean> => {
     const { cursor, unit = "" } = last;
@@ -163,27 +180,34 @@ async function followSource(
       lines.forEach(accept);
       return lines.length < LOG_LINES_MAX;
     }
+
     let first: LogLine | undefined;
     await streamLogs(client, query(false), (line) => {
       first ??= line;
       accept(line);
     });
+
     // The first position may be that of a unit that has left the machine, whose lines are not read again.
     return first?.cursor === cursor || !units.includes(unit);
   };
+
   for (let waitMs = 0; ; ) {
     try {
       await pause(waitMs, undefined, { signal });
+
       // journalctl --follow shows only the present boot, and the machine may have rebooted.
-      if (waitMs > 0 && !(await catchUp()))
+      if (waitMs > 0 && !(await catchUp())) {
         tell(
           `Warning: some lines on ${callMachine(machine)} may be missing: the last line that was read cannot be found`,
         );
+      }
+
       waitMs = RETRY_MS;
       await streamLogs(client, query(true), accept);
     } catch (error) {
       if (signal.aborted || hasCode(error, "unit-not-found", "machine-not-found")) return;
       if (isTransient(error, true)) continue;
+
       if (!hasWarned) warnOf(machine, error);
       [hasWarned, waitMs] = [true, MACHINE_RETRY_MS];
     }
@@ -202,21 +226,29 @@ async function followUnits(
   const merge = createMerge<Line>(Number.POSITIVE_INFINITY, clock.now, reorderMs);
   const timer = setInterval(() => printer(merge.take(clock.now())), flushMs);
   const keyOf = ({ unit, machine }: Place): string => `${unit} ${machine.id}`;
+
   // A former machine stays followed: it has the last lines before a move, and after a failover it may return with more.
   const followed = new Set<string>();
   const followers: Promise<void>[] = [];
+
   const add = (places: readonly Place[]): Source[] => {
     const sources = sourcesOf(places.filter((place) => !followed.has(keyOf(place))));
     for (const place of places) followed.add(keyOf(place));
-    for (const source of sources)
+
+    for (const source of sources) {
       followers.push(followSource(session, source, startOn(source.machine), merge.add));
+    }
+
     return sources;
   };
+
   const watch = (): Promise<void> =>
     client.watch(({ units }) => {
-      for (const { machine, units: moved } of add(presentPlaces(unitsNamed([...units.values()], given))))
+      for (const { machine, units: moved } of add(presentPlaces(unitsNamed([...units.values()], given)))) {
         tell(`Following ${moved.map(shortUnitName).join(", ")} on ${callMachine(machine)}`);
+      }
     });
+
   try {
     add(first);
     await keepFollowing(signal, watch);
@@ -239,37 +271,49 @@ async function showLogs(
   const [sinceUs, startUs] = [Math.round(since * 1000), Math.round(Math.max(since, clock.wall()) * 1000)];
   const all = (await client.units()).units;
   expectNamed(all, given);
+
   const units = unitsNamed(all, given);
   const present = presentPlaces(units);
   const sources = sourcesOf([...present, ...(lines > 0 ? await formerPlaces(client, units, since) : [])]);
-  if (sources.length === 0 && !follow)
+  if (sources.length === 0 && !follow) {
     throw new FlotillaError("unit-not-loaded", `${given.join(", ")} has not run on any machine`, {
       hint: `run flotillactl why ${given[0]} to see its state`,
     });
+  }
+
   // Even without recent lines, the last one tells where the new lines begin on the machine's clock.
   const recent = await readRecent(session, sources, { lines: Math.max(lines, 1), sinceUs });
   const merged = [...recent.values()].flat().sort((a, b) => a.timeUs - b.timeUs);
   const printer = createPrinter(units, options);
   if (lines > 0) printer(merged.slice(-lines));
-  if (Math.min(lines, merged.length) === LOG_LINES_MAX)
+
+  if (Math.min(lines, merged.length) === LOG_LINES_MAX) {
     tell(`Warning: only the last ${LOG_LINES_MAX} lines are shown`);
+  }
+
   if (follow) {
     const startOn = ({ id }: MachineRef): Position =>
       recent.get(id)?.at(-1) ?? { timeUs: (recent.has(id) ? sinceUs : startUs) - 1 };
+
     await followUnits(session, given, present, startOn, printer);
     process.exitCode = exitCodes.interrupted;
-  } else if (recent.size === 0 || present.some(({ machine }) => !recent.has(machine.id)))
+  } else if (recent.size === 0 || present.some(({ machine }) => !recent.has(machine.id))) {
     process.exitCode = exitCodes.failed;
-  else if (merged.length === 0) tell("No output; flotillactl journal also shows the messages of systemd");
+  } else if (merged.length === 0) {
+    tell("No output; flotillactl journal also shows the messages of systemd");
+  }
 }
 
 async function logs(given: readonly string[], options: Options, command: Command): Promise<void> {
-  if (given.length === 0)
+  if (given.length === 0) {
     throw usageError("no units given", "name a service or a project; flotillactl ps lists them");
+  }
+
   const { since, json, output, follow = false } = options;
   const isGiven = (option: string): boolean => command.getOptionValueSource(option) !== "default";
   const lines = options.tail ?? (since === undefined || isGiven("lines") ? options.lines : LOG_LINES_MAX);
   if (isGiven("output")) return showJournals(given, { lines, follow, output }, command);
+
   try {
     await showLogs(await openSession(command), given, lines, options);
   } catch (error) {

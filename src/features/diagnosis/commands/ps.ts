@@ -55,6 +55,7 @@ async function askLeader(client: Client): Promise<Survey> {
     if (isLeaderTooOld(error)) return undefined;
     throw error;
   });
+
   const [{ units }, usage] = await Promise.all([client.units(), measuring]);
   return { units, usage };
 }
@@ -62,10 +63,12 @@ async function askLeader(client: Client): Promise<Survey> {
 /** The placements that a member knows by itself. Rejects if it has a leader, whose answer is worth waiting for. */
 async function askWithoutLeader({ connection, signal }: Session): Promise<Survey> {
   await pause(LEADER_WAIT_MS, undefined, { signal });
+
   const { units, stale } = await firstAnswer(connection, (client) =>
     client.call("GET /v1/units", { query: { stale: "1" } }),
   );
   if (stale && (stale.ageMs === null || stale.ageMs > LEADER_SILENCE_MS)) return { units, isStale: true };
+
   throw new FlotillaError("timed-out", "the leader has not answered yet");
 }
 
@@ -91,6 +94,7 @@ const failedAtMs = (state: ServiceState, on: Observed | undefined): number | und
 
 function rowsOf(units: readonly UnitView[], { usage, isStale }: Survey, nowMs: number): Row[] {
   const measured = new Map(usage?.services.map((one) => [`${one.unit} ${one.machine.id}`, one]));
+
   const rowOf = (unit: UnitView, on: Observed | undefined): Row => {
     const machine = on?.machine ?? unit.machine;
     const used = measured.get(`${unit.name} ${machine?.id}`);
@@ -99,6 +103,7 @@ function rowsOf(units: readonly UnitView[], { usage, isStale }: Survey, nowMs: n
     const live = ["running", "starting", "stopping", "crashing"].includes(state) ? used : undefined;
     const kill = unit.memoryKill?.machine.id === machine?.id ? unit.memoryKill : undefined;
     const endpoints = used?.endpoints ?? unit.endpoints ?? [];
+
     return {
       ...{ unit: unit.name, project, service },
       ...{ machine: machine?.id ?? null, machineName: machine?.name ?? null, ip: machine?.address ?? null },
@@ -113,6 +118,7 @@ function rowsOf(units: readonly UnitView[], { usage, isStale }: Survey, nowMs: n
       outOfMemoryAt: kill && isRecentKill(kill, failedAtMs(state, on) ?? nowMs) ? kill.at : null,
     };
   };
+
   const { compare } = new Intl.Collator("en", { numeric: true });
   return units
     .flatMap((unit) => (unit.observed.length > 0 ? unit.observed : [undefined]).map((on) => rowOf(unit, on)))
@@ -125,6 +131,7 @@ function describeState({ state, health, restarts, outOfMemoryAt }: Row): string 
     ...(restarts ? [`${restarts} ${restarts === 1 ? "restart" : "restarts"}`] : []),
     ...(outOfMemoryAt ? ["out of memory"] : []),
   ];
+
   return details.length > 0 ? `${state} (${details.join(", ")})` : state;
 }
 
@@ -146,6 +153,7 @@ function formatRows(rows: readonly Row[]): string[] {
     const width = Math.max(...column.map(({ length }) => length));
     return column.map((cell) => cell.padEnd(width));
   });
+
   return Array.from({ length: rows.length + 1 }, (_, line) =>
     cells
       .map((column) => column[line])
@@ -163,23 +171,33 @@ async function ps(
   const found = await survey(session);
   const { units, usage, isStale } = found;
   expectNamed(units, given);
+
   const shown = given.length > 0 ? unitsNamed(units, given) : units.filter(isApplication);
   const rows = rowsOf(shown, found, session.clock.wall());
   if (json) printJson(rows);
   else printLines(formatRows(rows));
+
   if (isStale) {
     tell("Warning: the cluster has no leader at present, so only the placements are known");
     process.exitCode = exitCodes.noQuorum;
-  } else if (!usage) tell("Warning: the leader's version cannot measure services; upgrade the cluster");
-  for (const { machine, problem } of usage?.unreached ?? [])
-    if (rows.some((row) => row.machine === machine.id))
+  } else if (!usage) {
+    tell("Warning: the leader's version cannot measure services; upgrade the cluster");
+  }
+
+  for (const { machine, problem } of usage?.unreached ?? []) {
+    if (rows.some((row) => row.machine === machine.id)) {
       tell(`Warning: no answer from ${callMachine(machine)}: ${problem}`);
+    }
+  }
+
   const short = shown.flatMap(({ memoryShortage }) =>
     memoryShortage ? callMachine(memoryShortage.machine) : [],
   );
+
   for (const machine of new Set(short)) {
     tell(`Warning: ${machine} is short of memory`);
   }
+
   const failing = rows.find(
     ({ state, health }) => state === "crashing" || state === "failed" || health === "unhealthy",
   );

@@ -26,12 +26,15 @@ export function serviceStateOn(unit: UnitView, on: Observed | undefined): Servic
     case "done":
       return "exited";
   }
+
   if (!on || on.active === "inactive") {
     if (!isLaunched) return "stopped";
     return on?.start === "done" && unit.pending === null && unit.reasons.length === 0 ? "exited" : "waiting";
   }
+
   if (on.isCrashing || (unit.health?.code === "crash-loop" && !unit.isGlobal)) return "crashing";
   if (on.active === "activating") return "starting";
   if (on.active === "deactivating") return "stopping";
+
   return on.sub === "exited" ? "exited" : "running";
 }

@@ -16,9 +16,11 @@ export async function explainCheck({ leader, machineRequests }: Leading, name: s
   const { state, catalog } = leader.view;
   const unit = catalog.get(name);
   if (!unit) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+
   const machine = state.machines.get(state.placements.get(name)?.machine ?? "");
   const checked = leader.healthChecks.of(name);
   if (!machine || !unit.flotilla.health || !checked || checked.health === "healthy") return notRun;
+
   // A container that others depend on waits for its first successful check in ExecStartPost=.
   const isAwaited =
     unit.compose && leader.controllers.get(machine.id)?.units?.of(name).state?.sub === "start-post";
@@ -31,10 +33,12 @@ export async function explainCheck({ leader, machineRequests }: Leading, name: s
       ? notRun
       : { ...notRun, failure: { command, reason: checked.reason, output: [] } };
   }
+
   const failure = await machineRequests.reportCheck(machine, {
     command: check.command,
     limitMs: Math.min(timeoutMs, LIMIT_MS_MAX),
     hasSecret: /^(HealthCmd|PodmanArgs="?--health-cmd)=.*(?<!\$)\$\{/m.test(unit.text),
   });
+
   return { failure, wasRun: true };
 }

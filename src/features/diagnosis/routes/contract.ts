@@ -39,12 +39,14 @@ const checkFailure = z.strictObject({
   reason: z.string(),
   output: z.array(z.string()).describe("the last lines that the command wrote"),
 });
+
 export type CheckFailure = Of<typeof checkFailure>;
 
 export const checkAnswer = z.strictObject({
   failure: checkFailure.nullable().describe("null if the check passes, or the unit has none or does not run"),
   wasRun: z.boolean().describe("whether this request ran a command on the machine"),
 });
+
 export type CheckAnswer = Of<typeof checkAnswer>;
 
 export const usageAnswer = z.strictObject({
@@ -63,4 +65,5 @@ export const usageAnswer = z.strictObject({
     .array(z.strictObject({ machine: machineRef, problem: z.string() }))
     .describe("the machines whose services have no measurements"),
 });
+
 export type UsageAnswer = Of<typeof usageAnswer>;

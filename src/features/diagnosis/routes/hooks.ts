@@ -35,9 +35,11 @@ async function measure(
 ): Promise<Map<string, Usage>> {
   const link = leader.controllers.get(id)?.link;
   if (!link) throw new FlotillaError("machine-unreachable", "the leader has no connection to it");
+
   const measurement =
     measurements.get(link) ?? link.measureUsage(units).finally(() => measurements.delete(link));
   measurements.set(link, measurement);
+
   return withDeadline(measurement, {
     what: "measuring",
     limitMs: USAGE_LIMIT_MS,
@@ -57,6 +59,7 @@ async function usageOn(
     machine,
     endpoints: serviceEndpoints(leader.view, unit, record.id),
   }));
+
   try {
     const usage = await measure(leader, record, units);
     return { services: services.map((one) => ({ ...one, ...usage.get(one.unit) })), unreached: [] };
@@ -74,12 +77,14 @@ const routes = [
       const globals = [...catalog.globals].filter((name) => !parseUnitName(name).isTemplate);
       const unitsOn = new Map([...state.machines.keys()].map((id) => [id, [...globals]]));
       for (const [name, { machine }] of state.placements) unitsOn.get(machine)?.push(name);
+
       const answers = await Promise.all(
         [...state.machines.values()].flatMap((machine) => {
           const services = unitsOn.get(machine.id)?.filter((name) => name.endsWith(".service")) ?? [];
           return services.length > 0 ? usageOn(leader, machine, services) : [];
         }),
       );
+
       return {
         services: answers.flatMap(({ services }) => services),
         unreached: answers.flatMap(({ unreached }) => unreached),
@@ -96,17 +101,21 @@ const routes = [
       const { state, catalog } = leader.view;
       const { sinceUs, cursor, follow, failures } = query;
       const isReversed = !follow && cursor === undefined;
+
       // A unit may be destroyed while a client follows it with others.
       const units = query.unit.split(",").filter((name) => state.units.has(name));
       if (units.length === 0) throw new FlotillaError("unit-not-found", `no such unit: ${query.unit}`);
+
       const machine = state.machines.get(query.machine);
       if (!machine) throw new FlotillaError("machine-not-found", "the machine is not part of the cluster");
+
       const containers = units.filter((name) => isContainer(catalog.get(name)?.text ?? ""));
       const journal = machineRequests.logEntries(
         machine,
         { units, sinceUs, cursor, follow, isReversed },
         signal,
       );
+
       const lines = isReversed ? query.lines : Number.POSITIVE_INFINITY;
       return textStream(logLinesIn(journal, { units, containers, failures, lines, isReversed }));
     },
@@ -145,6 +154,7 @@ const machineRequests = (to: ConnectOptionsOf) => ({
       // Its lines tell why a process of these units was killed.
       `--unit=${EARLYOOM_UNIT}`,
     ];
+
     return streamJournal({ ...to(machine), signal }, { units, lines: "all", output: "json", follow, flags });
   },
 });

@@ -41,13 +41,17 @@ function unitOf({ fields }: JournalEntry, filter: LogFilter): string | undefined
   const [writer, subject] = [field("_SYSTEMD_UNIT"), field("UNIT")];
   if (filter.units.includes(writer)) {
     const isBesideContainer = filter.containers.includes(writer) && !field("CONTAINER_NAME");
+
     // Podman prints the container's ID at each start and stop. Its errors are kept.
     const isChatter =
       podmanHelpers.includes(field("SYSLOG_IDENTIFIER")) || /^[\da-f]{64}$/.test(field("MESSAGE"));
     return field("PODMAN_EVENT") || (isBesideContainer && isChatter) ? undefined : writer;
   }
+
   if (!filter.units.includes(subject)) return undefined;
+
   const isFailure = Number(field("PRIORITY")) <= WARNING || field("EXIT_STATUS") !== "";
+
   // A mount or a timer has no application, so systemd's lines are its log.
   const isKept = !subject.endsWith(".service") || (filter.failures && isFailure);
   return isKept ? subject : undefined;
@@ -69,12 +73,17 @@ function fragmentOf(
   const field = (name: string): string => textOf(fields[name]);
   const position = { timeUs, cursor: field("__CURSOR") };
   const limited = field("OBJECT_SYSTEMD_UNIT");
-  if (field("N_DROPPED") && filter.units.includes(limited))
+  if (field("N_DROPPED") && filter.units.includes(limited)) {
     return { ...position, unit: limited, ...notice(`journald: ${field("MESSAGE")}`) };
-  if (killed !== undefined && filter.units.includes(killed))
+  }
+
+  if (killed !== undefined && filter.units.includes(killed)) {
     return { ...position, unit: killed, ...notice("a process was killed for lack of memory") };
+  }
+
   const unit = unitOf(entry, filter);
   if (unit === undefined) return undefined;
+
   const message = fields["MESSAGE"];
   return {
     ...position,
@@ -104,25 +113,33 @@ async function* batchesIn(journal: AsyncIterable<Buffer>, filter: LogFilter): As
   const joiner = createJoiner(filter.isReversed);
   const findKill = createKillFinder();
   let last = { unit: filter.units[0] ?? "", timeUs: 0 };
+
   const read = (line: string): LogLine[] => {
     const entry = parseEntry(line);
+
     // The splitter has cut the entry, so its unit and time are unknown.
-    if (!entry && line.startsWith("{"))
+    if (!entry && line.startsWith("{")) {
       return joiner.add({ ...last, ...notice("an entry of this machine's journal is too large to show") });
+    }
+
     const fragment = entry && fragmentOf(entry, filter, findKill(entry));
     if (!fragment) return [];
+
     last = { unit: fragment.unit, timeUs: fragment.timeUs };
     return joiner.add(fragment);
   };
+
   const chunks = journal[Symbol.asyncIterator]();
   try {
     for (;;) {
       const next = chunks.next();
       if (!filter.isReversed && (await isLate(next))) yield joiner.flush();
+
       const { done, value } = await next;
       if (done) break;
       yield split(decoder.write(value)).flatMap(read);
     }
+
     yield joiner.flush();
   } finally {
     await chunks.return?.();

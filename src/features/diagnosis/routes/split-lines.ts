@@ -31,6 +31,7 @@ const join = (first: Fragment, second: Fragment): Fragment => ({
 /** A joined line has the position of its last part. With `isReversed`, the newest fragment comes first. */
 export function createJoiner(isReversed: boolean): Joiner {
   const buffered: { fragment: Fragment }[] = [];
+
   /** The line of each stream that may still grow. */
   const open = new Map<string, { fragment: Fragment }>();
   let bufferedBytes = 0;
@@ -38,20 +39,26 @@ export function createJoiner(isReversed: boolean): Joiner {
   function buffer(fragment: Fragment): void {
     const earlier = open.get(fragment.stream);
     bufferedBytes += fragment.bytes.length;
+
     if (earlier && isReversed && fragment.isPartial) {
       earlier.fragment = join(fragment, earlier.fragment);
       return;
     }
+
     const line = { fragment };
     if (earlier && !isReversed) {
       line.fragment = join(earlier.fragment, fragment);
       const index = buffered.indexOf(earlier);
       buffered.splice(index, 1);
+
       // A reader that resumed from one of these would miss the beginning of the line.
-      for (const between of buffered.slice(index))
+      for (const between of buffered.slice(index)) {
         between.fragment = { ...between.fragment, cursor: undefined };
+      }
     }
+
     buffered.push(line);
+
     // In reverse, only the preceding entry tells whether a line is complete.
     if (isReversed || fragment.isPartial) open.set(fragment.stream, line);
     else open.delete(fragment.stream);
@@ -65,10 +72,12 @@ export function createJoiner(isReversed: boolean): Joiner {
         if (mayWait(first.fragment)) break;
         open.delete(stream);
       }
+
       buffered.shift();
       bufferedBytes -= bytes.length;
       lines.push({ unit, timeUs, message: bytes.toString().replace(/\r?\n$/, ""), cursor });
     }
+
     return lines;
   }
 

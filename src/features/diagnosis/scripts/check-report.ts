@@ -34,10 +34,12 @@ async function inContainer(
   const inspect = ["podman", "container", "inspect", "--format={{json .Config.Healthcheck.Test}}", container];
   const { exitCode, stdout, stderr } = await runAsRoot(connection, inspect);
   if (exitCode !== 0) throw new FlotillaError("check-unreadable", stderr, { at: connection.at });
+
   const test: string[] = JSON.parse(stdout);
   const words = test[0] === "CMD" || test[0] === "CMD-SHELL" ? test.slice(1) : test;
   const text = words.join(" ");
   const command = test[0] === "CMD-SHELL" ? ["/bin/sh", "-c", text] : words;
+
   return {
     shown: hasSecret ? `${/^[\w./-]+ /.exec(text)?.[0] ?? ""}...` : text,
     argv: ["run_check", String(limitS), "exec", container, ...command],
@@ -55,6 +57,7 @@ export async function reportCheck(
   const { shown, argv, killAfterS } = container
     ? await inContainer(connection, container, limitS, check.hasSecret)
     : { shown: check.command, argv: ["sh", "-c", check.command], killAfterS: limitS };
+
   const { exitCode, stdout, stderr } = await runScript(connection, {
     shell: "sh",
     text: [
@@ -68,9 +71,11 @@ export async function reportCheck(
     isPiped: true,
     killAfterS,
   });
+
   const lines = maskUrlCredentials(exitCode === 0 ? stdout : stderr).split(/[\r\n]/);
   const status = exitCode === 0 ? Number.parseInt(lines.pop() ?? "", 10) : exitCode;
   if (status === 0) return null;
+
   return {
     command: maskUrlCredentials(shown),
     reason: status === undefined || status === 137 ? `no result within ${limitS} s` : `exit status ${status}`,

@@ -41,10 +41,14 @@ const UPSTREAMS_MAX = 3;
 /** A container on another machine has that machine's address. One on this machine has an address of its bridge. */
 export function upstreamsIn({ machines, members, resolvConf, interfaces }: Surroundings): FindUpstreams {
   const [clients, own] = [listOf(machines), listOf(members)];
-  for (const [name, addresses = []] of Object.entries(interfaces))
-    for (const { address, cidr } of containerBridge.test(name) ? addresses : [])
-      if (cidr && !address.startsWith("fe80:"))
+  for (const [name, addresses = []] of Object.entries(interfaces)) {
+    for (const { address, cidr } of containerBridge.test(name) ? addresses : []) {
+      if (cidr && !address.startsWith("fe80:")) {
         clients.addSubnet(address, Number(cidr.split("/")[1]), familyOf(address));
+      }
+    }
+  }
+
   const upstreams = [...resolvConf.matchAll(/^nameserver (\S+)/gm)]
     .map(([, host = ""]) => ({ host, port: 53 }))
     .filter(({ host }) => isIP(host) && !own.check(host, familyOf(host)))
@@ -64,6 +68,7 @@ export function followUpstreams(cluster: () => Pick<Surroundings, "machines" | "
       const find = upstreamsIn({ ...cluster(), resolvConf, interfaces: networkInterfaces() });
       known = { atMs: performance.now(), find };
     }
+
     return known.find(client);
   };
 }
@@ -82,9 +87,11 @@ export async function forward(
     const ask = over === "udp" ? askOverUdp : askOverTcp;
     const reply = await ask(query, upstream, AbortSignal.timeout(UPSTREAM_MS_MAX)).catch(() => undefined);
     if (!reply || reply.length < HEADER_BYTES || reply.readUInt16BE(0) !== query.readUInt16BE(0)) continue;
+
     const rcode = reply.readUInt8(3) & 0xf;
     if (rcode !== rcodes.failed && rcode !== rcodes.refused) return reply;
   }
+
   return undefined;
 }
 
@@ -107,13 +114,16 @@ async function askOverTcp(
 ): Promise<Buffer | undefined> {
   const socket = connect({ ...upstream, signal });
   socket.write(withLength(query));
+
   let bytes = Buffer.alloc(0);
+
   // Leaving the loop closes the socket.
   for await (const chunk of socket) {
     bytes = Buffer.concat([bytes, chunk]);
     const end = bytes.length < 2 ? Number.POSITIVE_INFINITY : 2 + bytes.readUInt16BE(0);
     if (bytes.length >= end) return bytes.subarray(2, end);
   }
+
   return undefined;
 }
 

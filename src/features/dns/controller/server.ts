@@ -9,11 +9,14 @@ import { forward, type Upstream, withLength } from "./forward.ts";
 
 /** How many queries may wait for an answer. Others are dropped. */
 const QUERIES_MAX = 4_096;
+
 /** How many of them may wait for another server, each with a socket. */
 const FORWARDED_MAX = 512;
 const CONNECTIONS_MAX = 64;
+
 /** The idle timeout of a TCP connection. */
 const IDLE_MS_MAX = 5_000;
+
 /** For one connection: the bytes that wait to be processed or sent, and the queries without an answer. */
 const BACKLOG_BYTES_MAX = 64 * 1024;
 const PIPELINED_MAX = 64;
@@ -40,20 +43,25 @@ export async function serveDns(options: DnsOptions): Promise<DnsServer> {
   const respond = createResponder(options);
   const { host, port } = options;
   const open = new Set<Socket>();
+
   const tcp = createServer((socket) => {
     open.add(socket);
     socket.once("close", () => open.delete(socket));
     serveStream(socket, respond);
   });
+
   tcp.maxConnections = CONNECTIONS_MAX;
   await once(tcp.listen(port, host), "listening");
+
   const bound = (tcp.address() as { readonly port: number }).port;
   const udp = createSocket({ type: isIPv6(host) ? "udp6" : "udp4" });
   udp.on("message", async (bytes, { address, port: from }) => {
     const reply = await respond(bytes, address, "udp");
+
     // A lost answer needs no handling: the client asks again.
     if (reply) udp.send(reply, from, address, () => {});
   });
+
   udp.bind(bound, host);
   try {
     await once(udp, "listening");
@@ -61,6 +69,7 @@ export async function serveDns(options: DnsOptions): Promise<DnsServer> {
     tcp.close();
     throw error;
   }
+
   // A datagram that cannot be sent must not end the process.
   udp.on("error", () => {});
   return {
@@ -78,24 +87,30 @@ type Respond = (bytes: Buffer, client: string, over: "udp" | "tcp") => Promise<B
 /** The responder never rejects. It returns undefined for a packet that gets no response. */
 export function createResponder({ answer, upstreams, admit, answered }: DnsOptions): Respond {
   let [waiting, forwarded] = [0, 0];
+
   const replyTo = async (query: Query, bytes: Buffer, client: string, over: "udp" | "tcp") => {
     const servers = upstreams?.(query, client) ?? [];
     if (servers.length === 0) return answer(query);
     if (forwarded >= FORWARDED_MAX) return failed;
+
     forwarded++;
     return (await forward(bytes, servers, over).finally(() => forwarded--)) ?? failed;
   };
+
   return async (bytes, client, over) => {
     const incoming = readQuery(bytes);
     if (incoming.kind === "drop" || waiting >= QUERIES_MAX || !admit(client)) return undefined;
+
     if (incoming.kind === "faulty") {
       answered?.(incoming.rcode);
       return writeError(incoming.id, incoming.rcode);
     }
+
     waiting++;
     try {
       const reply = await replyTo(incoming.query, bytes, client, over).catch(() => failed);
       if (Buffer.isBuffer(reply)) return reply;
+
       answered?.(reply.rcode);
       return writeReply(incoming.query, reply, over);
     } finally {
@@ -112,23 +127,30 @@ function serveStream(socket: Socket, respond: Respond): void {
   let rest = Buffer.alloc(0);
   let work = Promise.resolve();
   let waiting = 0;
+
   socket.setTimeout(IDLE_MS_MAX, () => socket.destroy());
   socket.on("error", () => socket.destroy());
+
   const reply = async (message: Buffer): Promise<void> => {
     const bytes = await respond(message, client, "tcp");
     waiting--;
     if (!bytes || socket.destroyed) return void socket.destroy();
+
     socket.write(withLength(bytes));
   };
+
   socket.on("data", (chunk: Buffer) => {
     rest = Buffer.concat([rest, chunk]);
     if (rest.length + socket.writableLength > BACKLOG_BYTES_MAX) return void socket.destroy();
+
     for (;;) {
       const length = rest.length < 2 ? Number.POSITIVE_INFINITY : rest.readUInt16BE(0);
       if (rest.length < 2 + length) return;
+
       const message = rest.subarray(2, 2 + length);
       rest = rest.subarray(2 + length);
       if (++waiting > PIPELINED_MAX) return void socket.destroy();
+
       work = work.then(() => reply(message));
     }
   });

@@ -39,33 +39,41 @@ export interface Reply {
 
 /** Longer packets are not real queries: the longest name has 255 bytes, and few options are useful. */
 const QUERY_BYTES_MAX = 1_232;
+
 /** The size that fits into one packet almost everywhere (DNS flag day 2020). */
 const UDP_BYTES_MAX = 1_232;
+
 /** RFC 1035, 2.3.4: the size that every client accepts. */
 const UDP_BYTES_PLAIN = 512;
 const HEADER_BYTES = 12;
 const NAME_BYTES_MAX = 255;
 const OPT = 41;
+
 /** RFC 6891: an unknown EDNS version. The upper bits of this code are in the OPT record. */
 const BADVERS_HIGH = 1;
 
 /** Reads one message. Never throws. */
 export function readQuery(bytes: Buffer): Incoming {
   if (bytes.length < HEADER_BYTES || bytes.length > QUERY_BYTES_MAX) return { kind: "drop" };
+
   const id = bytes.readUInt16BE(0);
   const flags = bytes.readUInt16BE(2);
   if (flags & 0x8000) return { kind: "drop" };
   if ((flags >> 11) & 0xf) return { kind: "faulty", id, rcode: rcodes.unsupported };
+
   const faulty: Incoming = { kind: "faulty", id, rcode: rcodes.malformed };
   const [questions = 0, answers, authorities, additionals = 0] = [4, 6, 8, 10].map((at) =>
     bytes.readUInt16BE(at),
   );
   if (questions !== 1 || answers !== 0 || authorities !== 0 || additionals > 1) return faulty;
+
   const name = readName(bytes);
   if (!name || name.end + 4 > bytes.length) return faulty;
+
   const end = name.end + 4;
   const edns = additionals === 0 ? undefined : readOpt(bytes.subarray(end));
   if (edns === null) return faulty;
+
   const query: Query = {
     id,
     edns,
@@ -75,6 +83,7 @@ export function readQuery(bytes: Buffer): Incoming {
     type: bytes.readUInt16BE(name.end),
     class: bytes.readUInt16BE(name.end + 2),
   };
+
   return { kind: "query", query };
 }
 
@@ -85,9 +94,11 @@ function readName(bytes: Buffer): { readonly labels: readonly string[]; readonly
     const length = bytes[at] ?? 0;
     if (length === 0) return { labels, end: at + 1 };
     if (length > 63) return undefined;
+
     labels.push(bytes.toString("latin1", at + 1, at + 1 + length).toLowerCase());
     at += 1 + length;
   }
+
   return undefined;
 }
 
@@ -112,6 +123,7 @@ export function writeReply(query: Query, reply: Reply, over: "udp" | "tcp"): Buf
   const sizeMax = Math.max(UDP_BYTES_PLAIN, Math.min(edns?.size ?? 0, UDP_BYTES_MAX));
   const full = write(query, reply, false);
   if (over === "tcp" || full.length <= sizeMax) return full;
+
   const short = write(query, { ...reply, additionals: [] }, false);
   if (short.length <= sizeMax) return short;
   return write(query, { ...reply, answers: [], authorities: [], additionals: [] }, true);
@@ -121,6 +133,7 @@ function write({ id, question, edns, wantsRecursion }: Query, reply: Reply, isTr
   const isBadVersion = edns !== undefined && edns.version > 0;
   const { rcode, isOurs, answers, authorities, additionals } = isBadVersion ? emptyReply : reply;
   const flags = (isOurs ? 0x0400 : 0) | (isTruncated ? 0x0200 : 0) | (wantsRecursion ? 0x0100 : 0) | rcode;
+
   const opt: packet.OptAnswer = {
     type: "OPT",
     name: ".",
@@ -131,6 +144,7 @@ function write({ id, question, edns, wantsRecursion }: Query, reply: Reply, isTr
     extendedRcode: isBadVersion ? BADVERS_HIGH : 0,
     options: [],
   };
+
   const records = packet.encode({
     type: "response",
     id,
@@ -140,6 +154,7 @@ function write({ id, question, edns, wantsRecursion }: Query, reply: Reply, isTr
     authorities: [...authorities],
     additionals: [...additionals, ...(edns ? [opt] : [])],
   });
+
   records.writeUInt16BE(1, 4);
   return Buffer.concat([records.subarray(0, HEADER_BYTES), question, records.subarray(HEADER_BYTES)]);
 }

@@ -33,14 +33,18 @@ export async function answer(
   const { labels, type } = query;
   const depth = labels.length - zone.split(".").length;
   if (!isInZone(query, zone) || (query.class !== IN && query.class !== ANY_CLASS)) return refused;
-  if (depth === 0)
+  if (depth === 0) {
     return replyWith(zone, type === recordTypes.SOA || type === recordTypes.ANY ? [soa(zone)] : []);
+  }
+
   const asked = readHost(labels.slice(0, depth));
   if (!asked) return noSuchName(zone);
+
   try {
     const found = await find(asked.host);
     if (found.kind === "unknown") return refused;
     if (found.kind === "none") return noSuchName(zone);
+
     return asked.service ? serviceReply(zone, query, asked, found) : hostReply(zone, query, found.places);
   } catch {
     return refused;
@@ -58,10 +62,13 @@ function readHost(labels: readonly string[]): QueriedName | undefined {
   const services = labels.filter((label) => label.startsWith("_")).length;
   const [first = "", second = ""] = labels;
   const host = labels.slice(services);
-  if (services > 2 || host.length === 0 || !host.every((label) => /^[a-z0-9-]+$/.test(label)))
+  if (services > 2 || host.length === 0 || !host.every((label) => /^[a-z0-9-]+$/.test(label))) {
     return undefined;
+  }
+
   if (!labels.slice(0, services).every((label) => label.startsWith("_"))) return undefined;
   if (services === 0) return { host: host.join(".") };
+
   const [name, protocol] = services === 2 ? [first.slice(1), second] : [undefined, first];
   return { host: host.join("."), service: { name, protocol: protocol.slice(1) } };
 }
@@ -84,16 +91,21 @@ function serviceReply(
 ): Reply {
   const matches = ({ name, protocol }: NamedPort) =>
     protocol === service?.protocol && (service.name === undefined || service.name === name);
+
   if (!found.ports.some(matches)) return noSuchName(zone);
+
   const isAsked = type === recordTypes.SRV || type === recordTypes.ANY;
   if (service?.name === undefined || !isAsked) return replyWith(zone, []);
+
   const serving = found.places.flatMap((place) =>
     place.ports.filter(matches).map(({ port }) => ({ place, port })),
   );
+
   const answers = serving.map(({ place, port }): Answer => {
     const data = { priority: 0, weight: 0, port, target: `${place.machine}.${zone}` };
     return { type: "SRV", name: labels.join("."), ttl: TTL_S, data };
   });
+
   const targets = [...new Map(serving.map(({ place }) => [place.machine, place])).values()];
   const additionals = targets.flatMap((place) => addresses(`${place.machine}.${zone}`, [place]));
   return { ...replyWith(zone, answers), additionals };

@@ -43,48 +43,61 @@ export function createCrashLoopDetector(context: LeaderContext): LeaderComponent
   let isOver = false;
 
   const isWatched = (watch: Watch) => !isOver && watches.get(watch.start.unit)?.includes(watch) === true;
+
   /** The machine on which a crash loop of the unit is recorded. */
   const recordedOn = (unit: string): string | undefined => {
     const failure = healthFailureOf(view.state, unit);
     return failure?.isRestarting && failure.machine;
   };
+
   const propose = async ({ start, shortRuns }: Watch, isHealthy: boolean, reason: string): Promise<void> => {
     const { unit, machine, bootId, generation } = start;
     const isLaunched = view.state.units.get(unit)?.desired === "launched";
     const counts = isLaunched && remedyFor(view.catalog.get(unit)?.flotilla, true) !== "none";
     const placed = { machine, bootId, units: [{ unit, generation }] };
     const decision = { kind: "health", held: placed, isHealthy, reason, counts, isRestarting: true } as const;
+
     const steady = !isHealthy &&
       supports(view.state, "steady-runs") && { steadyMs: Math.ceil(steadyMs(shortRuns)) };
     const answer = await proposeUntilTaken(context, { ...decision, ...steady });
     if (!answer.ok) log("info", `could not record the unit's failures: ${answer.message}`, { unit, machine });
   };
+
   /** Asks the machine how the runs ended: a worker may well end after each job, without a failure. */
   const report = async (watch: Watch): Promise<void> => {
     const { start, shortRuns } = watch;
     const { unit, machine } = start;
     const [first] = shortRuns;
     if (!first || watch.isAsking || recordedOn(unit) !== undefined) return;
+
     const seconds = Math.ceil((clock.now() - first.fromMs) / 1000);
     watch.isAsking = true;
+
     const question = failuresCheck(unit, shortRunsMax, seconds);
     const result = await controllers.get(machine)?.link?.checkHealth(question, ASK_MS_MAX);
     watch.isAsking = false;
     if (!isWatched(watch)) return;
+
     if (result?.kind === "bad" && !result.isSilent) watch.shortRuns = [];
     if (result?.kind !== "good") return;
+
     const where = view.state.machines.get(machine)?.address ?? machine;
     const often = `${shortRunsMax} times within ${seconds} s`;
     await propose({ ...watch, shortRuns }, false, `failed ${often} on ${where}; systemd keeps restarting it`);
   };
+
   const endCrashLoop = async (watch: Watch): Promise<void> => {
     const { unit, machine } = watch.start;
     if (!isWatched(watch)) return;
+
     watches.set(unit, watches.get(unit)?.filter((other) => other !== watch) ?? []);
+
     // While the machine is not ready the unit may have crashed again. It is watched again later.
-    if (recordedOn(unit) === machine && controllers.get(machine)?.units)
+    if (recordedOn(unit) === machine && controllers.get(machine)?.units) {
       await propose(watch, true, "the unit is running");
+    }
   };
+
   const attempt = ({ start: { unit } }: Watch, work: Promise<void>): void => {
     work.catch((error) => log("info", describeError(error), { unit }));
   };
@@ -95,37 +108,47 @@ export function createCrashLoopDetector(context: LeaderContext): LeaderComponent
       watch.fromMs = clock.now();
       const recorded = healthFailureOf(view.state, watch.start.unit);
       const recordedMs = recorded?.machine === watch.start.machine ? recorded.steadyMs : undefined;
+
       watch.cancel = clock.after(steadyMs(watch.shortRuns, recordedMs), () =>
         attempt(watch, endCrashLoop(watch)),
       );
     }
+
     if (!isRunning && watch.fromMs !== undefined) {
       watch.cancel();
       watch.shortRuns = withRun(watch.shortRuns, { fromMs: watch.fromMs, toMs: clock.now() });
       watch.fromMs = undefined;
     }
+
     if (isWaiting && isCrashLoop(watch.shortRuns)) attempt(watch, report(watch));
   };
+
   const look = (unit: string): void => {
     const before = watches.get(unit) ?? [];
     const now = startsOf(view, unit).flatMap((start): Watch[] => {
       const known = before.filter((watch) => isSame(watch.start, start));
       const seen = controllers.get(start.machine)?.units?.of(unit);
+
       // The machine is not observed, and the unit may still be running.
       if (!seen) return known;
       if (seen.started !== start.generation) return [];
+
       const isWaiting = seen.state?.sub.startsWith("auto-restart") === true;
+
       // An earlier leader may have recorded that it keeps failing.
       const isNew = known.length === 0 && (isWaiting || recordedOn(unit) === start.machine);
       const fresh = { start, shortRuns: [], fromMs: undefined, isAsking: false, cancel: () => {} };
       const all = isNew ? [fresh] : known;
       for (const watch of all) follow(watch, seen, isWaiting);
+
       return all;
     });
+
     for (const watch of before) if (!now.includes(watch)) watch.cancel();
     if (now.length > 0) watches.set(unit, now);
     else watches.delete(unit);
   };
+
   return {
     look: (units) => {
       if (!isOver && supports(view.state, "restart-generations")) for (const unit of units) look(unit);
@@ -144,8 +167,10 @@ const isSame = (one: Start, other: Start): boolean =>
 function startsOf({ state, catalog }: View, unit: string): readonly Start[] {
   const placement = state.placements.get(unit);
   if (placement) return [placement];
+
   const generation = state.units.get(unit)?.generation;
   if (generation === undefined || !catalog.globals.has(unit)) return [];
+
   return [...state.machines.values()].flatMap(({ id: machine, bootId }) =>
     bootId === null ? [] : [{ unit, machine, bootId, generation }],
   );
@@ -159,8 +184,10 @@ export interface ShortRun {
 
 /** This many consecutive short runs are a crash loop. systemd allows as many starts, but counts them only within 10 s. */
 const shortRunsMax = 5;
+
 /** A run of this length is not short, in milliseconds. The pause before the next run does not count: RestartSec= may be long. */
 const LONG_MS = 300_000;
+
 /** How long a failing service must run at least until it counts as running again, in milliseconds. */
 const STEADY_MS_MIN = 10_000;
 
@@ -169,6 +196,7 @@ const lengthOf = ({ fromMs, toMs }: ShortRun): number => toMs - fromMs;
 /** The short runs in a row, after one more run. */
 export function withRun(shortRuns: readonly ShortRun[], run: ShortRun): readonly ShortRun[] {
   if (lengthOf(run) >= LONG_MS) return [];
+
   // A run that would have ended a whole crash loop also ends the beginning of one.
   const loopMs = shortRunsMax * Math.max(STEADY_MS_MIN, ...shortRuns.map(lengthOf));
   return lengthOf(run) > loopMs ? [run] : [...shortRuns, run].slice(-shortRunsMax);
@@ -190,6 +218,7 @@ export interface Crashes extends LeaderComponent {
 }
 
 const CRASH_EVENT_INTERVAL_MS = 60_000;
+
 /** Covers the restart of a container on a slow machine. */
 const RECENT_MS = 20_000;
 
@@ -198,32 +227,40 @@ export function recordCrashes(context: Leader): Crashes {
   const { view, clock, log, controllers, watchers } = context;
   const recorded = new WeakSet<Crash>();
   const recent = new Map<string, { readonly start: Start; readonly isRepeated: boolean }>();
+
   const noteRecent = (start: Start): void => {
     const key = `${start.unit} ${start.machine}`;
     const entry = { start, isRepeated: recent.get(key)?.start.generation === start.generation };
     recent.set(key, entry);
     watchers.touch([start.unit]);
+
     clock.after(RECENT_MS, () => {
       if (recent.get(key) === entry && recent.delete(key)) watchers.touch([start.unit]);
     });
   };
+
   /** A crash loop has an event of its own, and must not displace all others. */
   const muted = new Set<string>();
+
   const look = (unit: string): void => {
     for (const start of startsOf(view, unit)) {
       const { machine } = start;
       const crash = controllers.get(machine)?.units?.of(unit).state?.crash;
       if (!crash || recorded.has(crash)) continue;
+
       recorded.add(crash);
       noteRecent(start);
       if (muted.has(unit) || healthFailureOf(view.state, unit)?.isRestarting) continue;
+
       muted.add(unit);
       clock.after(CRASH_EVENT_INTERVAL_MS, () => muted.delete(unit));
+
       proposeUntilTaken(context, { kind: "crashed", unit, machine, ...crash }).catch((error) =>
         log("info", `could not record the unit's failure: ${describeError(error)}`, { unit, machine }),
       );
     }
   };
+
   return {
     look: (units) => {
       if (supports(view.state, "crash-events")) for (const unit of units) look(unit);

@@ -57,14 +57,17 @@ export function watchIdleReleases(leader: Leader, checks: Checks): IdleReleases 
     const units = [...(samples.get(release)?.late ?? []), ...(sample?.late ?? [])];
     if (sample) samples.set(release, sample);
     else samples.delete(release);
+
     if (units.length > 0) leader.observed(units);
   };
+
   const queue = createQueue<readonly Service[]>(leader, {
     backoffMs: [SAMPLE_INTERVAL_MS, 60_000],
     decide: (release) => {
       const last = samples.get(release);
       const againMs = last ? last.atMs + SAMPLE_INTERVAL_MS - clock.now() : 0;
       if (againMs > 0) return { againMs };
+
       const services = involvedServices(view, pendingReleases(view).get(release) ?? []).map((one) => ({
         ...one,
         ...statusOn(situation(), one.unit, one.machine, checks),
@@ -81,13 +84,17 @@ export function watchIdleReleases(leader: Leader, checks: Checks): IdleReleases 
       }
     },
   });
+
   const samplesOf = (unit: string): Sample[] =>
     [...samples.values()].filter(({ late }) => late.includes(unit));
+
   return {
     look: (units) => {
-      for (const unit of units)
+      for (const unit of units) {
         if (checks.healthChecks.of(unit)?.code === "slow-start") lateUnits.add(unit);
         else lateUnits.delete(unit);
+      }
+
       if (lateUnits.size > 0) queue.look(pendingReleases(view).keys());
     },
     isPaused: (unit) =>
@@ -107,17 +114,24 @@ async function takeSample(
   const lateServices = services.filter(isLate);
   const late = lateServices.map(({ unit }) => unit);
   if (last?.late.join() !== late.join()) return { atMs, activity, late, idleness: working, hasFailed: false };
+
   const isActive = services.some((service) => {
     const [before, after] = [last.activity.get(keyOf(service)), activity.get(keyOf(service))];
     return !before || !after || wasActive(before, after, atMs - last.atMs, service.state === "starting");
   });
+
   const idleness = addInterval(last.idleness, atMs - last.atMs, isActive);
   const isPaused = idleness.phase !== "checking";
-  if (isPaused || last.idleness.phase !== "checking")
-    for (const { unit, machine } of lateServices)
-      if (leader.view.catalog.get(unit)?.compose)
+  if (isPaused || last.idleness.phase !== "checking") {
+    for (const { unit, machine } of lateServices) {
+      if (leader.view.catalog.get(unit)?.compose) {
         await linkTo(leader, machine).pauseOwnChecks(unit, isPaused);
+      }
+    }
+  }
+
   if (!isIdle(idleness)) return { atMs, activity, late, idleness, hasFailed: false };
+
   // A service may have become healthy during the last pause. If its check passes, it gets the time to report that.
   const deadlineMs = last.deadlineMs ?? atMs + REPORT_LIMIT_MS;
   const hasFailed = !isActive && (atMs >= deadlineMs || (await failChecks(leader, lateServices)));
@@ -141,15 +155,20 @@ async function readActivity(
     ({ unit }) => leader.view.catalog.get(unit)?.outsiders.length || leader.escapes.of(unit),
   );
   if (outside) throw unmeasurable(`${outside.unit} has processes outside its cgroup`);
+
   const all = new Map<string, UnitActivity>();
+
   const readOn = async (machine: string): Promise<void> => {
     const units = services.filter((one) => one.machine === machine).map(({ unit }) => unit);
-    for (const [unit, activity] of await linkTo(leader, machine).readActivity(units))
+    for (const [unit, activity] of await linkTo(leader, machine).readActivity(units)) {
       all.set(keyOf({ unit, machine }), activity);
+    }
   };
+
   await Promise.all([...new Set(services.map(({ machine }) => machine))].map(readOn));
   const empty = services.find((service) => isLate(service) && !all.get(keyOf(service))?.processes.size);
   if (empty) throw unmeasurable(`${empty.unit} has no processes`);
+
   return all;
 }
 
@@ -157,6 +176,7 @@ async function failChecks(leader: Leader, late: readonly Service[]): Promise<boo
   for (const { unit, machine } of late) {
     const health = leader.view.catalog.get(unit)?.flotilla.health;
     if (!health) continue;
+
     const result = await linkTo(leader, machine).checkHealth(
       health.check,
       health.timeoutMs,
@@ -164,5 +184,6 @@ async function failChecks(leader: Leader, late: readonly Service[]): Promise<boo
     );
     if (result.kind !== "bad" || result.isPaused) return false;
   }
+
   return true;
 }

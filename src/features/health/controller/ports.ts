@@ -74,12 +74,14 @@ const SETTLING_MS = 5_000;
 function presumedRuns({ view, clock }: Leader): Map<string, Run> {
   const { state } = view;
   const runs = new Map<string, Run>();
-  for (const [unit, record] of state.units)
+  for (const [unit, record] of state.units) {
     for (const machine of isBeingVerified(view, unit) ? [] : checkedMachines(view, unit)) {
       const { generation } = state.placements.get(unit) ?? record;
       const firstCheckAtMs = clock.now() + SETTLING_MS + runs.size * 100;
       runs.set(`${unit} ${machine}`, { generation, isPresumed: true, firstCheckAtMs, history: noChecks });
     }
+  }
+
   return runs;
 }
 
@@ -87,21 +89,27 @@ export function createPortChecks(context: Leader): PortChecks {
   const { view, clock, controllers, situation } = context;
   const { state, catalog } = view;
   const proxies = new Set<string>();
+
   /** By `UNIT MACHINE`. */
   const runs = presumedRuns(context);
+
   /** The machines on which each unit is checked. */
   const hosts = new Map<string, readonly string[]>();
 
   const seenOn = (unit: string, machine: string) => controllers.get(machine)?.units?.of(unit);
+
   const isUp = (unit: string, machine: string): boolean =>
     servingStatusOn(situation(), unit, machine).state === "ready";
+
   /** Until a restart has ended, the process may still be the previous one. */
   const runOn = (unit: string, machine: string): Run | undefined => {
     const [run, seen] = [runs.get(`${unit} ${machine}`), seenOn(unit, machine)];
     return seen?.isStarting || run?.generation === seen?.started ? run : undefined;
   };
+
   const healthOn = (unit: string, machine: string): CheckedHealth | undefined => {
     if (!isUp(unit, machine)) return undefined;
+
     const run = runOn(unit, machine);
     const startPeriodMs = catalog.get(unit)?.flotilla.health?.startPeriodMs;
     const health = portHealth(
@@ -110,6 +118,7 @@ export function createPortChecks(context: Leader): PortChecks {
       startPeriodMs,
     );
     if (health && isPortLate(situation(), unit, health, run)) return lateHealth(view, unit, health.reason);
+
     // Proxies get no new list while a first check has no result, and a connection can take seconds.
     return health?.reason === null && run?.isConnecting
       ? { ...health, reason: "connecting to its port" }
@@ -123,28 +132,36 @@ export function createPortChecks(context: Leader): PortChecks {
       runs.delete(key);
       return {};
     }
+
     if (!seen || seen.isStarting) return {};
+
     const run = runOn(unit, machine) ?? {
       generation: seen.started,
       isPresumed: isPresumedReady(view, proxies, unit),
       firstCheckAtMs: 0,
       history: noChecks,
     };
+
     runs.set(key, run);
+
     // The definition already has the ports of the next process.
     if (run.history.hasPassed && startOn(state, unit, machine, seen) === "due") return {};
+
     const atMs =
       run.history.checks === 0 ? run.firstCheckAtMs : nextCheckAtMs(run.history, checkIntervalMs(runs.size));
     return atMs > clock.now() ? { againMs: atMs - clock.now() } : { task: run };
   };
+
   const perform = async (key: string, run: Run): Promise<void> => {
     const [name = "", machine = ""] = key.split(" ");
+
     const change = (apply: () => void): void => {
       const summary = (): string => JSON.stringify([healthOn(name, machine), portWarning(run.history)]);
       const before = summary();
       apply();
       if (before !== summary()) context.observed([name]);
     };
+
     const result = await checkPorts(context, {
       unit: definitionOn(view, name, machine),
       machine,
@@ -152,8 +169,10 @@ export function createPortChecks(context: Leader): PortChecks {
       history: run.history,
       onConnecting: () => change(() => Object.assign(run, { isConnecting: true })),
     });
+
     change(() => Object.assign(run, { history: addResult(run.history, result, clock.now()) }));
   };
+
   const queue = createQueue(context, { decide, perform });
 
   return {
@@ -163,10 +182,12 @@ export function createPortChecks(context: Leader): PortChecks {
         if (isProxy(catalog.get(unit))) proxies.add(unit);
         else proxies.delete(unit);
       }
+
       for (const unit of units) {
         const [before = [], now] = [hosts.get(unit), checkedMachines(view, unit)];
         if (now.length > 0) hosts.set(unit, now);
         else hosts.delete(unit);
+
         for (const machine of new Set([...before, ...now])) {
           // The queue does not decide during a check, and would miss a crash that systemd repairs meanwhile.
           if (seenOn(unit, machine) && !isUp(unit, machine)) runs.delete(`${unit} ${machine}`);
@@ -202,12 +223,14 @@ function recordListening(
 ): void {
   const known = view.listening.get(unit);
   if (addresses.length === 0 || known?.get(port)?.join() === addresses.join()) return;
+
   view.listening.set(unit, new Map(known).set(port, addresses));
   const users = view.catalog.claimants(portClaim({ protocol: "tcp", port }));
   placer.consider(
     users.filter((user) => placer.refusals(user).length > 0),
     false,
   );
+
   watchers.touch(users);
 }
 
@@ -225,14 +248,18 @@ async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult>
   const { unit, machine, proxies, history } = check;
   const { machines } = view.state;
   const [link, address] = [controllers.get(machine)?.link, machines.get(machine)?.address];
-  if (!unit || !link || address === undefined)
+  if (!unit || !link || address === undefined) {
     return { kind: "unable", reason: "its machine is not connected" };
+  }
+
   const isReady = (id: string): boolean => controllers.get(id)?.phase === "ready";
   const listeners = await link.findListeners(unit.name, checkedPorts(unit));
   const healthCheck = unit.flotilla.health?.check;
+
   const mayBeLocal =
     isEarlierDefinition(view.state, unit.name) &&
     checkedPorts(unit).every((port) => proxyMachines(view, proxies, unit, port).length === 0);
+
   const ports = checkedPorts(unit).map((port) => {
     const clients = proxyMachines(view, proxies, unit, port);
     const isHealthChecked = healthCheck?.kind !== "exec" && healthCheck?.port === port;
@@ -248,12 +275,15 @@ async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult>
       ...neighboursOf(view, unit),
     };
   });
+
   for (const facts of ports) recordListening(leader, unit.name, facts.port, ownAddresses(facts));
+
   const verdict = (attempts: readonly (readonly Attempt[])[]) =>
     faultAmong(
       ports.map((facts, index) => ({ ...facts, fault: judgePort(facts, attempts[index] ?? []) })),
       isProxy(unit),
     );
+
   const early = verdict([]);
   if (!early) return { kind: "good" };
   if (ports.some(hasRival)) return early;
@@ -263,9 +293,11 @@ async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult>
   const peers = isDoubtful
     ? [...controllers.keys()].filter((id) => id !== machine && isReady(id)).slice(0, 1)
     : [];
+
   const attempt = async (id: string, port: number, isProxy: boolean): Promise<Attempt[]> => {
     const [from, record] = [controllers.get(id)?.link, machines.get(id)];
     if (!from || !record) return [];
+
     return [
       {
         machine: id,
@@ -275,12 +307,15 @@ async function probePorts(leader: Leader, check: PortCheck): Promise<PortResult>
       },
     ];
   };
+
   check.onConnecting();
+
   const attempts = ports.map(async (facts) => {
     const { port, clients, isRouted } = facts;
     const others = isRouted ? chooseProxies(clients.filter(isReady), history) : peers;
     const from = needsAttempts(facts) ? [...new Set([machine, ...others])] : [];
     return (await Promise.all(from.map((id) => attempt(id, port, clients.includes(id))))).flat();
   });
+
   return verdict(await Promise.all(attempts)) ?? { kind: "good" };
 }

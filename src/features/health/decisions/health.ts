@@ -45,6 +45,7 @@ export function decideHealth(
   const defined = now.view.catalog.get(unit)?.flotilla.health;
   const placement = defined && runningPlacement(now, unit);
   if (!placement) return {};
+
   if (hasCompleted(now, unit)) {
     const command = {
       kind: "health",
@@ -53,25 +54,32 @@ export function decideHealth(
       counts: false,
       reason: "it has completed",
     } as const;
+
     const isCurrent = placement === now.view.state.placements.get(unit);
     return isCurrent && healthFailureOf(now.view.state, unit) ? { task: { do: "agree", command } } : {};
   }
+
   // The process of an earlier start keeps its own check, and its results do not count against the next start.
   const isOutdated = placement !== now.view.state.placements.get(unit);
   const options = isOutdated && answers?.generation === placement.generation ? answers.options : defined;
   const check = { do: "check", placement, options } as const;
   if (answers?.generation !== placement.generation || answers.options !== options) return { task: check };
+
   const health = currentHealth(now, unit, answers);
   const failure = healthFailureOf(now.view.state, unit);
+
   // In an older format, the record of a slow start would trigger OnUnhealthy=.
   const isRecordable = (): boolean =>
     supports(now.view.state, "slow-starts") ||
     !(isStarting(now.view, unit, answers) && hasData(now.view.catalog, unit));
+
   const hasChanged =
     (health === "unhealthy" && !failure && isRecordable()) ||
     (health === "healthy" && hasFailedChecks(failure));
-  if (hasChanged && !isOutdated)
+  if (hasChanged && !isOutdated) {
     return { task: { do: "agree", command: newHealth(now, placement, answers, health === "healthy") } };
+  }
+
   const againMs = answers.atMs + nextCheckMs(options, answers.history) - now.nowMs;
   return againMs > 0 ? { againMs } : { task: check };
 }
@@ -90,6 +98,7 @@ export function runningPlacement(now: Situation, unit: string): Placement | unde
   if (!placement || seen?.started === undefined) return undefined;
   if (servingStatusOn(now, unit, placement.machine).state !== "ready") return undefined;
   if (seen.started === placement.generation) return placement;
+
   return view.catalog.get(unit)?.flotilla.after.length
     ? { ...placement, generation: seen.started }
     : undefined;
@@ -125,6 +134,7 @@ function newHealth(
   const { unit } = placement;
   const isLate = isStarting(view, unit, answers) && supports(view.state, "slow-starts");
   const hasRemedy = answers.options.onUnhealthy !== "none" && !(isLate && hasData(view.catalog, unit));
+
   return {
     kind: "health",
     held: refOf(placement),
@@ -190,6 +200,7 @@ export function addCheckResult(
       return { ...before, unable: (before.unable ?? 0) + 1, reason: result.reason };
     case "bad": {
       if (result.isPaused) return before;
+
       const isIgnored = !before.hasSucceeded && sinceMs < startPeriodMs;
       const failures = isIgnored ? 0 : before.failures + 1;
       return { failures, hasSucceeded: before.hasSucceeded, reason: result.reason };
@@ -202,6 +213,7 @@ export function healthOf(history: CheckHistory, { retries }: HealthOptions, wasU
   if (history.failures >= retries) return "unhealthy";
   if (wasUnhealthy && !(history.hasSucceeded && history.failures === 0)) return "unhealthy";
   if (history.hasSucceeded) return "healthy";
+
   return (history.unable ?? 0) >= UNABLE_MAX ? "unable" : "starting";
 }
 
@@ -245,6 +257,7 @@ export function crashLoopOf(state: ClusterState, unit: string, machine?: string)
 export function checkOf({ healthChecks }: Checks, unit: string, machine?: string): HealthFacts | undefined {
   const checked = healthChecks.of(unit, machine);
   if (!checked) return undefined;
+
   const { health, reason, code, isStarting } = checked;
   return health === "unable"
     ? { status: "unknown", reason, code: "check-unable" }

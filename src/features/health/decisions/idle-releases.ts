@@ -16,27 +16,38 @@ export interface UnitLocation {
 /** The units of each release that may be rolled back automatically, by an ID of the release. */
 export function pendingReleases({ state, catalog }: View): Map<string, UnitLocation[]> {
   const releases = new Map<string, UnitLocation[]>();
+
   const add = (id: string, unit: string, machine: string): void => {
     if (!releases.has(id)) releases.set(id, []);
     releases.get(id)?.push({ unit, machine });
   };
-  for (const { name, trial } of state.units.values())
-    if (trial)
-      for (const { machine } of locate({ state, catalog }, name))
+
+  for (const { name, trial } of state.units.values()) {
+    if (trial) {
+      for (const { machine } of locate({ state, catalog }, name)) {
         add(`release ${trial.since}`, name, machine);
+      }
+    }
+  }
+
   // A rollout verifies a global unit itself, on one machine at a time.
   for (const { name, phase, steps, position } of state.rollouts.values()) {
     const { units = [], machine } = steps[position] ?? {};
-    if (phase === "updating" && machine !== undefined)
+    if (phase === "updating" && machine !== undefined) {
       for (const unit of units) add(`rollout ${name}`, unit, machine);
+    }
   }
-  for (const [id, units] of releases)
+
+  for (const [id, units] of releases) {
     if (units.some(({ unit }) => catalog.get(unit)?.flotilla.rollsBack === false)) releases.delete(id);
+  }
+
   return releases;
 }
 
 function locate({ state, catalog }: Pick<View, "state" | "catalog">, unit: string): UnitLocation[] {
   if (!catalog.globals.has(unit)) return [state.placements.get(unit) ?? []].flat();
+
   return [...state.machines.values()]
     .filter(({ status }) => status === "up")
     .map(({ id }) => ({ unit, machine: id }));
@@ -45,13 +56,16 @@ function locate({ state, catalog }: Pick<View, "state" | "catalog">, unit: strin
 /** The services that may do the work of a release: those of its groups, and those that it starts after. */
 export function involvedServices(view: View, released: readonly UnitLocation[]): UnitLocation[] {
   const { catalog } = view;
+
   const related = (name: string): string[] => [
     ...catalog.group(name),
     // A template stands for a replica set.
     ...(catalog.get(name)?.flotilla.after ?? []).flatMap(instancesOf),
   ];
+
   const names = new Set(released.flatMap(({ unit }) => closureOf(unit, related)));
   for (const { unit } of released) names.delete(unit);
+
   return [...released, ...[...names].flatMap((name) => locate(view, name))].filter(({ unit: name }) => {
     const unit = catalog.get(name);
     return unit?.type === "service" && !unit.flotilla.backup && !isPart(name);
@@ -92,9 +106,11 @@ export function wasActive(
     const earlier = before.processes.get(id);
     if (!earlier) continue;
     if (now.writtenBytes > earlier.writtenBytes || (now.isBlocked && earlier.isBlocked)) return true;
+
     cpuMs += now.cpuMs - earlier.cpuMs;
     readBytes += now.readBytes - earlier.readBytes;
   }
+
   const hasLogged = isStarting && after.logCursor !== before.logCursor;
   return hasLogged || cpuMs >= BUSY_CPU_SHARE * elapsedMs || readBytes >= BUSY_READ_BYTES;
 }
@@ -107,6 +123,7 @@ export const IDLE_LIMIT_MS = 120_000;
  * grow, because they also delay the discovery that the service is healthy.
  */
 const PAUSES_MS = [15_000, 30_000, 60_000];
+
 /** Activity after this much silence is not due to checks. Anything more frequent also occurs within the longest pause. */
 const SPORADIC_MS = 50_000;
 
@@ -131,9 +148,12 @@ export function addInterval(before: Idleness, elapsedMs: number, isActive: boole
     idleMs: before.idleMs + elapsedMs,
     silentMs: isActive ? 0 : before.silentMs + elapsedMs,
   };
+
   if (phase === "settling") return { ...next, phase: "paused" };
-  if (isActive)
+  if (isActive) {
     return phase === "paused" || before.silentMs >= SPORADIC_MS ? working : { ...next, phase: "settling" };
+  }
+
   const hasPauseEnded = phase === "paused" && next.silentMs >= (PAUSES_MS[pauses] ?? 0);
   return hasPauseEnded ? { ...next, phase: "checking", pauses: pauses + 1 } : next;
 }

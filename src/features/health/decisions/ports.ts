@@ -57,11 +57,14 @@ const ENGINES = /^(?:snap\.)?(?:docker|containerd|podman|libpod|crio|machine|lxc
 /** Only a process that certainly is not the unit's counts: a wrong verdict would take a working service out of DNS. */
 function isForeign({ pid, cgroup, isOlder }: Holder, owners: readonly string[]): boolean {
   const path = cgroup.split("/");
+
   // systemd holds the sockets of socket units.
   if (pid === 1) return !owners.some((name) => name.endsWith(".socket"));
   if (path.some((name) => owners.includes(name))) return false;
   if (path.some((name) => !name.endsWith(".slice") && ENGINES.test(name))) return false;
+
   const unit = unitIn(cgroup) ?? "";
+
   // PAMName= and su move a unit's processes to a user's session.
   return isOlder || (unit.endsWith(".service") && !path.includes("user.slice"));
 }
@@ -74,13 +77,16 @@ function sortListeners({ listeners, port, owners, isRouted, hasLocalClients, isH
   const foreign = all.filter(
     ({ holders }) => holders.length > 0 && holders.every((one) => isForeign(one, owners)),
   );
+
   const own = all.filter((listener) => !foreign.includes(listener));
   const isExposed = own.some(({ isLoopback }) => !isLoopback);
   const isServed = !isRouted && (isExposed || (own.length > 0 && hasLocalClients));
+
   const takesConnections = ({ address, isLoopback }: Listener): boolean =>
     // With SO_REUSEPORT, two programs share an address and each gets a part of the connections.
     own.some((one) => one.address === address) ||
     (isLoopback ? isHealthChecked && address.endsWith(LOCALHOST) : !isExposed && !isServed);
+
   return { own, foreign, isExposed, isServed, rival: foreign.find(takesConnections) };
 }
 
@@ -101,6 +107,7 @@ function ipOf(address: string): string {
   const words = address.replace(/^0{16}FFFF0000/, "").match(/.{8}/g) ?? [];
   const bytes = words.flatMap((word) => word.match(/../g)?.reverse() ?? []);
   if (words.length === 1) return bytes.map((byte) => Number.parseInt(byte, 16)).join(".");
+
   return new URL(`http://[${bytes.join("").match(/.{4}/g)?.join(":")}]`).hostname.slice(1, -1);
 }
 
@@ -113,23 +120,30 @@ export function judgePort(facts: PortFacts, attempts: readonly Attempt[]): PortF
   const { own, foreign, isExposed, isServed, rival } = sortListeners(facts);
   if (rival) return foreignPortFault(rival);
   if (isServed) return undefined;
+
   const failed = attempts.filter(({ error }) => error !== undefined);
   if (failed.length < attempts.length) return unreachable(port, failed);
+
   const target = containerPort
     ? `; it leads to port ${containerPort} of the container, where the service must listen on all addresses (0.0.0.0)`
     : "";
-  if (isExposed || facts.isForwarded)
+
+  if (isExposed || facts.isForwarded) {
     return {
       kind: "closed",
       reason: `port ${port} accepts no connections at the machine's address: ${failed[0]?.error}${target}`,
     };
+  }
+
   const advice = `make the service listen on all addresses (0.0.0.0 or ::)${facts.isRouted ? "" : ", or remove Port="}`;
-  if (own.length > 0)
+  if (own.length > 0) {
     return {
       kind: "loopback",
       reason: `port ${port} listens on loopback only; ${advice}`,
       ...(facts.mayBeLocal && { isTolerated: true }),
     };
+  }
+
   return foreign[0]
     ? foreignPortFault(foreign[0])
     : { kind: "closed", reason: `nothing listens on port ${port}` };
@@ -144,6 +158,7 @@ function foreignPortFault({ port, holders: [holder] }: Listener): PortFault {
 function unreachable(port: number, failed: readonly Attempt[]): PortFault | undefined {
   const proxies = failed.filter(({ isProxy }) => isProxy);
   if (proxies.length === 0) return undefined;
+
   const names = proxies.map(({ name }) => name).sort();
   return {
     kind: "unreachable",
@@ -161,8 +176,10 @@ export function faultAmong(
   isProxy: boolean,
 ): PortFault | undefined {
   const isSatisfied = isProxy || ports.some(({ fault }) => fault === undefined);
+
   const counts = ({ isRouted, fault }: (typeof ports)[number]): boolean =>
     isRouted || !isSatisfied || fault?.kind === "foreign";
+
   const faults = ports.filter(counts).flatMap(({ fault }) => fault ?? []);
   return (
     faults.find(({ kind }) => kind === "foreign") ?? faults.find(({ kind }) => kind !== "closed") ?? faults[0]
@@ -200,6 +217,7 @@ export const noChecks: PortHistory = {
 
 /** How long a fault has to last after a start. A service gets systemd's default start timeout to open its port. */
 const limitsMs = { foreign: 0, unreachable: 5_000, loopback: 10_000, closed: 90_000 } as const;
+
 /** How long the ports of a unit that is known to work may fail before it stops being ready. */
 const TOLERANCE_MS = 10_000;
 
@@ -209,13 +227,15 @@ export const checkIntervalMs = (runs: number): number => Math.max(30_000, runs *
 export function addResult(before: PortHistory, result: PortResult, atMs: number): PortHistory {
   const checks = before.checks + 1;
   if (result.kind === "good") return { ...noChecks, checks, atMs, hasPassed: true };
-  if (result.kind === "unable")
+  if (result.kind === "unable") {
     return {
       ...before,
       checks,
       atMs,
       unable: { count: (before.unable?.count ?? 0) + 1, reason: result.reason },
     };
+  }
+
   // Each kind has its own limit: the time that a port was closed must not count against a single failed connection.
   const isSame = before.fault?.kind === result.kind;
   const failingMs = isSame ? before.failingMs + (before.unable ? 0 : atMs - before.atMs) : 0;
@@ -242,16 +262,20 @@ export function portHealth(
 ): CheckedHealth | undefined {
   const { hasPassed, fault, failingMs, unable } = history;
   if (portWarning(history)) return undefined;
+
   if (fault) {
     const { kind, reason } = fault;
     const firstMs =
       kind === "closed" || kind === "loopback" ? Math.max(limitsMs[kind], startPeriodMs) : limitsMs[kind];
-    if (failingMs >= (hasPassed ? Math.min(firstMs, TOLERANCE_MS) : firstMs))
+    if (failingMs >= (hasPassed ? Math.min(firstMs, TOLERANCE_MS) : firstMs)) {
       return { health: "unhealthy", reason, code: codes[kind], concernsOnlyProxies: kind === "unreachable" };
+    }
   }
+
   if (hasPassed) return undefined;
   if (unable && unable.count >= UNABLE_MAX) return { health: "unable", reason: unable.reason };
   if (isPresumed && failingMs < TOLERANCE_MS) return undefined;
+
   return { health: "starting", reason: fault?.reason ?? unable?.reason ?? null };
 }
 
@@ -278,6 +302,7 @@ export const checkedPorts = (unit: Unit | undefined): number[] =>
 /** The machines on which the ports of a unit are checked while it runs there. */
 export function checkedMachines({ state, catalog }: View, unit: string): string[] {
   if (checkedPorts(catalog.get(unit)).length === 0) return [];
+
   return catalog.globals.has(unit)
     ? [...state.machines.keys()]
     : [state.placements.get(unit)?.machine ?? []].flat();
@@ -286,8 +311,10 @@ export function checkedMachines({ state, catalog }: View, unit: string): string[
 /** A failover does not wait for the check, unless another process could get requests from a proxy or pass HealthCheck=. */
 export function isPresumedReady(view: View, proxies: ReadonlySet<string>, name: string): boolean {
   const unit = view.catalog.get(name);
-  if (!unit || unit.flotilla.health || !hasFailedOver(view.state, name) || isBeingVerified(view, name))
+  if (!unit || unit.flotilla.health || !hasFailedOver(view.state, name) || isBeingVerified(view, name)) {
     return false;
+  }
+
   return checkedPorts(unit).every((port) => proxyMachines(view, proxies, unit, port).length === 0);
 }
 
@@ -304,8 +331,10 @@ export function neighboursOf(
   unit: Unit,
 ): Pick<PortFacts, "owners" | "hasLocalClients"> {
   const group = catalog.group(unit.name);
+
   const isClient = (name: string): boolean =>
     name !== unit.name && name.endsWith(".service") && !isPart(name);
+
   const isStationary = unit.fleet.isGlobal || unit.fleet.machineId !== undefined || state.machines.size === 1;
   return {
     // A unit may publish the port of a service that it requires, even of one that belongs to the machine.
@@ -320,11 +349,13 @@ export function neighboursOf(
 export function proxyMachines(view: View, proxies: Iterable<string>, unit: Unit, port: number): string[] {
   const { state, catalog } = view;
   const launched = [...proxies].filter((proxy) => state.units.get(proxy)?.desired === "launched");
+
   const routes = (proxy: Unit | undefined): boolean =>
     [
       ...(proxy?.flotilla.upstreams.filter((upstream) => isUpstreamOf(upstream, unit.name)) ?? []),
       ...(proxy?.flotilla.proxy?.isShared ? unit.flotilla.routes : []),
     ].some((target) => portFor(target, unit.flotilla.ports) === port);
+
   return [...state.machines.values()]
     .filter((machine) =>
       launched.some(

@@ -18,6 +18,7 @@ import { hasData } from "./slow-starts.ts";
 /** Delays before a failed unit is moved or restarted, in milliseconds: the first one, doubled each time up to the second one. */
 const DELAY_MS_FIRST = 1_000;
 const DELAY_MS_MAX = 300_000;
+
 /** How long a failure counts against the limit, in milliseconds. */
 const WINDOW_MS = 3_600_000;
 
@@ -44,20 +45,25 @@ export function decideFailure(now: Situation, unit: string): Recovery {
   const { view, wallMs } = now;
   const placement = failedPlacement(now, unit);
   if (!placement) return {};
+
   const { machine, bootId, generation } = placement;
   const givesUp = reasonToGiveUp(view, wallMs, placement);
   const recorded = view.state.failures.get(unit)?.at(-1);
+
   // Its health check may have recorded this failure already. The decision to stop restarting it may still be due.
   if (recorded?.generation === generation && givesUp === null) {
     if (view.state.maintenance) return afterMaintenance;
+
     const againMs = delayLeftMs(now, unit, recorded.at);
     if (againMs > 0) return { againMs, note: `failed; moving to another machine ${describeDelay(againMs)}` };
     return { task: { do: "move", reason: "the unit failed" }, note: "failed; moving to another machine now" };
   }
+
   const note =
     view.catalog.get(unit)?.flotilla.onFailure === "move"
       ? "failed; will move to another machine"
       : undefined;
+
   const placed = { machine, bootId, units: [{ unit, generation }] };
   return {
     task: { do: "agree", command: { kind: "failed", held: placed, givesUp } },
@@ -71,10 +77,13 @@ function failedPlacement(now: Situation, unit: string): Placement | undefined {
   const { view } = now;
   const placement = view.state.placements.get(unit);
   if (!placement || view.catalog.get(unit)?.flotilla.onFailure === undefined) return undefined;
+
   const { desired, trial } = view.state.units.get(unit) ?? {};
+
   // A unit that fails while a new definition is verified is rolled back instead.
   if (desired !== "launched" || trial !== undefined || view.state.rests.has(unit)) return undefined;
   if (movingTo(view, unit) !== undefined) return undefined;
+
   const { machine } = placement;
   const isPresent = statusOn(now, unit, machine).state === "failed";
   return isPresent && servingStatusOn(now, unit, machine).code === "process-failed" ? placement : undefined;
@@ -83,6 +92,7 @@ function failedPlacement(now: Situation, unit: string): Placement | undefined {
 function reasonToGiveUp(view: View, wallMs: number, { unit, generation }: Placement): string | null {
   const { onFailure, onFailureLimit = 0 } = view.catalog.get(unit)?.flotilla ?? {};
   if (onFailure === "stay") return "the unit failed and has OnFailure=stay";
+
   const failures = recentFailures(view.state, wallMs, unit).filter((one) => one.generation !== generation);
   if (failures.length < onFailureLimit) return null;
   return `the unit failed ${failures.length + 1} times and reached OnFailureLimit=${onFailureLimit}`;
@@ -108,19 +118,25 @@ export function decideRemedy(now: Situation, unit: string): Recovery {
   const options = view.catalog.get(unit)?.flotilla;
   const remedy = failure ? remedyFor(options, failure.isRestarting === true) : "none";
   if (!failure || remedy === "none" || (failure.isStarting && hasData(view.catalog, unit))) return {};
+
   // Failures are counted as of the time when the unit became unhealthy, so that recovery does not resume an hour later.
   const failures = recentFailures(view.state, failure.at, unit).length;
-  if (failures > (options?.onFailureLimit ?? 0))
+  if (failures > (options?.onFailureLimit ?? 0)) {
     return { note: `failed ${failures} times within an hour; no further automatic recovery` };
+  }
+
   const placement = recoverablePlacement(now, unit);
   if (!placement) return {};
   if (remedy === "move" && view.state.maintenance) return afterMaintenance;
+
   const recheckedMs =
     (machines.get(placement.machine)?.obeysSinceMs ?? 0) + setupWaitMsMax(machines.size) + RECHECK_MS;
+
   const againMs = Math.max(delayLeftMs(now, unit, failure.at), recheckedMs - nowMs);
   const note = `unhealthy; ${remedy === "restart" ? "restarting" : "moving to another machine"} ${describeDelay(againMs)}`;
   if (againMs > 0) return { againMs, note };
   if (remedy === "move") return { task: { do: "move", reason: "the unit was unhealthy" }, note };
+
   return { task: { do: "agree", command: restartOf(view, placement) }, note };
 }
 
@@ -135,11 +151,14 @@ export function afterPeers(now: Situation, checks: Checks, unit: string, recover
 function recoverablePlacement(now: Situation, unit: string): Placement | undefined {
   const { view, machines } = now;
   const { units, rests, placements } = view.state;
-  if (units.get(unit)?.desired !== "launched" || rests.has(unit) || movingTo(view, unit) !== undefined)
+  if (units.get(unit)?.desired !== "launched" || rests.has(unit) || movingTo(view, unit) !== undefined) {
     return undefined;
+  }
+
   const placement = placements.get(unit);
   const isUp = placement && view.state.machines.get(placement.machine)?.status === "up";
   const machine = isUp ? machines.get(placement.machine) : undefined;
+
   // OnFailure= decides about a unit that has failed since, even if that failure is not recorded yet.
   const hasFailed = placement && servingStatusOn(now, unit, placement.machine).code === "process-failed";
   if (hasFailed && view.catalog.get(unit)?.flotilla.onFailure !== undefined) return undefined;
@@ -152,6 +171,7 @@ function restartOf(view: View, { unit, machine, bootId }: Placement) {
     const placement = view.state.placements.get(name);
     return placement?.machine === machine ? [{ unit: name, generation: placement.generation }] : [];
   });
+
   const placed = { machine, bootId, units };
   return { kind: "renew-generation", held: placed, reason: `${unit} was unhealthy` } as const;
 }

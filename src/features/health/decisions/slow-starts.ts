@@ -11,11 +11,13 @@ import { healthFailureOf } from "../state.ts";
 
 const keepsState = (unit: Unit | undefined): boolean =>
   unit !== undefined && (unit.ownState.length > 0 || unit.type === "mount" || !!unit.flotilla.restores);
+
 const statefulInGroup = groupFilter(keepsState);
 
 /** Whether a service has data, or requires a unit that has. Any container of a Compose project may migrate the project's database. */
 export function hasData(catalog: Catalog, name: string): boolean {
   const unit = catalog.get(name);
+
   // A replica set supervises its instances itself.
   if (unit?.type !== "service" || isPart(name) || unit.flotilla.primary) return false;
   if (unit.compose && statefulInGroup(catalog, name).length > 0) return true;
@@ -34,6 +36,7 @@ export function hasCompleted({ view, machines }: Situation, unit: string): boole
 
 /** A new leader checks the running units within this time. */
 const TAKEOVER_MS = 30_000;
+
 /** The previous leader would have recorded a process of this age that had never been healthy. */
 const RECORDED_MS = 300_000;
 
@@ -41,6 +44,7 @@ const RECORDED_MS = 300_000;
 export function wasHealthy(now: Situation, { unit, machine }: Placement): boolean {
   const failure = healthFailureOf(now.view.state, unit);
   if (failure) return !failure.isStarting && !failure.isRestarting;
+
   const { sinceUs } = now.machines.get(machine)?.units?.of(unit).state ?? {};
   const isOld = sinceUs !== undefined && now.wallMs - sinceUs / 1000 > RECORDED_MS;
   return isOld && now.nowMs - now.electedMs < TAKEOVER_MS;
@@ -54,8 +58,11 @@ export function activationPeriodMs({ view, machines }: Situation, name: string):
   const host = machines.get(view.state.placements.get(name)?.machine ?? "");
   const [unit, sub] = [view.catalog.get(name), host?.units?.of(name).state?.sub];
   if (!unit || unit.isOneshot || !sub?.startsWith("start")) return undefined;
+
   // A container waits for its first successful check in ExecStartPost=.
-  if (unit.compose)
+  if (unit.compose) {
     return sub === "start-post" ? (unit.flotilla.health?.startPeriodMs ?? ACTIVATION_MS) : undefined;
+  }
+
   return hasData(view.catalog, name) ? ACTIVATION_MS : undefined;
 }

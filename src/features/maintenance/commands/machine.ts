@@ -28,12 +28,14 @@ async function drain(given: string, options: WaitOptions & DataLossOptions, comm
   const session = await openSession(command);
   const machine = await askForMachine(session.client, given);
   const { acceptDataLoss } = options;
+
   const { leftBehind } = await session.client.call("POST /v1/machines/:id/drain", {
     path: { id: machine.id },
     body: { isDrained: true, acceptDataLoss },
   });
   tellLeftBehind(leftBehind);
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
+
   logProgress();
   const waiting = waitUntilEmpty(session, machine.id, options);
   await tellOnInterrupt(`the drain of machine ${machine.id} continues in the background`, waiting);
@@ -44,6 +46,7 @@ async function undrain(given: string, _: unknown, command: Command): Promise<voi
   const { client } = await openSession(command);
   const machine = await askForMachine(client, given);
   await client.call("POST /v1/machines/:id/drain", { path: { id: machine.id }, body: { isDrained: false } });
+
   const outcome = machine.status === "removing" ? "is no longer being removed" : "accepts units again";
   print(`Machine ${callMachine(machine)} ${outcome}`);
 }
@@ -57,14 +60,17 @@ export async function waitUntilEmpty(session: Session, id: string, options: Wait
     const machine = machines.find((one) => one.id === id);
     const state = machine?.drain;
     if (machine?.isWitness) return { result: undefined };
-    if (!machine || !state)
+    if (!machine || !state) {
       throw new FlotillaError("drain-ended", `machine ${id} is no longer being drained`, {
         hint: "the machine was undrained or removed while this command was waiting",
       });
+    }
+
     if (state.left === 0 && state.moving === null) return { result: undefined };
     if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
 
     const moving = state.moving === null ? "" : `, ${state.step ?? `moving ${state.moving}`}`;
+
     // The default timeout does not run during a preparatory snapshot, which may take any time.
     if (state.step !== undefined && !isPatient(options)) preparations++;
     return {
@@ -95,12 +101,14 @@ function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
 }
 
 function late(machine: MachineView, { left, stuck, moving }: State, timeoutMs: number): FlotillaError {
-  if (left === 0)
+  if (left === 0) {
     return new FlotillaError(
       "timed-out",
       `${moving} has left machine ${callMachine(machine)}, but has not started elsewhere after ${timeoutMs / 1000} s`,
       { hint: `run flotillactl status ${moving} to follow its start` },
     );
+  }
+
   const reasons = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason}`).join("");
   return new FlotillaError(
     "timed-out",
@@ -124,6 +132,7 @@ Groups are moved one at a time, as with flotillactl move. Global units stay on
 the machine. Units that cannot move also stay, and the reason is reported. The
 machine remains drained after a reboot.`,
     );
+
   addWaitOptions(draining).action(drain);
   machine
     .command("undrain")
@@ -150,6 +159,7 @@ interface Options extends DataLossOptions {
 }
 
 const REBOOT_POLL_MS = 1_000;
+
 /** How long the cluster may be unreachable. The endpoint itself may be on the machine that reboots. */
 const SILENCE_MS_MAX = 900_000;
 
@@ -158,35 +168,43 @@ const listOf = (machines: readonly Parameters<typeof callMachine>[0][]): string 
 
 async function reboot(given: readonly string[], options: Options, command: Command): Promise<void> {
   const { status, cancel, rolling = false, ifNeeded = false, json } = options;
-  if (!status && !cancel && given.length === 0 && !rolling)
+  if (!status && !cancel && given.length === 0 && !rolling) {
     throw usageError(
       "specify the machines to reboot, or use --rolling to reboot all",
       "add --dry-run to see the plan first",
     );
+  }
+
   const session = await openSession(command);
   const { client } = session;
   if (cancel) {
     await client.call("DELETE /v1/reboots");
     return print("Remaining reboots canceled; a reboot in progress will finish");
   }
+
   if (status) {
     const answer = await client.call("GET /v1/reboots");
     return output(options, answer, () => describeStatus(answer));
   }
+
   const known = given.length > 0 ? (await client.machines()).machines : [];
   const ids = [...new Set(given.map((name) => findMachine(known, name).id))];
   if (ifNeeded) showProgress("checking which machines need a reboot");
+
   const plan = await client.call("GET /v1/reboots/plan", {
     query: { machines: ids.length > 0 ? ids.join(",") : undefined, needed: ifNeeded },
     serverWaitMs: PLAN_MS_MAX,
   });
+
   // A service that would lose its dataset moves only with consent.
   const moving = plan.machines.flatMap(({ groups }) =>
     groups.filter(({ dataLoss }) => !dataLoss || options.acceptDataLoss),
   );
+
   const leftBehind = moving.flatMap((group) => group.leftBehind ?? []);
   tellLeftBehind(leftBehind);
   if (options.dryRun || plan.machines.length === 0) return output(options, plan, () => describePlan(plan));
+
   const machines = plan.machines.map(({ machine }) => machine);
   await client.call("POST /v1/reboots", {
     body: {
@@ -195,10 +213,13 @@ async function reboot(given: readonly string[], options: Options, command: Comma
       acceptDataLoss: options.acceptDataLoss,
     },
   });
+
   if (!options.block) return print(`Triggered reboot of ${listOf(machines)}`);
+
   const limitMs = options.timeout === undefined ? Number.POSITIVE_INFINITY : options.timeout * 1000;
   const continuation =
     "the reboots continue in the background; to cancel the remaining reboots, run flotillactl machine reboot --cancel";
+
   logProgress();
   const last = await tellOnInterrupt(continuation, followReboots(session, limitMs, !json));
   if (json) printJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) });
@@ -212,32 +233,40 @@ async function followReboots(
 ): Promise<RebootsAnswer> {
   let lastResponseMs = clock.now();
   let printed = 0;
+
   const onTimeout = (): never => {
     throw new FlotillaError("timed-out", `machines are still being rebooted after ${limitMs / 1000} s`, {
       hint: "the reboots continue in the background; run flotillactl machine reboot --status to see the progress",
     });
   };
+
   return follow<RebootsAnswer>(clock, { pauseMs: REBOOT_POLL_MS, timeoutMs: limitMs }, async () => {
     const answer = await client.call("GET /v1/reboots").catch((error: unknown) => {
       const isTransient = [exitCodes.unreachable, exitCodes.noQuorum].some(
         (code) => code === exitCodeOf(error),
       );
       if (!isTransient || clock.now() - lastResponseMs > SILENCE_MS_MAX) throw error;
+
       return undefined;
     });
+
     if (answer) {
       lastResponseMs = clock.now();
       const { turn, round } = answer;
-      for (const machine of round?.done.slice(printed) ?? [])
+      for (const machine of round?.done.slice(printed) ?? []) {
         if (isPrinted) print(`Machine ${callMachine(machine)} rebooted`);
+      }
+
       printed = round?.done.length ?? 0;
       if (!round?.isOn && (!turn || turn.isLock)) {
         if (!round?.stopped) return { result: answer };
+
         throw new FlotillaError("reboots-stopped", `the rolling reboot was stopped: ${round.stopped}`, {
           hint: "run flotillactl cluster status to find the problem, fix it, and repeat the command",
         });
       }
     }
+
     return { progress: answer ? describeStatus(answer)[0] : "waiting for a member to respond", onTimeout };
   });
 }
@@ -255,7 +284,9 @@ function describeStatus({ turn, round, waitsFor }: RebootsAnswer): string[] {
     : round?.isOn
       ? `Waiting to reboot the next machine${waits}`
       : "No machine is being rebooted";
+
   if (!round) return [now];
+
   return [
     now,
     ...(round.done.length > 0 ? [`done: ${listOf(round.done)}`] : []),
@@ -266,6 +297,7 @@ function describeStatus({ turn, round, waitsFor }: RebootsAnswer): string[] {
 
 function describePlan({ machines, obstacle }: RebootPlanAnswer): string[] {
   if (machines.length === 0) return ["No machine needs a reboot"];
+
   return [
     ...machines.flatMap(({ machine, need, groups }) => [
       `${callMachine(machine)}${need === null ? "" : `: ${need}`}`,

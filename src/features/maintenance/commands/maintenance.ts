@@ -20,14 +20,17 @@ interface Options {
 
 /** Machines confirm a change with their next renewal, which comes within 12 s under the longest lease. */
 const CONFIRM_MS = 15_000;
+
 /** A machine without a connection gets this long to come back. */
 const CONNECT_MS = 3_000;
 const POLL_MS = 100;
 
 function duration(text: string): number {
   const ms = parseTimeSpan(text) ?? 0;
-  if (ms < 1_000 || ms > maintenanceMaxMs)
+  if (ms < 1_000 || ms > maintenanceMaxMs) {
     throw new InvalidArgumentError("Expected a time from 1s to 24h, such as 2h.");
+  }
+
   return ms;
 }
 
@@ -43,6 +46,7 @@ async function awaitMachines(client: Client, first: MaintenanceAnswer): Promise<
     const isAwaited = unconfirmed(answer).some(
       ({ isConnected }) => waitedMs < (isConnected ? CONFIRM_MS : CONNECT_MS),
     );
+
     return isAwaited ? { progress: undefined } : { result: answer };
   });
 }
@@ -50,7 +54,7 @@ async function awaitMachines(client: Client, first: MaintenanceAnswer): Promise<
 function describe(answer: MaintenanceAnswer): string[] {
   const { until, machines } = answer;
   const missing = unconfirmed(answer);
-  if (until === null)
+  if (until === null) {
     return [
       "Maintenance is off",
       ...missing.map(({ machine, takeoverInMs }) => {
@@ -58,6 +62,8 @@ function describe(answer: MaintenanceAnswer): string[] {
         return `Warning: ${callMachine(machine)} has not confirmed the end, so its exclusive units may keep running and cannot fail over${wait}; if it is powered off, run: flotillactl machine confirm-dead ${machine.name ?? machine.id}`;
       }),
     ];
+  }
+
   const left = formatTimeSpan(Math.max(0, Date.parse(until) - systemClock.wall()));
   return [
     `Maintenance is on until ${until.slice(0, 19).replace("T", " ")} UTC (${left} left): nothing is fenced and nothing fails over`,
@@ -78,6 +84,7 @@ export function define(maintenance: Command): void {
       .command(name, { isDefault: name === "status" })
       .description(description)
       .option("--json", "print the result as JSON");
+
   command("on", "suspend fencing and failover; exits with 1 unless every machine confirms it")
     .requiredOption("--for <time>", "end it after this time, at most 24h; replaces an earlier end", duration)
     .action(async (options: Options, self: Command) => {
@@ -86,13 +93,16 @@ export function define(maintenance: Command): void {
         client,
         await client.call("POST /v1/maintenance", { body: { durationMs: options.for } }),
       );
+
       report(answer, options);
       if (unconfirmed(answer).length > 0) process.exitCode = exitCodes.failed;
     });
+
   command("off", "resume fencing and failover").action(async (options: Options, self: Command) => {
     const { client } = await openSession(self);
     report(await awaitMachines(client, await client.call("DELETE /v1/maintenance")), options);
   });
+
   command("status", "show whether maintenance is on, and which machines have confirmed it").action(
     async (options: Options, self: Command) =>
       report(await (await openSession(self)).client.call("GET /v1/maintenance"), options),

@@ -32,20 +32,29 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   const { moves, dataLoss = [] } = await session.client.call("GET /v1/rebalance", {
     query: { max: options.maxMoves, acceptDataLoss: acceptDataLoss || undefined },
   });
-  for (const loss of dataLoss)
+
+  for (const loss of dataLoss) {
     tell(`Warning: ${loss}${acceptDataLoss ? "" : "; use --accept-data-loss to move it anyway"}`);
+  }
+
   for (const { leftBehind } of moves) tellLeftBehind(leftBehind);
-  if (options.json) printJson(moves);
-  else if (moves.length === 0)
+  if (options.json) {
+    printJson(moves);
+  } else if (moves.length === 0) {
     print(
       dataLoss.length > 0 ? "Nothing to move without data loss" : "Nothing to move: the cluster is balanced",
     );
-  else for (const move of moves) print(describe(move));
+  } else {
+    for (const move of moves) print(describe(move));
+  }
+
   if (options.dryRun || moves.length === 0) return;
+
   await requireConsent(`Move ${plural(moves.length, "group")}`, options.yes, session.signal, {
     message: "nothing was moved",
     advice: "use --dry-run to see the plan",
   });
+
   const timeoutMs = timeoutMsOf(options);
   for (const { units, to } of moves) {
     const [name = ""] = units;
@@ -54,6 +63,7 @@ async function rebalance(options: Options, command: Command): Promise<void> {
       `the move of ${name} continues in the background; the remaining moves are canceled`,
       arrive(session, moved, timeoutMs),
     );
+
     if (!options.json) print(`Moved ${units.join(", ")} to ${callMachine(to)}`);
   }
 }

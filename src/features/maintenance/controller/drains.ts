@@ -22,8 +22,10 @@ import { mayLoseData } from "../state.ts";
 
 /** Longest wait for the move of one group before the next one begins, in milliseconds. */
 const MOVE_MS_MAX = 120_000;
+
 /** Delay before another try if no machine takes a unit, in milliseconds. A change of a machine or of the unit ends it. */
 const REFUSED_MS = 30_000;
+
 /** Delay before another try if a unit came back from its move, in milliseconds. Each try interrupts the unit. */
 const RETURNED_MS = 600_000;
 
@@ -90,6 +92,7 @@ function nextDeparture(context: Leader, isStuck: IsStuck): Departing | undefined
   for (const machine of view.state.machines.values()) {
     const isDue =
       isEmptied(view.state, machine) && !machine.isRemoving && !awaitsConnection(context, machine);
+
     const unit = isDue ? nextUnitOn(view, machine.id, isStuck) : undefined;
     if (unit !== undefined) {
       return { unit, machine: machine.id };
@@ -104,42 +107,55 @@ export function createDrains(context: Leader): Drains {
   const term = new AbortController();
   const stuck = new Map<string, Stuck>();
   let current: (Departing & { readonly cancellation: AbortController }) | undefined;
+
   /** The machines of units whose move outlasted MOVE_MS_MAX. A large restore can take hours. */
   const slow = new Map<string, string>();
 
   const isStuck = (unit: string) => (stuck.get(unit)?.untilMs ?? 0) > clock.now();
+
   const moveAway = async (unit: string, machine: string, signal: AbortSignal): Promise<void> => {
     const group = view.catalog.group(unit);
+
     const markStuck = (reason: string, returned: boolean): void => {
       const untilMs = clock.now() + (returned ? RETURNED_MS : REFUSED_MS);
-      for (const one of new Set([unit, ...group]))
+      for (const one of new Set([unit, ...group])) {
         if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, untilMs });
+      }
+
       log("info", `could not move the unit: ${reason}`, { machine, unit });
     };
+
     try {
       const moved = await moveOff(context, { unit, machine }, signal);
       const isOver = () => moved.units.every((one) => movingTo(view, one) === undefined);
       const waiting = { clock, watchers, signal: term.signal };
       const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);
       const where = view.state.machines.get(moved.to)?.address ?? moved.to;
+
       if (done === undefined) for (const one of moved.units) slow.set(one, machine);
       if (done === undefined) return markStuck(`the move to ${where} is taking longer than expected`, false);
-      if (moved.units.some((one) => view.placedOn(machine).has(one)))
+
+      if (moved.units.some((one) => view.placedOn(machine).has(one))) {
         markStuck(whyReturned(view, moved.units, where), true);
+      }
     } catch (error) {
       // A unit that restarted during the preparation, as after a fence, is tried again at once.
       if (signal.aborted || hasCode(error, "stale-decision")) return;
+
       // Another try would take minutes, and hide the reason meanwhile.
       const isTooSlow = hasCode(error, "move-too-slow");
       markStuck(isTooSlow ? `${error.message}; ${error.hint}` : describeError(error), isTooSlow);
     }
   };
+
   const awaitsSwitchover = createSwitchoverWait(context);
+
   /** The queue has a single key, so that only one group moves at a time. */
   const queue = createQueue<Departing>(context, {
     decide: () => {
       const task = nextDeparture(context, isStuck);
       if (awaitsSwitchover(task?.machine)) return { againMs: SWITCHOVER_POLL_MS };
+
       const waitMs = [...stuck.values()].map(({ untilMs }) => untilMs - clock.now()).filter((ms) => ms > 0);
       if ([...view.state.machines.values()].some((machine) => awaitsConnection(context, machine))) {
         waitMs.push(CONNECTION_POLL_MS);
@@ -153,17 +169,20 @@ export function createDrains(context: Leader): Drains {
       current = undefined;
     },
   });
+
   // The queue must not run while a log entry is being applied.
   const begin = () => queueMicrotask(() => queue.look(["drain"]));
 
   const forget = (matches: (unit: string, each: Stuck) => boolean): void => {
     for (const [unit, each] of stuck) if (matches(unit, each)) stuck.delete(unit);
   };
+
   begin();
   return {
     changed: ({ units, machines }) => {
       const source = view.state.machines.get(current?.machine ?? "");
       if (source && !isEmptied(view.state, source)) current?.cancellation.abort();
+
       const changed = new Set(units);
       forget((unit, { returned }) => !returned && (machines.size > 0 || changed.has(unit)));
       forget((unit) => !view.state.placements.has(unit));
@@ -177,14 +196,17 @@ export function createDrains(context: Leader): Drains {
     progress: (machine) => {
       const record = view.state.machines.get(machine);
       if (!record || !isEmptied(view.state, record)) return undefined;
+
       const here = [...view.placedOn(machine)].filter((unit) => mustLeave(view, unit)).sort();
       const blocked = here.flatMap((unit) => {
         const reason = isStuck(unit) ? stuck.get(unit)?.reason : undefined;
         return reason === undefined ? [] : [{ unit, reason }];
       });
+
       const isArriving = (unit: string) => !here.includes(unit) && movingTo(view, unit) !== undefined;
       const arriving = [...slow].find(([unit, from]) => from === machine && isArriving(unit))?.[0];
       const step = current?.machine === machine ? plannedMoves.stepOf(current.unit) : undefined;
+
       return {
         left: here.length,
         ...(step && { step }),
@@ -210,6 +232,7 @@ function moveOff(
   const cause = isDrainedForRemoval ? "being removed" : isDrained ? "drained" : "about to reboot";
   const reason = `its machine is ${cause}`;
   const order = { unit, to: undefined, reason, acceptsDataLoss: mayLoseData(view.state, machine), signal };
+
   return moveGroup(plannedMoves, order, async (command) => resultOf(await propose(command)));
 }
 
@@ -225,16 +248,19 @@ function createSwitchoverWait({
   situation,
 }: LeaderContext): (machine: string | undefined) => boolean {
   let sinceMs: number | undefined;
+
   const isArriving = ([template, set]: readonly [string, ReplicaSetRecord]): boolean => {
     const unit = primaryUnitOf(template);
     const { state } = servingStatusOn(situation(), unit, machineOfPrimary(set) ?? "");
     return view.state.units.get(unit)?.desired === "launched" && state !== "ready";
   };
+
   return (machine) => {
     const isSwitching =
       machine !== undefined &&
       (switchingOver(view, machine) !== undefined || [...view.state.replicaSets].some(isArriving));
     sinceMs = isSwitching ? (sinceMs ?? clock.now()) : undefined;
+
     return sinceMs !== undefined && clock.now() - sinceMs < SWITCHOVER_MS_MAX;
   };
 }

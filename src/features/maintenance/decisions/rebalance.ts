@@ -34,23 +34,28 @@ export function* planRebalance(
   const machines = [...view.state.machines.values()].filter(
     (machine) => machine.status === "up" && !machine.isRemoving && canMove(machine),
   );
+
   const { view: draft } = yield* draftOf(view);
   const keys = spreadKeys(draft);
   const groups = yield* movableGroups(draft, machines, keys);
   for (const group of groups) if (group.units.some((unit) => pinned.has(unit))) groups.delete(group);
+
   const refused: Refused = new Map();
   const plan: Relocation[] = [];
   while (plan.length < max) {
     const best = yield* bestOf({ draft, machines, keys, groups, refused });
     if (!best) return plan;
+
     const { group, to } = best;
     const relocation = { units: group.units, from: group.from.id, to: to.id, reason: best.reason };
     applyMove(draft, relocation);
     groups.delete(group);
+
     // What other machines refuse does not depend on what is on these two.
     for (const { id } of [group.from, to]) refused.delete(id);
     plan.push(relocation);
   }
+
   return plan;
 }
 
@@ -62,9 +67,11 @@ function spreadKeys({ state, catalog }: View): SpreadKeys {
   for (const unit of [...state.placements.keys()].sort()) {
     const template = templateOf(unit);
     if (template === undefined) continue;
+
     const key = keys.get(template) ?? catalog.get(unit)?.flotilla.spreadBy ?? null;
     if (key !== null || spreadsByDefault({ catalog }, unit)) keys.set(template, key);
   }
+
   return keys;
 }
 
@@ -77,6 +84,7 @@ export function applyMove(draft: View, { units, to }: Pick<Relocation, "units" |
     const placement = draft.state.placements.get(unit);
     if (placement) draft.state.placements.set(unit, { ...placement, machine: to, bootId });
   }
+
   draft.update(units);
 }
 
@@ -105,14 +113,19 @@ function* movableGroups(
     const seen = new Set<string>();
     for (const unit of draft.placedOn(from.id)) {
       if (seen.has(unit) || !draft.state.units.has(unit)) continue;
+
       const group = draft.catalog.group(unit);
       for (const one of group) seen.add(one);
+
       const units = group.filter((one) => draft.state.placements.has(one));
-      if (isMovable(draft, units))
+      if (isMovable(draft, units)) {
         groups.set(units[0] ?? unit, { units, from, shares: sharesOf(units, keys) });
+      }
+
       yield;
     }
   }
+
   return new Set([...groups.keys()].sort().flatMap((first) => groups.get(first) ?? []));
 }
 
@@ -123,8 +136,10 @@ const isMovable = (draft: View, units: readonly string[]): boolean =>
 
 function sharesOf(units: readonly string[], keys: SpreadKeys): Share[] {
   const counts = new Map<string, number>();
-  for (const template of units.flatMap((unit) => templateOf(unit) ?? []))
+  for (const template of units.flatMap((unit) => templateOf(unit) ?? [])) {
     counts.set(template, (counts.get(template) ?? 0) + 1);
+  }
+
   return [...counts].flatMap(([template, count]) => {
     const key = keys.get(template);
     return key === undefined ? [] : [{ template, key, count }];
@@ -161,6 +176,7 @@ function* bestOf(search: Search): InPieces<(Candidate & { readonly reason: strin
   const byLoad = [...machines].sort((a, b) => loadOf(a) - loadOf(b) || (a.id < b.id ? -1 : 1));
   const spread = spreadOf(search);
   let best: Candidate | undefined;
+
   for (const group of groups) {
     yield;
     for (const to of byLoad) {
@@ -168,9 +184,12 @@ function* bestOf(search: Search): InPieces<(Candidate & { readonly reason: strin
       if (isLess(gain, best?.gain ?? [0, 0])) {
         if (!isRefused(search, group, to)) best = { group, to, gain };
         yield;
-      } else if (group.shares.length === 0) break; // The next machines have no fewer units.
+      } else if (group.shares.length === 0) {
+        break; // The next machines have no fewer units.
+      }
     }
   }
+
   return best && { ...best, reason: reasonOf(draft, spread, best) };
 }
 
@@ -179,8 +198,10 @@ const isLess = (a: Gain, b: Gain): boolean => a[0] < b[0] || (a[0] === b[0] && a
 function isRefused({ draft, refused }: Search, group: Group, to: MachineRecord): boolean {
   const there = refused.get(to.id) ?? new Set();
   if (there.has(group)) return true;
-  if (refusals(draft, group.units, to).length === 0 && !machinesOfRivals(draft, group.units).has(to.id))
+  if (refusals(draft, group.units, to).length === 0 && !machinesOfRivals(draft, group.units).has(to.id)) {
     return false;
+  }
+
   refused.set(to.id, there.add(group));
   return true;
 }
@@ -196,17 +217,22 @@ function spreadOf({ draft, keys }: Search): Spread {
       const value = domainOf(key, machine);
       byValue.set(value, (byValue.get(value) ?? 0) + draft.tally.instances(template, machine.id));
     }
+
     counts.set(template, byValue);
   }
+
   return ({ template, key }, machine) => counts.get(template)?.get(domainOf(key, machine)) ?? 0;
 }
 
 function gainOf(draft: View, spread: Spread, { units, from, shares }: Group, to: MachineRecord): Gain {
   const [here, there] = [draft.placedOn(from.id).size, draft.placedOn(to.id).size];
   let change = 0;
-  for (const share of shares)
-    if (isApart(share, from, to))
+  for (const share of shares) {
+    if (isApart(share, from, to)) {
       change += 2 * share.count * (spread(share, to) - spread(share, from) + share.count);
+    }
+  }
+
   return [change, 2 * units.length * (there - here + units.length)];
 }
 
@@ -219,11 +245,14 @@ function reasonOf(draft: View, spread: Spread, { group: { from, shares }, to, ga
     const [here, there] = [draft.placedOn(from.id).size, draft.placedOn(to.id).size];
     return `${callByAddress(from)} has ${here} units and ${callByAddress(to)} has ${there}`;
   }
+
   const { template, key } = share;
+
   const named = (machine: MachineRecord): string => {
     const value = domainOf(key, machine);
     if (key === null) return `on ${callByAddress(machine)}`;
     return value === undefined ? `without ${key}` : `in ${key}=${value}`;
   };
+
   return `instances of ${template}: ${spread(share, from)} ${named(from)}, ${spread(share, to)} ${named(to)}`;
 }

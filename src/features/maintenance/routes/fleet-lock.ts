@@ -30,6 +30,7 @@ const ZINCATI = Buffer.from("de35106b6ec24688b63afddaa156679b", "hex");
 /** As `systemd-id128 machine-id --app-specific=` derives it: sd_id128_get_machine_app_specific(3). */
 export function zincatiIdOf(machineId: string): string {
   const id = createHmac("sha256", Buffer.from(machineId, "hex")).update(ZINCATI).digest().subarray(0, 16);
+
   // The bits of a random UUID.
   id[6] = ((id[6] ?? 0) & 0x0f) | 0x40;
   id[8] = ((id[8] ?? 0) & 0x3f) | 0x80;
@@ -60,10 +61,13 @@ const fleetLockRequest = z.object({
 
 /** The protocol requires the header, so that a redirected request cannot acquire the slot. */
 function clientOf({ leader }: Leading, headers: IncomingHttpHeaders, id: string): MachineRecord {
-  if (headers["fleet-lock-protocol"] !== "true")
+  if (headers["fleet-lock-protocol"] !== "true") {
     throw new FlotillaError("header-missing", "FleetLock requires the header fleet-lock-protocol: true");
+  }
+
   const machine = machineOfClient(leader.view.state.machines.values(), id);
   if (machine) return machine;
+
   throw new FlotillaError("machine-not-found", `no machine has the ID ${id}`, {
     hint: "the update agent can also send the machine's name, as shown by flotillactl list-machines",
   });

@@ -23,9 +23,11 @@ export interface Reading {
 export const REPORTED_MS = 600_000;
 
 const REPORT_DELAY_MS = 60_000;
+
 /** The warning comes before earlyoom acts. */
 const LOW_FRACTION = 0.15;
 const LOW_BYTES_MAX = 256 * MIB;
+
 /** A crash loop must not displace all other events. */
 const KILL_INTERVAL_MS = 60_000;
 const CHANGE_BYTES_MIN = 64 * MIB;
@@ -77,6 +79,7 @@ export function decideUse(state: ClusterState, reading: Reading): Decision[] {
       ? { unit, bytes }
       : [];
   });
+
   return units.length > 0 ? [{ kind: "memory-use", units }] : [];
 }
 

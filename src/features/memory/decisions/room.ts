@@ -9,6 +9,7 @@ import { MIB } from "../../../util/sizes.ts";
 
 /** What `init` reserves for the system and Flotilla. It is also assumed for a machine that has not been measured. */
 export const STANDARD_RESERVE_BYTES = 320 * MIB;
+
 /** Needed beyond the system's measured use: the kernel must keep program code cached, and a follower may become the leader. */
 const HEADROOM_BYTES = 160 * MIB;
 
@@ -58,10 +59,12 @@ function overloadOf(
   const expected = [...view.standby].flatMap(([unit, target]) => (target === id ? unit : []));
   const services = totalDemand(view, new Set([...view.placedOn(id), ...expected, ...units]));
   const measured = view.memory.systems.get(id);
+
   const system =
     measured === undefined
       ? (view.state.memoryReserveBytes ?? STANDARD_RESERVE_BYTES)
       : measured + HEADROOM_BYTES;
+
   return services + system > capacity.memoryBytes
     ? { services, system, total: capacity.memoryBytes }
     : undefined;
@@ -70,8 +73,10 @@ function overloadOf(
 /** The machines that are short of memory now, or would be with these units. */
 export function crowdedMachines(view: View, units: readonly string[]): ReadonlySet<string> {
   const hasDemand = totalDemand(view, units) > 0;
+
   const isCrowded = (machine: MachineRecord): boolean =>
     machine.memoryShortage !== undefined || (hasDemand && overloadOf(view, units, machine) !== undefined);
+
   return new Set([...view.state.machines.values()].filter(isCrowded).map(({ id }) => id));
 }
 

@@ -31,6 +31,7 @@ async function readMemory(
     args: [String(knownKills ?? "unknown"), ...units],
     failure: { code: "memory-unknown" },
   });
+
   return parseReading(stdout);
 }
 

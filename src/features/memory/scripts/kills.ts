@@ -6,6 +6,7 @@ import { type JournalEntry, textOf } from "../../../util/journal-entry.ts";
 /** Unlike a unit's Result, these messages also cover containers, and services that survive the loss of a process. */
 const KILL_MESSAGE_IDS = ["fe6faa94e7774663a0da52717891d8ef", "d989611b15e44c9dbf31e3c81256e4ed"];
 const EXIT_MESSAGE_ID = "98e322203f7a4ed290d09fe03c09fe15";
+
 /** A shell or a container engine reports the SIGKILL of its child as the exit status 137. */
 const KILLED_STATUSES = ["9", "137"];
 
@@ -13,6 +14,7 @@ export const EARLYOOM_UNIT = "earlyoom.service";
 
 /** A container's engine cleans up before its service exits. */
 const CLEANUP_US_MAX = 10_000_000;
+
 /** A large process takes a moment to end, and journald can receive the two lines in either order. */
 const JOURNAL_SKEW_US = 3_000_000;
 
@@ -79,11 +81,13 @@ export function createKillFinder(): KillFinder {
       if (exit) {
         return textOf(exit.fields["UNIT"]);
       }
+
       kills.push(entry);
     } else if (isKilledExit(entry)) {
       if (take(kills, (candidate) => explains(candidate, entry))) {
         return textOf(entry.fields["UNIT"]);
       }
+
       exits.unshift(entry);
     }
 

@@ -27,6 +27,7 @@ async function readAccountIds(
     limitMs: 30_000,
     failure: { code: "restore-owner" },
   });
+
   return stdout
     .trim()
     .split(":")
@@ -45,12 +46,15 @@ export const hooks: ScriptHooks = {
     const service = view.catalog.get(record.name)?.flotilla.restores;
     const owner = service && dataOwnerOf(view, service);
     if (!owner) return {};
+
     const words = [owner.user, owner.group, owner.uids.join(" "), owner.gids.join(" ")].map(
       (word) => `"${word}"`,
     );
+
     const lines = (path: string): string[] => [
       `ExecStartPost=+/bin/sh -e ${path} map_owner ${words.join(" ")}`,
     ];
+
     return { record: withAddedSteps(record, { name: "owner", script: ownerScript, lines }) };
   },
 };

@@ -58,6 +58,7 @@ function adviseOn(units: readonly Unit[], proxy: Unit, change: MachineChange): s
   const hosts = [...new Set(sitesServedBy(proxy, units).map(({ host }) => host))].filter(
     (host) => !isIP(host),
   );
+
   const manual = hosts.filter((host) => !updaterOf(units, proxy, host)).sort();
   const advice =
     manual.length > 0 ? [`${action} the DNS records of ${name}: ${describeRecords(manual, change)}`] : [];

@@ -61,17 +61,22 @@ interface Result {
 }
 
 const INTERVAL_MS = 60_000;
+
 /** With many names and proxies, the interval grows by this much for each handshake, which bounds the cost. */
 const PAUSE_MS = 1_500;
 const RETRIES_PER_INTERVAL = 30;
+
 /** A first certificate or a restart may take this long. */
 const ISSUANCE_MS = 30_000;
 
 function faultIn(handshake: Handshake, proxy: Unit, wallMs: number): Fault | undefined {
   if ("error" in handshake) return { state: "failing", reason: handshake.error };
+
   const { validFromMs, validToMs } = handshake;
+
   // The expiry of a supplied certificate is one problem for all its names.
   if (proxy.flotilla.proxy?.certificate || !isExpiring(validFromMs, validToMs, wallMs)) return undefined;
+
   const date = new Date(validToMs).toISOString().slice(0, 10);
   return validToMs <= wallMs
     ? { state: "failing", reason: `the certificate expired on ${date}` }
@@ -84,22 +89,27 @@ async function check({ clock }: Leader, target: Target, intervalMs: number): Pro
   const beganMs = clock.now();
   const closedPorts = new Map<number, Handshake>();
   let log: string | undefined;
+
   for (const [origin, site] of sites) {
     const last = results.get(origin);
     if (last && last.dueMs > beganMs) continue;
+
     const handshake = target.isRunning
       ? (closedPorts.get(site.port) ?? (await link.tryHandshake(address, site)))
       : { error: `${proxy.name} is not running`, isConnected: false };
     if ("error" in handshake && !handshake.isConnected) closedPorts.set(site.port, handshake);
+
     const fault = faultIn(handshake, proxy, clock.wall());
     if (!fault) {
       results.set(origin, { dueMs: beganMs + intervalMs });
       continue;
     }
+
     const failingSinceMs = last?.failingSinceMs ?? beganMs;
     const ageMs = beganMs - failingSinceMs;
     const isPending = fault.state === "failing" && ageMs < ISSUANCE_MS;
     let cause: string | undefined;
+
     try {
       if (!isPending && !closedPorts.has(site.port)) {
         log ??= await link.readIssuanceLog(proxy.name);
@@ -109,8 +119,10 @@ async function check({ clock }: Leader, target: Target, intervalMs: number): Pro
       log = "";
       cause = `cannot read the proxy's log: ${describeError(error)}`;
     }
+
     const dueMs =
       beganMs + Math.min(intervalMs, intervalMs / RETRIES_PER_INTERVAL + (isPending ? 0 : ageMs / 4));
+
     results.set(origin, {
       dueMs,
       failingSinceMs,
@@ -127,19 +139,24 @@ function summarize(origin: string, targets: readonly Target[]): Fault | undefine
     const fault = result
       ? result.fault
       : ({ state: "pending", reason: "it has not been checked yet" } as const);
+
     return fault
       ? { ...fault, cause: result?.cause, proxy: proxy.name, name: givenName(machine) ?? machine.address }
       : [];
   });
+
   const [worst] = ["failing", "expiring", "pending"].flatMap((state) =>
     found.filter((one) => one.state === state),
   );
   if (!worst) return undefined;
+
   const reasons = [
     ...new Set(found.filter(({ state }) => state === worst.state).map(({ reason }) => reason)),
   ];
+
   const namesWith = (reason: string) =>
     found.flatMap((one) => (one.reason === reason ? one.name : [])).sort();
+
   const parts = reasons.map((reason) => `on ${namesWith(reason).join(", ")}, ${reason}`);
   const failed = found.find((one) => one.cause);
   if (failed) {
@@ -163,28 +180,34 @@ function findTargets(
     const instances = machinesOf(view, proxy).flatMap((machine) => {
       const { link, units: observed } = controllers.get(machine.id) ?? {};
       if (!link || !observed) return [];
+
       return {
         machine,
         link,
         isRunning: ["active", "reloading"].includes(observed.of(proxy.name).active ?? ""),
       };
     });
+
     // The last address stays in DNS.
     const isWithdrawn = (host: string): boolean =>
       instances.some(({ isRunning }) => isRunning) && updaterOf(units, proxy, host) !== undefined;
+
     for (const { machine, link, isRunning } of instances) {
       const key = `${proxy.name} ${machine.id}`;
       const address = listeningAddress(proxy, machine) ?? "";
+
       // Caddy chooses the certificate of an IP address by the address at which it was reached.
       const testable = served.filter(({ host }) => address !== "" && (isIP(host) === 0 || host === address));
       const checked = testable.filter(({ host, isSecure }) => (isRunning ? isSecure : !isWithdrawn(host)));
       const sites = new Map(checked.map((site) => [originOf(site), site]));
       const last = before.get(key);
       const results = last?.isRunning === isRunning ? last.results : new Map<string, Result>();
+
       for (const origin of results.keys()) if (!sites.has(origin)) results.delete(origin);
       targets.set(key, { proxy, machine, address, isRunning, link, sites, results });
     }
   }
+
   return targets;
 }
 
@@ -197,38 +220,49 @@ export function createSiteChecks(leader: Leader): SiteChecks {
   let faults = new Map<string, SiteFault[]>();
 
   const faultOf = (unit: Unit, site: Site): Fault | undefined => {
-    if (!proxies.some((proxy) => serves(proxy, unit, site)))
+    if (!proxies.some((proxy) => serves(proxy, unit, site))) {
       return {
         state: "failing",
         reason: "no proxy serves it; docs/guides/ingress.md shows how to start one",
       };
+    }
+
     const reachable = [...targets.values()].filter(({ proxy }) => serves(proxy, unit, site));
+
     // A lost machine or an unplaced proxy is a problem of its own.
     if (reachable.length === 0) return { state: "pending", reason: "its proxy is not running" };
+
     return summarize(
       originOf(site),
       reachable.filter(({ sites }) => sites.has(originOf(site))),
     );
   };
+
   const publish = (): void => {
     const before = faults;
     faults = new Map();
-    for (const unit of launchedUnits(view, names))
+
+    for (const unit of launchedUnits(view, names)) {
       for (const [origin, site] of new Map(sitesOf(unit).map((one) => [originOf(one), one]))) {
         const fault = faultOf(unit, site);
         if (fault) faults.set(unit.name, [...(faults.get(unit.name) ?? []), { origin, ...fault }]);
       }
+    }
+
     const changed = [...names].filter((name) => !isDeepStrictEqual(before.get(name), faults.get(name)));
     if (changed.length > 0) watchers.touch(changed);
   };
+
   const queue = createQueue<Target>(leader, {
     decide: (key) => {
       const target = targets.get(key);
       if (!target?.sites.size) return {};
+
       const times = [...target.sites.keys()].map(
         (origin) => target.results.get(origin)?.dueMs ?? clock.now(),
       );
       const againMs = Math.ceil(Math.min(...times) - clock.now());
+
       return againMs > 0 ? { againMs } : { task: target };
     },
     perform: async (_, target) => {
@@ -237,16 +271,20 @@ export function createSiteChecks(leader: Leader): SiteChecks {
       publish();
     },
   });
+
   /** Returns whether the unit matters, or did so before. */
   const track = (name: string): boolean => {
     const unit = view.catalog.get(name);
     if (!isProxy(unit) && !unit?.flotilla.routes.length) return names.delete(name);
+
     names.add(name);
     return true;
   };
+
   return {
     look: (changed, subject?: WatchSubject) => {
       if ([...changed].filter((name) => subject === "machines" || track(name)).length === 0) return;
+
       const units = launchedUnits(view, names);
       proxies = units.filter(({ flotilla }) => flotilla.proxy);
       targets = findTargets(leader, units, targets);

@@ -39,19 +39,25 @@ export function caddyVariables(
       "import retry",
       "}",
     ]);
+
   const ownLines = (id: string, addresses: readonly string[]): string[] => {
     const isSecure = proxy.routes.some((route, index) => route.isSecure && id === `UPSTREAM_${index + 1}`);
     return [...(isSecure ? secureChallengeRelay(peers) : []), ...firstAttempt(id, [], addresses)];
   };
+
   const variables = new Map([
     ...[...own].map(([id, addresses]) => [`CADDY_${id}`, ownLines(id, addresses).join("\n")] as const),
     ["CADDY_RETRIES", retries.join("\n")],
     ["CADDY_SITES", caddySites(proxy, declared, peers)],
   ]);
+
   if (peers.length === 0) return variables;
+
   // A first start waits for these, which is needless without a certificate to order.
-  if ([...proxy.routes, ...declared].some(({ isSecure }) => isSecure))
+  if ([...proxy.routes, ...declared].some(({ isSecure }) => isSecure)) {
     variables.set("CADDY_PEERS", peers.join(" "));
+  }
+
   // A challenge in the TLS handshake cannot be relayed.
   return variables.set("CADDY_CHALLENGES", "disable_tlsalpn_challenge");
 }
@@ -72,6 +78,7 @@ const nextPeerMap = (peers: readonly string[]): string[] => [
  */
 function withChallengeRelay(response: string, peers: readonly string[]): string[] {
   if (peers.length === 0) return [response];
+
   return [
     ...nextPeerMap(peers),
     "@relayed header Flotilla-Relayed *",
@@ -161,46 +168,57 @@ export function caddySites(
   const sites = new Map<string, readonly string[] | "own">(
     proxy.routes.map((route) => [originOf(route), "own"]),
   );
+
   // The size of the configuration is limited, so the sites share the relay, and import it with fewer bytes than they need without it.
   const secureImports = peers.length > 0 ? ["import flotilla_tls"] : ["import secure", "import site"];
   if (peers.length > 0) {
     sites.set("(flotilla_tls)", [...secureChallengeRelay(peers), "import secure", "import site"]);
   }
+
   /** Caddy rejects a second site with the same address. */
   const add = (site: Site, lines: () => readonly string[]): void => {
     if (!sites.has(originOf(site))) sites.set(originOf(site), lines());
   };
-  for (const route of declared)
+
+  for (const route of declared) {
     add(route, () => [
       ...(route.isSecure ? secureImports : ["import site"]),
       ...proxyLines(declared.filter((other) => originOf(other) === originOf(route))),
     ]);
+  }
+
   const routes = [...proxy.routes, ...declared];
   const secure = routes
     .filter(({ isSecure }) => isSecure)
     .sort((a, b) => Number(b.port === 443) - Number(a.port === 443));
+
   // The site for unknown hosts would take precedence over Caddy's own redirections.
   const redirected = new Map<string, number>();
   for (const { host, port } of secure) {
     const origin = originOf({ ...anyHost(false), host });
     if (host !== "" && !sites.has(origin) && !redirected.has(origin)) redirected.set(origin, port);
   }
+
   for (const port of new Set(redirected.values())) {
     const origins = [...redirected.keys()].filter((origin) => redirected.get(origin) === port);
     const redirection = `redir https://{host}${port === 443 ? "" : `:${port}`}{uri} 308`;
     sites.set(origins.join(" "), ["import listen", ...withChallengeRelay(redirection, peers)]);
   }
+
   const listeners = [
     ...(proxy.routes.length === 0 ? [anyHost(true)] : []),
     ...(proxy.routes.length === 0 || secure.length > 0 ? [anyHost(false)] : []),
     ...routes.map(({ isSecure, port }) => anyHost(isSecure, port)),
   ];
+
   // A peer may learn of a new host, and order its certificate, before this proxy does.
-  for (const listener of listeners)
+  for (const listener of listeners) {
     add(listener, () => [
       "import listen",
       ...withChallengeRelay(`respond ${NOT_FOUND}`, listener.port === 80 ? peers : []),
     ]);
+  }
+
   return [...sites]
     .flatMap(([origin, lines]) => (lines === "own" ? [] : [`${origin} {`, ...lines, "}"]))
     .join("\n");
@@ -210,6 +228,7 @@ export function caddySites(
 function proxyLines(routes: readonly ServedRoute[]): string[] {
   const longestFirst = [...routes].sort((a, b) => b.prefix.length - a.prefix.length);
   const pathsOf = ({ prefix }: Site): string => `${prefix} ${prefix}/*`;
+
   // A `handle` block would take precedence over the template's `directives`.
   const handlers = longestFirst.flatMap((route, index) => {
     const matcher = route.prefix === "" ? [] : [`@flotilla_${index}`];
@@ -218,6 +237,7 @@ function proxyLines(routes: readonly ServedRoute[]): string[] {
       ...firstAttempt(urlOf(route), matcher, route.addresses),
     ];
   });
+
   const otherPaths = routes.some(({ prefix }) => prefix === "")
     ? []
     : [`@flotilla_other not path ${routes.map(pathsOf).join(" ")}`, `respond @flotilla_other ${NOT_FOUND}`];

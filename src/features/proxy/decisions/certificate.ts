@@ -23,9 +23,11 @@ export const invalidCertificate = (unit: string, file: string, fault: string, hi
 export function certificateOf({ name, flotilla, attachments }: Unit): Certificate | undefined {
   const file = flotilla.proxy?.certificate;
   if (file === undefined) return undefined;
+
   const pem = attachments.find((one) => one.kind === "file" && one.name === file)?.text ?? "";
   const hint =
     "the file must contain the server's certificate, then its chain, and its unencrypted key, in PEM format";
+
   const read = <T>(parse: () => T, fault: string): T => {
     try {
       return parse();
@@ -34,9 +36,12 @@ export function certificateOf({ name, flotilla, attachments }: Unit): Certificat
       throw invalidCertificate(name, file, fault, hint);
     }
   };
+
   const certificate = read(() => new X509Certificate(pem), "is missing or unreadable");
-  if (!certificate.checkPrivateKey(read(() => createPrivateKey(pem), "has no readable key")))
+  if (!certificate.checkPrivateKey(read(() => createPrivateKey(pem), "has no readable key"))) {
     throw invalidCertificate(name, file, "does not match the key", hint);
+  }
+
   return {
     file,
     pem,

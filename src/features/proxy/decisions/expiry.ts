@@ -1,4 +1,5 @@
 const WARNING_MS = 30 * 86_400_000;
+
 /** Short-lived certificates are usually renewed when a third of their lifetime is left. */
 const WARNING_FRACTION = 1 / 4;
 

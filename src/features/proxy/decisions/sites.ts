@@ -56,6 +56,7 @@ export function issuanceError(log: string, host: string): string | undefined {
   const lines = log
     .split("\n")
     .filter((line) => line.includes(`"identifier":"${host}"`) || line.includes(`[${host}]`));
+
   // "No solvers" only says that a challenge has failed before.
   const line = lines.findLast((one) => !/zerossl|no solvers available/.test(one)) ?? lines.at(-1);
   return /"(?:error|detail)":"((?:[^"\\]|\\.)*)"/
@@ -72,13 +73,16 @@ export function describeVisitors(view: View, units: readonly Unit[], machine: st
     const machines = flotilla.proxy ? machinesOf(view, proxy) : [];
     if (!machines.some(({ id }) => id === machine)) return [];
     if (flotilla.addresses.length > 0) return `visitors wait until ${name} has failed over with its address`;
-    if (fleet.isGlobal && machines.every(({ id, status }) => id === machine || status !== "up"))
+    if (fleet.isGlobal && machines.every(({ id, status }) => id === machine || status !== "up")) {
       return `visitors reach no site, because ${name} runs on no other machine`;
+    }
+
     const hosts = [...new Set(sitesServedBy(proxy, units).map(({ host }) => host))].sort();
     const updaters = hosts.map((host) => updaterOf(units, proxy, host));
     return [...new Set(hosts.length > 0 ? updaters : [undefined])].map((updater) => {
       const affected = hosts.filter((_, index) => updaters[index] === updater);
       const subject = affected.length === hosts.length ? name : affected.join(", ");
+
       const end = updater
         ? `${updater.name} has withdrawn it and its TTL has passed`
         : "you remove it; see docs/guides/ingress.md";

@@ -33,6 +33,7 @@ const readExposures = ({ view, controllers, log }: Leader): Promise<(Exposure & 
           log("warning", `public addresses were not checked: ${describeError(error)}`, { machine: id });
           return undefined;
         });
+
       return {
         address,
         publicAddresses: [address].filter(isPublicAddress),
@@ -50,10 +51,12 @@ export async function warnOfExposure({ leader, units }: Submission): Promise<Pre
   const isRouted = (unit: Unit): boolean => !unit.isTemplate && sitesOf(unit).length > 0;
   const routed = units.filter(isRouted);
   if (routed.length === 0) return preparation;
+
   const stored = storedUnits(leader.view).filter(isRouted);
   const known = new Set(stored.filter(openPortOf).map(({ name }) => serviceOf(name)));
   const opened = new Map(routed.filter(openPortOf).map((unit) => [serviceOf(unit.name), unit]));
   for (const service of known) opened.delete(service);
+
   const firstSecure = stored.some(usesTls) ? undefined : routed.find(usesTls);
   if (opened.size === 0 && !firstSecure) return preparation;
 
@@ -63,16 +66,19 @@ export async function warnOfExposure({ leader, units }: Submission): Promise<Pre
     const remedy = unit.compose
       ? "remove it from ports"
       : "restrict it to the cluster's machines with a firewall, or with IPAddressDeny= and IPAddressAllow=";
+
     warnings.set(
       unit.name,
       `port ${openPortOf(unit)} bypasses the proxy on public addresses such as ${outer}; ${remedy}`,
     );
   }
+
   const isPrivate = machines.length < 2 || machines.some(({ isNetworkPrivate }) => isNetworkPrivate);
   const crossed = machines.find(({ address, publicAddresses }) => publicAddresses.includes(address));
   if (firstSecure && crossed && !isPrivate) {
     const message = `the proxies pass HTTPS requests on in plain text, between public addresses such as ${crossed.address}; give the machines addresses in a private network or a VPN (docs/guides/security.md)`;
     warnings.set(firstSecure.name, [message, warnings.get(firstSecure.name) ?? []].flat().join("; also, "));
   }
+
   return preparation;
 }

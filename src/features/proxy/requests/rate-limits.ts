@@ -40,6 +40,7 @@ function describeExcess({ state }: View, proxy: Unit, newHosts: readonly string[
   const { length } = [...state.machines.values()].filter(
     ({ isWitness, metadata }) => !isWitness && !unmatchedMetadata(proxy.fleet.metadata, metadata),
   );
+
   const limit = length > 1 ? exceededLimit(length, newHosts) : undefined;
   return (
     limit &&
@@ -56,6 +57,7 @@ function findExcesses(view: View, before: readonly Unit[], changed: readonly Uni
   for (const proxy of after.filter(usesLetsEncrypt)) {
     const former = before.find(({ name }) => name === proxy.name);
     const known = new Set(former && usesLetsEncrypt(former) ? secureHostsOf(former, before) : []);
+
     const newHostsOf = (units: readonly Unit[]): string[] =>
       secureHostsOf(proxy, units).filter((host) => !known.has(host));
 

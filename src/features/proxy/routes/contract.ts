@@ -12,6 +12,7 @@ export const siteFaults = z
     }),
   )
   .describe("the unit's routed names that lack a proxy, or a valid certificate on one of the proxies");
+
 export type SiteFault = z.infer<typeof siteFaults>[number];
 
 export const proxyView = z

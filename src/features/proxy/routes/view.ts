@@ -9,6 +9,7 @@ import { isProxy } from "../options.ts";
 export function proxyOf({ view, upstreams }: Leader, name: string): UnitView["proxy"] {
   const unit = view.catalog.get(name);
   if (!unit || !isProxy(unit)) return undefined;
+
   const certificate = certificateOf(unit);
   return {
     outdatedOn: upstreams

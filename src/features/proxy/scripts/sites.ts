@@ -27,29 +27,35 @@ export function tryHandshake(
   const servername = isIP(host) === 0 ? host : "";
   const socket = connect({ host: address, port, servername, secureContext, rejectUnauthorized: false });
   const cancel = clock.after(HANDSHAKE_MS, () => socket.destroy(new Error("no answer")));
+
   return new Promise<Handshake>((resolve) => {
     let isConnected = false;
     socket.once("connect", () => {
       isConnected = true;
     });
+
     socket.on("error", ({ code, message }: NodeJS.ErrnoException) => {
       // Caddy sends this alert for a name without a certificate.
       const failure = code?.endsWith("ALERT_INTERNAL_ERROR")
         ? "there is no certificate"
         : `the handshake fails (${code ?? message})`;
       const error = isConnected ? failure : `the leader cannot connect to port ${port} (${code ?? message})`;
+
       resolve({ error, isConnected });
     });
+
     socket.once("secureConnect", () => {
       const certificate = socket.getPeerCertificate();
       socket.destroySoon();
-      if (checkServerIdentity(host, certificate))
+
+      if (checkServerIdentity(host, certificate)) {
         resolve({ error: "the certificate is for another name", isConnected });
-      else
+      } else {
         resolve({
           validFromMs: Date.parse(certificate.valid_from),
           validToMs: Date.parse(certificate.valid_to),
         });
+      }
     });
   }).finally(cancel);
 }
@@ -74,6 +80,7 @@ async function readExposure(connection: Connection): Promise<Exposure> {
   const lines = (await runScript(connection, { shell: "sh", text, limitMs: 5_000, failure })).stdout.split(
     "\n",
   );
+
   return {
     publicAddresses: lines.filter(isPublicAddress),
     sourceAddresses: lines.flatMap((line) => /^source (.+)/.exec(line)?.[1] ?? []).filter(isPublicAddress),

@@ -47,14 +47,19 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
   const { client, clock } = await openSession(self);
   const machine = given === undefined ? undefined : await askForMachine(client, given);
   showProgress("simulating machine failures");
+
   const whole = {
     ...olderMemberDefaults,
     ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
   };
+
   const answer = unit === undefined ? whole : restrictTo(whole, await expandProjects(client, unit));
   output({ json }, answer, () => describeReady(answer, clock.wall(), unit !== undefined));
-  if (!look && !json)
+
+  if (!look && !json) {
     tell("Not checked, because of --no-look: programs, users, mounts and free space on the machines");
+  }
+
   if (lostIn(answer).size > 0 || otherFailureOf(answer) !== undefined) process.exitCode = exitCodes.failed;
 }
 
@@ -91,6 +96,7 @@ export function lostIn({ machines, waiting, failing }: ReadyAnswer): ReadonlySet
   const firstOf = new Map(groups.flatMap(({ units }) => units.map((unit) => [unit, units[0] ?? unit])));
   const ending = groups.filter(({ survives }) => !survives);
   const stopping = machines.flatMap(({ stops }) => stops.map((unit) => firstOf.get(unit) ?? unit));
+
   return new Set([...[...ending, ...waiting, ...failing].map(({ units }) => units[0] ?? ""), ...stopping]);
 }
 
@@ -98,6 +104,7 @@ export function lostIn({ machines, waiting, failing }: ReadyAnswer): ReadonlySet
 export function describeLostProtection(before: ReadyAnswer, after: ReadyAnswer): string[] {
   const groupsOf = ({ machines }: ReadyAnswer) => machines.flatMap(({ groups }) => groups);
   const safe = new Set(groupsOf(before).flatMap(({ survives, units }) => (survives ? units : [])));
+
   const causesOf = (group: GroupLossView): string[] => [
     ...after.failing.flatMap(({ unit, problem }) => (group.units.includes(unit) ? problem : [])),
     ...foldReasons(group.reasons),
@@ -106,6 +113,7 @@ export function describeLostProtection(before: ReadyAnswer, after: ReadyAnswer):
     ...group.mounts.map(({ problem }) => problem),
     ...describeData(group).map((line) => line.trim()),
   ];
+
   return [
     ...groupsOf(after).flatMap((group) => (group.survives ? [] : { group, causes: causesOf(group) })),
     ...after.waiting.map((group) => ({ group, causes: foldReasons(group.reasons) })),
@@ -126,15 +134,19 @@ export function describeReady(answer: ReadyAnswer, nowMs: number, isSelection = 
   const machines = answer.machines.toSorted((a, b) =>
     byName.compare(shortName(a.machine), shortName(b.machine)),
   );
+
   const all = [...machines.flatMap(({ groups }) => groups), ...waiting, ...failing];
   const groups = new Map(all.map((group) => [group.units[0] ?? "", formatGroup(group)]));
   const losses = machines.flatMap(({ groups }) => groups.flatMap(({ data }) => data));
+
   const snapshotOf = (unit: string): string =>
     losses.some((loss) => loss.unit === unit && loss.kind === "writes" && loss.isCopy) ? "copy" : "backup";
+
   const lost = lostIn(answer);
   const names = [...groups].flatMap(([first, name]) =>
     lost.has(first) ? [name.includes(",") && !name.endsWith(")") ? `(${name})` : name] : [],
   );
+
   const empty = machines.filter((machine) => machine.groups.length === 0 && machine.stops.length === 0);
   const idle = empty.filter(({ visitors }) => !visitors?.length);
   return [
@@ -182,9 +194,11 @@ const describeVisitors = (machines: readonly MachineLossView[]): string[] =>
 /** The problems for which the report has no section of its own. */
 function otherProblems({ problems, waiting, failing }: ReadyAnswer): Problem[] {
   const shown = new Set([...waiting, ...failing].flatMap(({ units }) => units));
+
   const hasSection = ({ kind, unit = "" }: Problem) =>
     shown.has(unit) ||
     ["backup-late", "backup-invalid", "data-unprotected", "failover-blocked"].includes(kind);
+
   return problems.filter((problem) => needsAttention(problem) && !hasSection(problem));
 }
 
@@ -197,18 +211,25 @@ function summarize(
   const { machines } = answer;
   const [only, another] = machines;
   const what = only && !another ? `the loss of ${shortName(only.machine)}` : "the loss of any one machine";
+
   // With the name of one machine, the services that stop on the others are not counted.
-  if (lost.length === 0 && lostIn(answer).size > 0)
+  if (lost.length === 0 && lostIn(answer).size > 0) {
     return `Not ready for ${what}: the cluster would lose quorum`;
-  if (lost.length > 0)
+  }
+
+  if (lost.length > 0) {
     return `${lost.length} of ${total} services would not survive ${what}: ${someOf(lost, NAMED_MAX)}`;
+  }
+
   const failure = otherFailureOf(answer);
   if (failure !== undefined) return `Not ready for ${what}: ${failure}`;
   if (total === 0) return `No running service would be affected by ${what}`;
+
   const isPartial = machines.some(({ groups }) => groups.some(({ unchecked }) => unchecked?.length));
   const doubt = isPartial ? ", as far as could be checked" : "";
   const one = isSelection ? "The selected service" : "The only service";
   const all = `All ${total} ${isSelection ? "selected " : ""}services`;
+
   return `${total === 1 ? one : all} would survive ${what}${doubt}`;
 }
 
@@ -226,14 +247,17 @@ function formatGroup({ units, projects }: Group): string {
       ({ name, services }) =>
         `project ${name}${services.length > 0 ? ` (${someOf(services, NAMED_MAX)})` : ""}`,
     );
+
     const rest = units.filter(
       (unit) => !unit.startsWith("flotilla-") && !projects.some((project) => project.units.includes(unit)),
     );
     return `${titles.join(" and ")}${rest.length > 0 ? ` with ${someOf(rest)}` : ""}`;
   }
+
   const services = units.filter((unit) => unit.endsWith(".service"));
   const others = units.filter((unit) => !services.includes(unit));
   if (services.length === 0 || others.length === 0) return someOf(units);
+
   return `${someOf(services)} with ${someOf(others)}`;
 }
 
@@ -250,9 +274,11 @@ function describeLoss({
   const isLeaderless = votes !== null && votes.left < votes.needed;
   const canRescue = groups.some(({ afterRescue }) => afterRescue);
   const targets = new Map(groups.flatMap(({ to }) => (to ? [[to.id, to]] : [])));
+
   const waits = groups.flatMap((group) =>
     group.to ? Math.ceil((group.takeoverMs ?? takeoverMs) / 1000) : [],
   );
+
   const [shortest, longest] = [Math.min(...waits), Math.max(...waits)];
   const wait = shortest === longest ? `${longest} s` : `${shortest} to ${longest} s`;
   const head = isLeaderless
@@ -262,6 +288,7 @@ function describeLoss({
       : groups.some(promotedSet)
         ? "a standby would be promoted"
         : "its units would stay down";
+
   return [
     `${callMachine(machine)}${isUp ? "" : ", currently unreachable"}: ${head}`,
     ...[...targets.values()].flatMap((target) => {
@@ -313,6 +340,7 @@ function describeRescue(machine: MachineLossView["machine"], groups: readonly Gr
 
 /** A start time is reported only above this threshold. */
 const LONG_START_MS = 1_000;
+
 const formatArrival = ({ startMs, ...group }: GroupLossView): string =>
   startMs === null || startMs < LONG_START_MS
     ? formatGroup(group)
@@ -331,8 +359,10 @@ function describeUnplaced(group: GroupLossView, isLeaderless: boolean): string[]
   if (
     replicas?.left &&
     !reasons.some(({ machine, constraint }) => machine === null && constraint === "PrimaryHook=")
-  )
+  ) {
     return [`  ${replicas.left} of ${replicas.desired} replicas remain without ${formatGroup(group)}`];
+  }
+
   if (afterRescue) return [`  to ${shortName(afterRescue)} after a rescue: ${formatGroup(group)}`];
   const why = reasons.length > 0 ? foldReasons(reasons).map(termsOf(group)) : ["there is no other machine"];
   return [`  no failover target: ${formatGroup(group)}`, ...(isLeaderless ? [] : indented(why, 2))];
@@ -345,9 +375,12 @@ const describeData = (group: GroupLossView): string[] =>
       const note = isDisposable ? "MaxDataLoss=infinity allows that" : remedy;
       return `    ${unit} would start without ${description}, which is on the failed machine's disk${note ? `; ${termsOf(group)(note)}` : ""}`;
     }
+
     const snapshot = loss.isCopy ? "copy" : "backup";
-    if (loss.missingMs === null)
+    if (loss.missingMs === null) {
       return `    ${loss.unit} would start without its data: there is no ${snapshot} yet`;
+    }
+
     const age = `${formatTimeSpan(loss.missingMs)} old${loss.isLate ? ", which exceeds its limit" : ""}`;
     const where = group.afterRescue && loss.standby ? `, on ${loss.standby},` : "";
     return `    ${loss.unit} would lose recent writes: its latest ${snapshot}${where} is ${age}`;

@@ -7,6 +7,7 @@ import { formatMachine } from "../../../cli/machines/names.ts";
 
 /** More reasons of one kind are summarized, because a hundred machines may each report a different amount of free memory. */
 const OF_A_KIND_MAX = 3;
+
 /** Number of names before "and N more". */
 const NAMES_MAX = 3;
 
@@ -28,12 +29,14 @@ export function foldReasons(reasons: readonly Reason[]): string[] {
     if (machine !== null) names.push(shortName({ id: machine, address: "", name: machineName }));
     kinds.set(constraint, messages.set(message, names));
   }
+
   return [...kinds].flatMap(([constraint, messages]) => {
     const [first] = messages.keys();
     const isLong = messages.size > OF_A_KIND_MAX;
     const shown = isLong
       ? [[`${first} (and similar reasons)`, [...messages.values()].flat()] as const]
       : [...messages];
+
     return shown.map(([message, names]) => {
       const where = names.length === 0 ? "" : `${someOf([...new Set(names)])}: `;
       return `${where}${constraint}: ${message}`;

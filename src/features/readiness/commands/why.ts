@@ -27,6 +27,7 @@ import type { WhyAnswer } from "../routes/why.ts";
 import { foldReasons, shortName, someOf } from "./reasons.ts";
 
 type CheckedAnswer = WhyAnswer & { readonly check?: CheckFailure | null | undefined };
+
 /** The answer about a unit, with its last lines if it fails. */
 type Finding = CheckedAnswer & { readonly log: readonly string[] };
 
@@ -39,11 +40,13 @@ async function examine(session: Session, name: string): Promise<Finding> {
   const check = awaitsCheck(answer.unit) ? (await runCheck(session.client, name))?.failure : undefined;
   const seen = mainObservation(answer.unit);
   if (!seen || !isFailing(answer.unit)) return { ...answer, check, log: [] };
+
   const log = await lastOutputOf(session, name, seen.machine.id).catch((error) => {
     if (session.signal.aborted) throw error;
     tell(`Warning: cannot read the log of ${name}: ${describeError(error)}`);
     return [];
   });
+
   return { ...answer, check, log };
 }
 
@@ -52,11 +55,16 @@ async function why(given: string, { json }: { readonly json?: boolean }, self: C
   const { client, clock } = session;
   const unit = await selectUnit(client, given);
   const own = await examine(session, unit.name);
+
   if (!isProject(unit)) return output({ json }, own, () => explain(own, own.log, clock.wall()));
+
   const members: Finding[] = [];
+
   // A network or a volume matters only if it fails.
-  for (const member of await otherMembersOf(client, [unit]))
+  for (const member of await otherMembersOf(client, [unit])) {
     if (isProjectService(member) || isFailing(member)) members.push(await examine(session, member.name));
+  }
+
   output({ json }, { ...own, members }, () => explainProject(own, members, clock.wall()));
 }
 
@@ -64,20 +72,24 @@ async function why(given: string, { json }: { readonly json?: boolean }, self: C
 function explainProject(own: Finding, members: readonly Finding[], nowMs: number): string[] {
   const isUp = own.unit.observed.some(isRunning);
   const failing = members.filter(({ unit }) => isFailing(unit));
+
   // While the project's own unit is down, its reason is that of all containers.
   const troubled = members.filter(
     ({ unit, check }) =>
       !isFailing(unit) &&
       (check ?? unit.undone ?? killProblem(unit, nowMs) ?? (isUp && (unit.pending ?? runProblem(unit)))),
   );
+
   const stateOf = ({ unit }: Finding): string => {
     const state = serviceStateOn(unit, mainObservation(unit));
     return state === "running" && unit.health?.status === "unhealthy" ? "unhealthy" : state;
   };
+
   const states = [...failing, ...members.filter((one) => !failing.includes(one))].map(stateOf);
   const counts = [...new Set(states)].map(
     (state) => `${states.filter((one) => one === state).length} ${state}`,
   );
+
   const project = shortUnitName(own.unit.name);
   return [
     `Project ${project}: ${counts.join(", ") || "no containers"}.`,
@@ -142,6 +154,7 @@ function explainDetails(answer: CheckedAnswer, journal: readonly string[], nowMs
 function explainVerification(unit: string, backup: BackupView, nowMs: number): string[] {
   const { problem, verifiedSnapshot } = backup;
   if (problem === null) return [`Last verified: ${formatVerified(backup, nowMs)}.`];
+
   const last = verifiedSnapshot === null ? "" : ` The last verified snapshot is ${verifiedSnapshot}.`;
   return [`The last backup verification failed: ${problem}.${last}`, suggest(`backup verify ${unit}`)];
 }
@@ -154,52 +167,71 @@ const mainObservation = ({ observed }: UnitView): Observed | undefined =>
 
 function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): string[] {
   const { name, desired, machine, observed, rests } = unit;
-  if (unit.isTemplate)
+  if (unit.isTemplate) {
     return [`${name} is a template: only its instances run.`, suggest(`start ${name.replace("@.", "@1.")}`)];
-  if (unit.isRollbackUnfinished)
+  }
+
+  if (unit.isRollbackUnfinished) {
     return [
       `${name} is stopped by an unfinished rollback, so its definition and data may not match.`,
       suggest(`rollback ${name} --data`),
     ];
+  }
+
   if (unit.isGlobal) return explainGlobal(unit);
+
   if (machine === null) {
-    if (desired === "inactive" && unit.reasons.length === 0)
+    if (desired === "inactive" && unit.reasons.length === 0) {
       return [`${name} is not scheduled, because it has not been started.`, suggest(`start ${name}`)];
+    }
+
     return [
       `${name} should be ${desired === "launched" ? "running" : "loaded"}, but is not scheduled on any machine.`,
     ];
   }
+
   const on = callMachine(machine);
   if (unit.isDestroyed) return [`${name} was destroyed, but has not been removed from ${on} yet.`];
+
   const { active = "unknown", sub = "" } = observed[0] ?? {};
   const since = stays.at(-1)?.since;
   const there =
     since === undefined ? "" : `, where it has been for ${formatTimeSpan(nowMs - Date.parse(since))}`;
-  if (active === "unknown" && machineProblem !== undefined)
+
+  if (active === "unknown" && machineProblem !== undefined) {
     return [
       `The state of ${name} is unknown: ${on} is up, but cannot be used: ${machineProblem}`,
       suggest(`ssh ${argumentFor(machine)}`),
     ];
-  if (active === "unknown")
+  }
+
+  if (active === "unknown") {
     return [
       `The state of ${name} is unknown: ${on} is unreachable. If the machine is powered off, confirm this to fail over without waiting.`,
       suggest(`machine confirm-dead ${argumentFor(machine)}`),
     ];
+  }
+
   if (unit.repair) return [`${name} is reserved for a command on ${on}. A stop ends that command.`];
   if (rests === "done") return [`${name} completed successfully on ${on}.`, suggest(`restart ${name}`)];
-  if (rests === "given-up")
+  if (rests === "given-up") {
     return [
       `${name} failed too often on ${on} and will not be restarted automatically.`,
       suggest(`start ${name}`),
     ];
-  if (active === "inactive" && desired !== "launched")
+  }
+
+  if (active === "inactive" && desired !== "launched") {
     return [`${name} is loaded on ${on}${there}, and is not running.`, suggest(`start ${name}`)];
+  }
+
   const origin =
     desired === "launched" || active === "failed"
       ? []
       : [
           "It is not launched: systemd started it, and after a failover or move it runs only if that happens again.",
         ];
+
   const isCrashing = serviceStateOn(unit, observed[0]) === "crashing";
   const state = isCrashing
     ? "keeps crashing"
@@ -211,9 +243,11 @@ function explainGlobal({ name, desired, observed }: UnitView): string[] {
   const running = observed
     .filter(({ active }) => active === "active")
     .map(({ machine }) => shortName(machine));
+
   const now = running.length === 0 ? "is not running on any" : `is running on ${someOf(running)}`;
   const loaded = desired === "loaded" ? ", starts only where another unit starts or requires it," : "";
   if (desired === "inactive") return [`${name} is global and has not been loaded.`, suggest(`load ${name}`)];
+
   return [
     `${name} is global: it is loaded on every eligible machine${loaded} and ${now}.`,
     suggest(`status ${name}`),
@@ -226,6 +260,7 @@ function explainProblems({ unit, check }: CheckedAnswer, journal: readonly strin
   const own = unit.reasons.filter((reason) =>
     unit.isGlobal ? reason.constraint === "machine" : machine !== null || reason.machine === null,
   );
+
   return [
     ...(pending === null ? [] : [`Pending: ${pending}.`]),
     ...foldReasons(own).map((line) => `  ${inTermsOf(unit, line)}`),
@@ -262,6 +297,7 @@ function explainCollisions({ portCollisions = [] }: UnitView): string[] {
     ({ unit, port, machine }) => `${unit} (port ${port} on ${shortName(machine)})`,
   );
   if (others.length === 0) return [];
+
   return [`It shares a port with ${someOf(others)}. Move or unload one of them, or change its port.`];
 }
 
@@ -271,10 +307,13 @@ function explainPlacement({ unit, group, stays, others }: WhyAnswer): string[] {
   const { name, machine } = unit;
   const peers = group.filter((one) => one !== name);
   const together = peers.length > 0 ? [`It always runs on the same machine as ${someOf(peers)}.`] : [];
+
   if (!machine || !present || present.until !== null) return together;
+
   const cause = before && wasMovedManually(before) ? "it was moved manually" : (before?.why ?? undefined);
   const left =
     cause === undefined ? [] : [`It left ${shortName(before?.machine ?? machine)} because ${cause}.`];
+
   const isOnly = others.length > 0 && others.every(({ reasons }) => reasons.length > 0);
   const there = placementReason(present, shortName(machine), isOnly);
   return [[...left, ...there].join(" "), suggest(`history ${name}`), ...together];
@@ -285,12 +324,16 @@ function placementReason(entry: HistoryEntryView, machine: string, isOnly: boole
   const basis = basisOf(entry);
   if (basis?.kind === "move") return [];
   if (basis?.kind === "peer") return [`It was placed on ${machine} to run with ${basis.unit}.`];
-  if (basis?.kind === "failover")
+  if (basis?.kind === "failover") {
     return [`${machine} was prepared as its failover target while the previous machine was unreachable.`];
+  }
+
   if (isOnly) return [`${machine} is currently the only eligible machine.`];
   if (basis?.kind === "instances") return [`${machine} had the fewest instances of its template.`];
-  if (basis?.kind === "metadata")
+  if (basis?.kind === "metadata") {
     return [`It was placed on ${machine} to spread its instances by ${basis.keys.join(", ")}.`];
+  }
+
   if (basis?.kind === "load") return [`${machine} had the fewest units of all eligible machines.`];
   return [`It was placed on ${machine}: ${entry.reason || "the reason was not recorded"}.`];
 }
@@ -302,14 +345,19 @@ function explainOtherMachines({ unit, others, machineProblem }: WhyAnswer): stri
   const free = others.filter(({ reasons }) => reasons.length === 0).map(({ machine }) => machine);
   const [first] = free;
   const refused = foldReasons(others.flatMap(({ reasons }) => reasons));
+
   const head =
     unit.machine === null && !unit.isGlobal ? "No machine is eligible:" : "Machines that are not eligible:";
+
   const why = refused.length > 0 ? [head, ...refused.map((line) => `  ${line}`)] : [];
+
   // A reason that applies to all machines has been printed already.
   const isBlockedEverywhere = unit.machine === null && unit.reasons.some(({ machine }) => machine === null);
   if (unit.isGlobal || !first || isBlockedEverywhere || unit.rests === "done") return why;
+
   const names = someOf(free.map(shortName));
   if (unit.machine === null) return [`Eligible machines: ${names}.`];
+
   const canMove = unit.movingTo === null && unit.observed.some(({ active }) => active !== "unknown");
   const move = canMove ? [suggest(`move ${unit.name} ${argumentFor(first)}`)] : [];
   const note = machineProblem === undefined ? ". Running units are not rebalanced automatically" : "";
@@ -318,6 +366,7 @@ function explainOtherMachines({ unit, others, machineProblem }: WhyAnswer): stri
 
 function explainEvents({ unit, events }: WhyAnswer): string[] {
   if (events.length === 0) return [];
+
   const lines = events.map(
     ({ at, message, text = message }) =>
       `  ${new Date(at).toISOString().replace(/\.\d+/, "")} ${inTermsOf(unit, text)}`,

@@ -14,12 +14,16 @@ import { refuseFailingStarts } from "./refusal.ts";
 import { createSlicer, surveyFailovers, surveyStarts } from "./survey.ts";
 
 const INTERVAL_MS = 120_000;
+
 /** The interval while there is an obstacle. */
 const RECHECK_MS = 30_000;
+
 /** A release or a failover consists of many changes, and should not compete with the check. */
 const AFTER_CHANGE_MS = 15_000;
+
 /** The pause after a check is at least this multiple of its processor time. */
 const PAUSE_FACTOR = 200;
+
 /** An allowance for the processor time that the SSH commands for one machine take. */
 const MACHINE_COST_MS = 20;
 
@@ -34,6 +38,7 @@ function followReadiness(leader: Leader): Controller {
   let dueMs = clock.now() + AFTER_CHANGE_MS;
   let earliestMs = dueMs;
   let surveyedHomes = new Map<string, string>();
+
   const queue = createQueue<"check">(leader, {
     backoffMs: [RECHECK_MS, INTERVAL_MS],
     decide: () => {
@@ -45,8 +50,10 @@ function followReadiness(leader: Leader): Controller {
       const slicer = createSlicer(leader);
       const homes = new Map([...state.placements].map(([unit, { machine }]) => [unit, machine]));
       const found = await surveyFailovers(leader, slicer);
+
       earliestMs = clock.now() + shortestPauseMs(slicer.busyMs(), state.machines.size);
       if (!found) return;
+
       const before = view.failoverObstacles;
       view.failoverObstacles = updateObstacles(before, found, clock.now());
       surveyedHomes = homes;
@@ -55,6 +62,7 @@ function followReadiness(leader: Leader): Controller {
       watchers.touch([...(before?.keys() ?? []), ...view.failoverObstacles.keys()]);
     },
   });
+
   queue.look(keys);
 
   // An obstacle describes the loss of one machine, so it is dropped when its service leaves that machine.
@@ -68,24 +76,29 @@ function followReadiness(leader: Leader): Controller {
 
   // Most changes of a unit only record a snapshot.
   const summaries = new Map<string, string>();
+
   const noteChange = (unit: string): boolean => {
     const record = state.units.get(unit);
     if (!record) return summaries.delete(unit);
+
     const summary = [
       record.hash,
       record.desired,
       view.homeOf(unit),
       state.newestData.get(unit)?.copy?.machine,
     ].join();
+
     const isChanged = summaries.get(unit) !== summary;
     summaries.set(unit, summary);
     return isChanged;
   };
+
   return {
     changed: ({ units, machines }) => {
       dropOutdatedObstacles();
       const changed = [...[...units].filter(noteChange), ...machines];
       if (changed.length === 0 || dueMs <= clock.now() + AFTER_CHANGE_MS) return;
+
       dueMs = clock.now() + AFTER_CHANGE_MS;
       queue.look(keys);
     },
@@ -98,6 +111,7 @@ function inspectForStandbys(leader: Leader): Controller {
   const { state, catalog } = leader.view;
   const homes = new Map<string, string>();
   const arrived = new Set<string>();
+
   const queue = createQueue<string[]>(leader, {
     decide: () => (arrived.size > 0 ? { task: [...arrived].flatMap(catalog.group) } : {}),
     perform: async (_, units) => {
@@ -105,16 +119,19 @@ function inspectForStandbys(leader: Leader): Controller {
       await surveyStarts(leader, units);
     },
   });
+
   return {
     changed: ({ units }) => {
       for (const unit of units) {
         const home = state.placements.get(unit)?.machine;
-        if (home === undefined) homes.delete(unit);
-        else if (home !== homes.get(unit)) {
+        if (home === undefined) {
+          homes.delete(unit);
+        } else if (home !== homes.get(unit)) {
           homes.set(unit, home);
           if (catalog.get(unit) && specOf(catalog, unit).standby) arrived.add(unit);
         }
       }
+
       queue.look(["check of standbys"]);
     },
     end: queue.end,
@@ -128,19 +145,24 @@ export const hooks: ControllerHooks = {
   ],
   prepareMove: async (leader, { to, running }, allowed) => {
     if (allowed === "failover") return {};
+
     const checks = (
       await mapInTurns(
         running,
         (unit) => certainCheckOf(leader.view, unit, nestedMountsOf(leader.view, unit)) ?? [],
       )
     ).flat();
+
     const byMachine = new Map([[to, checks.map(withoutLinks)]]);
     for (const check of checks.map(onlyLinks).filter(({ needs }) => needs.length > 0)) {
       const home = leader.view.homeOf(check.unit) ?? to;
       byMachine.set(home, [...(byMachine.get(home) ?? []), check]);
     }
-    if (checks.length > 0)
+
+    if (checks.length > 0) {
       await refuseFailingStarts(leader, byMachine, "move-refused", () => "choose another machine");
+    }
+
     return {};
   },
 };

@@ -56,33 +56,46 @@ export async function inspectTargets(
   const starts = new Map<string, StartCheck | undefined>();
   const startsOf = (units: readonly string[]) => units.flatMap((unit) => starts.get(unit) ?? []);
   const questions = new Map<string, Set<string>>();
-  for (const [from, { groups }] of losses)
+
+  for (const [from, { groups }] of losses) {
     for (const { units, to } of groups) {
       if (to === undefined) continue;
+
       const checks = coming.get(to) ?? new Map<string, MountCheck>();
       for (const check of checksFor(view, units)) checks.set(check.unit, check);
       coming.set(to, checks);
+
       for (const unit of units) {
         starts.set(unit, checkOf(unit));
+
         // Parsing thousands of units at once would delay lease renewals.
         if (starts.size % 50 === 0) await new Promise(setImmediate);
       }
-      for (const question of questionsFor(startsOf(units)))
-        for (const id of [from, to])
+
+      for (const question of questionsFor(startsOf(units))) {
+        for (const id of [from, to]) {
           questions.set(id, (questions.get(id) ?? new Set<string>()).add(question));
+        }
+      }
     }
+  }
+
   const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
   const found = new Map<string, Inspection>();
+
   const ask = async (id: string): Promise<void> => {
     const mounts = [...(coming.get(id)?.values() ?? [])];
     const units = (needsStartTimes && losses.get(id)?.groups.flatMap((group) => group.units)) || [];
     if (!questions.has(id) && units.length === 0) return;
+
     const answer = await controllers.get(id)?.link?.lookAhead(mounts, units, [...(questions.get(id) ?? [])]);
     if (answer) found.set(id, answer);
   };
+
   await Promise.all([...new Set([...coming.keys(), ...losses.keys()])].map((id) => inTurn(() => ask(id))));
   const findings = await inspectRouting(view, controllers, losses, (id) => found.has(id) || !coming.has(id));
   const routing = (units: readonly string[]) => findings.filter(({ unit }) => units.includes(unit));
+
   return {
     routing,
     problems: (units, to) => {
@@ -113,11 +126,13 @@ export async function askMachines(
 ): Promise<ReadonlyMap<string, Answers>> {
   const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
   const found = new Map<string, Answers>();
+
   const ask = async (id: string): Promise<void> => {
     const questions = [...new Set(questionsFor(checksOn(id)))];
     const inspection = await controllers.get(id)?.link?.lookAhead([], [], questions);
     if (inspection?.answers) found.set(id, inspection.answers);
   };
+
   await Promise.all([...machines].map((id) => inTurn(() => ask(id))));
   return found;
 }
@@ -130,17 +145,23 @@ async function inspectRouting(
   isResponsive: (machine: string) => boolean,
 ): Promise<TargetFinding[]> {
   const coming = new Map<string, Unit[]>();
-  for (const [from, { groups }] of losses)
-    for (const { units, to } of groups)
+  for (const [from, { groups }] of losses) {
+    for (const { units, to } of groups) {
       for (const unit of units.flatMap((name) => view.catalog.get(name) ?? [])) {
         if (!unit.flotilla.addressHook?.provider || unit.flotilla.addresses.length === 0) continue;
+
         // Either standby of a replica set may become its primary.
         const template = replicaSetOf(view, unit.name);
         const targets = template ? instancesOf(template).map((name) => view.homeOf(name)) : [to];
-        for (const id of targets)
-          if (id !== undefined && id !== from && isResponsive(id))
+        for (const id of targets) {
+          if (id !== undefined && id !== from && isResponsive(id)) {
             coming.set(id, [...(coming.get(id) ?? []), unit]);
+          }
+        }
       }
+    }
+  }
+
   const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
   const asked = [...coming].map(async ([machine, units]) => {
     const findings = await inTurn(async () => controllers.get(machine)?.link?.checkRouting(units));
@@ -150,6 +171,7 @@ async function inspectRouting(
       machine,
     }));
   });
+
   return (await Promise.all(asked)).flat();
 }
 
@@ -183,14 +205,18 @@ function longestStart(
 ): number | undefined {
   const known = units.filter((unit) => startMs.has(unit));
   const from = new Map<string, number>();
+
   const untilEnd = (unit: string): number => {
     const done = from.get(unit);
     if (done !== undefined) return done;
+
     from.set(unit, 0); // Ends a circle, which systemd breaks, too.
     const next = known.filter((other) => catalog.successors(unit).has(other));
     const ms = (startMs.get(unit) ?? 0) + Math.max(0, ...next.map(untilEnd));
     from.set(unit, ms);
+
     return ms;
   };
+
   return known.length === 0 ? undefined : Math.max(...known.map(untilEnd));
 }

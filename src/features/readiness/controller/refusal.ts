@@ -15,14 +15,16 @@ export async function refuseFailingStarts(
   alternativeFor: (unit: string) => string,
 ): Promise<void> {
   const answers = await askMachines(controllers, checks.keys(), (id) => checks.get(id) ?? []);
-  for (const machine of view.state.machines.values())
+  for (const machine of view.state.machines.values()) {
     for (const check of checks.get(machine.id) ?? []) {
       const { obstacles, remedy, alternative } = judgeCertainStart(check, answers.get(machine.id));
       if (obstacles.length === 0) continue;
+
       throw new FlotillaError(
         code,
         `${check.unit} could not start on ${callByAddress(machine)}, so it was not stopped: ${obstacles.join("; ")}`,
         { hint: `${remedy}, or ${alternative ?? alternativeFor(check.unit)}` },
       );
     }
+  }
 }

@@ -22,6 +22,7 @@ import {
 import { askMachines, inspectTargets, type TargetInspections } from "./inspection.ts";
 
 const SLICE_MS = 5;
+
 /** Each of a hundred machines can have its own reason. */
 const REASONS_MAX = 3;
 
@@ -37,11 +38,13 @@ export function createSlicer({ clock }: Leader) {
         while (!piece.done && clock.now() < beganMs + SLICE_MS) piece = work.next();
         busyMs += clock.now() - beganMs;
         if (piece.done) return piece.value;
+
         await sleep(clock, 0);
       }
     },
   };
 }
+
 type Slicer = ReturnType<typeof createSlicer>;
 
 /** Updates `view.obstructed` for these units. Returns their checks; undefined if no machine responded. */
@@ -53,10 +56,12 @@ export async function surveyStarts(
   const { view, controllers } = leader;
   const checks = await run(readChecks(view, units));
   if (checks.size === 0) return checks;
+
   const own = [...checks.values()].map(withoutDeliveries).map(withoutLinks);
   const machines = [...controllers.keys()].filter((id) => view.state.machines.get(id)?.status === "up");
   const answers = await askMachines(controllers, machines, () => own);
   await run(recordObstructions(view, own, answers));
+
   return answers.size > 0 ? checks : undefined;
 }
 
@@ -67,6 +72,7 @@ function* readChecks(view: View, units: readonly string[]): InPieces<Map<string,
     if (check) checks.set(unit, check);
     yield;
   }
+
   return checks;
 }
 
@@ -79,11 +85,14 @@ function* recordObstructions(
     // Some needs are relative to the unit's machine. If that has failed, its failover depends on the earlier findings.
     const source = answers.get(view.homeOf(check.unit) ?? "");
     const machines = new Set(view.obstructed.get(check.unit));
-    for (const [id, target] of answers)
+    for (const [id, target] of answers) {
       if (judgeStart([check], target, source).obstacles.length > 0) machines.add(id);
       else if (source) machines.delete(id);
+    }
+
     if (machines.size > 0) view.obstructed.set(check.unit, machines);
     else view.obstructed.delete(check.unit);
+
     yield;
   }
 }
@@ -96,21 +105,27 @@ export async function surveyFailovers(
   const { view, controllers } = leader;
   const found = new Map<string, string | undefined>();
   if (view.state.machines.size < 2) return found;
+
   const checks = await surveyStarts(leader, [...view.state.placements.keys()], slicer);
   if (!checks) return undefined;
+
   const losses = await slicer.run(simulateLosses(leader));
   const inspections = await inspectTargets(view, controllers, losses, {
     checkOf: (unit) => checks.get(unit),
     needsStartTimes: false,
   });
-  for (const [from, { groups }] of losses)
+
+  for (const [from, { groups }] of losses) {
     for (const group of groups) {
       const unit = representativeOf(view, group.units);
       if (unit === undefined) continue;
+
       const message = describeObstacles(leader, group, from, inspections).slice(0, REASONS_MAX).join("; ");
       if (message !== "") found.set(unit, nameMachines(message, view.state.machines));
       else if (inspections.silent.some((id) => id === group.to)) found.set(unit, undefined);
     }
+  }
+
   return found;
 }
 
@@ -118,8 +133,11 @@ function* simulateLosses({ view, situation }: Leader): InPieces<Map<string, Loss
   const now = situation();
   const draft = yield* draftOf(view);
   const losses = new Map<string, Loss>();
-  for (const { id, status } of [...draft.view.state.machines.values()])
+
+  for (const { id, status } of [...draft.view.state.machines.values()]) {
     if (status === "up") losses.set(id, yield* simulateLoss(now, draft, id, false));
+  }
+
   return losses;
 }
 
@@ -130,20 +148,26 @@ function describeObstacles(
   inspections: TargetInspections,
 ): string[] {
   const { units, to, overload = [] } = group;
+
   const describe = ({ machine, message }: { machine: string | null; message: string }): string => {
     const record = view.state.machines.get(machine ?? "");
     return record ? `on ${callByAddress(record)}, ${message}` : message;
   };
+
   // A replica set reports the state of its standbys itself.
-  if (units.some((unit) => replicaSetOf(view, unit) !== undefined))
+  if (units.some((unit) => replicaSetOf(view, unit) !== undefined)) {
     return inspections
       .routing(units)
       .filter(({ isObstacle }) => isObstacle)
       .map(describe);
+  }
+
   if (to === undefined) return unintendedRefusals(view, group).map(describe);
+
   const mounts = [...inspections.problems(units, to)].map(
     ([unit, why]) => `${unit} cannot be mounted: ${why}`,
   );
+
   return [
     ...[...inspections.start(units, from, to).obstacles, ...mounts, overload]
       .flat()

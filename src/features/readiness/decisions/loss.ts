@@ -46,25 +46,31 @@ export function* simulateLoss(now: Situation, draft: Draft, id: string, hasLeade
   const groups = launchedGroupsOn(view, id);
   const lastCopies = lastCopiesOn(view, id);
   draft.do({ kind: "suspect", machine: id, reason: "simulated failure" }, now.wallMs);
+
   const machine = view.state.machines.get(id);
   if (machine) updateStandby(view, machine);
+
   const after = afterLoss(now, view, id, hasLeader);
   const waitMs = (unit?: string) => after.nowMs - now.nowMs + (takeoverInMs(after, id, unit) ?? 0);
   const waits = groups.map((units) => Math.max(...units.map(waitMs)));
+
   // The bound is a fraction of a millisecond, and may be rounded down.
   const lastMs = waitMs() + 1;
   const { task } = decideTakeover({ ...after, nowMs: now.nowMs + lastMs }, id);
   const released = new Set<string>();
+
   for (const loss of task?.do === "take-over" ? task.losses : []) {
     draft.do(loss, now.wallMs + lastMs);
     for (const { unit } of loss.held.units) released.add(unit);
   }
+
   const refused = yield* placeAll(draft, released);
   const found = groups.map((units, i) =>
     machine && isEndless(waits[i])
       ? manualFailover(units, machine)
       : { ...prospectOf(view, units, id, refused), takeoverMs: waits[i] },
   );
+
   draft.undo();
   return { takeoverMs: Math.min(lastMs - 1, ...waits), groups: [...found, ...lastCopies] };
 }
@@ -78,6 +84,7 @@ const manualFailover = (units: readonly string[], machine: MachineRecord): Group
 function launchedGroupsOn({ state, catalog, placedOn }: View, machine: string): readonly string[][] {
   const here = placedOn(machine);
   const groups = new Set([...here].map((unit) => catalog.group(unit)));
+
   // Units that have completed or were abandoned do not count.
   const runs = (unit: string) => state.units.get(unit)?.desired === "launched" && !state.rests.has(unit);
   return [...groups]
@@ -88,14 +95,17 @@ function launchedGroupsOn({ state, catalog, placedOn }: View, machine: string): 
 /** The global units that run on no other machine. They do not fail over. */
 function lastCopiesOn(view: View, id: string): GroupLoss[] {
   const { state, catalog } = view;
+
   const isOn = (machine: MachineRecord, unit: string) =>
     machine.status === "up" && isGlobalLoadedOn(view, unit, machine);
+
   const machines = [...state.machines.values()];
   const others = machines.filter((machine) => machine.id !== id);
   return [...catalog.globals].flatMap((unit) => {
     const isHere = machines.some((machine) => machine.id === id && isOn(machine, unit));
     if (state.units.get(unit)?.desired !== "launched" || !isHere) return [];
     if (others.some((machine) => isOn(machine, unit))) return [];
+
     const reasons = others.flatMap((machine) => refuseGlobal(view, unit, machine) ?? []);
     return [{ units: [unit], to: undefined, refusals: reasons }];
   });
@@ -106,6 +116,7 @@ function afterLoss(now: Situation, view: View, id: string, hasLeader: boolean): 
   const seen = now.machines.get(id);
   const nowMs = now.nowMs + (hasLeader ? ELECTION_MS * electionSlowdown(now.view.state.lease) : 0);
   const lease = hasLeader ? { sentUntilMs: () => undefined } : seen?.lease;
+
   return {
     ...now,
     view,
@@ -135,21 +146,28 @@ function* placeAll(
         left.delete(one);
         refused.set(one, choice.kind === "refused" ? choice.refusals : []);
       }
+
       if (choice.kind !== "place") continue;
+
       const { machine, units } = choice.decision;
       for (const placed of units) view.expect(placed.unit, machine);
       decisions.push(choice.decision);
     }
+
     left = new Set();
     for (const decision of decisions) {
       const { ok } = perform(decision);
       for (const { unit } of decision.units) view.expect(unit, undefined);
+
       const [first] = decision.units;
-      if (ok && first)
-        for (const unit of view.catalog.group(first.unit))
+      if (ok && first) {
+        for (const unit of view.catalog.group(first.unit)) {
           if (!view.state.placements.has(unit)) left.add(unit);
+        }
+      }
     }
   }
+
   return refused;
 }
 
@@ -161,16 +179,20 @@ function prospectOf(
 ): GroupLoss {
   const homeOf = (unit: string) => view.state.placements.get(unit)?.machine;
   const [to] = new Set(units.map(homeOf));
-  if (to !== undefined && to !== from && units.every((unit) => homeOf(unit) === to))
+  if (to !== undefined && to !== from && units.every((unit) => homeOf(unit) === to)) {
     return { units, to, refusals: [], overload: whyOverloaded(view, units, to) };
+  }
+
   if (view.state.maintenance) {
     const message = "failover is suspended in maintenance mode; run flotillactl maintenance off";
     return { units, to: undefined, refusals: [{ machine: null, constraint: "maintenance", message }] };
   }
+
   // The units of one group share their refusals.
   const why = [...new Set(units.flatMap((unit) => refused.get(unit) ?? []))];
   const others = [...view.state.machines.values()].filter(({ id }) => id !== from);
   const against = (machine: MachineRecord) => refusals(view, units, machine);
+
   // A unit that waits for its own machine was not tried elsewhere.
   const reasons = why.length > 0 ? why : others.flatMap(against);
   return { units, to: undefined, refusals: reasons.filter(({ machine }) => machine !== from) };

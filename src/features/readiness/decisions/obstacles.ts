@@ -36,10 +36,13 @@ export function updateObstacles(
   for (const [unit, message] of found) {
     const known = before?.get(unit);
     const sinceMs = known?.sinceMs ?? nowMs;
-    if (message !== undefined)
+    if (message !== undefined) {
       after.set(unit, { message, sinceMs, isLasting: nowMs - sinceMs >= LASTING_MS });
-    else if (known) after.set(unit, known);
+    } else if (known) {
+      after.set(unit, known);
+    }
   }
+
   return after;
 }
 
@@ -56,29 +59,36 @@ export function representativeOf({ state, catalog }: View, group: readonly strin
 
 /** By these, a service excludes a machine itself. */
 const chosen = ["MachineID=", "MachineMetadata=", "Conflicts=", "MaxPerMachine=", "Access=", "Requires="];
+
 /** These states are planned, or are problems of their own. */
 const reportedElsewhere = ["status", "drain", "maintenance", "takeover", "restore"];
 
 /** For a group without a failover target: the reasons that are neither its own choice nor another problem. */
 export function unintendedRefusals(view: View, { units, refusals }: GroupLoss): Refusal[] {
   const { state, catalog } = view;
+
   const isReplica = (unit: string): boolean =>
     catalog.globals.has(unit) || (parseUnitName(unit).template !== undefined && !isExclusive(catalog, unit));
+
   if (units.filter((unit) => state.units.get(unit)?.desired === "launched").every(isReplica)) return [];
+
   const hasSoundSnapshots = (unit: string): boolean => {
     const { at = null, isLate, failingSince } = state.backups.get(unit) ?? {};
     return at !== null && !isLate && failingSince === undefined && maxDataLossMs(view, unit) > 0;
   };
+
   const excludesMachine = ({ constraint }: Refusal): boolean =>
     chosen.includes(constraint) ||
     constraint === "DataStandby=" ||
     (constraint === "MaxDataLoss=" && !units.some(hasSoundSnapshots));
+
   const excluded = new Set(refusals.filter(excludesMachine).map(({ machine }) => machine));
   const others = refusals.filter(({ machine }) => !excluded.has(machine));
   const isTemporary = ({ constraint }: Refusal): boolean => reportedElsewhere.includes(constraint);
   const lasting = others.filter((refusal) => !isTemporary(refusal));
   const hasFutureTarget = others.some(({ machine }) => !lasting.some((one) => one.machine === machine));
   if (hasFutureTarget) return [];
+
   // This reason is the same for every machine, and its advice is for one that has really failed.
   const [loss] = lasting.find(({ constraint }) => constraint === "MaxDataLoss=")?.message.split(";") ?? [];
   return loss === undefined ? lasting : [{ machine: null, constraint: "MaxDataLoss=", message: loss }];

@@ -48,27 +48,34 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
   const { text, files } = artifact
     ? withArtifactPath(artifactPath(artifact), unit.text, unit.attachments)
     : { text: unit.text, files: unit.attachments };
+
   const ctx = contextOf({ name: unit.name, text, attachments: files });
   const values = (key: string): string[] => listOf(ctx, "Service", key).map(({ value }) => value);
   const commands = ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"].flatMap(values);
   const jobs = required.filter(({ type }) => type === "service").map(({ text }) => text);
+
   // The shipped templates feed their scripts to the shell on standard input.
   const preparation = [...jobs, ...values("ExecStartPre"), ...values("StandardInputText")].join("\n");
 
   const whyUncheckable = (kind: StartNeed["kind"], name: string, earlier: string): string | undefined => {
     const root = ownFileSystem.find((key) => values(key).length > 0);
     if (root !== undefined) return `the unit sets ${root}=`;
-    if (kind === "user" || kind === "group")
+    if (kind === "user" || kind === "group") {
       return /\b(useradd|adduser|groupadd|addgroup|sysusers)\b/.test(earlier)
         ? "the unit may create it when it starts"
         : undefined;
+    }
+
     const volume = required.find(({ mount }) => mount && isBelow(name, mount.where));
     if (volume) return `the path is on ${volume.name}`;
     if (data.some((directory) => isBelow(name, directory))) return "the path is part of its data";
+
     const isCreated = isBelow(name, "/run") || earlier.split(/[\s"'>;]+/).includes(name);
     return isCreated ? "the unit may create it when it starts" : undefined;
   };
+
   const isUnprepared = jobs.length === 0 && startsUnprepared(unit, ctx);
+
   const need = (
     kind: StartNeed["kind"],
     written: string,
@@ -76,8 +83,10 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
     isFirst = true,
   ): StartNeed => {
     const name = expandSpecifiers(written, ctx.name);
-    if (name === undefined || /[\\*?$\n]/.test(name))
+    if (name === undefined || /[\\*?$\n]/.test(name)) {
       return { kind, name: written, uncheckable: "only systemd can expand the name" };
+    }
+
     return {
       kind,
       name,
@@ -85,16 +94,20 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
       uncheckable: whyUncheckable(kind, name, expandSpecifiers(earlier, ctx.name) ?? earlier),
     };
   };
+
   const programs = commands.flatMap((command, index) => {
     const { isOptional, program } = parseExecLine(command, "keep");
+
     // The quotes stay, because they delimit the path in an argument such as -o"/opt/app".
     const earlier = [...jobs, ...commands.slice(0, index).map((line) => line.replace(/^\S+/, ""))].join("\n");
     return isOptional ? [] : [need("program", program, earlier, index === 0)];
   });
+
   // Without its programs parameter, postgresql.service looks for the server when it starts.
   const servers = readCommands(ctx, "ExecStart").flatMap(({ words: [, , call, name] }): StartNeed[] =>
     call === "exec_postgres" && name ? [{ kind: "postgresql", name, uncheckable: undefined }] : [],
   );
+
   // Numeric ids need no account, and systemd creates the accounts of DynamicUser=.
   const accounts = (key: string): string[] =>
     isSet(ctx, "Service", "DynamicUser")
@@ -102,6 +115,7 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
       : values(key)
           .slice(-1)
           .filter((name) => !/^\d+$/.test(name));
+
   return {
     needs: [
       ...programs,
@@ -131,6 +145,7 @@ function startsUnprepared({ fleet, flotilla, parts, requires, order }: Unit, ctx
   const wanted = listOf(ctx, "Unit", "Wants").flatMap(({ value }) => value.split(/\s+/));
   const earlier = [...requires, ...wanted, ...order.after, ...fleet.machineOf, ...flotilla.after];
   const special = /^(Condition|ExecCondition|ExecSearchPath|(Requires|Wants)MountsFor)/;
+
   return (
     earlier.every((name) => parts.includes(name) || /^network(-online)?\.target$/.test(name)) &&
     !ctx.file.entries.some((entry) => entry.kind === "assignment" && special.test(entry.key))
@@ -162,15 +177,18 @@ export function startCheckOf(view: View, name: string, nested: NestedMounts = []
   const { catalog } = view;
   const unit = catalog.get(name);
   if (!unit || isPart(name)) return undefined;
+
   const forAddresses = addressProgramsOf(unit).map(
     (name): StartNeed => ({ kind: "program", name, uncheckable: undefined }),
   );
   if (unit.type !== "service") return { unit: name, needs: forAddresses, setsOwner: false, hasData: false };
+
   const others = closureOf(name, catalog.requirements).filter((other) => other !== name && !isPart(other));
   const required = others.flatMap((other) => catalog.get(other) ?? []);
   const { needs, setsOwner } = startNeedsOf(unit, required, unit.flotilla.data?.directories ?? []);
   const dataset = catalog.get(derivedNames(name).restore)?.flotilla.backupDirectory ?? "";
   const pool = { kind: "pool", name: poolDirectory, uncheckable: undefined } as const;
+
   return {
     unit: name,
     needs: [
@@ -221,10 +239,12 @@ const isPreceded = ({ state, catalog }: View, name: string): boolean =>
 export function certainCheckOf(view: View, name: string, nested?: NestedMounts): StartCheck | undefined {
   const check = startCheckOf(view, name, nested);
   if (!check) return undefined;
+
   const needs = withoutDeliveries(check).needs.filter(
     ({ kind, isCertain, uncheckable }) =>
       isCertain && !uncheckable && (kind === "storage" || kind === "link" || !isPreceded(view, name)),
   );
+
   // A service may be able to work with data of another uid.
   return needs.length > 0 ? { ...check, needs, hasData: false } : undefined;
 }
@@ -240,25 +260,32 @@ export const questionsFor = (checks: readonly StartCheck[]): string[] => [
 export function judgeStart(checks: readonly StartCheck[], target: Answers, source: Answers): StartFindings {
   const [obstacles, unchecked] = [new Set<string>(), new Set<string>()];
   const freeMib = Math.floor(Number(target?.get(runSpace)) / 2 ** 20);
-  if (freeMib < RUN_MIB_MIN)
+  if (freeMib < RUN_MIB_MIN) {
     obstacles.add(`/run has ${freeMib} MiB free, and systemd needs ${RUN_MIB_MIN} MiB`);
-  for (const { unit, needs, hasData, setsOwner } of checks)
+  }
+
+  for (const { unit, needs, hasData, setsOwner } of checks) {
     for (const need of needs) {
       const question = questionOf(need);
       const [there, here] = [target?.get(question), source?.get(question)];
       const subject = `${need.title ?? question} of ${unit}`;
+
       if (need.kind === "postgresql" && there !== undefined) {
         const [version = "unknown"] = here?.split(":") ?? [];
         const installed = there.split(":").slice(1);
-        if (installed.length === 0) obstacles.add(`PostgreSQL of ${unit} is missing`);
-        else if (version === "unknown")
+        if (installed.length === 0) {
+          obstacles.add(`PostgreSQL of ${unit} is missing`);
+        } else if (version === "unknown") {
           unchecked.add(`PostgreSQL of ${unit}: the version of its data is unknown`);
-        else if (!installed.includes(version)) obstacles.add(`PostgreSQL ${version} of ${unit} is missing`);
+        } else if (!installed.includes(version)) {
+          obstacles.add(`PostgreSQL ${version} of ${unit} is missing`);
+        }
       } else if (need.kind === "link") {
-        if (here === "refused")
+        if (here === "refused") {
           obstacles.add(`${subject} is behind a symbolic link that leaves a writable directory`);
-        else if (here === undefined)
+        } else if (here === undefined) {
           unchecked.add(`${subject}: its links on the current machine are unknown`);
+        }
       } else if (need.kind === "storage") {
         if (there === "full") obstacles.add("the disk with Podman's storage is full");
       } else if (there === "missing" || there === "dangling") {
@@ -266,13 +293,17 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
         else obstacles.add(`${subject} is missing`);
       } else if (need.kind === "user" && hasData && there !== undefined && there !== here) {
         const mismatch = `${subject} has uid ${there} on the target machine, but uid ${here} on the current machine`;
-        if (here === undefined || here === "missing")
+        if (here === undefined || here === "missing") {
           unchecked.add(`${subject}: the uid on the current machine is unknown`);
-        else if (setsOwner)
+        } else if (setsOwner) {
           unchecked.add(`${mismatch}; the unit must change the data's owner when it starts`);
-        else obstacles.add(mismatch);
+        } else {
+          obstacles.add(mismatch);
+        }
       }
     }
+  }
+
   return { obstacles: [...obstacles], unchecked: [...unchecked] };
 }
 
@@ -282,7 +313,9 @@ export function judgeCertainStart(check: StartCheck, answers: Answers) {
   const relevant = new Map(questions.map((one) => [one, answers?.get(one) ?? "unknown"]));
   const { obstacles } = judgeStart([check], relevant, relevant);
   const found = new Set(relevant.values());
-  if (found.has("refused"))
+  if (found.has("refused")) {
     return { obstacles, remedy: "remove the link", alternative: "mount its target instead" };
+  }
+
   return { obstacles, remedy: found.has("full") ? "free some space there" : "install what is missing there" };
 }

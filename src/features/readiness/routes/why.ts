@@ -41,6 +41,7 @@ export const whyAnswer = z.strictObject({
     ),
   events: z.array(clusterEvent).describe("the last five events about the unit, oldest first"),
 });
+
 export type WhyAnswer = Of<typeof whyAnswer>;
 
 const PLACEMENTS = 2;
@@ -54,11 +55,13 @@ export const whyRoutes = [
       const { view } = leading.leader;
       const unit = viewUnit(leading.leader, name);
       if (!unit) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+
       const transfers = await viewTransfers(leading.leader, name);
       const machines = [...view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
       const others = unit.isTemplate ? [] : machines.filter(({ id }) => !isOn(view, name, id));
       const home = view.state.machines.get(unit.machine?.id ?? "");
       const machineProblem = home?.status === "up" && leading.leader.controllers.get(home.id)?.problem;
+
       return {
         ...revisionOf(leading),
         unit,
@@ -84,6 +87,7 @@ const isOn = ({ state, catalog }: View, name: string, machine: string): boolean 
 /** Why a machine cannot take the unit with its whole group. */
 function refusalsOn(view: View, name: string, machine: MachineRecord): readonly Refusal[] {
   if (view.catalog.globals.has(name)) return [refuseGlobal(view, name, machine) ?? []].flat();
+
   const group = view.catalog.group(name);
   const going = group.filter((unit) => isWanted(view, unit));
   return [

@@ -40,6 +40,7 @@ function parseServicePath(argument: string): ServicePath | undefined {
   const [, service, given] = /^([^/:.][^/:]*):(.*)$/s.exec(argument) ?? [];
   if (service === undefined) return undefined;
   if (!given) throw usageError(`${argument} has no path`, `specify one, as in ${service}:/data`);
+
   const path = posix.resolve("/", given);
   const name = path === "/" || given.endsWith("/.") ? "." : posix.basename(path);
   return { service, path, name, isDirectory: /\/\.?$/.test(given) };
@@ -59,21 +60,26 @@ const PROGRESS_MS = 250;
 /** Shows warnings at once, and returns the other lines. */
 async function readMessages(input: Readable): Promise<string> {
   const lines: string[] = [];
-  for await (const line of createInterface({ input }))
+  for await (const line of createInterface({ input })) {
     if (line.startsWith("Warning: ")) tell(line);
     else lines.push(line);
+  }
+
   return lines.join("\n");
 }
 
 function startArchiver({ session, options }: Copy, machine: MachineView, words: readonly string[]): Archiver {
   const { child, stdout, stderr, status } = startRemote(options, machine, words, "pipe", session.signal);
   if (!child.stdin) throw new Error("ssh was started without a pipe");
+
   const ended = Promise.all([status, readMessages(stderr)]).then(([code, output]) => {
     const message = output.trim().replace(/^Error: /, "");
     if (code === NO_SNAPSHOT) throw new FlotillaError("backup-no-snapshot", message);
     if (code !== 0) throw copyError(message || `the command on the machine ended with status ${code}`);
+
     if (message) tell(message);
   });
+
   return { stdin: child.stdin, stdout, ended, stop: () => void child.kill() };
 }
 
@@ -84,18 +90,23 @@ async function stream(copy: Copy, from: Archiver, to: Archiver, total?: number):
     total === undefined
       ? formatSize(copy.bytes)
       : `${formatSize(Math.min(copy.bytes, total))} of ${formatSize(total)}`;
+
   const ticker = setInterval(
     () => showProgress(copy.bytes > 0 ? `Copying: ${amount()}` : "Opening the files"),
     PROGRESS_MS,
   );
+
   from.stdin.end();
   to.stdout.resume();
+
   // tar does not read the padding of an archive, and its exit status tells whether it has failed.
   for (const event of ["error", "close"]) to.stdin.on(event, () => from.stdout.unpipe().resume());
   from.stdout.pipe(to.stdin, { end: false });
+
   from.stdout.on("data", (chunk: Buffer) => {
     copy.bytes += chunk.length;
   });
+
   try {
     await Promise.all([from.ended.then(() => to.stdin.end()), to.ended]);
   } finally {
@@ -116,6 +127,7 @@ async function inService(
   const { unit, machine } = await locateService(session.client, remote.service, options.machine);
   const { units } = await session.client.units({ names: [unit.name], text: true });
   const words = copyCommand(...call(units.some((one) => one.text?.includes("[X-Container]"))));
+
   await withReservation(session, unit, (id) =>
     use(
       startArchiver(
@@ -156,18 +168,21 @@ const copyOut = (copy: Copy, local: string): Promise<void> =>
 
 async function readSaved(copy: Copy, from: string, unpack: () => Archiver): Promise<void> {
   const { service, path } = copy.remote;
+
   // The data of a destroyed service can still be read, so the unit need not exist.
   for await (const { machine, words } of readersOf(
     copy.session.client,
     parseUnitArgument(service).name,
     path,
     from,
-  ))
+  )) {
     try {
       return await stream(copy, startArchiver(copy, machine, asRoot(words)), unpack());
     } catch (error) {
       if (!(error instanceof FlotillaError) || error.code !== "backup-no-snapshot") throw error;
     }
+  }
+
   throw new FlotillaError("backup-no-snapshot", `no such snapshot: ${from}`, {
     hint: "run flotillactl backup list to see all snapshots",
   });
@@ -177,33 +192,45 @@ async function copyFiles(source: string, target: string, _: unknown, command: Co
   const options = command.optsWithGlobals<Options>();
   const [from, to] = [source, target].map(parseServicePath);
   const remote = from ?? to;
-  if (!remote || (from && to))
+  if (!remote || (from && to)) {
     throw usageError(
       "exactly one of the paths must be SERVICE:PATH",
       "begin a local path that has a colon with ./",
     );
-  if ([source, target].some((path) => path === "-" || path === ""))
+  }
+
+  if ([source, target].some((path) => path === "-" || path === "")) {
     throw usageError(
       "the local path must name a file or directory",
       "for stdin and stdout, use flotillactl exec or run",
     );
-  if (to && options.from !== undefined)
+  }
+
+  if (to && options.from !== undefined) {
     throw usageError(
       "--from only copies out of a service",
       "copy the files to this computer first, and then into the service",
     );
-  if (from?.path === "/" && options.from === undefined)
+  }
+
+  if (from?.path === "/" && options.from === undefined) {
     throw usageError("cannot copy the root directory of a service", "specify a directory below it");
+  }
+
   const copy = { session: await openSession(command), options, remote, bytes: 0 };
   logProgress();
+
   try {
     await (from ? copyOut(copy, target) : copyIn(copy, source));
   } catch (error) {
-    if (copy.session.signal.aborted)
+    if (copy.session.signal.aborted) {
       throw new FlotillaError("interrupted", "interrupted: the copy was not completed");
+    }
+
     if (error instanceof FlotillaError && error.code !== "copy-failed") throw error;
     throw copyError(`cannot copy ${source} to ${target}: ${describeError(error)}`);
   }
+
   tell(`Copied ${source} to ${target} (${formatSize(copy.bytes)} transferred)`);
 }
 

@@ -31,25 +31,32 @@ async function runCommand(
 ): Promise<void> {
   const options = command.optsWithGlobals<Options>();
   if (words.length === 0 && !options.entrypoint) throw usageError("no command given");
+
   // The entry point of a container may take options, but no program is named like one.
-  if (mode === "exec" && words[0]?.startsWith("-"))
+  if (mode === "exec" && words[0]?.startsWith("-")) {
     throw usageError(`${words[0]} is not a command`, "put the options of flotillactl before the unit's name");
+  }
+
   const session = await openSession(command);
   const { unit, machine } = await locateService(session.client, given, options.machine);
+
   // A terminal would alter redirected output.
   const hasTerminal = options.tty !== false && isatty(0) && isatty(1);
+
   const run = (id: string): Promise<number> => {
     const line = unitCommandLine({ mode, unit: unit.name, id, hasTerminal, words }, options);
     const remote = startRemote(options, machine, line, hasTerminal ? "terminal" : "inherit", session.signal);
     forwardOutput(remote);
     return remote.status;
   };
+
   process.exitCode = await (mode === "run" ? withReservation(session, unit, run) : run(commandId()));
 }
 
 function forwardOutput({ stdout, stderr }: Remote): void {
   stdout.pipe(process.stdout, { end: false });
   stderr.pipe(process.stderr, { end: false });
+
   process.stdout.prependOnceListener("error", (error: NodeJS.ErrnoException) => {
     if (error.code !== "EPIPE") tell(`Error: cannot write the output: ${describeError(error)}`);
     runExitHooks();
@@ -117,12 +124,14 @@ ssh, and need root or sudo on the machine.`,
       .action((unit: string, words: string[], _: unknown, self: Command) =>
         runCommand(mode, unit, words, self),
       );
-    if (mode === "run")
+
+    if (mode === "run") {
       command.option(
         "--entrypoint <program>",
         "replace the entry point of the container's image",
         matching(/./, "a program"),
       );
+    }
   };
 
 export const define = { exec: defineAs("exec"), run: defineAs("run") };

@@ -43,13 +43,16 @@ function startTar(...args: string[]): Archiver {
   const child = spawn("tar", ["-f", "-", ...args], {
     env: { ...process.env, COPYFILE_DISABLE: "1", TAR_OPTIONS: "--no-unquote" },
   });
+
   const stop = (): void => void child.kill();
   onExit(stop);
+
   const ended = Promise.all([once(child, "close"), text(child.stderr)]).then(
     ([[code], errors]) =>
       code === 0 ? undefined : Promise.reject(copyError(errors.trim() || "tar was interrupted")),
     (error) => Promise.reject(copyError(`cannot run tar on this computer: ${describeError(error)}`)),
   );
+
   return { stdin: child.stdin, stdout: child.stdout, ended, stop };
 }
 
@@ -75,11 +78,14 @@ export interface LocalSource {
 
 export function openSource(path: string): LocalSource {
   if (!lstatSync(path, { throwIfNoEntry: false })) throw copyError("no such file or directory");
+
   const [name, bytes] = [basename(path) === ".." ? "." : basename(path), sizeOf(path)];
-  for (const suffix of isDirectory(path) ? [] : logsOf(path))
+  for (const suffix of isDirectory(path) ? [] : logsOf(path)) {
     tell(
       `Warning: the copy lacks ${name}${suffix}, without which an SQLite database is incomplete; copy the whole directory`,
     );
+  }
+
   return isDirectory(path)
     ? { name, bytes, kind: "directory", pack: () => startTar("-c", "-C", path, ".") }
     : { name, bytes, kind: "file", pack: () => startTar("-c", "-C", dirname(path), `./${name}`) };
@@ -96,18 +102,25 @@ export async function storeArchive(
 ): Promise<void> {
   const existing = statSync(path, { throwIfNoEntry: false });
   const isInside = existing?.isDirectory() === true;
+
   // A rename would replace a file such as /dev/null.
-  if (existing && !isInside && !existing.isFile())
+  if (existing && !isInside && !existing.isFile()) {
     throw copyError(`${path} is neither a regular file nor a directory`);
+  }
+
   const parent = isInside ? path : dirname(path);
   if (!isDirectory(parent, statSync)) throw copyError(`the directory ${parent} does not exist`);
+
   const scratch = mkdtempSync(join(parent, ".flotilla-cp-"));
   try {
     await receive(() => startTar("-x", "--no-same-owner", "--no-same-permissions", "-C", scratch));
     makeWritable(scratch);
+
     const [top, ...others] = readdirSync(scratch).map((entry) => join(scratch, entry));
-    if (top === undefined || others.length > 0)
+    if (top === undefined || others.length > 0) {
       throw copyError("the machine did not send one file or directory");
+    }
+
     if (!isInside && path.endsWith(sep) && !isDirectory(top)) throw copyError(`${path} is not a directory`);
     commit(top, isInside ? path + sep + name : path);
   } finally {
@@ -119,9 +132,12 @@ export async function storeArchive(
 /** Moves unpacked files into place. After a power cut, each is either the old or the new one, complete. */
 function commit(source: string, target: string): void {
   const renames = renamesFor(source, target);
-  for (const [from, to] of renames)
-    for (const suffix of isDirectory(from) ? [] : logsOf(to))
+  for (const [from, to] of renames) {
+    for (const suffix of isDirectory(from) ? [] : logsOf(to)) {
       if (!existsSync(from + suffix)) tell(`Warning: ${basename(to)}${suffix} ${STALE_LOG}`);
+    }
+  }
+
   // This is much faster than a sync of each file. macOS ignores the arguments.
   execFileSync("sync", ["-f", "--", dirname(source)]);
   for (const [from, to] of renames) renameSync(from, to);
@@ -131,15 +147,18 @@ function commit(source: string, target: string): void {
 /** A read-only directory can be neither moved nor emptied. */
 function makeWritable(directory: string): void {
   chmodSync(directory, lstatSync(directory).mode | 0o700);
-  for (const entry of readdirSync(directory, { withFileTypes: true }))
+  for (const entry of readdirSync(directory, { withFileTypes: true })) {
     if (entry.isDirectory()) makeWritable(join(directory, entry.name));
+  }
 }
 
 /** The renames that merge `from` into `to`. A conflict is thus found before the first change. */
 function renamesFor(from: string, to: string): [from: string, to: string][] {
   const existing = lstatSync(to, { throwIfNoEntry: false });
-  if (existing && existing.isDirectory() !== isDirectory(from))
+  if (existing && existing.isDirectory() !== isDirectory(from)) {
     throw copyError(`${to} exists, and is ${existing.isDirectory() ? "" : "not "}a directory`);
+  }
+
   if (!existing?.isDirectory()) return [[from, to]];
   return readdirSync(from).flatMap((name) => renamesFor(join(from, name), to + sep + name));
 }

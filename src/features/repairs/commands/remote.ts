@@ -25,24 +25,31 @@ import { SILENCE_S } from "../scripts/command.ts";
 /** The machine on which a command for this unit runs. @throws FlotillaError `usage`, `unit-not-loaded`, `machine-not-found` */
 export function machineFor(unit: UnitView, machines: readonly MachineView[], given?: string): MachineView {
   const { name } = unit;
-  if (!name.endsWith(".service"))
+  if (!name.endsWith(".service")) {
     throw usageError(`${name} is not a service`, "specify a service or container");
-  if (unit.isTemplate)
+  }
+
+  if (unit.isTemplate) {
     throw usageError(
       `${name} is a template`,
       `specify one instance; flotillactl list-units '${name.replace("@.service", "@*")}' lists them`,
     );
+  }
+
   const ids = unit.isGlobal ? unit.observed.map(({ machine }) => machine.id) : [unit.machine?.id];
   const homes = machines.filter(({ id }) => ids.includes(id));
   const wanted = given === undefined ? undefined : findMachine(machines, given);
   const [machine, ...others] = homes.filter(({ id }) => id === (wanted?.id ?? id));
-  if (machine === undefined)
+  if (machine === undefined) {
     throw new FlotillaError(
       "unit-not-loaded",
       `unit ${name} is not scheduled on ${wanted ? callMachine(wanted) : "any machine"}`,
       { hint: `run flotillactl why ${name} for details` },
     );
+  }
+
   if (others.length === 0) return machine;
+
   throw usageError(
     `${name} runs on more than one machine: ${homes.map(callMachine).join(", ")}`,
     "select one with --machine, before the unit's name",
@@ -59,6 +66,7 @@ export async function locateService(
 }
 
 const KEEPALIVE_S = 5;
+
 /** The machine ends the command when the connection closes or falls silent, so it must not be shared with other sessions. */
 const sshSettings = [
   "ControlPath=none",
@@ -87,22 +95,27 @@ export function startRemote(
   const hasTerminal = input === "terminal";
   const args = [hasTerminal ? "-tt" : "-T", ...sshSettings, ...machineSshArguments(options, machine)];
   debug(`ssh ${args.join(" ")}`);
+
   const child = startSsh(
     [...args, loginCommand(words)],
     [hasTerminal ? "inherit" : input, "pipe", "pipe"],
     signal,
   );
+
   const { stdout, stderr } = child;
   if (!stdout || !stderr) throw new Error("ssh was started without pipes");
+
   // On a terminal both streams of the machine arrive on stdout.
   const login = skipLoginOutput(stdout, hasTerminal ? stdout : stderr);
   const status = sshStatus(child, signal).then((code) => {
     if (login.hasStarted()) return code ?? exitCodes.failed;
+
     throw new FlotillaError(
       "ssh-unreachable",
       `SSH to ${callMachine(machine)} failed: ${login.text() || `exit status ${code ?? SSH_FAILED}`}`,
       { hint: loginHint(options, machine, code) },
     );
   });
+
   return { child, stdout, stderr, status };
 }

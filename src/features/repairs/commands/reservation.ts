@@ -23,12 +23,14 @@ export async function withReservation<T>(
 ): Promise<T> {
   const repair = { unit: unit.name, id: commandId() };
   if (unit.isGlobal || !(await begin(session, repair))) return work(repair.id);
+
   try {
     return await work(repair.id);
   } finally {
     const problems = await end(session, repair).catch((error) => [describeError(error)]);
-    for (const problem of problems)
+    for (const problem of problems) {
       tell(`Warning: changes to the data of ${unit.name} may not be replicated: ${problem}`);
+    }
   }
 }
 
@@ -41,11 +43,15 @@ async function begin(session: Session, body: Repair): Promise<boolean> {
     }
   } catch (error) {
     const code = error instanceof FlotillaError ? error.code : undefined;
+
     // With an older cluster or a read-only role, the machine still permits what needs no reservation.
     if (code === "version-too-old" || code === "forbidden") return false;
+
     // This only saves time, because an unused reservation expires.
-    if (code === "interrupted" || code === "repair-failed")
+    if (code === "interrupted" || code === "repair-failed") {
       await end(session, body).catch((other) => debug(describeError(other)));
+    }
+
     throw error;
   } finally {
     showProgress(undefined);
@@ -55,6 +61,7 @@ async function begin(session: Session, body: Repair): Promise<boolean> {
 async function end(session: Session, body: Repair): Promise<readonly string[]> {
   const { client } = uninterruptible(session);
   showProgress(`Saving the data of ${body.unit}`);
+
   try {
     for (;;) {
       const { problems } = await client.call("POST /v1/repairs/end", { body, serverWaitMs });

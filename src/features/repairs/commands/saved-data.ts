@@ -24,6 +24,7 @@ const isSnapshot = (from: string): boolean => /^(latest|[0-9a-f]{4,64})$/.test(f
 
 export function parseOrigin(from: string): string {
   if (isSnapshot(from) || from === "set-aside" || from.indexOf(":/") > 0) return from;
+
   throw usageError(
     `invalid value for --from: ${from}`,
     "specify a snapshot ID, latest, set-aside or MACHINE:DIRECTORY",
@@ -42,25 +43,32 @@ export async function* readersOf(
     client.machines(),
     client.call("GET /v1/datasets", { query: { name: saved.dataset }, serverWaitMs: 60_000 }),
   ]);
-  for (const { machine, problem } of datasets.flatMap(({ unchecked }) => unchecked))
+
+  for (const { machine, problem } of datasets.flatMap(({ unchecked }) => unchecked)) {
     tell(`Warning: cannot search ${callMachine(machine)}: ${problem}`);
+  }
+
   const directories = datasets.flatMap((dataset) => directoriesOf(dataset, machines));
   if (!isSnapshot(from)) {
     const { machine, root } = chooseDirectory(directories, machines, from, saved.dataset);
     yield { machine, words: copyCommand("send_saved", root, pathBelow(root, saved)) };
     return;
   }
+
   const list = (unit: string) => requestBackup(client, { unit, do: "list" });
   const id = from === "latest" ? chooseSnapshot((await list(saved.dataset)).snapshots, from).id : from;
-  for (const { machine, root } of directories.filter(hasBtrfsSnapshots))
+  for (const { machine, root } of directories.filter(hasBtrfsSnapshots)) {
     yield { machine, words: copyCommand("send_btrfs", root, id, pathBelow(root, saved)) };
+  }
+
   for (const by of saved.repositories) {
     const { machine, snapshots } = await list(by);
-    if (snapshots.some((one) => one.id.startsWith(id) || id.startsWith(one.id)))
+    if (snapshots.some((one) => one.id.startsWith(id) || id.startsWith(one.id))) {
       yield {
         machine: findMachine(machines, machine.id),
         words: resticCopyCommand(by, id, saved.directory + saved.rest),
       };
+    }
   }
 }
 
@@ -86,17 +94,23 @@ function chooseDirectory(
   const setAside = all.filter((one) => one.role === "set-aside" && !hasBtrfsSnapshots(one));
   const colon = from.indexOf(":/");
   const named = colon < 0 ? undefined : findMachine(machines, from.slice(0, colon));
+
   const [only, another] = named
     ? all.filter(({ machine, root }) => machine.id === named.id && root === from.slice(colon + 1))
     : setAside;
+
   const choices = setAside.map(({ machine, root }) => `--from ${machine.name ?? machine.id}:${root}`);
   const hint =
     choices.length > 0 ? `specify ${choices.join(" or ")}` : `see flotillactl data list ${dataset}`;
+
   // The path in a notification is reused when the service returns to that machine.
-  if (only?.role === "newest")
+  if (only?.role === "newest") {
     tell(`Warning: ${from} has the current data of ${dataset}; for set-aside data, ${hint}`);
+  }
+
   if (only && !another) return only;
   if (another) throw usageError(`${dataset} has several set-aside directories`, hint);
+
   throw new FlotillaError(
     "directory-not-found",
     `found no ${named ? `directory ${from}` : "set-aside data"} of ${dataset}`,

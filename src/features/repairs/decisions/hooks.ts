@@ -30,11 +30,14 @@ export function needsRepair(now: Situation, name: string): boolean | undefined {
   const { state, catalog } = now.view;
   const [unit, placement] = [catalog.get(name), state.placements.get(name)];
   const observed = now.machines.get(placement?.machine ?? "")?.units;
+
   // The data of a replica set change only through its primary.
   if (!supports(state, "repairs") || !unit || !placement || !observed || unit.flotilla.primary) return false;
+
   const { machine, exclusive } = placement;
   const { code } = servingStatusOn(now, name, machine);
   if (state.repairs.has(name) || code === "restarting") return true;
+
   const seen = observed.of(name);
   if (isRunning(seen)) {
     // The machine's clock only affects how long the request waits.
@@ -43,10 +46,12 @@ export function needsRepair(now: Situation, name: string): boolean | undefined {
       ? false
       : undefined;
   }
+
   const hasCrashed = code === "process-failed" && !unit.runsOnce;
   const isAboutToStart = (startOn(state, name, machine, seen) ?? "done") !== "done";
   if (exclusive && (hasCrashed || seen.gate === undefined)) return true;
   if (isAboutToStart) return undefined;
+
   // command.sh creates the networks, volumes and images of Quadlet itself.
   return [...catalog.requirements(name)].some(
     (other) =>
@@ -72,10 +77,12 @@ export function unpreparedUnit({ view, machines }: Situation, service: string): 
   const machine = view.homeOf(service) ?? "";
   const observed = machines.get(machine)?.units;
   if (!observed || isRunning(observed.of(service))) return service;
+
   const needed = needsOf(view, service);
   const backupUnits = backupUnitsInGroup(view.catalog, service).filter(
     (by) => view.homeOf(by) === machine && needed.includes(view.catalog.get(by)?.flotilla.backup?.of ?? ""),
   );
+
   return [...needed, ...backupUnits].find((unit) => {
     const wanted = wantedOn(view, machine, unit);
     if (wanted.kind === "absent") return view.state.units.has(unit);

@@ -35,6 +35,7 @@ const isWithin = (path: string, parent: string): boolean => `${path}/`.startsWit
 /** The mounts in the `podman run` of a container, deepest first. Undefined for another service. */
 function volumesOf({ name, text }: Unit): Volume[] | undefined {
   if (!text.includes("[X-Container]")) return undefined;
+
   const words = parseUnitFile(text, name)
     .entries.flatMap((entry) =>
       entry.kind === "assignment" && entry.key === "ExecStart" ? (splitWords(entry.value, "keep") ?? []) : [],
@@ -44,14 +45,17 @@ function volumesOf({ name, text }: Unit): Volume[] | undefined {
         String.fromCharCode(Number.parseInt(hex, 16)),
       ),
     );
+
   const volumes = words.flatMap((word, index) => {
     const option = word.startsWith("-") ? word : `${words[index - 1]}=${word}`;
     const [, source, target] =
       /^(?:-v|--volume)=([^:]+):([^:]+)/.exec(option) ??
       /^--mount(?=.*[=,](?:source|src)=([^,]+))(?=.*[=,](?:target|destination|dst)=([^,]+))/.exec(option) ??
       [];
+
     return source && target ? { source: source.replace(/\/$/, ""), target: target.replace(/\/$/, "") } : [];
   });
+
   return volumes.sort((a, b) => b.target.length - a.target.length);
 }
 
@@ -69,20 +73,25 @@ export function savedPathOf(view: View, name: string, path: string): SavedPath {
   const unit = catalog.get(name);
   const volumes = unit && volumesOf(unit);
   const saved: string[] = [];
+
   for (const dataset of closureOf(name, catalog.requirements)) {
     const paths = state.newestData.get(dataset)?.paths;
     if (!paths) continue;
+
     const repositories = backupUnitsInGroup(catalog, dataset).filter(
       (by) =>
         (archivedBy(by) ?? catalog.get(by)?.flotilla.backup?.of) === dataset &&
         !snapshotSpecOf(catalog, backupRolesOf(view, by)).isBtrfs,
     );
+
     const found = { dataset, repositories, isMounted: paths.mounts !== undefined };
     const directories = paths.mounts ?? [paths.directory];
     for (const directory of directories) {
       if (path === "/") return { ...found, directory: directories.length > 1 ? "" : directory, rest: "" };
+
       const inside = machinePathsOf(volumes, path).find((one) => isWithin(one, directory));
       if (inside !== undefined) return { ...found, directory, rest: inside.slice(directory.length) };
+
       saved.push(
         ...(volumes?.filter(({ source }) => isWithin(source, directory)).map(({ target }) => target) ?? [
           directory,
@@ -90,10 +99,13 @@ export function savedPathOf(view: View, name: string, path: string): SavedPath {
       );
     }
   }
-  if (saved.length === 0)
+
+  if (saved.length === 0) {
     throw new FlotillaError("dataset-not-found", `${name} has no saved data`, {
       hint: "run flotillactl data list to see the datasets",
     });
+  }
+
   throw new FlotillaError("path-not-saved", `${path} is not part of the saved data of ${name}`, {
     hint: `specify a path in ${saved.join(" or ")}, or / for all data`,
   });

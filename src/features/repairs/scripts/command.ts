@@ -63,6 +63,7 @@ export function unitCommandLine(
     BARRIER: startBarrier,
     SILENCE_S,
   };
+
   const script = (name: string): string => shellScript(`features/repairs/scripts/${name}.sh`, values);
   const args = [
     entrypoint === undefined ? "" : execWord(entrypoint),
@@ -71,5 +72,6 @@ export function unitCommandLine(
     ...[String(words.length), words.map(execWord).join(" ")],
     ...[script("command-start"), script("command-watch")],
   ];
+
   return asRoot(scriptCommand({ shell: "bash", text: script("command"), name: `flotilla-${mode}`, args }));
 }

@@ -7,9 +7,11 @@ import { programText } from "../../datasets/scripts/program.ts";
 
 /** The exit status of a machine that does not have the snapshot. */
 export const NO_SNAPSHOT = 44;
+
 /** Follows the name of a log whose database a copy replaces. */
 export const STALE_LOG =
   "remains in the target, and would corrupt a copied SQLite database; remove it before the database is opened";
+
 const RESTIC_S_MAX = 86_400;
 
 const functions = (): string => shellScript("features/repairs/scripts/copy.sh", { NO_SNAPSHOT, STALE_LOG });

@@ -20,6 +20,7 @@ const permitIn = (dropIn: string | undefined): string | undefined =>
 function extendService(record: UnitRecord, { id, phase }: Repair): UnitExtension {
   const additions = [`AssertPathExists=${startBarrier}`];
   if (phase === "saving") return { additions };
+
   const permit = {
     kind: "file",
     name: commandPrefix + id,
@@ -27,6 +28,7 @@ function extendService(record: UnitRecord, { id, phase }: Repair): UnitExtension
     mode: 0o644,
     isSecret: false,
   } as const;
+
   const { files = [], filesVersion = 1 } = record;
   return { additions, record: { ...record, files: [...files, permit], filesVersion } };
 }
@@ -37,9 +39,11 @@ function extendBackupUnit({ state, catalog }: View, name: string): UnitExtension
   const repair = state.repairs.get(of);
   if (!repair || !isForStopped) return {};
   if (repair.phase === "saving") return { environment: ["BACKUP_STOPPED=yes"] };
+
   // The hooks of other kinds need the database's own server.
   if (!isDerived(name) || catalog.get(of)?.flotilla.data?.kind !== "files") return {};
   if (isFrequent) return { environment: [`BACKUP_WHILE=${commandPrefix}${repair.id}`] };
+
   const condition = `[ "$$BACKUP_STOPPED" = yes ] || exec systemctl is-active --quiet ${commandPrefix}${repair.id}`;
   return { steps: ["ExecCondition=", `ExecCondition=/bin/sh -c '${condition}'`] };
 }
@@ -72,6 +76,7 @@ export const hooks: ScriptHooks = {
   beforePush: async (link, { before, after }, stop) => {
     const permit = permitIn(before);
     if (permit === permitIn(after)) return;
+
     // The permit goes first, so that a late command cannot start after the stop.
     if (permit !== undefined) await link.removeFiles([permit]);
     await stop();

@@ -20,11 +20,14 @@ export const declaresReplicaSet = (name: string, text: string | undefined): bool
 export async function expandReplicaSets(units: readonly UnitArgument[]): Promise<UnitArgument[]> {
   const expanded = units.map(async (unit) => {
     if (!unit.name.endsWith("@.service")) return [unit];
+
     const rendered = unit.rendered ?? (await readText(unit.path));
     if (rendered === undefined || !declaresReplicaSet(unit.name, rendered)) return [unit];
+
     const template = { name: unit.name, path: unit.path };
     return instancesOf(unit.name).map((name) => ({ ...unit, name, template, rendered }));
   });
+
   return (await Promise.all(expanded)).flat();
 }
 
@@ -48,8 +51,11 @@ export async function tellFindings({ client }: Session, units: readonly Candidat
   const templates = units.flatMap(
     ({ local, known }) => local?.unit.flotilla.primary?.template ?? known?.replication?.template ?? [],
   );
+
   const names = [...new Set(templates)].flatMap(instancesOf);
   if (names.length === 0) return;
-  for (const instances of replicaSetsIn((await client.units({ names })).units).values())
+
+  for (const instances of replicaSetsIn((await client.units({ names })).units).values()) {
     for (const line of describeFindings(instances)) tell(line);
+  }
 }

@@ -36,12 +36,16 @@ async function targetOf(
   machine: string | undefined,
 ): Promise<string | undefined> {
   const { name, template } = parseUnitArgument(given);
-  if (template && machine !== undefined)
+  if (template && machine !== undefined) {
     throw usageError("specify either an instance or a machine, not both");
+  }
+
   if (machine === undefined) return template && name;
+
   const found = await askForMachine(client, machine);
   const instance = set.instances.find((unit) => unit.machine?.id === found.id);
   if (instance) return instance.name;
+
   throw new FlotillaError("switchover-refused", `${set.template} has no instance on ${callMachine(found)}`, {
     hint: "run flotillactl list-units --fields unit,machine-name,role",
   });
@@ -56,13 +60,16 @@ async function settle(
 ): Promise<UnitView> {
   const names = [...new Set([to, ...instances.filter(isInSync).map(({ name }) => name)])];
   await awaitInstances(session, names, timeoutMs);
+
   const units = await knownUnits(
     session.client,
     instances.map(({ name }) => name),
   );
   for (const line of describeFindings(units, instances)) tell(line);
+
   const primary = units.find(({ replication }) => replication?.role === "primary");
   if (primary?.name === to) return primary;
+
   throw new FlotillaError(
     "switchover-failed",
     `${to} was not promoted; the primary is ${primary?.name ?? "being elected"}`,
@@ -92,19 +99,24 @@ async function switchover(
 ): Promise<void> {
   const session = await openSession(command);
   const set = await findReplicaSet(session.client, given);
-  if (!set)
+  if (!set) {
     throw new FlotillaError("replica-set-not-found", `${given} is not a replica set`, {
       hint: "to move a single service, use flotillactl move",
     });
+  }
+
   const request = {
     to: await targetOf(session, set, given, machine),
     acceptDataLoss: options.acceptDataLoss,
   };
+
   if (options.acceptDataLoss && set.instances.some(({ replication }) => replication?.noPrimary)) {
     await expectInstancesAbsent(command, session, set);
   }
+
   // Some findings, such as a slot that the switchover loses, are gone afterwards.
   for (const line of describeFindings(set.instances)) tell(line);
+
   const { to, isChanged } = await tellOnInterrupt(
     `the switchover of ${set.template} may already have been requested`,
     session.client.call("POST /v1/replica-sets/:name/switchover", {
@@ -113,6 +125,7 @@ async function switchover(
       serverWaitMs: checkpointMs,
     }),
   );
+
   const primary =
     options.block && isChanged
       ? await tellOnInterrupt(
@@ -120,7 +133,9 @@ async function switchover(
           settle(session, set, to, timeoutMsOf(options)),
         )
       : set.instances.find(({ name }) => name === to);
+
   if (options.json) return printJson({ primary: to, machine: primary?.machine ?? null, isChanged });
+
   const where = primary?.machine ? ` on ${callMachine(primary.machine)}` : "";
   if (!isChanged) print(`Unit ${to}${where} is already the primary`);
   else print(options.block ? `Promoted ${to}${where}` : `Triggered switchover to ${to}${where}`);
@@ -142,5 +157,6 @@ Stops the primary, promotes a standby that is in sync, and restarts the former
 primary as a standby. No write is lost; clients must reconnect. The command
 returns when the instances are in sync again.`,
     );
+
   addWaitOptions(command).action(switchover);
 }

@@ -77,14 +77,19 @@ export function decideReplicaSet(now: SetSituation): SetVerdict {
   if (!instances.some((unit) => isLaunched(now, unit))) return {};
   if (!set || set.phase === "new") return chooseFirstPrimary(now);
   if (set.phase === "sealing") return chooseSuccessor(now, set);
+
   const report = reportOf(now, set.primary);
-  if (set.phase === "promoting" && report?.role === "primary" && report.epoch === set.epoch)
+  if (set.phase === "promoting" && report?.role === "primary" && report.epoch === set.epoch) {
     return agree({ kind: "replica-promoted", template, epoch: set.epoch });
+  }
+
   // No other instance has the new data yet.
   const failure = set.election?.seed ? {} : whyFailOver(now, set);
   if (failure.task !== undefined) return elect({ reason: failure.task });
+
   const planned = set.phase === "active" ? plannedSwitchover(now, set) : undefined;
   if (planned) return elect(planned);
+
   const problem = now.lastCall(set.primary ?? "")?.failure ?? report?.problem;
   const note =
     set.phase === "promoting" ? `promoting ${set.primary}${problem ? `: ${problem}` : ""}` : undefined;
@@ -97,8 +102,10 @@ function assignmentChange(now: SetSituation, unit: string): Decision | undefined
   const [placement, report] = [activePlacement(now, unit), reportOf(now, unit)];
   const directory = now.view.catalog.get(unit)?.flotilla.primary?.data.directory;
   if (!placement || !report || directory === undefined) return undefined;
+
   const assignment = set?.seats[unit];
   const { machine } = placement;
+
   const change = (isJoining: boolean): Decision => ({
     kind: "replica-seat",
     template,
@@ -106,10 +113,14 @@ function assignmentChange(now: SetSituation, unit: string): Decision | undefined
     directory,
     seat: { machine, disk: report.disk, isJoining },
   });
-  if (assignment?.machine !== machine || assignment.disk !== report.disk || isReverted(now, unit))
+
+  if (assignment?.machine !== machine || assignment.disk !== report.disk || isReverted(now, unit)) {
     return change(true);
+  }
+
   const requiredAt =
     now.lastCall(set?.primary ?? "")?.requiredAt[assignment.disk] ?? Number.POSITIVE_INFINITY;
+
   // The primary may still list the connection that a reverted disk had before.
   const position = Math.min(connectionOf(now, unit)?.position ?? -1, report.position);
   const hasCaughtUp = position >= requiredAt && report.role === "standby";
@@ -120,10 +131,12 @@ function assignmentChange(now: SetSituation, unit: string): Decision | undefined
 function strayRestart(now: SetSituation, unit: string): Decision | undefined {
   const placement = activePlacement(now, unit);
   if (!placement || reportOf(now, unit)?.role !== "primary") return undefined;
+
   const { machine, generation } = placement;
   const { started, isStarting } = now.machines.get(machine)?.units?.of(unit) ?? {};
   const isRecorded = now.set?.primary === unit && now.set.phase !== "sealing";
   if (isRecorded || started !== generation || isStarting) return undefined;
+
   return restartDecision(placement, "it is no longer the primary");
 }
 
@@ -141,30 +154,42 @@ function chooseFirstPrimary(now: SetSituation): SetVerdict {
   const { template, set, view } = now;
   const instances = instancesOf(template);
   const missing = instances.filter((unit) => !set?.seats[unit] || !reportOf(now, unit));
-  if (set?.data && missing.length > 0 && missing.every((unit) => isDiskLost(now, unit)))
+  if (set?.data && missing.length > 0 && missing.every((unit) => isDiskLost(now, unit))) {
     return { note: describeSurvivors(now, missing) };
-  if (missing.length > 0)
+  }
+
+  if (missing.length > 0) {
     return { note: `waiting for ${missing.map((unit) => machineOf(now, unit)).join(" and ")} to start` };
+  }
+
   const single = singleServiceOf(template);
   if (view.state.placements.has(single)) return { note: `waiting for ${single} to stop` };
+
   const withData = instances.filter((unit) => reportOf(now, unit)?.role !== "empty");
   const dataset = view.state.newestData.get(single);
   const adopter = withData.find((unit) => set?.seats[unit]?.machine === dataset?.machine);
   if (adopter) return elect({ reason: `it has the data of ${single}`, target: adopter, seed: "adopt" });
-  if (dataset)
+  if (dataset) {
     return {
       note: `the data of ${single} is not in ${set?.directory} on machine ${dataset.machine}; correct Data=, or run: flotillactl data forget ${single}`,
     };
+  }
+
   const [first, another] = withData;
-  if (first === undefined && set?.data)
+  if (first === undefined && set?.data) {
     return { note: `no instance has the data; to start with none, run: flotillactl data forget ${template}` };
+  }
+
   if (first === undefined) return seedNewSet(now, instances[0] ?? "");
-  if (another === undefined && !set?.data && reportOf(now, first)?.role === "foreign")
+  if (another === undefined && !set?.data && reportOf(now, first)?.role === "foreign") {
     return elect({ reason: "it has the existing data", target: first, seed: "adopt" });
+  }
+
   const describe = (unit: string): string => {
     const { role, epoch, position } = reportOf(now, unit) ?? {};
     return `${unit} (${role === "foreign" ? "unknown data" : `epoch ${epoch}, position ${position}`})`;
   };
+
   return {
     note: `it is unknown which instance has the latest data: ${withData.map(describe).join(", ")}; choose the highest epoch, then the highest position, with: ${acceptHint("INSTANCE")}`,
   };
@@ -172,8 +197,10 @@ function chooseFirstPrimary(now: SetSituation): SetVerdict {
 
 /** The repository of a new replica set may hold the data of a lost cluster. */
 function seedNewSet({ view, seedFailure }: SetSituation, target: string): SetVerdict {
-  if (view.catalog.get(target)?.flotilla.primary?.data.secret === undefined)
+  if (view.catalog.get(target)?.flotilla.primary?.data.secret === undefined) {
     return elect(firstElection(target, undefined));
+  }
+
   const note = seedFailure
     ? `cannot restore its backup: ${seedFailure}`
     : "restoring its backup, if it has one";
@@ -200,10 +227,13 @@ function describeSurvivors(now: SetSituation, lost: readonly string[]): string {
         : [];
     })
     .sort((a, b) => b.epoch - a.epoch || b.position - a.position);
+
   const loss = `${lost.join(" and ")} ${lost.length === 1 ? "is" : "are"} lost`;
   if (!survivors[0]) return `${loss}, and no instance has the data; see docs/guides/disaster-recovery.md`;
+
   const starting = survivors.find(({ role }) => role === "starting");
   if (starting) return `${loss}; waiting for ${starting.unit} to start`;
+
   // A server that accepts no connections reports no position.
   const isRanked = survivors.length === 1 || survivors.every(({ position }) => position > 0);
   const positions = survivors.map(
@@ -215,8 +245,10 @@ function describeSurvivors(now: SetSituation, lost: readonly string[]): string {
 /** The final log of an instance in this election; undefined until it is sealed, or if its data are not the set's. */
 export function sealedLog(now: SetSituation, set: ReplicaSetRecord, unit: string): SealedLog | undefined {
   const report = reportOf(now, unit);
-  if (report?.role !== "sealed" || report.promised !== set.epoch || report.data !== set.data)
+  if (report?.role !== "sealed" || report.promised !== set.epoch || report.data !== set.data) {
     return undefined;
+  }
+
   const { epoch, position, timeline } = report;
   const log = { unit, epoch, position, ...(timeline !== undefined && { timeline }) };
   const isKnown = epochOfLog(set.branches, log) !== undefined && isInHistory(set.branches, log);
@@ -227,29 +259,37 @@ function chooseSuccessor(now: SetSituation, set: ReplicaSetRecord): SetVerdict {
   const { template } = now;
   const { epoch, primary, election } = set;
   if (!maySeal(now, set)) return { note: `waiting for ${machineOf(now, primary ?? "")} to stop` };
+
   const choose = (unit: string, logs: readonly SealedLog[]) =>
     agree({ kind: "replica-choose", template, epoch, unit, logs });
+
   if (election?.target !== undefined && (election.seed || election.acceptsLoss)) {
     const log = sealedLog(now, set, election.target);
     if (election.seed || log) return choose(election.target, log ? [log] : []);
     return { note: `waiting for ${machineOf(now, election.target)}` };
   }
+
   const counted = instancesOf(template).filter((unit) => set.seats[unit]?.isJoining === false);
   const logs = counted.flatMap((unit) => sealedLog(now, set, unit) ?? []);
   const sealed = logs.map(({ unit }) => unit);
+
   // The former primary alone is enough, but a standby that is about to answer may be the better successor.
   const isAnswering = (unit: string) => {
     if (isUnobservedInstance(now, unit)) return true;
     const call = now.lastCall(unit);
     return activePlacement(now, unit) && (call?.verb !== "seal" || call.epoch !== epoch);
   };
+
   if (othersOf(now, primary).some(isAnswering)) return { note: "sealing the standbys" };
+
   const [best] = longestLogs(set.branches, logs).sort((a, b) => rankOf(now, set, a) - rankOf(now, set, b));
   if (best && isConclusive(sealed, primary)) return choose(best.unit, logs);
+
   const awaited = counted.filter((unit) => !sealed.includes(unit)).map((unit) => machineOf(now, unit));
   const wait =
     awaited.length > 0 ? `waiting for ${awaited.join(" or ")}` : "no instance is known to have all writes";
   if (isUnobservedInstance(now, primary ?? "")) return { note: wait };
+
   const candidate = best?.unit ?? instancesOf(template).find((unit) => sealedLog(now, set, unit));
   return {
     note: candidate ? `${wait}; to continue, and possibly lose writes, run: ${acceptHint(candidate)}` : wait,
@@ -264,8 +304,10 @@ function rankOf(now: SetSituation, set: ReplicaSetRecord, { unit }: SealedLog): 
   const { view } = now;
   const machine = view.state.machines.get(set.seats[unit]?.machine ?? "");
   if (unit === set.election?.target) return Number.MIN_SAFE_INTEGER;
+
   const slots = now.lastCall(unit)?.report?.slots?.length ?? 0;
   const isLeaving = !machine || isEmptied(view.state, machine);
+
   // The lowest rank wins. Each weight exceeds the sum of those after it, so a later criterion only breaks a tie.
   return -4 * slots + (isLeaving ? 2 : 0) + (unit === set.primary ? 1 : 0);
 }
@@ -276,17 +318,24 @@ function rankOf(now: SetSituation, set: ReplicaSetRecord, { unit }: SealedLog): 
 export function hasFormerPrimaryStopped(now: SetSituation, set: ReplicaSetRecord): boolean {
   const { primary, isLeased, election } = set;
   if (primary === null) return true;
+
   const { placements, loose } = now.view.state;
   const placement = placements.get(primary);
   if (!placement) return isLeased || ![...loose.values()].some((units) => units.includes(primary));
+
   const stopGeneration = election?.stopGeneration;
+
   // It was released, which needs a proof, and every later start is as a standby.
-  if (isLeased && (stopGeneration === undefined || placementNumberOf(placement) > stopGeneration))
+  if (isLeased && (stopGeneration === undefined || placementNumberOf(placement) > stopGeneration)) {
     return true;
+  }
+
   const seen = now.machines.get(placement.machine)?.units?.of(primary);
   if (!seen) return false;
+
   // Processes that wait for a hung disk outlast SIGKILL, but never run again.
   if (seen.state?.sub === "final-sigkill") return true;
+
   // The leader opens the new gate only after systemd has confirmed the stop.
   if (isLeased) return seen.gate === undefined ? !isRunning(seen) : seen.gate >= (stopGeneration ?? 0);
   return !isRunning(seen) || !["primary", "starting", undefined].includes(reportOf(now, primary)?.role);
@@ -296,8 +345,10 @@ export function hasFormerPrimaryStopped(now: SetSituation, set: ReplicaSetRecord
 export function maySeal(now: SetSituation, set: ReplicaSetRecord): boolean {
   const { election, primary, isLeased } = set;
   if (hasFormerPrimaryStopped(now, set)) return true;
+
   // A forced choice does not seal both standbys, so only the stop fences the former primary.
   if (isLeased || election?.seed || election?.acceptsLoss) return false;
+
   const machine = now.view.state.placements.get(primary ?? "")?.machine ?? "";
   const seen =
     election?.target === undefined ? undefined : now.machines.get(machine)?.units?.of(primary ?? "");
@@ -308,11 +359,14 @@ export function maySeal(now: SetSituation, set: ReplicaSetRecord): boolean {
 
 /** How long a running instance may stall without any progress, in milliseconds. */
 export const UNRESPONSIVE_MS = 12_000;
+
 /** How long a hung primary is left alone if no standby can replace it, in milliseconds. */
 const RESTART_HUNG_MS = 30_000;
+
 /** With PrimaryFencing=standbys, how long a machine may be silent, and how long a new leader waits for it, as shares of the TTL. */
 const SILENCE_PER_TTL = 1 / 3;
 const FIRST_CONTACT_PER_TTL = 1 / 6;
+
 /** A longer lease must not slow a failover that does not wait for the lease. */
 const shortTtlMs = ({ state }: View): number => Math.min(state.lease.ttlMs, defaultLease.ttlMs);
 
@@ -328,27 +382,34 @@ export const silenceLimitsMs = (view: View, machine: string): number[] =>
 function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<string> {
   const unit = set.primary ?? "";
   const placement = now.view.state.placements.get(unit);
+
   // Sealing only one standby would block a primary that may still work, without replacing it.
   const ifReplaceable = (verdict: Verdict<string>) => (areStandbysAvailable(now, set) ? verdict : {});
   if (!placement) {
     const task = `${unit} has left its machine`;
     return hasFormerPrimaryStopped(now, set) ? { task } : ifReplaceable({ task });
   }
+
   const seen = now.machines.get(placement.machine)?.units?.of(unit);
   if (!seen) return set.isLeased ? {} : ifReplaceable(afterSilence(now, placement));
+
   // A server that is shutting down still sends its last writes to the standbys.
   if (seen.active === "deactivating") return {};
   if (!activePlacement(now, unit)) return { task: `${unit} has stopped` };
+
   const call = now.lastCall(unit);
   if (!call) return {};
+
   const role = call.report?.role;
   const lostRoles =
     set.phase === "active" ? ["detached", "sealed", "standby", "empty", "foreign"] : ["empty", "foreign"];
   if (role !== undefined && lostRoles.includes(role)) return { task: `${unit} has restarted` };
   if (call.report && hasLeftHistory(set, call.report)) return { task: `${unit} was promoted by hand` };
   if (set.seats[unit]?.isJoining) return { task: `${unit} has lost writes` };
+
   const { task, againMs } = afterStall(now, set, call);
   if (task === undefined) return againMs === undefined ? {} : { againMs };
+
   // No standby can catch up with a hung server. The election restarts it, and it is then a candidate itself.
   const isHung = call.failure === undefined && call.stall?.cause === "server";
   const verdict = { task: `${unit} ${task}` };
@@ -358,27 +419,36 @@ function whyFailOver(now: SetSituation, set: ReplicaSetRecord): Verdict<string> 
 /** A primary that is only slow is never replaced: its successor would get the same load. */
 function afterStall(now: SetSituation, set: ReplicaSetRecord, call: HookResult): Verdict<string> {
   const { stall, failure, report, servedMs } = call;
+
   const after = (sinceMs: number, task: string, limitMs = UNRESPONSIVE_MS): Verdict<string> => {
     const againMs = sinceMs + limitMs - now.nowMs;
     return againMs > 0 ? { againMs } : { task };
   };
+
   if (stall?.cause === "load") return {};
-  if (stall?.cause === "server")
+  if (stall?.cause === "server") {
     return after(stall.sinceMs, `does not respond: ${failure ?? report?.problem ?? "the server hangs"}`);
-  if (report?.role !== "primary" || report.epoch !== set.epoch)
+  }
+
+  if (report?.role !== "primary" || report.epoch !== set.epoch) {
     return after(call.sinceMs, "does not respond: the server does not accept connections");
+  }
+
   // Unless the standbys were connected and then lost the primary, another primary would fare no better.
   const standbys = othersOf(now, set.primary).map((unit) => now.lastCall(unit));
   const fork = set.branches.find(({ epoch }) => epoch === set.epoch)?.fork ?? 0;
+
   // A leader that has not seen the primary serve can only tell by what the standbys have received.
   const wasConnected = (other: HookResult | undefined): boolean =>
     servedMs === undefined
       ? other?.report?.epoch === set.epoch && other.report.position > fork
       : (other?.connectedMs ?? -1) >= servedMs;
+
   const isCutOff =
     standbys.every((other) => other?.report?.role === "standby" && !other.stall) &&
     standbys.some(wasConnected);
   if (!stall || !isCutOff) return {};
+
   const limitMs = Math.max(UNRESPONSIVE_MS, failoverDelayMs(now.view, set.primary ?? ""));
   const sinceMs = Math.max(stall.sinceMs, ...standbys.map((other) => other?.sinceMs ?? 0));
   return after(sinceMs, "is cut off from its standbys", limitMs);
@@ -389,6 +459,7 @@ function areStandbysAvailable(now: SetSituation, set: ReplicaSetRecord): boolean
     set.seats[unit]?.isJoining === false &&
     activePlacement(now, unit) !== undefined &&
     !["empty", "foreign", "rebuilding"].includes(reportOf(now, unit)?.role ?? "");
+
   return othersOf(now, set.primary).every(isAvailable);
 }
 
@@ -397,14 +468,17 @@ function afterSilence(now: SetSituation, { unit, machine: id }: Placement): Verd
   const { state } = now.view;
   const [machine, observed] = [state.machines.get(id), now.machines.get(id)];
   if (!machine || !observed || observed.obeysSinceMs !== undefined || state.maintenance) return {};
+
   const { ttlMs } = state.lease;
   const sentUntilMs = observed.lease.sentUntilMs();
+
   // After a planned change of leader, a slow first connection is more likely than a failure.
   const firstContactMs = machine.granted?.termMs ?? shortTtlMs(now.view) * FIRST_CONTACT_PER_TTL;
   const silentAtMs =
     sentUntilMs === undefined
       ? observed.keptSinceMs + firstContactMs
       : sentUntilMs - waitFor(ttlMs, now.clockErrors(machine)) + shortTtlMs(now.view) * SILENCE_PER_TTL;
+
   const againMs =
     Math.max(silentAtMs + failoverDelayMs(now.view, unit), observed.toleratedUntilMs) - now.nowMs;
   return againMs > 0 ? { againMs } : { task: `machine ${id} does not respond` };
@@ -451,6 +525,7 @@ function locksOutStandbys(now: SetSituation, set: ReplicaSetRecord): boolean {
     const { rebuildFailedMs = -1, connectedMs = -1 } = now.lastCall(unit) ?? {};
     return rebuildFailedMs > connectedMs && !awaitsRestart(now, unit);
   };
+
   return primaryReport(now)?.blockedBy === "standbys" && othersOf(now, set.primary).every(isLockedOut);
 }
 
@@ -462,18 +537,25 @@ function plannedSwitchover(
   const primary = set.primary ?? "";
   const [target] = switchoverTargets(now, set);
   if (target === undefined) return undefined;
+
   const machine = now.view.state.machines.get(set.seats[primary]?.machine ?? "");
-  if (machine && isEmptied(now.view.state, machine) && !isLeaving(now, target))
+  if (machine && isEmptied(now.view.state, machine) && !isLeaving(now, target)) {
     return {
       reason: `machine ${machine.id} is ${machine.isDrained ? "drained" : "about to reboot"}`,
       target,
     };
+  }
+
   // A disk from before a rebuild ignores all orders until an election has raised the epoch above its own.
   const ahead = othersOf(now, primary).find((unit) => (reportOf(now, unit)?.promised ?? 0) > set.epoch);
-  if (ahead !== undefined && !isLeaving(now, target))
+  if (ahead !== undefined && !isLeaving(now, target)) {
     return { reason: `${ahead} has a disk from an earlier cluster`, target };
-  if (!awaitsRestart(now, primary) || presentStandbys(now, set).some((unit) => isUnsettled(now, unit)))
+  }
+
+  if (!awaitsRestart(now, primary) || presentStandbys(now, set).some((unit) => isUnsettled(now, unit))) {
     return undefined;
+  }
+
   return { reason: `${primary} must restart`, target };
 }
 
@@ -484,19 +566,23 @@ function plannedSwitchover(
 export function restartsAfter(now: SetSituation, unit: string): string | undefined {
   const { set } = now;
   if (set?.phase !== "active" || !awaitsRestart(now, unit)) return undefined;
+
   const unobserved = othersOf(now, unit).find((other) => isUnobservedInstance(now, other));
   if (unobserved !== undefined) return unobserved;
+
   const others = presentStandbys(now, set).filter((other) => other !== unit);
   if (unit === set.primary) {
     if (locksOutStandbys(now, set)) return undefined;
     return others.find((other) => isUnsettled(now, other)) ?? others[0];
   }
+
   // A new leader does not know yet which standby acknowledges the writes.
   const uncalled = [set.primary ?? "", unit].find(
     (each) => reachedPlacement(now, each) && !now.lastCall(each),
   );
   if (uncalled !== undefined) return uncalled;
   if (!isInSync(now, unit)) return undefined;
+
   return others.find((other) => !isInSync(now, other) || (awaitsRestart(now, other) && other < unit));
 }
 
@@ -513,12 +599,14 @@ export function decideProgress(now: SetSituation, recordedMs: number | undefined
   const { set, template } = now;
   const primary = primaryReport(now);
   if (!set || !primary || !supports(now.view.state, "replica-progress")) return {};
+
   const { epoch, seats } = set;
   const standbys = othersOf(now, set.primary).flatMap((unit) => {
     const report = reportOf(now, unit);
     const isFollowing = report?.role === "standby" && report.epoch === epoch && !report.isClosed;
     return isFollowing ? [{ unit, position: report.position }] : [];
   });
+
   // The primary's own position may lie within a record, which a crash would discard.
   const ends = standbys.map(({ position }) => position).filter((position) => position <= primary.position);
   const own = ends.length > 0 ? [{ unit: set.primary ?? "", position: Math.max(...ends) }] : [];
@@ -527,10 +615,13 @@ export function decideProgress(now: SetSituation, recordedMs: number | undefined
     const hasAdvanced = !assignment?.reached || hasRegressed({ epoch, position }, assignment.reached);
     return assignment?.isJoining === false && hasAdvanced ? [{ disk: assignment.disk, position }] : [];
   });
+
   const { timeline } = primary;
   const isUnrecorded = !set.branches.some((branch) => branch.epoch === epoch && branch.timeline);
-  if (timeline && isUnrecorded)
+  if (timeline && isUnrecorded) {
     return { task: { kind: "replica-progress", template, epoch, timeline, disks } };
+  }
+
   if (disks.length === 0) return {};
   const againMs = recordedMs === undefined ? 0 : recordedMs + PROGRESS_MS - now.nowMs;
   return againMs > 0 ? { againMs } : { task: { kind: "replica-progress", template, epoch, disks } };

@@ -29,13 +29,19 @@ export function assignedMachineOf(view: View, unit: string): string | undefined 
   const { replicaSets, machines, newestData } = view.state;
   const template = replicaSetOf(view, unit);
   if (template === undefined) return undefined;
+
   const set = replicaSets.get(template);
   if (templateOfPrimaryUnit(unit)) return machineOfPrimary(set);
+
   const assignment = set?.seats[unit];
+
   // The first instance takes over the data of a single server.
-  if (!assignment)
+  if (!assignment) {
     return unit === instancesOf(template)[0] ? newestData.get(singleServiceOf(template))?.machine : undefined;
+  }
+
   const isRemoved = machines.get(assignment.machine)?.isRemoving !== false;
+
   // Without a primary, the disk may be the only one that has some acknowledged writes.
   const isReplaceable = set.data === null || (set.phase === "active" && set.primary !== unit);
   return isRemoved && isReplaceable ? undefined : assignment.machine;
@@ -45,15 +51,19 @@ export function assignedMachineOf(view: View, unit: string): string | undefined 
 export function refuseAssignment(view: View, unit: string, machine: string): string | undefined {
   const template = replicaSetOf(view, unit);
   if (template === undefined) return undefined;
+
   const own = assignedMachineOf(view, unit);
   if (templateOfPrimaryUnit(unit)) {
     if (view.state.replicaSets.get(template)?.phase !== "active") return `${template} has no primary`;
     return own === machine ? undefined : `the primary is on machine ${own}; use flotillactl switchover`;
   }
-  if (own !== undefined)
+
+  if (own !== undefined) {
     return own === machine
       ? undefined
       : `${unit} stays with its data on machine ${own} until that machine is removed`;
+  }
+
   const sibling = instancesOf(template).find(
     (other) => other !== unit && [assignedMachineOf(view, other), view.homeOf(other)].includes(machine),
   );
@@ -63,8 +73,10 @@ export function refuseAssignment(view: View, unit: string, machine: string): str
 /** Why a primary unit must leave a machine. It stays during an election, which may confirm the same primary. */
 export function primaryHasLeft({ state }: View, unit: string, machine: string): string | undefined {
   const template = templateOfPrimaryUnit(unit);
-  if (template === undefined || machineOfPrimary(state.replicaSets.get(template)) === machine)
+  if (template === undefined || machineOfPrimary(state.replicaSets.get(template)) === machine) {
     return undefined;
+  }
+
   return `the primary of ${template} is on another machine`;
 }
 
@@ -96,6 +108,7 @@ export function whyMachineIsNeeded({ state }: View, machine: string): string | u
       Object.entries(seats).find(
         ([, assignment]) => assignment.machine === machine && !assignment.isJoining,
       ) ?? [];
+
     const isComplete = (unit: string): boolean => {
       const host = state.machines.get(seats[unit]?.machine ?? "");
       return seats[unit]?.isJoining === false && host !== undefined && !isBeingRemoved(host);
@@ -124,6 +137,7 @@ export const hooks: DecisionHooks = {
       const why = primaryHasLeft(view, member, machine);
       if (why !== undefined) return why;
     }
+
     return undefined;
   },
   moveHint: ({ flotilla }) => flotilla.primary && "to change the primary, run flotillactl switchover",

@@ -91,6 +91,7 @@ export const hasLeftHistory = (set: ReplicaSetRecord, report: HookReport): boole
 export function isReverted(now: SetSituation, unit: string): boolean {
   const [assignment, report] = [now.set?.seats[unit], reportOf(now, unit)];
   if (!assignment || assignment.isJoining || !report || report.data !== now.set?.data) return false;
+
   // A standby that has crashed accepts connections before it has replayed all its log again.
   const isAtEnd = report.role === "primary" || (report.role === "standby" && report.isIdle);
   const isFinal = report.role === "sealed" || (isAtEnd && !report.isClosed);
@@ -128,11 +129,15 @@ export function awaitsRestart(now: Situation, unit: string): boolean {
   const placement = activePlacement(now, unit);
   const machine = now.view.state.machines.get(placement?.machine ?? "");
   if (!placement || machine?.status !== "up" || machine.isRemoving || !isLaunched(now, unit)) return false;
+
   const wanted = wantedOn(now.view, machine.id, unit);
   if (wanted.kind === "absent") return true;
+
   const seen = now.machines.get(machine.id)?.units?.of(unit);
   if (!seen || keepsRunning(wanted, seen)) return false;
+
   const { started, gate } = seen;
+
   // Without its gate, the instance is being stopped already.
   if (started === undefined || (placement.exclusive && gate === undefined)) return false;
   return started < (wanted.runsOnSince ?? wanted.generation);
@@ -153,22 +158,27 @@ export function nextHookResult(
   const { verb, atMs, beganMs, set } = call;
   const { connectedMs, rebuildFailedMs, requiredAt = {}, servedMs, report: last } = before ?? {};
   const common = { verb, atMs, epoch: set?.epoch ?? 0, connectedMs, rebuildFailedMs, requiredAt, servedMs };
+
   if (typeof answer === "string") {
     const sinceMs = before?.failure === undefined ? atMs : before.sinceMs;
     const stall = nextStall(before?.stall, "server", false, call);
     return { ...common, report: last, failure: answer, sinceMs, stall };
   }
+
   const isSameRole = last?.role === answer.role && last.epoch === answer.epoch;
+
   // A primary that refuses the hook's connection cannot list its standbys.
   const isUnlisted = isSameRole && answer.role === "primary" && answer.isClosed;
   const report = isUnlisted
     ? { ...answer, position: last.position, required: last.required, standbys: last.standbys }
     : answer;
+
   const hasAdvanced = report.position !== last?.position;
   const isWorking = report.blockedBy === "load" || (report.role === "standby" && hasAdvanced);
   const isSame = isSameRole && before?.failure === undefined && !isWorking;
   const cause = report.blockedBy;
   const isMoving = cause === "standbys" ? acknowledged(report) > acknowledged(last) : hasAdvanced;
+
   return {
     ...common,
     report,

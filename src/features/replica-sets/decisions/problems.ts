@@ -37,9 +37,11 @@ const remedyFor = (instances: readonly UnitView[]): string =>
 export function* replicationProblems(units: readonly UnitView[], isComplete = true): Generator<Problem> {
   for (const [unit, instances] of replicaSetsIn(units)) {
     if (!instances.some(({ desired }) => desired === "launched")) continue;
+
     const noPrimary = instances[0]?.replication?.noPrimary;
     const inSync = instances.filter(isInSync).length;
     const isCatchingUp = instances.some(({ replication }) => replication?.role === "catching-up");
+
     const detail = instances
       .filter((instance) => !isInSync(instance))
       .map(
@@ -47,26 +49,31 @@ export function* replicationProblems(units: readonly UnitView[], isComplete = tr
           `${name} is ${replication?.role}${replication?.problem ? ` (${replication.problem})` : ""}`,
       )
       .join("; ");
+
     const blocked = instances.find(({ replication }) => replication?.blocked)?.replication?.blocked;
     yield* findingsOf(unit, instances);
-    if (noPrimary !== undefined)
+
+    if (noPrimary !== undefined) {
       yield problem("primary-missing", "has no primary", { unit, detail: noPrimary });
-    else if (blocked !== undefined && (inSync > 1 || isCatchingUp))
+    } else if (blocked !== undefined && (inSync > 1 || isCatchingUp)) {
       yield problem("writes-blocked", "does not commit writes", {
         unit,
         detail: detail ? `${blocked}; ${detail}` : blocked,
       });
+    }
     // A listing of single instances cannot tell.
-    else if (!isComplete && instances.length < INSTANCES) continue;
-    else if (inSync === 1 && !isCatchingUp)
+    else if (!isComplete && instances.length < INSTANCES) {
+      continue;
+    } else if (inSync === 1 && !isCatchingUp) {
       yield problem("writes-blocked", "has no standby, so writes wait", {
         unit,
         detail: `${detail}${remedyFor(instances)}`,
       });
-    else if (inSync < INSTANCES)
+    } else if (inSync < INSTANCES) {
       yield problem("replication-degraded", `has ${inSync} of ${INSTANCES} instances in sync`, {
         unit,
         detail: `${detail}${remedyFor(instances)}`,
       });
+    }
   }
 }

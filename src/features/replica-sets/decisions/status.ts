@@ -48,13 +48,16 @@ function whyBlocked({ stall, failure }: HookResult, nowMs: number): string | und
 }
 
 export function roleOf(now: SetSituation, unit: string): InstanceRole {
-  if (!activePlacement(now, unit))
+  if (!activePlacement(now, unit)) {
     return now.view.state.placements.has(unit) && !reachedPlacement(now, unit) ? "unknown" : "down";
+  }
+
   const role = reportOf(now, unit)?.role;
   if (role === undefined) return "unknown";
   if (unit === now.set?.primary && primaryReport(now)) return "primary";
   if (isInSync(now, unit)) return "standby";
   if (role === "rebuilding") return role;
+
   return role === "standby" && primaryReport(now) ? "catching-up" : "waiting";
 }
 
@@ -64,6 +67,7 @@ export function instanceStatusOf(now: SetSituation, unit: string): InstanceStatu
   const role = roleOf(now, unit);
   const [warnings, slots] = [call?.report?.warnings, slotWarning(now, unit)];
   const silent = `${set?.primary} does not respond`;
+
   return {
     template,
     role,

@@ -11,6 +11,7 @@ const switchoverBody = z.strictObject({
   to: unitName.optional().describe("the instance to promote; default: the standby with the least lag"),
   acceptDataLoss,
 });
+
 const switchoverAnswer = z.strictObject({
   revision,
   to: unitName.describe("the instance that is being promoted"),
@@ -26,6 +27,7 @@ const routes = [
       const { replicaSets } = leading.leader.view.state;
       const before = replicaSets.get(name)?.epoch;
       await requestElection(leading.requests, name, (now) => switchoverRequest(now, to, acceptDataLoss), key);
+
       const { epoch, election, primary } = replicaSets.get(name) ?? {};
       const isChanged = epoch !== before || leading.leader.view.state.answers.has(key);
       return { ...revisionOf(leading), to: election?.target ?? to ?? primary ?? "", isChanged };

@@ -117,15 +117,18 @@ function assignDisk(
     directory,
     seats: {},
   };
+
   const set = ctx.state.replicaSets.get(template) ?? fresh;
   const before = set.seats[unit];
   const isSameDisk = before?.disk === seat.disk && before.machine === seat.machine;
   if (ctx.state.placements.get(unit)?.machine !== seat.machine) return outdated(template);
   if (!seat.isJoining && !(isSameDisk && set.phase === "active")) return outdated(template);
+
   const about = { unit, machine: seat.machine };
   if (!seat.isJoining) ctx.tell({ kind: "standby-joined", ...about });
   else if (before && !isSameDisk) ctx.tell({ kind: "standby-replaced", ...about, isNewDisk: true });
   else if (before?.reached) ctx.tell({ kind: "standby-replaced", ...about, isNewDisk: false });
+
   return storeReplicaSet(ctx, template, { ...set, directory, seats: { ...set.seats, [unit]: seat } });
 }
 
@@ -141,18 +144,22 @@ function elect(ctx: ApplyContext, { template, after, promised, request }: Elect)
   const { state } = ctx;
   const set = state.replicaSets.get(template);
   if (set?.epoch !== after) return outdated(template);
+
   // Only a restart demotes a primary (rule 1).
   startAgain(ctx, set.primary === null ? [] : [set.primary]);
   const stopGeneration = state.placements.get(set.primary ?? "")?.generation;
+
   // Epochs and placements share one counter, because both order the snapshots in a repository.
   state.generation = Math.max(state.generation, promised) + 1;
   const election = { ...request, ...(stopGeneration === undefined ? {} : { stopGeneration }) };
+
   ctx.tell({
     kind: "electing",
     unit: set.primary ?? request.target ?? template,
     template,
     reason: request.reason,
   });
+
   return storeReplicaSet(ctx, template, { ...set, phase: "sealing", epoch: state.generation, election });
 }
 
@@ -160,15 +167,19 @@ function elect(ctx: ApplyContext, { template, after, promised, request }: Elect)
 function branchOf(set: ReplicaSetRecord, unit: string, logs: readonly SealedLog[]): Branch | undefined {
   const { epoch, branches, election, seats } = set;
   if (election?.seed) return unit === election.target ? { epoch, parent: null, fork: 0 } : undefined;
+
   const log = logs.find((each) => each.unit === unit);
   const parent = log && epochOfLog(branches, log);
   if (!log || parent === undefined) return undefined;
+
   const branch = { epoch, parent, fork: log.position };
   if (election?.acceptsLoss) return unit === election.target ? { ...branch, isLossy: true } : undefined;
+
   const counts = (each: SealedLog) =>
     seats[each.unit]?.isJoining === false &&
     epochOfLog(branches, each) !== undefined &&
     isInHistory(branches, each);
+
   const sealed = logs.filter(counts).map((each) => each.unit);
   const isSafe = sealed.includes(unit) && isConclusive(sealed, set.primary);
   return isSafe && longestLogs(branches, logs).includes(log) ? branch : undefined;
@@ -186,16 +197,20 @@ function choose(ctx: ApplyContext, { template, epoch, unit, logs }: Choose): Ans
   const set = replicaSets.get(template);
   const branch = set?.phase === "sealing" && set.epoch === epoch ? branchOf(set, unit, logs) : undefined;
   if (!set || !branch) return outdated(template);
+
   const { seed } = set.election ?? {};
   const isForced = seed !== undefined || branch.isLossy === true;
+
   // After a forced choice, the other disks hold a history that is no longer wanted.
   const seats = Object.entries(set.seats).map(
     ([name, assignment]) =>
       [name, isForced ? { ...assignment, isJoining: name !== unit } : assignment] as const,
   );
+
   // The directories of the single server now belong to the instances, and must not be cleaned up as superseded.
   if (seed) newestData.delete(singleServiceOf(template));
   if (branch.isLossy) ctx.tell({ kind: "primary-forced", unit });
+
   return storeReplicaSet(ctx, template, {
     ...set,
     ...(seed && { data: seed.data, secret: seed.secret }),
@@ -211,11 +226,14 @@ function notePromoted(ctx: ApplyContext, { template, epoch }: { template: string
   const set = ctx.state.replicaSets.get(template);
   const placement = ctx.state.placements.get(set?.primary ?? "");
   if (set?.phase !== "promoting" || set.epoch !== epoch || !placement) return outdated(template);
+
   const { unit, machine, exclusive } = placement;
   const { reason = "", target, seed } = set.election ?? {};
   if (seed?.from === "staged") ctx.tell({ kind: "data-rewound", unit, template });
+
   const kind = target === undefined ? "failed-over" : "promoted";
   ctx.tell({ kind, unit, machine, reason });
+
   return storeReplicaSet(ctx, template, {
     ...set,
     phase: "active",
@@ -235,11 +253,13 @@ interface Progress {
 function noteProgress(ctx: ApplyContext, { template, epoch, timeline, disks }: Progress): Answer {
   const set = ctx.state.replicaSets.get(template);
   if (set?.phase !== "active" || set.epoch !== epoch) return outdated(template);
+
   const seats = Object.entries(set.seats).map(([unit, assignment]) => {
     const position = disks.find(({ disk }) => disk === assignment.disk)?.position;
     const isNoted = position !== undefined && !assignment.isJoining;
     return [unit, isNoted ? { ...assignment, reached: { epoch, position } } : assignment] as const;
   });
+
   const branches = set.branches.map((branch) =>
     branch.epoch === epoch && timeline !== undefined ? { timeline, ...branch } : branch,
   );

@@ -65,6 +65,7 @@ export const isConclusive = (sealed: readonly string[], formerPrimary: string | 
 export function longestLogs(branches: readonly Branch[], logs: readonly SealedLog[]): SealedLog[] {
   const compare = (a: LogEnd, b: LogEnd): number =>
     (epochOfLog(branches, a) ?? 0) - (epochOfLog(branches, b) ?? 0) || a.position - b.position;
+
   return logs.filter((log) => logs.every((other) => compare(log, other) >= 0));
 }
 
@@ -76,10 +77,12 @@ export function followMethod(branches: readonly Branch[], epoch: number, log: Re
   const isKnown = lineageOf(branches, log.epoch).length > 0;
   if (isKnown && !isInHistory(branches, log)) return "replace";
   if (log.epoch === epoch) return "stream";
+
   const lineage = lineageOf(branches, epoch);
   const fork = lineage.find(({ parent }) => parent === log.epoch)?.fork;
   if (fork !== undefined && log.position <= fork) return "stream";
   if (lineage.some((branch) => branch.isLossy && branch.epoch > log.epoch)) return "replace";
+
   return fork === undefined ? "clone" : "rewind";
 }
 

@@ -10,6 +10,7 @@ export const canRoll = async (client: Client): Promise<boolean> =>
 /** @throws FlotillaError `format-too-low` */
 export async function expectRollouts(client: Client): Promise<void> {
   if (await canRoll(client)) return;
+
   throw new FlotillaError("format-too-low", "rollouts require Flotilla 0.5.0 or later on every member", {
     hint: "upgrade the cluster with flotillactl bootstrap",
   });

@@ -49,22 +49,28 @@ export async function followRollout(
   const hint = `follow it with flotillactl rollout status --wait, or revert it with flotillactl rollout cancel ${first.name}`;
   const checks = createCheckReporter(client);
   const printed = new Set<string>();
+
   try {
     return await follow<RolloutView>(clock, { pauseMs: POLL_MS, timeoutMs }, async () => {
       const { rollouts } = await client.call("GET /v1/rollouts");
       const rollout = rollouts.find(({ id }) => id === first.id);
-      if (!rollout)
+      if (!rollout) {
         throw new FlotillaError(
           "rollout-not-found",
           `another command has replaced the rollout of ${first.name}`,
         );
+      }
+
       for (const line of linesOf(rollout).filter((one) => !printed.has(one))) {
         printed.add(line);
         print(line);
       }
+
       if (!isInProgress(rollout)) return { result: rollout };
+
       checks.watch(rollout.steps.find(({ status }) => status === "verifying")?.units ?? []);
       const activity = describeActivity(rollout);
+
       const onTimeout = (): never => {
         throw new FlotillaError(
           "timed-out",
@@ -74,6 +80,7 @@ export async function followRollout(
           },
         );
       };
+
       return { progress: activity, stage: activity, onTimeout };
     });
   } catch (error) {
@@ -91,6 +98,7 @@ function linesOf({ kind, reason, steps }: RolloutView): string[] {
     skipped: "Skipped",
     "rolled-back": "Could not update",
   };
+
   return steps.flatMap((step, index) =>
     verbs[step.status] ? `${verbs[step.status]} ${describeStep(step)} (${index + 1} of ${steps.length})` : [],
   );
@@ -121,6 +129,7 @@ export async function completeRollout(
 ): Promise<void> {
   const rollout = begun && (await followRollout(session, begun, timeoutMs));
   if (rollout?.status !== "failed") return;
+
   await throwOnFailures(session, await failuresOf(session, rollout, timeoutMs), timeoutMs);
   throw rolloutFailed(rollout);
 }

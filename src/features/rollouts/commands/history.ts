@@ -17,6 +17,7 @@ import { differenceOfRevisions, isCurrent } from "./revision.ts";
 type Column = (revision: RevisionView, unit: string, isFull: boolean) => string;
 
 const words = { current: "current", trial: "on trial", former: "former", "not-kept": "not kept" } as const;
+
 const columns: Readonly<Record<string, Column>> = {
   unit: (_, unit) => unit,
   revision: ({ number }) => String(number),
@@ -36,31 +37,37 @@ export async function showContents(
   const chosen = chooseColumns(columns, isDefault ? Object.keys(columns).join(",") : options.fields);
   const { client } = await openSession(self);
   const hasText = revision !== undefined || diff !== undefined;
+
   // Each unit numbers its own revisions, so a number cannot apply to a whole project.
   const units = await selectUnits(
     client,
     hasText ? given : await expandProjects(client, given, isProjectService),
   );
+
   const answers = await Promise.all(
     units.map(({ name }) =>
       client.call("GET /v1/units/:name/revisions", { path: { name }, query: { text: hasText || undefined } }),
     ),
   );
-  if (diff)
-    for (const answer of answers)
+
+  if (diff) {
+    for (const answer of answers) {
       printLines(differenceOfRevisions(answer.unit, find(answer, diff.from), find(answer, diff.to)));
-  else if (revision !== undefined) {
+    }
+  } else if (revision !== undefined) {
     const found = answers.map((answer) => ({ unit: answer.unit, ...find(answer, revision) }));
     if (json) printJson(found);
     else for (const each of found) show(formatContents(each.unit, each));
-  } else if (json) printJson(answers);
-  else {
+  } else if (json) {
+    printJson(answers);
+  } else {
     const cells = answers.map(({ unit, revisions }, index) => ({
       unit: units[index],
       rows: revisions
         .toReversed()
         .map((one) => chosen.map(({ text }) => text(one, unit, options.full ?? false))),
     }));
+
     const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
     printLines(formatTable([...header, ...withoutRepeatedRows(cells, given)]));
   }

@@ -16,6 +16,7 @@ import type { ReleasedUnit } from "../decisions/restore-points.ts";
 
 /** The limit for each step of a snapshot. A shorter --timeout is meant for the start of units. */
 const LIMIT_S = 600;
+
 /** A run and a listing, on the standby and then in the repository. */
 const STEPS_MAX = 4;
 const EXPLAIN_MS = 5_000;
@@ -27,6 +28,7 @@ export function describeRelease(units: readonly Unit[]): ReleasedUnit[] {
     const { name, requires, fleet, flotilla, isOneshot } = unit;
     const project = projectOf(unit);
     const awaited = flotilla.after.filter((other) => isOneshot || jobs.has(other));
+
     return {
       name,
       uses: [...requires, ...fleet.machineOf, ...awaited, ...(project ? [`${project}.service`] : [])],
@@ -39,25 +41,31 @@ function explainWait(session: Session, released: readonly ReleasedUnit[]): () =>
   const names = [...new Set(released.flatMap(({ name, uses }) => [name, ...uses]))];
   const reported = new Set<string>();
   let isWaiting = true;
+
   const explain = async (): Promise<void> => {
     const services = (await session.client.units({ names })).units.filter(({ backup }) => backup);
     const machines = services.flatMap(({ machine, backup }) =>
       [machine?.id ?? [], backup?.copiedTo?.id ?? []].flat(),
     );
+
     const problems = await describePoolProblems(session, machines);
     if (!isWaiting || services.length === 0) return;
+
     for (const [machine, problem] of problems) {
       if (!reported.has(machine)) tell(`Warning: the snapshot may fail, because ${problem}`);
       reported.add(machine);
     }
+
     const copies = services.map(({ name, backup }) =>
       backup?.copiedTo ? `${name} to ${callMachine(backup.copiedTo)}` : name,
     );
     showProgress(`copying a snapshot of ${copies.join(", ")} before the release`);
   };
+
   const cancel = every(session.clock, EXPLAIN_MS, () => {
     explain().catch((error) => isWaiting && showProgress(`waiting for snapshots: ${describeError(error)}`));
   });
+
   return () => {
     isWaiting = false;
     cancel();
@@ -70,17 +78,20 @@ export async function snapshotBeforeRelease(session: Session, units: readonly Un
   const { client } = session;
   if (units.length === 0) return;
   if (!supports(await readFormat(client), "restore-points")) return;
+
   showProgress("taking snapshots of the data that the release may change");
   const release = describeRelease(units);
   const request = client.call("POST /v1/restore-points", {
     body: { units: release, limitS: LIMIT_S },
     serverWaitMs: STEPS_MAX * LIMIT_S * 1_000,
   });
+
   const stopExplaining = explainWait(session, release);
   const { datasets } = await tellOnInterrupt("no unit was changed", request).finally(stopExplaining);
   for (const { unit, snapshot, problem, warning } of datasets) {
     const name = unit.replace(/\.service$/, "");
     if (problem !== null) tell(`Warning: the release begins without a new snapshot of ${name}: ${problem}`);
+
     const released = units.find((one) => one.name === unit);
     if (snapshot) tell(describeKept(name, snapshot, released));
     if (snapshot && warning) tell(`Warning: ${warning}`);
@@ -94,6 +105,7 @@ export function describeKept(
 ): string {
   const { volumeBytes, secret } = released?.flotilla.data ?? {};
   const kept = `Keeping snapshot ${id} of ${time}`;
+
   // A synchronous volume without a backup has no unit that could restore it.
   return volumeBytes && secret === undefined
     ? kept

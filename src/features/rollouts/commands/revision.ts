@@ -13,6 +13,7 @@ export interface Comparison {
 /** @throws InvalidArgumentError */
 export function revisionIn(text: string): number {
   if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+
   throw new InvalidArgumentError(
     "Expected a revision number; flotillactl history --contents lists the revisions.",
   );

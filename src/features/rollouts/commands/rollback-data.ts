@@ -43,18 +43,22 @@ export async function rollBackWithData(
   options: RollbackOptions,
 ): Promise<void> {
   if (!options.block) throw usageError("--data cannot be combined with --no-block");
+
   const { client } = session;
   const { name: unit } = await selectUnit(client, given);
   logProgress();
   showProgress(`checking the snapshot for the rollback of ${unit}`);
+
   const plan = await client.call("POST /v1/restore-points/rollback", { body: { unit, to } });
   for (const { by, id } of plan.snapshots) {
     const found = await requestBackup(client, { unit: by, do: "list", snapshot: id });
     chooseSnapshot(found.snapshots, id);
     await warnBeforeRestore(session, found);
   }
+
   showProgress(undefined);
   for (const line of describePlan(plan)) (options.dryRun ? print : tell)(line);
+
   if (!options.dryRun) {
     await requireConsent(`Roll back ${given} with its data`, options.yes, session.signal);
     await restore(
@@ -63,10 +67,12 @@ export async function rollBackWithData(
       plan,
       options.timeout === undefined ? DEFAULT_TIMEOUT_MS : timeoutMsOf(options),
     );
+
     for (const { unit: service, id } of plan.snapshots) print(`Rolled back ${service} to snapshot ${id}`);
     tellPreviousData();
     for (const { unit: service } of plan.snapshots) await saveRestoredData(session, service);
   }
+
   if (options.json) printJson(plan);
 }
 
@@ -92,28 +98,36 @@ async function restore(
     await bringToState(session, plan.stop, "stopped", timeoutMs);
     showProgress(`preparing the restore of ${unit}`);
     await client.call("POST /v1/restore-points/rollback", { body: { unit, release: plan.release } });
-    for (const { by, id } of plan.snapshots)
+
+    for (const { by, id } of plan.snapshots) {
       await requestBackup(client, { unit: by, do: "ask", snapshot: id });
+    }
+
     isRequested = true;
     await bringToState(session, plan.start, "launched", timeoutMs);
-    if (!(await isRestored(session, plan)))
+
+    if (!(await isRestored(session, plan))) {
       throw new FlotillaError("restore-lost", "the service moved, or its machine rebooted");
+    }
   } catch (error) {
     const lasting = uninterruptible(session);
     if (isRequested && (await isRestored(lasting, plan))) {
       tell(`The definitions and data of ${unit} were rolled back, but not all units are ready.`);
       throw error;
     }
+
     await lasting.client.desire({ names: [...new Set([...plan.stop, ...plan.start])], desired: "loaded" });
     await lasting.client
       .call("POST /v1/restore-points/rollback", { body: { unit, release: plan.release, isUnfinished: true } })
       .catch((cause) =>
         tell(`Warning: the cluster will not report the unfinished rollback: ${describeError(cause)}`),
       );
+
     for (const { by } of plan.snapshots) await requestBackup(lasting.client, { unit: by, do: "withdraw" });
     const state = `${unit} remains stopped, because its definitions and data may not match`;
     const hint = "repeat the command, or apply the later definitions again";
     if (session.signal.aborted) throw new ExplainedInterruption(state, hint);
+
     throw new FlotillaError("restore-failed", `${state}: ${describeError(error)}`, { hint });
   }
 }

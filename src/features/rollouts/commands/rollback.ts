@@ -47,20 +47,27 @@ async function rollback(
   const { dryRun = false, json } = options;
   if (json) reserveStdoutForJson();
   if (options.data) return rollBackWithData(session, given, revision, options);
+
   const named = await selectUnits(client, [given]);
   const isOfProject = named.length === 1 && revision === undefined && named.some(isProject);
   const units = isOfProject ? await lastReleaseOf(client, named) : named;
   const isRolling = await canRoll(client);
   const isReverted = isRolling && revision === undefined && (await revertRollouts(session, units, options));
+
   const found = isReverted
     ? []
     : await planRollbacks(client, units, revision, { isRolling, withText: dryRun });
-  for (const { unit, from, to } of found)
+
+  for (const { unit, from, to } of found) {
     if (from === to) print(`Unit ${unit.name} is already at revision ${from.number}`);
+  }
+
   const rollbacks = found.filter(({ from, to }) => from !== to);
   if (dryRun) for (const each of rollbacks) showRollback(each);
   else if (rollbacks.length > 0) await performRollbacks(session, rollbacks, isRolling, options);
+
   if (!json) return;
+
   const rows = rollbacks
     .filter(({ unit }) => !unit.isTemplate)
     .map(({ unit: { name }, from, to, next }) => ({
@@ -69,6 +76,7 @@ async function rollback(
       to: to.number,
       now: dryRun ? null : next,
     }));
+
   printJson(rows);
 }
 
@@ -86,17 +94,20 @@ async function lastReleaseOf(client: Client, project: readonly UnitView[]): Prom
       return { unit, isNew: !previous, since: revisions.find(isCurrent)?.since ?? "" };
     }),
   );
+
   const changed = changes.filter(({ unit, isNew }) => !isNew && !unit.name.includes("@"));
   const last = changed
     .map(({ since }) => since)
     .sort()
     .at(-1);
+
   const units = last ? changed.filter(({ since }) => since === last).map(({ unit }) => unit) : project;
   const later = changes.filter(({ unit, since }) => last && since > last && !unit.isTemplate);
   if (later.length > 0) {
     const commands = later.map(({ unit: { name }, isNew }) =>
       isNew ? `flotillactl destroy ${name}` : `flotillactl rollback ${parseUnitName(name).template}`,
     );
+
     const earlier = units.map(({ name }) => name).join(", ");
     throw new FlotillaError(
       "revision-not-found",
@@ -106,8 +117,11 @@ async function lastReleaseOf(client: Client, project: readonly UnitView[]): Prom
       },
     );
   }
-  for (const { name, isTemplate } of members)
+
+  for (const { name, isTemplate } of members) {
     if (isTemplate) tell(`Note: ${name} is not part of the group; roll it back separately`);
+  }
+
   return units;
 }
 
@@ -120,24 +134,33 @@ async function performRollbacks(
   const { client } = session;
   const asked = `the rollback of ${rollbacks.map(({ unit }) => unit.name).join(", ")} may already have been requested`;
   const units = rollbacks.map(({ unit, to, of }) => ({ name: unit.name, to: to.number, ...(of && { of }) }));
+
   const isRolled =
     isRolling &&
     (rollbacks.length > 1 || rollbacks.some(({ unit }) => unit.isGlobal && unit.type === "service"));
+
   const request = isRolled
     ? client.call("POST /v1/rollouts", { body: { rollback: units } }).then(({ rollout }) => rollout)
     : client.call("POST /v1/rollback", { body: { units } }).then(() => null);
+
   const rollout = await tellOnInterrupt(asked, request);
   const others = rollbacks.filter(({ unit }) => !unit.isTemplate);
-  for (const { unit, from, to, of, next } of others)
+  for (const { unit, from, to, of, next } of others) {
     print(
       `Rolling back ${unit.name} from revision ${from.number} to revision ${to.number}${of ? ` of ${of}` : ""} (recorded as new revision ${next})`,
     );
+  }
+
   if (options.block) await completeRollout(session, rollout, timeoutMsOf(options));
   const isRunning = ({ desired }: UnitView) => desired === "launched";
   const running = others.map(({ unit }) => unit).filter(isRunning);
-  for (const { unit } of others)
-    if (!isRunning(unit))
+
+  for (const { unit } of others) {
+    if (!isRunning(unit)) {
       tell(`Unit ${unit.name} remains stopped; to start it, run flotillactl start ${unit.name}`);
+    }
+  }
+
   if (running.length > 0) await followRestart(session, "rollback", running, options);
 }
 
@@ -155,6 +178,7 @@ async function planRollbacks(
     })),
     unit,
   });
+
   const releases = isRolling ? releasesIn(units, (await client.units()).units) : units.map((unit) => [unit]);
   const rollbacks = releases.map(async (members) =>
     releaseRollbacks(await Promise.all(members.map(historyOf)), revision),
@@ -174,15 +198,21 @@ async function revertRollouts(
       units.map(({ name }) => name),
     )
   ).filter(({ kind }) => kind === "release");
+
   for (const rollout of rollouts) {
     print(
       `${options.dryRun ? "Would revert" : "Reverting"} the rollout of ${rollout.name}, which is in progress`,
     );
+
     if (options.dryRun) continue;
-    if (rollout.status === "updating")
+
+    if (rollout.status === "updating") {
       await session.client.call("DELETE /v1/rollouts/:name", { path: { name: rollout.name } });
+    }
+
     if (options.block) await followRollout(session, rollout, timeoutMsOf(options));
   }
+
   return rollouts.length > 0;
 }
 
@@ -200,6 +230,7 @@ function ownRollback({ unit, revisions, previous }: UnitHistory, revision: numbe
   const from = revisions.find(isCurrent);
   const to = revisions.find(({ number }) => number === (revision ?? previous));
   if (!from || !to) throw revisionNotFound(unit.name, revision, revisions);
+
   return { unit, from, to, next: nextOf(revisions) };
 }
 
@@ -212,8 +243,10 @@ function releaseRollbacks(histories: readonly UnitHistory[], revision: number | 
   const instances = histories.filter((history) => history !== template);
   const sinceOf = ({ revisions }: UnitHistory): string => revisions.find(isCurrent)?.since ?? "";
   const matchesTemplate = ({ unit }: UnitHistory): boolean => unit.hash === template?.unit.hash;
+
   const hasTarget = ({ revisions, previous }: UnitHistory): boolean =>
     revisions.some(({ number }) => number === (revision ?? previous));
+
   // Instances with the template's definition come first, and among them the one that changed last.
   const [latest] = instances
     .filter(hasTarget)
@@ -221,8 +254,10 @@ function releaseRollbacks(histories: readonly UnitHistory[], revision: number | 
       (a, b) =>
         Number(matchesTemplate(b)) - Number(matchesTemplate(a)) || sinceOf(b).localeCompare(sinceOf(a)),
     );
-  if (!latest)
+  if (!latest) {
     return (instances.length > 0 ? instances : histories).map((history) => ownRollback(history, revision));
+  }
+
   const lead = ownRollback(latest, revision);
   return histories.flatMap((history): UnitRollback | [] => {
     const { unit, revisions } = history;
@@ -230,13 +265,19 @@ function releaseRollbacks(histories: readonly UnitHistory[], revision: number | 
     const next = nextOf(revisions);
     const isLikeLead = unit.hash === lead.from.hash;
     if (!from || (history === template && (!isLikeLead || lead.from === lead.to))) return [];
-    if (revision === undefined && !isLikeLead && unit.hash === lead.to.hash)
+    if (revision === undefined && !isLikeLead && unit.hash === lead.to.hash) {
       return { unit, from, to: from, next };
+    }
+
     const own = hasTarget(history) ? ownRollback(history, revision) : undefined;
+
     // A template numbers its revisions differently, so it follows its instances.
-    if (history === template && (own?.to === from || own?.to.hash !== lead.to.hash))
+    if (history === template && (own?.to === from || own?.to.hash !== lead.to.hash)) {
       return { unit, from, to: lead.to, next, of: lead.unit.name };
+    }
+
     if (own && (!isLikeLead || revision !== undefined || own.to.hash === lead.to.hash)) return own;
+
     return isLikeLead
       ? { unit, from, to: lead.to, next, of: lead.unit.name }
       : ownRollback(history, revision);
@@ -280,5 +321,6 @@ first. If several units match, they change one at a time, and either all or
 none are rolled back. All instances of a template go back to the same release,
 together with the template. A rollout that is in progress is reverted instead.`,
     );
+
   addWaitOptions(command).action(rollback);
 }

@@ -22,6 +22,7 @@ async function findRollouts({ client }: Session, given: string | undefined): Pro
   await expectRollouts(client);
   const { rollouts } = await client.call("GET /v1/rollouts");
   if (given === undefined) return [...rollouts];
+
   const names = (await expandProjects(client, [given])).map((one) => parseUnitArgument(one).name);
   return rollouts.filter((one) =>
     names.some(
@@ -40,16 +41,21 @@ function rowOf(rollout: RolloutView): string[] {
 async function status(given: string | undefined, options: StatusOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   if (options.json) reserveStdoutForJson();
+
   const rollouts: RolloutView[] = [];
   for (const found of await findRollouts(session, given)) {
     const isAwaited = options.wait && isInProgress(found);
     const rollout = isAwaited ? await followRollout(session, found, Number.POSITIVE_INFINITY) : found;
-    if (options.wait && rollout.status === "failed" && (isAwaited || given !== undefined))
+    if (options.wait && rollout.status === "failed" && (isAwaited || given !== undefined)) {
       process.exitCode = exitCodes.failed;
+    }
+
     rollouts.push(rollout);
   }
+
   if (options.json) return printJson(rollouts);
   if (rollouts.length === 0) return tell(`No rollouts${given === undefined ? "" : ` of ${given}`}`);
+
   print(
     formatTable([["NAME", "KIND", "STATUS", "STEPS", "STARTED", "DETAIL"], ...rollouts.map(rowOf)]).join(
       "\n",
@@ -60,11 +66,15 @@ async function status(given: string | undefined, options: StatusOptions, command
 async function cancel(given: string, options: WaitOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const running = (await findRollouts(session, given)).filter(isInProgress);
+
   // If there is none, the leader explains that.
   const names = running.length > 0 ? running.map(({ name }) => name) : [given];
   for (const name of names) await session.client.call("DELETE /v1/rollouts/:name", { path: { name } });
-  if (options.block)
+
+  if (options.block) {
     for (const rollout of running) await followRollout(session, rollout, timeoutMsOf(options));
+  }
+
   for (const name of names) print(`Cancelled the rollout of ${name}`);
 }
 
@@ -76,6 +86,7 @@ export function define(rollout: Command): void {
     .option("--wait", "wait for the rollouts in progress; exit with status 1 if one fails")
     .option("--json", "print the rollouts as JSON")
     .action(status);
+
   addWaitOptions(
     rollout
       .command("cancel")

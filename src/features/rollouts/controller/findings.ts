@@ -31,21 +31,28 @@ export function findingOn(
 ): Finding {
   const { view, controllers } = leader;
   const status = statusOn({ view, machines: controllers }, unit, machine, leader);
-  if (isUnobserved({ view, machines: controllers }, machine))
+
+  if (isUnobserved({ view, machines: controllers }, machine)) {
     return { ...statusWith("unobserved"), why: `the leader has not observed ${unit} yet` };
+  }
+
   if (status.code === "unreachable") return unreachable(leader, unit, machine ?? "");
+
   const address = view.state.machines.get(machine ?? "")?.address;
   const { load, active, sub } = controllers.get(machine ?? "")?.units?.of(unit).state ?? {};
+
   // A rollback would interrupt that process, whose slow start may also be the cause.
   const peer = isFailure(status)
     ? startingPeer({ view, machines: controllers }, leader, unit, machine)
     : undefined;
   if (peer !== undefined) return { ...statusWith("slow-start"), why: `${peer} is still starting` };
+
   const hasExited = status.code === "process-failed" || status.code === "restarting";
   const why = hasExited
     ? `${unit} failed on ${address}: systemd reports load=${load}, active=${active}, sub=${sub}`
     : `${unit} ${inTermsOf(view.catalog.get(unit), describeFailedStart(status, address))}`;
   if (!supports(view.state, "reason-fields")) return { ...status, why };
+
   const failedOn = hasExited || status.code === "step-failed" ? machine : undefined;
   return { ...status, why, cause: { unit, ...(failedOn !== undefined && { failedOn }) } };
 }
@@ -60,12 +67,14 @@ export function judgeUnit(leader: Leader, record: UnitRecord, records: readonly 
   const { name } = record;
   const { placer, view } = leader;
   const { machines, placements } = view.state;
+
   if (view.catalog.globals.has(name)) {
     const eligible = [...machines.values()].filter((machine) => isGlobalLoadedOn(view, name, machine));
     const all = eligible.map(({ id }) => findingOn(leader, name, id));
     const reached = all.filter(({ code }) => code !== "unreachable");
     return reached.length > 0 ? reached : all;
   }
+
   const finding = findingOn(leader, name, placements.get(name)?.machine);
   if (finding.code === "start-due") {
     const awaited = newlyAwaited(view, record).map((one) =>
@@ -73,9 +82,12 @@ export function judgeUnit(leader: Leader, record: UnitRecord, records: readonly 
     );
     return [finding, ...awaited.filter(isFailure)];
   }
+
   if (finding.code !== "unplaced") return [finding];
+
   const refusals = placer.refusals(name);
   if (!isUnplaceable(refusals) || !wouldFit(view, name, records)) return [finding];
+
   const lines = refusals.map(({ constraint, message }) => `${constraint}: ${message}`);
   return [
     { ...finding, state: "failed", why: `${name} cannot be placed on any machine: ${lines.join("; ")}` },
@@ -85,10 +97,13 @@ export function judgeUnit(leader: Leader, record: UnitRecord, records: readonly 
 /** The units of its group that only the new definition waits for. If one fails, the previous definition can still run. */
 function newlyAwaited({ catalog }: View, record: UnitRecord): string[] {
   const group = catalog.group(record.name);
+
   const afterOf = (unit: Unit | undefined): string[] =>
     unit?.flotilla.after.filter((one) => group.includes(one)) ?? [];
+
   const present = afterOf(catalog.get(record.name));
   if (present.length === 0) return [];
+
   const withEarlier = (name: string): string[] => closureOf(name, (one) => afterOf(catalog.get(one)));
   const former = withPreviousDefinition(record).flatMap(afterOf).flatMap(withEarlier);
   return present.flatMap(withEarlier).filter((name) => !former.includes(name));

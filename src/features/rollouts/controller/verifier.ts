@@ -19,6 +19,7 @@ import { confirmContact, judgeUnit, unreachable, withPreviousDefinition, worstFi
 
 /** A unit that fails this often during its verification has failed, even if systemd restarts it each time. */
 const FAILURES_MAX = 3;
+
 /** The delay before another attempt to end a verification. */
 const RETRY_MS = 500;
 
@@ -30,6 +31,7 @@ export function createVerifier(leader: Leader): LeaderComponent {
   const { clock, view, propose, log, watchers } = leader;
   const term = new AbortController();
   const waiting = { clock, watchers, signal: term.signal };
+
   /** The units of each verification, by the generation that began it. */
   const verifications = new Map<number, Set<string>>();
 
@@ -38,35 +40,43 @@ export function createVerifier(leader: Leader): LeaderComponent {
       const record = view.state.units.get(unit);
       return record?.trial?.since === since ? record : [];
     });
+
   /** Returns undefined if the leader's term or the verification has ended. */
   const verdictOn = async (since: number, hosts: Hosts): Promise<Verdict | undefined> => {
     const judge = () => judgeRequest(leader, recordsOf(since), hosts);
     for (let failures = 0; ; ) {
       const now = judge();
       if (now.state === "failed" && ++failures >= FAILURES_MAX) return now;
+
       const units = recordsOf(since).map(({ name }) => name);
       if (units.length === 0) return undefined;
       if (now.isLost) return now;
+
       const stableForMs =
         now.state === "ready" ? minHealthyMsOfRequest(view, recordsOf(since)) : statusStableMs[now.state];
+
       const isUnchanged = ({ state, isLost }: Verdict) => state === now.state && !isLost;
       const watched = [...new Set([...units, ...units.flatMap((unit) => view.catalog.group(unit))])];
       const next = await awaitChange(waiting, watched, stableForMs, () =>
         isUnchanged(judge()) && recordsOf(since).length === units.length ? undefined : "changed",
       );
+
       const hasLasted = next === undefined && (hasFailed(now) || (await areReachable(leader, hosts)));
       if (term.signal.aborted) return undefined;
+
       // Some changes of the verdict cause no notification.
       const then = judge();
       if (hasLasted && isUnchanged(then)) return then;
     }
   };
+
   const conclude = async (since: number, verdict: Verdict): Promise<void> => {
     const records = recordsOf(since);
     const problem = hasFailed(verdict) ? rollbackObstacle(records) : undefined;
     const goesBack = hasFailed(verdict) && problem === undefined;
     const why = hasFailed(verdict) ? verdict.why : "started successfully";
     const names = records.map(({ name }) => name);
+
     const answer = await propose({
       kind: "end-trial",
       units: records.map(({ name, generation }) => ({ unit: name, generation })),
@@ -75,13 +85,17 @@ export function createVerifier(leader: Leader): LeaderComponent {
       again: goesBack ? withUsers(view, names) : [],
       ...(goesBack && verdict.cause && { cause: verdict.cause }),
     });
-    if (!answer.ok)
+
+    if (!answer.ok) {
       log("info", `could not finish verifying the new revision: ${answer.message}`, { unit: names[0] ?? "" });
+    }
   };
+
   /** The previous definitions can be invalid by now, because other units may have changed. */
   const rollbackObstacle = (records: readonly UnitRecord[]): string | undefined => {
     const manual = records.find(({ name }) => view.catalog.get(name)?.flotilla.rollsBack === false);
     if (manual) return `${manual.name} has automatic rollbacks turned off`;
+
     try {
       checkGroups(view, records.flatMap(withPreviousDefinition));
       return undefined;
@@ -89,30 +103,37 @@ export function createVerifier(leader: Leader): LeaderComponent {
       return describeError(error);
     }
   };
+
   const follow = async (since: number): Promise<void> => {
     const hosts: Hosts = new Map();
     while (!term.signal.aborted) {
       const verdict = await verdictOn(since, hosts);
       if (verdict === undefined) return;
+
       try {
         await conclude(since, verdict);
       } catch (error) {
         log("info", describeError(error), {});
       }
+
       if (recordsOf(since).length === 0) return;
       await sleep(clock, RETRY_MS);
     }
   };
+
   const look = (units: Iterable<string>): void => {
     for (const unit of units) {
       const since = view.state.units.get(unit)?.trial?.since;
       if (since === undefined || term.signal.aborted) continue;
+
       const members = verifications.get(since);
       verifications.set(since, (members ?? new Set<string>()).add(unit));
+
       // The other units of the request are in the same change.
       if (!members) queueMicrotask(() => void follow(since).finally(() => verifications.delete(since)));
     }
   };
+
   // `look` receives long lists of units in batches, but a verification must know all its units at once.
   const stopListening = leader.replica.onChange((changes) => changes !== "all" && look(changes.units));
   return {
@@ -149,10 +170,12 @@ const areReachable = (leader: Leader, hosts: Hosts): Promise<boolean> =>
 function judgeRequest(leader: Leader, records: readonly UnitRecord[], hosts: Hosts): Verdict {
   const { machines, stays } = leader.view.state;
   for (const { name } of records) addHosts(leader, name, hosts);
+
   const names = new Set(records.map(({ name }) => name));
   const disconnected: Finding[] = [];
   for (const { unit, machine, placementNumber } of hosts.values()) {
     if (!names.has(unit)) continue;
+
     const { left } = stays.get(unit)?.find(({ generation }) => generation === placementNumber) ?? {};
     const isLost =
       placementNumber === undefined
@@ -160,31 +183,40 @@ function judgeRequest(leader: Leader, records: readonly UnitRecord[], hosts: Hos
         : left && left.proof !== "stopped";
     if (isLost) return { ...unreachable(leader, unit, machine), isLost: true };
     if (isUnobserved(leader.situation(), machine)) continue;
-    if (!left && machines.has(machine) && !leader.controllers.get(machine)?.units)
+
+    if (!left && machines.has(machine) && !leader.controllers.get(machine)?.units) {
       disconnected.push(unreachable(leader, unit, machine));
+    }
   }
+
   const findings = records
     .flatMap((record) => judgeUnit(leader, record, records))
     // A machine that was unreachable before the change says nothing about the new definition.
     .map((one): Finding => (one.code === "unreachable" ? { ...one, state: "pending" } : one))
     .map((one): Finding => (isFailure(one) ? { ...one, state: "failed" } : one));
+
   return worstFinding([...disconnected, ...findings]);
 }
 
 function addHosts({ view, controllers }: Leader, unit: string, hosts: Hosts): void {
   const { placements, machines } = view.state;
   const placement = placements.get(unit);
+
   // The instances of a replica set restart in turn and never move, so they cannot take a fault to another machine.
   if (view.catalog.get(unit)?.flotilla.primary) return;
+
   if (placement && machines.get(placement.machine)?.status === "up") {
     const { machine } = placement;
     hosts.set(`${unit} ${machine}`, { unit, machine, placementNumber: placementNumberOf(placement) });
   }
-  for (const machine of view.catalog.globals.has(unit) ? machines.values() : [])
+
+  for (const machine of view.catalog.globals.has(unit) ? machines.values() : []) {
     if (
       machine.status === "up" &&
       controllers.get(machine.id)?.units &&
       isGlobalLoadedOn(view, unit, machine)
-    )
+    ) {
       hosts.set(`${unit} ${machine.id}`, { unit, machine: machine.id });
+    }
+  }
 }

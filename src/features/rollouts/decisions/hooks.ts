@@ -65,26 +65,37 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
     phase === "updating" &&
     (position > 0 || stage === "verifying") &&
     !rollout.units.some((unit) => facts.view.state.units.has(unit))
-  )
+  ) {
     return { progress: { phase: "failed", reason: "its units were destroyed" }, stableForMs: 0 };
+  }
+
   const failure = phase === "updating" ? failureOf(facts, rollout) : undefined;
   if (failure !== undefined) return { progress: afterFailure(facts, rollout, failure), stableForMs: 0 };
-  if (steps.some((each) => conditionsOf(facts, each).some((one) => one?.code === "unobserved")))
+  if (steps.some((each) => conditionsOf(facts, each).some((one) => one?.code === "unobserved"))) {
     return undefined;
+  }
+
   if (!step) return { progress: conclusion(facts, rollout), stableForMs: 0 };
-  if (step.isSkipped && stage === "verifying")
+  if (step.isSkipped && stage === "verifying") {
     return { progress: { position: position + 1, stage: "draining" }, stableForMs: 0 };
+  }
+
   if (step.machine !== undefined) {
     const unreachable = conditionsOf(facts, step).find((one) => one?.code === "unreachable");
     if (unreachable) return decideUnreachable(facts, rollout, step.machine, unreachable.why);
   }
+
   if (stage === "verifying") return decideVerification(facts, rollout, step);
+
   const isServing = pendingUnits(facts.view, rollout, step).some(
     (unit) => unit.endsWith(".service") && facts.conditionOf(unit, step.machine)?.state === "ready",
   );
+
   const failed = isServing ? failureBeforeLastServing(facts, rollout, step) : undefined;
-  if (failed !== undefined)
+  if (failed !== undefined) {
     return { progress: afterFailure(facts, rollout, failed), stableForMs: statusStableMs.failed };
+  }
+
   if (isServing && facts.isRerouting()) return undefined;
   return { progress: { stage: "verifying" }, stableForMs: isServing ? DRAIN_MS : 0 };
 }
@@ -93,9 +104,12 @@ export function decideRollout(facts: RolloutFacts, rollout: Rollout): Advance | 
 function decideUnreachable(facts: RolloutFacts, rollout: Rollout, machine: string, why: string): Advance {
   const status = facts.view.state.machines.get(machine)?.status;
   const stableForMs = status === "lost" || status === "draining" ? 0 : statusStableMs.unknown;
-  if (rollout.stage === "verifying" && rollout.phase === "updating")
+  if (rollout.stage === "verifying" && rollout.phase === "updating") {
     return { progress: reversal(facts, rollout, why), stableForMs };
+  }
+
   const steps = withSkippedStep(rollout);
+
   // A skipped step still changes the definition, which the machine gets when it returns.
   return { progress: rollout.stage === "draining" ? { stage: "verifying", steps } : { steps }, stableForMs };
 }
@@ -107,11 +121,14 @@ function decideVerification(facts: RolloutFacts, rollout: Rollout, step: Rollout
   const { units, placements } = facts.view.state;
   const conditions = conditionsOf(facts, step);
   if (conditions.some((one) => one && (isInProgress(one) || one.code === "unreachable"))) return undefined;
+
   const present = step.units.filter((_, index) => conditions[index]);
+
   // A failure at this point does not stop the rollout. It need not last for any time, because the unit may keep restarting.
   const working = step.units.filter((_, index) => conditions[index] && !isFailure(conditions[index]));
   const isSkipped =
     present.length === 0 && step.units.some((unit) => isLaunched(facts.view, unit) || !units.has(unit));
+
   const next = { position: rollout.position + 1, stage: "draining" } as const;
   return {
     progress: isSkipped ? { ...next, steps: withSkippedStep(rollout) } : next,
@@ -124,10 +141,12 @@ function decideVerification(facts: RolloutFacts, rollout: Rollout, step: Rollout
 /** A global unit that was skipped on every machine has not been verified at all. */
 function conclusion(facts: RolloutFacts, rollout: Rollout): Partial<RolloutProgress> {
   if (rollout.phase !== "updating") return { phase: "failed" };
+
   const onMachines = rollout.steps.filter(({ machine }) => machine !== undefined);
   const verified = new Set(onMachines.flatMap(({ units, isSkipped }) => (isSkipped ? [] : units)));
   const unverified = onMachines.flatMap(({ units }) => units).find((unit) => !verified.has(unit));
   if (unverified === undefined) return { phase: "completed" };
+
   return reversal(facts, rollout, `no machine was available to verify ${unverified}`);
 }
 
@@ -144,15 +163,19 @@ function decideStart({ view, conditionOf }: RolloutFacts, rollout: Rollout): Adv
     progress: { phase: "failed", reason: `${why}; no unit was changed` },
     stableForMs,
   });
+
   for (const { unit, hash } of rollout.prerequisites) {
     const [record, condition] = [view.state.units.get(unit), conditionOf(unit)];
     if (record?.hash !== hash) return fail(record?.undone?.reason ?? `${unit} was changed or is missing`, 0);
     if (record.trial) return undefined;
     if (condition && isFailure(condition)) return fail(condition.why, statusStableMs.failed);
-    if (!condition || (condition.code === "exited" && !view.catalog.globals.has(unit)))
+    if (!condition || (condition.code === "exited" && !view.catalog.globals.has(unit))) {
       return fail(`${unit}, which has to start first, is not running`, statusStableMs.completed);
+    }
+
     if (condition.state !== "ready" && condition.state !== "completed") return undefined;
   }
+
   return { progress: { stage: "draining" }, stableForMs: 0 };
 }
 
@@ -164,13 +187,17 @@ const failureWith = (reason: string, { cause }: Pick<Failure, "cause">): Failure
 /** The first failure among the units that the rollout has changed. */
 function failureOf(facts: RolloutFacts, rollout: Rollout): Failure | undefined {
   const { units } = facts.view.state;
-  for (const step of reachedSteps(rollout).filter(({ wasDown }) => !wasDown))
+  for (const step of reachedSteps(rollout).filter(({ wasDown }) => !wasDown)) {
     for (const unit of step.units) {
       const [record, condition] = [units.get(unit), facts.conditionOf(unit, step.machine)];
-      if (record?.undone && hasDefinition(facts.view, unit, changeOf(rollout, unit).from))
+      if (record?.undone && hasDefinition(facts.view, unit, changeOf(rollout, unit).from)) {
         return failureWith(record.undone.reason, record.undone);
+      }
+
       if (condition && isFailure(condition) && !record?.trial) return failureWith(condition.why, condition);
     }
+  }
+
   return undefined;
 }
 
@@ -181,13 +208,16 @@ function failureBeforeLastServing(
   step: RolloutStep,
 ): Failure | undefined {
   if (rollout.phase !== "updating" || isRestart(rollout)) return undefined;
+
   const others = rollout.steps
     .filter((other) => other !== step)
     .flatMap((other) => conditionsOf(facts, other));
+
   const failure = reachedSteps(rollout)
     .flatMap((other) => conditionsOf(facts, other))
     .find((one) => one && isFailure(one));
   if (!failure || others.some((one) => one?.state === "ready")) return undefined;
+
   return failureWith(
     `${failure.why}; ${step.units.join(", ")} was left alone, because no other instance serves`,
     failure,
@@ -209,6 +239,7 @@ const minHealthyMsOf = ({ catalog }: View, unit: string, isCanary: boolean): num
 /** For a unit of the current step. The canary is the first step that was serving, which can be one machine of a global unit. */
 function minHealthyMsInStep(view: View, rollout: Rollout, unit: string): number {
   if (rollout.phase === "reverting") return statusStableMs.ready;
+
   const canary = rollout.steps.findIndex(
     ({ units, wasDown, isSkipped }) => !wasDown && !isSkipped && units.some((name) => isLaunched(view, name)),
   );
@@ -221,13 +252,16 @@ export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]
   const accepted = [...view.state.units.values()].filter(
     ({ hash, desired, trial }) => hashes.has(hash) && desired === "launched" && trial === undefined,
   );
+
   const isCanary = (record: UnitRecord): boolean => {
     const { template } = parseUnitName(record.name);
     if (template === undefined || isPart(record.name)) return false;
+
     return !accepted.some(
       (other) => parseUnitName(other.name).template === template && isSameDefinition(other, record),
     );
   };
+
   return Math.max(...records.map((record) => minHealthyMsOf(view, record.name, isCanary(record))));
 }
 
@@ -235,6 +269,7 @@ export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]
 function afterFailure(facts: RolloutFacts, rollout: Rollout, failure: Failure): Partial<RolloutProgress> {
   const isManual = ({ units }: RolloutStep): boolean =>
     units.some((unit) => facts.view.catalog.get(unit)?.flotilla.rollsBack === false);
+
   const keepsChanges =
     reachedSteps(rollout).some(isManual) && rollout.steps.every(({ machine }) => machine === undefined);
   return { ...(keepsChanges ? { phase: "failed" } : reversal(facts, rollout, failure.reason)), ...failure };
@@ -243,15 +278,19 @@ function afterFailure(facts: RolloutFacts, rollout: Rollout, failure: Failure): 
 /** The progress that stops a rollout and restores the units that it has changed. */
 export function reversal(facts: RolloutFacts, rollout: Rollout, reason: string): Partial<RolloutProgress> {
   if (isRestart(rollout) || rollout.phase !== "updating") return { phase: "failed", reason };
+
   const { view } = facts;
+
   // `scale` may have made instances from the new template.
   const added = [...view.state.units.values()]
     .filter(({ name, generation }) => generation > rollout.id && !rollout.units.includes(name))
     .filter(({ name }) => hasDefinition(view, name, changeOf(rollout, name).to))
     .map(({ name }) => ({ units: [name] }));
+
   // Units that are down come first, so that as many as possible serve.
   const isServing = (step: RolloutStep): boolean =>
     conditionsOf(facts, step).some((one) => one?.state === "ready");
+
   const changed = [...reachedSteps(rollout).map(({ isSkipped: _, ...step }) => step), ...added];
   const steps = [...changed.filter((step) => !isServing(step)), ...changed.filter(isServing).reverse()];
   return { phase: "reverting", reason, steps, position: 0, stage: "draining" };
@@ -287,6 +326,7 @@ export function isWithdrawn(facts: RolloutFacts, rollout: Rollout, unit: string,
   const step = rollout.steps[rollout.position];
   if (rollout.stage === "waiting" || !step?.units.includes(unit)) return false;
   if (step.machine !== undefined && step.machine !== machine) return false;
+
   return rollout.stage === "draining"
     ? pendingUnits(facts.view, rollout, step).includes(unit)
     : facts.conditionOf(unit, step.machine)?.state !== "ready";

@@ -33,31 +33,39 @@ export function datasetsOfRelease(
     const { backup, restores } = catalog.get(name)?.flotilla ?? {};
     return !isPart(name) && !isDerived(name) && !backup && !restores;
   };
+
   const projectOfUnit = (name: string): string | undefined => {
     const unit = catalog.get(name);
     return unit && projectOf(unit);
   };
+
   const found = new Map<string, string[]>();
   for (const service of state.newestData.keys()) {
     if (
       !state.units.has(service) ||
       !requiredRestoreUnitOf(catalog, service) ||
       !specOf(catalog, service).backupUnit
-    )
+    ) {
       continue;
+    }
+
     // A project's replicas are outside its group, and a project that only shares a network with it is inside.
     const project = projectOfUnit(service);
     const candidates = project === undefined ? catalog.group(service) : [...state.units.keys()];
     const own = candidates.filter((name) => projectOfUnit(name) === project);
     const units = new Set([...own, ...closureOf(service, catalog.requirers)].filter(isCode));
+
     for (let size = 0; size < units.size; ) {
       size = units.size;
-      for (const { name, uses } of released)
+      for (const { name, uses } of released) {
         if (isCode(name) && uses.some((used) => units.has(used))) units.add(name);
+      }
     }
+
     if (!released.some(({ name }) => units.has(name))) continue;
     found.set(service, [...units].sort());
   }
+
   return found;
 }
 
@@ -69,6 +77,7 @@ export function isReleaseUnfinished(
 ): boolean {
   const last = pointsOf(state, service).at(-1);
   if (!last?.snapshot) return false;
+
   return last.units.some(({ name, contents }) => {
     const record = state.units.get(name);
     if (record?.trial) return keyOf(record.trial.former) === contents;
@@ -102,44 +111,59 @@ export function planDataRollback(
   const { state } = view;
   const snapshots: DataRollback["snapshots"][number][] = [];
   const recorded = new Map<string, RecordedUnit>();
+
   for (const [service, points] of state.restorePoints) {
     const point = points.find(
       (one) => one.release === release && one.units.some(({ name }) => name === unit),
     );
     if (!point) continue;
-    if (point.isDeleted)
+    if (point.isDeleted) {
       throw noSnapshot(`the snapshot of ${service} from before that release has been deleted`, service);
-    if (!point.snapshot)
+    }
+
+    if (!point.snapshot) {
       throw noSnapshot(`no snapshot of ${service} could be taken before that release`, service);
+    }
+
     snapshots.push({ ...point.snapshot, unit: service });
+
     // A later release may have involved further units.
-    for (const one of points.slice(points.indexOf(point)).flatMap(({ units }) => units))
+    for (const one of points.slice(points.indexOf(point)).flatMap(({ units }) => units)) {
       if (!recorded.has(one.name)) recorded.set(one.name, one);
+    }
   }
-  if (snapshots.length === 0)
+
+  if (snapshots.length === 0) {
     throw noSnapshot(
       `no snapshot is kept with ${revision === undefined ? "a revision" : `revision ${revision}`} of ${unit}`,
       unit,
     );
+  }
+
   refuseRollouts(state, recorded);
 
   const definitions = new Map<string, Definition>();
   const stop = new Set(snapshots.flatMap(({ by }) => backupRolesOf(view, by).launched));
   const added: string[] = [];
+
   for (const [name, record] of state.units) {
     const [own, template] = [recorded.get(name), recorded.get(parseUnitName(name).template ?? "")];
     if (!own && !template) continue;
+
     // An instance that was added since follows its template.
     const former = state.formerContents.get(own?.contents ?? template?.contents ?? "");
     if (former && !isSameDefinition(former, record)) definitions.set(name, former);
     if (record.desired !== "launched") continue;
+
     stop.add(name);
     if (!former) added.push(name);
   }
+
   const launched = [...recorded.values()].filter(({ isLaunched }) => isLaunched).map(({ name }) => name);
   const start = [...new Set([...stop, ...launched])].filter(
     (name) => state.units.has(name) && !added.includes(name),
   );
+
   const services = snapshots.map((snapshot) => snapshot.unit);
   return {
     release,
@@ -156,16 +180,20 @@ export function planDataRollback(
 function findRelease(state: ClusterState, unit: string, revision: number | undefined): number {
   const record = state.units.get(unit);
   if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${unit}`);
+
   const revisions = revisionsOf(state, record);
   const wanted = revisions.find(({ number }) => number === revision);
+
   // The first attempt may have given the revision another number.
   const isRenumbered = revision === undefined || revisions.some(({ number }) => number > revision);
   if (!wanted && isRenumbered && record.unfinishedRollback !== undefined) return record.unfinishedRollback;
   if (revision !== undefined && !wanted) throw revisionNotFound(unit, revision, revisions);
+
   const matches = ({ units, snapshot }: RestorePoint): boolean =>
     units.some(
       ({ name, contents }) => name === unit && (!wanted || (snapshot && contents === keyOf(wanted.contents))),
     );
+
   return Math.max(
     0,
     ...[...state.restorePoints.values()]
@@ -176,11 +204,13 @@ function findRelease(state: ClusterState, unit: string, revision: number | undef
 }
 
 function refuseRollouts({ rollouts }: ClusterState, recorded: ReadonlyMap<string, RecordedUnit>): void {
-  for (const rollout of rollouts.values())
-    if (isUnderWay(rollout) && rollout.units.some((name) => recorded.has(name)))
+  for (const rollout of rollouts.values()) {
+    if (isUnderWay(rollout) && rollout.units.some((name) => recorded.has(name))) {
       throw new FlotillaError("rollout-under-way", `the rollout of ${rollout.name} is still in progress`, {
         hint: `run flotillactl rollout cancel ${rollout.name}, and repeat the command`,
       });
+    }
+  }
 }
 
 const noSnapshot = (message: string, unit: string): FlotillaError =>

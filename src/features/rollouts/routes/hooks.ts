@@ -36,6 +36,7 @@ import { restorePointRoutes } from "./restore-points.ts";
 const number = z.int().min(1);
 
 const revisionsQuery = z.object({ text: flag.default(false).describe("1: include the unit files") });
+
 const revisionView = z.strictObject({
   number: number.describe("the revision number, starting at 1; a rollback creates a new number"),
   since: instant
@@ -62,6 +63,7 @@ const revisionView = z.strictObject({
     .optional()
     .describe("drop-ins and files; present together with `text`, if there are any"),
 });
+
 export const revisionsAnswer = z.strictObject({
   revision,
   unit: unitName,
@@ -85,6 +87,7 @@ export const rollbackRequest = z.strictObject({
     .min(1)
     .max(UNITS_PER_REQUEST_MAX),
 });
+
 export const rollbackAnswer = z.strictObject({
   revision,
   units: z.array(
@@ -130,6 +133,7 @@ const rolloutsAnswer = z.strictObject({
   revision,
   rollouts: z.array(rolloutView).describe("the current or last rollout of each name, oldest first"),
 });
+
 const rolloutAnswer = submitAnswer.extend({
   rollout: rolloutView.nullable().describe("null if no unit differs"),
 });
@@ -145,6 +149,7 @@ const routes = [
       const { state } = leading.leader.view;
       const record = state.units.get(name);
       if (!record) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
+
       const revisions = revisionsOf(state, record);
       const textOf = isAnybody ? publicText : wholeText;
       return {
@@ -169,6 +174,7 @@ const routes = [
         const record = state.units.get(name);
         return record ? { name, number: presentRevision(state, record).number } : [];
       });
+
       return { ...revisionOf(leading), units: numbers };
     },
   }),
@@ -189,6 +195,7 @@ const routes = [
       const warnings = "units" in body ? verifyGiven(leading.leader, body.units) : [];
       const { name, units } = await requestRollout(leading.requests, body, key);
       const rollout = leading.leader.view.state.rollouts.get(name ?? "");
+
       return {
         ...revisionOf(leading),
         units: withFileWarnings(units, await warnings),
@@ -227,15 +234,18 @@ function wholeText(
 ): Pick<RevisionView, "text" | "files"> {
   const isSameFile = (one: Attachment) => (other: Attachment) =>
     one.kind === other.kind && one.name === other.name;
+
   const view = (file: Attachment): NonNullable<RevisionView["files"]>[number] => {
     const all = revisions.map(({ number, contents }) => ({
       number,
       file: contents.files?.find(isSameFile(file)),
     }));
     if (!all.some((one) => one.file?.isSecret)) return file;
+
     const { text: secret, ...shown } = file;
     return { ...shown, isSecret: true, sameAs: all.find((one) => one.file?.text === secret)?.number };
   };
+
   return { text, ...(files ? { files: files.map(view) } : {}) };
 }
 
@@ -249,12 +259,15 @@ function viewRollout(leading: Leading, rollout: Rollout): RolloutView {
   const records = leading.leader.view.state.units;
   const isWaiting = isUnderWay(rollout) && stage === "waiting";
   const current = isUnderWay(rollout) && stage !== "waiting" ? stage : "pending";
+
   const statusOf = (step: RolloutStep, index: number): RolloutView["steps"][number]["status"] => {
     if (index >= position) return index === position ? current : "pending";
     if (step.isSkipped) return "skipped";
+
     const isUndone = reason === null && step.wasDown && step.units.some((unit) => records.get(unit)?.undone);
     return isUndone ? "rolled-back" : "done";
   };
+
   return {
     ...{ name, id, reason, units, status: phase },
     ...(rollout.cause && { cause: rollout.cause }),

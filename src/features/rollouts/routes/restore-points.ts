@@ -30,6 +30,7 @@ const releaseRequest = z.strictObject({
     .describe("the units that are about to be added or changed"),
   limitS: z.int().min(1).max(86_400).default(600).describe("timeout of a snapshot in seconds"),
 });
+
 const releaseAnswer = z.strictObject({
   datasets: z.array(
     z.strictObject({
@@ -53,6 +54,7 @@ const dataRollbackRequest = z.strictObject({
     .optional()
     .describe("only record that the rollback was interrupted and has left its units stopped"),
 });
+
 const dataRollbackAnswer = z.strictObject({
   release: z.int(),
   snapshots: z.array(snapshotView.extend({ unit: owner, by: unitName.describe("the backup unit") })),
@@ -76,28 +78,35 @@ export const restorePointRoutes = [
       const { leader } = leading;
       const { view } = leader;
       if (!supports(view.state, "restore-points")) return { datasets: [] };
+
       const isDown = (unit: string): boolean =>
         !["ready", "completed"].includes(statusOn(leader.situation(), unit, view.homeOf(unit), leader).state);
+
       const attempts = await Promise.all(
         [...datasetsOfRelease(view, body.units)].map(async ([service, units]) => {
           const isKept = isReleaseUnfinished(view.state, service, isDown);
+
           // This comes first, so that the snapshot is as recent as possible.
           const warning = await checkRoomForRewrite(leader, service).catch(
             (error) => `cannot check the room for a migration of ${service}: ${describeError(error)}`,
           );
+
           const attempt = isKept
             ? {
                 snapshot: pointsOf(view.state, service).at(-1)?.snapshot ?? null,
                 problem: "its last release has not succeeded",
               }
             : await takeSnapshot(leader, service, body.limitS);
+
           return { service, units, isKept, warning, ...attempt };
         }),
       );
+
       // A release that was interrupted here does not take place.
       leader.clients.expectWaiting(key);
       const datasets = attempts.map(({ problem: _problem, warning: _warning, ...dataset }) => dataset);
       if (datasets.length > 0) await proposeRequest(leader, { kind: "restore-points", datasets }, key);
+
       return {
         datasets: attempts.map(({ service, snapshot, problem, warning }) => ({
           unit: service,
@@ -115,6 +124,7 @@ export const restorePointRoutes = [
     handle: async ({ leading, body, key }) => {
       await confirmed(leading);
       const { leader, requests } = leading;
+
       // The revision has another number once it is current again, so a repeated request must not look for it.
       const { definitions, snapshots, ...plan } = planDataRollback(
         leader.view,
@@ -122,23 +132,27 @@ export const restorePointRoutes = [
         body.to,
         body.release,
       );
+
       const given = [...definitions].map(([name, { text, files = [] }]) => ({ name, text, files }));
       const options = { desired: undefined, replace: true };
       if (body.release === undefined) await refuseUnstartable(leader, given, plan.start);
+
       if (body.isUnfinished) {
-        if (supports(leader.view.state, "unfinished-rollbacks"))
+        if (supports(leader.view.state, "unfinished-rollbacks")) {
           await proposeRequest(
             leader,
             { kind: "unfinished-rollback", release: plan.release, units: plan.start },
             key,
           );
-      } else if (given.length > 0 && body.release !== undefined)
+        }
+      } else if (given.length > 0 && body.release !== undefined) {
         await requestSubmission(requests, given, options, key);
-      else if (given.length > 0) {
+      } else if (given.length > 0) {
         // A definition that is no longer valid, or whose image is gone, is refused before anything stops.
         for (const { beforeSubmit } of hooksOf("requests")) await beforeSubmit?.(leader, given);
         await leader.inTurn(() => submitUnits(leader, given, options, async () => []));
       }
+
       return {
         ...plan,
         snapshots: snapshots.map(({ machines: _, ...snapshot }) => snapshot),

@@ -44,6 +44,7 @@ declare module "../../../core/cluster/state.ts" {
     /** By global unit, during its rollout. */
     readonly heldBack: Map<string, PreviousRevision>;
   }
+
   interface UnitRecord {
     /** Present once the unit has been asked to run with this definition. */
     readonly revision?: Revision;
@@ -101,6 +102,7 @@ const commands = {
       if (order && "requested" in order) {
         return 16;
       }
+
       return progress.cause ? 12 : 10;
     },
   }),
@@ -133,6 +135,7 @@ export const hooks: StateHooks = {
   destroyed: ({ state }, unit) => {
     forgetRevisions(state, unit);
     forgetInRestorePoints(state, unit);
+
     // A rollout in progress continues with its other units.
     const rollout = state.rollouts.get(unit);
     if (rollout && !isUnderWay(rollout)) state.rollouts.delete(unit);

@@ -12,6 +12,7 @@ declare module "../../../core/cluster/state.ts" {
     /** By the service that owns the dataset, oldest first. */
     readonly restorePoints: Map<string, readonly RestorePoint[]>;
   }
+
   interface UnitRecord {
     /** The release whose rollback with data has left this unit stopped. Present until the unit is started or changed. */
     readonly unfinishedRollback?: number;
@@ -51,30 +52,39 @@ export const pointsOf = (state: ClusterState, service: string): readonly Restore
 
 export function recordRestorePoints(ctx: ApplyContext, { datasets }: BeginRelease): Answer {
   const { state } = ctx;
-  if (datasets.some(({ service }) => !state.units.has(service)))
+  if (datasets.some(({ service }) => !state.units.has(service))) {
     return refused("stale-decision", "a service was destroyed during its snapshot");
+  }
+
   const release = ++state.generation;
   for (const { service, snapshot, units: names, isKept } of datasets) {
     const earlier = [...pointsOf(state, service)];
     const inherited = (isKept && earlier.pop()?.units) || [];
     const lacking = names.filter((name) => !inherited.some((unit) => unit.name === name));
     const units = [...inherited, ...lacking.map((name) => recordUnit(state, name))];
+
     // Repeated attempts at one release must not displace the points of earlier revisions.
     const isSuperseded = (point: RestorePoint): boolean =>
       (snapshot !== null || point.snapshot === null) && JSON.stringify(point.units) === JSON.stringify(units);
+
     const kept = earlier.filter((point) => !isSuperseded(point));
     for (const point of earlier.filter(isSuperseded)) unshareAll(state, point.units);
+
     while (
       kept.length >= REVISIONS_MAX - 1 ||
       (kept.length > 0 && state.formerCharacters > FORMER_CHARACTERS_MAX)
-    )
+    ) {
       unshareAll(state, kept.shift()?.units ?? []);
+    }
+
     const points = [...kept, { release, snapshot, units }];
     state.restorePoints.set(service, points);
+
     const pins = points.flatMap((point) => point.snapshot ?? []);
     for (const { by } of [...pinsOf(state, service), ...pins]) ctx.changes.units.add(by);
     state.pinnedSnapshots.set(service, pins);
   }
+
   return done();
 }
 
@@ -86,6 +96,7 @@ export function replaceSnapshot(
 ): void {
   const replace = (point: RestorePoint): RestorePoint =>
     point.snapshot?.id === id ? { ...point, snapshot, ...(!snapshot && { isDeleted: true }) } : point;
+
   state.restorePoints.set(service, pointsOf(state, service).map(replace));
 }
 
@@ -101,9 +112,11 @@ export function recordUnfinishedRollback(
   for (const name of units) {
     const record = state.units.get(name);
     if (!record || record.desired === "launched") continue;
+
     state.units.set(name, { ...record, unfinishedRollback: release });
     changes.units.add(name);
   }
+
   return done();
 }
 
@@ -121,22 +134,26 @@ export function forgetInRestorePoints(state: ClusterState, unit: string): void {
   for (const { units } of pointsOf(state, unit)) unshareAll(state, units);
   state.restorePoints.delete(unit);
   state.pinnedSnapshots.delete(unit);
+
   const forget = (recorded: RecordedUnit): RecordedUnit => {
     if (recorded.name !== unit) return recorded;
     unshareAll(state, [recorded]);
     return { ...recorded, contents: null };
   };
-  for (const [service, points] of state.restorePoints)
+
+  for (const [service, points] of state.restorePoints) {
     state.restorePoints.set(
       service,
       points.map((point) => ({ ...point, units: point.units.map(forget) })),
     );
+  }
 }
 
 /** Whether the last release began with a snapshot while the unit had its present definition. */
 export function hasRestorePoint(state: ClusterState, record: UnitRecord): boolean {
   const isPresent = ({ name, contents }: RecordedUnit): boolean =>
     name === record.name && contents === keyOf(record);
+
   return [...state.restorePoints.values()]
     .map((points) => points.at(-1))
     .some((last) => last?.snapshot && last.units.some(isPresent));

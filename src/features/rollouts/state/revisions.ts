@@ -11,6 +11,7 @@ import { FlotillaError } from "../../../util/error.ts";
 
 /** The maximum number of revisions of one unit, including the current one. */
 export const REVISIONS_MAX = 10;
+
 /** In earlier formats, the same log entries record no revisions. */
 const REVISIONS_FORMAT = 6;
 
@@ -57,14 +58,16 @@ export function share(state: ClusterState, { text, hash, files }: Definition): s
   const known = state.formerContents.get(key);
   if (!known) state.formerCharacters += lengthOf(contents);
   state.formerContents.set(key, known ? { ...known, uses: known.uses + 1 } : { ...contents, uses: 1 });
+
   return key;
 }
 
 /** Removes a reference to a definition. */
 export function unshare(state: ClusterState, key: string): void {
   const known = state.formerContents.get(key);
-  if (known && known.uses > 1) state.formerContents.set(key, { ...known, uses: known.uses - 1 });
-  else if (known) {
+  if (known && known.uses > 1) {
+    state.formerContents.set(key, { ...known, uses: known.uses - 1 });
+  } else if (known) {
     state.formerContents.delete(key);
     state.formerCharacters -= lengthOf(known);
   }
@@ -91,6 +94,7 @@ function startedRevision(state: ClusterState, { name, revision, desired }: Known
 /** The revision of a unit whose definition does not change. */
 export function sameRevision({ state, at }: ApplyContext, known: Known, desired: Desired): RevisionField {
   if (state.format < REVISIONS_FORMAT) return {};
+
   const present = startedRevision(state, known);
   if (present) return { revision: present };
   return desired === "launched" ? { revision: { number: nextNumber(state, known.name), at } } : {};
@@ -103,6 +107,7 @@ export function newRevision(
   next: Definition & Pick<UnitRecord, "desired">,
 ): RevisionField {
   if (state.format < REVISIONS_FORMAT) return {};
+
   const notKept = known?.trial && (earlierTexts(state).superseded ?? "replaced before it was verified");
   const { number, restored } = known
     ? switchRevision(state, known, next, notKept)
@@ -132,6 +137,7 @@ function switchRevision(
   const number = nextNumber(state, known.name, present);
   const restored = removeMatching(state, known.name, next);
   if (present) archive(state, known, { ...present, ...(notKept === undefined ? {} : { notKept }) });
+
   return { number, restored };
 }
 
@@ -151,6 +157,7 @@ function removeMatching(state: ClusterState, unit: string, contents: Definition)
 function drop(state: ClusterState, unit: string, revision: FormerRevision): void {
   const left = formerOf(state, unit).filter((one) => one !== revision);
   unshare(state, revision.contents);
+
   if (left.length > 0) state.formerRevisions.set(unit, left);
   else state.formerRevisions.delete(unit);
 }
@@ -163,11 +170,14 @@ function archive(state: ClusterState, known: UnitRecord, revision: Omit<FormerRe
   const { formerRevisions } = state;
   const before = formerOf(state, known.name);
   const kept = [...before, { ...revision, contents: share(state, known) }];
+
   // Units are in the order of their last change.
   formerRevisions.delete(known.name);
   formerRevisions.set(known.name, kept);
+
   const first = before.find(({ notKept }) => notKept !== undefined) ?? before[0];
   if (first && kept.length >= REVISIONS_MAX) drop(state, known.name, first);
+
   while (state.formerCharacters > FORMER_CHARACTERS_MAX && formerRevisions.size > 0) {
     const [unit, [oldest]] = formerRevisions.entries().next().value as [string, [FormerRevision]];
     drop(state, unit, oldest);
@@ -188,6 +198,7 @@ export function revisionsOf(state: ClusterState, record: UnitRecord): KnownRevis
     contents: definitionOf(state, one),
     isPresent: false,
   }));
+
   const present = { ...presentRevision(state, record), contents: record, isPresent: true };
   return [...former, present].sort((a, b) => a.number - b.number);
 }

@@ -77,11 +77,13 @@ export function beginRollout(
       (other.name === plan.name || other.units.some((unit) => plan.units.includes(unit))),
   );
   if (rival) return refused("rollout-under-way", `the rollout of ${rival.name} is still in progress`);
+
   const progress = { phase: "updating", reason: null, steps, position: 0, stage: "waiting" } as const;
   const id = ++state.generation;
   state.rollouts.set(plan.name, { ...plan, ...progress, id, startedAt: at, serial: 0 });
   ctx.changes.units.add(plan.name);
   ctx.tell({ kind: "rollout-started", unit: plan.name, isRestart: isRestart(plan) });
+
   return done(plan.name);
 }
 
@@ -99,19 +101,27 @@ export function advanceRollout(ctx: ApplyContext, command: AdvanceRollout): Answ
   const { state } = ctx;
   const { name, id, serial, progress, order: change } = command;
   const before = state.rollouts.get(name);
-  if (before?.id !== id || before.serial !== serial)
+  if (before?.id !== id || before.serial !== serial) {
     return refused("stale-decision", `the rollout of ${name} has advanced in the meantime`);
+  }
+
   const rollout = { ...before, ...progress, serial: serial + 1 };
   const step = rollout.steps[rollout.position];
   if (change?.kind === "set-desired") setDesired(ctx, change);
   else if (change && step) changeUnits(ctx, rollout, step, change);
+
   if (step?.machine !== undefined && progress.stage === "verifying") releaseMachine(state, step);
   state.rollouts.set(name, isUnderWay(rollout) ? rollout : { ...rollout, contents: [] });
+
   // Units enter and leave DNS and the proxies with their step.
-  for (const unit of [name, ...(before.steps[before.position]?.units ?? []), ...(step?.units ?? [])])
+  for (const unit of [name, ...(before.steps[before.position]?.units ?? []), ...(step?.units ?? [])]) {
     ctx.changes.units.add(unit);
-  if (!isUnderWay(rollout))
+  }
+
+  if (!isUnderWay(rollout)) {
     for (const unit of rollout.units) if (state.heldBack.delete(unit)) ctx.changes.units.add(unit);
+  }
+
   if (rollout.phase !== before.phase) recordPhase(ctx, rollout);
   return done();
 }
@@ -121,9 +131,10 @@ function changeUnits(ctx: ApplyContext, rollout: Rollout, step: RolloutStep, sub
   const [first = ""] = step.units;
   const [before, previous] = [state.units.get(first), state.heldBack.get(first)];
   const isReverting = rollout.phase === "reverting";
+
   for (const { name, text, hash, files = [] } of isReverting ? submission.units : []) {
     const record = state.units.get(name);
-    if (record?.desired === "launched" && step.units.includes(name))
+    if (record?.desired === "launched" && step.units.includes(name)) {
       revertUnit(
         ctx,
         record,
@@ -131,24 +142,29 @@ function changeUnits(ctx: ApplyContext, rollout: Rollout, step: RolloutStep, sub
         rollout.reason ?? "",
         rollout.cause,
       );
+    }
   }
+
   submit(ctx, submission);
   let record = state.units.get(first);
   if (step.machine === undefined || !before || !record) return;
+
   // With its former generation, the unit does not restart on the machines that the rollout has not reached.
   if (isReverting && previous?.generation === before.generation) {
     const { generation, filesVersion } = previous.record;
     record = { ...record, generation, ...(filesVersion !== undefined && { filesVersion }) };
     state.units.set(first, record);
   }
+
   const machines = rollout.steps.flatMap(({ units, machine }) => (units[0] === first && machine) || []);
   state.heldBack.set(first, { generation: record.generation, machines, record: before });
 }
 
 function releaseMachine({ heldBack }: ClusterState, { units: [unit = ""], machine }: RolloutStep): void {
   const previous = heldBack.get(unit);
-  if (previous)
+  if (previous) {
     heldBack.set(unit, { ...previous, machines: previous.machines.filter((other) => other !== machine) });
+  }
 }
 
 function recordPhase({ tell }: ApplyContext, rollout: Rollout): void {

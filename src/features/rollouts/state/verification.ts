@@ -53,6 +53,7 @@ export function submitRevisions(ctx: ApplyContext, { onTrial = [] }: Submit): Un
         const { trial } = afterRequest(known, desired);
         return { ...(trial && { trial }), ...sameRevision(ctx, known, desired) };
       }
+
       const trial =
         known && desired === "launched" && onTrial.includes(name) && verificationOf(known, record, since);
       return { ...(trial && { trial }), ...newRevision(ctx, known, record) };
@@ -81,8 +82,10 @@ function verifiedStart({ units, placements }: ClusterState, unit: string): numbe
 function recordUnverifiedStart({ state }: ApplyContext, unit: string, former: number | undefined): void {
   const [record, tried] = [state.units.get(unit), state.placements.get(unit)?.generation];
   if (!record?.trial || former === undefined || tried === undefined || tried === former) return;
-  if (supports(state, "kept-starts") && hasPrimaryHook(record.text))
+
+  if (supports(state, "kept-starts") && hasPrimaryHook(record.text)) {
     state.units.set(unit, { ...record, trial: { ...record.trial, starts: { former, tried } } });
+  }
 }
 
 /**
@@ -115,23 +118,30 @@ export function endVerification(
   { units, goesBack, reason, cause, again }: EndVerification,
 ): Answer {
   const { state, changes, tell } = ctx;
+
   const needsVerification = ({ unit, generation }: (typeof units)[number]) => {
     const record = state.units.get(unit);
     return record?.trial !== undefined && record.generation === generation;
   };
-  if (!units.every(needsVerification))
+
+  if (!units.every(needsVerification)) {
     return refused("stale-decision", "the revisions being verified have changed");
+  }
+
   const starts = new Map(goesBack ? units.map(({ unit }) => [unit, verifiedStart(state, unit)]) : []);
   for (const { unit } of units) {
     const { trial, ...record } = state.units.get(unit) as UnitRecord & { trial: Verification };
     changes.units.add(unit);
+
     if (!goesBack) {
       state.units.set(unit, record);
       tell({ kind: "kept", unit, reason });
       continue;
     }
+
     revertUnit(ctx, record, trial.former, reason, cause);
   }
+
   startAgain(ctx, again);
   for (const [unit, generation] of starts) keepStart(state, unit, generation);
   return done();
@@ -148,11 +158,13 @@ export function revertUnit(
   const { state } = ctx;
   const { name, desired } = record;
   forgetFailures(ctx, name);
+
   const generation = ++state.generation;
   const { files, ...former } = contents;
   const undone = { hash: record.hash, reason, ...(cause && { cause }) };
   const withFiles = files === undefined ? {} : { files, filesVersion: generation };
   const revision = formerRevision(ctx, record, contents, reason);
+
   const reverted = {
     name,
     desired,
@@ -163,6 +175,7 @@ export function revertUnit(
     undone,
     ...revision,
   };
+
   state.units.set(name, withRequest(state, reverted, record, ["restart"]));
   ctx.changes.units.add(name);
   ctx.tell({ kind: "went-back", unit: name, reason });

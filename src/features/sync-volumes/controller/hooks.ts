@@ -19,11 +19,15 @@ declare module "../../../core/leader/leader.ts" {
 }
 
 function isMountedOn({ view, syncVolumes }: Leader, { unit, name, volume }: Use, machine: string): boolean {
-  if (volume?.primary.machine !== machine || volume.unit !== unit || volume.access !== "mounted")
+  if (volume?.primary.machine !== machine || volume.unit !== unit || volume.access !== "mounted") {
     return false;
+  }
+
   // Data must not leave the volume while the service could still fail over to its other copy.
-  if (volume.phase === "forced" || (volume.contents === "inside" && !declaredVolume(view, unit)))
+  if (volume.phase === "forced" || (volume.contents === "inside" && !declaredVolume(view, unit))) {
     return false;
+  }
+
   return currentReport(volume, volume.primary, syncVolumes.observe(name))?.mount === "yes";
 }
 
@@ -39,28 +43,37 @@ async function copyTo(
   { clock, signal, report }: Preparation,
 ): Promise<void> {
   const { view, syncVolumes } = leader;
+
   const refusal = (reason: string): FlotillaError =>
     new FlotillaError("move-refused", `${reason}; nothing was stopped`, {
       hint: `see flotillactl data list ${unit}`,
     });
+
   for (const beganMs = clock.now(); ; await sleep(clock, 500)) {
     signal.throwIfAborted();
     const { name = "", volume } = useOf(view, unit) ?? {};
     if (volume ? usableMachines(volume).includes(to) : !view.state.newestData.has(unit)) return;
-    if (volume?.contents !== "inside")
+    if (volume?.contents !== "inside") {
       throw refusal(`${unit} must first start where it is, which moves its data`);
+    }
+
     const seen = syncVolumes.observe(name);
     const { progress, problem } = syncVolumes.statusOf(unit) ?? {};
+
     // A failed service is no reason to give up a good copy.
-    if (allowed === "failover" || Math.min(seen.stalledMs, clock.now() - beganMs) > STALLED_MS_MAX)
+    if (allowed === "failover" || Math.min(seen.stalledMs, clock.now() - beganMs) > STALLED_MS_MAX) {
       throw refusal(
         `machine ${to} has no good copy of the volume of ${unit}${problem ? `: ${problem}` : ""}`,
       );
+    }
+
     report(`copying the volume of ${unit} while it runs: ${progress ?? 0} %`);
     if (volume.secondary?.machine === to) continue;
+
     await syncVolumes.surveyAll();
     const obstacle = whyUnable(to, seen.surveyOf(to), volume.bytes);
     if (obstacle !== undefined) throw refusal(obstacle);
+
     const transition = replaceSecondary(volume, factsOf(leader.situation(), volume, seen), to);
     if (transition && !signal.aborted) await syncVolumes.change(name, volume, transition);
   }
@@ -73,8 +86,10 @@ export const hooks: ControllerHooks = {
       ? awaitedVolume
       : undefined,
   prepareMove: async (leader, { to, units: [member = ""] }, allowed, preparation) => {
-    for (const { unit } of usesInGroup(leader.view, member))
+    for (const { unit } of usesInGroup(leader.view, member)) {
       await copyTo(leader, unit, to, allowed, preparation);
+    }
+
     return {};
   },
 };

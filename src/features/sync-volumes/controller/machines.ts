@@ -16,6 +16,7 @@ import type { SyncVolume } from "../state.ts";
 
 const SURVEY_MS = 30_000;
 const STEADY_MS = 5_000;
+
 /** Orders are repeated sooner while they are new, or while the service is waiting. */
 const CHANGING_MS = 500;
 
@@ -49,16 +50,20 @@ export function followMachines(leader: Leader, onAnswer: (names: Iterable<string
   const sessionOf = (machine: string): Session | undefined => {
     const link = controllers.get(machine)?.link;
     if (!link || sessions.has(link)) return link && sessions.get(link);
+
     const session: Session = { link, reports: new Map(), turns: new Map(), surveyDueMs: 0 };
     sessions.set(link, session);
+
     listeners.set(link, () => {
       for (const turn of session.turns.values()) turn.dueMs = 0;
       orders.look([...session.turns.keys()].map((name) => `${name} ${machine}`));
     });
     return session;
   };
+
   const survey = async (session: Session): Promise<void> => {
     session.surveyDueMs = clock.now() + SURVEY_MS;
+
     const output = await run(leader, session, ["survey"]).catch((error) => {
       session.survey = undefined;
       throw error;
@@ -66,15 +71,18 @@ export function followMachines(leader: Leader, onAnswer: (names: Iterable<string
     session.survey = parseSurvey(session.link.inventory.machineId, output);
     onAnswer(syncVolumes.keys());
   };
+
   const surveys = createQueue<() => Promise<void>>(leader, {
     perform: (_, task) => task(),
     decide: (machine) => {
       const session = sessionOf(machine);
       if (!session) return syncVolumes.size > 0 ? { againMs: STEADY_MS } : {};
+
       const againMs = session.surveyDueMs - clock.now();
       const cleanup = session.survey?.copies.map((copy) => cleanupOf(view.state, copy)).find(Boolean);
       if (againMs <= 0) return { task: () => survey(session) };
       if (!cleanup) return syncVolumes.size > 0 ? { againMs } : {};
+
       // An unmount may go on after the call has returned, so the next attempt waits.
       const waitMs = againMs - SURVEY_MS + CHANGING_MS;
       return waitMs > 0
@@ -90,22 +98,29 @@ export function followMachines(leader: Leader, onAnswer: (names: Iterable<string
       const [name = "", machine = ""] = key.split(" ");
       const [volume, session] = [syncVolumes.get(name), sessionOf(machine)];
       const order = volume && !volume.isUnconfirmed ? orderFor(volume, machine) : undefined;
+
       // The last survey may be older than a copy that now has to go down.
       if (!order && session?.turns.delete(name)) {
         session.reports.delete(name);
         session.surveyDueMs = 0;
       }
+
       if (!volume || !order) return {};
+
       // Nothing announces that a machine without units has become ready.
       if (!session) return { againMs: CHANGING_MS / 2 };
+
       const last = session.turns.get(name);
-      if (last?.epoch === volume.epoch && last.dueMs > clock.now())
+      if (last?.epoch === volume.epoch && last.dueMs > clock.now()) {
         return { againMs: last.dueMs - clock.now() };
+      }
+
       const task = (): Promise<void> =>
         sendOrder(leader, session, name, volume, order).finally(() => {
           onAnswer([name]);
           surveys.look([machine]);
         });
+
       return { task };
     },
   });
@@ -143,6 +158,7 @@ async function run(
     session.installed = undefined;
     leader.log("info", describeError(error), { machine: session.link.inventory.machineId });
   });
+
   await session.installed;
   return session.link.runVolumeEngine(args, input);
 }
@@ -157,6 +173,7 @@ async function sendOrder(
   const { clock, view } = leader;
   const { epoch, bytes } = volume;
   const last = session.turns.get(name);
+
   // A signal that arrives during the call lowers `dueMs`.
   const turn = {
     epoch,
@@ -164,19 +181,24 @@ async function sendOrder(
     count: last?.epoch === epoch ? last.count + 1 : 1,
     dueMs: Number.POSITIVE_INFINITY,
   };
+
   const beganMs = clock.now();
   session.turns.set(name, turn);
+
   try {
     const canGrow = canGrowAhead(name, volume, leader.syncVolumes.observe(name));
     const report = parseReport(
       await run(leader, session, ["apply", name], encodeOrder(view.state, volume, order, canGrow)),
     );
     session.reports.set(name, report);
+
     const isSteady = report.peerDisk === "current" && order.isMounted === (report.mount === "yes");
     const pauseMs = isSteady ? STEADY_MS : Math.min(STEADY_MS, CHANGING_MS * Math.ceil(turn.count / 3));
+
     // Orders run with the priority of the lease, so repeating them must not keep an overloaded machine busy.
     const loadPauseMs = turn.count > 2 ? Math.min(4 * (clock.now() - beganMs), SURVEY_MS) : 0;
     turn.dueMs = Math.min(turn.dueMs, clock.now() + Math.max(pauseMs, loadPauseMs));
+
     // A new or larger copy has taken some of the machine's room.
     if (last?.bytes !== bytes) session.surveyDueMs = 0;
   } catch (error) {
@@ -193,10 +215,12 @@ function cleanupOf(
 ): string[] | undefined {
   const volume = syncVolumes.get(name);
   if (volume?.isUnconfirmed) return undefined;
-  if (!isUp)
+  if (!isUp) {
     return volume && deletableCopies(volume).some((copy) => copy.id === id)
       ? ["delete", name, id]
       : undefined;
+  }
+
   return volume && orderFor(volume, machine)
     ? undefined
     : ["down", name, String((volume ?? record)?.epoch ?? 0)];

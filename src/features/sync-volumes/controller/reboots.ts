@@ -30,19 +30,23 @@ export function createVolumeReboots(leader: Leader, reconsider: () => void): Vol
 
   const prepared = (): typeof last => (last?.slot === state.rebootTurn ? last : undefined);
   const missingOn = (machine: string) => leader.syncVolumes.surveyOf(machine)?.missing;
+
   const volumes = () =>
     [...state.syncVolumes].flatMap(([name, volume]) =>
       volume.access === "down" ? [] : { name, volume, seen: leader.syncVolumes.observe(name) },
     );
+
   const departing = (): string | undefined => {
     const { slot, untilMs = 0 } = prepared() ?? {};
     return slot && clock.now() < untilMs && isRebooting(state, slot.machine) ? slot.machine : undefined;
   };
+
   return {
     departing,
     obstacle: (next) => {
       const exposed = volumes().find(({ name, volume, seen }) => awaitsCopy(name, volume, seen, next));
       if (exposed) return `the volume of ${exposed.volume.unit} does not have two good copies`;
+
       const { slot, wasAble } = prepared() ?? {};
       return slot && wasAble && volumes().length > 0 && !missingOn(slot.machine)
         ? `machine ${slot.machine} has not been checked for DRBD`
@@ -52,11 +56,13 @@ export function createVolumeReboots(leader: Leader, reconsider: () => void): Vol
     prepare: () => {
       const slot = state.rebootTurn;
       if (!slot) return;
+
       last = { slot, untilMs: clock.now() + PREPARED_MS_MAX, wasAble: missingOn(slot.machine)?.length === 0 };
       reconsider();
     },
     preparation: () => {
       const machine = departing();
+
       // An update agent may hold its slot for long, so its preparation is not renewed.
       if (machine === undefined) return volumes().length > 0 && !prepared()?.slot.isLock ? "needed" : "done";
       return volumes().some(({ volume, seen }) => dependsOn(volume, seen, machine)) ? "pending" : "done";

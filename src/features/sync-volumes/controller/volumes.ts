@@ -56,20 +56,25 @@ export interface SyncVolumes
 export function followVolumes(leader: Leader): SyncVolumes {
   const { view } = leader;
   const { state } = view;
+
   /** The service of each volume, also before it has a record. */
   const services = new Map<string, string>();
   const shown = new Map<string, string>();
 
   const observe = createObserver(leader);
+
   const statusOf = (unit: string): VolumeStatus | undefined => {
     const name = useOf(view, unit)?.name;
     if (name === undefined) return undefined;
+
     const volume = state.syncVolumes.get(name);
     if (volume?.access === "down" && !state.units.has(unit)) return undefined;
+
     const status: VolumeStatus =
       volume && volume.contents !== "outside"
         ? describeVolume(view, name, volume, observe(name))
         : { ...notCreated, bytes: declaredBytes(view, unit) };
+
     const problem =
       status.problem ?? decisions.problem(name) ?? machines.problemOf(name, volume?.primary.machine ?? "");
     return { ...status, problem: problem === undefined ? null : nameMachines(problem, state.machines) };
@@ -80,45 +85,58 @@ export function followVolumes(leader: Leader): SyncVolumes {
 
   /** One at a time, so that two volumes do not choose the same number. */
   const inTurn = limitConcurrency(1);
+
   const decide = (name: string): Verdict<() => Promise<void>> => {
     const volume = state.syncVolumes.get(name);
     const unit = services.get(name) ?? volume?.unit;
+
     // The cluster from which this one was restored may still be giving orders.
     if (unit === undefined || awaitedMachines(state).length > 0) return {};
-    if (mustEstablish(view, name, unit))
+    if (mustEstablish(view, name, unit)) {
       return { task: () => inTurn(() => establishNow(leader, name, unit)) };
+    }
+
     if (!volume) return {};
     if (mayUseSurvivor(view, volume, observe(name))) return { task: () => useSurvivor(leader, name, volume) };
+
     const isRenamed = unit !== volume.unit && homeOf(state, volume.unit) === null;
     const transition = isRenamed ? { unit } : decideVolume(leader.situation(), name, volume, observe(name));
     return transition ? { task: () => change(name, volume, transition) } : { againMs: RECHECK_MS };
   };
+
   const show = (name: string): void => {
     const unit = services.get(name) ?? "";
     const text = JSON.stringify(statusOf(unit));
     if (shown.get(name) !== text) leader.watchers.touch(view.catalog.group(unit));
     shown.set(name, text);
   };
+
   const decisions = createQueue(leader, {
     decide,
     perform: (_, task) => task(),
     backoffMs: [500, RECHECK_MS],
     onProblem: show,
   });
+
   const decideAlert = (_: unknown, name: string): Verdict<Command> => {
     const volume = state.syncVolumes.get(name);
     const reason = volume && whyWaiting(view, name, volume, observe(name));
     if (!reason) return {};
+
     return { task: { kind: "data-waiting", unit: volume.unit, reason }, stableForMs: WAITING_MS };
   };
+
   const alerts = createQueue(leader, agreeOn(leader, decideAlert));
+
   const reconsider = (names: Iterable<string>): void => {
     for (const name of names) {
       for (const queue of [decisions, alerts]) queue.look([name]);
       show(name);
     }
+
     queueMicrotask(() => leader.startOrder.look([awaitedVolume]));
   };
+
   const machines = followMachines(leader, reconsider);
   view.volumeSurveyOf = machines.surveyOf;
 
@@ -128,8 +146,10 @@ export function followVolumes(leader: Leader): SyncVolumes {
       const unit = restores ?? backup?.of ?? changed;
       const name = volumeNameOf(view, unit);
       if (name !== undefined && state.units.has(unit)) services.set(name, unit);
+
       return name ?? [];
     });
+
   return {
     ...machines,
     reboots: createVolumeReboots(leader, () => reconsider(state.syncVolumes.keys())),
@@ -144,6 +164,7 @@ export function followVolumes(leader: Leader): SyncVolumes {
     look: (keys, subject) => {
       const names = new Set(subject === "units" ? namesOf(keys) : state.syncVolumes.keys());
       if (names.size === 0) return;
+
       reconsider(names);
       machines.look(names);
     },
@@ -156,23 +177,29 @@ export function followVolumes(leader: Leader): SyncVolumes {
 function createObserver(leader: Leader): SyncVolumes["observe"] {
   const { view, clock } = leader;
   const progress = new Map<string, { stage: string; unsynced: (number | undefined)[]; atMs: number }>();
+
   const stalledMs = (name: string): number => {
     const { phase, access, primary, secondary } = view.state.syncVolumes.get(name) ?? {};
     const own = leader.syncVolumes.reportOf(name, primary?.machine ?? "");
+
     // A secondary that has just booted gets the whole time to connect.
     const bootId = view.state.machines.get(secondary?.machine ?? "")?.bootId;
     const stage = [phase, access, primary?.id, secondary?.id, bootId, own?.disk].join();
+
     // The secondary's figure counts too, because an overloaded primary may be slow to report.
     const other = leader.syncVolumes.reportOf(name, secondary?.machine ?? "");
     const unsynced = [own, other].map((report) => report?.peerDisk && report.unsyncedBytes);
     const last = progress.get(name);
+
     const hasShrunk = unsynced.some(
       (bytes, side) => bytes !== undefined && bytes < (last?.unsynced[side] ?? 0),
     );
+
     const atMs = last?.stage === stage && !hasShrunk ? last.atMs : clock.now();
     progress.set(name, { stage, unsynced, atMs });
     return clock.now() - atMs;
   };
+
   return (name: string): Observations => ({
     stalledMs: stalledMs(name),
     departing: leader.syncVolumes.reboots.departing(),
@@ -189,6 +216,7 @@ async function commit(
 ): Promise<void> {
   const { view, syncVolumes } = leader;
   const { unit, secondary, contents } = next;
+
   // A replaced machine must not be able to connect again.
   const isNewLink = !next.secret || ![before?.primary.id, before?.secondary?.id].includes(secondary?.id);
   const link = isNewLink && {
@@ -196,6 +224,7 @@ async function commit(
     isEncrypted: needsEncryption(next, syncVolumes.observe(name)),
     ...newTunnel(view),
   };
+
   const isInside = contents === "inside" && declaredVolume(view, unit) === name;
   const answer = await leader.propose({
     kind: "sync-volume",
@@ -204,6 +233,7 @@ async function commit(
     volume: { ...next, ...link },
     paths: isInside ? derivedLayoutOf(view.catalog, unit) : undefined,
   });
+
   if (answer.ok || answer.code !== "stale-decision") resultOf(answer);
 }
 
@@ -218,8 +248,10 @@ async function establishNow(leader: Leader, name: string, unit: string): Promise
   await untilObserved(leader, [...view.state.machines.keys()]);
   await syncVolumes.surveyAll();
   if (!mustEstablish(view, name, unit)) return;
+
   const before = view.state.syncVolumes.get(name);
   const next = establish(leader.situation(), name, unit, syncVolumes.observe(name));
   if (next.epoch !== before?.epoch) return commit(leader, name, before, next);
+
   throw new FlotillaError("machine-away", "an unreachable machine may have a later copy of the volume");
 }

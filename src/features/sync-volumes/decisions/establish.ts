@@ -19,6 +19,7 @@ export function mustEstablish(view: View, name: string, unit: string): boolean {
   const home = homeOf(view.state, unit);
   if (volume?.isUnconfirmed) return true;
   if (home === null || declaredVolume(view, unit) !== name) return false;
+
   return (
     !volume ||
     volume.contents === "outside" ||
@@ -38,6 +39,7 @@ export function establish(
   const stored = [...machines.keys()].flatMap((id) => seen.surveyOf(id)?.copies ?? []);
   const records = [known, ...stored.map((copy) => (copy.name === name ? copy.record : undefined))];
   const [latest] = records.flatMap((record) => record ?? []).sort((a, b) => b.epoch - a.epoch);
+
   // An unreachable machine may remember an earlier volume of this name. The clock outruns its epochs.
   const epoch = Math.max(Math.floor(wallMs), (latest?.epoch ?? 0) + 2);
   const number = freeNumber(view, name, latest?.number);
@@ -53,6 +55,7 @@ export function establish(
   const bytes = roundSize(declaredBytes(view, unit));
   const obstacle = whyUnable(home, seen.surveyOf(home), bytes);
   if (obstacle !== undefined) throw new FlotillaError("volume-unavailable", obstacle);
+
   const peer = chooseMachine(view, unit, bytes, seen, [home]);
   return {
     unit,
@@ -76,10 +79,13 @@ export function establish(
 /** A machine stores each record before it acts on it. So there is no later one if every possible primary has shown its own. */
 function isLatest(view: View, name: string, record: SyncVolume, seen: Observations): boolean {
   const { unit, phase, primary, secondary, contents } = record;
+
   const isHeard = (id: string): boolean =>
     seen.surveyOf(id) !== undefined || statusOf(view, unit, id) === "gone";
+
   const possible =
     secondary && (phase === "joining" || phase === "mirrored") ? [primary, secondary] : [primary];
+
   const isEmpty = phase === "creating" || contents === "outside";
   return (
     [...view.state.machines.keys()].every(isHeard) &&
@@ -91,6 +97,7 @@ function freeNumber({ state }: View, name: string, preferred = 0): number {
   const taken = [...state.syncVolumes].flatMap(([other, { number }]) => (other === name ? [] : number));
   const free = [preferred, ...Array(VOLUMES_MAX).keys()].find((number) => !taken.includes(number));
   if (free !== undefined) return free;
+
   throw new FlotillaError("volume-unavailable", `the cluster already has ${VOLUMES_MAX} synchronous volumes`);
 }
 
@@ -99,5 +106,6 @@ export function whyUnable(machine: string, survey: Survey | undefined, bytes: nu
   if (!survey) return `machine ${machine} does not respond`;
   if (survey.missing.length > 0) return describeMissing(machine, survey.missing);
   if (roomOf(survey) >= bytes) return undefined;
+
   return `machine ${machine} has room for ${formatSize(Math.max(0, roomOf(survey)))} in /var/lib, and the volume needs ${formatSize(bytes)}`;
 }

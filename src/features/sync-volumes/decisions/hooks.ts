@@ -41,6 +41,7 @@ export interface Use {
 export function useOf(view: View, unit: string): Use | undefined {
   const name = volumeNameOf(view, unit);
   if (name === undefined) return undefined;
+
   const volume = view.state.syncVolumes.get(name);
   if (volume && hasContents(volume)) return { unit, name, volume };
   return declaredVolume(view, unit) === undefined ? undefined : { unit, name, volume: undefined };
@@ -70,12 +71,16 @@ function whyNotOn(view: View, { unit, volume }: Use, machine: string): string | 
     if (!dataset || isLossAccepted(dataset) || dataset.machine === machine) return undefined;
     return `the data of ${unit} are still on the disk of machine ${dataset.machine}; if that is gone for good, apply the former DataStandby= again`;
   }
+
   const usable = usableMachines(volume);
   if (usable.includes(machine)) return undefined;
+
   const hint = `see flotillactl data list ${unit}`;
   if (usable.length === 0) return `the volume of ${unit} has no copy that is known to be good; ${hint}`;
-  if (volume.contents === "moving")
+  if (volume.contents === "moving") {
     return `${unit} must first start on machine ${usable[0]}, which moves its data; ${hint}`;
+  }
+
   return `the volume of ${unit} has a good copy only on ${usable.map((id) => `machine ${id}`).join(" and ")}; ${hint}`;
 }
 
@@ -93,6 +98,7 @@ export const hooks: DecisionHooks = {
       .map((message) => ({ machine, constraint: "DataStandby=", message })),
   whyEvicted: (view, member, machine) => {
     if (view.state.syncVolumes.size === 0) return undefined;
+
     return usesInGroup(view, member)
       .filter(({ unit, volume }) => volume && homeOf(view.state, unit) === machine)
       .flatMap((use) => whyNotOn(view, use, machine) ?? [])[0];
@@ -102,11 +108,15 @@ export const hooks: DecisionHooks = {
   scoreMachines: (view, [member = ""], scores) => {
     for (const { unit, volume } of usesInGroup(view, member)) {
       if (volume?.secondary) scores.set(volume.secondary.machine, 3);
-      if (volume) scores.set(volume.primary.machine, 4);
-      else
-        for (const id of view.state.machines.keys())
-          if (!scores.has(id) && !canStoreCopy(view.volumeSurveyOf?.(id), declaredBytes(view, unit)))
+      if (volume) {
+        scores.set(volume.primary.machine, 4);
+      } else {
+        for (const id of view.state.machines.keys()) {
+          if (!scores.has(id) && !canStoreCopy(view.volumeSurveyOf?.(id), declaredBytes(view, unit))) {
             scores.set(id, -1);
+          }
+        }
+      }
     }
   },
 };

@@ -53,6 +53,7 @@ export interface Observations {
 /** One sentence about everything that a machine lacks. */
 export function describeMissing(machine: string, missing: Survey["missing"] = []): string | undefined {
   if (missing.length === 0) return undefined;
+
   const things = missing.map(({ what }) => what).join(", and ");
   const remedies = missing.map(({ remedy }) => remedy).join(", and ");
   return `machine ${machine} is missing ${things}: ${remedies}`;

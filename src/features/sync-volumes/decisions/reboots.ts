@@ -7,11 +7,14 @@ import { currentReport, isMirroring } from "./transitions.ts";
 /** Whether reboots must wait for the second copy. That of the `next` machine to reboot would be lost again anyway. */
 export function awaitsCopy(name: string, volume: SyncVolume, seen: Observations, next?: string): boolean {
   const { phase, primary, secondary } = volume;
+
   // No machine can take one, so the wait would never end.
   if (!secondary) return false;
+
   const own = currentReport(volume, primary, seen);
   if (own?.disk !== "current" || isDeleted(seen, name, primary)) return true;
   if (secondary.machine === next) return false;
+
   return phase !== "mirrored" || !isMirroring(own) || isDeleted(seen, name, secondary);
 }
 

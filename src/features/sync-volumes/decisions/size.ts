@@ -10,6 +10,7 @@ import { currentReport, type Transition } from "./transitions.ts";
 const GROW_AT = 0.7;
 const WARN_AT = 0.8;
 const STEP_BYTES = 64 * 2 ** 20;
+
 /** XFS keeps some of each addition for its metadata. */
 const USABLE_SHARE = 0.95;
 
@@ -57,6 +58,7 @@ function targetSize(volume: SyncVolume, own: FullReport, declared: number, limit
   const lacking = own.wantedBytes - own.usedBytes - own.availableBytes;
   const requested = [declared, bytes + lacking / USABLE_SHARE].map(roundSize).filter((size) => size <= limit);
   const automatic = roundDown(Math.min(ampleSize(volume, own, 0), limit - spareBytes(bytes)));
+
   return Math.max(bytes, automatic, ...requested);
 }
 
@@ -68,6 +70,7 @@ function correctSize(
   seen: Observations,
 ): number {
   if (own.bytes >= bytes) return Math.max(bytes, roundDown(own.bytes + STEP_BYTES / 2));
+
   const isRefused = own.problem !== undefined && (largestSize(name, primary, seen) ?? bytes) < bytes;
   const allocated = findCopy(seen, name, primary)?.bytes ?? 0;
   return isRefused && allocated >= roundDown(own.bytes) ? Math.min(bytes, allocated) : bytes;
@@ -84,27 +87,35 @@ export function changeSize(
   const { bytes, primary, secondary, phase } = volume;
   const own = currentReport(volume, primary, seen);
   if (!own?.usedBytes) return undefined;
+
   const corrected = correctSize(name, volume, own, seen);
   if (corrected !== bytes) return { bytes: corrected };
+
   const here = largestSize(name, primary, seen);
   const there = (secondary && largestSize(name, secondary, seen)) ?? (phase === "alone" ? here : undefined);
   const isSurveyed = here !== undefined && there !== undefined;
   const hasGrown = own.bytes >= bytes;
+
   // Another program may have taken the secondary's room since the last decision.
   const isBlocked = !hasGrown && currentReport(volume, secondary, seen)?.problem !== undefined;
   if (isSurveyed && (hasGrown || isBlocked)) {
     const ahead = Math.min(ampleSize(volume, own, own.incomingBytes), forecastLimit(name, volume, seen));
     const possible = Math.max(roundDown(ahead), targetSize(volume, own, declared, Math.min(here, there)));
     if (hasGrown && possible > bytes) return { bytes: possible };
+
     const needed = hasGrown ? targetSize(volume, own, declared, here) : bytes;
     const isRequired = isBlocked || needed === roundSize(declared) || isAnnounced(own);
+
     // There is only one good copy during a rebuild, which a little more room does not justify.
     const isWorthwhile = isRequired
       ? needed > there && (isBlocked || needed > bytes)
       : needed >= 1.25 * bytes;
     const relocation = isWorthwhile && relocate(needed + (isRequired ? 0 : spareBytes(bytes)));
     if (relocation) return { ...relocation, bytes: needed };
-  } else if (own.problem === undefined) return undefined;
+  } else if (own.problem === undefined) {
+    return undefined;
+  }
+
   const isFull = own.bytes - own.availableBytes > (volume.isFull ? GROW_AT : WARN_AT) * own.bytes;
   return isFull === volume.isFull || isAnnounced(own) ? undefined : { isFull };
 }

@@ -22,6 +22,7 @@ export function recordDiskError(
   const own = currentReport(volume, volume.primary, seen);
   if (volume.isUnconfirmed || !supports(state, "volume-disk-errors")) return undefined;
   if (volume.hasDiskError) return own && isMirroring(own) ? { hasDiskError: false } : undefined;
+
   const witness = currentReport(volume, volume.secondary, seen);
   const hasFailed = own
     ? own.mount !== "no" && isUnreadable(own)
@@ -31,6 +32,7 @@ export function recordDiskError(
 
 /** A machine signals a disk error at once. This allows for a lost signal and the next regular report. */
 const REPORT_MS = 10_000;
+
 /** Machines that get their power back together do not boot equally fast. */
 const BOOT_MS = 60_000;
 
@@ -41,6 +43,7 @@ export function survivorRiskMs(view: View, volume: SyncVolume, seen: Observation
   if (phase !== "mirrored" || contents !== "inside" || volume.isUnconfirmed) return undefined;
   if (volume.hasDiskError || state.maintenance || !supports(state, "volume-disk-errors")) return undefined;
   if (currentReport(volume, primary, seen)?.disk !== "unverified") return undefined;
+
   // The survivor has had a new lease since its return, so only the other machine's record may still show a longer one.
   const riskMs =
     REPORT_MS +
@@ -52,6 +55,7 @@ export function survivorRiskMs(view: View, volume: SyncVolume, seen: Observation
 function unreportedMs(view: View, unit: string, id: string): number {
   const record = view.state.machines.get(id) ?? view.state.leftLeases.get(id);
   if (!record || record.hold) return Infinity;
+
   const { leaseInForce } = record;
   return longestTermMs(record) + failoverDelayMs(view, unit, leaseInForce) + leaseInForce.graceMs;
 }
@@ -61,6 +65,7 @@ export function mayUseSurvivor(view: View, volume: SyncVolume, seen: Observation
   const { unit, secondary } = volume;
   const riskMs = survivorRiskMs(view, volume, seen);
   if (riskMs === undefined || riskMs > (view.catalog.get(unit)?.flotilla.maxDataLossMs ?? 0)) return false;
+
   const { status = "lost" } = view.state.machines.get(secondary?.machine ?? "") ?? {};
   return status === "lost" && seen.stalledMs > BOOT_MS && isWanted(view, unit);
 }

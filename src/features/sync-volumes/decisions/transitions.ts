@@ -55,8 +55,10 @@ export function orderFor(
 ): Order | undefined {
   const mode = modes[phase];
   if (access === "down") return undefined;
-  if (machine === primary.machine)
+  if (machine === primary.machine) {
     return { role: "primary", mode, isMounted: access === "mounted", copy: primary, peer: secondary };
+  }
+
   if (machine !== secondary?.machine) return undefined;
   return { role: "secondary", mode, isMounted: false, copy: secondary, peer: primary };
 }
@@ -96,6 +98,7 @@ export type Transition = Partial<Omit<SyncVolume, "epoch">>;
 
 /** How long two copies may take to connect. */
 const CONNECT_MS = 30_000;
+
 /** How long a primary may take to flush and unmount, before it is treated as failed. */
 const UNMOUNT_MS = 600_000;
 
@@ -112,6 +115,7 @@ export function currentReport<R extends Report>(
 export function nextTransition(volume: SyncVolume, facts: Facts): Transition | undefined {
   if (volume.isUnconfirmed) return undefined;
   if (volume.access === "down") return facts.isNeeded ? { access: "mounted" } : undefined;
+
   const own = currentReport(volume, volume.primary, facts);
   return (
     (own && (changePhase(volume, facts, own) ?? changeFault(volume, facts, own))) ??
@@ -127,14 +131,17 @@ function changePhase(volume: SyncVolume, facts: Facts, own: Report): Transition 
   const { phase, secondary, retired } = volume;
   if (phase === "creating" || phase === "forced") {
     if (own.mount === "yes") return { phase: "alone" };
+
     // One copy is better than an outage. The second is then added like a replacement.
     const isLate = secondary && own.peerDisk === undefined && facts.stalledMs > CONNECT_MS;
     return isLate ? { secondary: null, retired: [...retired, secondary] } : undefined;
   }
+
   // A primary that may write alone before its peer shuts down does not have to wait for the leader then.
   const isPaired = secondary !== null && isMirroring(own) && secondary.machine !== facts.departing;
   if (phase === "alone") return isPaired ? { phase: "joining" } : undefined;
   if (isPaired) return phase === "joining" ? { phase: "mirrored" } : undefined;
+
   return own.disk === "current" ? goAlone(volume, facts.wallMs) : undefined;
 }
 
@@ -153,15 +160,21 @@ function changeFault(volume: SyncVolume, facts: Facts, own: Report): Transition 
   const isSound = own.disk === "current" && own.mount !== "broken";
   if (volume.isFaulty) return isSound ? { isFaulty: false } : undefined;
   if (isSound || volume.phase === "creating") return undefined;
+
   const successor = successorOf(volume);
+
   // Two failed copies would swap their roles without end.
-  if (successor !== undefined && own.mount === "no" && isUnreadable(facts.reportOf(successor)))
+  if (successor !== undefined && own.mount === "no" && isUnreadable(facts.reportOf(successor))) {
     return undefined;
+  }
+
   const canLeave = successor !== undefined && facts.canFailOver;
+
   // A primary without a disk keeps working through its peer, which is better than stopping.
   const worksRemotely = own.mount === "yes" && own.peerDisk === "current";
   const hasFailed = isUnreadable(own) && (canLeave || !worksRemotely);
   const isCutOff = own.peerDisk === undefined && facts.stalledMs > CONNECT_MS;
+
   const isPeerBetter =
     isCutOff && canLeave && currentReport(volume, volume.secondary, facts)?.disk === "current";
   return own.mount === "broken" || hasFailed || isPeerBetter ? { isFaulty: true } : undefined;
@@ -171,16 +184,22 @@ function changeAccess(volume: SyncVolume, facts: Facts, own: Report | undefined)
   const { primary, secondary, isFaulty } = volume;
   const { home, isNeeded, statusOf } = facts;
   const isAway = ["away", "gone"].includes(statusOf(primary.machine));
+
   const isReleased =
     isAway || (volume.access === "unmounted" && (own?.mount === "no" || facts.stalledMs > UNMOUNT_MS));
+
   const successor = successorOf(volume);
+
   // The volume of a service that is not placed also has to regain its second copy.
   const isStranded = home === null && (isFaulty || statusOf(primary.machine) !== "up");
   const isSwapping =
     successor !== undefined && (home === successor || (isStranded && statusOf(successor) === "up"));
+
   if (!isNeeded && isReleased) return { access: "down" };
-  if (isSwapping && isReleased && secondary)
+  if (isSwapping && isReleased && secondary) {
     return { primary: secondary, secondary: primary, access: "mounted", isFaulty: false };
+  }
+
   const access = !isNeeded || isSwapping || (isFaulty && home === null) ? "unmounted" : "mounted";
   return access === volume.access ? undefined : { access };
 }
@@ -192,6 +211,7 @@ export const replacementDelayMs = ({ bytes }: SyncVolume): number =>
 function changeSecondary(volume: SyncVolume, facts: Facts, own: Report): Transition | undefined {
   const { phase, secondary } = volume;
   const isUnwanted = !secondary || ["leaving", "gone"].includes(facts.statusOf(secondary.machine));
+
   const isOverdue =
     phase === "alone" && own.peerDisk !== "partial" && facts.stalledMs > replacementDelayMs(volume);
   const machine =
@@ -204,6 +224,7 @@ export function replaceSecondary(volume: SyncVolume, facts: Facts, machine: stri
   const { phase, access, epoch, retired } = volume;
   if (phase === "creating" || phase === "forced" || access !== "mounted") return undefined;
   if (currentReport(volume, volume.primary, facts)?.disk !== "current") return undefined;
+
   const { secondary } = goAlone(volume, facts.wallMs);
   return {
     phase: "alone",

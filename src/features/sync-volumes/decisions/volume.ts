@@ -37,18 +37,23 @@ export function decideVolume(
   const transition =
     recordDiskError(now.view, volume, seen) ?? changeContents(now, volume) ?? nextTransition(volume, facts);
   if (transition || volume.access !== "mounted") return transition;
+
   const deleted = deletableCopies(volume).filter(
     (copy) =>
       !now.view.state.machines.has(copy.machine) ||
       (seen.surveyOf(copy.machine) && !findCopy(seen, name, copy)),
   );
   if (deleted.length > 0) return { retired: volume.retired.filter((copy) => !deleted.includes(copy)) };
+
   const needed = neededSecondary(now.view, volume, facts, seen);
   if (needed !== undefined) return replaceSecondary(volume, facts, needed);
+
   const isEncrypted = needsEncryption(volume, seen);
   if (isEncrypted !== volume.isEncrypted) return { isEncrypted };
+
   const tunnel = isOldTunnelDown(volume, seen) && newTunnel(now.view);
   if (tunnel) return tunnel;
+
   return changeSize(name, volume, declaredBytes(now.view, volume.unit), seen, (bytes) => {
     const machine = largerSecondary(now.view, volume, bytes, seen);
     return machine === undefined ? undefined : replaceSecondary(volume, facts, machine);
@@ -64,6 +69,7 @@ const TUNNEL_DOWN_MS = 30_000;
 function isOldTunnelDown(volume: SyncVolume, seen: Observations): boolean {
   const { phase, isEncrypted, tunnelPrefix, primary, secondary } = volume;
   if (phase !== "alone" || !isEncrypted || tunnelPrefix || seen.stalledMs < TUNNEL_DOWN_MS) return false;
+
   return [primary, secondary]
     .map((copy) => currentReport(volume, copy, seen))
     .every((report) => report && !report.peerDisk);
@@ -85,21 +91,26 @@ function neededSecondary(
   const { unit, phase, contents, primary, secondary, bytes } = volume;
   if (phase !== "mirrored" || contents !== "inside" || !secondary) return undefined;
   if (!isWanted(view, unit) || keepsCopies(view, unit)) return undefined;
+
   // An unverified revision may be rolled back, together with its constraints.
   if (view.catalog.group(unit).some((one) => view.state.units.get(one)?.trial)) return undefined;
+
   // A group runs only where all of its volumes are, so the others follow the first.
   const first = usesInGroup(view, unit).sort((a, b) => (a.name < b.name ? -1 : 1))[0]?.volume;
   if (first && first.unit !== unit) {
     const pair = [first.primary.machine, first.secondary?.machine ?? ""];
     if (first.phase !== "mirrored" || pair.includes(secondary.machine)) return undefined;
+
     return pair.find(
       (id) => id !== primary.machine && facts.statusOf(id) === "up" && canStoreCopy(seen.surveyOf(id), bytes),
     );
   }
+
   const canRunOn = (id: string | undefined): boolean => {
     const machine = view.state.machines.get(id ?? "");
     return machine !== undefined && accepts(view, unit, machine);
   };
+
   if (facts.home !== null || facts.canFailOver || canRunOn(primary.machine)) return undefined;
   const spare = facts.spare();
   return canRunOn(spare) ? spare : undefined;
@@ -110,6 +121,7 @@ export function factsOf({ view, wallMs }: Situation, volume: SyncVolume, seen: O
   const { state } = view;
   const home = homeOf(state, unit);
   const successor = state.machines.get(secondary?.machine ?? "");
+
   return {
     ...seen,
     wallMs,
@@ -128,8 +140,10 @@ export function factsOf({ view, wallMs }: Situation, volume: SyncVolume, seen: O
 export function statusOf({ state, catalog }: View, unit: string, id: string): ReturnType<Facts["statusOf"]> {
   const machine = state.machines.get(id);
   if (!machine) return "gone";
-  if (!isObeying(machine))
+  if (!isObeying(machine)) {
     return machine.suspected?.isDead || machine.isRemoving || machine.isDrained ? "gone" : "away";
+  }
+
   const isExcluded = catalog
     .group(unit)
     .some((one) => unmatchedMetadata(catalog.get(one)?.fleet.metadata ?? [], machine.metadata) !== undefined);
@@ -156,6 +170,7 @@ export function chooseMachine(
       statusOf(view, unit, id) === "up" &&
       canStoreCopy(surveyOf(id), bytes),
   );
+
   return (able.find((machine) => accepts(view, unit, machine)) ?? able[0])?.id;
 }
 
@@ -177,6 +192,7 @@ function changeContents(
   if (!view.state.units.has(unit) || contents === goal || contents === "outside") return undefined;
   if (contents === "inside") return { contents: "moving" };
   if (phase === "creating") return goal === "outside" ? { contents: goal } : undefined;
+
   const placement = view.state.placements.get(unit);
   const { active, started } = machines.get(placement?.machine ?? "")?.units?.of(unit) ?? {};
   return active === "active" && started === placement?.generation ? { contents: goal } : undefined;
@@ -191,6 +207,7 @@ export function largerSecondary(
 ): string | undefined {
   // A group could not fail over if one of its volumes went elsewhere.
   if (keepsCopies(view, unit) || usesInGroup(view, unit).length > 1) return undefined;
+
   const id = chooseMachine(view, unit, bytes, seen, [primary.machine, secondary?.machine]);
   const machine = view.state.machines.get(id ?? "");
   return machine && accepts(view, unit, machine) ? id : undefined;

@@ -10,6 +10,7 @@ import { adviceOn } from "./advice.ts";
 function formatCopies({ copies }: VolumeView): string {
   if (copies === null) return "-";
   if (copies.problem !== null) return "unknown";
+
   const others = copies.each.filter(({ state }) => state !== "whole").map(({ state }) => state);
   const whole = copies.each.length - others.length;
   return [`${whole}/${copies.each.length}`, ...[...new Set(others)].sort()].join(" ");

@@ -16,20 +16,25 @@ interface ReleaseOptions {
 }
 
 async function release(name: string, options: ReleaseOptions, self: Command): Promise<void> {
-  if (!options.confirmDead)
+  if (!options.confirmDead) {
     throw usageError(
       "volume release requires --confirm-dead",
       "use this option only if you are sure that the volume's owner is powered off",
     );
+  }
+
   const session = await openSession(self);
   const { volumes } = await session.client.call("GET /v1/volumes");
   const volume = volumes.find((one) => one.driver !== null && one.name === name);
-  if (!volume)
+  if (!volume) {
     throw new FlotillaError("volume-not-found", `volume ${name} does not exist or has no driver`, {
       hint: "run flotillactl list-volumes to see all volumes",
     });
+  }
+
   const owner = volume.problem?.owner ?? undefined;
   if (owner === undefined) throw noOwnerError(volume);
+
   await confirmRelease(volume, owner, options.confirm, session);
   const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
   await session.client.call("POST /v1/volumes/:name/release", { path: { name }, body: { owner, operator } });
@@ -40,6 +45,7 @@ async function release(name: string, options: ReleaseOptions, self: Command): Pr
 function noOwnerError({ name, owners, state }: VolumeView): FlotillaError {
   const [machine] = owners;
   if (machine === undefined) return new FlotillaError("volume-not-held", `volume ${name} has no known owner`);
+
   return new FlotillaError("volume-not-held", `volume ${name} is ${state} on ${callMachine(machine)}`, {
     hint: `if that machine is powered off, run flotillactl machine confirm-dead ${machine.address} to release its volumes`,
   });
@@ -51,13 +57,16 @@ async function confirmRelease(
   given: string | undefined,
   { signal }: Session,
 ): Promise<void> {
-  if (given === undefined)
+  if (given === undefined) {
     tell(
       `Volume ${name} is attached to ${owner}, which may still be using it.\n` +
         "Make sure that this host is powered off. Otherwise two hosts will write to the volume and corrupt its data.",
     );
+  }
+
   const again = given ?? (await askFor("Type the volume name to confirm", signal));
   if (again?.trim() === name) return;
+
   throw new FlotillaError("not-confirmed", `nothing was changed: the volume name ${name} was not confirmed`, {
     hint: `type the name at the prompt, or use --confirm ${name}`,
   });

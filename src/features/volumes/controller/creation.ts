@@ -18,13 +18,18 @@ export function createProvisioner(context: LeaderContext): LeaderComponent {
       const { volume, limitS } = driver;
       const link = controllers.get(machine)?.link;
       const answer = await link?.callDriver({ mount, driver, limitS }, { verb: "create", sizeBytes });
-      if (answer?.kind !== "done" && answer?.kind !== "failed")
+      if (answer?.kind !== "done" && answer?.kind !== "failed") {
         throw new FlotillaError("driver-failed", `machine ${machine} cannot run driver ${driver.name} now`);
+      }
+
       const problem =
         answer.kind === "failed" ? { code: answer.code, message: answer.message, owner: null } : null;
+
       const isCreated = answer.kind === "done" && answer.output === "created";
-      if (problem === null || problem.message !== volumeOf(view.state, volume).problem?.message)
+      if (problem === null || problem.message !== volumeOf(view.state, volume).problem?.message) {
         resultOf(await propose({ kind: "volume-provisioned", volume, machine, isCreated, problem }));
+      }
+
       if (problem) throw new FlotillaError(problem.code, problem.message);
     },
   });

@@ -17,6 +17,7 @@ import { createProvisioner } from "./creation.ts";
 
 /** Delay before the first try, in milliseconds: if another machine gets the volume, its driver takes it from the old one. */
 const WAIT_MS = 2_000;
+
 /** The time after which an unobserved driver call has ended: its timeout on a clock that may be slow, plus a margin. */
 const graceMs = (limitS: number): number => limitS * 1_100 + 10_000;
 
@@ -27,6 +28,7 @@ const BACKOFF_MS = [5_000, 300_000] as const;
 function detachLeftovers(context: LeaderContext): Concern<string> {
   const { view, clock, propose, controllers, situation } = context;
   const { state } = view;
+
   /** When this leader began the last detachment of each volume. */
   const begunMs = new Map<string, number>();
   let round = 0;
@@ -43,30 +45,42 @@ function detachLeftovers(context: LeaderContext): Concern<string> {
     const { limitS } = question;
     const link = controllers.get(by)?.link;
     if (!link) throw notDetached(`machine ${by} is not connected`);
+
     // The machine ends the driver at this time by its own clock, so the next leader knows how long to wait.
     const until = deadlineOf(link, limitS);
     begunMs.set(volume, clock.now());
+
     const { detaching } = volumeOf(state, volume);
-    if (detaching && detaching.owner !== owner)
+    if (detaching && detaching.owner !== owner) {
       await propose({ kind: "volume-detached", volume, owner: detaching.owner, by, problem: null });
-    if (detaching?.owner !== owner)
+    }
+
+    if (detaching?.owner !== owner) {
       resultOf(await propose({ kind: "volume-detaching", volume, owner, by, limitS }));
+    }
+
     const ended = await controllers
       .get(by)
       ?.link?.callDriver(question, { verb: "detach", owner: reportedOwner, until });
     if (ended?.kind === "done" || ended?.kind === "failed") await close(volume, by, ended);
   };
+
   /** Records the result. Rejects if the volume is still to be detached. */
   const close = async (volume: string, by: string, answer: DriverAnswer): Promise<void> => {
     const problem =
       answer.kind === "failed" ? { code: answer.code, message: answer.message, owner: null } : null;
+
     const { detaching, problem: known } = volumeOf(state, volume);
     const isKnown = detaching === null && JSON.stringify(known) === JSON.stringify(problem);
     const owner = detaching?.owner ?? null;
-    if (problem === null || !isKnown)
+
+    if (problem === null || !isKnown) {
       resultOf(await propose({ kind: "volume-detached", volume, owner, by, problem }));
-    if (leftOn(state, volume) !== undefined)
+    }
+
+    if (leftOn(state, volume) !== undefined) {
       throw notDetached(problem?.message ?? "the volume became unused again in the meantime");
+    }
   };
 
   return {
@@ -75,9 +89,12 @@ function detachLeftovers(context: LeaderContext): Concern<string> {
       const { detaching } = volumeOf(state, volume);
       const left = leftOn(state, volume) ?? detaching?.owner;
       if (left === undefined) return {};
+
       // After a restore the record may be old: the volume may be in use on that machine again.
       if (awaitedMachines(state).length > 0) return { againMs: BACKOFF_MS[0] };
+
       const { nowMs, electedMs } = situation();
+
       // A detachment may still be running, possibly one that an earlier leader began.
       const endsMs = detaching ? (begunMs.get(volume) ?? electedMs) + graceMs(detaching.limitS) : 0;
       return nowMs < endsMs ? { againMs: endsMs - nowMs } : { task: left, stableForMs: WAIT_MS };
@@ -86,10 +103,13 @@ function detachLeftovers(context: LeaderContext): Concern<string> {
       const question = questionOf(view, volume);
       const found = question && (await findOwner(context, question, left, round++));
       if (!found) throw notDetached("no machine can determine the volume's owner");
+
       const { by, answer } = found;
       const reportedOwner = answer.kind === "done" ? answer.output : "";
+
       const isNamed = (id: string) =>
         id === reportedOwner || state.machines.get(id)?.address === reportedOwner;
+
       const owner = volumeOf(state, volume).released.find(isNamed);
       await (owner === undefined
         ? close(volume, by, answer)
@@ -123,6 +143,7 @@ async function findOwner(
     if (answer?.kind === "done") return { by, answer };
     if (answer?.kind === "failed") failed ??= { by, answer };
   }
+
   return failed;
 }
 
@@ -138,6 +159,7 @@ export function machinesToAsk(
   const isReady = (id: string) => controllers.get(id)?.link !== undefined;
   const others = [...view.state.machines.keys()].filter((id) => isReady(id) && !first.includes(id));
   const from = others.length === 0 ? 0 : (round * OTHERS_MAX) % others.length;
+
   return [
     ...first.filter(isReady),
     ...[...others.slice(from), ...others.slice(0, from)].slice(0, OTHERS_MAX),
@@ -154,6 +176,7 @@ const stepNames: Readonly<Record<string, readonly [attach: string, mount: string
 /** Follows volumes with drivers: creates them, records each step, for the events, and detaches volumes from lost machines. */
 export function createVolumes(context: LeaderContext): LeaderComponent {
   const { view, log, controllers } = context;
+
   /** The last state of each of these units on each machine. */
   const seen = new Map<string, string>();
   let isOver = false;
@@ -165,9 +188,11 @@ export function createVolumes(context: LeaderContext): LeaderComponent {
     const link = isFailed ? controllers.get(machine)?.link : undefined;
     const problem = (link && (await readVolumeProblem(link, volume))) ?? null;
     if (isSame && (!isFailed || JSON.stringify(problem) === JSON.stringify(known))) return;
+
     const step = { kind: "volume-step", volume, unit, machine, what, problem } as const;
     await proposeUntilTaken(context, step, () => seen.get(`${unit} ${machine}`) === active);
   };
+
   const observeOn = (
     machine: string,
     controller: MachineController,
@@ -178,27 +203,34 @@ export function createVolumes(context: LeaderContext): LeaderComponent {
     const key = `${unit} ${machine}`;
     const active = text === undefined ? undefined : state?.active;
     if (active === undefined || seen.get(key) === active) return;
+
     seen.set(key, active);
     const what = stepNames[active]?.[rank];
     if (what === undefined) return;
+
     // An inactive unit has stopped only if it was active on this machine before.
     const wasUp = volumeOf(view.state, volume).steps[unit] === `${stepNames["active"]?.[rank]} ${machine}`;
     if (active === "inactive" && !wasUp) return;
+
     recordStep(volume, unit, machine, active, what).catch((error) => {
       seen.delete(key);
       log("debug", describeError(error), { machine, unit });
     });
   };
+
   const look = (unit: string): void => {
     const found = volumeUseOf(view, unit);
     if (found) for (const [machine, controller] of controllers) observeOn(machine, controller, unit, found);
   };
+
   const provisioner = createProvisioner(context);
   const leftovers = createQueue(context, detachLeftovers(context));
   leftovers.look(view.state.volumes.keys());
+
   return {
     look: (units) => {
       if (isOver) return;
+
       for (const unit of units) look(unit);
       provisioner.look(units);
       leftovers.look([...units].flatMap((unit) => volumeOfUnit(unit) ?? []));
@@ -221,9 +253,11 @@ interface VolumeUse {
 function volumeUseOf({ catalog }: View, unit: string): VolumeUse | undefined {
   const own = volumeOfUnit(unit);
   if (own !== undefined) return { volume: own, rank: 0 };
+
   const ofMount = (name: string) => catalog.get(name)?.volume?.driver?.volume;
   const mounted = ofMount(unit);
   if (mounted !== undefined) return { volume: mounted, rank: 1 };
+
   const needed = [...catalog.requirements(unit)].flatMap((name) => ofMount(name) ?? [])[0];
   return needed === undefined ? undefined : { volume: needed, rank: 2 };
 }

@@ -10,6 +10,7 @@ import { machinesToAsk } from "./drivers.ts";
 
 /** The delay of the next query after a change was recorded. */
 const AFTER_CHANGE_MS = 200;
+
 /**
  * Longest delay while the volume is being attached, in milliseconds: its driver may wait for the record that another copy is old.
  */
@@ -36,15 +37,18 @@ export function createCopyWatch(context: LeaderContext): CopyWatch {
 
   const driverOf = (mount: string): Driver | undefined =>
     view.state.units.has(mount) ? view.catalog.get(mount)?.volume?.copies : undefined;
+
   /** Undefined if the driver has not been queried, or the mount has another driver now. */
   const watchOf = (mount: string, driver: Driver): Watch | undefined => {
     const watch = watches.get(mount);
     return JSON.stringify(watch?.driver) === JSON.stringify(driver) ? watch : undefined;
   };
+
   const delayMs = ({ known, driver }: Watch, isAnswered: boolean): number => {
     const usualMs = nextQuestionMs(known, isAnswered);
     return whereAttaching(context, driver.volume) === undefined ? usualMs : Math.min(ATTACHING_MS, usualMs);
   };
+
   const question = async (mount: string, driver: Driver): Promise<void> => {
     const watch = watchOf(mount, driver) ?? {
       driver,
@@ -53,34 +57,44 @@ export function createCopyWatch(context: LeaderContext): CopyWatch {
       round: 0,
       dueMs: 0,
     };
+
     watches.set(mount, watch);
     const isWanted = () => watches.get(mount) === watch;
     const answer = await askForCopies(context, mount, watch, isWanted);
     if (!isWanted()) return;
+
     watch.round++;
     if (answer) watch.known = addAnswer(watch.known, answer);
+
     const change = changeToRecord(watch.known, view.state.copies.get(mount));
+
     // The next question comes after this record: it tells the driver what is recorded, and the driver may wait for that.
     if (change) resultOf(await propose({ kind: "copies", unit: mount, volume: driver.volume, ...change }));
     watch.dueMs = clock.now() + (change ? AFTER_CHANGE_MS : delayMs(watch, answer !== undefined));
   };
+
   const queue = createQueue<Driver>(context, {
     decide: (mount) => {
       const driver = driverOf(mount);
       if (!driver) return {};
+
       const againMs = (watchOf(mount, driver)?.dueMs ?? 0) - clock.now();
       return againMs > 0 ? { againMs } : { task: driver };
     },
     perform: question,
   });
+
   const hurry = (volume: string): void => {
     if (whereAttaching(context, volume) === undefined) return;
-    for (const [mount, watch] of watches)
+
+    for (const [mount, watch] of watches) {
       if (watch.driver.volume === volume) {
         watch.dueMs = Math.min(watch.dueMs, clock.now() + ATTACHING_MS);
         queue.look([mount]);
       }
+    }
   };
+
   return {
     look: (units) => {
       for (const unit of units) {
@@ -112,6 +126,7 @@ export const noObservation: CopiesObservation = { copies: null, failures: 0, pro
 const FAILURES_MIN = 2;
 const IN_SYNC_MS = 5_000;
 const DEGRADED_MS = 2_000;
+
 /** The query interval while no machine can report. */
 const IDLE_MS = 60_000;
 const FAILING_MS = 10_000;
@@ -126,8 +141,10 @@ export function addAnswer(before: CopiesObservation, answer: CopiesAnswer): Copi
     case "reported": {
       const wasWhole = (name: string) =>
         before.copies?.some((copy) => copy.name === name && copy.state === "whole");
+
       const doubtful = answer.copies.filter(({ state, name }) => state === "rebuilding" && wasWhole(name));
       const isNew = ({ name }: Copy) => !before.doubtful.includes(name);
+
       // A copy may seem incomplete only because something is being written at this moment.
       const copies = answer.copies.map((copy) =>
         doubtful.includes(copy) && isNew(copy) ? { ...copy, state: "whole" as const } : copy,
@@ -146,9 +163,12 @@ export function changeToRecord(
     const isKnown = recorded?.problem?.code === problem.code;
     return failures < FAILURES_MIN || isKnown ? undefined : { copies: [], problem };
   }
+
   if (copies === null) return undefined;
+
   const states = (list: readonly Pick<Copy, "name" | "state">[]) =>
     JSON.stringify(list.map(({ name, state }) => [name, state]));
+
   const isKnown =
     recorded !== undefined && recorded.problem === null && states(recorded.copies) === states(copies);
   return isKnown ? undefined : { copies, problem: null };
@@ -161,12 +181,14 @@ export function nextQuestionMs(
 ): number {
   if (!isAnswered) return IDLE_MS;
   if (problem !== null) return FAILING_MS;
+
   const isInSync = doubtful.length === 0 && copies?.every(({ state }) => state === "whole");
   return isInSync ? IN_SYNC_MS : DEGRADED_MS;
 }
 
 /** The timeout of one query. DriverTimeout= may allow more for attaching. */
 const LIMIT_S_MAX = 15;
+
 /** The machine on which a volume is being attached now. */
 function whereAttaching({ view, controllers }: LeaderContext, volume: string): string | undefined {
   const unit = attachUnitName(volume);
@@ -191,20 +213,25 @@ async function askForCopies(
   const question = { mount, driver, stale, limitS: Math.min(driver.limitS, LIMIT_S_MAX) };
   const next = whereAttaching(context, driver.volume);
   const hasVolume = (id: string) => id === next || controllers.get(id)?.units?.of(mount).active === "active";
+
   const first = new Set([
     ...[...controllers.keys()].filter(hasVolume),
     ...(lastResponder === undefined ? [] : [lastResponder]),
   ]);
+
   // A missing driver counts only if no machine has it.
   let missing: CopiesAnswer | undefined;
   for (const machine of machinesToAsk(context, [...first], round)) {
     const answer = await controllers.get(machine)?.link?.askCopies(question);
     if (!isWanted()) return undefined;
-    if (answer?.kind === "failed" && answer.problem.code === "driver-missing") missing = answer;
-    else if (answer?.kind === "reported" || answer?.kind === "failed") {
+
+    if (answer?.kind === "failed" && answer.problem.code === "driver-missing") {
+      missing = answer;
+    } else if (answer?.kind === "reported" || answer?.kind === "failed") {
       watch.lastResponder = machine;
       return answer;
     }
   }
+
   return missing;
 }

@@ -50,6 +50,7 @@ function createStorageSurvey({ view, clock, random, controllers }: LeaderContext
     );
     return new Map(machines.flatMap((id, i) => (answers[i] ? [[id, answers[i]] as const] : [])));
   };
+
   const reached = (mounts: readonly string[]) =>
     machinesFor(view, mounts).filter((id) => controllers.get(id)?.units !== undefined);
 
@@ -65,15 +66,19 @@ function createStorageSurvey({ view, clock, random, controllers }: LeaderContext
         (seen) => seen.kind === "missing" || seen.isMarked || seen.inode !== inode,
       );
       if (isSeen || tries === MARK_TRIES) return observations;
+
       await sleep(clock, MARK_MS);
     }
   };
+
   /** Waits for machines that this leader has not reached yet: one of them may have the storage. Dead ones are not waited for. */
   const firstContacts = async (mounts: readonly string[]): Promise<void> => {
     const isExpected = (id: string) => controllers.get(id)?.phase === "connecting";
-    for (let tries = 0; tries < CONTACT_TRIES && machinesFor(view, mounts).some(isExpected); tries++)
+    for (let tries = 0; tries < CONTACT_TRIES && machinesFor(view, mounts).some(isExpected); tries++) {
       await sleep(clock, CONTACT_MS);
+    }
   };
+
   const begin = async (
     mounts: readonly string[],
     question: StorageQuestion,
@@ -82,22 +87,31 @@ function createStorageSurvey({ view, clock, random, controllers }: LeaderContext
     const observations = await ask(reached(mounts), question);
     const reference = referenceOf(observations, (id) => isNeededOn(view, mounts, id));
     const nothing = { mark: null, inode: null, machines: {} };
-    if (reference === undefined)
+
+    if (reference === undefined) {
       return observations.size === 0 ? undefined : judgeStorage(nothing, observations);
+    }
+
     const there = observations.get(reference);
+
     // A machine that has not answered may be the only one with the NAS.
     const isIncomplete = observations.size < machinesFor(view, mounts).length;
-    if (isIncomplete && isMerelyLocal(there, observations) && !isNeededOn(view, mounts, reference))
+    if (isIncomplete && isMerelyLocal(there, observations) && !isNeededOn(view, mounts, reference)) {
       return undefined;
+    }
+
     // The mark of another cluster or of an earlier mount is reused.
     const mark = (there?.kind === "there" && there.found) || newMark(random);
     const seen = (await ask([reference], { ...question, verb: "mark", mark })).get(reference);
     if (seen?.kind !== "there") return undefined;
-    if (seen.isMarked)
+    if (seen.isMarked) {
       return judgeStorage({ ...nothing, mark }, await awaitMark(mounts, { ...question, mark }, seen.inode));
+    }
+
     const record = { mark: null, inode: seen.inode, machines: { [reference]: "same" } as const };
     return judgeStorage(record, await ask(reached(mounts), question));
   };
+
   /** Writes a removed mark again, on a machine where the storage is mounted: only there it is certainly the same one. */
   const restoreMark = async (
     record: StorageRecord,
@@ -115,11 +129,15 @@ function createStorageSurvey({ view, clock, random, controllers }: LeaderContext
     const known = view.state.storages.get(what);
     const wheres = mounts.flatMap((mount) => view.catalog.get(mount)?.mount?.where ?? []);
     const question = { verb: "look", what, mark: known?.mark ?? null, wheres } as const;
-    if (!isAgreed(known) && mounts.some((mount) => hasToBeShared(view, mount)))
+
+    if (!isAgreed(known) && mounts.some((mount) => hasToBeShared(view, mount))) {
       return begin(mounts, question);
+    }
+
     const isCompared = isAgreed(known) && known.mark === null;
     const observations = await ask(isCompared ? reached(mounts) : machines, question);
     if (!isAgreed(known)) return onlyMissing(known, observations);
+
     await restoreMark(known, observations, question);
     return judgeStorage(among(known, machinesFor(view, mounts)), observations);
   };
@@ -139,6 +157,7 @@ function onlyMissing(
   const missing = [...observations].filter(([, { kind }]) => kind === "missing").map(([id]) => id);
   const before = Object.keys(known?.machines ?? {}).filter((id) => !observations.has(id));
   if (known === undefined && missing.length === 0) return undefined;
+
   const machines = Object.fromEntries([...before, ...missing].sort().map((id) => [id, "missing" as const]));
   return { mark: null, inode: null, machines };
 }
@@ -155,6 +174,7 @@ const machinesFor = ({ state, catalog }: View, mounts: readonly string[]): strin
       const { fleet } = catalog.get(mount) ?? {};
       return fleet && admits(machine, fleet);
     };
+
     return mounts.some(isEligible) ? [machine.id] : [];
   });
 
@@ -175,6 +195,7 @@ export interface StorageWatch extends LeaderComponent {
 /** Delays before a machine without the storage is asked again, in milliseconds: the first one, doubled up to the second one. */
 const AGAIN_MS_FIRST = 2_000;
 const AGAIN_MS_MAX = 30_000;
+
 /** After a failure, or on a failover target, an older observation is repeated. */
 const FRESH_MS = 1_000;
 
@@ -207,6 +228,7 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
     record: StorageRecord | null,
   ): Promise<void> =>
     void resultOf(await proposeUntilTaken(context, { kind: "storage", what, mounts, record }));
+
   /** Milliseconds until a connected machine has to be asked; undefined: it does not. If the path is not shared, only after a failure. */
   const dueInMs = (watch: Watch, id: string): number | undefined => {
     const observedUnits = controllers.get(id)?.units;
@@ -214,24 +236,32 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
     const isLacking = lacksStorage(view, watch, id);
     if (!observedUnits || !(isLacking || isShared(view, watch) || watch.failed.has(id))) return undefined;
     if (last?.observedUnits !== observedUnits) return 0;
+
     return isLacking ? Math.max(0, last.atMs + watch.delayMs - clock.now()) : undefined;
   };
+
   const ask = async (watch: Watch, machines: readonly string[]): Promise<void> => {
     const { what, inspected, failed } = watch;
     const mounts = [...watch.mounts];
     failed.clear();
-    for (const id of machines)
+
+    for (const id of machines) {
       inspected.set(id, { observedUnits: controllers.get(id)?.units, atMs: clock.now() });
+    }
+
     const record = await survey(what, mounts, machines);
     const hasChanged = record && JSON.stringify(record) !== JSON.stringify(state.storages.get(what));
     watch.delayMs = hasChanged ? AGAIN_MS_FIRST : Math.min(2 * watch.delayMs, AGAIN_MS_MAX);
     if (hasChanged && watches.at(what) === watch) await agree(what, mounts, record);
   };
+
   const queue = createQueue<readonly string[]>(context, {
     decide: (what) => {
       const watch = watches.at(what);
+
       // No mount binds the path any more. Later there may be another storage.
       if (!watch) return state.storages.has(what) ? { task: [] } : {};
+
       const due = machinesFor(view, [...watch.mounts]).map((id) => ({ id, ms: dueInMs(watch, id) }));
       const now = due.filter(({ ms }) => ms === 0).map(({ id }) => id);
       const againMs = Math.min(...due.map(({ ms = Number.POSITIVE_INFINITY }) => ms));
@@ -247,6 +277,7 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
     watches.note(unit);
     const machine = state.placements.get(unit)?.machine ?? "";
     const hasFailed = controllers.get(machine)?.unitProblem(unit) !== undefined;
+
     // The failover target is inspected before the unit has to start there.
     const failoverTarget = nextMachineOf(view, unit);
     for (const { what, failed, inspected } of watches.below(unit)) {
@@ -255,9 +286,11 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
         const atMs = inspected.get(id)?.atMs ?? clock.now();
         if (clock.now() - atMs > FRESH_MS) inspected.delete(id);
       }
+
       queue.look([what]);
     }
   };
+
   return {
     look: (units) => {
       if (!supports(state, "shared-storage")) return;
@@ -268,6 +301,7 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
       const needed = watches.below(unit);
       for (const { inspected } of needed) inspected.clear();
       queue.look(needed.map(({ what }) => what));
+
       // The waiting request is then validated against whatever is known.
       await Promise.allSettled(needed.map(({ asking }) => asking));
     },
@@ -288,12 +322,14 @@ function lacksStorage(view: View, watch: Watch, machine: string): boolean {
 function createWatches(view: View) {
   const watches = new Map<string, Watch>();
   const boundTo = new Map<string, string>();
+
   const leave = (mount: string, what: string): void => {
     const { mounts } = watches.get(what) ?? {};
     boundTo.delete(mount);
     mounts?.delete(mount);
     if (mounts?.size === 0) watches.delete(what);
   };
+
   const begin = (what: string): Watch => ({
     what,
     mounts: new Set(),
@@ -302,6 +338,7 @@ function createWatches(view: View) {
     delayMs: AGAIN_MS_FIRST,
     asking: Promise.resolve(),
   });
+
   return {
     /** Notes which path a mount binds now. */
     note: (mount: string): void => {
@@ -309,8 +346,10 @@ function createWatches(view: View) {
       const what = unit?.volume?.access === "local" ? undefined : boundBy(unit);
       const before = boundTo.get(mount);
       if (what === before) return;
+
       if (before !== undefined) leave(mount, before);
       if (what === undefined) return;
+
       boundTo.set(mount, what);
       const watch = watches.get(what) ?? begin(what);
       watches.set(what, watch);

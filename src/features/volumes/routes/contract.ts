@@ -14,6 +14,7 @@ const volumeState = z.enum([
   "failed",
   "unknown",
 ]);
+
 const copyView = z.strictObject({
   name: z.string().describe("the replica's location, as reported by the driver"),
   machine: machineRef.nullable().describe("the machine with that ID or address, if it is enrolled"),
@@ -26,6 +27,7 @@ const copyView = z.strictObject({
     .nullable()
     .describe("the amount left to resynchronize, if the driver reports it"),
 });
+
 export const volumeView = z.strictObject({
   name: z.string().describe("the mount's Volume=, or its What= if no driver attaches the volume"),
   access: z.enum(["shared", "exclusive", "local"]),

@@ -34,11 +34,14 @@ export function viewVolume(leader: VolumeSources, mount: Unit): VolumeView {
   const owners = ownersOf(leader, mount);
   const problem = driver ? problemOf(state, driver.volume) : null;
   const states = owners.map((id) => stateOn(leader, mount, id));
+
   // A machine that is not connected may have a shared volume mounted.
   const isUnobserved = ({ id, status }: MachineRecord) =>
     status !== "lost" && !leader.controllers.get(id)?.units;
+
   const ownerless =
     mount.fleet.isGlobal && [...state.machines.values()].some(isUnobserved) ? "unknown" : "detached";
+
   return {
     name: copies?.volume ?? mount.mount?.what ?? "",
     access,
@@ -68,6 +71,7 @@ function problemOf(state: ClusterState, volume: string): VolumeView["problem"] {
  */
 function sharingOf({ state }: View, unit: Unit): NonNullable<VolumeView["sharing"]> {
   if (unit.mount && !isBind(unit.mount)) return isNetworkMount(unit.mount) ? "proven" : "unproven";
+
   const record = state.storages.get(boundBy(unit) ?? "");
   if (!isAgreed(record)) return "unproven";
   return Object.values(record.machines).every((finding) => finding === "same") ? "proven" : "partly";
@@ -78,6 +82,7 @@ function storageProblemOf({ state }: View, unit: Unit): VolumeView["problem"] {
   const { machines = {} } = state.storages.get(what ?? "") ?? {};
   const problems = Object.keys(machines).flatMap((id) => storageProblem(state, what ?? "", id) ?? []);
   if (problems.length === 0) return null;
+
   const isMissing = Object.values(machines).every((finding) => finding === "same" || finding === "missing");
   return {
     code: isMissing ? "storage-missing" : "storage-differs",
@@ -90,6 +95,7 @@ function copiesOf(leader: VolumeSources, { name }: Unit): VolumeView["copies"] {
   const { state } = leader.view;
   const agreed = state.copies.get(name);
   if (!agreed) return null;
+
   const remaining = new Map(leader.copies.of(name)?.map((copy) => [copy.name, copy.left]));
   const each = agreed.copies.map((copy) => {
     const machine = machineNamed(state, copy.name);
@@ -101,14 +107,17 @@ function copiesOf(leader: VolumeSources, { name }: Unit): VolumeView["copies"] {
       left: copy.state === "whole" ? null : (remaining.get(copy.name) ?? null),
     };
   });
+
   return { each, problem: agreed.problem };
 }
 
 function ownersOf({ view, controllers }: VolumeSources, { name, fleet }: Unit): string[] {
-  if (fleet.isGlobal)
+  if (fleet.isGlobal) {
     return [...view.state.machines.keys()]
       .filter((id) => controllers.get(id)?.units?.of(name).active === "active")
       .sort();
+  }
+
   const home = view.state.placements.get(name)?.machine;
   return home === undefined ? [] : [home];
 }
@@ -121,20 +130,24 @@ function stateOn(
 ): VolumeView["state"] {
   const observedUnits = controllers.get(machine)?.units;
   if (!observedUnits) return "unknown";
+
   const mount = observedUnits.of(name).active ?? "inactive";
   const attach = volume?.driver
     ? (observedUnits.of(attachUnitName(volume.driver.volume)).active ?? "inactive")
     : mount;
+
   if (mount === "active" || mount === "reloading") return "mounted";
   if (mount === "activating") return attach === "activating" ? "attaching" : "mounting";
   if (mount === "deactivating") return "unmounting";
   if (attach === "activating") return "attaching";
   if (attach === "deactivating") return "detaching";
   if (attach === "failed" || mount === "failed") return "failed";
+
   return attach === "active" ? "attached" : "detached";
 }
 
 const volumesAnswer = z.strictObject({ revision, volumes: z.array(volumeView) });
+
 export const releaseVolumeRequest = z.strictObject({
   /** The owner that the operator saw. If the owner has changed since, the volume is not released. */
   owner: z.string().min(1).max(256),

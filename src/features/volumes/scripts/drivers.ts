@@ -70,6 +70,7 @@ export interface DriverQuestion {
 
 /** A driver's output is cut here. */
 const OUTPUT_BYTES_MAX = 16_384;
+
 /** How much longer than its own timeout the leader waits for a machine, in milliseconds. */
 const GRACE_MS = 2_000;
 
@@ -80,10 +81,13 @@ export async function askCopies(connection: Connection, question: DriverQuestion
     return interpretCopies(await runDriver(connection, "copies", question, more), question);
   } catch (error) {
     if (connection.life.reason) return { kind: "unable" };
+
     const { code } = error instanceof FlotillaError ? error : { code: "" };
     if (code === "timeout") return failed("driver-timeout", timedOut(question));
-    if (code === "output-too-long")
+    if (code === "output-too-long") {
       return failed("driver-nonsense", invalidStatus(question, "the output is too long"));
+    }
+
     return { kind: "unable" };
   }
 }
@@ -148,8 +152,10 @@ const failed = (code: string, message: string): CopiesAnswer => ({
   kind: "failed",
   problem: { code, message },
 });
+
 const timedOut = ({ driver, limitS }: DriverQuestion): string =>
   `driver ${driver.name} timed out after ${limitS} s querying the replicas of volume ${driver.volume} and was killed`;
+
 const invalidStatus = ({ driver }: DriverQuestion, what: string): string =>
   `driver ${driver.name} returned an invalid replica status for volume ${driver.volume}: ${what}`;
 
@@ -158,6 +164,7 @@ export const driverMissing = 121;
 const stillRunning = 122;
 export const tooLate = 120;
 const stillMounted = 123;
+
 /** The status of timeout(1) after it has killed the driver's process group. */
 export const tookTooLong = 137;
 
@@ -211,10 +218,12 @@ export async function callDriver(
   const more =
     call.verb === "detach" ? [call.owner, call.until.bootId, String(call.until.atCs)] : ["", "", ""];
   if (call.verb === "create") more.push("", String(call.sizeBytes));
+
   try {
     return interpretCall(await runDriver(connection, call.verb, question, more), question, call);
   } catch (error) {
     if (call.verb === "detach") return { kind: "unknown" };
+
     const isInvalid = hasCode(error, "output-too-long");
     return isInvalid
       ? { kind: "failed", code: "driver-failed", message: describeError(error) }
@@ -230,6 +239,7 @@ function interpretCall(
   const message = lastLine(stderr);
   const action = verb === "owner" ? "determine the owner of" : verb;
   const failed = (code: string, message: string) => ({ kind: "failed", code, message }) as const;
+
   switch (exitCode) {
     case 0: {
       const word = stdout.trim();

@@ -38,6 +38,7 @@ const serverPorts: Readonly<Record<string, string>> = {
 export function mountCheckOf(unit: Unit, marked: string | undefined): MountCheck | undefined {
   const { name, mount, volume } = unit;
   if (!mount) return undefined;
+
   const port = serverPorts[mount.fsType];
   const [, given] = /(?:^|,)port=(\d+)/.exec(mount.options) ?? [];
   return {
@@ -85,16 +86,21 @@ export interface MountCheckResult {
 /** Parses the output of `mountCheckScript`. */
 export function parseMountCheck(text: string, mounts: readonly MountCheck[]): MountCheckResult {
   const problems = new Map<string, string>();
-  for (const [, number, problem = ""] of text.matchAll(/^mount (\d+) (.+)$/gm))
+  for (const [, number, problem = ""] of text.matchAll(/^mount (\d+) (.+)$/gm)) {
     problems.set(mounts[Number(number)]?.unit ?? "", problem);
+  }
+
   const startMs = new Map<string, number>();
+
   const propertyOf = (paragraph: string, key: string) =>
     new RegExp(`^${key}=(.*)$`, "m").exec(paragraph)?.[1] ?? "";
+
   for (const paragraph of text.split("\n\n")) {
     const [began, ended] = ["InactiveExit", "ActiveEnter"].map((what) =>
       Number(propertyOf(paragraph, `${what}TimestampMonotonic`)),
     );
     if (began && ended && ended >= began) startMs.set(propertyOf(paragraph, "Id"), (ended - began) / 1_000);
   }
+
   return { problems, startMs };
 }

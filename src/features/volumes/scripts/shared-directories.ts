@@ -36,6 +36,7 @@ export async function inspectStorage(
       limitMs: INSPECTION_S_MAX * 1_000 + INSPECTION_GRACE_MS,
       outputBytesMax: INSPECTION_OUTPUT_BYTES_MAX,
     });
+
     return exitCode === 0 ? parseStorageObservation(stdout) : undefined;
   } catch {
     return undefined; // The connection may be lost. The machine is inspected again later.
@@ -62,9 +63,11 @@ export type StorageObservation =
 /** Parses the output of `storageScript`; undefined if it is invalid. */
 export function parseStorageObservation(text: string): StorageObservation | undefined {
   if (text.trim() === "missing") return { kind: "missing" };
+
   const [, mounted, marked, own, inode = "", changedAt = "", found = ""] =
     /^there (yes|no) (yes|no) (yes|no) (\d+) (\S+) ?(\S*)\n?$/.exec(text) ?? [];
   if (mounted === undefined) return undefined;
+
   return {
     kind: "there",
     isMounted: mounted === "yes",

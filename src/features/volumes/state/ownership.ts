@@ -86,11 +86,15 @@ export function noteProvisioned(
   { volume, machine, isCreated, problem }: Provisioning,
 ): Answer {
   if (!isNewVolume(ctx.state, volume)) return refused("stale-decision", `volume ${volume} already exists`);
+
   updateVolume(ctx.state, volume, (record) => ({ ...(problem ? record : asExisting(record)), problem }));
   const unit = attachUnitName(volume);
   ctx.changes.units.add(unit);
-  if (isCreated || problem)
+
+  if (isCreated || problem) {
     ctx.tell({ kind: "volume", step: "created", unit, machine, volume, by: machine, problem });
+  }
+
   return done();
 }
 
@@ -109,6 +113,7 @@ const countedReleased = ({ holder, released }: VolumeRecord) => (holder === null
 export function notePlaced({ state }: ApplyContext, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
   if (volume === undefined) return;
+
   updateVolume(state, volume, (record) => ({
     ...record,
     released: countedReleased(record).filter((other) => other !== machine),
@@ -123,6 +128,7 @@ export function notePlaced({ state }: ApplyContext, unit: string, machine: strin
 export function noteReleased({ state }: ApplyContext, { unit, machine }: Placement, proof: Proof): void {
   const volume = volumeOfUnit(unit);
   if (volume === undefined) return;
+
   updateVolume(state, volume, ({ released, ...record }) => ({
     ...record,
     released: [...released.filter((other) => other !== machine), machine].sort(),
@@ -130,16 +136,19 @@ export function noteReleased({ state }: ApplyContext, { unit, machine }: Placeme
     // Only after a clean stop are all steps known.
     holder: proof.kind === "stopped" ? record.holder : machine,
   }));
+
   if (proof.kind !== "stopped") updateVolume(state, volume, asExisting);
 }
 
 /** Either start may attach the volume without the leader observing it. */
 export function noteRestarted({ state }: ApplyContext, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
+
   // Older members apply the same entry without a holder.
   const holder = supports(state, "volume-holder") ? { holder: machine } : {};
-  if (volume !== undefined)
+  if (volume !== undefined) {
     updateVolume(state, volume, (record) => ({ ...record, ...holder, confirmed: [] }));
+  }
 }
 
 /**
@@ -159,6 +168,7 @@ export function releasedOwners(
   const restored = record.isOurs ? [] : Object.keys(state.restored?.machines ?? {});
   const present = holder === undefined ? [] : [holder];
   const owners = [...countedReleased(record), ...record.confirmed, ...restored, ...present];
+
   return [...new Set(owners)].filter((owner) => owner !== machine).sort();
 }
 
@@ -180,11 +190,13 @@ export function noteStep(ctx: ApplyContext, step: VolumeStep): Answer {
   const { steps } = volumeOf(ctx.state, volume);
   const line = `${what} ${machine}`;
   if (steps[unit] === line && problem === null) return done();
+
   updateVolume(ctx.state, volume, (record) => ({
     ...(what === attached ? asExisting(record) : record),
     steps: { ...record.steps, [unit]: line },
     ...(unit === attachUnitName(volume) ? { problem, ...ownershipAfter(ctx.state, step) } : {}),
   }));
+
   ctx.changes.units.add(unit);
   ctx.tell({ kind: "volume", step: "unit", unit, machine, volume, state: what, problem });
   return done();
@@ -195,12 +207,15 @@ function ownershipAfter(
   { volume, unit, machine, what }: VolumeStep,
 ): Partial<VolumeRecord> {
   const { holder, released } = volumeOf(state, volume);
+
   // Only one machine can have it, so the others have lost it.
   if (what === attached) {
     const left = released.filter((other) => other === machine);
     return { released: left, confirmed: [], holder: machine, isOurs: true };
   }
+
   if (what === "detached") return holder === machine ? { holder: null } : {};
+
   // The driver may have attached the volume although its unit failed.
   return state.placements.get(unit)?.machine === machine ? { holder: machine } : {};
 }
@@ -216,18 +231,24 @@ interface ReleaseVolume {
 export function releaseVolume(ctx: ApplyContext, command: ReleaseVolume): Answer {
   const { volume, owner, operator } = command;
   const placement = ctx.state.placements.get(attachUnitName(volume));
+
   // A confirmation must not be kept for later, when the owner may be alive again.
-  if (!placement)
+  if (!placement) {
     return refused(
       "volume-not-held",
       `no unit is waiting for volume ${volume}; start a unit that uses it first`,
     );
-  if (placement.machine === machineNamed(ctx.state, owner))
+  }
+
+  if (placement.machine === machineNamed(ctx.state, owner)) {
     return refused("volume-in-use", `volume ${volume} is placed on machine ${owner}`);
+  }
+
   updateVolume(ctx.state, volume, (record) => ({
     ...record,
     confirmed: [...record.confirmed.filter((other) => other !== owner), owner].sort(),
   }));
+
   ctx.changes.units.add(attachUnitName(volume));
   ctx.tell({ kind: "volume-released", unit: attachUnitName(volume), volume, owner, operator });
   return done();
@@ -236,6 +257,7 @@ export function releaseVolume(ctx: ApplyContext, command: ReleaseVolume): Answer
 /** Removes the steps of a destroyed unit. The unit that attaches the volume still has to detach it. */
 export function forgetSteps(state: ClusterState, unit: string): void {
   if (volumeOfUnit(unit) !== undefined) return;
+
   for (const [volume, record] of state.volumes) {
     if (!(unit in record.steps)) continue;
     state.volumes.set(volume, { ...record, steps: withoutStep(unit, record.steps) });
@@ -261,6 +283,7 @@ interface Detachment {
 export function leftOn(state: ClusterState, volume: string): string | undefined {
   const unit = attachUnitName(volume);
   if (state.placements.has(unit) || state.moves.has(unit)) return undefined;
+
   // After a restore this may be out of date: the former cluster may have given the volume to that machine again.
   if (awaitedMachines(state).length > 0) return undefined;
   const { holder, released } = volumeOf(state, volume);
@@ -285,11 +308,15 @@ interface BeginDetachment {
 /** Recorded before the driver is called. The owner cannot get the volume again until the detachment has ended. */
 export function beginDetachment(ctx: ApplyContext, { volume, owner, by, limitS }: BeginDetachment): Answer {
   const record = volumeOf(ctx.state, volume);
-  if (leftOn(ctx.state, volume) === undefined || !record.released.includes(owner))
+  if (leftOn(ctx.state, volume) === undefined || !record.released.includes(owner)) {
     return refused("stale-decision", `volume ${volume} is not waiting to be detached from machine ${owner}`);
+  }
+
   if (record.detaching) return refused("stale-decision", `volume ${volume} is already being detached`);
+
   ctx.state.volumes.set(volume, { ...record, detaching: { owner, by, limitS } });
   ctx.changes.units.add(attachUnitName(volume));
+
   ctx.tell({
     kind: "volume",
     step: "detaching",
@@ -299,6 +326,7 @@ export function beginDetachment(ctx: ApplyContext, { volume, owner, by, limitS }
     by,
     problem: null,
   });
+
   return done();
 }
 
@@ -313,10 +341,13 @@ export function endDetachment(
   }: { volume: string; owner: string | null; by: string; problem: VolumeProblem | null },
 ): Answer {
   const record = volumeOf(ctx.state, volume);
-  if (owner !== null && record.detaching?.owner !== owner)
+  if (owner !== null && record.detaching?.owner !== owner) {
     return refused("stale-decision", `volume ${volume} is not being detached from machine ${owner}`);
+  }
+
   const unit = attachUnitName(volume);
   const left = leftOn(ctx.state, volume);
+
   // The volume may have gone elsewhere meanwhile, and been left there.
   const isDone = problem === null && (owner === null || owner === left);
   ctx.state.volumes.set(volume, {
@@ -327,9 +358,12 @@ export function endDetachment(
       ? { holder: null, steps: { ...record.steps, [unit]: `detached ${left}` } }
       : {}),
   });
+
   ctx.changes.units.add(unit);
   const hasChanged = JSON.stringify(problem) !== JSON.stringify(record.problem);
-  if (problem === null ? owner !== null : hasChanged)
+  if (problem === null ? owner !== null : hasChanged) {
     ctx.tell({ kind: "volume", step: "detached", unit, machine: owner ?? by, volume, by, problem });
+  }
+
   return done();
 }

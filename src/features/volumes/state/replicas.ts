@@ -34,6 +34,7 @@ export interface CopiesProblem {
 /** Longer output is considered invalid. */
 const COPIES_MAX = 32;
 const SHOWN_CHARACTERS_MAX = 80;
+
 const copyLine =
   /^([A-Za-z0-9][A-Za-z0-9_.:-]{0,127}) (whole|rebuilding|away)(?: (\d{1,15}) (entries|bytes))?$/;
 
@@ -46,13 +47,17 @@ export function parseCopies(output: string): readonly Copy[] {
   const invalid = (what: string) => new FlotillaError("driver-nonsense", what);
   if (lines.length === 0) throw invalid("no replicas are listed");
   if (lines.length > COPIES_MAX) throw invalid(`the output has more than ${COPIES_MAX} lines`);
+
   const copies = lines.map((text): Copy => {
     const [, name, state, amount, unit] = copyLine.exec(text.trim()) ?? [];
-    if (name === undefined)
+    if (name === undefined) {
       throw invalid(`unexpected line ${JSON.stringify(text.slice(0, SHOWN_CHARACTERS_MAX))}`);
+    }
+
     const left = amount === undefined ? null : { amount: Number(amount), unit: unit as "entries" | "bytes" };
     return { name, state: state as CopyState, left };
   });
+
   const duplicate = copies.find(({ name }, i) => copies.findIndex((other) => other.name === name) !== i);
   if (duplicate) throw invalid(`${duplicate.name} is listed twice`);
   return copies.toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -86,29 +91,39 @@ interface CopiesReport {
 /** Records what a driver reported. Each change makes one event, whichever member leads. */
 export function noteCopies(ctx: ApplyContext, { unit, volume, copies, problem }: CopiesReport): Answer {
   if (!ctx.state.units.has(unit)) return refused("stale-decision", `${unit} no longer exists`);
+
   const before = ctx.state.copies.get(unit);
   ctx.changes.units.add(unit);
+
   if (problem !== null) {
     ctx.state.copies.set(unit, { copies: before?.copies ?? [], problem });
     if (problem.code !== before?.problem?.code) ctx.tell({ kind: "copies", unit, volume, problem });
     return done();
   }
+
   const known = new Map(before?.copies.map((copy) => [copy.name, copy]));
   ctx.state.copies.set(unit, {
     copies: copies.map((copy) => recordOf(copy, known.get(copy.name), ctx.at)),
     problem: null,
   });
+
   const counts = { inSync: copies.filter(({ state }) => state === "whole").length, total: copies.length };
+
   const tell = (replica: ReplicaChange | null): void => {
     const machine = replica && machineNamed(ctx.state, replica.name);
     ctx.tell({ kind: "copies", unit, ...(machine ? { machine } : {}), volume, ...counts, replica });
   };
+
   const isFirstReport = before === undefined || before.copies.length === 0;
   const changed = copies.filter((copy) => known.get(copy.name)?.state !== copy.state);
-  for (const copy of isFirstReport ? changed.filter(({ state }) => state !== "whole") : changed)
+  for (const copy of isFirstReport ? changed.filter(({ state }) => state !== "whole") : changed) {
     tell(changeOf(copy, known.get(copy.name), ctx.at));
-  for (const { name } of known.values())
+  }
+
+  for (const { name } of known.values()) {
     if (!copies.some((copy) => copy.name === name)) tell({ name, change: "removed" });
+  }
+
   if (isFirstReport || before.problem !== null) tell(null);
   return done();
 }
@@ -122,6 +137,7 @@ function changeOf({ name, state, left }: Copy, before: CopyRecord | undefined, a
   if (state === "rebuilding") return { name, change: "rebuilding", left };
   if (state === "away") return { name, change: "offline" };
   if (before === undefined) return { name, change: "added" };
+
   return { name, change: "in-sync", afterMs: Math.max(0, at - (before.lostAt ?? at)) };
 }
 

@@ -40,20 +40,26 @@ export function noteStorage(
   const { storages } = ctx.state;
   const before = storages.get(what)?.machines ?? {};
   for (const mount of mounts) ctx.changes.units.add(mount);
+
   if (record === null) {
     storages.delete(what);
     return done();
   }
+
   storages.set(what, record);
   const unit = mounts[0] === undefined ? {} : { unit: mounts[0] };
   const changed = Object.entries(record.machines).filter(([id, finding]) => finding !== before[id]);
+
   for (const [machine] of changed) {
     const problem = findProblem(ctx.state, what, machine, false);
     if (problem !== undefined) ctx.tell({ kind: "storage", ...unit, machine, problem });
   }
+
   const same = machinesWith(ctx.state, record);
-  if (same.length > 1 && changed.some(([, finding]) => finding === "same"))
+  if (same.length > 1 && changed.some(([, finding]) => finding === "same")) {
     ctx.tell({ kind: "storage", ...unit, path: what, hosts: same });
+  }
+
   return done();
 }
 
@@ -77,11 +83,15 @@ function findProblem(
   const record = state.storages.get(path);
   const finding = record?.machines[machine];
   const host = state.machines.get(machine)?.address ?? machine;
+
   // Without a mark systemd on that machine could not notice that the directory is another one.
-  if (finding === undefined && isAgreed(record) && (record.mark === null || mayBeMounted))
+  if (finding === undefined && isAgreed(record) && (record.mark === null || mayBeMounted)) {
     return { code: "unchecked", path, host };
+  }
+
   if (record === undefined || finding === undefined || finding === "same") return undefined;
   if (finding === "missing") return { code: "missing", path, host };
+
   const [other] = machinesWith(state, record);
   return other === undefined
     ? { code: "changed", path, host, mark: record.mark }

@@ -12,21 +12,26 @@ import { leading } from "../leading.ts";
 
 const service = (...options: string[]) =>
   `[Service]\nExecStart=/bin/x\n[X-Flotilla]\n${options.join("\n")}\n`;
+
 const withData = (...options: string[]) => service("Data=/var/lib/db", "DataStandby=btrfs", ...options);
 
 test("new data get a delay that fits their loss limit, unless the cluster has a default", async () => {
   const { start, leader, requests, pass } = await leading("m1", "m2");
+
   const delayOf = async (name: string, text: string) => {
     await start({ [name]: text.replace("/db", `/${name}`) });
     return failoverDelayMs(leader.view, name) / 1000;
   };
+
   assert.is(await delayOf("a.service", withData()), 30);
   assert.is(failoverDelayMs(leader.view, "flotilla-backup@a.service"), 30_000);
   assert.is(await delayOf("a.service", withData("DataInterval=5s", "MaxDataLoss=30s")), 10);
   assert.is(await delayOf("a.service", withData("MaxDataLoss=0")), 30);
   assert.is(await delayOf("a.service", withData("FailoverDelay=0")), 0);
   assert.is(await delayOf("a.service", service("Exclusive=yes")), 0);
+
   await requests.setLease({ failoverDelayMs: 7_000 }, "default");
+
   // New data wait for the machines, which reconnect after that change.
   const [delayS] = await Promise.all([delayOf("b.service", withData()), pass(6_000)]);
   assert.is(delayS, 7);
@@ -35,6 +40,7 @@ test("new data get a delay that fits their loss limit, unless the cluster has a 
 test("an endless default also covers data that were declared before, but not a unit's own delay", async () => {
   const { start, leader, requests, pass, replica } = await leading("m1", "m2");
   await start({ "db.service": withData(), "own.service": service("Exclusive=yes", "FailoverDelay=5s") });
+
   const { machine } = replica.state.placements.get("db.service");
   await requests.setLease({ failoverDelayMs: endlessMs }, "endless");
   await pass(120_000);
@@ -49,6 +55,7 @@ test("nothing is endless until every member is upgraded", async () => {
   const voters = [{ address: `${replica.state.machines.get("m1").address}:7400` }];
   const { task } = decideHold(leader.situation(), "m1", link, voters);
   assert.equal(decideHold(leader.situation(), "m1", link, [{ address: "elsewhere:7400" }]), {});
+
   replica.state.format = 14;
   assert.equal(decideHold(leader.situation(), "m1", link, voters), {});
   assert.is((await leader.propose(task)).code, "format-too-low");
@@ -58,20 +65,25 @@ test("nothing is endless until every member is upgraded", async () => {
 
 test("a longer lease shortens the delay of new data by as much, and no later lease changes that", async () => {
   const { start, leader, requests, pass, replica } = await leading("m1", "m2");
+
   const delayOf = async (name: string, ...options: string[]) => {
     await Promise.all([start({ [name]: withData(...options).replace("/db", `/${name}`) }), pass(6_000)]);
+
     // A placement keeps its delay, which would hide a change.
     const unplaced = { ...leader.view, state: { ...replica.state, placements: new Map() } };
     return failoverDelayMs(unplaced, name) / 1000;
   };
+
   assert.is(await delayOf("old.service"), 30);
   await requests.setLease({ ttlMs: 9_000, graceMs: 1_500 }, "longer");
   assert.is(await delayOf("old.service", "DataInterval=5s"), 30);
   assert.is(await delayOf("new.service"), 22);
   assert.is(await delayOf("new.service", "DataInterval=5s", "MaxDataLoss=30s"), 2);
+
   await requests.setLease({ ttlMs: 45_000 }, "longest");
   assert.is(await delayOf("new.service"), 22);
   assert.is(await delayOf("newest.service"), 0);
+
   replica.state.format = 13;
   assert.is(await delayOf("mixed.service"), 30);
 });
@@ -100,6 +112,7 @@ test("a container in the default slice goes into the slice of its unit", async (
   const { start, leader } = await leading("m1");
   const run = "[Service]\nExecStart=/usr/bin/docker run --name x --cgroup-parent=flotilla.slice x\n";
   await start({ "x.service": `${run}[X-Flotilla]\nExclusive=yes\nFailoverDelay=5s\n` });
+
   const wanted = wantedOn(leader.view, "m1", "x.service");
   assert.match(wanted.text, "--cgroup-parent=flotilla.5s.slice x");
   assert.match(wanted.dropIn, "Slice=flotilla.5s.slice");
@@ -108,10 +121,12 @@ test("a container in the default slice goes into the slice of its unit", async (
 test("a unit without a lease also waits for its delay, and its machine stays suspect", async () => {
   const { start, cutOff, pass, home, replica } = await leading("m1", "m2");
   await start({ "web.service": service("FailoverDelay=20s") });
+
   const first = home("web.service")!;
   cutOff(first);
   await pass(22_000);
   assert.equal([home("web.service"), replica.state.machines.get(first)?.status], [first, "suspect"]);
+
   await pass(4_000);
   assert.is.not(home("web.service"), first);
   assert.is(replica.state.machines.get(first)?.status, "lost");
@@ -123,12 +138,15 @@ test("the name of a delayed unit resolves while its machine is suspect, and with
   await start({ "db.service": service("Exclusive=yes", "FailoverDelay=20s"), "web.service": service() });
   cutOff("m1");
   await pass(1_000);
+
   assert.equal(
     ["db", "web"].map((host) => lookUp(leader, directory, new Map(), host).kind),
     ["found", "unknown"],
   );
+
   const alone = (host: string, silentMs: number) =>
     lookUpAlone(replica.state, directory, host, silentMs).kind;
+
   assert.equal([alone("db", 19_000), alone("db", 21_000), alone("web", 0)], ["found", "unknown", "unknown"]);
   replica.state.lease = { ...replica.state.lease, ttlMs: 9_000 };
   assert.equal([alone("db", 26_000), alone("db", 29_000)], ["found", "unknown"]);
@@ -150,8 +168,10 @@ test("the time until a machine's units fail over omits those that never do", asy
     "db.service": service("Exclusive=yes", "FailoverDelay=infinity"),
     "web.service": service("Exclusive=yes", "FailoverDelay=30s"),
   });
+
   cutOff("m1");
   await pass(10_000);
+
   const { takeoverInMs } = viewMachine(leader, replica.state.machines.get("m1"), null);
   assert.ok(takeoverInMs > 20_000 && takeoverInMs < 30_000, `${takeoverInMs} ms`);
 });
@@ -159,6 +179,7 @@ test("the time until a machine's units fail over omits those that never do", asy
 test("without quorum, stateless services and machines keep their last addresses", async () => {
   const { start, replica, requests } = await leading("m1", "m2");
   const directory = createDirectory(replica);
+
   await start({
     "web.service": service(),
     "kept.service": service("Exclusive=yes", "FailoverDelay=infinity"),
@@ -167,12 +188,15 @@ test("without quorum, stateless services and machines keep their last addresses"
     "proxy.service": service("[X-Fleet]", "Global=true"),
     "edge.service": service("[X-Fleet]", "Global=true", "MachineMetadata=role=edge"),
   });
+
   await requests.desire(["stopped.service"], "loaded", "stop");
   const count = (host: string) => lookUpAlone(replica.state, directory, host, Infinity).places?.length ?? 0;
   assert.equal(["web", "proxy", "m2.machines", "stopped", "db", "edge"].map(count), [1, 2, 1, 0, 0, 0]);
   assert.is(count("kept"), 1);
+
   replica.state.machines.set("m2", { ...replica.state.machines.get("m2")!, status: "lost" });
   assert.is(count("proxy"), 1);
+
   replica.state.machines.set("m2", { ...replica.state.machines.get("m2")!, status: "up", isWitness: true });
   assert.is(count("proxy"), 1, "a witness runs no global unit");
 });
@@ -180,23 +204,29 @@ test("without quorum, stateless services and machines keep their last addresses"
 test("the writes of the lease and the delay count as lost, up to the proof", async () => {
   const { start, replica } = await leading("m1");
   await start({ "db.service": withData() });
+
   const { state } = replica;
   const placement = state.placements.get("db.service")!;
   const { machine, bootId } = placement;
   state.machines.set("m1", { ...state.machines.get("m1")!, suspected: { at: 1_000, bootId } });
+
   const departureAt = (at: number) => {
     state.newestData.set("db.service", { machine });
     noteDeparture({ state, at, changes: { units: new Set() } }, placement, { kind: "lease-bound" });
     return state.newestData.get("db.service")?.departure?.at;
   };
+
   assert.equal([departureAt(40_000), departureAt(3_000)], [33_900, 3_000]);
   const change = (fields) => state.machines.set("m1", { ...state.machines.get("m1")!, ...fields });
   change({ leaseInForce: { ...state.lease, ttlMs: 20_000 } });
   assert.is(departureAt(200_000), 51_500);
+
   change({ granted: { termMs: 60_000 } });
   assert.is(departureAt(200_000), 91_500);
+
   change({ hold: { until: 100_000 } });
   assert.is(departureAt(200_000), 130_500);
+
   state.format = 12;
   assert.is(departureAt(200_000), 130_000, "members of 0.7.0 must reach the same state");
 });
@@ -204,18 +234,22 @@ test("the writes of the lease and the delay count as lost, up to the proof", asy
 test("a maintenance names the machines that have not confirmed it, holds failovers back, and ends by itself", async () => {
   const { start, cutOff, pass, home, requests, leader, replica } = await leading("m1", "m2");
   await start({ "web.service": service() });
+
   const first = home("web.service")!;
+
   const problems = () => {
     const machines = [...replica.state.machines.values()].map((one) => viewMachine(leader, one, null));
     return findProblems({ leader: "here", members: [], machines, units: [], volumes: [] })
       .filter(({ kind }) => kind.startsWith("maintenance"))
       .map(({ kind, machine }) => machine?.id ?? kind);
   };
+
   cutOff(first);
   await requests.setMaintenance(60_000, "on");
   await pass(59_000);
   assert.equal(problems(), ["maintenance", first]);
   assert.is(home("web.service"), first);
+
   await pass(2_000);
   assert.equal(problems(), []);
   assert.is.not(home("web.service"), first);

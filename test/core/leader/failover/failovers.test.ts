@@ -14,6 +14,7 @@ async function failover(unfit: string[], units = { [unit]: service }, failing = 
   for (const id of unfit) cluster.machines[id].results.set(`start ${failing}`, "dependency");
   cluster.cutOff("m1");
   await cluster.pass(20_000);
+
   return { ...cluster, path: () => cluster.replica.state.stays.get(unit).map(({ machine }) => machine) };
 }
 
@@ -36,6 +37,7 @@ test("a failover leaves a machine that cannot reload systemd, also with a unit t
   const { start, machines, cutOff, pass, home, replica } = await leading("m1", "m2", "m3");
   const helper = `[Service]\nExecStart=/bin/helper\n[X-Fleet]\nMachineOf=${unit}\n`;
   await start({ [unit]: service, "helper.service": helper });
+
   const { link } = machines.m2;
   const { reload, show } = link;
   machines.m2.results.set(`start ${unit}`, "dependency");
@@ -45,6 +47,7 @@ test("a failover leaves a machine that cannot reload systemd, also with a unit t
   await pass(20_000);
   assert.equal([home(unit), home("helper.service")], ["m3", "m3"]);
   assert.equal(replica.state.loose.get("m2"), ["helper.service"]);
+
   link.reload = reload;
   await pass(60_000);
   assert.is(replica.state.loose.get("m2"), undefined);
@@ -54,20 +57,24 @@ test("a failover leaves a machine that cannot reload systemd, also with a unit t
 async function startingOnM2(start, units = { [unit]: service }) {
   const cluster = await leading("m1", "m2", "m3");
   await cluster.start(units);
+
   const { m2 } = cluster.machines;
   const original = m2.link.start;
   let hasBegun = false;
+
   m2.link.start = (name) => {
     if (name !== unit) return original(name);
     hasBegun = true;
     return start(m2, cluster.clock);
   };
+
   cluster.cutOff("m1");
   while (!hasBegun) await cluster.pass(100);
   return cluster;
 }
 
 const never = new Promise(() => {});
+
 const onMount = {
   [unit]: `[Unit]\nRequires=data.mount\n${service}`,
   "data.mount": "[Mount]\nWhat=nas:/data\nWhere=/data\nType=nfs\n[X-Fleet]\nGlobal=true\n",
@@ -83,6 +90,7 @@ for (const [cause, start, units] of [
         clock.after(50, () => m2.become(unit, "auto-restart"));
         clock.after(1_000, () => m2.active.get(unit) !== "inactive" && crash());
       };
+
       crash();
       return "done";
     },
@@ -94,6 +102,7 @@ for (const [cause, start, units] of [
       await sleep(clock, 8_000);
       m2.become(unit, "auto-restart");
       clock.after(100, () => m2.active.get(unit) !== "inactive" && m2.become(unit, "activating"));
+
       return "failed";
     },
   ],
@@ -105,12 +114,13 @@ for (const [cause, start, units] of [
     },
     onMount,
   ],
-])
+]) {
   test(`a failover continues within 10 s after ${cause}`, async () => {
     const { pass, home } = await startingOnM2(start, units);
     await pass(10_000);
     assert.is(home(unit), "m3");
   });
+}
 
 test("a slow start, such as a crash recovery, is left to TimeoutStartSec=", async () => {
   const { pass, home } = await startingOnM2((m2) => {
@@ -134,6 +144,7 @@ test("a process that exits successfully has not failed", async () => {
     clock.after(50, () => m2.become(unit, "inactive"));
     return "done";
   });
+
   await pass(30_000);
   assert.is(home(unit), "m2");
 });
@@ -142,6 +153,7 @@ test("a unit that starts nowhere moves slowly, and not for ever", async () => {
   const { path, pass, replica } = await failover(["m2", "m3"]);
   await pass(30_000);
   assert.equal(path(), ["m1", "m2", "m3"]);
+
   await pass(900_000);
   assert.is(replica.state.events.filter(({ kind }) => kind === "moving").length, 9);
 });

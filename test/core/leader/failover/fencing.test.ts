@@ -15,6 +15,7 @@ const device: FenceDevice = {
   secrets: {},
   delayMs: 0,
 };
+
 const silence = { b: { m1: "silence" }, c: { m1: "silence" } } as const;
 
 /** m1 has a device and holds x.service; m2 could take that over. */
@@ -28,8 +29,10 @@ function situation(more: Partial<FenceDevice> = {}) {
     tookMs: 50,
     beforeLoss: async () => {},
   };
+
   const context = testContext(cluster, { reach: async () => new Map(Object.entries(now.reports)) });
   cluster.submit({ "x.service": "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n" }, "launched");
+
   const done: string[] = [];
   const { propose } = context;
   Object.assign(context, {
@@ -38,9 +41,11 @@ function situation(more: Partial<FenceDevice> = {}) {
         done.push(`${command.held.machine} is off: ${command.proof.device}`);
         await now.beforeLoss();
       }
+
       return propose(command);
     },
   });
+
   const fencing = createFencing({
     context,
     isReady: (machine) => now.ready.includes(machine),
@@ -48,6 +53,7 @@ function situation(more: Partial<FenceDevice> = {}) {
       new Promise((resolve, reject) => {
         done.push(action);
         signal.addEventListener("abort", () => reject(new Error("given up")));
+
         context.clock.after(now.tookMs, () => {
           if (action !== "status") now.isOn = action === "on";
           resolve({
@@ -57,9 +63,11 @@ function situation(more: Partial<FenceDevice> = {}) {
         });
       }),
   });
+
   const begin = async (): Promise<void> => {
     const unit = { unit: "x.service", exclusive: true, resources: [] };
     await context.propose({ kind: "set-fence", machine: "m1", device: { ...device, ...more } });
+
     await context.propose({
       kind: "place",
       machine: "m1",
@@ -67,9 +75,11 @@ function situation(more: Partial<FenceDevice> = {}) {
       units: [unit],
       reason: "test",
     });
+
     await context.propose({ kind: "suspect", machine: "m1", reason: "silence" });
     fencing.look(["m1"]);
   };
+
   const events = () => cluster.state.events.map(worded).map(({ message }) => message);
   return { now, context, fencing, done, begin, events };
 }
@@ -80,6 +90,7 @@ test("silent everywhere: the intent is agreed on, then it is switched off, and t
   await context.clock.advance(90);
   assert.equal(done, ["off", "status"]);
   assert.is(events().at(-1), "powering off machine m1 with fence_test plug=m1");
+
   await context.clock.advance(150);
   assert.equal(done, ["off", "status", "m1 is off: fence_test plug=m1"]);
 });
@@ -92,6 +103,7 @@ test("with the lease of init, the device waits out a blackout of 5 s from the la
   await begin();
   await context.clock.advance(15_500);
   assert.equal(done, []);
+
   await context.clock.advance(16_500);
   assert.is(done[0], "off");
 });
@@ -104,6 +116,7 @@ test("it is left alone while one member gets a packet, and looked at again", asy
     await context.clock.advance(context.clock.now() + 1_000);
     assert.equal(done, [], JSON.stringify(reports));
   }
+
   now.reports = silence;
   await context.clock.advance(context.clock.now() + 1_000);
   assert.equal(done.slice(0, 2), ["off", "status"]);
@@ -131,6 +144,7 @@ test("a device that says off and means on, or says neither, proves nothing; it i
     await context.clock.advance(5_000);
     assert.not.ok(done.includes("m1 is off: fence_test plug=m1"), JSON.stringify(exitCodes));
     assert.match(events().at(-1)!, "fencing failed, waiting for the lease to expire: fence_test plug=m1");
+
     now.exitCodes = {};
     await context.clock.advance(15_000);
     assert.ok(done.includes("m1 is off: fence_test plug=m1"));
@@ -153,6 +167,7 @@ test("a device can wait for a machine to come back by itself", async () => {
   await begin();
   await context.clock.advance(1_900);
   assert.equal(done, []);
+
   await context.clock.advance(2_500);
   assert.is(done.length, 3);
 });
@@ -160,11 +175,13 @@ test("a device can wait for a machine to come back by itself", async () => {
 test("a trial asks for the status; a real one switches off, listens, and switches on again", async () => {
   const { now, context, fencing, done, begin, events } = situation({ delayMs: 60_000 });
   await begin();
+
   const trial = async (isOff: boolean) => {
     const tried = fencing.test("m1", isOff, crypto.randomUUID());
     await context.clock.advance(context.clock.now() + 1_000);
     return tried;
   };
+
   assert.equal(await trial(false), { steps: ["status: on"], problem: null });
   const steps = ["status: on", "off: done", "status: off", "no member can reach the machine"];
   assert.equal(await trial(true), { steps: [...steps, "on: done", "status: on"], problem: null });
@@ -172,6 +189,7 @@ test("a trial asks for the status; a real one switches off, listens, and switche
 
   now.reports = { ...silence, b: { m1: "banner" } };
   done.length = 0;
+
   assert.match(
     (await trial(true)).problem!,
     "the device appears to control a different machine: b can reach the machine",
@@ -182,8 +200,10 @@ test("a trial asks for the status; a real one switches off, listens, and switche
 test("a client that repeats its request gets the result of its first test", async () => {
   const { context, fencing, done, begin } = situation({ delayMs: 60_000 });
   await begin();
+
   const attempts = [fencing.test("m1", true, "key"), fencing.test("m1", true, "key")];
   assert.match(await fencing.test("m1", true, "other").then(String, String), "is being tested");
+
   await context.clock.advance(context.clock.now() + 1_000);
   attempts.push(fencing.test("m1", true, "key"));
   for (const { problem } of await Promise.all(attempts)) assert.is(problem, null);
@@ -198,8 +218,10 @@ test("a machine that is off is not reported as on because its units have changed
     const held = { machine: "m1", bootId: "boot-of-m1", units: [{ unit: "x.service", generation }] };
     await context.propose({ kind: "renew-generation", held, reason: "test" });
   };
+
   await begin();
   await context.clock.advance(2_000);
+
   assert.equal(
     events().filter((message) => message.includes("fencing failed")),
     [],
@@ -210,6 +232,7 @@ test("a machine that is off is not reported as on because its units have changed
 test("a remembered answer of a machine that has died since does not prevent fencing", async () => {
   const reach = async (_machines, _members, _limitMs, isFresh) =>
     new Map(Object.entries(isFresh ? silence : { b: { m1: "packet" } }));
+
   assert.is(await findSignOfLife(testContext(testCluster("m1", "m2"), { reach }), "m1"), undefined);
 });
 

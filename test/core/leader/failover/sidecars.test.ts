@@ -5,13 +5,16 @@ import { type Leading, leading } from "../leading.ts";
 
 const [db, side] = ["shop-db.service", "shop-side.service"];
 const plain = (more = ""): string => `[Service]\nExecStart=/bin/run\n[X-Flotilla]\nExclusive=yes\n${more}\n`;
+
 const container = (name: string, more = ""): string =>
   plain(`[Unit]\nDescription=Service ${name} of Compose project shop\nRequires=shop.service\n${more}`);
+
 const project = (ofSide = "", ofDb = ""): Record<string, string> => ({
   "shop.service": plain("[Service]\nType=oneshot\nRemainAfterExit=yes"),
   [db]: container("db", ofDb),
   [side]: container("side", ofSide),
 });
+
 const pair = (ofSide: string): Record<string, string> => ({ [db]: plain(), [side]: plain(ofSide) });
 const published = "[X-Container]\nPublishPort=127.0.0.1:80:80";
 
@@ -21,18 +24,22 @@ async function scene(units: Record<string, string>, unfit: string[], crashing = 
   for (const id of unfit) {
     const { link, become, active } = cluster.machines[id];
     const { start } = link;
+
     const cycle = (unit: string, state: string): void => {
       if (active.get(unit) === "inactive") return;
+
       become(unit, state);
       if (state === "active") cluster.clock.after(300, () => cycle(unit, "auto-restart"));
       else cluster.clock.after(1_000, () => cycle(unit, "active"));
     };
+
     link.start = async (unit) => {
       const result = await start(unit);
       if (crashing.includes(unit)) cycle(unit, "active");
       return result;
     };
   }
+
   await cluster.start(units);
   await cluster.pass(30_000);
   return cluster;
@@ -80,11 +87,12 @@ for (const [what, units, crashing] of [
   ["a container beside a job", project("", "[Service]\nType=oneshot\nRemainAfterExit=yes")],
   ["the failure of all containers", project(), [db, side]],
   ["an application that requires its database", pair(`[Unit]\nRequires=${db}`)],
-])
+]) {
   test(`${what} continues a failover, and reverts a move`, async () => {
     assert.is(await failOver(await scene(units, ["m2"], crashing)), "m1 m2 m3");
     assert.is(await move(await scene(units, ["m2"], crashing)), "m1 m2 m1");
   });
+}
 
 test("an earlier failure is remembered when another unit continues the failover", async () => {
   const cluster = await scene(project(published, published), everywhere);

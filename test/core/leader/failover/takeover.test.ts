@@ -14,11 +14,14 @@ const service = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
 function situation(confirm = async () => {}, suspectedSinceMs = (): number | undefined => undefined) {
   const cluster = testCluster("m1", "m2");
   cluster.submit({ "x.service": service }, "launched");
+
   const plain = testContext(cluster, { confirm });
   const context = { ...plain, situation: () => ({ ...plain.situation(), suspectedSinceMs }) };
   const unit = { unit: "x.service", exclusive: true, resources: [] };
+
   const place = () =>
     context.propose({ kind: "place", machine: "m1", bootId: "boot-of-m1", units: [unit], reason: "test" });
+
   const sent = { untilMs: undefined as number | undefined };
   const seen = {
     phase: "ready",
@@ -27,12 +30,15 @@ function situation(confirm = async () => {}, suspectedSinceMs = (): number | und
     obeysSinceMs: undefined as number | undefined,
     lease: { sentUntilMs: () => sent.untilMs },
   };
+
   context.controllers.set("m1", seen as unknown as MachineController);
   const queue = createQueue(context, takeOverLostMachines(context));
+
   const lose = () => {
     seen.phase = "away";
     queue.look(["m1"]);
   };
+
   const up = (bootId = "boot-of-m1") => context.propose({ kind: "machine-up", machine: "m1", bootId });
   const suspect = () => context.propose({ kind: "suspect", machine: "m1", reason: "silence" });
   const isFree = () => !cluster.state.placements.has("x.service");
@@ -46,6 +52,7 @@ test("units are freed by the bound and not before", async () => {
   lose();
   await context.clock.advance(5900);
   assert.is(isFree(), false);
+
   await context.clock.advance(6200);
   assert.is(isFree(), true);
 });
@@ -55,6 +62,7 @@ test("a machine that was up and renewed while leadership was being confirmed is 
   const confirmed = new Promise<void>((resolve) => {
     go = resolve;
   });
+
   const { context, place, sent, lose, up, suspect, isFree } = situation(() => confirmed);
   await place();
   sent.untilMs = 4000;
@@ -66,6 +74,7 @@ test("a machine that was up and renewed while leadership was being confirmed is 
   go();
   await context.clock.advance(7100);
   assert.is(isFree(), false);
+
   await context.clock.advance(13_000);
   assert.is(isFree(), true);
 });
@@ -85,6 +94,7 @@ test("the bound of a machine that was enrolled anew is that of whoever keeps it 
   lose(); // Armed; nothing is placed there, and it is removed at once.
   await context.propose({ kind: "remove-machine", machine: "m1" });
   await context.propose({ kind: "forget-machine", machine: "m1" });
+
   const { state } = context.view;
   const { m2 } = Object.fromEntries(state.machines);
   await context.propose({ kind: "enrol", machine: { ...m2!, id: "m1", address: "192.0.2.1" } });
@@ -94,6 +104,7 @@ test("the bound of a machine that was enrolled anew is that of whoever keeps it 
   lose();
   await context.clock.advance(9500);
   assert.is(isFree(), false);
+
   await context.clock.advance(11_000);
   assert.is(isFree(), true);
 });
@@ -106,6 +117,7 @@ test("a planned pause is counted from the election, unless something longer was 
   lose();
   await context.clock.advance(61_000);
   assert.is(isFree(), false);
+
   await context.clock.advance(62_500);
   assert.is(isFree(), true);
 });
@@ -120,6 +132,7 @@ test("what another cluster may have granted is counted from the suspicion, howev
   lose();
   await context.clock.advance(suspectedMs + 899_000);
   assert.is(isFree(), false);
+
   await context.clock.advance(suspectedMs + 906_000);
   assert.is(isFree(), true);
 });
@@ -129,10 +142,13 @@ test("a machine that is away is suspected at once, but not for an interruption o
   const decide = () => decideTakeover(context.situation(), "m1");
   const suspect = (reason: string) => ({ task: { do: "suspect", reason } });
   assert.equal(decide(), {});
+
   Object.assign(seen, { phase: "away", problem: "connection lost" });
   assert.equal(decide(), suspect("connection lost"));
+
   seen.toleratedUntilMs = 2_000;
   assert.equal(decide(), { againMs: 2_000 });
+
   seen.obeysSinceMs = 0;
   assert.equal(decide(), {});
 });
@@ -142,8 +158,10 @@ test("a new leader gives a machine five sixths of the TTL to obey, and 8 s to be
   const decide = () => decideTakeover(context.situation(), "m1");
   seen.phase = "connecting";
   assert.equal(decide(), { againMs: 2_000 });
+
   await context.clock.advance(2_000);
   assert.equal(decide(), { task: { do: "suspect", reason: "the leader has not been able to connect" } });
+
   seen.obeysSinceMs = 1_500;
   assert.equal(decide(), { againMs: 7_500 });
 });
@@ -154,14 +172,17 @@ test("whatever was sent, and whenever it was suspected: nothing is free within l
   await place();
   await suspect();
   seen.phase = "away";
+
   const { jitterMs, stopBoundMs, ttlMs } = context.view.state.lease;
   const ms = fc.nat(20_000);
+
   const isEarly = (nowMs: number, electedMs: number, sentMs: number | undefined) => {
     sent.untilMs = sentMs;
     const { task } = decideTakeover({ ...context.situation(), nowMs, electedMs }, "m1");
     const endsMs = Math.max(sentMs ?? 0, Math.min(suspectedMs, electedMs) + ttlMs);
     return task !== undefined && nowMs < endsMs + jitterMs + stopBoundMs;
   };
+
   const property = fc.property(
     ms,
     ms,
@@ -172,6 +193,7 @@ test("whatever was sent, and whenever it was suspected: nothing is free within l
       assert.not(isEarly(nowMs, electedMs, sentMs));
     },
   );
+
   await fc.assert(property, { seed: 7, numRuns: 2_000 });
 });
 
@@ -182,16 +204,20 @@ test("a new leader first tries to reach a machine that was suspect for long", as
   await suspect();
   seen.phase = "connecting";
   assert.equal(decide(), { againMs: 2_000 });
+
   seen.obeysSinceMs = 0;
   assert.equal(decide(), { againMs: 8_000 });
+
   seen.phase = "away";
   assert.is(decide().task?.do, "take-over");
 });
 
 test("a stalled leader lets a machine answer, but repeated stalls postpone its failover only for a minute", async () => {
   const { context, place, seen, sent, suspect } = situation();
+
   const decide = (fromMs: number, untilMs: number, nowMs = untilMs) =>
     decideTakeover({ ...context.situation(), nowMs, stall: { fromMs, untilMs } }, "m1");
+
   await place();
 
   Object.assign(seen, { phase: "connecting", obeysSinceMs: 0 });

@@ -13,9 +13,11 @@ function capacitiesOf(context: TestContext, said: () => unknown) {
       return said();
     },
   };
+
   context.controllers.set("m1", machine as MachineController);
   return createQueue(context, agreeOn(context, decideCapacity));
 }
+
 const capacity = { memoryBytes: 2 ** 30, cpus: 2 };
 
 test("what a machine has is agreed on once, and again when it differs", async () => {
@@ -23,15 +25,18 @@ test("what a machine has is agreed on once, and again when it differs", async ()
   const context = testContext(cluster);
   let said = capacity;
   const capacities = capacitiesOf(context, () => said);
+
   const look = async () => {
     capacities.look(["m1"]);
     capacities.look(["m1"]);
     await context.clock.advance(0);
   };
+
   await look();
   await look();
   assert.is(context.proposed.length, 1);
   assert.equal(cluster.state.machines.get("m1")?.capacity, capacity);
+
   said = { ...capacity, cpus: 4 };
   await look();
   assert.is(cluster.state.machines.get("m1")?.capacity?.cpus, 4);

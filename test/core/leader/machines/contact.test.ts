@@ -18,17 +18,21 @@ async function silentMachine() {
   const seen = { obeysSinceMs: 0, toleratedUntilMs: 0 };
   const onAway = () => void context.propose({ kind: "suspect", machine: "m1", reason: "silence" });
   const contact = createContact({ context, machineId: "m1", seen, limitMs: () => 15_000, onAway });
+
   contact.ready(link);
   contact.lease.use(link.registration);
   void link.closed.then(contact.lost);
   void contact.lease.prepare()();
   await context.clock.advance(1_000);
+
   const status = () => cluster.state.machines.get("m1").status;
   assert.is(status(), "suspect");
+
   const answer = async () => {
     answers.shift()("ok");
     await new Promise(setImmediate);
   };
+
   return { clock: context.clock, lease: contact.lease, link, placed, status, answer };
 }
 
@@ -43,6 +47,7 @@ test("a late answer resumes the renewals, for a limited time", async () => {
   await answer();
   assert.is(status(), "up");
   assert.ok(lease.prepare());
+
   await clock.advance(20_000);
   assert.is(status(), "suspect");
   assert.is(lease.prepare(), undefined);
@@ -53,6 +58,7 @@ test("it renews nothing once one of its units has been released, before or after
   before.placed.delete("db.service");
   await before.answer();
   assert.is(before.status(), "suspect");
+
   const after = await silentMachine();
   await after.answer();
   after.placed.delete("db.service");

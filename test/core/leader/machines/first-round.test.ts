@@ -14,6 +14,7 @@ async function endOf(timesMs, limitMs = 600) {
   const end = round.over.then(() => clock.now());
   for (const ms of timesMs) clock.after(ms, () => round.done(String(ms)));
   await clock.advance(NEVER);
+
   return end;
 }
 

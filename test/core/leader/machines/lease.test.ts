@@ -14,6 +14,7 @@ function situation() {
   const sent: number[] = [];
   const answers: (() => void)[] = [];
   const reading = { machineCs: 500, receivedAtMs: 0 };
+
   const machine: MachineLink = {
     ...link,
     reading,
@@ -22,13 +23,16 @@ function situation() {
       return new Promise((resolve) => answers.push(() => resolve("ok")));
     },
   };
+
   const lease = createMachineLease("m1", context);
   lease.use(machine);
+
   const answer = async (): Promise<void> => {
     Object.assign(reading, { machineCs: 500 + context.clock.now() / 10, receivedAtMs: context.clock.now() });
     answers.shift()?.();
     await new Promise(setImmediate);
   };
+
   return { context, lease, sent, reading, answer };
 }
 
@@ -39,6 +43,7 @@ test("however late a renewal is sent, it ends a TTL after the machine's last ans
     await context.clock.advance(untilMs);
     void send?.();
     assert.is(sent.at(-1), deadlineFor(reading, defaultLease.ttlMs));
+
     const errors = { machinePpm: 1500, memberPpm: 1500 };
     assert.is(lease.sentUntilMs(), leaseEndsBy(reading, defaultLease.ttlMs, errors));
     await answer();
@@ -48,6 +53,7 @@ test("however late a renewal is sent, it ends a TTL after the machine's last ans
 test("a machine that does not answer is sent nothing more, and its bound stands still", async () => {
   const { context, lease, sent } = situation();
   void lease.prepare()?.();
+
   const untilMs = lease.sentUntilMs();
   await context.clock.advance(500);
   assert.is(lease.prepare(), undefined);

@@ -11,23 +11,28 @@ async function removal() {
   const cluster = await leading("m1", "m2");
   const { start, cutOff, requests, pass, home } = cluster;
   await start({ "x.service": service, "all.service": `${service}[X-Fleet]\nGlobal=true\n` });
+
   const from = home("x.service")!;
   const comeBack = cutOff(from);
   await pass(500);
   await requests.removeMachine(from, "remove");
   await pass(10_000);
+
   return { ...cluster, from, comeBack };
 }
 
 test("what runs on where a machine was cut off and removed is stopped when it is back", async () => {
   const { replica, from, comeBack, pass } = await removal();
   assert.is(replica.state.machines.has(from), false);
+
   const { message = "" } = replica.state.events.map(worded).find(({ kind }) => kind === "removed") ?? {};
   assert.match(message, "x.service, all.service may still be running there");
+
   const { active, done } = comeBack();
   await pass(10_000);
   assert.equal([active.get("x.service"), active.get("all.service")], ["inactive", "inactive"]);
   assert.is(replica.state.loose.size, 0);
+
   const count = done.length;
   await pass(60_000);
   assert.is(done.length, count, "it is left alone from then on");
@@ -36,6 +41,7 @@ test("what runs on where a machine was cut off and removed is stopped when it is
 test("a machine that is added again before it is back has one connection, and its units where they belong", async () => {
   const { leader, requests, from, comeBack, pass } = await removal();
   await requests.enrol(machine(from), "add");
+
   const { active } = comeBack();
   await pass(10_000);
   assert.is(leader.controllers.get(from)?.phase, "ready");
@@ -47,6 +53,7 @@ test("nobody looks any more for a machine that a person said is dead, or whose a
     const { requests, from, comeBack, pass } = await removal();
     if (end === "dead") await requests.confirmDead(from, null, "ann", "dead");
     else await requests.enrol(machine("m3", { address: machine(from).address }), "add");
+
     const { done } = comeBack();
     await pass(60_000);
     assert.equal(done, []);

@@ -32,6 +32,7 @@ async function jobsAfter(cluster: Leading, action: (key: string) => unknown) {
 async function withRunningWeb(text = service()) {
   const cluster = await leading("m1");
   await submit(cluster, "loaded", { "web.service": text });
+
   const machine = cluster.machines["m1"]!;
 
   assert.equal(await jobsAfter(cluster, () => machine.become("web.service", "active")), []);
@@ -72,10 +73,12 @@ test("a restart and a release replace the process of a unit that systemd started
 test("one job of systemd restarts a unit and those that require it, even if it is down", async () => {
   const cluster = await leading("m1");
   const machine = cluster.machines["m1"]!;
+
   const units = (version) => ({
     "app.service": service(`Requires=db.service\nDescription=${version}`),
     "db.service": service(`Description=${version}`),
   });
+
   await cluster.start(units(1));
 
   const { restart } = machine.link;
@@ -161,6 +164,7 @@ test("an exclusive unit runs only for a launched unit, and stays stopped until t
   const { requests, machines } = cluster;
   const machine = machines["m1"]!;
   const hasGate = () => machine.link.inventory.gates.has("db.service");
+
   await submit(cluster, "loaded", {
     "app.service": service("Wants=db.service"),
     "db.service": service("", besideApp + exclusive),
@@ -185,11 +189,13 @@ test("the components of an exclusive unit return after its restart, but not afte
   const cluster = await leading("m1");
   const machine = cluster.machines["m1"]!;
   const component = service("PartOf=app.service\nAfter=app.service", besideApp);
+
   await cluster.start({
     "app.service": service("", exclusive),
     "a.service": component,
     "ended.service": component,
   });
+
   await submit(cluster, "loaded", { "b.service": component });
   machine.become("b.service", "active");
   machine.become("ended.service", "inactive");
@@ -218,10 +224,12 @@ test("a unit in PropagatesStopTo= returns after the restart of an exclusive unit
 test("an exclusive unit that is no longer needed stops after its last user", async () => {
   const cluster = await leading("m1");
   const machine = cluster.machines["m1"]!;
+
   await submit(cluster, "loaded", {
     "db.service": service("", exclusive),
     "app.service": service("Requires=db.service\nAfter=db.service"),
   });
+
   await cluster.start({ "web.service": service("Wants=app.service\nAfter=app.service", besideApp) });
   machine.become("db.service", "active");
   machine.become("app.service", "active");
@@ -240,6 +248,7 @@ test("the start of a running unit starts its sidekick that has crashed", async (
     "app.service": service(),
     "side.service": service("BindsTo=app.service", "[Install]\nWantedBy=app.service\n"),
   });
+
   cluster.machines["m1"]!.become("side.service", "failed");
 
   assert.equal(await jobsAfter(cluster, (key) => cluster.requests.desire(["app.service"], "launched", key)), [
@@ -251,10 +260,12 @@ test("a wanted unit that cannot be installed or may not run holds up no start", 
   const cluster = await leading("m1");
   const { link, active } = cluster.machines["m1"]!;
   const { show } = link;
+
   link.show = async (unit) => ({
     ...(await show(unit)),
     ...(unit === "h.service" && { slice: "other.slice" }),
   });
+
   await submit(cluster, "loaded", {
     "app.service": service("OnFailure=h.service\nRequires=lib.service"),
     "h.service": service("", besideApp + exclusive),
@@ -276,11 +287,13 @@ test("a stop before format 16 reaches a wanted unit, and a machine that returns 
   const cluster = await leading("m1");
   const { requests, replica } = cluster;
   replica.state.format = 15;
+
   await cluster.start({
     "app.service": service("Wants=db.service"),
     "db.service": service("", besideApp + exclusive),
     "agent.service": service("", "[X-Fleet]\nGlobal=true\n"),
   });
+
   assert.equal(await jobsAfter(cluster, (key) => requests.desire(["db.service"], "loaded", key)), [
     "stop db.service",
   ]);
@@ -288,6 +301,7 @@ test("a stop before format 16 reaches a wanted unit, and a machine that returns 
   const comeBack = cluster.cutOff("m1");
   await requests.desire(["agent.service"], "loaded", "stop");
   replica.state.format = 16;
+
   const machine = comeBack();
   await cluster.pass(5000);
 
@@ -298,6 +312,7 @@ test("an instance is installed from its template before the unit that names it s
   const cluster = await leading("m1", "m2");
   const holders = (name) => ["m1", "m2"].filter((id) => cluster.machines[id]!.files.has(unitFilePath(name)));
   const handlers = ["notify@app.service.service", "notify@worker@1.service.service"];
+
   await submit(cluster, undefined, {
     "notify@.service": service("OnFailure=notify@%n.service"),
     "worker@.service": service("OnFailure=notify@%n.service"),
@@ -375,6 +390,7 @@ test("a submission warns if a wanted unit or handler can be on another machine",
   const cluster = await leading("m1");
   const warning =
     "OnFailure=alert.service in app.service starts nothing if the two are on different machines: add MachineOf=app.service to [X-Fleet] of alert.service";
+
   const app = service("Wants=network-online.target\nOnFailure=alert.service");
 
   assert.equal(await submit(cluster, undefined, { "app.service": app }), []);

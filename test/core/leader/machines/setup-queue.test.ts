@@ -13,6 +13,7 @@ async function beginnings(machines: number, setupMs: number, urgent?: number): P
     clock.after(setupMs, turn.leave);
     return clock.now();
   });
+
   await new Promise(setImmediate);
   await clock.advance(100_000);
   return Promise.all(begun);
@@ -27,8 +28,9 @@ test("an urgent machine does not wait, and takes no turn from the others", async
 });
 
 test("machines that hang delay the others no longer than their suspicion is deferred", async () => {
-  for (const machines of [1, 4, 5, 30, 100])
+  for (const machines of [1, 4, 5, 30, 100]) {
     assert.is(Math.max(...(await beginnings(machines, 60_000))), setupWaitMsMax(machines));
+  }
 });
 
 test.run();

@@ -17,20 +17,24 @@ const text = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n";
 function intruded() {
   const cluster = testCluster("m1", "m2");
   cluster.submit({ "x.service": text }, "launched");
+
   const context = testContext(cluster);
   const found = fakeMachine("m1");
   found.files.set(unitFilePath("x.service"), text);
   found.files.set(dropInPath("x.service"), dropIn({ name: "x.service", text, isExclusive: true }));
   found.active.set("x.service", "active");
+
   const { link } = found;
   Object.assign(link.inventory, { units: ["x.service"] });
   return { cluster, context, machine: found, link };
 }
+
 const settled = async <T>(promise: Promise<T>, context: ReturnType<typeof testContext>) => {
   const outcome = promise.then(
     (value) => ({ value, error: undefined }),
     (error) => ({ value: undefined, error }),
   );
+
   await context.clock.advance(context.clock.now() + 2000);
   return outcome;
 };
@@ -44,6 +48,7 @@ test("an intruder is stopped before the machine is ready", async () => {
   assert.is(error, undefined);
   assert.is(machine.active.get("x.service"), "inactive");
   assert.is(machine.files.has(unitFilePath("x.service")), false);
+
   // The stop is told as a change of state: that sets off nothing beside the work that is under way.
   assert.equal(
     machine.done.filter((step) => step.includes("x.service") || step === "remove"),
@@ -54,11 +59,13 @@ test("an intruder is stopped before the machine is ready", async () => {
 test("a lease that is held is renewed once intruders are gone, and before a reload that may take longer", async () => {
   const { context, machine, link } = intruded();
   machine.active.set("flotilla-lease.target", "active");
+
   const { error } = await settled(
     setUpMachine(context, "m1", link, [], () => machine.done.push("held")),
     context,
   );
   assert.is(error, undefined);
+
   const order = ["stop x.service", "held", "start flotilla-guard@a.service"].map((step) =>
     machine.done.lastIndexOf(step),
   );
@@ -73,17 +80,22 @@ test("a machine whose systemd refuses to reload becomes ready, unless an intrude
   const setUp = async (state: string, isExclusive: boolean) => {
     const { context, machine, link } = intruded();
     const pushed = dropIn({ name: "x.service", text, isExclusive });
+
     for (const file of [
       ...machineFiles(context.view.state.lease),
       ...shutdownFiles(),
       ...memoryProtectionFiles(false),
-    ])
+    ]) {
       machine.files.set(file.path, file.text);
+    }
+
     machine.files.set(dropInPath("x.service"), pushed);
     machine.active.set("x.service", state);
+
     const { show } = link;
     link.show = async (name) => ({ ...(await show(name)), needDaemonReload: true });
     link.reload = () => Promise.reject(new Error("Refusing to reload, not enough space available"));
+
     const { value } = await settled(
       setUpMachine(context, "m1", link, [], () => {}),
       context,
@@ -91,6 +103,7 @@ test("a machine whose systemd refuses to reload becomes ready, unless an intrude
     assert.is.not(value?.observedUnits.of("x.service").dropIn, pushed);
     return value !== undefined;
   };
+
   assert.equal(
     [await setUp("active", false), await setUp("inactive", true), await setUp("active", true)],
     [true, true, false],
@@ -105,6 +118,7 @@ test("a machine that is shutting down when a leader comes to it is not taken for
     const { context, link } = intruded();
     link.isLeaving = async () => true;
     await context.propose(earlier);
+
     const { error } = await settled(
       setUpMachine(context, "m1", link, [], () => {}),
       context,
@@ -119,11 +133,13 @@ test("a machine that is reached again during its shutdown is never reported as u
   link.isLeaving = async () => true;
   await context.propose({ kind: "drain", machine: "m1", bootId: "boot-of-m1" });
   await context.propose({ kind: "suspect", machine: "m1", reason: "no connection" });
+
   const known = cluster.state.events.length;
   await settled(
     setUpMachine(context, "m1", link, [], () => {}),
     context,
   );
+
   assert.is(cluster.state.machines.get("m1")?.status, "draining");
   assert.equal(cluster.state.events.slice(known), []);
 });
@@ -146,6 +162,7 @@ test("an intruder is stopped where it stands by for a suspect machine, too", asy
   const unit = { unit: "x.service", exclusive: true, resources: [] };
   await context.propose({ kind: "place", machine: "m2", bootId: "boot-of-m2", units: [unit], reason: "" });
   context.view.standby.set("x.service", "m1");
+
   const { error } = await settled(
     setUpMachine(context, "m1", link, [], () => {}),
     context,
@@ -157,12 +174,15 @@ test("an intruder is stopped where it stands by for a suspect machine, too", asy
 test("an attendance that failed leaves nothing behind that could release a unit later", async () => {
   const { cluster, context, machine, link } = intruded();
   machine.unkillable.add("x.service"); // Every stop is told as a state change, and fails.
+
   const { error } = await settled(
     setUpMachine(context, "m1", link, [], () => {}),
     context,
   );
   assert.match(error.message, /processes remain|could not stop units/);
+
   link.close();
+
   // Another connection has cleaned it, and the unit has come to m1 by right; now nothing wants it any more.
   const unit = { unit: "x.service", exclusive: true, resources: [] };
   await context.propose({ kind: "place", machine: "m1", bootId: "boot-of-m1", units: [unit], reason: "" });
@@ -176,9 +196,11 @@ function adopted(gateOf: (placed: number) => number | undefined) {
   const { cluster, context, machine, link } = intruded();
   const unit = { unit: "x.service", exclusive: true, resources: [] };
   cluster.do({ kind: "place", machine: "m1", bootId: "boot-of-m1", units: [unit], reason: "" });
+
   const { generation } = cluster.state.placements.get("x.service")!;
   Object.assign(cluster.state, restoreState(cluster.state, "new", { savedAt: 0, at: 0 }));
   context.view.update(["x.service"]);
+
   const gate = gateOf(generation);
   if (gate !== undefined) {
     Object.assign(link.inventory, {
@@ -186,8 +208,10 @@ function adopted(gateOf: (placed: number) => number | undefined) {
       gates: new Map([["x.service", gate]]),
       started: new Map([["x.service", gate]]),
     });
+
     machine.active.set("flotilla-lease.target", "active");
   }
+
   return { cluster, context, machine, link };
 }
 
@@ -212,13 +236,16 @@ test("an adopted machine's unit that was started anew since is stopped, and not 
     assert.is(error, undefined);
     assert.is(machine.active.get("x.service"), "inactive");
     assert.is(cluster.state.restored?.machines["m1"]?.standing, "adopted");
+
     value?.queue.settle("x.service");
     machine.become("flotilla-lease.target", "active");
     await context.clock.advance(context.clock.now() + 1000);
+
     assert.equal(
       machine.done.filter((step) => step.startsWith("gate") || step.startsWith("start x")),
       [],
     );
+
     await context.propose({ kind: "machine-up", machine: "m2", bootId: "boot-of-m2" });
     await context.propose({ kind: "account", machine: "m2", bootId: "boot-of-m2", found: [] });
     value?.queue.settle("x.service");

@@ -9,6 +9,7 @@ const unit = "db.service";
 async function shutDown(prepare) {
   const cluster = await leading("m1", "m2");
   await cluster.start({ [unit]: "[Service]\nExecStart=/bin/db\n[X-Flotilla]\nExclusive=yes\n" });
+
   const { m1 } = cluster.machines;
   const prepared = prepare(m1);
   await cluster.leader.propose({ kind: "drain", machine: "m1", bootId: "boot-of-m1" });
@@ -20,6 +21,7 @@ test("a shutdown waits as long as a service is stopping", async () => {
   m1.become(unit, "deactivating");
   await pass(300_000);
   assert.not(isAllowed());
+
   endStop();
   await pass(1_000);
   assert.ok(isAllowed());
@@ -30,6 +32,7 @@ test("a shutdown does not wait long for a unit that cannot stop, which stays pla
   const { pass, isAllowed, home } = await shutDown((m1) => m1.unkillable.add(unit));
   await pass(9_000);
   assert.not(isAllowed());
+
   await pass(2_000);
   assert.ok(isAllowed());
   assert.is(home(unit), "m1");
@@ -45,8 +48,10 @@ test("systemd's state counts when logind announces nothing, or is gone", async (
     },
     { isStopping: async () => isStopping, onShutdownJob: (listener) => (jobChanged = listener) },
   );
+
   const reports = [];
   shutdown.onShutdown((isComing) => reports.push(isComing));
+
   for (const [state, signal] of [
     [false, jobChanged],
     [true, jobChanged],
@@ -58,6 +63,7 @@ test("systemd's state counts when logind announces nothing, or is gone", async (
     await new Promise(setImmediate);
     assert.is(await shutdown.isLeaving(), state);
   }
+
   assert.equal(reports, [true, true, false]);
 });
 

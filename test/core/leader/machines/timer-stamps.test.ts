@@ -18,17 +18,20 @@ async function elapsed(units = { [timer]: daily }, starter = timer) {
       return start(unit);
     };
   }
+
   const required = timer in units ? [] : [{ name: timer, text: daily }];
   await cluster.requests.submit([job, ...required], { desired: undefined, replace: true }, "job");
   await cluster.start(units);
   cluster.machines.m1.stamps.set(timer, 1000);
   cluster.machines.m1.become(timer, "active");
   await cluster.pass(100);
+
   const move = async (to: string) => {
     const moved = cluster.requests.move(starter, to, `move ${starts.length}`);
     await cluster.pass(5_000);
     await moved;
   };
+
   return { ...cluster, starts, move };
 }
 
@@ -59,20 +62,24 @@ test("the last run outlives destroy", async () => {
 });
 
 test("global timers and timers without Persistent= keep their stamps on their machines", async () => {
-  for (const text of [`${daily}[X-Fleet]\nGlobal=true\n`, `${daily}Persistent=no\n`])
+  for (const text of [`${daily}[X-Fleet]\nGlobal=true\n`, `${daily}Persistent=no\n`]) {
     assert.is((await elapsed({ [timer]: text })).replica.state.timers.size, 0);
+  }
 });
 
 test("a stamp only advances, unless it came from a wrong clock, and few destroyed timers are kept", () => {
   const cluster = testCluster("m1");
+
   const note = (unit: string, stampMs: number) => {
     cluster.do({ kind: "timer-stamp", unit, stampMs });
     return cluster.state.timers.get(unit);
   };
+
   assert.equal(
     [2, 1, 9e14, 3].map((ms) => note(timer, ms)),
     [2, 2, 9e14, 3],
   );
+
   cluster.submit({ [timer]: daily }, "launched");
   for (let n = 0; n < 1_100; n++) note(`t${n}.timer`, 1);
   assert.is(cluster.state.timers.size, 1_002);

@@ -20,6 +20,7 @@ function foundAgain({ machines }: Leading): FakeMachine {
   after.active.set(leaseTarget, "active");
   Object.assign(machines, { m1: after });
   before.link.close(new FlotillaError("lease-lapsed", "fenced"));
+
   return after;
 }
 
@@ -27,6 +28,7 @@ test("a fence stops what requires an exclusive unit along with it: that starts a
   const cluster = await leading("m1");
   await cluster.start(units);
   assert.is(cluster.machines["m1"]?.active.get("user.service"), "active");
+
   const after = foundAgain(cluster);
   await cluster.pass(5000);
   assert.is(after.active.get("db.service"), "active");
@@ -50,12 +52,14 @@ test("a restart that systemd never received is repeated as a restart", async () 
 test("it starts again also when the connection is lost before it does", async () => {
   const cluster = await leading("m1");
   await cluster.start(units);
+
   let last: FakeMachine | undefined;
   const { link } = foundAgain(cluster);
   link.gate = async () => {
     last = foundAgain(cluster);
     throw new Error("the connection is lost");
   };
+
   await cluster.pass(10_000);
   assert.is(last?.active.get("db.service"), "active");
   assert.is(last?.active.get("user.service"), "active");
@@ -67,6 +71,7 @@ test("a start that succeeds ends the problem of those before, however far off th
   machine.results.set("start late.service", "dependency");
   await cluster.start({ "late.service": "[Service]\nExecStart=/bin/late\n" });
   await cluster.pass(5000); // Tried again after 0.5, 1 and 2 s; the next time is 4 s later.
+
   const problem = () => cluster.leader.controllers.get("m1")?.unitProblem("late.service");
   assert.match(problem() ?? "", '"dependency"');
   assert.is(cluster.leader.controllers.get("m1")?.unitProblemCode("late.service"), "job-dependency");
@@ -87,12 +92,14 @@ test("the problem of a failed start is not reported for the next start that an o
       await pass(1000);
     },
   };
+
   for (const [name, request] of Object.entries(requests)) {
     const cluster = await leading("m1");
     const machine = cluster.machines["m1"]!;
     machine.results.set("start late.service", "dependency");
     await cluster.start(unit(1));
     await cluster.pass(35_000); // The next retry is more than 20 s away.
+
     const problem = () => cluster.leader.controllers.get("m1")?.unitProblem("late.service");
     assert.match(problem() ?? "", '"dependency"');
 
@@ -109,6 +116,7 @@ test("a start that fails after its definition was replaced is no failure of the 
   const { link, active } = cluster.machines["m1"]!;
   const { start, writeFiles } = link;
   let endJob = (_result) => {};
+
   link.start = () => new Promise((resolve) => (endJob = resolve));
   await cluster.start(unit(1));
 
@@ -129,6 +137,7 @@ test("a start that fails after its definition was replaced is no failure of the 
 test("it starts again also when the start of the exclusive one was never noted", async () => {
   const cluster = await leading("m1");
   await cluster.start(units);
+
   const after = foundAgain(cluster);
   after.started.delete("db.service");
   await cluster.pass(5000);
@@ -139,6 +148,7 @@ test("it starts again also when the start of the exclusive one was never noted",
 test("it starts again also when it is still stopping while the exclusive one starts", async () => {
   const cluster = await leading("m1");
   await cluster.start(units);
+
   const after = foundAgain(cluster);
   after.active.set("user.service", "deactivating");
   await cluster.pass(5000);
@@ -148,32 +158,37 @@ test("it starts again also when it is still stopping while the exclusive one sta
 test("what runs without it is left alone", async () => {
   const cluster = await leading("m1");
   await cluster.start(units);
+
   const after = foundAgain(cluster);
   after.active.set("user.service", "active");
   await cluster.pass(5000);
   assert.not(after.done.some((what) => /(start|stop|forget) user/.test(what)));
 });
 
-for (const isExclusive of ["yes", "no"])
+for (const isExclusive of ["yes", "no"]) {
   test(`what systemd stopped with a destroyed unit starts again once that is back; Exclusive=${isExclusive}`, async () => {
     for (const neededIsExclusive of ["yes", "no"]) {
       const cluster = await leading("m1");
       const machine = cluster.machines["m1"]!;
       const text = `[Service]\nExecStart=/bin/db\n[X-Flotilla]\nExclusive=${neededIsExclusive}\n`;
       const user = units["user.service"].replace("=no", `=${isExclusive}`);
+
       await cluster.start({ "db.service": text, "user.service": user });
       await cluster.requests.destroy(["db.service"], "destroyed");
       machine.become("user.service", "inactive");
       await cluster.pass(1000);
       assert.is(machine.active.get("user.service"), "inactive", "without it, it must not start");
+
       await cluster.requests.submit(
         [{ name: "db.service", text }],
         { desired: undefined, replace: true },
         "again",
       );
+
       await cluster.pass(1000);
       assert.is(machine.active.get("user.service"), "active");
     }
   });
+}
 
 test.run();

@@ -14,6 +14,7 @@ test("all members are asked at once; one that is down, and one that answers late
   const { state } = testCluster("m1", "m2");
   const members = ["a", "b", "c", "d"].map((id) => ({ id, address: "", isVoter: true }));
   const asked: string[] = [];
+
   const reach = async (
     member: string,
     machines: readonly string[],
@@ -21,15 +22,19 @@ test("all members are asked at once; one that is down, and one that answers late
   ): Promise<ReachReport> => {
     asked.push(`${member} ${machines} ${limitMs}`);
     if (member === "c") throw new Error("down");
+
     await new Promise<void>((resolve) => clock.after(member === "d" ? 5_000 : 10, resolve));
     return { m1: "banner", m2: member === "a" ? "silence" : "packet" };
   };
+
   const options = { consensus: { members: () => members } as unknown as Consensus, clock, reach };
   const answered = askMembers({ ...options, replica: { state } as unknown as Replica }, ["m1", "m2"]);
+
   assert.equal(
     asked,
     ["a", "b", "c", "d"].map((id) => `${id} m1,m2 400`),
   );
+
   await clock.advance(1_000);
   assert.equal(
     [...(await answered)],

@@ -5,9 +5,11 @@ import * as assert from "uvu/assert";
 import { betterLeader } from "../../../../src/core/leader/reachability.ts";
 
 const machines = fc.uniqueArray(fc.constantFrom("m1", "m2", "m3", "m4"));
+
 const views = fc
   .dictionary(fc.constantFrom("a", "b", "c", "d"), machines)
   .map((rows) => new Map(Object.entries(rows).map(([member, reached]) => [member, new Set(reached)])));
+
 const countIn = (reached: ReadonlyMap<string, ReadonlySet<string>>, member: string) =>
   reached.get(member)?.size ?? 0;
 

@@ -38,9 +38,11 @@ test.after(() => loopback.close());
 async function run(seat: Seat, understood: Formats): Promise<Running> {
   const replica = createReplica(systemClock, understood);
   const running = { replica, leader: undefined, fatal: undefined } as unknown as Running;
+
   const onFatal = (error: FlotillaError) => {
     running.fatal = error;
   };
+
   const consensus = await loopback.open(seat, replica, { understood, onFatal });
   workWhenElected(consensus, replica, (leader) => {
     running.leader = leader;
@@ -51,18 +53,22 @@ async function run(seat: Seat, understood: Formats): Promise<Running> {
 test("members of neighbouring versions side by side: the format follows the last one, a member that goes back stops", async () => {
   const seats = await Promise.all(["m1", "m2", "m3"].map((name) => loopback.seat(name)));
   await loopback.found(seats, saveState({ ...emptyState(defaultLease), cluster: "c", format: 3 }));
+
   const first = { min: 1, max: 3 };
   const [second, third] = [4, 5].map((max) => ({ min: 1, max })) as [Formats, Formats];
   const members = await Promise.all(seats.map((seat, n) => run(seat, n === 2 ? first : second)));
+
   const restart = async (n: number, understood: Formats) => {
     members[n]!.leader?.end();
     await members[n]!.consensus.close();
     members[n] = await run(seats[n]!, understood);
   };
+
   const leading = async (among = members) => {
     await leaderOf(among.map(({ consensus }) => consensus));
     return until("a leader at work", () => among.find(({ leader }) => leader)?.leader);
   };
+
   const order = async (ttlMs: number, among = members) => {
     const answer = await (await leading(among)).propose({
       kind: "set-lease",
@@ -71,11 +77,13 @@ test("members of neighbouring versions side by side: the format follows the last
     assert.ok(answer.ok, JSON.stringify(answer));
     await until("all have it", () => among.every(({ replica }) => replica.state.lease.ttlMs === ttlMs));
   };
+
   const formats = () => members.map(({ replica }) => replica.state.format);
 
   await order(4_000);
   await until("all are heard", () => members.every(({ consensus }) => consensus.members().every(isHeard)));
   assert.equal(formats(), [3, 3, 3]);
+
   await restart(2, second);
   await until("format 4", () => formats().every((format) => format === 4));
 
@@ -83,6 +91,7 @@ test("members of neighbouring versions side by side: the format follows the last
   await restart(1, third);
   await order(5_000);
   assert.equal(formats(), [4, 4, 4]);
+
   await restart(2, third);
   await until("format 5", () => formats().every((format) => format === 5));
   await order(6_000);
@@ -91,6 +100,7 @@ test("members of neighbouring versions side by side: the format follows the last
   // Its log or its snapshot says what the older program cannot know.
   members[2]!.leader?.end();
   await members[2]!.consensus.close();
+
   const stopped = await run(seats[2]!, second).then(
     async (running) => {
       const fatal = await until("it stops", () => running.fatal);
@@ -101,6 +111,7 @@ test("members of neighbouring versions side by side: the format follows the last
   );
   assert.is(stopped.code, "format-unknown");
   assert.match(stopped.message, /has storage format 5, but this flotillad supports formats [13] to 4/);
+
   await order(7_000, members.slice(0, 2));
   for (const { leader, consensus } of members.slice(0, 2)) {
     leader?.end();

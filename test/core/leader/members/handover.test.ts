@@ -15,12 +15,14 @@ function situation() {
   const context = testContext(cluster);
   const seen: string[] = [];
   const { propose } = context;
+
   Object.assign(context, {
     propose: (command: Parameters<typeof propose>[0]) => {
       seen.push(command.kind);
       return propose(command);
     },
   });
+
   const { link } = fakeMachine("m1");
   const answers: (() => void)[] = [];
   Object.assign(link, {
@@ -30,22 +32,27 @@ function situation() {
       return new Promise<string>((resolve) => answers.push(() => resolve("ok")));
     },
   });
+
   const lease = createMachineLease("m1", context);
   lease.use(link);
+
   const answer = () => answers.splice(0).forEach((each) => void each());
   context.controllers.set("m1", { lease } as MachineController);
   return { cluster, context, lease, seen, answer };
 }
+
 const soon = () => new Promise(setImmediate);
 
 test("the duration is agreed on before a machine is told, and the anchor is older than both", async () => {
   const { cluster, context, lease, seen, answer } = situation();
   await context.clock.advance(1_000);
+
   const paused = pauseLeases(context, 60_000);
   await soon();
   assert.equal(seen, ["pause", "renew 11000"]);
   assert.equal(cluster.state.machines.get("m1")?.granted, { termMs: 60_000, epoch: 2, isForeign: false });
   assert.ok((lease.sentUntilMs() ?? 0) >= 60_000);
+
   answer();
   assert.is(await paused, 1);
 });
@@ -53,9 +60,11 @@ test("the duration is agreed on before a machine is told, and the anchor is olde
 test("a renewal that is unanswered is waited for", async () => {
   const { context, lease, seen, answer } = situation();
   void lease.prepare()?.();
+
   const paused = pauseLeases(context, 60_000);
   await soon();
   assert.equal(seen, [`renew ${5_000 + defaultLease.ttlMs / 10}`]);
+
   answer();
   await soon();
   answer();
@@ -66,6 +75,7 @@ test("a renewal that is unanswered is waited for", async () => {
 test("leadership is handed over under long leases, and renewals go on where that fails", async () => {
   const { context, seen, answer } = situation();
   const renewals = createRenewals(context);
+
   const consensus = {
     transferLeadership: async () => {
       seen.push("transfer");
@@ -73,12 +83,15 @@ test("leadership is handed over under long leases, and renewals go on where that
       throw new Error("nobody takes it");
     },
   };
+
   const handing = createHandover(context, consensus, renewals).handOver("b");
   await soon();
   assert.equal(seen, ["pause", "renew 6000"]);
+
   answer();
   await handing.then(assert.unreachable, () => {});
   assert.equal(seen, ["pause", "renew 6000", "transfer"], "no renewal makes the lease shorter meanwhile");
+
   await context.clock.advance(context.clock.now() + 300);
   assert.is(seen.at(-1), `renew ${5_000 + defaultLease.ttlMs / 10}`);
 });

@@ -10,15 +10,18 @@ const service = "[Service]\nExecStart=/bin/x\n";
 async function scene() {
   const cluster = await leading("m1", "m2");
   cluster.replica.state.format = 3;
+
   const { consensus } = cluster;
   const written: Envelope[] = [];
   const { propose } = consensus;
+
   Object.assign(consensus, {
     propose: (data: string) => {
       written.push(JSON.parse(data));
       return propose(data);
     },
   });
+
   const newest = () => Math.max(...written.map(({ format = 1 }) => format));
   return { ...cluster, newest };
 }
@@ -29,6 +32,7 @@ test("what it knows goes on: start, replace, restart, move, stop, destroy", asyn
   const app = `${service}[X-Flotilla]\nAfter=db.service\n`;
   await start({ "app.service": app, "db.service": service, "once.service": once });
   assert.is(home("app.service") === undefined, false);
+
   await start({ "app.service": app.replace("/bin/x", "/bin/y") });
   await requests.restart(["db.service"], "r");
   await requests.move("db.service", undefined, "m");

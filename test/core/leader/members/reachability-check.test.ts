@@ -18,20 +18,25 @@ function situation(
   const asked: string[] = [];
   const transfers: string[] = [];
   const probedAtMs: number[] = [];
+
   const report = (member: string): ReachReport => ({
     ...{ m1: "banner", m2: "banner", m3: "banner" },
     ...views[member],
   });
+
   const context = testContext(cluster, {
     reach: async (machines, members = Object.keys(views)) => {
       asked.push(`${members}: ${machines}`);
-      if (more.isBlackout && asked.filter((one) => one.startsWith("a:")).length > 1)
+      if (more.isBlackout && asked.filter((one) => one.startsWith("a:")).length > 1) {
         return new Map([["a", { m2: "packet" }]]);
+      }
+
       const answering = members.filter((member) => !more.dumb?.includes(member));
       if (answering.length < members.length) await sleep(context.clock, 550);
       return new Map(answering.map((member) => [member, report(member)]));
     },
   });
+
   let handedOverAtMs: number | undefined;
   const consensus: ReachabilityOptions["consensus"] = {
     id: "a",
@@ -43,16 +48,19 @@ function situation(
       handedOverAtMs = context.clock.now();
     },
   };
+
   const reachability = createReachabilityCheck({
     ...{ context, consensus, onChecked: () => {} },
     replica: { handedOverAtMs: () => handedOverAtMs },
     isReady: (machine) => report("a")[machine] === "banner",
   });
+
   const lose = async (machine: string) => {
     await context.propose({ kind: "suspect", machine, reason: "silence" });
     reachability.away(machine);
     await context.clock.advance(context.clock.now() + 100);
   };
+
   const events = () => cluster.state.events.map(({ kind }) => kind);
   return { context, reachability, lose, asked, transfers, probedAtMs, events, views };
 }
@@ -63,6 +71,7 @@ test("leadership goes to a member that reaches what this one has lost", async ()
     b: {},
     c: { m1: "silence" },
   });
+
   await lose("m2");
   assert.equal(asked, ["b: m2", "c: m2", "a: m2", "b,c: m1,m2,m3", "a: m2"]);
   assert.equal(reachability.reachedBy("m2"), ["b", "c"]);
@@ -132,12 +141,15 @@ test("nor while a machine is shutting down", async () => {
 test("a link that flaps does not make leadership flap, and a lost machine is not knocked at all the time", async () => {
   const { context, reachability, lose, transfers, asked } = situation({ a: { m2: "silence" }, b: {} });
   await lose("m2");
+
   for (let n = 0; n < 100; n++) {
     reachability.away("m2");
     await context.clock.advance(context.clock.now() + 100);
   }
+
   assert.is(transfers.length, 1);
   assert.ok(asked.length <= 8, `asked ${asked.length} times in 10 s`);
+
   await context.clock.advance(context.clock.now() + 10_000);
   reachability.away("m2");
   await context.clock.advance(context.clock.now() + 100);

@@ -7,13 +7,16 @@ import { testContext } from "../test-context.ts";
 test("the deletion of a removed member's key is repeated until it succeeds, with one warning", async () => {
   const cluster = testCluster("m1");
   cluster.state.revokedKeys.set("b", [{ certificate: null, sshKey: "ssh-ed25519 AAAA" }]);
+
   const warnings = [];
   const context = testContext(cluster, { log: (level, text) => level === "warning" && warnings.push(text) });
   const attempts = [];
+
   const dropKeys = async (keys) => {
     if (attempts.push(keys) < 3) throw new Error("the disk is full");
     return 1;
   };
+
   context.controllers.set("m1", { link: { dropKeys } });
   const part = followMemberKeys({ ...context, consensus: { members: () => [], onMembers: () => () => {} } });
   part.look(["m1"]);

@@ -19,6 +19,7 @@ test("a witness gets no unit, also no global one, until it is an ordinary machin
   await pass(1000);
   assert.equal([home("a.service"), machines.m1.active.get("g.service")], [undefined, undefined]);
   assert.is(viewMachine(leader, replica.state.machines.get("m1"), null).drain, null);
+
   await requests.enrol({ ...machine("m1"), isWitness: false }, "ordinary");
   await pass(1000);
   assert.equal([home("a.service"), machines.m1.active.get("g.service")], ["m1", "active"]);
@@ -27,6 +28,7 @@ test("a witness gets no unit, also no global one, until it is an ordinary machin
 test("a machine becomes a witness only after its drain, and then stops its global units", async () => {
   const { requests, machines, start, home, pass } = await leading("m1", "m2");
   await start({ "a.service": plain, "g.service": global });
+
   const witness = { ...machine(home("a.service")), isWitness: true };
   await rejects(requests.enrol(witness, "early"), { code: "machine-not-empty" });
   await requests.setDrained(witness.id, true, "drain");

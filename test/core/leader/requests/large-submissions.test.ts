@@ -8,15 +8,18 @@ import { requestRollout } from "../../../../src/features/rollouts/requests.ts";
 import { leading } from "../leading.ts";
 
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
+
 const large = (number: number, version = 1) => ({
   name: `s${number}.service`,
   text: `[Service]\nExecStart=/bin/s ${version}\n#${"x".repeat(220_000)}\n`,
 });
+
 const withData = (number: number) => ({
   name: `s${number}.service`,
   text: `[Service]\nExecStart=/bin/s\n[X-Flotilla]\nData=/var/lib/s${number}\nDataBackup=/srv/b/s${number}\n#${"x".repeat(50_000)}\n`,
   files: [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=example\n" } as const],
 });
+
 const codeOf = (work: Promise<unknown>) => work.catch(({ code }) => code);
 const start = { desired: "launched", replace: true } as const;
 
@@ -25,26 +28,31 @@ async function withLog(run: (cluster, log: { left: number; submissions: number }
   const cluster = await leading("m1", "m2");
   const log = { left: Number.POSITIVE_INFINITY, submissions: 0 };
   const { propose } = cluster.consensus;
+
   cluster.consensus.propose = async (data) => {
     if (Buffer.byteLength(data) > maxEntryBytes) throw new Error("the entry is too large");
     if (data.includes('"kind":"submit"') && ++log.submissions > log.left) throw new Error("interrupted");
     return propose(data);
   };
+
   try {
     await run(cluster, log);
   } finally {
     cluster.leader.end();
   }
 }
+
 const desiredOf = ({ replica }) => [...replica.state.units.values()].map(({ desired }) => desired);
 
 test("long units are parsed in separate turns, and only once while their files are the same", async () => {
   const text = `[X-Flotilla]\nSecret=s\n[Service]\nExecStart=/bin/x\n${"Environment=A=b\n".repeat(5_000)}`;
   const read = (secret) => parseUnitWith("a.service", text, [{ kind: "file", name: "s", text: secret }]);
   assert.is(read("one").flotilla, read("one").flotilla);
+
   const stored = structuredClone(read("one").attachments);
   assert.is(parseUnit("a.service", text, "a.service", stored).attachments, stored);
   assert.equal([read("two").attachments[0].text, read("two").attachments[0].isSecret], ["two", true]);
+
   const order = [];
   setImmediate(() => order.push("heartbeat"));
   await mapInTurns([{ text }, { text }], () => order.push("unit"));
@@ -58,6 +66,7 @@ test("an interrupted submission has started nothing, and the same request comple
     log.left = 3;
     assert.is(await requests.submit(given, start, "key").catch(({ message }) => message), "interrupted");
     assert.equal([...new Set(desiredOf(cluster))], ["inactive"]);
+
     const services = given.filter(({ name }) => replica.state.units.has(name));
     assert.is(replica.state.units.size, 4 * services.length, "each service has its derived units");
 
@@ -69,6 +78,7 @@ test("an interrupted submission has started nothing, and the same request comple
 
     await requests.desire(["s1.service"], "inactive", "stop");
     await requests.submit(given, start, "key");
+
     assert.is(
       replica.state.units.get("s1.service").desired,
       "inactive",
@@ -108,6 +118,7 @@ test("a rollout records equal definitions once", () =>
   withLog(async ({ requests, pass }) => {
     const version = (number: number) =>
       numbers(12).map((one) => ({ ...large(1, number), name: `w@${one}.service` }));
+
     await requests.submit(version(1), start, "first");
     await pass(2000);
     assert.is((await requestRollout(requests, { units: version(2) }, "second")).name, "w@.service");
@@ -119,11 +130,13 @@ test("a machine is asked about the directories of many services in few calls", (
     for (const [id, answer] of [
       ["m1", "found"],
       ["m2", "missing"],
-    ])
+    ]) {
       machines[id].link.lookAhead = async (_mounts, _units, questions) => {
         calls++;
         return { answers: new Map(questions.map((one) => [one, one.endsWith("/s55") ? answer : "missing"])) };
       };
+    }
+
     const given = numbers(60).map(withData);
     const units = await dryRun(requests, given, [{ action: "submit", names: given.map(({ name }) => name) }]);
     assert.equal(

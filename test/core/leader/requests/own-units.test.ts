@@ -9,8 +9,10 @@ import { testContext } from "../test-context.ts";
 function listed(found = {}) {
   const cluster = testCluster("m1", "m2");
   cluster.submit({ "x.service": "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nExclusive=yes\n" }, "launched");
+
   const unit = { unit: "x.service", exclusive: true, resources: [] };
   cluster.do({ kind: "place", machine: "m1", bootId: "boot-of-m1", units: [unit], reason: "" });
+
   const { view } = testContext(cluster);
   const { inventory } = fakeMachine("m1").link;
   const own = { isLeaseActive: true, gates: new Map([["x.service", 1]]), running: ["x.service"] };
@@ -42,6 +44,7 @@ test("a machine whose unit is to stop, or that was adopted, is cleaned first", (
   const stopped = listed();
   stopped.cluster.do({ kind: "set-desired", names: ["x.service"], desired: "inactive", again: [] });
   assert.not(runsOnlyAssignedUnits(stopped.view, "m1", stopped.inventory));
+
   const adopted = listed();
   adopted.cluster.do({ kind: "adopt-machine", machine: "m1", from: "other" });
   assert.not(runsOnlyAssignedUnits(adopted.view, "m1", adopted.inventory));

@@ -12,6 +12,7 @@ const starts = (done: readonly string[], unit: string) =>
 test("restart gives a unit one new start, where it is", async () => {
   const { requests, replica, machines, start, home, pass } = await leading("m1", "m2");
   await start({ "a.service": plain, "b.service": exclusive });
+
   const before = { a: home("a.service") ?? "", b: home("b.service") ?? "" };
   const generation = replica.state.placements.get("a.service")?.generation ?? 0;
   for (const machine of Object.values(machines)) machine.done.length = 0;
@@ -27,6 +28,7 @@ test("restart gives a unit one new start, where it is", async () => {
 test("a restart that is sent twice under its key is one", async () => {
   const { requests, machines, start, home, pass } = await leading("m1");
   await start({ "a.service": plain });
+
   const { done } = machines[home("a.service") ?? ""] ?? { done: [] };
   done.length = 0;
   await requests.restart(["a.service"], "same");
@@ -39,6 +41,7 @@ test("a restart that is sent twice under its key is one", async () => {
 test("what needs a unit starts again along with it", async () => {
   const { requests, machines, start, home, pass } = await leading("m1");
   await start({ "base.service": plain, "user.service": `[Unit]\nRequires=base.service\n${plain}` });
+
   const { done } = machines[home("base.service") ?? ""] ?? { done: [] };
   done.length = 0;
   await requests.restart(["base.service"], "base");
@@ -53,20 +56,25 @@ test("a global unit restarts on every machine", async () => {
   for (const machine of Object.values(machines)) machine.done.length = 0;
   await requests.restart(["g.service"], "global");
   await pass(1000);
-  for (const { done } of Object.values(machines))
+
+  for (const { done } of Object.values(machines)) {
     assert.equal(starts(done, "g.service"), ["restart g.service"]);
+  }
 });
 
 test("all or none: one that is not loaded, or not known, and nothing restarts", async () => {
   const { requests, replica, start } = await leading("m1");
   await start({ "a.service": plain });
   await requests.submit([{ name: "b.service", text: plain }], { desired: undefined, replace: false }, "b");
+
   const before = JSON.stringify([...replica.state.placements]);
   for (const [names, code] of [
     [["a.service", "b.service"], "unit-inactive"],
     [["a.service", "c.service"], "unit-not-found"],
-  ] as const)
+  ] as const) {
     assert.is(await requests.restart(names, code).catch((error) => error.code), code);
+  }
+
   assert.is(JSON.stringify([...replica.state.placements]), before);
 });
 

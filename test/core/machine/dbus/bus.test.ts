@@ -20,12 +20,15 @@ function peer() {
       done();
     },
   });
+
   return { stream, heard, say: (...messages: Buffer[]) => stream.push(Buffer.concat(messages)) };
 }
 
 const manager = "org.freedesktop.systemd1.Manager";
+
 const removed = (job: string, unit: string, result: string) =>
   signalled("/org/freedesktop/systemd1", manager, "JobRemoved", "uoss", 1, job, unit, result);
+
 const changed = (unit: string, active: string, sub: string) =>
   signalled(
     ...([unitPath(unit), "org.freedesktop.DBus.Properties", "PropertiesChanged", "sa{sv}as"] as const),
@@ -36,6 +39,7 @@ const changed = (unit: string, active: string, sub: string) =>
     ],
     [],
   );
+
 const isAny = () => true;
 const tick = () => new Promise((resolve) => setImmediate(resolve));
 
@@ -44,6 +48,7 @@ async function connected() {
   const life = createLifetime();
   const options = { at: "m1", clock: systemClock, life };
   const opening = openBus(stream, options).then((bus) => openSystemd(bus, life));
+
   say(Buffer.from("OK 0123\r\n"));
   await tick();
   say(returned(1));
@@ -55,11 +60,13 @@ test("nothing is said before authentication was answered", async () => {
   const life = createLifetime();
   const opening = openBus(stream, { at: "m1", clock: systemClock, life });
   assert.equal(heard.map(String), ["\0AUTH EXTERNAL 30\r\nBEGIN\r\n"]);
+
   say(Buffer.from("OK 0123\r\n"));
   const bus = await opening;
   const call = bus.call({ path: "/a", interface: "i.f", member: "M" });
   await tick();
   assert.is(heard.length, 2);
+
   say(returned(1, "s", "answer"));
   assert.equal(await call, ["answer"]);
 });
@@ -67,11 +74,13 @@ test("nothing is said before authentication was answered", async () => {
 test("a job that ended in the same chunk as the reply that names it is not missed", async () => {
   const { systemd, say } = await connected();
   const start = systemd.start("a.service");
+
   say(
     returned(2, "o", "/job/1"),
     removed("/job/9", "b.service", "failed"),
     removed("/job/1", "a.service", "done"),
   );
+
   assert.is(await start, "done");
 });
 
@@ -88,12 +97,14 @@ test("states are told once, before the job's end", async () => {
   const { systemd, say } = await connected();
   const seen: (UnitState | string)[] = [];
   systemd.watch(isAny, (state) => seen.push(state));
+
   const start = systemd.start("foo@1.service").then((result) => seen.push(result));
   say(
     returned(2, "o", "/job/1"),
     changed("foo@1.service", "active", "running"),
     changed("foo@1.service", "active", "running"),
   );
+
   say(removed("/job/1", "foo@1.service", "done"));
   await start;
   assert.equal(seen, [{ name: "foo@1.service", load: "loaded", active: "active", sub: "running" }, "done"]);
@@ -103,10 +114,12 @@ test("between what systemd tells in one go, others have their turn", async () =>
   const { systemd, say } = await connected();
   const seen: string[] = [];
   systemd.watch(isAny, ({ name }) => seen.push(name));
+
   const names = ["a.service", "b.service", "c.service"];
   for (const name of names) say(changed(name, "active", "running"));
   await tick();
   assert.is(seen.length, 1);
+
   while (seen.length < names.length) await tick();
   assert.equal(seen, names);
 });
@@ -117,6 +130,7 @@ test("calls of one turn leave together", async () => {
   const both = Promise.all([systemd.resetFailed("a.service"), systemd.resetFailed("b.service")]);
   await tick();
   assert.is(heard.length, before + 1);
+
   say(returned(2), returned(3));
   await both;
 });
@@ -126,10 +140,12 @@ test("a unit that was not there before a reload is not called missing after it",
   const { systemd, say } = await connected();
   const seen: UnitState[] = [];
   systemd.watch(isAny, (state) => seen.push(state));
+
   const listing = systemd.states(["a.service"]);
   say(
     returned(2, "a(ssssssouso)", [["a.service", "", "not-found", "inactive", "dead", "", "/a", 0, "", "/"]]),
   );
+
   assert.is((await listing)[0]?.load, "not-found");
   const reload = systemd.reload();
   say(returned(3));
@@ -143,6 +159,7 @@ test("an error of systemd keeps its name as a code", async () => {
   const { systemd, say } = await connected();
   const start = systemd.start("a.service");
   say(refused(2, "org.freedesktop.systemd1.NoSuchUnit", "Unit a.service not found."));
+
   const error = await start.catch((reason) => reason);
   assert.ok(error instanceof FlotillaError);
   assert.equal(
@@ -158,8 +175,11 @@ test("a malformed message ends everything that is pending, and no more is taken"
   say(returned(2, "o", "/job/1"));
   await tick();
   say(Buffer.from("this is no message at all"));
-  for (const pending of [start, reload, systemd.reload()])
+
+  for (const pending of [start, reload, systemd.reload()]) {
     assert.is((await pending.catch((error) => error)).code, "dbus-malformed");
+  }
+
   assert.is((await life.ended).code, "dbus-malformed");
 });
 
@@ -170,9 +190,11 @@ test("what nobody asked for is not read, and an answer is no longer than its que
   say(malformed);
   await tick();
   assert.is(life.reason, undefined);
+
   const listing = systemd.states([]);
   say(returned(2, "a(ssssssouso)", []));
   assert.equal(await listing, []);
+
   const start = systemd.start("a.service");
   say(returned(3, "o", `/${"x".repeat(2 ** 20)}`));
   assert.match(String((await start.catch((error) => error)).cause), /reply is too long \(\d+ bytes\)/);

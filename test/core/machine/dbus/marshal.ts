@@ -17,6 +17,7 @@ interface Sheet {
 export function marshal(signature: string, values: readonly Value[]): Buffer {
   const types = parseSignature(signature);
   if (types.length !== values.length) throw malformed(`"${signature}" wants ${types.length} values`);
+
   const sheet: Sheet = { bytes: Buffer.alloc(256), length: 0 };
   writeAll(types, values, sheet);
   return sheet.bytes.subarray(0, sheet.length);
@@ -24,6 +25,7 @@ export function marshal(signature: string, values: readonly Value[]): Buffer {
 
 function writeAll(types: readonly Type[], values: readonly Value[], sheet: Sheet): void {
   if (types.length !== values.length) throw malformed("a struct has another number of members");
+
   types.forEach((type, index) => {
     writeValue(type, values[index], sheet);
   });
@@ -33,8 +35,11 @@ function writeAll(types: readonly Type[], values: readonly Value[], sheet: Sheet
 function add(sheet: Sheet, count: number): number {
   const at = sheet.length;
   sheet.length += count;
-  if (sheet.length > sheet.bytes.length)
+
+  if (sheet.length > sheet.bytes.length) {
     sheet.bytes = Buffer.concat([sheet.bytes, Buffer.alloc(Math.max(count, sheet.bytes.length))]);
+  }
+
   return at;
 }
 
@@ -64,8 +69,10 @@ function writeValue(type: Type, value: Value | undefined, sheet: Sheet): void {
 
 function writeVariant(value: Value | undefined, sheet: Sheet): void {
   if (!isVariant(value)) throw malformed("a variant is expected");
+
   const types = parseSignature(value.signature);
   if (types.length !== 1) throw malformed("a variant has not exactly one type");
+
   writeBasic("g", 1, value.signature, sheet);
   writeAll(types, [value.value], sheet);
 }
@@ -106,8 +113,10 @@ function writeBasic(code: BasicCode, size: number, value: Value | undefined, she
 
 function writeBigint(code: "x" | "t", value: Value | undefined, at: number, sheet: Sheet): void {
   if (typeof value !== "bigint") throw malformed("a 64 bit integer is expected");
+
   const fitting = code === "x" ? BigInt.asIntN(64, value) : BigInt.asUintN(64, value);
   if (fitting !== value) throw malformed("an integer is out of its range");
+
   if (code === "x") sheet.bytes.writeBigInt64LE(value, at);
   else sheet.bytes.writeBigUInt64LE(value, at);
 }
@@ -119,13 +128,17 @@ function writeNumber(
   { bytes }: Sheet,
 ): void {
   if (typeof value !== "number") throw malformed("a number is expected");
+
   if (code === "d") {
     bytes.writeDoubleLE(value, at);
     return;
   }
+
   const [least, most] = integerRange[code];
-  if (!Number.isInteger(value) || value < least || value > most)
+  if (!Number.isInteger(value) || value < least || value > most) {
     throw malformed("an integer is out of its range");
+  }
+
   if (code === "y") bytes.writeUInt8(value, at);
   else if (code === "n") bytes.writeInt16LE(value, at);
   else if (code === "q") bytes.writeUInt16LE(value, at);
@@ -144,6 +157,7 @@ const integerRange = {
 /** Writes the text and its zero byte behind the place of its length, which it returns. */
 function writeText(value: Value | undefined, sheet: Sheet): number {
   if (typeof value !== "string" || value.includes("\0")) throw malformed("string contains a NUL byte");
+
   const text = Buffer.from(value, "utf8");
   const at = add(sheet, text.length + 1); // may move the bytes, so it comes first
   text.copy(sheet.bytes, at);

@@ -27,6 +27,7 @@ test("the bytes of a call are those of the specification", () => {
     [3, { signature: "s", value: "M" }],
     [8, { signature: "g", value: "assasas" }],
   ];
+
   const body = marshal("assasas", call.args);
   const header = marshal("yyyyuua(yv)", [108, 1, 0, 1, body.length, 7, fields]);
   const gap = Buffer.alloc((8 - (header.length % 8)) % 8);
@@ -39,6 +40,7 @@ test("returns, errors and signals are told apart", () => {
     const message = decodeMessage(bytes);
     return "body" in message ? { ...message, body: message.body() } : message;
   };
+
   assert.equal(read(returned(9, "s", "x")), { kind: "return", replySerial: 9, body: ["x"] });
   assert.equal(read(refused(9, "a.b", "why")), {
     kind: "error",
@@ -46,8 +48,10 @@ test("returns, errors and signals are told apart", () => {
     name: "a.b",
     body: ["why"],
   });
+
   const signal = decodeMessage(signalled("/a", "i.f", "Changed", "su", "first", 1));
   assert.ok(signal.kind === "signal");
+
   const { body, ...head } = signal;
   assert.equal(head, { kind: "signal", path: "/a", member: "Changed", arg0: "first" });
   assert.equal(body(), ["first", 1]);
@@ -64,8 +68,10 @@ test("messages are found however the stream is cut", () => {
         () => {},
         (message) => found.push(message),
       );
+
       const ends = [...cuts.sort((a, b) => a - b), stream.length];
       for (const [index, end] of ends.entries()) feed(stream.subarray(ends[index - 1] ?? 0, end));
+
       assert.equal(
         found.map((message) => message.toString("hex")),
         messages.map((message) => message.toString("hex")),
@@ -83,6 +89,7 @@ test("random bytes give messages or malformed, nothing else", () => {
       .tuple(fc.nat(good.length - 1), fc.nat(255))
       .map(([at, byte]) => Buffer.concat([good.subarray(0, at), Buffer.of(byte), good.subarray(at + 1)])),
   );
+
   const random = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
   fc.assert(
     fc.property(fc.oneof(...flipped, random), fc.boolean(), (bytes, isAuthenticated) => {
@@ -90,6 +97,7 @@ test("random bytes give messages or malformed, nothing else", () => {
         () => {},
         (message) => void decodeMessage(message),
       );
+
       try {
         if (isAuthenticated) feed(Buffer.from("OK 1\r\n"));
         feed(bytes);

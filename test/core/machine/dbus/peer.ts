@@ -9,6 +9,7 @@ function message(kind: number, fields: readonly Field[], signature: string, body
   const all: readonly Field[] = signature ? [...fields, [8, "g", signature]] : fields;
   const variants = all.map(([code, type, value]): Value => [code, { signature: type, value }]);
   const header = marshal("yyyyuua(yv)", [108, kind, 1, 1, bytes.length, 7, variants]);
+
   return Buffer.concat([header, Buffer.alloc((8 - (header.length % 8)) % 8), bytes]);
 }
 
@@ -36,6 +37,7 @@ export function signalled(
     [2, "s", interfaceName],
     [3, "s", member],
   ];
+
   return message(4, fields, signature, body);
 }
 

@@ -4,6 +4,7 @@ import { parseSignature } from "../../../../src/core/machine/dbus/value.ts";
 
 test("a signature is a row of complete types", () => {
   assert.equal(parseSignature(""), []);
+
   const [s, v] = [
     { code: "s", boundary: 4 },
     { code: "v", boundary: 1 },
@@ -30,12 +31,14 @@ test("anything else is malformed", () => {
     "a".repeat(66),
     "s".repeat(256),
   ];
-  for (const signature of wrong)
+
+  for (const signature of wrong) {
     assert.throws(
       () => parseSignature(signature),
       (error: { code?: string }) => error.code === "dbus-malformed",
       signature,
     );
+  }
 });
 
 test.run();

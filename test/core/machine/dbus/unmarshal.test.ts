@@ -9,6 +9,7 @@ import { marshal } from "./marshal.ts";
 type Typed = { readonly signature: string; readonly value: Value };
 
 const text = fc.string({ unit: "grapheme", maxLength: 20 }).filter((string) => !string.includes("\0"));
+
 const typed = (signature: string, values: fc.Arbitrary<Value>): fc.Arbitrary<Typed> =>
   values.map((value) => ({ signature, value }));
 
@@ -70,6 +71,7 @@ const isMalformed = (run: () => unknown) => {
     if (error instanceof FlotillaError && error.code === "dbus-malformed") return true;
     throw error;
   }
+
   return false;
 };
 
@@ -78,6 +80,7 @@ test("what was marshalled is read back", () => {
     fc.property(fc.array(any, { maxLength: 4 }), (all) => {
       const signature = all.map((one) => one.signature).join("");
       fc.pre(signature.length < 256);
+
       const values = all.map((one) => one.value);
       assert.equal(lookAtAll(read(signature, marshal(signature, values))), values);
     }),
@@ -104,6 +107,7 @@ test("random bytes under any signature are values or malformed, nothing else", (
     any.map((one) => one.signature),
     fc.string({ unit: fc.constantFrom(..."ybnqiuxtdsogvha(){}"), maxLength: 12 }),
   );
+
   fc.assert(
     fc.property(signature, fc.uint8Array({ maxLength: 200 }), fc.boolean(), (type, bytes, isLittleEndian) => {
       isMalformed(() => read(type, Buffer.from(bytes), isLittleEndian));
@@ -141,11 +145,13 @@ test("values that do not fit their signature are refused", () => {
     ["v", [{ signature: "ss", value: "a" }]],
     ["ss", ["a"]],
   ];
-  for (const [signature, values] of misfits)
+
+  for (const [signature, values] of misfits) {
     assert.ok(
       isMalformed(() => marshal(signature, values)),
       signature,
     );
+  }
 });
 
 test("bad padding, booleans, strings and depths are refused", () => {
@@ -160,11 +166,13 @@ test("bad padding, booleans, strings and depths are refused", () => {
     ["v", "0261610000000000"],
     ["v", `${"017600".repeat(100)}`],
   ];
-  for (const [signature, hex] of bad)
+
+  for (const [signature, hex] of bad) {
     assert.ok(
       isMalformed(() => read(signature, Buffer.from(hex, "hex"))),
       signature,
     );
+  }
 });
 
 test.run();

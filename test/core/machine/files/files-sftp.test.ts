@@ -9,6 +9,7 @@ function serving(files: Readonly<Record<string, Buffer>>, mostAtOnce = 32_768) {
   const asked: number[] = [];
   const eof = Object.assign(new Error("EOF"), { code: 1 });
   const missing = Object.assign(new Error("No such file"), { code: 2 });
+
   const sftp = {
     open: (path: string, _flags: string, done: (error: Error | undefined, handle: Buffer) => void) =>
       files[path] === undefined ? done(missing, Buffer.alloc(0)) : done(undefined, Buffer.from(path)),
@@ -27,6 +28,7 @@ function serving(files: Readonly<Record<string, Buffer>>, mostAtOnce = 32_768) {
     },
     close: (_handle: Buffer, done: () => void) => done(),
   };
+
   return { files: sftpFiles(sftp as unknown as SFTPWrapper, "m1"), asked };
 }
 
@@ -48,6 +50,7 @@ test("a file of the greatest length is read, and one byte more is too much", asy
     "/b": Buffer.alloc(fileBytesMax + 1, 97),
   });
   assert.is((await files.read(["/a"])).get("/a")?.length, fileBytesMax);
+
   const error = await files.read(["/b"]).catch((reason) => reason);
   assert.match(error.message, `larger than ${fileBytesMax} bytes`);
 });
@@ -57,6 +60,7 @@ function writing() {
   const written = new Map<string, Buffer>();
   const closed = new Set<Buffer>();
   const done = (...all: unknown[]) => setImmediate(all.at(-1) as () => void);
+
   const write = (
     handle: Buffer,
     bytes: Buffer,
@@ -66,16 +70,19 @@ function writing() {
     end: () => void,
   ) => {
     if (closed.has(handle)) return;
+
     const now = Math.min(length, 31_952);
     const before = written.get(handle.toString()) ?? Buffer.alloc(0);
     const whole = Buffer.alloc(Math.max(before.length, at + now));
     before.copy(whole);
     bytes.copy(whole, at, from, from + now);
     written.set(handle.toString(), whole);
+
     setImmediate(() =>
       now === length ? end() : write(handle, bytes, from + now, length - now, at + now, end),
     );
   };
+
   const sftp = {
     open: (path: string, ...rest: unknown[]) =>
       (rest.at(-1) as (error: undefined, handle: Buffer) => void)(undefined, Buffer.from(path)),
@@ -86,6 +93,7 @@ function writing() {
       setImmediate(end);
     },
   };
+
   return { files: sftpFiles(sftp as unknown as SFTPWrapper, "m1"), written };
 }
 
@@ -123,6 +131,7 @@ function slow(handlesMax: number) {
       later(done);
     },
   };
+
   return sftpFiles(sftp as unknown as SFTPWrapper, "m1");
 }
 
@@ -134,6 +143,7 @@ test("a thousand units that each write, read and remove a file of their own open
     files.read([path]),
     files.remove([path]),
   ]);
+
   await Promise.all([...work, files.read(paths)]);
 });
 

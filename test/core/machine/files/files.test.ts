@@ -9,14 +9,17 @@ import { FlotillaError } from "../../../../src/util/error.ts";
 function guarded(files: Partial<Files>) {
   const life = createLifetime();
   const connection = { client: new Client(), user: "root", at: "m1", clock: systemClock, life };
+
   const nothing = async (): Promise<never> => {
     throw new Error("nothing should have been asked of the machine");
   };
+
   return {
     life,
     files: guardedFiles({ write: nothing, remove: nothing, read: nothing, ...files }, connection),
   };
 }
+
 const codeOf = (work: Promise<unknown>) =>
   work.then(
     () => "resolved",
@@ -30,6 +33,7 @@ test("paths that are not plain and absolute never reach the machine", async () =
     assert.is(await codeOf(files.remove(["/fine", path])), "path-invalid", path);
     assert.is(await codeOf(files.read([path])), "path-invalid", path);
   }
+
   assert.is(
     await codeOf(files.write([{ path: "/a", text: "é".repeat(fileBytesMax / 2 + 1) }])),
     "file-failed",

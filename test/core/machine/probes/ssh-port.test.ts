@@ -8,9 +8,11 @@ import { createBudget } from "../../../../src/core/machine/ssh/budget.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
 
 const LIMIT_MS = 300;
+
 /** For answers that must not wait for the limit: the test would not end. */
 const ENDLESS_MS = 86_400_000;
 const opened: Server[] = [];
+
 test.after(() => {
   for (const server of opened) server.close();
 });
@@ -22,6 +24,7 @@ async function serve(answer: (socket: Socket) => void): Promise<{ address: strin
   });
   opened.push(server);
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   return { address: "127.0.0.1", port: (server.address() as AddressInfo).port };
 }
 
@@ -46,10 +49,12 @@ test("so is one that refuses, resets or hangs up, and is known at once", async (
 /** The kernel drops a SYN while the accept queue is full. This listener accepts nothing until `resume`, and its queue holds two. */
 async function withSilentPort(use) {
   const isResumed = new Int32Array(new SharedArrayBuffer(4));
+
   const resume = () => {
     Atomics.store(isResumed, 0, 1);
     Atomics.notify(isResumed, 0);
   };
+
   const listener = new Worker(
     `const server = require("node:net").createServer().listen({ host: "127.0.0.1", port: 0, backlog: 1 }, () => {
       require("node:worker_threads").parentPort.postMessage(server.address().port);
@@ -57,6 +62,7 @@ async function withSilentPort(use) {
     });`,
     { eval: true, execArgv: [], workerData: isResumed },
   );
+
   const [port] = await once(listener, "message");
   const queued = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
   try {
@@ -78,9 +84,11 @@ test("the wait for a silent port ends with its limit, an abort, or the end of th
         () => "reachable",
         (error) => error.code,
       );
+
     const patient = outcome(ENDLESS_MS);
     assert.is(await Promise.race([patient, outcome(LIMIT_MS)]), "machine-silent");
     assert.is(await outcome(ENDLESS_MS, AbortSignal.timeout(1)), "aborted");
+
     resume();
     assert.is(await patient, "reachable");
   }));
@@ -89,6 +97,7 @@ test("nothing is said of a machine that could not even be probed", async () => {
   // Too long for DNS, so the lookup fails without a query.
   const nowhere = { address: "x".repeat(300), port: 22 };
   assert.is(await probeSshPort(nowhere, LIMIT_MS), undefined);
+
   const sshd = await serve((socket) => socket.write("SSH-2.0-OpenSSH_9.2p1\r\n"));
   const machines = [
     { id: "a", ...sshd },

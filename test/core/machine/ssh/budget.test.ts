@@ -28,13 +28,16 @@ function rateLimit(hits, windowMs) {
 async function reconnect({ offMs = 0, sshdMs, rejects = () => false, seed = 1, budgetOf = createBudget }) {
   const clock = createVirtualClock();
   const [budget, random] = [budgetOf(clock), createRandom(seed)];
+
   const probe = async () =>
     clock.now() < offMs ? "silence" : rejects(clock.now()) || clock.now() < sshdMs ? "packet" : "banner";
+
   const logIn = async () => {
     const result = await probe();
     const code = result === "silence" ? "EHOSTUNREACH" : "ECONNREFUSED";
     if (result !== "banner") throw new FlotillaError("machine-unreachable", `connect ${code}`);
   };
+
   const outcome = { lateMs: Number.POSITIVE_INFINITY, message: "" };
   clock.after(0, async () => {
     for (let failures = noFailures, probedMs = -5_000; ; ) {
@@ -46,13 +49,16 @@ async function reconnect({ offMs = 0, sshdMs, rejects = () => false, seed = 1, b
         outcome.message = error.message;
         failures = oneMore(failures, error);
       }
+
       if (clock.now() - probedMs >= 5_000) {
         probedMs = clock.now();
         await budget.probe(to, probe);
       }
+
       await sleep(clock, reconnectDelayMs(failures, random()));
     }
   });
+
   await clock.advance(sshdMs + 300_000);
   return outcome;
 }
@@ -60,6 +66,7 @@ async function reconnect({ offMs = 0, sshdMs, rejects = () => false, seed = 1, b
 test("a machine behind ufw's limit returns, and the message names rate limits", async () => {
   const without = await reconnect({ sshdMs: 5_000, rejects: rateLimit(6, 30_000), budgetOf: () => unpaced });
   assert.is(without.lateMs, Number.POSITIVE_INFINITY);
+
   for (let seed = 1; seed <= 20; seed++) {
     const { lateMs, message } = await reconnect({
       sshdMs: seed * 3_000,
@@ -90,10 +97,12 @@ test("only a long series of probes is answered from memory, and never with silen
     const clock = createVirtualClock();
     const budget = createBudget(clock);
     const real = [];
+
     for (let second = 0; second < 60; second += 5) {
       await clock.advance(second * 1_000);
       assert.is(await budget.probe(to, async () => real.push(second) && result), result);
     }
+
     assert.equal(real, expected);
   }
 });
@@ -105,6 +114,7 @@ test("logins that can wait leave room for the leader's", async () => {
     assert.ok(budget.hasSpare(to));
     await budget.attempt(to, async () => {});
   }
+
   assert.not.ok(budget.hasSpare(to));
   await clock.advance(31_000);
   assert.ok(budget.hasSpare(to));
@@ -114,13 +124,16 @@ test("earlier failures delay neither a new leader nor a leader that has just los
   const clock = createVirtualClock();
   const budget = createBudget(clock);
   const refused = () => Promise.reject(new FlotillaError("machine-unreachable", "connect ECONNREFUSED"));
+
   const failUntilPaced = async (epoch) => {
     for (let second = 0; second < 20; second++) {
       await budget.attempt(to, refused, epoch).catch(() => {});
       await clock.advance(clock.now() + 1_000);
     }
+
     assert.match(await budget.attempt(to, async () => "in", epoch).catch(String), "slowed down");
   };
+
   // Standby logins before a takeover, then during that epoch; then the attempts of an earlier epoch.
   for (const [failed, leading] of [
     [undefined, 1],

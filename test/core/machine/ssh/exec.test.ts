@@ -22,6 +22,7 @@ const hanging = (user: string, output = "<flotilla-output>") =>
       },
     },
   }) as unknown as Connection;
+
 const failureOf = (work: Promise<unknown>) =>
   work.then(
     () => "none",
@@ -34,6 +35,7 @@ test("a timeout names the command, and never prints a script", async () => {
     assert.is(await run("sh", "-euc", "one\ntwo"), "a shell script: timed out after 30000 ms");
     assert.is(await run("systemctl", "reboot"), "systemctl reboot: timed out after 30000 ms");
   }
+
   assert.is(await failureOf(askResolver(hanging("root"))), "resolvectl is not responding");
 });
 

@@ -15,8 +15,10 @@ function recording() {
       done();
     },
   });
+
   return { calls, stream: gatherWrites(stream) };
 }
+
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
 test("what one turn writes leaves together, also what promises write behind it", async () => {
@@ -25,6 +27,7 @@ test("what one turn writes leaves together, also what promises write behind it",
   stream.write("b");
   queueMicrotask(() => stream.write("c"));
   assert.equal(calls, []);
+
   await turn();
   assert.is(calls.join("+"), "a+b+c");
   assert.ok(calls.length < 3, calls.join(" | "));

@@ -23,17 +23,19 @@ test("what is no key is refused", () => {
     `ssh-rsa ${base64}`,
     "x AAAA",
     "ssh-ed25519 AAAAC3Nz",
-  ])
+  ]) {
     assert.throws(
       () => parseHostKey(line),
       (error: { code?: string }) => error.code === "host-key-invalid",
       line,
     );
+  }
 });
 
 test("another key than the pinned one is refused with both fingerprints and what to do", () => {
   const accept = pinnedHostKey(target);
   assert.is(accept(parseHostKey(`ssh-ed25519 ${base64}`)), undefined);
+
   const error = accept(parseHostKey(`ssh-ed25519 ${other}`));
   assert.is(error?.code, "host-key-changed");
   assert.is(error?.at, "root@192.0.2.7:22");

@@ -12,9 +12,11 @@ test("only the first reason counts, for those who listened before and after", as
   const life = createLifetime();
   const heard: string[] = [];
   life.onEnd((reason) => heard.push(`a ${reason.code}`));
+
   const forget = life.onEnd(() => heard.push("forgotten"));
   forget();
   assert.is(life.reason, undefined);
+
   life.end(first);
   life.end(second);
   life.onEnd((reason) => heard.push(`b ${reason.code}`));
@@ -25,6 +27,7 @@ test("only the first reason counts, for those who listened before and after", as
 test("work ends with the life at the latest", async () => {
   const life = createLifetime();
   assert.is(await life.during(Promise.resolve(1)), 1);
+
   const pending = life.during(never).catch((reason) => reason);
   life.end(first);
   assert.is(await pending, first);

@@ -14,22 +14,29 @@ import { missing, testUnless } from "../../../needs.ts";
 import { localLogin } from "./local-login.ts";
 
 const home = mkdtempSync(`${tmpdir()}/login-`);
+
 // Otherwise fish generates completions in the background.
-for (const path of [".config/fish", ".local/share/fish/generated_completions", "bin"])
+for (const path of [".config/fish", ".local/share/fish/generated_completions", "bin"]) {
   mkdirSync(`${home}/${path}`, { recursive: true });
+}
+
 test.after(() => rmSync(home, { recursive: true }));
 
 const program = (name, script) =>
   writeFileSync(`${home}/bin/${name}`, `#!/bin/sh\n${script}`, { mode: 0o755 });
+
 function loginWith(startup, options = {}) {
-  for (const file of [".bashrc", ".zshenv", ".cshrc", ".config/fish/config.fish"])
+  for (const file of [".bashrc", ".zshenv", ".cshrc", ".config/fish/config.fish"]) {
     writeFileSync(`${home}/${file}`, `${startup}\n`);
+  }
+
   return localLogin({
     shell: "bash",
     env: { HOME: home, PATH: `${home}/bin:${process.env.PATH}` },
     ...options,
   });
 }
+
 const noise = `echo Welcome; sh -c 'echo updates >&2'; printf 'no newline'`;
 
 test("sudo gets the name of a script, and the script gets its arguments and input", async () => {
@@ -40,11 +47,12 @@ test("sudo gets the name of a script, and the script gets its arguments and inpu
   const { stdout, exitCode } = await runAsRoot(connection, argv, { stdin: "one\ntwo" });
   assert.equal([stdout, exitCode], [`${words.join("|")}|one\ntwo`, 7]);
   assert.match(readFileSync(`${home}/sudo.log`, "utf8"), /^.{1,60} flotilla-test\n$/);
+
   await runAsRoot(connection, ["id", "-u"]);
   assert.is(readFileSync(`${home}/sudo.log`, "utf8"), "id -u\n");
 });
 
-for (const shell of ["bash", "dash", "zsh", "fish", "tcsh"])
+for (const shell of ["bash", "dash", "zsh", "fish", "tcsh"]) {
   testUnless(missing(shell))(
     `${shell}: arguments and streams arrive unchanged after a noisy login`,
     async () => {
@@ -65,6 +73,7 @@ for (const shell of ["bash", "dash", "zsh", "fish", "tcsh"])
         sessionScript,
         ...random,
       ];
+
       const script = 'printf "%s\\0" "$@"; cat; echo own >&2; exit 7';
       const stdin = Buffer.from("\xff\0<flotilla-output>", "latin1");
       const { bytes, stderr, exitCode } = await runCommand(
@@ -79,6 +88,7 @@ for (const shell of ["bash", "dash", "zsh", "fish", "tcsh"])
       assert.equal([stderr, exitCode], ["own", 7]);
     },
   );
+}
 
 test("the login's output is skipped however it is cut into packets", async () => {
   const bytes = Buffer.from(`${"<flotilla-".repeat(60)}<flotilla-output>own`);
@@ -99,9 +109,11 @@ test("a login that exits with status 0 is no success, and its output is the reas
 
 test("the trial of a login names what a new leader would lack", async () => {
   program("renice", "");
+
   // The session looks for an sshd among its ancestors.
   program("sshd", 'bash "$@"; exit');
   const overSshd = (startup, options = {}) => loginWith(startup, { shell: "sshd", ...options });
+
   const trial = (connection) =>
     prepareLogin(connection)
       .then(
@@ -109,12 +121,15 @@ test("the trial of a login names what a new leader would lack", async () => {
         (error) => error.message,
       )
       .finally(() => connection.life.end(new Error("done")));
+
   const hurried = { ...systemClock, now: () => systemClock.now() * 100 };
   assert.is(await trial(overSshd(noise, { maxSessions: 4 })), "works");
   assert.match(await trial(overSshd("", { maxSessions: 3, clock: hurried })), "MaxSessions");
   assert.match(await trial(overSshd("echo Your password has expired. >&2; exit 1")), "password has expired");
+
   program("sudo", "echo sudo: a password is required >&2; exit 1");
   assert.match(await trial(overSshd("", { user: "ops" })), /ops cannot run bash as root: sudo: a password/);
+
   program("sudo", 'echo Audited; shift; exec "$@"');
   assert.match(await trial(overSshd("", { user: "ops" })), /unexpected output .*Audited/);
 });

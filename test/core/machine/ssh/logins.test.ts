@@ -11,6 +11,7 @@ const targets = ["192.0.2.1", "192.0.2.2"].map((address) => ({
   ...{ id: address, status: "up", address, port: 22, user: "root" },
   hostKey: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPtXt+qV3ilp7XfKzFlPdU3PUZTgJjNVyZ9GCsNLtBOv",
 }));
+
 const [first, second] = targets;
 
 /** Machines that let in whoever comes, but for those in `shut`. */
@@ -18,16 +19,20 @@ function logins(failure = new Error("it does not answer")) {
   const clock = createVirtualClock();
   const tries = [];
   const shut = new Set();
+
   const connect = async ({ target: { address } }) => {
     tries.push(address);
     if (shut.has(address)) throw failure;
     return { at: address, life: createLifetime() };
   };
+
   const identity = { kind: "agent", socket: "" };
+
   const pass = async (ms) => {
     await new Promise(setImmediate); // What was just begun has to set its timers first.
     await clock.advance(clock.now() + ms);
   };
+
   const member = { hasLeader: true };
   const options = { identity, clock, budget: createBudget(clock), log: silentLog };
   const all = createLogins({ ...options, hasLeader: () => member.hasLeader }, connect);
@@ -41,6 +46,7 @@ test("a login stands at every machine, is handed over once, and replaced", async
   assert.equal(tries, ["192.0.2.1", "192.0.2.2"]);
   assert.is(all.take(first)?.at, "192.0.2.1");
   assert.is(all.take(first), undefined);
+
   await pass(50_000);
   assert.equal(tries, ["192.0.2.1", "192.0.2.2", "192.0.2.1"]);
 });
@@ -51,8 +57,10 @@ test("a login that ended is made again; one that failed only after a while", asy
   all.keep(targets);
   await pass(10_000);
   assert.equal(tries, ["192.0.2.1", "192.0.2.2"]);
+
   await pass(10_000);
   assert.equal(tries, ["192.0.2.1", "192.0.2.2", "192.0.2.2"]);
+
   const lost = all.take(first);
   all.keep(targets);
   await pass(1_000);
@@ -75,10 +83,13 @@ test("logins are renewed; a repeated failure is reported until it is repaired, a
   shut.add(first.address);
   await pass(65_000);
   assert.equal(all.failures(), {});
+
   await pass(15_000);
   assert.equal(all.failures(), { [first.id]: "it does not answer" });
+
   const old = all.take(first);
   assert.ok(old && !old.life.reason);
+
   shut.clear();
   await pass(17_000);
   assert.equal(all.failures(), {});
@@ -90,10 +101,12 @@ test("failures during an outage of the machine, or of this member, are not repor
   all.keep([first]);
   await pass(20_000);
   assert.ok(all.failures()[first.id]);
+
   all.keep([{ ...first, status: "lost" }]);
   await pass(40_000);
   all.keep([first]);
   assert.equal(all.failures(), {});
+
   member.hasLeader = false;
   await pass(40_000);
   assert.equal(all.failures(), {});
@@ -123,6 +136,7 @@ test("a login with sudo, which logs more, is replaced less often", async () => {
   const { pass, tries, logins: all } = logins();
   all.keep([first, { ...second, user: "ops" }]);
   await pass(330_000);
+
   assert.equal(
     targets.map(({ address }) => tries.filter((one) => one === address).length),
     [6, 2],

@@ -12,6 +12,7 @@ test("commands are these, exactly", () => {
     commandLine(asRoot("ops", bridgeCommand)),
     /^sudo -n sh -c 'i=0\n[^']+\nexec systemd-stdio-bridge --bus-path=unix:path=\/run\/systemd\/private'$/,
   );
+
   const journal = { units: ["foo@1.service"], lines: 10, output: "short", follow: true };
   assert.is(
     commandLine(journalCommand(journal)),

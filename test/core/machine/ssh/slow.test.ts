@@ -10,18 +10,22 @@ import { createLifetime } from "../../../../src/core/machine/ssh/lifetime.ts";
 function slowMachine(openMs, patienceMs = 0) {
   let nowMs = 0;
   const timers = new Set<{ atMs; run }>();
+
   const after = (ms, run) => {
     const timer = { atMs: nowMs + ms, run };
     timers.add(timer);
     return () => timers.delete(timer);
   };
+
   const pass = async (seconds) => {
     for (let second = 0; second <= seconds; second++, nowMs += 1_000) {
       for (const timer of timers) if (timer.atMs <= nowMs && timers.delete(timer)) timer.run();
       await nextTurn();
     }
   };
+
   const channels: PassThrough[] = [];
+
   const open = (...args) =>
     after(openMs, () => {
       const channel = Object.assign(new PassThrough({ emitClose: false }), { stderr: new PassThrough() });
@@ -29,11 +33,13 @@ function slowMachine(openMs, patienceMs = 0) {
       args.at(-1)(undefined, channel);
       channel.push(Buffer.from("<flotilla-output>"));
     });
+
   const client = { exec: open, sftp: open, forwardOut: open, openssh_forwardOutStreamLocal: open };
   const clock = { now: () => nowMs, after };
   const connection = { user: "root", at: "m1", life: createLifetime(), clock, client, patienceMs } as never;
   return { connection, channels, pass };
 }
+
 const outcomeOf = (work) =>
   work.then(
     () => "done",
@@ -45,6 +51,7 @@ test("a channel of any kind that opens after its deadline is closed", async () =
   const outcomes = [openCommand(to, ["cat"]), openSftp(to), openTcp(to, 80), openBusChannel(to)].map(
     outcomeOf,
   );
+
   await pass(101);
   assert.equal(await Promise.all(outcomes), Array(4).fill("timeout"));
   assert.equal(
@@ -69,10 +76,12 @@ test("a command that has timed out is not started again until it has ended", asy
     await pass(32);
     assert.is(await outcome, "timeout");
   }
+
   assert.is(channels.length, 1);
   const outcomes = [run("a"), run("b")];
   await pass(2);
   assert.is(channels.length, 2, "a command with other input does not wait");
+
   channels[0].emit("close", 0);
   await pass(2);
   for (const channel of channels) channel.emit("close", 0);

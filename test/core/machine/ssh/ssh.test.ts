@@ -13,13 +13,16 @@ import { createVirtualClock } from "../../../tools/sim/clock.ts";
 test("an sshd that shuts this address out for a while is named as the cause", async () => {
   const sshd = createServer((socket) => socket.on("error", () => {}).end("Not allowed at this time\r\n"));
   await once(sshd.listen(0, "127.0.0.1"), "listening");
+
   const target = { address: "127.0.0.1", port: sshd.address().port, user: "root", hostKey: undefined };
+
   // Nobody answers there: sshd comes first.
   const identity = { kind: "agent", socket: "/nonexistent" } as const;
   const problem = await connectSsh({ target, identity, clock: systemClock }, () => undefined).then(
     () => undefined,
     (error) => error,
   );
+
   sshd.close();
   assert.is(problem?.code, "machine-locked-out");
 });
@@ -27,8 +30,10 @@ test("an sshd that shuts this address out for a while is named as the cause", as
 test("a refused connection names rate limits as a cause", async () => {
   const closed = createServer();
   await once(closed.listen(0, "127.0.0.1"), "listening");
+
   const target = { address: "127.0.0.1", port: closed.address().port, user: "root", hostKey: undefined };
   await once(closed.close(), "close");
+
   const identity = { kind: "agent", socket: "/nonexistent" } as const;
   const problem = await connectSsh({ target, identity, clock: systemClock }, () => undefined).catch((e) => e);
   assert.match(problem.hint ?? "", "ufw limit");
@@ -42,9 +47,11 @@ test("a connection outlasts a machine that is busy for 10 s, but not one that is
     const target = { address: "127.0.0.1", port: server.port, user: "root", hostKey: undefined };
     const identity = { kind: "key", privateKey: readFileSync(server.identity, "utf8") } as const;
     const { life } = await connectSsh({ target, identity, stream, clock }, () => undefined);
+
     stream.pause();
     await clock.advance(10_000);
     assert.is(life.reason, undefined);
+
     await clock.advance(20_000);
     assert.is(life.reason?.code, "machine-silent");
   } finally {

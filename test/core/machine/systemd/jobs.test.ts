@@ -16,6 +16,7 @@ function systemd() {
       listener = next;
     },
   };
+
   const life = createLifetime();
   return {
     run: createJobs(bus, life, manager),
@@ -30,6 +31,7 @@ function systemd() {
 }
 
 const tick = () => new Promise((resolve) => setImmediate(resolve));
+
 /** What `work` came to, or "hangs". */
 const soon = <T>(work: Promise<T>) =>
   Promise.race([
@@ -64,6 +66,7 @@ test("the end of the connection ends every wait", async () => {
   const start = run("StopUnit", "a.service").catch((error) => error);
   reply("/job/1");
   await tick();
+
   const reason = new Error("gone");
   life.end(reason as never);
   remove("/job/1");

@@ -12,14 +12,17 @@ test.after(() => rmSync(directory, { recursive: true }));
 /** Some versions of uutils do not cut nanoseconds to the given width. */
 const dates = { GNU: "", uutils: `date() { command date "\${@//%3N/%N}"; }` };
 
-for (const [name, date] of Object.entries(dates))
+for (const [name, date] of Object.entries(dates)) {
   test(`a stamp is read in milliseconds and only advances, with the date of ${name}`, () => {
     const script = shellScript("core/machine/systemd/timer-stamp.sh").replace("/var/lib/systemd", directory);
+
     const advance = (ms) =>
       execFileSync("bash", ["-c", `${date}\n${script}`, "-", name, ms], { encoding: "utf8" });
+
     assert.is(advance("0"), "");
     for (const ms of ["1700000000050", "0", "1600000000000"]) assert.is(advance(ms), "1700000000050\n");
     assert.is(advance("1700000000051"), "1700000000051\n");
   });
+}
 
 test.run();

@@ -15,6 +15,7 @@ function signal(type: string, properties: Properties, unit = "save_2eservice"): 
   const changed = Object.entries(properties).map(([name, value]) => [name, { signature: "v", value }]);
   const path = `/org/freedesktop/systemd1/unit/${unit}`;
   const arg0 = `org.freedesktop.systemd1.${type}`;
+
   return {
     kind: "signal",
     path,
@@ -33,9 +34,11 @@ function ended(service: Properties, unit: Properties = {}, more: readonly Signal
     ExecMainStatus: 0,
     ExecMainExitTimestampMonotonic: 900n,
   };
+
   const at = { InactiveExitTimestamp: 5_000_000n, InactiveExitTimestampMonotonic: 500n };
   const rest = { ActiveState: "inactive", SubState: "dead" };
   const both = [signal("Service", { ...good, ...service }), signal("Unit", { ...rest, ...at, ...unit })];
+
   return [both[0] as Signal, ...more, both[1] as Signal]
     .map((one) => follow(one, changedState(one, unitOfPath(one.path) ?? "", "loaded")))
     .at(-1);
@@ -49,6 +52,7 @@ test("it has failed when systemd says so, when its last command did, or when it 
   const failed = { startedAtMs: 5_000, isGood: false };
   assert.equal(ended({ Result: "exit-code" }, { ActiveState: "failed", SubState: "failed" }), failed);
   assert.equal(ended({ ExecMainStatus: 1 }), failed);
+
   // systemctl stop: its result is still a success
   assert.equal(ended({ ExecMainCode: 2, ExecMainStatus: 15 }), failed);
   assert.equal(ended({ ExecMainExitTimestampMonotonic: 400n }), failed);
@@ -70,6 +74,7 @@ test("a restart reports the failure before it, unless the run has ended well", (
       .map((one) => follow(one, changedState(one, "save.service", "loaded")))
       .at(-1);
   };
+
   assert.equal(crashOf("signal", "auto-restart"), { result: "signal", status: 9 });
   assert.is(crashOf("success", "auto-restart"), undefined);
   assert.is(crashOf("signal", "auto-restart-queued"), undefined);

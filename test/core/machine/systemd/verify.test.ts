@@ -24,6 +24,7 @@ a.service: Service has no ExecStart=, ExecStop=, or SuccessAction=. Refusing.
 Unit a.service has a bad unit file setting.
 e.service: Command /nope is not executable: No such file or directory
 `;
+
   const message = "Service has no ExecStart=, ExecStop=, or SuccessAction=. Refusing.";
   assert.equal(parseFileWarnings(output), [{ name: "a.service", line: 1, message, isFatal: true }]);
 });

@@ -16,18 +16,23 @@ test("an incomplete checkout prunes nothing until each kind of loss is permitted
     "d/db/db.service": service("Exclusive=yes\nSecret=key"),
     "d/db/key": "one",
   });
+
   await run(0, "apply d");
   remove("d/db");
+
   assert.match(
     await run(7, "apply d --prune --dry-run"),
     /requires --prune-all.*--prune-data.*--prune-secrets/s,
   );
+
   const flags = ["--prune-all", "--prune-data", "--prune-secrets"];
-  for (const flag of flags)
+  for (const flag of flags) {
     assert.match(
       await run(1, "apply d --prune --yes", ...flags.filter((one) => one !== flag)),
       `add ${flag}\n`,
     );
+  }
+
   assert.is(units.get("db.service").desired, "launched");
   await run(0, "apply d --prune --yes", ...flags);
   assert.is(units.size, 0);
@@ -47,9 +52,11 @@ test("a secret needs no flag if the directory or a remaining template has it", a
     "d/b/key": "two",
     "d/flotilla.toml": 'start = ["b@{1..2}"]',
   });
+
   await run(0, "apply d");
   remove("d/a");
   assert.match(await run(1, "apply d --prune --yes"), "a.service has the secret key");
+
   remove("d/b/key");
   write({ "d/a/key": "one", "d/flotilla.toml": 'start = ["b@1"]' });
   await run(0, "apply d --prune --yes");
@@ -73,6 +80,7 @@ test("no file from outside the directory is read", async ({ write, link, remove,
     assert.not.match(output, "hunter2");
     remove("d");
   };
+
   write({ "d-private.njk": "hunter2" });
   for (const [path, target = "../d-private.njk"] of [
     ["conf"],
@@ -85,6 +93,7 @@ test("no file from outside the directory is read", async ({ write, link, remove,
     link(`d/${path}`, target);
     await expectRefusal();
   }
+
   for (const block of ['template = "d-private"', 'template = "redis.service"\nvalues = "../d-private.njk"']) {
     write({ "d/flotilla.toml": `[[render]]\n${block}` });
     await expectRefusal();
@@ -103,8 +112,10 @@ test("[[render]] passes empty lists on", async ({ write, run, units }) => {
     "d/flotilla.toml":
       'submit = ["*"]\n[[render]]\ntemplate = "redis.service"\nset = { name = 5, local = true, clients = [] }',
   });
+
   await run(0, "apply d");
   assert.match(units.get("5.service").text, /^IPAddressAllow=localhost *$/m);
+
   const toml = '[[render]]\ntemplate = "x"\nset = { keep = [], a = ["-n 5"], b = ["/opt/my app/run"] }';
   assert.equal(parseDirectorySettings(toml, "f").rendered[0].set, {
     keep: [],
@@ -119,8 +130,10 @@ test("a range is expanded or refused, never taken for a name", () => {
   assert.throws(() => start("p@{1..1001}"), /limit of 1000 names/);
   assert.throws(() => start("p@{1..999}-{1..999}-{1..999}"), /limit of 10000 names/);
   assert.throws(() => start("p@{1..10}-{1..1000}", "q"), /limit of 10000 names/);
-  for (const range of ["3..1", "a..c", "1..9..2", "1..3,7"])
+
+  for (const range of ["3..1", "a..c", "1..9..2", "1..3,7"]) {
     assert.throws(() => start(`p@{${range}}`), /not a valid range/);
+  }
 });
 
 test.run();

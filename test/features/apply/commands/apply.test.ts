@@ -23,28 +23,35 @@ async function scene(...machines: readonly string[]) {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-apply-"));
   const client = createClient({ endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock });
   const session = { client, connection: {}, clock: systemClock, signal: new AbortController().signal };
+
   /** What runs /bin/broken fails at once. */
   const breakDown = () => {
-    for (const { files, active, become } of Object.values(cluster.machines))
+    for (const { files, active, become } of Object.values(cluster.machines)) {
       for (const [path, text] of files) {
         const unit = path.slice(path.lastIndexOf("/") + 1);
         if (text.includes("/bin/broken") && active.get(unit) === "active") become(unit, "failed");
       }
+    }
   };
+
   const ticking = setInterval(() => void cluster.pass(200).then(breakDown), 20);
   const files = new Set<string>();
+
   /** The directory has exactly these files from now on. */
   const write = (texts: Readonly<Record<string, string>>) => {
     for (const file of files) rmSync(join(directory, file));
     files.clear();
+
     for (const [file, text] of Object.entries(texts)) {
       mkdirSync(dirname(join(directory, file)), { recursive: true });
       writeFileSync(join(directory, file), text);
       files.add(file);
     }
   };
+
   const look = (isPruning = false, isRetrying = true) =>
     survey(session, directory, { isPruning, isRetrying });
+
   const plan = async (isPruning = false, isRetrying = true) => {
     try {
       const lines = describePlan((await look(isPruning, isRetrying)).plan, ({ id }) => id);
@@ -53,22 +60,27 @@ async function scene(...machines: readonly string[]) {
       return describeError(error).replaceAll(directory, "DIR");
     }
   };
+
   const apply = async (isPruning = false, isRetrying = true) => {
     const { plan, units } = await look(isPruning, isRetrying);
     const stages = stagesOf(
       [...plan.prerequisites, ...plan.changes],
       units.map(({ unit }) => unit),
     );
+
     await execute(session, plan, stages, 10_000);
     return stages.map((stage) => stage.map(({ changes }) => changes.map(({ name }) => name).join(" ")));
   };
+
   const states = () =>
     Object.fromEntries([...cluster.replica.state.units.values()].map(({ name, desired }) => [name, desired]));
+
   const end = async () => {
     clearInterval(ticking);
     rmSync(directory, { recursive: true });
     await cluster.end();
   };
+
   return { ...cluster, directory, write, plan, apply, states, end };
 }
 
@@ -86,6 +98,7 @@ test("a directory becomes what the cluster runs, and then nothing is left to do"
     ".hidden/web.service": service("other"),
     "flotilla.toml": 'start = ["app@{1..2}"]\n',
   });
+
   assert.is(
     await m.plan(),
     `new      app@.service: inactive
@@ -97,6 +110,7 @@ new      web.service: launched
 6 new, 0 unchanged
 `,
   );
+
   await m.apply();
   assert.equal(m.states(), {
     "app@.service": "inactive",
@@ -116,13 +130,16 @@ test("new contents are shown, and those that do not start are taken back", async
     "web.service": service("web", "[Unit]\nRequires=cache.service\n"),
     "flotilla.toml": 'start = ["app@{1..2}"]\nowns = ["app@*", "web", "cache", "extra*"]\n',
   };
+
   m.write(files);
   await m.apply();
+
   m.write({
     ...files,
     "app@.service": service("broken %i"),
     "web.service": `# why\n${files["web.service"]}`,
   });
+
   const home = m.home("app@1.service");
   assert.is(
     await m.plan(),
@@ -148,11 +165,14 @@ changed  web.service: only comments differ
 4 changed, 1 unchanged
 `,
   );
+
   const problem = await m.apply().catch(describeError);
   assert.match(String(problem), "the new revision was not kept: app@1.service failed on");
+
   const textOf = (name: string) => m.replica.state.units.get(name)?.text ?? "";
   assert.match(textOf("app@1.service"), "/bin/app");
   assert.match(textOf("app@2.service"), "/bin/app");
+
   // The first has shown that these contents do not start.
   assert.not(m.replica.state.units.get("app@2.service")?.undone);
   assert.match(
@@ -168,10 +188,12 @@ test("only what the directory owns is removed, and only what nothing needs", asy
     "extra-log.service": service("log", "[Unit]\nRequires=extra-disk.service\n"),
     "extra-disk.service": service("disk"),
   });
+
   m.write({
     "extra-log.service": service("log", "[Unit]\nRequires=extra-disk.service\n"),
     "flotilla.toml": 'owns = ["extra*"]\n',
   });
+
   assert.is(await m.plan(), "1 unchanged; 2 not in the directory (use --prune to remove)\n");
   assert.is(
     await m.plan(true),
@@ -180,6 +202,7 @@ kept     extra-disk.service: required by extra-log.service
 1 removed, 1 unchanged
 `,
   );
+
   await m.apply(true);
   assert.not(m.states()["extra.service"]);
   assert.is(m.states()["foreign.service"], "launched");
@@ -198,21 +221,27 @@ test("a unit with another name takes the place of the one before", async ({ m })
 test("what a unit should replace stays until that runs", async ({ m }) => {
   const write = (files: Readonly<Record<string, string>>) =>
     m.write({ ...files, "flotilla.toml": 'owns = ["extra-*"]\n' });
+
   const conflicting = "[X-Fleet]\nConflicts=extra-first.service\n";
   write({
     "extra-first.service": service("first", "[Unit]\nRequires=extra-store.service\n"),
     "extra-store.service": service("store"),
   });
+
   await m.apply(true);
   write({ "extra-second.service": service("broken", conflicting) });
   assert.match(String(await m.apply(true).catch(describeError)), "extra-second.service");
+
   await m.apply(true);
-  for (const unit of ["extra-first.service", "extra-store.service"])
+  for (const unit of ["extra-first.service", "extra-store.service"]) {
     assert.is(m.states()[unit], "launched", unit);
+  }
+
   assert.match(
     await m.plan(true),
     "kept     extra-first.service: its replacement extra-second.service is not running",
   );
+
   write({ "extra-second.service": service("second", conflicting) });
   await m.apply(true);
   assert.is(m.states()["extra-second.service"], "launched");
@@ -224,6 +253,7 @@ test("one secret for another is a change that only the cluster sees", async ({ m
   m.write({ "vault.service": unit, key: "one" });
   await m.apply();
   assert.match(await m.plan(), /^1 unchanged/);
+
   m.write({ "vault.service": unit, key: "two" });
   assert.match(
     await m.plan(),
@@ -238,9 +268,11 @@ test("whoever needs others comes after them, and instances change one by one", a
     "app@.service": service(`app ${version} %i`),
     "flotilla.toml": 'start = ["app@{1..3}"]\n',
   });
+
   m.write(files("1"));
   await m.apply();
   m.write(files("2"));
+
   assert.equal(await m.apply(), [
     ["app@.service", "app@1.service", "db.service"],
     ["app@2.service", "web.service"],
@@ -256,15 +288,18 @@ test("what does not depend on a failure goes on", async ({ m }) => {
     "app@.service": service(`app ${version} %i`),
     "flotilla.toml": 'start = ["app@{1..3}"]\nowns = ["db", "web", "page", "app@*", "extra-*"]\n',
   });
+
   m.write({ ...files("1"), "extra-mail.service": service("mail --port 25") });
   await m.apply();
   m.write({ ...files("2", "broken"), "extra-post.service": service("mail --port 25") });
   assert.match(String(await m.apply(true).catch(describeError)), "db.service failed on");
+
   const isNew = (name: string) => m.replica.state.units.get(name)?.text.includes(" 2");
   assert.equal(
     ["app@1", "app@2", "app@3", "web", "page"].map((name) => isNew(`${name}.service`)),
     [...[true, true, true], ...[false, false]],
   );
+
   // Whatever failed may have been meant to replace what goes.
   assert.is(m.states()["extra-post.service"], "launched");
   assert.is(m.states()["extra-mail.service"], "inactive");
@@ -279,6 +314,7 @@ test("what is to run and does not is an error of every apply, though there is no
     "unit lost.service cannot be placed on any machine",
   );
   assert.match(await m.plan(), /^down {5}lost\.service: should be running but is not\n1 unchanged/);
+
   for (const { results } of Object.values(m.machines)) results.set("start stuck.service", "dependency");
   m.write({ "stuck.service": service("stuck") });
   assert.match(String(await m.apply().catch(describeError)), "unit stuck.service failed on");
@@ -288,10 +324,13 @@ test("what is to run and does not is an error of every apply, though there is no
 test("new constraints move a unit, and the plan says why", async ({ m }) => {
   m.write({ "web.service": service("web") });
   await m.apply();
+
   const [from, to] = m.home("web.service") === "m1" ? ["m1", "m2"] : ["m2", "m1"];
   m.write({ "web.service": service("web", `[X-Fleet]\nMachineID=${to}\n`) });
+
   const why = `will move off ${from}: web.service requires machine ${to}`;
   assert.match(await m.plan(), `moved    web.service: ${why}`);
+
   await m.apply();
   assert.is(m.home("web.service"), to);
 });
@@ -320,6 +359,7 @@ test("a mistake is named with its place, and nothing changes", async ({ m }) => 
     m.write(files);
     return m.plan();
   };
+
   const web = service("web");
   assert.match(
     await refused({ "a/web.service": web, "b/web.service": web }),
@@ -358,6 +398,7 @@ test("a mistake is named with its place, and nothing changes", async ({ m }) => 
 test("templates make units, by name with other settings", async ({ m }) => {
   m.write({ "flotilla.toml": 'owns = []\n[[render]]\ntemplate = "redis.service"\nset = { prt = 1 }\n' });
   assert.match(await m.plan(), "DIR/flotilla.toml:2: unknown parameter: prt");
+
   m.write({
     "flotilla.toml": `[[render]]
 template = "instance@.service"
@@ -377,15 +418,18 @@ meaning = "how long"
 ExecStart=/bin/sleep {{ seconds }}
 `,
   });
+
   assert.match(await m.plan(), /new {6}sleep-5\.service: launched\nnew {6}worker@\.service: inactive\n2 new/);
 });
 
 test("a unit that failed earlier holds back the units after it, until a retry succeeds", async () => {
   const m = await scene("m1");
+
   const files = (web, db = "db") => ({
     "db.service": service(db),
     "web.service": service(web, "[X-Flotilla]\nAfter=db.service\n"),
   });
+
   const webText = () => m.replica.state.units.get("web.service").text;
   try {
     await m.start(files("v1"));
@@ -394,6 +438,7 @@ test("a unit that failed earlier holds back the units after it, until a retry su
     assert.match(await m.apply(false, false).catch(describeError), /db\.service.*failed/);
     assert.match(webText(), "v1");
     assert.equal(await m.apply(), [["db.service"], ["web.service"]]);
+
     m.write(files("v3", "broken"));
     for (const _run of [1, 2]) assert.instance(await m.apply(false, false).catch((error) => error), Error);
     assert.match(webText(), "v2");
@@ -411,6 +456,7 @@ test("a previous revision that fails after the rollback is reported", async () =
       const job = link[verb];
       link[verb] = (unit) => job(unit).finally(() => become(unit, "failed"));
     }
+
     m.write({ "app.service": service("broken") });
     const problem = await m.apply().catch(describeError);
     assert.match(problem, "rolled back app.service, but the previous revision failed too");
@@ -423,12 +469,14 @@ test("a replica that waits for a lost machine does not fail the rollout", async 
   const m = await scene("m1", "m2");
   const web = (version) => service(version, "[X-Fleet]\nConflicts=web@*.service\n");
   const files = (version) => ({ "web@1.service": web(version), "web@2.service": web(version) });
+
   try {
     await m.start(files("v1"));
     m.cutOff(m.home("web@1.service"));
     await m.pass(20_000);
     m.write(files("v1"));
     assert.is(await m.plan(), "2 unchanged\n");
+
     m.write(files("v2"));
     assert.equal(await m.apply(), [["web@1.service"], ["web@2.service"]]);
   } finally {
@@ -438,18 +486,22 @@ test("a replica that waits for a lost machine does not fail the rollout", async 
 
 test("a renamed service takes over its route, but only if the former one is pruned", async () => {
   const own = await scene("m1");
+
   const write = (name, port, owns = "*") =>
     own.write({
       "flotilla.toml": `start = ["${name}@{1..2}"]\nowns = ["${owns}"]\n`,
       [`${name}@.service`]: service(`app ${port}%i`, `[X-Flotilla]\nPort=http:${port}%i\nRoute=a.test\n`),
     });
+
   try {
     write("web", 808);
     await own.apply();
     write("api", 809, "api@*");
     assert.match(await own.plan(true), "already routed to web@.service");
+
     write("api", 809);
     assert.match(await own.plan(), "already routed to web@.service");
+
     await own.apply(true);
     assert.equal(Object.keys(own.states()).sort(), ["api@.service", "api@1.service", "api@2.service"]);
   } finally {
@@ -459,14 +511,17 @@ test("a renamed service takes over its route, but only if the former one is prun
 
 test("a proxy gets its new certificate before a service gets the host that needs it", async () => {
   const own = await scene("m1");
+
   const release = async (...hosts) => {
     own.write({
       "flotilla.toml": '[[render]]\ntemplate = "caddy.service"\nset = { certificate = "site.pem" }\n',
       "site.pem": await pemFor(hosts, -DAY_MS),
       "app.service": service("app", `[X-Flotilla]\nPort=http:8080\nRoute=${hosts.join(" ")}\n`),
     });
+
     return own.apply();
   };
+
   try {
     await release("a.test");
     assert.equal(await release("a.test", "b.test"), [["ingress.service"], ["app.service"]]);

@@ -12,6 +12,7 @@ const on = (processor: string): string => `[ $1 = build ] || echo linux/${proces
 test.before.each((context) => {
   fakeGenerator(context);
   const { write, place, run } = context;
+
   /** Applies a project with imitations of the engines, and returns the output with their command lines. */
   context.apply = async (status: number, engines: Record<string, string>, service = "", top = "") => {
     write({
@@ -19,8 +20,11 @@ test.before.each((context) => {
       "shop/Dockerfile": "FROM scratch",
       "shop/compose.yaml": `services: { web: { build: ., ${service} } }\n${top}`,
     });
-    for (const [name, body] of Object.entries(engines))
+
+    for (const [name, body] of Object.entries(engines)) {
       writeFileSync(place(`bin/${name}`), `#!/bin/sh\necho ${name} "$@" >>calls\n${body}\n`, { mode: 0o755 });
+    }
+
     process.env["PATH"] = place("bin");
     return (await run(status, "apply shop")) + readFileSync(place("calls"), "utf8");
   };
@@ -47,8 +51,10 @@ test("an explicit platform that the machines must emulate draws a warning", asyn
     await applyFor("linux/arm64/v8"),
     /built for linux\/arm64\/v8, which needs emulation on \S+ \(linux\/amd64\)/,
   );
-  for (const native of ["linux/amd64", "linux/amd64/v2", "linux/x86_64", "linux/386", "linux"])
+
+  for (const native of ["linux/amd64", "linux/amd64/v2", "linux/x86_64", "linux/386", "linux"]) {
     assert.not.match(await applyFor(native), "emulation");
+  }
 });
 
 test("stopped engines, missing emulation and a foreign image have remedies", async ({ apply }) => {
@@ -63,6 +69,7 @@ test("stopped engines, missing emulation and a foreign image have remedies", asy
 test("only the machines that may run the project count", async ({ apply, cluster }) => {
   cluster.leader.controllers.get("m2").link.readPlatform = async () => "linux/arm64";
   cluster.replica.state.machines.get("m2").metadata = { cpu: "arm" };
+
   const selected = await apply(0, { podman: on("amd64") }, "", "x-flotilla: { metadata: [cpu=arm] }");
   assert.match(selected, "--label=flotilla.platform=linux/arm64 --platform=linux/arm64");
   assert.match(cluster.replica.state.units.get("shop-web.service").text, "MachineMetadata=cpu=arm");

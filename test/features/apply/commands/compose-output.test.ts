@@ -3,6 +3,7 @@ import { workspaceSuite } from "../../../cli/workspace.ts";
 import { fakeGenerator } from "./generator.ts";
 
 const test = workspaceSuite("the output for a Compose project");
+
 const shop = (web = "", more = ""): Record<string, string> => ({
   "shop/compose.yaml": `services:\n  db: { image: db }\n  web: { image: web, ${web} }\n${more}`,
 });
@@ -23,13 +24,16 @@ test("apply ends with the addresses of the project", async ({ write, run, cluste
   const { address } = cluster.replica.state.machines.get(cluster.home("shop.service"));
   assert.match(output, "Warning: https://shop.example.org does not work yet: no proxy");
   assert.match(output, `publishes web at https://shop.example.org (not working yet), ${address}:8080`);
+
   write({ "proxy/flotilla.toml": '[[render]]\ntemplate = "caddy.service"\n' });
   await run(0, "apply proxy");
+
   assert.match(
     await run(0, "apply shop"),
     `Project shop publishes web at https://shop.example.org, ${address}:8080, 192.0.2.9:53/udp\n`,
   );
   assert.match(output, "shop-db.service: will be launched");
+
   write(shop(`ports: ["8080:80"]`, "x-flotilla: { address: 192.0.2.77/24 }"));
   assert.match(await run(0, "apply shop"), "publishes web at 192.0.2.77:8080\n");
 });
@@ -38,8 +42,10 @@ test("ready, cluster status and diff name the project and its services", async (
   write(shop());
   await run(0, "apply shop");
   assert.match(await run(0, "ready --no-look"), /to \S+: project shop \(db, web\)\n/);
+
   write(shop("user: '1'", "  cache: { image: cache }"));
   assert.match(await run(7, "apply shop --dry-run"), "Project shop: cache new, web changed\n");
+
   cluster.machines[cluster.home("shop.service")].become("shop-web.service", "failed");
   assert.match(
     await run(0, "cluster status"),
@@ -53,21 +59,26 @@ test("ready, cluster status and diff name the project and its services", async (
 
 test("apply says once that data have no backup", async ({ write, run, cluster }) => {
   findEverything(cluster);
+
   const notesOf = async (directory, files) => {
     write(files);
     return (await run(0, `apply ${directory}`)).match(/\S+ has no backup: .*/g)?.join() ?? "";
   };
+
   const withVolume = (more) => shop(`volumes: ["data:/data"], ${more}`, "volumes: { data: {} }");
   assert.is(await notesOf("shop", shop()), "");
   assert.match(await notesOf("shop", withVolume("")), /^shop has no backup[^,]+x-flotilla.backup$/);
   assert.is(await notesOf("shop", withVolume("user: '1'")), "");
+
   const plain = (name, lines) => ({
     "units/restic.env": "RESTIC_PASSWORD=secret\n",
     [`units/${name}.service`]: `[Service]\nExecStart=/bin/x\n[X-Flotilla]\nData=/var/lib/${name}\nDataStandby=yes\n${lines}`,
   });
+
   assert.is(await notesOf("units", plain("a", "DataBackup=/srv/backups\n")), "");
   assert.match(await notesOf("units", plain("b", "")), /^b.service has no backup[^,]+DataBackup=$/);
   assert.is(await notesOf("units", plain("b", "DataInterval=30s\n")), "");
+
   const misplaced = { "units/c.service": "[Service]\nExecStart=/bin/x\nData=/var/lib/c\n" };
   assert.is(await notesOf("units", misplaced), "");
 });
@@ -75,6 +86,7 @@ test("apply says once that data have no backup", async ({ write, run, cluster })
 test("a needless dataset gets one warning, and all of them as JSON", async ({ write, run, cluster }) => {
   findEverything(cluster);
   write({ ...shop("volumes: [./home:/home]"), "shop/home/a": "text" });
+
   const text = await run(7, "apply shop --dry-run");
   assert.match(text, "stateful, only for ./home");
   assert.not.match(text, "part of the project's data");
@@ -98,12 +110,17 @@ test("a slow start names healthcheck.start_period, and the former file clears th
 }) => {
   write(shop());
   await run(0, "apply shop");
-  for (const { link } of Object.values(cluster.machines))
+
+  for (const { link } of Object.values(cluster.machines)) {
     link.checkHealth = async () => ({ kind: "bad", reason: "refused" });
+  }
+
   write(shop("healthcheck: { test: check, interval: 1s }"));
   assert.match(await run(1, "apply shop"), "raise healthcheck.start_period");
+
   await run(1, "apply shop --no-retry");
   assert.ok(units.get("shop-web.service").undone);
+
   const placements = structuredClone(cluster.replica.state.placements);
   write(shop());
   await run(0, "apply shop");
@@ -116,12 +133,14 @@ const unitOption = /\b[A-Z][a-z]\w+=|\[X-F/;
 test("a project without a machine is explained with the keys of its file", async ({ write, run }) => {
   write(shop("", "x-flotilla: { metadata: [disk=none] }"));
   assert.match(await run(1, "apply shop"), "flotillactl unload shop\n");
+
   const commands = {
     "why shop-web": 0,
     "list-units": 0,
     "cluster status": 0,
     "ready --no-look": 1,
   };
+
   for (const [command, status] of Object.entries(commands)) {
     const output = await run(status, command);
     assert.match(output, "x-flotilla.metadata", output);
@@ -133,6 +152,7 @@ test("the warnings and refusals of a project name no option of a unit file", asy
   const published = 'ports: ["8080:80"], x-flotilla: { routes: [shop.example.org] }';
   write(shop(published, "x-flotilla: { address: 192.0.2.77/24 }"));
   write({ "blog/compose.yaml": "services: { web: { image: web } }\nx-flotilla: { address: 192.0.2.77/24 }" });
+
   const commands = {
     "apply shop": 0,
     "apply blog": 1,
@@ -140,6 +160,7 @@ test("the warnings and refusals of a project name no option of a unit file", asy
     "backup run shop-db": 1,
     "data import shop --yes": 1,
   };
+
   for (const [command, status] of Object.entries(commands)) {
     const output = await run(status, command);
     assert.not.match(output, unitOption, output);

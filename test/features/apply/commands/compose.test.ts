@@ -21,9 +21,11 @@ test("a project applies, and --prune removes only its own former units", async (
   await run(0, "apply other");
   assert.not.match(await run(0, "apply shop"), "flotilla-compose-");
   assert.match(units.get("shop-web.service").text, "EnvironmentFile=%t/flotilla-files/%n/shop-web.env");
+
   await run(0, "apply shop --dry-run");
   write({ "shop/compose.yaml": project() });
   await run(0, "apply shop --prune --yes");
+
   assert.equal([...units.keys()].sort(), [
     "shop-admin.service",
     "shop-default-network.service",
@@ -41,14 +43,17 @@ test("stop, start and rollback of the project's unit apply to its containers", a
     write({ "shop/compose.yaml": project(`  a: { image: "a:${a}" }\n  b: { image: "b:${b}" }\n`) });
     await run(0, "apply shop");
   };
+
   await release(1, 1);
   await release(2, 1);
   await release(2, 2);
   await run(0, "rollback shop");
   assert.match(units.get("shop-a.service").text + units.get("shop-b.service").text, /a:2\n.*b:1\n/s);
+
   const states = () => [...new Set([...units.values()].map(({ desired }) => desired))];
   await run(0, "stop shop");
   assert.equal(states(), ["loaded"]);
+
   await run(0, "start shop");
   assert.equal(states(), ["launched"]);
 });
@@ -63,10 +68,12 @@ test("rollback of the project does not pass over a release that it cannot undo",
     write({ "shop/compose.yaml": project(services) });
     await run(0, "apply shop");
   };
+
   await release(1, 1);
   await release(2, 1);
   await release(2, 2);
   assert.match(await run(1, "rollback shop"), /rollback shop-front@.service.*shop-db.service/s);
+
   await release(2, 2, "  worker: { image: w }\n");
   assert.match(await run(1, "rollback shop"), "destroy shop-worker.service");
   assert.match(units.get("shop-db.service").text, "db:2");
@@ -76,6 +83,7 @@ test("a Compose file beside units counts only with x-flotilla", async ({ write, 
   write({ "shop/a.service": service, "shop/compose.yaml": "not: [valid" });
   assert.match(await run(0, "apply shop"), "the file is ignored");
   assert.equal([...units.keys()], ["a.service"]);
+
   write({ "shop/compose.yaml": project("x-flotilla: {}") });
   await run(0, "apply shop");
   write({ "shop/compose.yaml": "not: [valid" });
@@ -94,11 +102,13 @@ test("units in a build context stay in force if the cluster has them", async ({ 
 test("a refused project changes nothing", async ({ write, run, units, place }) => {
   const file =
     "  a: { build: app, secrets: [key], colour: red, volumes: ['./private:/p'], env_file: ../outside }\n";
+
   write({
     "shop/compose.yaml": project(`${file}secrets: { key: { file: key } }`),
     "shop/private/key": "x".repeat(200_000),
     outside: "",
   });
+
   chmodSync(place("shop/private/key"), 0o600);
   const output = await run(1, "apply shop");
   for (const part of [
@@ -108,25 +118,31 @@ test("a refused project changes nothing", async ({ write, run, units, place }) =
     "colour",
     "is private",
     "--allow-path",
-  ])
+  ]) {
     assert.match(output, part);
+  }
+
   assert.is(units.size, 0);
 });
 
 test("the cluster's keys reach no image and no artifact", async ({ write, run, place }) => {
   const keys = { "shop/prod.flotilla/state.json": "{}", "shop/prod.flotilla/ca.key": "the key" };
+
   // The unknown key ends the command before the build.
   write({ "shop/compose.yaml": project("  a: { build: ., colour: red }\n"), ...keys });
   const advice = /add the line prod\.flotilla to \S+shop\/\.dockerignore/;
   assert.match(await run(1, "apply shop"), advice);
+
   for (const text of ["prod", "*\n!prod.*", "# prod.flotilla", "*.key"]) {
     write({ "shop/.dockerignore": text });
     assert.match(await run(1, "apply shop"), advice, text);
   }
+
   for (const text of ["prod.flotilla\r\n", "./*.flotilla/", "**/*.flotilla", "*\n!src"]) {
     write({ "shop/.dockerignore": text });
     assert.not.match(await run(1, "apply shop"), "keys into", text);
   }
+
   write({ "shop/.containerignore": "" });
   assert.match(await run(1, "apply shop"), "shop/.containerignore");
 
@@ -150,8 +166,10 @@ test("render writes what apply uses, with replicas, and secrets only for their o
   write({ "shop/compose.yaml": project("  worker: { image: w, scale: 2 }\n") });
   await run(0, "apply shop");
   assert.is(units.get("shop-worker@2.service").desired, "launched");
+
   await run(0, "render shop/compose.yaml -o out");
   assert.is(statSync(place("out/shop-web.env")).mode & 0o777, 0o600);
+
   await run(0, "apply out --prune --dry-run");
   await run(0, "render shop/compose.yaml -o out --diff");
   write({ "shop/compose.yaml": project().replace("A=1", "A=hunter2") });
@@ -169,38 +187,48 @@ test("a mounted directory is not searched for units, and its archive depends onl
     [`shop/site/${"long/".repeat(60)}é`]: "text",
     "shop/site/flotilla.toml": "",
   };
+
   write({ "shop/compose.yaml": project("  a: { image: a, volumes: ['./site:/site:ro'] }\n"), ...files });
   link("shop/site/broken", "nowhere");
   assert.match(await run(7, "apply shop --dry-run"), "shop-a.service");
+
   await run(0, "render shop/compose.yaml -o out");
   assert.match(readFileSync(place("out/shop-a.files.tar"), "utf8"), `path=site/${"long/".repeat(60)}é`);
+
   write(files);
   await run(0, "render shop/compose.yaml -o out --diff");
 });
 
 test("a container keeps the script of an earlier release until it changes", async ({ write, run, units }) => {
   const earlier = releasedComposeScript(release070);
+
   const scriptOf = (service: string) =>
     units.get(`shop-${service}.service`).files.find(({ name }) => name === "shop.prepare.sh").text;
+
   const release = (db: number, scale: number) =>
     write({
       "shop/compose.yaml": project(`  db: { image: "db:${db}" }\n  job: { image: j, scale: ${scale} }\n`),
     });
+
   release(1, 2);
   await run(0, "render shop/compose.yaml -o former");
   write({ "former/shop.prepare.sh": earlier });
   await run(0, "apply former");
+
   const before = structuredClone(units);
   assert.match(await run(0, "apply shop"), "keeps its definition from an earlier release");
   assert.equal(units, before);
+
   release(2, 3);
   await run(0, "apply shop");
+
   assert.equal(["web", "job@1", "job@3", "db"].map(scriptOf), [
     earlier,
     earlier,
     earlier,
     placeholderScript(),
   ]);
+
   await run(0, "apply shop --rerender");
   assert.is(scriptOf("web"), placeholderScript());
 });
@@ -216,6 +244,7 @@ function earlierFiles(directory: string): [name: string, text: string][] {
 test("a project that 0.6.0 deployed converts as it did then", ({ place }) => {
   const archive = fileURLToPath(new URL("../../../released/7967a7f-compose-render.tar.gz", import.meta.url));
   execFileSync("tar", ["-xpf", archive, "--strip-components=1", "-C", place(".")]);
+
   const rendered = readdirSync(place("rendered"))
     .filter((name) => !/\.(prepare\.sh|tar|toml)$/.test(name))
     .map((name) => [name, readFileSync(place(`rendered/${name}`), "utf8")]);
@@ -225,6 +254,7 @@ test("a project that 0.6.0 deployed converts as it did then", ({ place }) => {
 test("a project of 0.7.0 converts as it did then", async ({ place, run }) => {
   const archive = fileURLToPath(new URL("../../../released/ece27a8-compose-render.tar.gz", import.meta.url));
   execFileSync("tar", ["-xpf", archive, "--strip-components=1", "-C", place(".")]);
+
   const lines = (await run(0, "render shop/compose.yaml -o rendered")).split("\n");
   const changed = lines.filter((line) => / (updated|created)$/.test(line) && !line.includes("prepare.sh"));
   assert.equal(changed, []);
@@ -240,19 +270,24 @@ test("a project that 0.6.0 deployed is recognized, and does not restart", async 
 }) => {
   const jobs = (scale: number) =>
     write({ "shop/compose.yaml": project(`  job: { image: j, scale: ${scale} }\n`) });
+
   jobs(2);
   await run(0, "render shop/compose.yaml -o former");
   for (const [name, text] of earlierFiles(place("shop"))) write({ [`former/${name}`]: text });
   write({ "former/shop.prepare.sh": releasedComposeScript() });
   await run(0, "apply former");
+
   const before = structuredClone(units);
   for (const command of ["apply shop", "apply former"]) await run(0, command);
   assert.equal(units, before);
+
   jobs(3);
   await run(0, "apply shop");
   assert.is(units.get("shop-job@3.service").text, before.get("shop-job@.service").text);
+
   await run(0, "stop shop");
   assert.is(units.get("shop-web.service").desired, "loaded");
+
   await run(0, "apply shop --rerender");
   assert.match(units.get("shop-web.service").text, "X-ComposeProject=shop\nX-ComposeService=web\n");
 });
@@ -268,8 +303,11 @@ test("replicas start after a slow dependency, although apply has stopped waiting
       "  a: { image: a, scale: 2, depends_on: { web: { condition: service_healthy } } }\n",
     ),
   });
-  for (const { sick } of Object.values(cluster.machines))
+
+  for (const { sick } of Object.values(cluster.machines)) {
     sick.set("podman healthcheck run shop-web", { kind: "bad", reason: "importing" });
+  }
+
   await run(6, "apply shop --timeout 1");
   assert.is(units.get("shop-a@2.service").desired, "launched");
 });
@@ -277,6 +315,7 @@ test("replicas start after a slow dependency, although apply has stopped waiting
 test("move succeeds although a container had failed before", async ({ write, run, cluster }) => {
   write({ "shop/compose.yaml": project("  side: { image: s }\n") });
   await run(0, "apply shop");
+
   const { machine } = cluster.replica.state.placements.get("shop-side.service");
   for (const { results } of Object.values(cluster.machines)) results.set("start shop-side.service", "failed");
   cluster.machines[machine].become("shop-side.service", "failed");
@@ -288,6 +327,7 @@ test("membership does not depend on the description", async ({ write, run, units
   await run(0, "render shop/compose.yaml -o out");
   write({ "out/shop.service.d/name.conf": "[Unit]\nDescription=Our shop\n" });
   assert.not.match(await run(0, "apply out"), "X-Compose");
+
   await run(0, "stop shop");
   assert.is(units.get("shop-web.service").desired, "loaded");
 });
@@ -298,12 +338,14 @@ test("a read-only directory is created, unless that would restart a container", 
   units,
 }) => {
   const mounting = (name: string, item: string): string => `  ${name}: { image: a, volumes: [${item}] }\n`;
+
   // This gives the unit that 0.6.0 made of the short form.
   write({
     "shop/compose.yaml": project(
       mounting("a", "{ type: bind, source: /srv/m, target: /m, read_only: true }"),
     ),
   });
+
   await run(0, "apply shop");
   const { text } = units.get("shop-a.service");
   write({ "shop/compose.yaml": project(mounting("a", "/srv/m:/m:ro") + mounting("b", "/srv/m:/m:ro")) });
@@ -320,13 +362,16 @@ test("the private files of a shipped directory are secrets", async ({ write, run
     "shop/tls/env": "A=hunter2",
     "shop/tls/closed/inner": "hunter2",
   });
+
   for (const name of ["key", "env", "closed"]) chmodSync(place(`shop/tls/${name}`), 0o700);
   await run(0, "render shop/compose.yaml -o out");
+
   const read = (suffix: string): string => readFileSync(place(`out/shop-a.${suffix}`), "utf8");
   assert.equal(read("container").match(/(?<=:)\/tls[^:]*/g), ["/tls/key", "/tls/closed/inner", "/tls"]);
   assert.is(read("key.secret"), "hunter2");
   assert.match(read("files.tar"), "tls/closed/inner");
   assert.not.match(read("files.tar"), "hunter2");
+
   write({ "shop/tls/closed/large": "x".repeat(200_000) });
   assert.match(await run(1, "render shop/compose.yaml"), "large is private");
 });
@@ -342,6 +387,7 @@ test("render reads the named file, and searches its directories for Docker's DNS
     "shop/app/a.conf": "resolver 127.0.0.11;",
     "shop/conf/sites/b.conf": "resolver 127.0.0.11;",
   });
+
   assert.match(await run(0, "render shop/other.yaml"), /a\.conf names Docker's.*also for \S+b\.conf/);
 });
 
@@ -357,6 +403,7 @@ test("an additional build context must not contain the cluster's keys", async ({
     "shop/app/Dockerfile": "",
     "shop/prod.flotilla/state.json": "{}",
   });
+
   assert.match(await run(1, "apply shop"), "context all contains the cluster's keys");
 });
 

@@ -7,10 +7,12 @@ const test = workspaceSuite("dry run");
 const service = (more = "", command = "sleep 9") => `[Service]\nExecStart=/bin/${command}\n${more}\n`;
 const ours = (options: string, command?: string) => service(`[X-Flotilla]\n${options}`, command);
 const global = ours("Port=http:80\n[X-Fleet]\nGlobal=true");
+
 // The simulated machines cannot be checked for drift.
 const isMessage = (line: string) => /^(Warning|Error|Hint):/.test(line) && !line.includes("for drift");
 const messagesIn = (output: string) => output.split("\n").filter(isMessage);
 const jsonIn = (output: string) => JSON.parse(output.slice(0, output.indexOf("\n}\n") + 2));
+
 const instances = (text: (number: number) => string) =>
   Object.fromEntries([1, 2, 3, 4, 5, 6].map((number) => [`w@${number}.service.d/a.conf`, text(number)]));
 
@@ -79,24 +81,29 @@ const cases: Record<string, Case> = {
   },
 };
 
-for (const [name, { before, files, warnings = [], refusal }] of Object.entries(cases))
+for (const [name, { before, files, warnings = [], refusal }] of Object.entries(cases)) {
   test(`both runs agree on ${name}`, async ({ cluster, write, run, units }) => {
     const fill = (texts: object) =>
       write(Object.fromEntries(Object.entries(texts).map(([path, text]) => [`d/${path}`, text])));
-    for (const { link } of Object.values(cluster.machines))
+
+    for (const { link } of Object.values(cluster.machines)) {
       link.verifyUnits = async (given) =>
         given.flatMap(({ name, text }) =>
           text.includes("Restrat") ? { name, line: 4, message: "Unknown key" } : [],
         );
+    }
+
     if (before) {
       fill(before);
       await run(0, "apply d");
     }
+
     fill(files);
     const stored = JSON.stringify([...units]);
     const dry = await run(refusal ? 1 : 7, "apply d --dry-run --json");
     const diff = await run(refusal ? 1 : 7, "diff d");
     assert.is(JSON.stringify([...units]), stored);
+
     const real = await run(refusal ? 1 : 0, "apply d");
     assert.equal(messagesIn(dry), messagesIn(real));
     assert.equal(messagesIn(diff), messagesIn(real));
@@ -104,11 +111,14 @@ for (const [name, { before, files, warnings = [], refusal }] of Object.entries(c
     const json = jsonIn(dry);
     const listed = (json.warnings ?? []).map(({ at, message }) => `${at} ${message}`);
     assert.is(listed.length, messagesIn(real).filter((line) => line.startsWith("Warning")).length);
+
     for (const warning of warnings) assert.match(listed.join("\n"), warning);
     if (!refusal) return;
+
     assert.match(json.refusal.message, refusal);
     assert.is(JSON.stringify([...units]), stored);
   });
+}
 
 test("a dry run downloads an artifact that the cluster lacks, and compares its checksum", async ({
   write,
@@ -132,6 +142,7 @@ test("diff names the removals that need a flag, and a surplus instance", async (
     "d/w@.service": service(),
     "d/flotilla.toml": 'start = ["w@{1..2}"]',
   });
+
   await run(0, "apply d");
   remove("d/db.service");
   write({ "d/flotilla.toml": 'start = ["w@1"]' });

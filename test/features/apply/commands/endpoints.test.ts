@@ -5,10 +5,12 @@ import { describeEndpoints } from "../../../../src/features/apply/commands/endpo
 async function waitedMs(timeoutMs) {
   let nowMs = 0;
   const siteFaults = [{ origin: "https://shop.test", state: "pending", reason: "there is no certificate" }];
+
   const units = async ({ waitSeconds = 0 }) => {
     nowMs += waitSeconds * 1000;
     return { units: [{ siteFaults }] };
   };
+
   const web = { name: "shop-web.service", compose: {}, flotilla: { ports: [{ port: 80 }] } };
   await describeEndpoints({ client: { units }, clock: { now: () => nowMs } }, [web], timeoutMs);
   return nowMs;

@@ -7,6 +7,7 @@ export function fakeGenerator({ cluster }: { readonly cluster: ServedCluster }):
     const made = `${text.replace(/^\[(Container|Network)\]/m, "[X-Options]")}[Service]\nExecStart=/bin/run ${name}\n`;
     return { source: name, ...unitOfGenerated(name, { name: serviceOf(name), text: made }, "/generated") };
   };
+
   cluster.machineRequests.inspectPaths = async () => [];
   cluster.machineRequests.quadlet = async (_, files) => ({
     machine: { id: "m1", address: "m1" },

@@ -23,13 +23,16 @@ test("the credentials of a project serve the pull, and change no unit", async ({
 test("new credentials restart only a container that reads them", async ({ write, run, cluster, units }) => {
   const container = (line: string) =>
     `[Container]\nImage=example.test/web\n${line}\n[X-Flotilla]\nSecret=auth.json\n`;
+
   const starts = () =>
     ["web.service", "reader.service"].map((name) => cluster.machines[cluster.home(name)].started.get(name));
+
   write({
     "site/web.container": container(""),
     "site/reader.container": container("Volume=%t/flotilla-files/%n/auth.json:/login"),
     "site/auth.json": login("old"),
   });
+
   await run(0, "apply site");
   const before = starts();
   write({ "site/auth.json": login("new") });
@@ -45,12 +48,15 @@ test("a changed image takes one line, beside any other change", async ({ write, 
   write(shop("image: example.test/web:1"));
   await run(0, "apply shop");
   registry.version++;
+
   assert.match(
     await run(7, "apply shop --dry-run"),
     /will restart.*\n {4}image: \S+web:1 \(\w{12}\) -> \S+web:1 \(\w{12}\)\nProject shop/,
   );
+
   write(shop("image: example.test/web:3"));
   assert.match(await run(7, "apply shop --dry-run"), /web:3 \(\w{12}\)\nProject shop/);
+
   write(shop("image: example.test/web:2, user: www"));
   const plan = await run(7, "apply shop --dry-run");
   assert.match(plan, "-> example.test/web:2 (");
@@ -63,6 +69,7 @@ test("a broken engine leaves the exit status, and --json lists the image", async
       writeFileSync(place(`bin/${name}`), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
     }
   };
+
   const staleImages = async (): Promise<string[]> => {
     const output = await run(0, "apply site --json");
     return JSON.parse(output.slice(0, output.indexOf("\n}\n") + 2)).staleImages;
@@ -73,6 +80,7 @@ test("a broken engine leaves the exit status, and --json lists the image", async
 
   const path = process.env["PATH"];
   process.env["PATH"] = place("bin");
+
   try {
     setEngines("echo Cannot connect >&2; exit 125");
     write({ "site/web.container": "[Container]\nImage=localhost/web\n" });

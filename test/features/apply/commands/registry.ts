@@ -7,6 +7,7 @@ const hashOf = (text: string): string => createHash("sha256").update(text).diges
 
 function generate({ name, text }: QuadletFile) {
   const image = /^Image=(.*)/m.exec(text)?.[1];
+
   // Podman's generator writes some options in a random order.
   const options = image?.endsWith(":3") ? "--cgroups=split --rm" : "--rm --cgroups=split";
   const start = image ? `/usr/bin/podman run ${options} -d ${image}` : `/bin/run ${name}`;
@@ -24,21 +25,25 @@ export function fakeRegistry({ leader, machineRequests }: ServedCluster) {
     run: async (_script, [verb, ...words], credentials) => {
       if (verb === "save") for (const hash of words) files.set(hash, { size: 1, names: ["@image"] });
       if (verb !== "pull") return "";
+
       registry.credentials.push(String(credentials));
       const id = hashOf(words[0] + registry.version);
       return `pulled ${id} ${hashOf(id)}\nvolumes ${words[0].includes("postgres") ? '{"/var/db":{}}' : null}`;
     },
   };
+
   const context = { ...leader, voters: () => [], artifactStore: () => store };
   Object.assign(
     leader.artifacts,
     createArtifacts(context, () => {}),
   );
+
   machineRequests.inspectPaths = async () => [];
   machineRequests.quadlet = async (_, sources) => ({
     machine: { id: "m1", address: "m1" },
     units: sources.map(generate),
     messages: [],
   });
+
   return registry;
 }

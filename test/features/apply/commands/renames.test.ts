@@ -5,15 +5,18 @@ import { fakeGenerator } from "./generator.ts";
 
 const test = workspaceSuite("renames and second directories");
 test.before.each(fakeGenerator);
+
 test.before.each(({ cluster }) => {
-  for (const { link } of Object.values(cluster.machines))
+  for (const { link } of Object.values(cluster.machines)) {
     link.lookAhead = async (_mounts, _units, questions) => ({
       answers: new Map(questions.map((question) => [question, "found"])),
     });
+  }
 });
 
 const service = "[Service]\nExecStart=/bin/app\n";
 const global = "[X-Fleet]\nGlobal=yes\n";
+
 /** What Podman's generator repeats in the service. Without an image, nothing is pinned. */
 const claim = "[X-Container]\nContainerName=agent\n";
 const prune = "apply d --prune --prune-data --prune-secrets --yes --timeout 15";
@@ -68,18 +71,21 @@ const installed = ({ machines }) =>
     )
     .sort();
 
-for (const [kind, filesOf] of Object.entries(kinds))
+for (const [kind, filesOf] of Object.entries(kinds)) {
   test(`a renamed ${kind} takes the place of the former`, async ({ write, remove, run, cluster, units }) => {
     write(filesOf("former"));
     await run(0, "apply d");
+
     const before = installed(cluster);
     assert.match(before.join(), "former");
+
     remove("d");
     write(filesOf("latter"));
     await run(0, prune);
     assert.equal(installed(cluster), before.map((name) => name.replace("former", "latter")).sort());
     assert.not.match([...units.keys()].join(), "former");
   });
+}
 
 for (const [kind, failing] of [
   ["global container", "latter.service"],
@@ -89,7 +95,7 @@ for (const [kind, failing] of [
   ["only service of a project", "d-latter.service"],
   ["service of a project", "d-latter.service"],
   ["project", "latter-web.service"],
-])
+]) {
   test(`the former ${kind} returns if its successor fails`, async ({
     write,
     remove,
@@ -102,56 +108,71 @@ for (const [kind, failing] of [
         .filter(({ name }) => name.includes("former"))
         .map(({ text, files }) => JSON.stringify([text, files]))
         .sort();
+
     const machines = Object.values(cluster.machines);
     write(kinds[kind]("former"));
     await run(0, "apply d");
+
     const before = installed(cluster);
     const stored = definitions();
     remove("d");
     write(kinds[kind]("latter"));
-    for (const { results } of machines)
+
+    for (const { results } of machines) {
       for (const name of failing.split(" ")) results.set(`start ${name}`, "failed");
+    }
+
     const output = await run(1, prune);
     assert.match(output, /Not removed|Restored/, output);
+
     await cluster.pass(5_000);
     assert.equal(installed(cluster), before, output);
     assert.equal(definitions(), stored);
+
     for (const { results } of machines) results.clear();
     await run(0, prune);
   });
+}
 
-for (const obstacle of ["another unit fails", "it is still starting"])
+for (const obstacle of ["another unit fails", "it is still starting"]) {
   test(`a successor stays if ${obstacle}`, async ({ write, remove, run, cluster, units }) => {
     const filesOf = kinds["service with data and a secret"];
     write(filesOf("former"));
     await run(0, "apply d");
     remove("d");
     write({ ...filesOf("latter"), "d/other.service": "[Service]\nExecStart=/bin/other\n" });
+
     for (const { results, link, become } of Object.values(cluster.machines)) {
       const { start } = link;
-      if (obstacle === "another unit fails") results.set("start other.service", "failed");
-      else
+      if (obstacle === "another unit fails") {
+        results.set("start other.service", "failed");
+      } else {
         link.start = (unit) =>
           unit === "latter.service" ? new Promise(() => become(unit, "activating")) : start(unit);
+      }
     }
+
     assert.match(await run(obstacle === "another unit fails" ? 1 : 6, prune), "Removed: former.service");
     assert.equal([units.has("former.service"), units.get("latter.service").desired], [false, "launched"]);
   });
+}
 
 test("a renamed service keeps its data", async ({ write, remove, run, cluster }) => {
   const text = `${service}[X-Flotilla]\nData=/var/lib/app\nDataStandby=yes\n`;
   const placeOf = (unit) => [cluster.home(unit), declaredPaths(cluster.leader.view, unit)];
   write({ "d/former.service": text });
   await run(0, "apply d");
+
   const before = placeOf("former.service");
   remove("d");
   write({ "d/latter.service": text });
+
   const output = await run(0, prune);
   assert.equal(placeOf("latter.service"), before);
   assert.match(output, "is removed first, because latter.service takes over");
 });
 
-for (const isPruned of [false, true])
+for (const isPruned of [false, true]) {
   test(`a rename without --prune warns, and its remedy works ${isPruned ? "after" : "before"} pruning`, async ({
     write,
     remove,
@@ -162,15 +183,19 @@ for (const isPruned of [false, true])
     const placeOf = (unit) => [cluster.home(unit), declaredPaths(cluster.leader.view, unit)];
     write({ "d/former.service": text, "d/flotilla.toml": 'owns = ["*"]' });
     await run(0, "apply d");
+
     const before = placeOf("former.service");
-    for (const [id, { link }] of Object.entries(cluster.machines))
+    for (const [id, { link }] of Object.entries(cluster.machines)) {
       link.lookAhead = async (_mounts, _units, questions) => ({
         answers: new Map(
           questions.map((one) => [one, one.startsWith("contents") && id !== before[0] ? "missing" : "found"]),
         ),
       });
+    }
+
     remove("d/former.service");
     write({ "d/latter.service": text });
+
     let output = await run(0, "apply d");
     assert.match(
       output,
@@ -178,16 +203,19 @@ for (const isPruned of [false, true])
     );
     assert.not.match(output, /MachineID=|use --prune to remove/);
     assert.not.equal(placeOf("latter.service"), before);
+
     if (isPruned) {
       output = await run(0, prune);
       assert.match(output, /Warning: .*latter.service does not have the data of former.service/);
     }
+
     const [, destroy, forget] = /flotillactl (destroy \S+) and flotillactl (data forget [\w.]+)/.exec(output);
     await run(0, destroy);
     await run(0, forget, "--yes");
     assert.not.match(await run(0, prune), "the data of former.service");
     assert.equal(placeOf("latter.service"), before);
   });
+}
 
 test("a second directory is not told to prune the first", async ({ write, run }) => {
   write({
@@ -195,8 +223,10 @@ test("a second directory is not told to prune the first", async ({ write, run })
     "a/a.service": service,
     "b/b.service": service,
   });
+
   await run(0, "apply shop");
   assert.match(await run(0, "apply a"), "1 new, 0 unchanged\n");
+
   const output = await run(0, "apply b");
   assert.match(output, /1 not in the directory .*owns/);
   assert.not.match(output, "--prune");
@@ -207,10 +237,12 @@ test("the plan says so if a successor gets the address without the data", async 
   const filesOf = (name) => ({
     [`d/${name}.service`]: `${service}[X-Flotilla]\nAddress=192.0.2.77/24\nData=/var/lib/${name}\nDataStandby=yes\n`,
   });
+
   write(filesOf("former"));
   await run(0, "apply d");
   remove("d");
   write(filesOf("latter"));
+
   assert.match(
     await run(7, "apply d --prune --dry-run"),
     "takes over; no unit gets its data in /var/lib/former",

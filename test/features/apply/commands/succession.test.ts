@@ -11,6 +11,7 @@ test("a removed unit shares a successor only if it has the whole name of the rep
     "dump.service": "[Service]\nExecStart=sh -c 'systemctl reload db.service'\n",
     "shop.service": "[Unit]\nAfter=mariadb.service my-db.service\n[Service]\nExecStart=/bin/shop\n",
   }).map(([name, text]) => ({ name, text, desired: "launched" }));
+
   const unit = parseUnit("new.service", text);
   const changes = [{ name: unit.name, local: { unit }, contents: "new", desired: "launched" }];
   const replaced = [...replacedBy({ changes, removed }).keys()].map(({ name }) => name);

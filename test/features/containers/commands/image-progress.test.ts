@@ -15,14 +15,18 @@ test("shipping an image shows progress without a terminal", async () => {
     name,
     attachments,
   );
+
   let [output, polls] = ["", 0];
+
   // The copy lasts until it has been reported.
   const call = async () => ({
     artifacts:
       output === "" && polls++ < 200 ? [{ hash, pending: [{ id: "m2", address: "192.0.2.2" }] }] : [],
   });
+
   const { write, isTTY } = process.stderr;
   Object.assign(process.stderr, { isTTY: false, write: (line: string) => void (output += line) });
+
   await deliverArtifacts({ client: { call }, clock: systemClock }, [
     { name, local: { unit, source: name, files: attachments } },
   ]).finally(() => Object.assign(process.stderr, { write, isTTY }));

@@ -17,11 +17,14 @@ import { generated, hashOf } from "../generated.ts";
 const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
 test.after(() => rmSync(directory, { recursive: true }));
 for (const name of ["bin", "saved", "tmp", "export"]) mkdirSync(join(directory, name));
+
 const engine = (name: string, script: string) =>
   writeFileSync(join(directory, "bin", name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+
 test.before.each(() => {
   for (const name of ["podman", "docker"]) engine(name, "exit 125");
 });
+
 process.env["PATH"] = `${directory}/bin:${process.env["PATH"]}`;
 process.env["TMPDIR"] = join(directory, "tmp");
 
@@ -32,16 +35,20 @@ const failure = (more = {}) => ({ message: "no", isUnreachable: false, isOnMachi
 async function pin(units, result, { format = 11, policy = "always", refusal, ...options } = {}) {
   const warnings: string[] = [];
   let pulls = 0;
+
   const call = async (resource: string) => {
     if (resource === "GET /v1/version") return { formats: { inForce: format } };
     if (resource === "GET /v1/pull-policy") return { policy };
     if (resource === "POST /v1/artifacts" && !refusal) return { artifacts: [] };
-    if (resource === "POST /v1/artifacts")
+    if (resource === "POST /v1/artifacts") {
       throw new FlotillaError(refusal, "m3 is unfit; nothing was changed", { hint: "exclude it" });
+    }
+
     pulls++;
     if (result instanceof Error) throw result;
     return { machine: { id: "m1", address: "192.0.2.1" }, result };
   };
+
   const locals = await pinImages(
     { client: { call }, clock: systemClock, signal: new AbortController().signal },
     units.map((unit) => ({ unit, source: unit.name, files: unit.attachments })),
@@ -53,6 +60,7 @@ async function pin(units, result, { format = 11, policy = "always", refusal, ...
       ...options,
     },
   );
+
   const pinned = locals.map(({ unit }) => unit);
   return {
     locals,
@@ -62,14 +70,17 @@ async function pin(units, result, { format = 11, policy = "always", refusal, ...
     warning: warnings.join(),
   };
 }
+
 const web = generated("r.test/web");
 
 test("a tag is resolved once for all its units, and an unchanged tag gives the same definition", async () => {
   const first = await pin([web, generated("r.test/web", "", undefined, "job.service")], one);
   assert.equal([first.ids, first.pulls], [[one.id, one.id], 1]);
+
   const known = first.pinned;
   assert.is((await pin([web], one, { known })).pinned[0].hash, known[0].hash);
   assert.equal((await pin([web], two, { known })).ids, [two.id]);
+
   const kept = await pin([web], two, { known, isUpdating: false });
   assert.equal([kept.ids, kept.pulls], [[one.id], 0]);
 });
@@ -79,6 +90,7 @@ test("a local tag that exists nowhere does not replace a running image", async (
   const text = pinned.text.replaceAll("r.test/web", "localhost/web:1");
   const options = { known: [{ ...pinned, text, desired: "launched" }] };
   const typo = [generated("localhost/web:typo")];
+
   engine("docker", "echo permission denied >&2; exit 1");
   assert.match(
     await pin(typo, failure(), options).then(String, String),
@@ -96,6 +108,7 @@ test("the choice between two engines is reported if it matters", async () => {
   engine("podman", `echo ${one.id} ${hashOf("a")}`);
   engine("docker", `echo ${two.id} ${hashOf("a")}`);
   assert.is((await pin(local)).warning, "");
+
   engine("docker", `echo ${two.id} ${hashOf("b")}`);
   const { ids, warning } = await pin(local);
   assert.equal(ids, [one.id]);
@@ -105,8 +118,10 @@ test("the choice between two engines is reported if it matters", async () => {
 test("a unit that failed for lack of its local image gets it once it is built", async () => {
   const unit = generated("localhost/web");
   engine("podman", `echo ${one.id}`);
+
   const idWith = (observed, isUpdating = true) =>
     outcomeOf(unit, undefined, { known: [{ ...unit, observed }], isUpdating });
+
   const failed = { active: "failed" };
   assert.is(await idWith([failed]), one.id);
   assert.is(await idWith([{ active: "activating", isCrashing: true }]), one.id);
@@ -157,8 +172,10 @@ test("a pin keeps the image's volumes, and revised units get the same image", as
   const revise = async () => [{ unit: revised, source: revised.name }];
   const { pinned: known, pulls } = await pin([web], image, { revise });
   assert.equal([pulls, known[0].text.includes("User=1")], [1, true]);
+
   const { pinned } = await pin([web], failure({ isUnreachable: true }), { known });
   assert.equal(pinned[0].flotilla.image.volumes, image.volumes);
+
   engine("podman", `echo ${one.id}; echo '{"Env":["${two.id}"],"Volumes":{"data/":{}}}'`);
   const [local] = (await pin([generated("localhost/web")])).pinned;
   assert.equal([local.flotilla.image.layers, local.flotilla.image.volumes], [[], ["/data"]]);
@@ -169,11 +186,13 @@ test("only a registry that does not answer leaves the cluster's image in place",
   const kept = await pin([web], failure({ isUnreachable: true }), { known });
   assert.equal(kept.ids, [one.id]);
   assert.match(kept.warning, "stays at sha256:111111111111");
+
   for (const [result, options] of [
     [failure({ isOnMachine: true }), { known }],
     [failure({ isUnreachable: true }), {}],
-  ])
+  ]) {
     assert.match(await pin([web], result, options).then(() => "", describeError), "cannot pull r.test/web");
+  }
 });
 
 test("an image is stale if it is kept after a failed lookup or is not pinned, but not if it is unchanged", async () => {
@@ -191,6 +210,7 @@ test("an image is stale if it is kept after a failed lookup or is not pinned, bu
 
   const local = generated("localhost/web");
   engine("podman", `echo ${one.id}`);
+
   const options = { known: (await pin([local])).pinned };
   assert.equal(await staleAfter(local, undefined, options), []);
 
@@ -204,6 +224,7 @@ test("what an earlier release ran keeps running as it is", async () => {
   assert.equal((await pin([web], one, { known: [web], repinWith: undefined })).ids, [one.id]);
   assert.equal((await pin([generated("r.test/web", "User=1")], one, { known: [web] })).ids, [one.id]);
   assert.equal((await pin([web], one, { format: 10 })).ids, [undefined]);
+
   for (const [unit, result] of [[web, failure({ isOnMachine: true })], [generated("localhost/web")]]) {
     const { ids, warning } = await pin([unit], result);
     assert.equal(ids, [undefined]);
@@ -220,7 +241,7 @@ const outcomeOf = (unit, result, options) =>
 
 test("a Quadlet file stays unpinned if an eligible machine cannot take its image", async () => {
   const known = (await pin([web], one)).pinned;
-  for (const refusal of ["artifact-architecture", "artifact-no-installer"])
+  for (const refusal of ["artifact-architecture", "artifact-no-installer"]) {
     for (const options of [{}, { known }, { known: [web], repinWith: undefined }]) {
       const job = generated("r.test/web", "User=1", undefined, "job.service");
       const { pinned, warning } = await pin([web, job], two, { refusal, ...options });
@@ -230,6 +251,8 @@ test("a Quadlet file stays unpinned if an eligible machine cannot take its image
         "r.test/web is not pinned, so each machine needs its own copy: m3 is unfit; exclude it",
       );
     }
+  }
+
   const refusal = "artifact-no-space";
   assert.is(await outcomeOf(web, two, { refusal }), undefined);
   assert.is(await outcomeOf(web, new FlotillaError(refusal, "full")), undefined);
@@ -242,10 +265,12 @@ test("a container that cannot run without its pin keeps it, so that the delivery
   const refusal = "artifact-architecture";
   const project = generated("r.test/web", "[Unit]\nDescription=Compose project web");
   assert.is(await outcomeOf(project, one, { refusal }), one.id);
+
   const secret = { kind: "file", name: "auth.json", text: '{"auths":{}}' };
   const withLogin = parseUnitWith(web.name, `${web.text}Secret=auth.json\n`, [...web.attachments, secret]);
   const known = (await pin([withLogin], one)).pinned;
   assert.is(await outcomeOf(withLogin, two, { refusal, known }), refusal);
+
   engine("podman", `echo sha256:${one.id}`);
   const local = generated("localhost/web");
   assert.is(await outcomeOf(local, failure(), { refusal }), refusal);
@@ -271,8 +296,10 @@ test("an image of Docker's containerd store is known by its configuration and it
   writeFileSync(join(directory, "saved/layer"), gzipSync("layer"));
   writeFileSync(join(directory, "saved/manifest.json"), '[{"Config":"config","Layers":["layer"]}]');
   execFileSync("tar", ["-cf", "../saved.tar", "."], { cwd: join(directory, "saved") });
+
   const inspect = `[ "$1" = save ] || exec echo sha256:${hashOf("f")} sha256:${sum("layer")}`;
   engine("docker", `${inspect}; cat ${directory}/saved.tar`);
+
   const { locals, pinned, warning } = await pin([generated("localhost/web")]);
   assert.match(warning, /comes from Docker.*podman failed with exit status 125/);
   assert.equal(pinned[0].flotilla.image, {
@@ -281,6 +308,7 @@ test("an image of Docker's containerd store is known by its configuration and it
     layers: [sum("layer")],
   });
   assert.is(readFileSync(await locals[0].findBundleFile(sum("layer")), "utf8"), "layer");
+
   for (const [script, message] of [
     ["echo 'Error: the disk is full' >&2; exit 1", "the disk is full"],
     [`head -c 1000 ${directory}/saved.tar`, ""],
@@ -289,6 +317,7 @@ test("an image of Docker's containerd store is known by its configuration and it
     const refusal = await pin([generated("localhost/web")]).then(() => "", describeError);
     assert.match(refusal, new RegExp(`cannot read localhost/web from docker: .*${message}`));
   }
+
   runExitHooks();
   assert.equal(readdirSync(join(directory, "tmp")), []);
 });
@@ -296,6 +325,7 @@ test("an image of Docker's containerd store is known by its configuration and it
 test("a Quadlet file beside its generated service is not a unit of the directory", async () => {
   const files = { "web.service": web.text, "web.container": "", "db.container": "" };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, "export", name), text);
+
   const { units } = await readTree(join(directory, "export"));
   assert.equal(units, [join(directory, "export/db.container"), join(directory, "export/web.service")]);
 });

@@ -11,6 +11,7 @@ import { describeError, FlotillaError } from "../../../../src/util/error.ts";
 const directory = mkdtempSync(join(tmpdir(), "flotilla-"));
 test.after(() => rmSync(directory, { recursive: true }));
 const asked: string[] = [];
+
 const client = {
   call: async (
     _: "POST /v1/quadlet",
@@ -20,6 +21,7 @@ const client = {
     return { units: [], messages: [] };
   },
 } as unknown as Client;
+
 const submit = (name: string) =>
   generateQuadletArguments(client, [{ name, path: join(directory, name), template: undefined }]).then(
     () => "taken",
@@ -47,18 +49,21 @@ test("the generator gets lines as it reads them, however an editor saved the fil
 test("%h, which was the home of whoever wrote it, is said to be root's on the machines", async () => {
   writeFileSync(join(directory, "home.container"), "[Container]\nImage=nginx\nVolume=%h/data:/data\n");
   writeFileSync(join(directory, "literal.container"), "[Container]\nImage=nginx\nExec=date +%%h\n");
+
   const { write } = process.stderr;
   let said = "";
   process.stderr.write = (text) => {
     said += text;
     return true;
   };
+
   try {
     await submit("home.container");
     await submit("literal.container");
   } finally {
     process.stderr.write = write;
   }
+
   assert.match(said, "Warning: home.container: %h expands to /root on the machines");
   assert.not.match(said, "literal.container");
 });

@@ -11,8 +11,10 @@ const known = running("--hostname a --workdir /b r.test/web x y");
 test("options that the generator has shuffled keep their order, also in a pinned unit", () => {
   const shuffled = running("--workdir /b --hostname a r.test/web x y");
   const pinned = withPin(known.text, { reference: "r.test/web", id: hashOf("1"), layers: [] });
-  for (const unit of [known, parseUnit(known.name, pinned, known.name, known.attachments)])
+  for (const unit of [known, parseUnit(known.name, pinned, known.name, known.attachments)]) {
     assert.is(inKnownOrder(shuffled, unit), known.text);
+  }
+
   assert.is(inKnownOrder(shuffled, undefined), shuffled.text);
 });
 
@@ -20,13 +22,15 @@ test("other settings or other words are a change", () => {
   for (const unit of [
     running("--hostname a --workdir /b r.test/web y x", "Exec=y x"),
     running("--hostname a --workdir /b --new r.test/web x y"),
-  ])
+  ]) {
     assert.is(inKnownOrder(unit, known), unit.text);
+  }
 });
 
 test("the spelling of another generator is no change, unless the source or a value differs", () => {
   const image = { reference: "r.test/web", id: hashOf("1"), layers: [hashOf("2")], volumes: ["/a"] };
   const pinned = parseUnit(known.name, withPin(known.text, image), known.name, known.attachments);
+
   const compare = (words: string, files = known.attachments) =>
     equivalentText(
       {
@@ -36,6 +40,7 @@ test("the spelling of another generator is no change, unless the source or a val
       files,
       pinned,
     );
+
   assert.is(compare('--workdir=/b "--hostname=a"'), known.text);
   assert.is(compare("--workdir=/c --hostname=a"), undefined);
   assert.is(compare("--workdir=/b --hostname=a", [{ name: "web.container", text: "other" }]), undefined);

@@ -25,6 +25,7 @@ test("a container that gets its image in a way of its own is left alone", () => 
     `sha256:${id}`,
     "-a",
   ];
+
   for (const name of names) assert.is(wantedImageOf(generated(name)), undefined, name);
   for (const line of [
     "Pull=never",
@@ -35,8 +36,10 @@ test("a container that gets its image in a way of its own is left alone", () => 
     "GlobalArgs=--root /a",
     "[Service]\nUser=web",
     "[Service]\nEnvironment=REGISTRY_AUTH_FILE=/a",
-  ])
+  ]) {
     assert.is(wantedImageOf(generated("a", line)), undefined, line);
+  }
+
   assert.is(wantedImageOf(parseUnit("a.service", "[Service]\nExecStart=podman run a\n")), undefined);
 });
 
@@ -46,6 +49,7 @@ test("only the image is replaced, although an option and the command have the sa
     'Exec=redis "a redis b" redis',
     '--name redis redis redis "a redis b" redis',
   );
+
   const image = { reference: "redis", id, layers: [layer, layer] };
   const pinned = parseUnit(unit.name, withPin(unit.text, image), unit.name, unit.attachments);
   assert.match(pinned.text, `-d --name redis --pull=never sha256:${id} redis "a redis b" redis\n`);
@@ -56,8 +60,9 @@ test("only the image is replaced, although an option and the command have the sa
 });
 
 test("a pin that could name another path is refused", () => {
-  for (const value of ["a", "a sha256:../x", `-a sha256:${id}`, `a sha256:${id} ${layer}`])
+  for (const value of ["a", "a sha256:../x", `-a sha256:${id}`, `a sha256:${id} ${layer}`]) {
     assert.throws(() => parseUnit("a.service", `[X-Flotilla]\nPinnedImage=${value}\n`), /invalid value/);
+  }
 });
 
 test("a Compose volume is filled from the pinned image, after that has been loaded", () => {

@@ -6,10 +6,13 @@ import {
 } from "../../../../src/features/containers/decisions/podman-flags.ts";
 
 const owner = { name: "db.container", text: "[Container]\nContainerName=my-%N\n" };
+
 const adapt = (text: string, version?: string) =>
   withPodmanFlags([{ name: "web.container", text }, owner], version);
+
 const flagsOf = (text: string, version?: string): string[] =>
   adapt(text, version).files[0]?.text.match(/(?<=^PodmanArgs=).+/gm) ?? [];
+
 const text = `[Container]
 Entrypoint=["a b"]
 StopTimeout=7
@@ -52,8 +55,9 @@ test("other sections, continued lines and reset lists are left to the generator"
     "Entrypoint=a \\\n b",
     "GroupAdd=1\nGroupAdd=",
     "GroupAdd=1\nPodmanArgs=",
-  ])
+  ]) {
     assert.equal(flagsOf(`[Container]\n${lines}\n`, "4.9"), [], lines);
+  }
 });
 
 test.run();

@@ -10,6 +10,7 @@ function isExtended(address: string, lists: readonly string[], options = "Port=d
   const name = "db.service";
   const allowed = lists.map((list) => `IPAddressAllow=${list}\n`).join("");
   const text = `[Service]\nExecStart=/bin/db\nIPAddressDeny=any\n${allowed}[X-Flotilla]\n${options}\n`;
+
   const view = {
     state: { machines: new Map([["m", { address }]]) },
     catalog: new Map([[name, parseUnit(name, text)]]),
@@ -24,8 +25,10 @@ test("a service that admits its machine gets the drop-in for the bridges", () =>
 });
 
 test("a service that excludes its machine, has no port, or admits the bridges already is unchanged", () => {
-  for (const lists of [[], ["localhost"], ["198.51.100.0/24"], ["192.0.2.0/24", ""], ["any"]])
+  for (const lists of [[], ["localhost"], ["198.51.100.0/24"], ["192.0.2.0/24", ""], ["any"]]) {
     assert.not.ok(isExtended("192.0.2.1", lists), lists.join());
+  }
+
   assert.not.ok(isExtended("192.0.2.1", ["192.0.2.0/24"], ""));
   assert.not.ok(isExtended("10.0.0.1", ["10.0.0.0/8 172.16.0.0/12"]));
   assert.not.ok(isExtended("m1.example", ["192.0.2.0/24"]));

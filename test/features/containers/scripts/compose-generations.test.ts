@@ -25,8 +25,9 @@ test("only mounts of Flotilla's own paths get a shared SELinux label", () => {
     [`-v ${data}/db:/db:ro,Z -v ${data}/log:/log:z`],
     ["-v /home:/home -v nfs:/nfs"],
     [`web ${data}/db:/db "a  \\" -v ${data}/db:/db b"`],
-  ])
+  ]) {
     assert.is(installed(given!), `ExecStart=podman run ${expected}`);
+  }
 });
 
 test("the machine decides on memory limits, and the container keeps its arguments", () => {

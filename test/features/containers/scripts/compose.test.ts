@@ -21,6 +21,7 @@ import { releasedComposeScript } from "../../../released/compose-script.ts";
 
 const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
 test.after(() => rmSync(top, { recursive: true }));
+
 // The script takes the first four components of a path for the dataset.
 const data = `${top}/a/b/c/directory`;
 mkdirSync(dirname(data), { recursive: true });
@@ -42,6 +43,7 @@ function call(...words: string[]): string {
     env,
     encoding: "utf8",
   });
+
   return `${status} ${stdout}${stderr}`.trim();
 }
 
@@ -57,10 +59,13 @@ const contents = (...names: string[]): string[] =>
 test("a release changes its own files, and loses no write of a container", () => {
   const names = ["sub/a b", "edited", "dropped", "added", "own"];
   assert.is(release({ "sub/a b": "1", edited: "1", dropped: "1" }), "0");
+
   write(data, { edited: "container", own: "container" });
   assert.is(release({ "sub/a b": "2", edited: "1", added: "2" }), "0");
+
   const merged = ["2", "container", "1", "2", "container"];
   assert.equal(contents(...names), merged);
+
   for (const conflict of [{ edited: "3" }, { edited: "1", own: "3" }]) {
     assert.match(
       release({ "sub/a b": "3", ...conflict }),
@@ -68,6 +73,7 @@ test("a release changes its own files, and loses no write of a container", () =>
     );
     assert.equal(contents(...names), merged);
   }
+
   assert.is(release({ dropped: "4" }), "0");
   assert.equal(contents(...names), ["2", "container", "4", "2", "container"]);
 });
@@ -75,6 +81,7 @@ test("a release changes its own files, and loses no write of a container", () =>
 test("a release does not follow a link that a container has made", () => {
   mkdirSync(`${top}/outside`);
   symlinkSync(`${top}/outside`, `${data}/link`);
+
   assert.match(
     release({ "sub/a b": "2", edited: "1", added: "2", "link/file": "" }),
     /^1 .*behind a symbolic link/,
@@ -99,6 +106,7 @@ test("a VOLUME of the image gets a directory unless it is mounted, and stops a r
   usePodman(
     `case $2 in --format) echo ${top} ;; inspect) printf '/mounted/\\n/var/a+b\\n\\n' ;; mount) echo ${top}/image ;; esac`,
   );
+
   write(`${top}/image`, { "var/a+b/seed": "seed" });
   const below = `${top}/a/b/anonymous/db`;
   assert.is(call("other_volumes", "--image=db", below, "/mounted"), "0");
@@ -118,11 +126,15 @@ test("a missing working directory gets a volume, but never within another mount"
   usePodman(`case $2 in inspect) echo /declared ;; mount) echo ${top}/app ;; esac`);
   write(`${top}/app`, { "srv/file": "" });
   symlinkSync("/data", `${top}/app/link`);
+
   const optionFor = (...paths: string[]): string =>
     call("working_directory", "--image=sha256:1", ...paths) + readFileSync(`${runtime}/@workdir`, "utf8");
+
   assert.is(optionFor("/scratch", "/data"), "0WORKDIR_VOLUME=--volume=/scratch\n");
-  for (const paths of [["/srv"], ["/declared/a"], ["/link/a", "/data"], ["/data/a", "/link"]])
+
+  for (const paths of [["/srv"], ["/declared/a"], ["/link/a", "/data"], ["/data/a", "/link"]]) {
     assert.is(optionFor(...paths), "0", paths.join());
+  }
 });
 
 test("the files of the DNS server count only if they have every network of a container", () => {
@@ -130,28 +142,39 @@ test("the files of the DNS server count only if they have every network of a con
     front: "10.89.0.1\nab 10.89.0.2  web,www\ncd 10.89.0.3  web2,web\n",
     "back%int": "10.89.1.1\nab 10.89.1.2 fd00::2 web\n",
   });
+
   const read = (count: string) =>
     call("addresses_in_dns", "web", count, `${top}/dns/front`, `${top}/dns/back%int`);
+
   assert.equal(["2", "3"].map(read), ["0 front 10.89.0.2\nback 10.89.1.2 fd00::2", "1"]);
 });
 
 test("a container asks for its former address, until that is taken", () => {
   mkdirSync(`${top}/run/@back`);
+
   const recall = (): string =>
     call("recall_addresses", "front", "back") + readFileSync(`${runtime}/@addresses`, "utf8");
+
   const [fresh, same] = ["", ",ip=10.89.0.2"].map((option) => `0SAME_ADDRESS_0=\nSAME_ADDRESS_1=${option}\n`);
   assert.is(recall(), fresh);
+
   usePodman("echo back 10.89.0.2 fd00::2; echo");
-  for (const name of ["ip", "nsenter"])
+  for (const name of ["ip", "nsenter"]) {
     writeFileSync(`${top}/bin/${name}`, `#!/bin/sh\necho "$*" >>${top}/${name}\n`, { mode: 0o755 });
+  }
+
   assert.is(call("note_addresses", "shop-web"), "0");
   assert.is(readFileSync(`${top}/ip`, "utf8"), "neighbor flush to 10.89.0.2\nneighbor flush to fd00::2\n");
+
   usePodman("exit 125");
   assert.is(call("note_addresses", "shop-web"), "0");
+
   const failWith = (error: string) =>
     writeFileSync(`${top}/bin/journalctl`, `#!/bin/sh\necho 'Error: ${error}'\n`, { mode: 0o755 });
+
   failWith("no space left on device");
   assert.equal(Array.from({ length: 6 }, recall), Array(6).fill(same));
+
   failWith("IPAM error: requested ip address 10.89.0.2 is already allocated to container ID 1e96");
   assert.equal([recall(), recall(), recall()], [same, same, fresh]);
 
@@ -183,6 +206,7 @@ test("the wait for health fails if the container has exited or has no check", ()
   delete process.env["MAINPID"];
   useCheck("exit 125");
   assert.match(call("await_health", "db", "9"), /^1 db has exited/);
+
   usePodman("true");
   assert.match(call("await_health", "db", "9"), /^1 db has no health check/);
 });
@@ -198,16 +222,20 @@ test("the leader replaces the wait of release 0.6.0", () => {
     text: "ExecStartPost=sh x await_health db 0\nTimeoutStartSec=2h\n",
     files: [{ name: "shop.prepare.sh", text }],
   } as unknown as UnitRecord;
+
   const statusOf = ({ files }: UnitRecord): number | null => {
     useCheck("exit 1");
+
     const env = {
       RUNTIME_DIRECTORY: runtime,
       MAINPID: String(process.pid),
       PATH: `${top}/bin:${process.env["PATH"]}`,
     };
+
     return spawnSync("sh", ["-c", files![0]!.text, "sh", "await_health", "db", "0", `${top}/pause`], { env })
       .status;
   };
+
   assert.equal([record, withSuppliedScript(record, undefined)].map(statusOf), [1, 0]);
   assert.match(withSuppliedScript(record, undefined).text, "TimeoutStartSec=infinity");
 });

@@ -13,8 +13,10 @@ test("incomplete input replaces neither the firewall's script nor its settings",
     "/run/flotilla-firewall",
     directory,
   );
+
   const start = (settings, input) =>
     spawnSync("sh", ["-c", `systemctl() { :; }\n${script}`, "sh", settings, "5"], { input }).status;
+
   assert.equal([start("first", "whole"), start("late", ""), start("cut", "wh")], [0, 1, 1]);
   assert.is(readFileSync(`${directory}/firewall.sh`, "utf8"), "whole");
   assert.is(readFileSync(`${directory}/settings`, "utf8"), "first\n");

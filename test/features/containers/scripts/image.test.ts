@@ -13,6 +13,7 @@ const directory = mkdtempSync(`${tmpdir()}/flotilla-`);
 test.after(() => rmSync(directory, { recursive: true }));
 const id = hashOf("1");
 const [state, store] = [`${directory}/state`, `${directory}/state/store`];
+
 const programs = {
   podman: `case "$1 $2" in
     "image exists") [ -e ${state}/image ] ;;
@@ -23,8 +24,11 @@ const programs = {
   esac`,
   sync: `case $* in "-f ${directory}" | "-f "*-pulls) echo sync >>${state}/log ;; esac`,
 };
-for (const [name, text] of Object.entries(programs))
+
+for (const [name, text] of Object.entries(programs)) {
   writeFileSync(`${directory}/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+}
+
 process.env["PATH"] = `${directory}:${process.env["PATH"]}`;
 
 test.before.each(() => {
@@ -32,11 +36,13 @@ test.before.each(() => {
   mkdirSync(`${store}/${id}`, { recursive: true });
   for (const file of [`${store}/${id}/.file`, `${state}/log`]) writeFileSync(file, "");
 });
+
 const install = (target = localStore(store)) =>
   imageInstaller.install(target, {
     artifact: bundleOf({ reference: "r.test/web", id, layers: [] }),
     unit: generated("r.test/web"),
   });
+
 const steps = () => readFileSync(`${state}/log`, "utf8").trim().split("\n");
 
 test("an image counts as installed only when Podman's storage is synced", async () => {
@@ -47,22 +53,27 @@ test("an image counts as installed only when Podman's storage is synced", async 
 test("a command that gets no input installs nothing", async () => {
   const withoutInput = { run: (text, words) => localStore(store).run(text, words, Buffer.alloc(0)) };
   assert.match((await install(withoutInput).catch(String)) ?? "", "the transfer was incomplete");
+
   await install();
   assert.equal(steps(), ["pull", "sync"]);
 });
 
 test("a pull syncs the storage if the image is new", async () => {
-  for (const _ of ["new", "known"])
+  for (const _ of ["new", "known"]) {
     await pullImage(localStore(store), { reference: "r.test/web", platform: undefined }, undefined);
+  }
+
   assert.equal(steps(), ["pull", "sync", "pull"]);
 });
 
 test("the layers of an interrupted load are not trusted", async () => {
   writeFileSync(`${state}/cut`, "");
   assert.is(await install().catch(({ code }) => code), "artifact-failed");
+
   rmSync(`${state}/cut`);
   await install();
   assert.equal(steps(), ["pull", "pull", "rmi", "pull", "sync"]);
+
   rmSync(`${store}/${id}/@image`, { recursive: true });
   await install();
   assert.is(steps().length, 5);

@@ -12,11 +12,13 @@ function installed(own: string, other: string, script = composeScript(), format 
     text: `ExecStartPre=sh shop.prepare.sh step\nExecStart=podman run ${options.replaceAll("~", data)}\n`,
     files: [{ text: script }],
   }));
+
   const units = new Map(records.map((record) => [record.name, record]));
   const { text } = withPinnedMounts(
     { state: { units, format }, catalog: { group: () => ["0", "1"] } },
     records[0],
   );
+
   return [
     ...text
       .replaceAll(data, "~")

@@ -11,6 +11,7 @@ test("a pruned network is created again without the labels that only its own uni
     "web.service":
       "[Unit]\nRequires=net.service\n[X-Container]\nImage=web\n[Service]\nExecStart=/bin/podman\n",
   });
+
   assert.match(
     JSON.stringify(wantedOn(leader.view, "m1", "web.service")),
     `pruned.sh ${create} --label b=1 net`,

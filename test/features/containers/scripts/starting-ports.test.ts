@@ -9,15 +9,17 @@ for (const [published, network, refused] of [
   ["3000:80/udp", "web", undefined],
   ["3000:80", "host", undefined],
   ["3000:80", "pasta", undefined],
-])
+]) {
   test(`a start with ${published} on the network ${network} refuses ${refused ?? "nothing"}`, async () => {
     const { start, leader } = await leading("m1");
     await start({
       "web.service": `[X-Container]\nPublishPort=${published}
 [Service]\nExecStart=/bin/podman run --network ${network} web\n[X-Flotilla]\nPort=http:3000\n`,
     });
+
     const wanted = JSON.stringify(wantedOn(leader.view, "m1", "web.service"));
     assert.is(/refuse %n ([^\\]+)/.exec(wanted)?.[1], refused);
   });
+}
 
 test.run();

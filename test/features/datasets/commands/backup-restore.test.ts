@@ -19,17 +19,20 @@ function scene({ cutAt = Number.POSITIVE_INFINITY, refuses = "", isIgnored = fal
   let calls = 0;
   const saved: string[] = [];
   let [isLaunched, isUp, request, ran] = [true, true, "", ""];
+
   const call = async <T>(what: string, run: () => T): Promise<T> => {
     if (++calls >= cutAt) throw new FlotillaError("interrupted", "interrupted");
     if (what === refuses) throw new FlotillaError("backup-unreachable", "no answer");
     return run();
   };
+
   const client = {
     call: (_: "POST /v1/backups", { body: { do: deed, snapshot = "latest" } }: { body: BackupRequest }) =>
       call(deed, () => {
         if (deed === "ask") request = snapshot === "latest" ? "1234abcd" : snapshot;
         if (deed === "run") saved.push(ran);
         if (deed === "withdraw") request = "";
+
         const output = deed === "asked" ? ran : request;
         return {
           ...{ unit, by: "b.service", machine, output, snapshots },
@@ -53,12 +56,15 @@ function scene({ cutAt = Number.POSITIVE_INFINITY, refuses = "", isIgnored = fal
           sub: "",
           start: "done",
         };
+
         const desired = isLaunched ? "launched" : "loaded";
         const known = { ...{ name: unit, type: "service", desired, current: desired, machine }, reasons: [] };
         return { revision: 1, units: [{ ...known, observed: [active], movingTo: null, pending: null }] };
       }),
   } as unknown as Client;
+
   const session: Session = { client, clock, signal: new AbortController().signal };
+
   const restore = async (snapshot?: string, time?: string) => {
     const options = {
       timeout: 60,
@@ -67,17 +73,21 @@ function scene({ cutAt = Number.POSITIVE_INFINITY, refuses = "", isIgnored = fal
       json: true,
       ...(snapshot === undefined ? {} : { snapshot }),
     };
+
     let outcome: string | undefined;
     restoreBackup(session, unit, options).then(
       () => (outcome = "restored"),
       (error) => (outcome = error.code),
     );
+
     while (outcome === undefined) {
       await new Promise(setImmediate);
       await clock.advance(clock.now() + 100);
     }
+
     return outcome;
   };
+
   return { restore, saved, calls: () => calls, state: () => ({ isLaunched, isUp, request, ran }) };
 }
 
@@ -97,9 +107,11 @@ test("the restored data become the latest snapshot, if the store allows it", asy
 test("wherever the client is cut off, nothing waits to replace the data of a unit that runs on", async () => {
   const whole = scene();
   await whole.restore();
+
   for (let cutAt = 1; cutAt <= whole.calls(); cutAt++) {
     const { restore, state } = scene({ cutAt });
     await restore();
+
     const { isUp, request } = state();
     assert.not.ok(isUp && request !== "", `cut off at its call ${cutAt}`);
   }
@@ -109,6 +121,7 @@ test("an unknown snapshot stops nothing; one that cannot be asked for gives the 
   const unknown = scene();
   assert.is(await unknown.restore("0123456789"), "backup-no-snapshot");
   assert.is(unknown.calls(), 1);
+
   const refused = scene({ refuses: "ask" });
   assert.is(await refused.restore(), "restore-failed");
   assert.equal(refused.state(), { isLaunched: true, isUp: true, request: "", ran: "" });
@@ -130,8 +143,10 @@ test("a time that no snapshot reaches stops nothing", async () => {
 test("a time needs its zone, and keeps its microseconds", () => {
   assert.is(parseRestoreTime("2026-01-31 12:00:00.123456+02"), "2026-01-31T12:00:00.123456+02:00");
   assert.is(parseRestoreTime("2026-01-31T12:00Z"), "2026-01-31T12:00:00+00:00");
-  for (const text of ["2026-01-31 12:00:00", "2026-02-30 12:00Z", "2026-01-31 25:00Z", "yesterday", ""])
+
+  for (const text of ["2026-01-31 12:00:00", "2026-02-30 12:00Z", "2026-01-31 25:00Z", "yesterday", ""]) {
     assert.throws(() => parseRestoreTime(text), /with a time zone/);
+  }
 });
 
 test.run();

@@ -14,6 +14,7 @@ let deleted: string[];
 test.before.each(async () => {
   cluster = await served(["m1"]);
   deleted = [];
+
   Object.assign(cluster.machines.m1.link, {
     markData: async () => "kept",
     listData: async () => [
@@ -22,9 +23,11 @@ test.before.each(async () => {
     ],
     deleteData: async (_, { path }) => void deleted.push(path),
   });
+
   const { service, restore, backup } = unitsOf({});
   await cluster.start({ [unit]: service, [restorer]: restore, [saver]: backup });
 });
+
 test.after.each(() => cluster.end());
 test.after(() => client.remove());
 
@@ -66,6 +69,7 @@ test("a set-aside image of a synchronous volume can be deleted", async () => {
     surveyOf: () => ({ ...parseSurvey("m1", ""), copies: [copy] }),
     deleteCopy: async ({ id }) => void deleted.push(id),
   });
+
   const code = await deleteByApi(imagePath(copy));
   assert.equal(deleted, [copy.id], code);
 });

@@ -11,6 +11,7 @@ import { createVirtualClock } from "../../../tools/sim/clock.ts";
 
 const name = "app.service";
 const [home, standby] = [1, 2].map((number) => ({ id: `m${number}`, address: `192.0.2.${number}` }));
+
 const unit = {
   name,
   machine: home,
@@ -19,6 +20,7 @@ const unit = {
   observed: [],
   reasons: [],
 };
+
 const snapshots = [{ unit: name, by: "backup.service", id: "1234", time: "2026-01-01T00:00:00.000Z" }];
 const pool = { state: "mounted", sizeBytes: 2 ** 31, freeBytes: 0, metadataFreeBytes: 2 ** 30 };
 
@@ -26,6 +28,7 @@ const pool = { state: "mounted", sizeBytes: 2 ** 31, freeBytes: 0, metadataFreeB
 async function outputOf(full, command) {
   const clock = createVirtualClock();
   let output = "";
+
   const answers = {
     "GET /v1/version": () => ({ formats: { inForce: 13 } }),
     "POST /v1/restore-points": () => sleep(clock, 20_000).then(() => ({ datasets: [] })),
@@ -39,6 +42,7 @@ async function outputOf(full, command) {
     }),
     "POST /v1/backups": () => ({ unit: name, machine: home, launched: [], snapshots }),
   };
+
   const client = {
     call: async (route) => answers[route](),
     journal: async () => {},
@@ -49,15 +53,19 @@ async function outputOf(full, command) {
       throw new Error("end of the test");
     },
   };
+
   const { write } = process.stderr;
   process.stderr.write = (text) => (output += text);
+
   const work = command({ client, clock, signal: new AbortController().signal }).catch(
     (error) => (output += error.message),
   );
+
   for (let second = 1; second <= 30; second++) {
     await new Promise(setImmediate);
     await clock.advance(clock.now() + 1_000);
   }
+
   await work;
   process.stderr.write = write;
   return output;
@@ -78,13 +86,15 @@ test("a failed start names the full pool of its own machine", async () => {
 });
 
 const options = { yes: true, block: true, timeout: 60 };
+
 for (const [title, command] of Object.entries({
   "rollback --data": (session) => rollBackWithData(session, name, undefined, options),
   "backup restore": (session) => restoreBackup(session, name, options),
-}))
+})) {
   test(`${title} warns of a full pool before it stops the service`, async () => {
     assert.match(await outputOf(home, command), /Warning: .*the pool of .* is full.*STOP/s);
   });
+}
 
 test("a restore says that it could not check the pool, and proceeds", async () => {
   const output = await outputOf(undefined, (session) => restoreBackup(session, name, options));

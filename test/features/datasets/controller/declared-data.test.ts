@@ -10,6 +10,7 @@ import { leading } from "../../../core/leader/leading.ts";
 const service = (...lines) => `[Service]\nExecStart=/bin/x\n[X-Flotilla]\n${lines.join("\n")}\n`;
 const declared = ["Data=/var/lib/app", "DataBackup=/nas/app"];
 const derived = ["flotilla-restore@app.service", "flotilla-backup@app.service", "flotilla-backup@app.timer"];
+
 const codeOf = (promise) =>
   promise.then(
     () => "ok",
@@ -19,6 +20,7 @@ const codeOf = (promise) =>
 async function cluster() {
   const made = await leading("m1", "m2");
   let key = 0;
+
   const submit = async (name, text, secret = "one") => {
     const files = text.includes("DataBackup")
       ? [{ kind: "file", name: "restic.env", text: `RESTIC_PASSWORD=${secret}` }]
@@ -26,6 +28,7 @@ async function cluster() {
     await made.requests.submit([{ name, text, files }], { desired: "launched", replace: true }, `k${++key}`);
     await made.pass(1000);
   };
+
   await submit("app.service", service(...declared));
   return { ...made, submit, state: made.replica.state };
 }
@@ -33,21 +36,29 @@ async function cluster() {
 test("derived units follow their service, its secret and its declaration", async () => {
   const { submit, state, home, requests, leader } = await cluster();
   assert.ok(state.placements.get("app.service").exclusive);
-  for (const name of derived)
+
+  for (const name of derived) {
     assert.equal([home(name), state.units.get(name).desired], [home("app.service"), "inactive"]);
+  }
+
   const { generation } = state;
   await submit("app.service", service(...declared));
   assert.is(state.generation, generation, "an unchanged start restarts nothing");
+
   await submit("app.service", service(...declared), "two");
-  for (const name of derived.slice(0, 2))
+  for (const name of derived.slice(0, 2)) {
     assert.equal(
       state.units.get(name).files.map(({ text, isSecret }) => [text, isSecret]),
       [["RESTIC_PASSWORD=two", true]],
     );
+  }
+
   await submit("app.service", service());
   assert.equal([...state.units.keys()], ["app.service"]);
+
   await submit("app.service", service("Data=/var/lib/app", "DataStandby=btrfs"));
   assert.ok(leader.view.catalog.get(derived[1]).flotilla.backup.isForMachine);
+
   await requests.destroy(["app.service"], "destroy");
   assert.is(state.units.size, 0);
   leader.end();
@@ -57,6 +68,7 @@ test("no other unit shares the repository or the data, and derived units take no
   const { submit, requests, leader } = await cluster();
   assert.is(await codeOf(submit("other.service", service(...declared))), "backup-repository-taken");
   assert.is(await codeOf(submit("save.service", service("Backup=app.service"))), "backup-ambiguous");
+
   for (const name of derived) assert.is(await codeOf(requests.destroy([name], name)), "data-part");
   leader.end();
 });
@@ -69,6 +81,7 @@ test("with a standby and a repository, each has its own unit, record and alerts"
   assert.is(home(archive), home("app.service"));
   assert.is(backupRolesOf(leader.view, "app.service").by, archive);
   assert.is(backupRolesOf(leader.view, derived[1]).by, derived[1]);
+
   const finish = async (isGood) => {
     await pass(5_000);
     const machine = machines[home(archive)];
@@ -76,18 +89,22 @@ test("with a standby and a repository, each has its own unit, record and alerts"
     machine.become(archive, isGood ? "inactive" : "failed", { isGood, startedAtMs: clock.wall() });
     await pass(1_000);
     assert.not.ok(state.backups.get(archive)?.failingSince, "the service may be about to stop");
+
     await pass(6_000);
     return viewAgreedUnit(leader.view, "app.service");
   };
+
   const saved = await finish(true);
   assert.ok(saved.archive.at);
   assert.not.ok(saved.backup?.at, "a backup to the repository is no replica that a failover could use");
+
   const failed = await finish(false);
   assert.ok(failed.archive.failingSince);
   assert.not.ok(failed.backup?.failingSince);
   assert.match([...dataProblems(failed, false, false)][0].summary, "to its repository");
   assert.is(state.events.findLast(({ kind }) => kind === "backup-failed").unit, "app.service");
   assert.equal([...state.newestData.keys()], ["app.service"]);
+
   await submit("app.service", service(...declared));
   assert.equal([...state.units.keys()].sort(), ["app.service", ...derived].sort());
   assert.not.ok(state.backups.has(archive));
@@ -96,21 +113,27 @@ test("with a standby and a repository, each has its own unit, record and alerts"
 
 test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its choice", async () => {
   const { submit, leader, machines, requests, pass } = await cluster();
+
   const probeAs = (answers) => {
-    for (const [index, { link }] of Object.values(machines).entries())
+    for (const [index, { link }] of Object.values(machines).entries()) {
       link.lookAhead = async (_mounts, _units, questions) =>
         answers[index] && { answers: new Map(questions.map((question) => [question, answers[index]])) };
+    }
   };
+
   const methodOf = async (name, ...answers) => {
     probeAs(answers);
     await submit(`${name}.service`, service(`Data=/var/lib/${name}`, "DataStandby=yes"));
+
     return /btrfs-copy/.test(leader.view.catalog.get(`flotilla-backup@${name}.service`).text)
       ? "btrfs"
       : "restic";
   };
+
   assert.is(await methodOf("a", "found", "found"), "btrfs");
   assert.is(await methodOf("b", "found", "missing"), "restic");
   assert.is(await methodOf("a", "missing", "missing"), "btrfs");
+
   await requests.destroy(["b.service"], "destroy");
   await pass(5_000);
   assert.is(await methodOf("b", "found", "found"), "restic");
@@ -120,21 +143,26 @@ test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its 
 
 test("pool_interval sets the timers of new definitions, whose runs share Raft entries", async () => {
   const { submit, leader, machines, state, pass, home, clock, consensus } = await cluster();
-  for (const { link } of Object.values(machines))
+  for (const { link } of Object.values(machines)) {
     link.lookAhead = async (_mounts, _units, questions) => ({
       answers: new Map(questions.map((question) => [question, "found"])),
     });
+  }
+
   const scheduleOf = async (name, ...lines) => {
     await submit(`${name}.service`, service(`Data=/var/lib/${name}`, "DataStandby=yes", ...lines));
     const [, ms] = /OnUnitActiveSec=(\d+)/.exec(state.units.get(`flotilla-backup@${name}.timer`).text);
     return [ms / 1000, maxDataLossMs(leader.view, `${name}.service`) / 1000];
   };
+
   assert.equal(await scheduleOf("old"), [60, 300]);
   await leader.propose({ kind: "set-pool-interval", intervalMs: 10_000 });
   assert.equal(await scheduleOf("old"), [60, 300]);
   assert.equal(await scheduleOf("own", "DataInterval=1min"), [60, 300]);
+
   const names = ["a", "b", "c", "d"];
   for (const name of names) assert.equal(await scheduleOf(name), [10, 300]);
+
   const runAll = async () => {
     const startedAtMs = clock.wall();
     for (const by of names.map((name) => `flotilla-backup@${name}.service`)) {
@@ -142,11 +170,14 @@ test("pool_interval sets the timers of new definitions, whose runs share Raft en
       machines[home(by)].become(by, "inactive", { isGood: true, startedAtMs });
       await pass(1_000);
     }
+
     await pass(6_000);
     for (const name of names) assert.is(state.backups.get(`${name}.service`).at, startedAtMs);
   };
+
   await pass(5_000);
   await runAll();
+
   const before = consensus.status().applied;
   await runAll();
   assert.is(consensus.status().applied - before, 2);
@@ -175,8 +206,10 @@ test("a declaration that cannot work is refused", () => {
     ["DataHook=true", /requires a step/],
     ["Exclusive=no", /must be exclusive/],
     ["[X-Fleet]\nGlobal=true", /Global=/],
-  ])
+  ]) {
     assert.throws(() => parseUnit("app.service", service(...declared, line)), message, line);
+  }
+
   assert.throws(() => parseUnit("app@1.service", service(...declared)), /non-template service/);
 });
 

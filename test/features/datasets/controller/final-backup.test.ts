@@ -5,8 +5,10 @@ import { leading } from "../../../core/leader/leading.ts";
 
 const service = "[Service]\nExecStart=/bin/redis\n";
 const follows = "Exclusive=yes\n[X-Fleet]\nMachineOf=redis.service\n";
+
 const saver = (environment = "BACKUP_STOPPED=no") =>
   `[Service]\nType=oneshot\nEnvironment=${environment}\nExecStart=/bin/save\n[X-Flotilla]\nBackup=redis.service\n${follows}`;
+
 const units = {
   "redis.service": `[Unit]\nRequires=restore.service\nAfter=restore.service\n${service}[X-Flotilla]\nExclusive=yes\n`,
   "restore.service": `[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/restore\n[X-Flotilla]\nRestore=redis.service\n${follows}`,
@@ -16,25 +18,31 @@ const units = {
 async function scene(text = saver(), isMarked = true, machines = ["m1", "m2"]) {
   const cluster = await leading(...machines);
   const runs = { isGood: true, ends: true };
+
   /** What was done on both machines, in its order. */
   const story: string[] = [];
   for (const [id, machine] of Object.entries(cluster.machines)) {
     const { start, stop, writeFiles } = machine.link;
     if (!isMarked) machine.link.markData = async () => "unmarked";
+
     machine.link.writeFiles = async (files) => {
       if (files.some(({ text }) => text.includes("BACKUP_STOPPED=yes"))) story.push(`${id} is told`);
       return writeFiles(files);
     };
+
     machine.link.stop = async (unit) => {
       if (unit === "redis.service" && machine.active.get(unit) === "active") story.push(`${id} stops`);
       return stop(unit);
     };
+
     machine.link.start = async (unit) => {
       if (unit === "redis.service") story.push(`${id} starts`);
       if (unit !== "save.service") return start(unit);
+
       story.push(`${id} saves`);
       machine.become(unit, "activating");
       if (!runs.ends) return new Promise(() => {});
+
       cluster.clock.after(200, () => machine.become(unit, "deactivating"));
       return new Promise((resolve) =>
         cluster.clock.after(300, () => {
@@ -45,17 +53,21 @@ async function scene(text = saver(), isMarked = true, machines = ["m1", "m2"]) {
       );
     };
   }
+
   await cluster.start(units);
   await cluster.requests.submit([{ name: "save.service", text }], { desired: "loaded", replace: false }, "s");
   await cluster.pass(2_000);
+
   const home = cluster.home("redis.service") ?? "";
   const other = home === "m1" ? "m2" : "m1";
   story.length = 0;
+
   const move = async (to = other, acceptsDataLoss = false) => {
     const moved = cluster.requests.move("redis.service", to, `${Math.random()}`, acceptsDataLoss);
     await cluster.pass(5_000);
     return moved;
   };
+
   return { ...cluster, runs, story, from: home, to: other, move };
 }
 
@@ -63,9 +75,11 @@ test("a service with data of its own machine is saved once more between its stop
   const { story, from, to, move, home, machines, pass } = await scene();
   await move();
   assert.equal(story, [`${from} stops`, `${from} is told`, `${from} saves`, `${to} starts`]);
+
   await pass(2_000);
   for (const unit of [...Object.keys(units), "save.service"]) assert.is(home(unit), to);
   assert.is(machines[to]?.active.get("redis.service"), "active");
+
   await move(from);
   assert.equal(story.slice(4), [`${to} stops`, `${to} is told`, `${to} saves`, `${from} starts`]);
 });
@@ -74,13 +88,18 @@ test("the old machine removes no unit file before the final backup has ended, an
   const { story, from, move, machines, pass } = await scene();
   const { link, files } = machines[from]!;
   const { removeFiles } = link;
+
   link.removeFiles = async (paths) => {
-    if (paths.some((path) => path.endsWith(".service")))
+    if (paths.some((path) => path.endsWith(".service"))) {
       story.push(machines[from]?.active.get("save.service") === "activating" ? "too early" : "removes");
+    }
+
     return removeFiles(paths);
   };
+
   await move();
   await pass(2_000);
+
   const steps = story.filter((step) => /saves|removes|early/.test(step));
   assert.equal(steps, [`${from} saves`, "removes", "removes", "removes"]);
   assert.not.match([...files.keys()].join(), /redis|restore|save/);
@@ -114,13 +133,16 @@ test("a failover does not require an early backup of a service that crashes befo
   await pass(20_000); // No backup counts as recent.
   runs.isGood = false;
   machines[from]?.become("redis.service", "auto-restart");
+
   const prepare = async (allowed) => {
     const move = leader.plannedMoves.plan("redis.service", to);
     const outcome = leader.plannedMoves.prepare(move, allowed).then(({ consent }) => consent, String);
     await pass(10_000);
     leader.plannedMoves.abandon(move);
+
     return outcome;
   };
+
   assert.match(await prepare("none"), "could not take a snapshot");
   assert.equal(await prepare("failover"), {}, "the final backup is still required");
 });
@@ -145,6 +167,7 @@ test("a single machine shuts down without a final snapshot or a daemon-reload", 
     true,
     ["m1"],
   );
+
   leader.controllers.get("m1").allowShutdown = () => story.push("proceeds");
   machines.m1.link.reload = async () => void story.push("reloads");
   await leader.propose({ kind: "drain", machine: "m1", bootId: replica.state.machines.get("m1").bootId });
@@ -158,6 +181,7 @@ async function failingShutdown() {
   runs.isGood = false;
   await leader.propose({ kind: "drain", machine: from, bootId: replica.state.machines.get(from).bootId });
   await pass(3_000);
+
   return cluster;
 }
 
@@ -173,6 +197,7 @@ test("a final backup that keeps failing does not prolong a shutdown", async () =
   leader.controllers.get(from).allowShutdown = () => story.push("proceeds");
   await pass(60_000);
   assert.not(story.includes("proceeds"));
+
   await pass(10_000);
   assert.ok(story.includes("proceeds"));
   assert.not(story.includes(`${to} starts`));

@@ -8,9 +8,11 @@ import { leading } from "../../../core/leader/leading.ts";
 
 const service = (...lines) =>
   `[Service]\nExecStart=/bin/x\n[X-Flotilla]\nDataStandby=restic\n${lines.join("\n")}\n`;
+
 const files = [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=p" }];
 const dataOf = (...lines) => parseUnit("app.service", service(...lines)).flotilla.data;
 const inPool = (name, ...mounts) => ({ directory: `/var/lib/flotilla-pool/${name}.service`, mounts });
+
 const failureOf = (promise) =>
   promise.then(
     () => "",
@@ -20,25 +22,30 @@ const failureOf = (promise) =>
 async function cluster() {
   const made = await leading("m1", "m2");
   let key = 0;
+
   const send = async (units, more) => {
     await made.requests.submit(units, { desired: "launched", replace: true, ...more }, `k${++key}`);
     await made.pass(1000);
   };
+
   const pathsOf = (name) => {
     const { repository: _, ...paths } = declaredPaths(made.leader.view, `${name}.service`);
     return paths;
   };
+
   const submit = async (name, ...lines) => {
     await send([{ name: `${name}.service`, text: service(...lines), files }]);
     return pathsOf(name);
   };
+
   const renew = async (name, intoPool) => {
     const { text } = made.replica.state.units.get(`${name}.service`);
     await send([{ name: `${name}.service`, text }], { renewal: { intoPool } });
     return pathsOf(name);
   };
+
   const answerProbes = (...answers) => {
-    for (const [index, { link }] of Object.values(made.machines).entries())
+    for (const [index, { link }] of Object.values(made.machines).entries()) {
       link.lookAhead = async (_mounts, _units, questions) => ({
         answers: new Map(
           questions.map((question) => [
@@ -47,7 +54,9 @@ async function cluster() {
           ]),
         ),
       });
+    }
   };
+
   return { ...made, send, submit, renew, answerProbes };
 }
 
@@ -58,6 +67,7 @@ test("Data= and DataKeep= add, and a line that 0.5.0 never read cannot make a st
     "--keep-daily=7",
     "--keep-monthly=12",
   ]);
+
   const { flotilla, warnings } = parseUnit("app.service", service("Data=relative", "Data=/b"));
   assert.equal(flotilla.data.directories, ["/b"]);
   assert.match(warnings[0].message, "Data=relative is invalid");
@@ -77,6 +87,7 @@ test("a new dataset goes into the pool if every machine has one; an existing one
   answerProbes("found", "missing");
   assert.equal(await submit("old", "Data=/old"), { directory: "/old" });
   assert.match(await failureOf(renew("old", true)), "pool-missing");
+
   answerProbes("found", "found");
   assert.equal(await submit("new", "Data=/new"), inPool("new", "/new"));
   assert.equal(await submit("old", "Data=/old", "DataInterval=9s"), { directory: "/old" });
@@ -85,6 +96,7 @@ test("a new dataset goes into the pool if every machine has one; an existing one
     mounts: ["/old", "/more"],
   });
   assert.equal(await renew("old", true), inPool("old", "/old", "/more"));
+
   answerProbes("missing", "missing");
   assert.equal(await submit("new", "Data=/new", "DataInterval=9s"), inPool("new", "/new"));
   leader.end();
@@ -95,8 +107,10 @@ test("a dataset in the pool outlives its service, and no definition hides its da
   answerProbes("found", "found");
   await submit("app", "Data=/a", "Data=/b");
   assert.match(await failureOf(submit("app", "Data=/a")), /^data-relocated: without Data=\/b/);
+
   await requests.destroy(["app.service"], "destroy");
   await pass(5_000);
+
   const bare = { name: "app.service", text: "[Service]\nExecStart=/bin/x\n" };
   assert.match(await failureOf(send([bare])), "data-relocated");
   assert.equal(await submit("renamed", "Data=/a", "Data=/b"), inPool("app", "/a", "/b"));
@@ -108,8 +122,11 @@ test("a new path for existing data is refused, until the dataset is forgotten", 
   const { submit, answerProbes, requests, pass, leader } = await cluster();
   answerProbes("missing", "missing");
   await submit("app", "Data=/srv/a");
-  for (const path of ["/srv/b", "/srv"])
+
+  for (const path of ["/srv/b", "/srv"]) {
     assert.match(await failureOf(submit("app", `Data=${path}`)), "data-relocated");
+  }
+
   await requests.desire(["app.service"], "loaded", "stop");
   await pass(5_000);
   await forgetDataset(requests, "app.service", "forget");
@@ -119,18 +136,22 @@ test("a new path for existing data is refused, until the dataset is forgotten", 
 
 test("a new service is warned if only some machines have files in its directory", async () => {
   const { machines, requests, leader } = await cluster();
+
   const warningsOf = async (name, ...directories) => {
-    for (const [id, { link }] of Object.entries(machines))
+    for (const [id, { link }] of Object.entries(machines)) {
       link.lookAhead = async (_mounts, _units, questions) => ({
         answers: new Map(
           questions.map((one) => [one, `${id} ${one}` === "m2 contents /srv/full" ? "found" : "missing"]),
         ),
       });
+    }
+
     const text = service(...directories.map((directory) => `Data=${directory}`));
     const given = [{ name: `${name}.service`, text, files }];
     const [{ warnings }] = await requests.submit(given, { desired: undefined, replace: false }, name);
     return warnings.map(({ message }) => message).join();
   };
+
   assert.match(
     await warningsOf("a", "/srv/a", "/srv/full", "/srv/c"),
     /^\/srv\/full has files on .*MachineID=m2/,
@@ -142,6 +163,7 @@ test("a new service is warned if only some machines have files in its directory"
 test("a repository inside any of the data directories is refused", async () => {
   const { submit, answerProbes, leader } = await cluster();
   answerProbes("missing", "missing");
+
   assert.match(
     await failureOf(submit("app", "Data=/a", "Data=/b", "DataBackup=/a/x")),
     "inside the data directory /a",
@@ -155,6 +177,7 @@ test("data on a mount unit stay there, and directories that cannot be combined a
   await send([{ name: "mnt.mount", text: "[Mount]\nWhat=nas:/x\nWhere=/mnt\nType=nfs\n" }]);
   assert.equal(await submit("shared", "Data=/mnt/a"), { directory: "/mnt/a" });
   assert.match(await failureOf(submit("two", "Data=/mnt/b", "Data=/c")), "mnt.mount provides");
+
   await send([{ name: "srv-media.mount", text: "[Mount]\nWhat=nas:/y\nWhere=/srv/media\nType=nfs\n" }]);
   assert.equal(await submit("above", "Data=/srv"), { directory: "/srv" });
   leader.end();
@@ -164,12 +187,14 @@ test("a service whose derived units save only its last directory is reported unt
   const { submit, renew, answerProbes, leader, pass } = await cluster();
   answerProbes("missing", "missing");
   await submit("app", "Data=/b");
+
   const { text, hash, attachments } = parseUnit(
     "app.service",
     service("Data=/a", "Data=/b"),
     "app.service",
     leader.view.catalog.get("app.service").attachments,
   );
+
   const units = [{ name: "app.service", text, hash, files: attachments }];
   await leader.propose({ kind: "submit", units, replace: true, again: [], wereGlobal: [] });
   await pass(1000);
@@ -190,8 +215,10 @@ test("of nested directories the outer one is saved, unless the inner one has sna
   assert.equal(await submit("a", "Data=/a", "Data=/a/db"), { directory: "/a" });
   assert.equal((await submit("b", "Data=/b/db", "Data=/b", "Data=/bb")).mounts, ["/b", "/bb"]);
   assert.equal(await submit("c", "Data=/c", "Data=/c/db", "DataKind=redis"), { directory: "/c/db" });
+
   await submit("d", "Data=/d/db");
   assert.equal(await submit("d", "Data=/d/db", "Data=/d"), { directory: "/d/db" });
+
   for (const name of "abcd") assert.is(traitsOf(leader.view, `${name}.service`).knownFault, undefined);
   leader.end();
 });
@@ -199,12 +226,16 @@ test("of nested directories the outer one is saved, unless the inner one has sna
 test("slow machines get more time, and data stay outside the pool only with a warning", async () => {
   const { submit, machines, requests, leader } = await cluster();
   let neededS = 10;
-  for (const { link } of Object.values(machines))
+  for (const { link } of Object.values(machines)) {
     link.lookAhead = async (_mounts, _units, questions, limitS = 4) =>
       limitS < neededS ? undefined : { answers: new Map(questions.map((one) => [one, "found"])) };
+  }
+
   assert.equal(await submit("a", "Data=/a"), inPool("a", "/a"));
   assert.equal(await submit("b", "Data=/b", "DataStandby=yes", "DataBackup=/nas"), inPool("b", "/b"));
+
   neededS = 100;
+
   const [{ warnings }] = await requests.submit(
     [{ name: "c.service", text: service("Data=/c"), files }],
     {},
@@ -218,6 +249,7 @@ test("the choice waits for machines that are still connecting", async () => {
   const { submit, answerProbes, leader, pass } = await cluster();
   answerProbes("found", "found");
   leader.controllers.get = () => undefined;
+
   const paths = submit("a", "Data=/a", "DataStandby=yes", "DataBackup=/nas");
   await pass(300);
   delete leader.controllers.get;

@@ -14,14 +14,17 @@ const by = "save.service";
 async function after(active: string, lastRun: () => Promise<Run | undefined>) {
   const cluster = testCluster("m1");
   cluster.submit({ [by]: "[X-Flotilla]\nBackup=app.service\n", "other.service": "" });
+
   const observedUnits = createObservedUnits(systemClock);
   for (const name of [by, "other.service"]) {
     observedUnits.note(name, { text: "" });
     observedUnits.noteState({ name, load: "loaded", active, sub: "dead" });
   }
+
   const observed: string[] = [];
   const context = testContext(cluster, { observed: (units) => observed.push(...units) });
   await noteMissedRuns(context, { lastRun }, observedUnits);
+
   return {
     run: observedUnits.of(by).state?.run,
     other: observedUnits.of("other.service").state?.run,
@@ -39,6 +42,7 @@ test("nothing is made up where systemd knows nothing, where it runs, or where no
   const nothing = { run: undefined, other: undefined, observed: [] };
   assert.equal(await after("inactive", async () => undefined), nothing);
   assert.equal(await after("activating", async () => ({ startedAtMs: 7, isGood: true })), nothing);
+
   const fail = () => Promise.reject(new FlotillaError("closed", "closed"));
   assert.equal(await after("inactive", fail), nothing);
 });

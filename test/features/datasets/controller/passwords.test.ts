@@ -15,11 +15,13 @@ function tried(name: string, option: string, line = "RESTIC_PASSWORD=new"): stri
       `[Service]\nExecStart=/bin/app\n[X-Flotilla]\nData=/var/lib/app\nDataBackup=/srv/nas/app\n${option}\n`,
       [{ kind: "file", name: "restic.env", text: `RESTIC_PASSWORD=old\n${more}\n`, mode: 0o600 }],
     );
+
   const known = unitWith("");
   const storage = {
     paths: { directory: "/var/lib/app" },
     standby: known.flotilla.data?.standby && ("restic" as const),
   };
+
   const units = [known, ...derivedUnitsFor(known, storage), ...primaryUnitsFor(known)];
   const catalog = { get: (wanted: string) => units.find((unit) => unit.name === wanted) } as Catalog;
   return changedPasswords(catalog, unitWith(line)).map(([by]) => by);

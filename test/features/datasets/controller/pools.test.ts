@@ -12,17 +12,20 @@ async function pools() {
   const db = await database({ directory, environment: "BACKUP_COPY= BACKUP_STOPPED=no" });
   const standby = () => db.state.newestData.get(unit).copy.machine;
   assert.is(standby(), "m2");
+
   await db.start({ "git.service": "[Service]\nExecStart=/bin/git\n[X-Fleet]\nMachineID=m2\n" });
   const paths = { directory: "/var/lib/flotilla-pool/git.service" };
   db.state.newestData.set("git.service", { stay: 0, machine: "m2", paths });
+
   const empty = { other: 0, data: 0, latest: 0, history: 0 };
   const disks = {
     m1: { ...empty, data: 300 },
     m2: { ...empty, latest: 300, history: 100 },
     m3: { ...empty },
   };
+
   const free = (id) => Object.values(disks[id]).reduce((rest, mib) => rest - mib, 1000);
-  for (const [id, disk] of Object.entries(disks))
+  for (const [id, disk] of Object.entries(disks)) {
     Object.assign(db.machines[id].link, {
       inspectPool: async () => ({ state: "mounted", sizeBytes: 1000 * MIB, freeBytes: free(id) * MIB }),
       hasReplica: async () => disk.latest > 0,
@@ -37,17 +40,21 @@ async function pools() {
         if (former && free(id) < 10 * percent) disk.latest = 0;
       },
     });
+  }
+
   db.backups.succeed = () => {
     const fits = disks.m1.data - disks[standby()].latest <= Math.max(0, free(standby()) - 150);
     if (fits) disks[standby()].latest = disks.m1.data;
     return fits;
   };
+
   const run = async (minutes = 3) => {
     for (let round = 0; round < 3 * minutes; round++) {
       await db.pass(15_000);
       await db.save();
     }
   };
+
   await run(1);
   return { ...db, disks, standby, run, obstacle: () => whyNoRoom(db.leader.situation(), unit) };
 }
@@ -57,6 +64,7 @@ test("history gives way first, and then the replica moves and frees its space", 
   disks.m2.other = 480;
   await run();
   assert.equal([standby(), disks.m2.history, disks.m2.latest], ["m2", 0, 300]);
+
   disks.m2.other = 600;
   await run();
   assert.equal([standby(), disks.m2.latest, disks.m3.latest], ["m3", 0, 300]);
@@ -70,6 +78,7 @@ test("a replica that fits nowhere stays and is an obstacle, until a machine has 
   await run();
   assert.equal([told("copy-place").length, disks.m2.latest], [1, 300]);
   assert.match(obstacle(), /does not fit .* 220M of 1000M free and keeps 15%/);
+
   disks.m3.other = 0;
   await run();
   assert.equal([disks.m3.latest, obstacle()], [700, undefined]);

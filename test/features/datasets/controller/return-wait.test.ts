@@ -12,9 +12,11 @@ async function afterOutage({ options = "", limit = "1h", machine = {}, isDated =
   const db = await database({ options: `MaxDataLoss=${limit}\n${options}` });
   const renewedUntil = db.clock.wall();
   await db.pass(OUTAGE_MS);
+
   const before = db.state.machines.get("m1");
   db.state.machines.set("m1", { ...before, ...machine });
   await db.leader.propose({ kind: "cluster-returned", renewedUntil: isDated ? renewedUntil + skewMs : null });
+
   // The machine may acknowledge the end of a hold before it is lost.
   db.state.machines.set("m1", { ...db.state.machines.get("m1"), hold: undefined });
   db.cutOff("m1");
@@ -29,30 +31,35 @@ for (const [what, end] of Object.entries({
     db.outcome(
       db.leader.propose({ kind: "confirm-dead", machine: "m1", held: [], operator: "root", earlyMs: 0 }),
     ),
-}))
+})) {
   test(`the wait for a late machine ends with ${what}`, async () => {
     const db = await afterOutage();
     assert.is(db.home(unit), undefined);
     assert.match(db.told("data-waiting").join(), /waits 150 s .* accept-loss db.service$/);
+
     await end(db);
     assert.match(db.home(unit) ?? "", /m[23]/);
   });
+}
 
 test("a restored cluster neither awaits a dead machine, nor trusts a gap that the old cluster may have ended", async () => {
   const db = await afterOutage();
   const restored = restoreState(db.state, "new", { savedAt: 0, at: 0 }).machines.get("m1");
   assert.is(restored.leaseGap, undefined);
+
   db.state.machines.set("m1", restored);
   const held = [{ machine: "m1", bootId: restored.bootId, units: [] }];
   await db.outcome(
     db.leader.propose({ kind: "confirm-dead", machine: "m1", held, operator: "root", earlyMs: 0 }),
   );
+
   assert.match(db.home(unit) ?? "", /m[23]/);
 });
 
 test("the data are not given up while a member reaches their machine, unless it was reinstalled", async () => {
   const db = await afterOutage();
   db.leader.reach = async () => new Map([["here", { m1: "banner" }]]);
+
   for (const request of [acceptDataLoss, forgetDataset]) {
     const refusal = await request(db.requests, unit, db.key()).catch((error) => error);
     assert.match(
@@ -75,6 +82,7 @@ test("nothing waits for a machine that a fencing device has powered off", async 
   await db.leader.propose({ kind: "cluster-returned", renewedUntil: null });
   db.cutOff("m1");
   await db.pass(20_000);
+
   const { machine, bootId } = db.state.placements.get(unit);
   const fence = { machine, bootId, device: "ipmi" };
   const held = { machine, bootId, units: [...db.state.placements.values()] };
@@ -103,9 +111,10 @@ for (const [what, setup] of Object.entries({
   "the delay outlasts it": { options: "FailoverDelay=70s" },
   "the machine had a hold": { machine: { hold: { until: 0, termMs: 0 } } },
   "another cluster may have renewed the lease": { machine: { granted: { termMs: 0, isForeign: true } } },
-}))
+})) {
   test(`the outage counts as lost writes if ${what}`, async () => {
     assert.ok((await afterOutage(setup)).writtenMs >= OUTAGE_MS);
   });
+}
 
 test.run();

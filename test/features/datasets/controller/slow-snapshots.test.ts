@@ -18,14 +18,18 @@ test.after.each(() => Promise.all(clusters.splice(0).map((cluster) => cluster.en
 async function scene(...seconds: number[]) {
   const cluster = await served(["m1", "m2", "m3"]);
   clusters.push(cluster);
+
   const { clock, machines } = cluster;
   const script = { seconds: [1], pauseMs: 0, room: "", size: "" };
   const journal: string[] = [];
+
   const log = (entry: object) =>
     journal.push(JSON.stringify({ __MONOTONIC_TIMESTAMP: `${clock.now() * 1000}`, ...entry }));
+
   for (const { link, become } of Object.values(machines)) {
     const { start } = link;
     let job: Promise<"done"> | undefined;
+
     const save = async (): Promise<"done"> => {
       const startedAtMs = clock.wall();
       become(by, "activating");
@@ -35,24 +39,30 @@ async function scene(...seconds: number[]) {
       log({ JOB_TYPE: "start", JOB_RESULT: "done" });
       job = undefined;
       become(by, "inactive", { startedAtMs, isGood: true });
+
       return "done";
     };
+
     link.start = (unit) => (unit === by ? (job ??= save()) : start(unit));
     link.authorizeReplication = async () => {};
     link.measureData = async (what) => (what === "runs" ? journal.join("\n") : script[what]);
+
     link.lookAhead = async (_, __, questions = []) => ({
       problems: new Map(),
       startMs: new Map(),
       answers: new Map(questions.map((one) => [one, one.startsWith("program ") ? "found" : "missing"])),
     });
   }
+
   await cluster.start({ [app]: text });
   await cluster.pass(40_000);
   script.seconds = seconds;
+
   const from = cluster.home(app) ?? "";
   const to = from === "m1" ? "m2" : "m1";
   const source = machines[from];
   source.done.length = 0;
+
   /** Lets virtual seconds pass, while requests cross the socket. */
   const wait = async (count: number): Promise<void> => {
     for (let left = count; left > 0; left--) {
@@ -62,6 +72,7 @@ async function scene(...seconds: number[]) {
       await cluster.pass(1_000);
     }
   };
+
   const open = () => {
     const interruption = new AbortController();
     const { signal } = interruption;
@@ -70,11 +81,14 @@ async function scene(...seconds: number[]) {
       clock: systemClock,
       signal,
     };
+
     return { client: createClient(connection), clock, signal, connection, end: () => interruption.abort() };
   };
+
   const body = { name: app, machine: to };
   const status = () => askForStatus(open().client);
   await status();
+
   return {
     ...{ ...cluster, script, from, to, source, wait, open, body, status },
     problems: async () => (await status()).problems.join("\n"),
@@ -98,24 +112,28 @@ for (const [name, seconds] of Object.entries({
   "a long first transfer": [700, 5],
   "a backlog": [400, 200, 100, 20],
   "snapshots that always take 80 s": [80],
-}))
+})) {
   test(`a move succeeds after ${name}, and other operators see it`, async () => {
     const { move, wait, home, to, problems } = await scene(...seconds);
     const outcome = move();
     await wait(40);
+
     assert.match(
       await problems(),
       /^app.service is moving to .*: taking a snapshot of app.service while it runs$/,
     );
+
     await wait(760);
     assert.equal([await outcome, home(app)], ["done", to]);
     assert.not.match(await problems(), "moving");
   });
+}
 
 test("writes that piled up during a run before the request do not refuse the move", async () => {
   const { move, wait, home, to, source } = await scene(100, 200, 5);
   void source.link.start(by);
   await wait(95);
+
   const outcome = move();
   await wait(240);
   assert.equal([await outcome, home(app)], ["done", to]);
@@ -129,8 +147,10 @@ test("a move whose snapshots stay long is refused, and works once the service is
     await outcome,
     /^move-too-slow: .* took 200 s.*nothing was stopped; .*data import app.service/,
   );
+
   await requests.desire([app], "loaded", "stop");
   await wait(5);
+
   const again = move();
   await wait(220);
   assert.equal([await again, home(app)], ["done", to]);
@@ -139,6 +159,7 @@ test("a move whose snapshots stay long is refused, and works once the service is
 test("a target without room is refused", async () => {
   const { move, expectUntouched, script } = await scene(1);
   Object.assign(script, { room: "0", size: "2147483648" });
+
   const outcome = move();
   await expectUntouched();
   assert.match(await outcome, /^move-refused: app.service has 2G of data, and machine .* free/);
@@ -158,6 +179,7 @@ test("a timeout and Ctrl-C cancel the move", async () => {
   const late = move({ timeout: 40 });
   await expectUntouched();
   assert.match(await late, /^timed-out: .* was cancelled, and nothing was stopped/);
+
   const session = open();
   const interrupted = move({}, session);
   await wait(10);
@@ -178,6 +200,7 @@ test("a client that does not poll moves nothing after its last attempt, even if 
   const request = { body, key: crypto.randomUUID() };
   const stalled = outcomeOf(open().client.call("POST /v1/move", request));
   await wait(30);
+
   const retry = open();
   void outcomeOf(retry.client.call("POST /v1/move", request));
   await wait(15);
@@ -186,7 +209,7 @@ test("a client that does not poll moves nothing after its last attempt, even if 
   assert.match(await stalled, "request-cancelled");
 });
 
-for (const isSameKey of [true, false])
+for (const isSameKey of [true, false]) {
   test(`a request with ${isSameKey ? "the same" : "another"} key takes over from a disconnected one`, async () => {
     const { open, body, wait, home, to } = await scene(50, 1);
     const [first, key] = [open(), crypto.randomUUID()];
@@ -194,10 +217,12 @@ for (const isSameKey of [true, false])
     await wait(30);
     first.end();
     await wait(1);
+
     const outcome = outcomeOf(open().client.call("POST /v1/move", { body, ...(isSameKey && { key }) }));
     await wait(30);
     assert.equal([await outcome, home(app)], ["done", to]);
   });
+}
 
 test("a leader that steps down tells the client to ask the next one", async () => {
   const { ask, body, wait, leader, expectUntouched } = await scene(50, 1);
@@ -212,6 +237,7 @@ test("undrain cancels the move that a drain is preparing", async () => {
   const { requests, from, wait, leader, expectUntouched } = await scene(50, 1);
   await requests.setDrained(from, true, "drain");
   await wait(10);
+
   const step = leader.drains.progress(from)?.step;
   await requests.setDrained(from, false, "undrain");
   await expectUntouched();
@@ -230,9 +256,11 @@ test("no change begins after its client has left, whether it waited for its turn
   const body = JSON.stringify({ names: [app] });
   const head = `POST /v1/restart HTTP/1.1\r\nHost: m1\r\nIdempotency-Key: ${crypto.randomUUID()}\r\nContent-Length: ${body.length}`;
   const unread = connect(socket);
+
   unread.write(`${head}\r\n\r\n${body}`, () => unread.destroy());
   await wait(2);
   void leader.inTurn(() => sleep(clock, 40_000));
+
   const { client, end } = open();
   const outcomes = Promise.allSettled([
     client.destroy({ names: [app] }),
@@ -240,6 +268,7 @@ test("no change begins after its client has left, whether it waited for its turn
     client.call("POST /v1/machines/:id/drain", { path: { id: from }, body: { isDrained: true } }),
     client.call("POST /v1/reboots", { body: { machines: [from] } }),
   ]);
+
   await wait(30);
   end();
   await outcomes;
@@ -256,6 +285,7 @@ test("a restore that its client has given up leaves no request for the next star
       done.push(operation.do);
       return JSON.stringify([{ short_id: "1234abcd", time: "2026-01-01T00:00:00Z", hostname: "m1" }]);
     };
+
     const { client, end } = open();
     void outcomeOf(client.call("POST /v1/backups", { body: { unit: app, do: "ask" } }));
     await wait(5);
@@ -268,14 +298,16 @@ test("a restore that its client has given up leaves no request for the next star
 for (const [seconds, pauseMs, summary] of [
   [45, 0, "45 s:"],
   [5, 5_800, "5 s and pause it for 5.8 s:"],
-] as const)
+] as const) {
   test(`the status names repeated snapshots that take ${summary} the cluster stays healthy`, async () => {
     const { script, source, wait, status, problems } = await scene(seconds);
+
     const afterRun = async (): Promise<string> => {
       void source.link.start(by);
       await wait(60);
       return problems();
     };
+
     script.pauseMs = pauseMs;
     assert.is(await afterRun(), "");
     assert.match(await afterRun(), `app.service has slow snapshots, which take ${summary}`);
@@ -284,10 +316,12 @@ for (const [seconds, pauseMs, summary] of [
       /pool = .* bootstrap cluster.toml, then run flotillactl data import app.service/,
     );
     assert.ok((await status()).isHealthy);
+
     Object.assign(script, { seconds: [1], pauseMs: 20 });
     await afterRun();
     assert.is(await afterRun(), "");
   });
+}
 
 test("the status names accept-loss while a failover waits for consent", async () => {
   const { wait, cutOff, from, problems } = await scene(1);

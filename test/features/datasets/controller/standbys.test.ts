@@ -11,19 +11,23 @@ const follows = `Exclusive=yes\n[X-Fleet]\nMachineOf=${unit}\n`;
 async function copied(maxAge = "1h") {
   const cluster = await leading("m1", "m2", "m3");
   const { requests, pass, replica, machines, home, clock } = cluster;
+
   await cluster.start({
     [restore]: `[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/restore\n[X-Flotilla]\nRestore=${unit}\n${follows}`,
     [unit]: `[Unit]\nRequires=${restore}\nAfter=${restore}\n[Service]\nExecStart=/bin/app\n[X-Flotilla]\nExclusive=yes\n`,
   });
+
   const text = `[Service]\nType=oneshot\nEnvironment=BACKUP_COPY=\nExecStart=/bin/save\n[X-Flotilla]\nBackup=${unit}\nBackupMaxAge=${maxAge}\n${follows}`;
   await requests.submit([{ name: by, text }], { desired: "loaded", replace: false }, "by");
   await pass(2_000);
+
   const save = async (isGood = true) => {
     const machine = machines[home(by) ?? ""];
     machine?.become(by, "activating");
     machine?.become(by, isGood ? "inactive" : "failed", { startedAtMs: clock.wall(), isGood });
     await pass(1_000);
   };
+
   const host = () => replica.state.newestData.get(unit)?.copy?.machine ?? "";
   return { ...cluster, save, host };
 }
@@ -37,17 +41,21 @@ test("a machine is chosen before the first backup", async () => {
 test("the copy on a machine that is away counts for a quarter of an hour", async () => {
   const { leader, host, save, pass, cutOff, replica } = await copied();
   await save();
+
   const { copy } = replica.state.newestData.get(unit) ?? {};
   const giveBack = cutOff(host());
   await pass(14 * minute);
   assert.is(replica.state.machines.get(host())?.status, "lost");
   assert.is(replica.state.events.filter(({ kind }) => kind === "copy-away").length, 1);
+
   giveBack();
   await pass(minute);
   assert.equal(replica.state.newestData.get(unit)?.copy, copy);
+
   cutOff(host());
   await pass(14 * minute);
   assert.equal(replica.state.newestData.get(unit)?.copy, copy);
+
   await pass(2 * minute);
   assert.is.not(host(), copy?.machine);
   leader.end();
@@ -61,6 +69,7 @@ test("a first copy keeps its standby through a blackout, and starts anew once th
   cutOff(before);
   await pass(45_000);
   assert.equal([host(), restarts()], [before, 0]);
+
   await pass(minute);
   assert.is.not(host(), before);
   assert.is(restarts(), 1);
@@ -70,10 +79,12 @@ test("a first copy keeps its standby through a blackout, and starts anew once th
 test("it does not count for longer than a backup may be old", async () => {
   const { leader, host, save, pass, cutOff } = await copied("3min");
   await save();
+
   const before = host();
   cutOff(before);
   await pass(2 * minute);
   assert.is(host(), before);
+
   await pass(minute);
   assert.is.not(host(), before);
   leader.end();
@@ -89,6 +100,7 @@ test("another machine gets copies at once where none is complete, and where the 
         ...{ kind: "confirm-dead", machine: host(), held: [], operator: "somebody", earlyMs: 0 },
       }),
   };
+
   for (const [how, leave] of Object.entries(gone)) {
     const cluster = await copied();
     const { leader, host, save, pass, cutOff } = cluster;
@@ -106,13 +118,16 @@ test("another machine gets copies at once where none is complete, and where the 
 test("a run that began before its machine knew the new standby does not count", async () => {
   const { leader, host, save, pass, requests, machines, home, replica, clock } = await copied();
   await save();
+
   const { link, become } = machines[home(by)];
   const { writeFiles } = link;
   link.writeFiles = (files) => new Promise((resolve) => clock.after(3_000, () => resolve(writeFiles(files))));
+
   const former = host();
   await requests.setDrained(former, true, "drain");
   await pass(1_000);
   assert.is.not(host(), former);
+
   link.writeFiles = writeFiles;
   const startedAtMs = clock.wall();
   become(by, "activating");
@@ -120,6 +135,7 @@ test("a run that began before its machine knew the new standby does not count", 
   become(by, "inactive", { startedAtMs, isGood: true });
   await pass(1_000);
   assert.is(replica.state.backups.get(unit).at, null);
+
   await save();
   assert.ok(replica.state.backups.get(unit).at > startedAtMs);
   leader.end();
@@ -136,12 +152,14 @@ test("runs that failed while the standby was away do not count against it", asyn
   const cluster = await copied();
   const { leader, host, save, cutOff } = cluster;
   await save();
+
   const former = host();
   const giveBack = cutOff(former);
   await failFor(cluster, 50);
   giveBack();
   await failFor(cluster, 20);
   assert.is(host(), former);
+
   await failFor(cluster, 30);
   assert.is.not(host(), former);
   leader.end();
@@ -150,15 +168,18 @@ test("runs that failed while the standby was away do not count against it", asyn
 test("the former replica is shown until the new standby has one", async () => {
   const cluster = await copied();
   const { leader, host, save } = cluster;
+
   const shown = () => {
     const { backup, unprotected } = viewUnit(leader, unit);
     return [backup.copiedTo.id, backup.at, unprotected];
   };
+
   await save();
   const before = shown();
   await failFor(cluster, 50);
   assert.is.not(host(), before[0]);
   assert.equal(shown(), before);
+
   await save();
   assert.is(shown()[0], host());
   leader.end();
@@ -171,6 +192,7 @@ test("the cost of snapshots is read after a snapshot, and not after a change of 
     if (what === "runs") readings++;
     return "";
   };
+
   await save();
   const { number } = replica.state.newestData.get(unit).copy;
   const machine = Object.keys(machines).find((id) => id !== home(unit) && id !== host());

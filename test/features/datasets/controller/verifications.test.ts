@@ -18,9 +18,11 @@ async function verifying(verify: (deed: BackupOperation) => Promise<string>, nam
     asked.push(deed);
     return verify(deed);
   };
+
   for (const name of names) {
     const [unit, by] = [`${name}.service`, `${name}-backup.service`];
     await cluster.start({ [unit]: "[Service]\nExecStart=/bin/app\n" });
+
     const options = `[X-Flotilla]\nBackup=${unit}\nBackupVerify=100min\n`;
     const text = `[Service]\nType=oneshot\nExecStart=/bin/save\n${options}`;
     await cluster.requests.submit([{ name: by, text }], { desired: "loaded", replace: false }, by);
@@ -28,8 +30,10 @@ async function verifying(verify: (deed: BackupOperation) => Promise<string>, nam
     cluster.machines["m1"]?.become(by, "inactive", { startedAtMs: cluster.clock.wall(), isGood: true });
     await cluster.pass(100);
   }
+
   const events = () =>
     cluster.replica.state.events.map(({ kind }) => kind).filter((kind) => kind.startsWith("backup"));
+
   const seen = (name = "app") => cluster.replica.state.backups.get(`${name}.service`)?.verification;
   return { ...cluster, asked, events, seen };
 }
@@ -38,11 +42,14 @@ test("the first one is due after a tenth of the time, the next one after all of 
   const { pass, asked, seen } = await verifying(async () => "snapshot 1234abcd is good\n");
   await pass(TENTH_MS - 60_000);
   assert.is(asked.length, 0);
+
   await pass(60_000);
   assert.is(asked.length, 1);
   assert.equal([seen()?.problem, seen()?.good?.snapshot], [null, "1234abcd"]);
+
   await pass(10 * TENTH_MS - 60_000);
   assert.is(asked.length, 1);
+
   await pass(120_000);
   assert.is(asked.length, 2);
 });
@@ -52,6 +59,7 @@ test("one is due at once after a move that has returned, and not after one that 
   const isDue = () => decideVerification(db.leader.situation(), saver, new Set()).task !== undefined;
   await db.move("m2");
   assert.equal([db.home(unit), isDue()], ["m2", false]);
+
   const { link, become } = db.machines["m3"];
   const { start } = link;
   link.start = async (name) => (name === unit ? (become(name, "failed") ?? "failed") : start(name));
@@ -69,10 +77,12 @@ test("a failure is told once, and tried again sooner", async () => {
     if (isDamaged) throw new FlotillaError("backup-damaged", "it is damaged", { cause: new Error("secret") });
     return "";
   });
+
   await pass(2 * TENTH_MS + 60_000);
   assert.is(asked.length, 2);
   assert.is(seen()?.problem, "it is damaged");
   assert.equal(events(), ["backup-unproven"]);
+
   isDamaged = false;
   await pass(TENTH_MS);
   assert.equal(events(), ["backup-unproven", "backup-proven"]);
@@ -84,8 +94,10 @@ test("what says nothing about the backup is no failure, and goes on as the same 
     if (isAway) throw new FlotillaError("machine-silent", "nothing was heard");
     return "snapshot 0000ffff is good\n";
   });
+
   await pass(TENTH_MS);
   assert.equal([asked.length, seen(), events()], [1, undefined, []]);
+
   isAway = false;
   await pass(120_000);
   assert.equal(asked[1], asked[0]);
@@ -100,11 +112,14 @@ test("one at a time on a machine", async () => {
     await new Promise<void>((resolve) => {
       finish = resolve;
     });
+
     now--;
     return "";
   }, ["app", "db"]);
+
   await pass(TENTH_MS + 600_000);
   assert.is(asked.length, 1);
+
   finish();
   await pass(120_000);
   assert.equal([asked.length, most], [2, 1]);

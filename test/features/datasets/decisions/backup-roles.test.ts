@@ -12,10 +12,12 @@ function view(more: Readonly<Record<string, string>> = {}) {
     { "app.service": "[Unit]\nRequires=back.service\n", "web.service": "[Unit]\nRequires=app.service\n" },
     "launched",
   );
+
   submit({
     "save.service": "[X-Flotilla]\nBackup=app.service\n",
     "idle.service": "[Unit]\nRequires=app.service\n",
   });
+
   submit({ "back.service": "[X-Flotilla]\nRestore=app.service\n", ...more });
   return createView(state, parseUnit);
 }
@@ -39,6 +41,7 @@ test("a restore unit that was started goes down with the unit: it begins anew wi
     },
     "launched",
   );
+
   const { launched } = backupRolesOf(createView(state, parseUnit), "app.service");
   assert.equal(launched, ["app.service", "back.service"]);
 });
@@ -51,10 +54,13 @@ test("nobody, or more than one", () => {
       if (error instanceof FlotillaError) return error.code;
       throw error;
     }
+
     return undefined;
   };
+
   assert.is(codeOf("web.service"), "backup-none");
   assert.is(codeOf("nix.service"), "unit-not-found");
+
   const twice = { "save2.service": "[X-Flotilla]\nBackup=app.service\n" };
   assert.is(codeOf("app.service", twice), "backup-ambiguous");
   assert.is(codeOf("save2.service", twice), undefined);

@@ -41,47 +41,59 @@ export async function database(setup: Setup = {}) {
   const { requests, clock, pass, machines, home } = cluster;
   const { state } = cluster.replica;
   const backups = { succeed: () => true };
+
   /** The replication keys that each machine accepts. */
   const authorized: Record<string, string[]> = {};
   let keys = 0;
   const key = () => `key-${++keys}`;
+
   for (const [id, machine] of Object.entries(machines)) {
     const { start } = machine.link;
     machine.link.authorizeReplication = async (grants) => {
       authorized[id] = grants.flatMap((grant) => grant.keys);
     };
+
     machine.link.markData = async () =>
       (state.newestData.get(unit)?.machine ?? id) === id ? "kept" : "restored";
+
     machine.link.start = async (name) => {
       if (name !== saver) return start(name);
+
       const run = { startedAtMs: clock.wall(), isGood: backups.succeed() };
       machine.become(name, "activating");
       await new Promise<void>((resolve) => clock.after(300, resolve));
       machine.become(name, run.isGood ? "inactive" : "failed", run);
+
       return run.isGood ? "done" : "failed";
     };
   }
+
   const submit = async (name = "db") => {
     const { service, restore, backup } = unitsOf({ ...setup, name });
     const helpers = [
       { name: `${name}-restore.service`, text: restore },
       { name: `${name}-backup.service`, text: backup },
     ];
+
     await requests.submit(helpers, { desired: "loaded", replace: false }, key());
     await cluster.start({ [`${name}.service`]: service });
   };
+
   /** Lets an order take effect, and returns its error code or "ok". */
   const outcome = async (order: Promise<unknown> | undefined) => {
     const code = order?.then(
       () => "ok",
       (error) => error.code ?? error,
     );
+
     await pass(5_000);
     return code;
   };
+
   const save = () => outcome(machines[home(saver) ?? ""]?.link.start(saver));
   await submit();
   if (setup.isSaved !== false) await save();
+
   return {
     ...cluster,
     state,

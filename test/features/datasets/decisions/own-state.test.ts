@@ -15,6 +15,7 @@ function lost(name: string, units: Readonly<Record<string, string>>): string | u
   cluster.submit(units, "launched");
   return localDatasetDirectoryOf(createView(cluster.state, parseUnit).catalog, name)?.text;
 }
+
 const of = (...lines: string[]) => lost("x.service", { "x.service": `[Service]\n${lines.join("\n")}\n` });
 
 test("state on the machine's own disk is found by what the file says", () => {
@@ -36,9 +37,11 @@ test("nothing is said where it has a reason, or something brings the state along
   assert.is(only("[X-Fleet]\nMachineID=m1\n"), undefined);
   assert.is(only("[X-Fleet]\nConflicts=y.service\n"), "/var/lib/x");
   assert.is(only("[Unit]\nRequiresMountsFor=/var/lib/x\n"), undefined);
+
   const restore = "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nRestore=x.service\n";
   const service = `[Unit]\nRequires=r.service\n${state}`;
   assert.is(lost("x.service", { "x.service": service, "r.service": restore }), undefined);
+
   const mount = "[Mount]\nWhat=/dev/sdb\nWhere=/var/lib/x\n";
   assert.is(lost("x.service", { "x.service": state, "var-lib-x.mount": mount }), undefined);
 });
@@ -48,13 +51,16 @@ test("of what comes with Flotilla only a redis on its machine's own disk is told
   const shipped = Object.fromEntries(
     readdirSync(directory).map((name) => [name, readFileSync(new URL(name, directory), "utf8")]),
   );
+
   const instance = (name: string) => name.replace("@.", "@1.");
   const all = Object.fromEntries(Object.entries(shipped).map(([name, text]) => [instance(name), text]));
   for (const name of Object.keys(all)) assert.is(lost(name, all), undefined, name);
+
   const rendered = async (template: string, settings: Settings) => {
     const { name, text } = renderTemplate(await findTemplate(template), settings);
     return lost(instance(name), { [instance(name)]: text });
   };
+
   assert.is(await rendered("redis@.service", {}), undefined);
   assert.is(await rendered("redis-sentinel.service", {}), undefined);
   assert.is(await rendered("redis.service", {}), undefined);

@@ -20,6 +20,7 @@ testUnless(missing("fish"))("btrfs replication reads a standby whose login is a 
   write("key.grant", `${here}/data\n\n`);
   write("btrfs", "#!/bin/sh\n");
   write("stat", "#!/bin/sh\ncase $2 in -c) echo btrfs ;; %i) echo 256 ;; *) echo 0 ;; esac");
+
   write(
     "ssh",
     `#!/bin/sh
@@ -29,12 +30,14 @@ testUnless(missing("fish"))("btrfs replication reads a standby whose login is a 
     [ -z "$BACKUP_RESTRICTED" ] || set -- 'bash ${here}/replica-access.sh key "$SSH_ORIGINAL_COMMAND"'
     exec fish --no-config -c "$*"`,
   );
+
   for (const restricted of ["yes", ""]) {
     const env = {
       ...{ PATH: `${here}:${process.env.PATH}`, HOME: here, BACKUP_DIRECTORY: `${here}/data` },
       ...{ BACKUP_COPY: "1", BACKUP_KEY: "key", BACKUP_HOST: "-p 22 root@standby", BACKUP_HOST_KEY: "key" },
       BACKUP_RESTRICTED: restricted,
     };
+
     const into = `${here}/into${restricted}`;
     const script = 'bash "$0/btrfs-copy.sh" fetch abc "$1" && cat "$1$0/data/file"';
     const { stdout, stderr } = spawnSync("sh", ["-c", script, here, into], { env, encoding: "utf8" });
@@ -46,12 +49,15 @@ test("btrfs replication works with the forced command of 0.5.0, which knows no m
   const old = `${here}/old`;
   mkdirSync(old);
   write("old/btrfs-copy.sh", 'echo "$*" >>"$0.log"; [ "$3" != receive ] || cat >>"$0.log"; echo answer');
+
   write(
     "old/access.sh",
     shellScript("features/datasets/scripts/replica-access.sh").replace(' | "btrfs-marked "*', ""),
   );
+
   write("old/key.grant", `${old}/data\n\n`);
   write("old/logger", "#!/bin/sh\n");
+
   // Like ssh, it consumes its input even if the command does not.
   write(
     "old/ssh",
@@ -59,10 +65,12 @@ test("btrfs replication works with the forced command of 0.5.0, which knows no m
     until [ "$1" = root@standby ]; do [ "$1" != -n ] || exec </dev/null; shift; done; shift
     cat | bash ${old}/access.sh key "$*"`,
   );
+
   const env = {
     ...{ PATH: `${old}:${process.env.PATH}`, BACKUP_DIRECTORY: `${old}/data`, BACKUP_RESTRICTED: "yes" },
     ...{ BACKUP_COPY: "1", BACKUP_KEY: "key", BACKUP_HOST: "root@standby", BACKUP_HOST_KEY: "key" },
   };
+
   const functions = btrfsScript().split(/^case /m)[0];
   const script = `${functions}\nat_keeper list_names; echo stream | at_keeper receive 1; cat ${old}/*.log`;
   const { stdout, stderr } = spawnSync("bash", ["-c", script], { env, encoding: "utf8" });

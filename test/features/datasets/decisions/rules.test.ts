@@ -16,6 +16,7 @@ test("a destroyed service finds its data again, also under another name", async 
     await move("m3");
     await destroy();
     assert.is(loadState(saveState(state)).newestData.get(unit)?.paths?.directory, "/var/lib/db");
+
     await submit(name);
     assert.is(home(`${name}.service`), "m3");
     assert.equal([...state.newestData.keys()], [`${name}.service`]);
@@ -25,6 +26,7 @@ test("a destroyed service finds its data again, also under another name", async 
 test("a resubmitted service waits for the machine with its data until the dataset is forgotten", async () => {
   const { destroy, submit, home, cutOff, pass, requests, outcome, key } = await database();
   assert.is(await outcome(forgetDataset(requests, unit, key())), "dataset-in-use");
+
   await destroy();
   cutOff("m1");
   await pass(10_000);
@@ -39,6 +41,7 @@ test("a record of format 6 gains nothing until format 7 is in force, and then pr
   state.format = 6;
   await move("m2");
   await outcome(requests.desire([unit, saver, restorer], "inactive", key()));
+
   assert.equal(Object.keys(state.newestData.get(unit) ?? {}), [
     "stay",
     "machine",
@@ -46,16 +49,20 @@ test("a record of format 6 gains nothing until format 7 is in force, and then pr
     "isMarked",
     "staleStay",
   ]);
+
   await outcome(leader.propose({ kind: "raise-format", to: 7 }));
   assert.is(state.newestData.get(unit)?.paths?.directory, "/var/lib/db");
+
   await outcome(requests.setDrained("m2", true, key()));
   await outcome(requests.desire([unit], "launched", key()));
   assert.is(home(unit), undefined);
+
   await outcome(requests.setDrained("m2", false, key()));
   assert.is(home(unit), "m2");
 });
 
 const pinned = [{ name: unit, text: unitsOf({ options: "[X-Fleet]\nMachineID=m2" }).service }];
+
 const operations = {
   move: ({ requests, key }, accepts) => requests.move(unit, "m2", key(), accepts),
   drain: ({ requests, key }, accepts) => requests.setDrained("m1", true, key(), accepts),
@@ -63,7 +70,8 @@ const operations = {
   replace: ({ requests, key }, acceptsDataLoss) =>
     requests.submit(pinned, { desired: "launched", replace: true, acceptsDataLoss }, key()),
 };
-for (const [name, operate] of Object.entries(operations))
+
+for (const [name, operate] of Object.entries(operations)) {
   test(`a ${name} that loses writes changes nothing, unless the loss is accepted`, async () => {
     const cluster = await database(withoutFinalBackup);
     const { outcome, state, home, told, save, deletedOn } = cluster;
@@ -76,14 +84,18 @@ for (const [name, operate] of Object.entries(operations))
       told("data-restored")[0] ?? "",
       /may lack the last [\d.]+ s of writes; .* in \/var\/lib\/db on machine m1/,
     );
+
     await save();
     assert.equal(deletedOn("m1"), []);
   });
+}
 
 test("changing the metadata of its machine does not evict a service from its data", async () => {
   const { requests, outcome, key, start, home } = await database();
+
   const label = (value: string | null) =>
     outcome(requests.setMetadata([{ machine: "m1", key: "db", value }], key()));
+
   assert.is(await label("yes"), "ok");
   await start({ [unit]: unitsOf({ options: "[X-Fleet]\nMachineMetadata=db=yes" }).service });
   assert.is(await label(null), "data-loss");
@@ -93,6 +105,7 @@ test("changing the metadata of its machine does not evict a service from its dat
 test("a reboot with --interrupt keeps the service down until its machine is back", async () => {
   const { requests, outcome, key, leader, home } = await database(withoutFinalBackup);
   assert.is(await outcome(rebootMachines(requests, ["m1"], true, key())), "ok");
+
   await outcome(leader.propose({ kind: "drain", machine: "m1", bootId: "boot-of-m1" }));
   assert.is(home(unit), undefined);
 });
@@ -106,10 +119,12 @@ test("local state without a restore unit blocks a move only if the unit shows th
   ]) {
     const { start, requests, pass } = await leading("m1", "m2");
     await start({ [unit]: `[Service]\nExecStart=/bin/x\nStateDirectory=x\n[X-Flotilla]\n${options}\n` });
+
     const moved = requests.move(unit, "m2", "key").then(
       () => "ok",
       ({ code }) => code,
     );
+
     await pass(3_000);
     assert.is(await moved, expected, options);
   }
@@ -129,6 +144,7 @@ test("a service whose backups fail moves only with consent, which covers no late
   assert.is(await move("m2"), "move-refused");
   assert.is(await move("m2", true), "ok");
   assert.is(home(unit), "m2");
+
   await pass(70_000);
   cutOff("m2");
   await pass(10_000);
@@ -154,6 +170,7 @@ test("a service without a completed backup is advised to take one before it acce
   const { pass, cutOff, told } = await database({ isSaved: false });
   cutOff("m1");
   await pass(20_000);
+
   assert.match(
     told("data-waiting")[0] ?? "",
     /no backup has completed yet.*backup run db.service.*gone for good.*accept-loss/,
@@ -166,6 +183,7 @@ test("a waiting service alerts once, and starts when its machine returns or the 
       options: "MaxDataLoss=2s",
     });
     assert.is(await outcome(acceptDataLoss(requests, unit, key())), "data-not-waiting");
+
     const reconnect = cutOff("m1");
     await pass(20_000);
     assert.is(told("data-waiting").length, 1);
@@ -173,8 +191,10 @@ test("a waiting service alerts once, and starts when its machine returns or the 
       told("data-waiting")[0] ?? "",
       /the limit is 2 s.* flotillactl data accept-loss db.service$/,
     );
+
     if (expected === "m1") reconnect();
     else await acceptDataLoss(requests, unit, key());
+
     await pass(20_000);
     assert.is(home(unit), expected);
   }
@@ -187,6 +207,7 @@ test("a standby whose replication fails is reported at once and replaced", async
   await save();
   assert.match(told("backup-failed")[0] ?? "", "replication of db.service to machine m2 failed; see");
   assert.is(standby(), "m2");
+
   for (let run = 0; run < 8; run++) await save();
   assert.is(standby(), "m3");
   assert.equal([told("backup-failed").length, told("backup-good").length], [1, 1]);
@@ -197,6 +218,7 @@ test("a new standby gets its first replica without waiting for the timer", async
   const { move, state, pass } = await database({ environment: "BACKUP_COPY= BACKUP_STOPPED=no" });
   await move("m2");
   assert.is(state.backups.get(unit)?.at, null);
+
   await pass(10_000);
   assert.is(state.backups.get(unit)?.machine, "m2");
 });
@@ -208,9 +230,11 @@ test("the last replica stays usable while no other standby works", async () => {
     backups.succeed = () => false;
     for (let run = 0; run < runs; run++) await save();
     assert.is(told("copy-place").length, runs === 8 ? 2 : 3);
+
     cutOff("m1");
     for (const id of ["m2", "m3"]) cutOff(id);
     await pass(10_000);
+
     const { copy, departure } = state.newestData.get(unit) ?? {};
     assert.equal([copy?.machine, copy?.number], [machine, number]);
     assert.type(departure?.savedAt, "number");
@@ -222,6 +246,7 @@ test("the directory that a lossless move left is deleted after the next backup",
   const stay = state.newestData.get(unit)?.stay;
   await move("m2");
   assert.equal(deletedOn("m1"), []);
+
   await save();
   await save();
   assert.equal(deletedOn("m1"), [`delete /var/lib/db of ${stay}`]);
@@ -232,11 +257,13 @@ test("a move deletes no directory of which the backup excludes files", async () 
   const { move, save, deletedOn, state } = await database({
     helperOptions: `${helperOptions}\n[X-Flotilla]`,
   });
+
   const found = {
     kind: "data",
     path: "/var/lib/db",
     placementNumber: state.newestData.get(unit)!.stay,
   } as const;
+
   await move("m2");
   await save();
   await save();
@@ -251,8 +278,10 @@ test("a directory cannot be deleted while its own service or another one needs i
   assert.is(userOf(leader.view, unit, "m2", data), unit, "shared storage");
   assert.is(userOf(leader.view, unit, "m2", { ...data, placementNumber: 1 }), undefined);
   assert.is(roleOf(dataset, "m2", { ...data, placementNumber: 0 }), undefined);
+
   await destroy();
   assert.is(userOf(leader.view, unit, "m1", data), undefined);
+
   await start({ "other.service": "[Service]\nExecStart=/bin/x --dir /var/lib/db/inner\n" });
   assert.is(userOf(leader.view, unit, "m1", data), "other.service");
 });

@@ -13,6 +13,7 @@ import { testCluster } from "../../../core/cluster/state.ts";
 
 const [unit, by, restore] = ["app.service", "save.service", "restore.service"];
 const follows = `Exclusive=yes\n[X-Fleet]\nMachineOf=${unit}\n`;
+
 const units = {
   [unit]: `[Unit]\nRequires=${restore}\n[Service]\nExecStart=/bin/app\n[X-Flotilla]\nExclusive=yes\n`,
   [by]: `[Service]\nType=oneshot\nEnvironment=BACKUP_COPY=\nExecStart=/bin/save\n[X-Flotilla]\nBackup=${unit}\n${follows}`,
@@ -24,6 +25,7 @@ function scene() {
   const cluster = testCluster("m1", "m2", "m3");
   const { state } = cluster;
   cluster.submit(units, "launched");
+
   const held = (machine: string) => ({
     ...{ machine, bootId: `boot-of-${machine}` },
     units: Object.keys(units).map((one) => ({
@@ -31,20 +33,25 @@ function scene() {
       generation: state.placements.get(one)?.generation ?? 0,
     })),
   });
+
   const view = () => createView(state, parseUnit);
+
   const choose = (at = 0) => {
     const choice = chooseStandby(view(), unit);
     if (choice) assert.ok(cluster.do(choice, undefined, at).ok);
     return choice?.machine;
   };
+
   const place = (machine: string) =>
     cluster.do({
       ...{ kind: "place", machine, bootId: `boot-of-${machine}`, reason: "test" },
       units: Object.keys(units).map((one) => ({ unit: one, exclusive: true, resources: [] })),
     });
+
   const run = (origin: "kept" | "restored") => {
     const placement = state.placements.get(unit);
     assert.ok(placement);
+
     const { machine } = placement;
     cluster.do({
       kind: "newest-data",
@@ -55,6 +62,7 @@ function scene() {
       isMarked: true,
     });
   };
+
   const lose = (machine: string) => {
     cluster.do({ kind: "suspect", machine, reason: "test" });
     const seen = { machine, bootId: `boot-of-${machine}` };
@@ -63,13 +71,16 @@ function scene() {
     const lost = isHome ? held(machine) : { ...held(machine), units: [] };
     assert.ok(cluster.do({ kind: "lose", held: lost, proof }).ok);
   };
+
   place("m1");
   run("kept");
+
   const toldOn = (machine: string, name: string) => {
     const wanted = wantedOn(view(), machine, name);
     const lines = wanted.kind === "absent" ? "" : wanted.dropIn;
     return [...lines.matchAll(/^Environment="(BACKUP_(?!CLUSTER)\w+=[^"]*)"$/gm)].map(([, pair]) => pair);
   };
+
   return { ...cluster, view, choose, place, run, lose, toldOn, copy: () => state.newestData.get(unit)?.copy };
 }
 
@@ -78,10 +89,12 @@ test("another machine keeps the copies, and is preferred when the service's own 
   assert.is(choose(), "m2");
   assert.is(choose(), undefined, "it is chosen once");
   assert.equal(loadState(saveState(state)).newestData, state.newestData);
+
   // By its load and its id it would be the last.
   const { stay } = state.newestData.get(unit) ?? { stay: 0 };
   cluster.do({ kind: "copy-place", unit, stay, machine: "m3" });
   lose("m1");
+
   const choice = schedule(view(), unit);
   assert.is(choice.kind === "place" && choice.decision.machine, "m3");
 });
@@ -102,6 +115,7 @@ test("its machine reads the copies from its own disk, and the others by ssh", ()
   const { choose, toldOn, copy, state } = scene();
   const machine = choose() ?? "";
   const host = state.machines.get(machine);
+
   const far = [
     `BACKUP_COPY=${copy()?.number}`,
     `BACKUP_HOST=-p 22 root@${host?.address}`,
@@ -120,8 +134,10 @@ test("where the copy was taken over, the next machine gets a new one, and nothin
   assert.equal(toldOn(heir, restore), [`BACKUP_COPY=${number}`]);
   assert.equal(toldOn(heir, by), []);
   assert.is(choose(), undefined, "not before it runs with its data");
+
   run("restored");
   assert.is(copy(), undefined);
+
   const next = choose();
   assert.ok(next !== undefined && next !== heir && next !== "m1");
   assert.ok((copy()?.number ?? 0) > number);
@@ -133,11 +149,14 @@ test("another choice makes earlier copies worthless: only a run after it counts"
   const first = choose(1_000) ?? "";
   saved(2_000);
   assert.is(state.backups.get(unit)?.at, 2_000);
+
   lose(first);
   assert.is.not(choose(5_000), first);
   assert.is(state.backups.get(unit)?.at, null);
+
   saved(4_000);
   assert.is(state.backups.get(unit)?.at, null);
+
   saved(6_000);
   assert.is(state.backups.get(unit)?.at, 6_000);
 });
@@ -146,9 +165,11 @@ test("nothing is chosen while the service moves, nor for one that is saved to a 
   const { choose, state, ...cluster } = scene();
   state.format = 5;
   assert.is(choose(), undefined);
+
   state.format = 6;
   state.moves.set(unit, "m2");
   assert.is(choose(), undefined);
+
   state.moves.clear();
   cluster.submit({ [by]: units[by]?.replace("BACKUP_COPY=", "BACKUP_STOPPED=no") ?? "" });
   assert.is(choose(), undefined);
@@ -159,11 +180,13 @@ function withRival() {
   const cluster = scene();
   const rival = "[Service]\nExecStart=/bin/rival\n[X-Flotilla]\nPort=db:5432\n";
   cluster.submit({ "rival.service": rival, "port.service": `${rival}${follows}` }, "launched");
+
   const placeRival = (machine: string) =>
     cluster.do({
       ...{ kind: "place", machine, bootId: `boot-of-${machine}`, reason: "test" },
       units: [{ unit: "rival.service", exclusive: false, resources: [] }],
     });
+
   return { ...cluster, placeRival };
 }
 
@@ -177,6 +200,7 @@ test("a rival's machine becomes the standby only if the data would otherwise hav
   const { choose, placeRival, lose } = withRival();
   placeRival("m2");
   assert.is(choose(), "m3");
+
   lose("m3");
   assert.is(choose(), "m2");
 });

@@ -14,13 +14,16 @@ import { testCluster } from "../../../core/cluster/state.ts";
 function viewOf(lines, others = {}, name = "x.service", dropIn = undefined) {
   const cluster = testCluster("m1");
   cluster.submit(others);
+
   const view = createView(cluster.state, parseUnit);
   const dropIns = dropIn ? [{ kind: "drop-in", name: "a.conf", text: dropIn }] : [];
   view.catalog.set(parseUnit(name, `[Service]\n${lines}\n`, name, dropIns));
   return view;
 }
+
 const lost = (lines, others = {}, name = "x.service", dropIn = undefined) =>
   directoriesLostInFailover(viewOf(lines, others, name, dropIn).catalog, name).map(describeDirectory);
+
 const run = (options) => `ExecStart=/usr/bin/podman run --rm --name x ${options} localhost/image`;
 const volume = (name) => `volume ${name} (/var/lib/containers/storage/volumes/${name}/_data)`;
 
@@ -29,6 +32,7 @@ const restored = (lines, environment) => [
   `${lines}\n[Unit]\nRequires=r.service`,
   { "r.service": `[Service]\nEnvironment=${environment}\n[X-Flotilla]\nRestore=x.service\n` },
 ];
+
 const mountAt = (where) => ({
   [`${where.slice(1).replaceAll("/", "-")}.mount`]: `[Mount]\nWhat=/dev/sdb\nWhere=${where}\n`,
 });
@@ -79,8 +83,10 @@ const cases = {
   "ExecStart=/usr/bin/podman exec x run -v /a:/a": [],
   "ExecStart=/bin/x run -v /a:/a": [],
 };
-for (const [lines, expected] of Object.entries(cases))
+
+for (const [lines, expected] of Object.entries(cases)) {
   test(`state of ${JSON.stringify(lines)}`, () => assert.equal(lost(lines), expected));
+}
 
 test("instances and drop-ins", () => {
   assert.equal(lost("StateDirectory=x/%i", {}, "x@a.service"), ["/var/lib/x/a"]);
@@ -88,6 +94,7 @@ test("instances and drop-ins", () => {
     "/var/lib/a",
     "/var/lib/b",
   ]);
+
   const conflicting = (glob) => lost(`StateDirectory=x\n[X-Fleet]\nConflicts=${glob}`, {}, "x@a.service");
   assert.equal(conflicting("x@*.service"), []);
   assert.equal(conflicting("db.service"), ["/var/lib/x"]);
@@ -97,6 +104,7 @@ test("a restore unit covers what it restores, and nothing above or beside that",
   const state = "StateDirectory=a/b ab c";
   assert.equal(lost(...restored(state, "BACKUP_DIRECTORY=/var/lib/a")), ["/var/lib/ab", "/var/lib/c"]);
   assert.equal(lost(...restored("StateDirectory=a", "BACKUP_DIRECTORY=/var/lib/a/b")), ["/var/lib/a"]);
+
   const mounts = "BACKUP_DIRECTORY=/var/lib/ab BACKUP_MOUNTS=/var/lib/a:/var/lib/c";
   assert.equal(lost(...restored(state, mounts)), ["/var/lib/ab"]);
   assert.equal(lost(...restored(`${run("-v /a:/data")} --dir /data`, "BACKUP_DIRECTORY=/a")), []);
@@ -104,8 +112,10 @@ test("a restore unit covers what it restores, and nothing above or beside that",
 
 test("with DynamicUser=, a state directory has two paths", () => {
   const state = "DynamicUser=yes\nStateDirectory=a";
-  for (const path of ["/var/lib/a", "/var/lib/private/a"])
+  for (const path of ["/var/lib/a", "/var/lib/private/a"]) {
     assert.equal(lost(...restored(state, `BACKUP_DIRECTORY=${path}`)), []);
+  }
+
   const parent = "DynamicUser=yes\nStateDirectory=a/b\n[X-Flotilla]\nData=/var/lib/a\nDataStandby=yes";
   assert.equal(lost(...restored(parent, "BACKUP_DIRECTORY=/var/lib/private/a")), []);
   assert.equal(lost(...restored("StateDirectory=a", "BACKUP_DIRECTORY=/var/lib/private/a")), ["/var/lib/a"]);
@@ -131,6 +141,7 @@ test("the unit that creates a volume says where it is", () => {
     lost(`${run("-v systemd-v:/a")}\n[Unit]\nRequires=v-volume.service`, {
       "v-volume.service": `[Service]\nExecStart=/usr/bin/podman volume create --ignore ${options} systemd-v\n`,
     });
+
   assert.equal(created("--label a=b"), [volume("systemd-v")]);
   assert.equal(created("--opt device=/srv/a --opt type=none --opt o=bind,uid=1"), ["/srv/a"]);
   assert.equal(created("--opt device=nas:/a --opt type=nfs"), []);
@@ -155,6 +166,7 @@ test("what moved and failed over in 0.5.0 still does, unless a container's volum
 test("every directory gets a warning with a remedy that is valid in its unit", () => {
   const warnings = (lines, others = {}, name = "x.service") =>
     warningsFor(viewOf(lines, others, name), name).map(({ line, message }) => `${line}: ${message}`);
+
   const [first, second] = warnings(`StateDirectory=a\n${run("-v v:/data")}`);
   assert.match(first, /^2: \/var\/lib\/a is on a local disk.*add Data=\/var\/lib\/a /);
   assert.match(
@@ -166,6 +178,7 @@ test("every directory gets a warning with a remedy that is valid in its unit", (
 
   const declared = (lines) =>
     warnings(...restored(`${lines}\nDataStandby=yes`, "BACKUP_DIRECTORY=/var/lib/a/b"));
+
   const options = "[X-Flotilla]\nMaxDataLoss=infinity\nData=/var/lib/a/b";
   assert.match(declared(`StateDirectory=a\n${options}`)[0], "replace Data=/var/lib/a/b with Data=/var/lib/a");
   assert.match(declared("StateDirectory=c\n[X-Flotilla]\nData=/var/lib/a/b")[0], "add Data=/var/lib/c to");

@@ -27,6 +27,7 @@ async function open(units, onStep = (_step) => {}) {
   const cluster = await served(["m1"], {
     backup: async (_machine, by, deed) => {
       if (deed.do === "list") return JSON.stringify([{ short_id: "1234abcd", time: "2026-01-01" }]);
+
       steps.push(`${deed.do} ${by} ${isActive("copy.service") ? "up" : "down"}`);
       await onStep(deed.do);
       return deed.do === "keep" ? "1234abcd of live.service\n" : "";
@@ -38,18 +39,22 @@ async function open(units, onStep = (_step) => {}) {
       await onStep("transfer");
     },
   });
+
   const isActive = (unit) => cluster.machines.m1.active.get(unit) === "active";
   await cluster.start({ ...backedUp("live", files("/srv/live")), ...units });
+
   const ask = async (body) =>
     (
       await cluster.ask("POST", "/v1/backups/into", {
         body: { unit: "live.service", do: "check", attempt: "0123abcd", ...body },
       })
     ).json;
+
   const interruption = new AbortController();
   const { signal } = interruption;
   const connection = { endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock, signal };
   const session = { client: createClient(connection), clock: systemClock, signal, connection };
+
   const restore = async (options = {}) => {
     let outcome: { code: string; message?: string } | undefined;
     restoreInto(session, "live.service", "copy.service", {
@@ -61,9 +66,11 @@ async function open(units, onStep = (_step) => {}) {
       () => (outcome = { code: "restored" }),
       (error) => (outcome = error),
     );
+
     while (outcome === undefined) await cluster.pass(5);
     return outcome;
   };
+
   return { ...cluster, steps, ask, restore, isActive, interrupt: () => interruption.abort() };
 }
 
@@ -82,6 +89,7 @@ test("services that do not match are refused before anything runs on a machine",
     ...backedUp("frozen", ["BACKUP_DIRECTORY=/srv/live-2", "BACKUP_KIND=freeze"]),
     ...backedUp("user", files("/srv/user"), "[Unit]\nRequires=copy.service\n"),
   });
+
   try {
     const refusals = {
       live: /into itself/,
@@ -95,8 +103,11 @@ test("services that do not match are refused before anything runs on a machine",
       two: /different numbers of data directories: 1 and 2/,
       hooked: /only one of .* has a restore hook/,
     };
-    for (const [name, says] of Object.entries(refusals))
+
+    for (const [name, says] of Object.entries(refusals)) {
       assert.match((await cluster.ask({ into: `${name}.service`, do: "stage" })).error.message, says);
+    }
+
     const dependent = await cluster.ask({ unit: "user.service", into: "copy.service", do: "stage" });
     assert.match(dependent.error.message, "stopping copy.service would also stop user.service");
     assert.equal(cluster.steps, []);
@@ -114,6 +125,7 @@ async function restoreWith(faultyStep, fault, options = {}) {
     const { code, message } = await cluster.restore(options);
     assert.ok(cluster.isActive("copy.service") && cluster.isActive("live.service"));
     assert.is(cluster.machines.m1.started.get("live.service"), sourceStart);
+
     return {
       code,
       message,
@@ -141,9 +153,11 @@ test("a failure or Ctrl-C reverts the steps so far", async () => {
     [failure, "restore-no-room", "restore-failed"],
     [(cluster) => cluster.interrupt(), "interrupted", "interrupted"],
   ];
+
   for (const [fault, inTransfer, inSwap] of faults) {
     const early = await restoreWith("transfer", fault);
     assert.equal([early.code, early.steps], [inTransfer, [TRANSFER, ...onCopy("revert up")]]);
+
     const late = await restoreWith("swap", fault);
     assert.equal([late.code, late.steps], [inSwap, [TRANSFER, ...onCopy("swap down", "revert down")]]);
     assert.not.match(late.events, "was restored");
@@ -163,6 +177,7 @@ test("nothing is copied without confirmation, a snapshot, or support for a time"
     "backup-no-snapshot": { snapshot: "ffff" },
     "restore-none": { time: "2025-01-01T00:00:00Z" },
   };
+
   for (const [expected, options] of Object.entries(cases)) {
     const { code, steps } = await restoreWith("", failure, options);
     assert.equal([code, steps], [expected, []]);

@@ -10,6 +10,7 @@ import { served } from "../../../api/served.ts";
 import { database, saver, unit, unitsOf } from "../decisions/database.ts";
 
 const standby = { environment: "BACKUP_COPY= BACKUP_STOPPED=no" };
+
 const verdictOf = ({ leader }, canFailOver: boolean) =>
   [...dataProblems(viewUnit(leader, unit), canFailOver, true)].map(describeProblem);
 
@@ -17,7 +18,7 @@ for (const [history, isSaved, hasFailed] of [
   ["has never been copied", false, false],
   ["was copied before the cluster shrank", true, false],
   ["failed to replicate to a machine that is now gone", true, true],
-] as const)
+] as const) {
   test(`a service on the only machine has one problem, if it ${history}`, async () => {
     const db = await database({ ...standby, isSaved });
     if (hasFailed) {
@@ -33,16 +34,19 @@ for (const [history, isSaved, hasFailed] of [
       ]);
     }
   });
+}
 
 test("with a standby, the same problem lasts until the first replication", async () => {
   const db = await database({ ...standby, isSaved: false });
   assert.match(verdictOf(db, true).join(), /has no copy on another machine: no replication to .* backup run/);
+
   await db.save();
   assert.equal(verdictOf(db, true), []);
 });
 
 test("the notice of lost writes outlasts the removal of their machine", async () => {
   const db = await database(standby);
+
   const notices = () =>
     findProblems({
       leader: "here",
@@ -53,6 +57,7 @@ test("the notice of lost writes outlasts the removal of their machine", async ()
     })
       .filter(({ kind }) => kind === "writes-lost")
       .map(describeProblem);
+
   db.cutOff("m1");
   await db.pass(30_000);
   await db.outcome(db.requests.removeMachine("m1", db.key()));
@@ -74,12 +79,14 @@ test("with two members, ready shows the copy, its age and the manual failover, a
       id,
       address: `${address}:7400`,
     }));
+
     consensus.members = () => members;
     const { service, restore, backup } = unitsOf(standby);
     const helpers = [
       { name: "db-restore.service", text: restore },
       { name: saver, text: backup },
     ];
+
     await cluster.requests.submit(helpers, { desired: "loaded", replace: false }, "helpers");
     await cluster.start({ [unit]: service });
     await cluster.pass(2_000);

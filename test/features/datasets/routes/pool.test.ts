@@ -31,6 +31,7 @@ const clusterWith = (pool: PoolReport | undefined) => ({
   ...{ leader: "m1", members: [], units: [], volumes: [] },
   machines: [{ ...machineView("m1"), name: "m1", pool }],
 });
+
 const problemsOf = (text: string) =>
   findProblems(clusterWith(parsePool(text, "")))
     .map((problem) => `${problem.kind} ${problem.severity}: ${describeProblem(problem)}`)
@@ -48,6 +49,7 @@ test("a pool that is short of space for data or for metadata is reported with it
     /^pool-low warning: .* m1 is nearly full: 900M of 9.8G free.*bootstrap$/,
   );
   assert.match(problemsOf(output({ free: 31 })), /^pool-full critical: .* is full: 31M of/);
+
   const allocated = { dataChunks: 9472 };
   assert.match(
     problemsOf(output({ ...allocated, metadataUsed: 200 })),
@@ -62,6 +64,7 @@ test("a pool that is short of space for data or for metadata is reported with it
 test("a full pool names its largest datasets, with sizes that add up", () => {
   const measured = `dataset shop\nlatest 200 200 /a\nhistory 50 200 /b\ndataset slow\ndata 900 900 /c\nunmeasured
 dataset db\ndata 625 320 /d\nlatest 0 320 /e\nset-aside 40 320 /f\ndataset tiny\ndata 1 1 /g\n`;
+
   const usages = parseUsages(measured.replace(/\d+/g, (mib) => String(Number(mib) * MIB)));
   const pool = { ...parsePool(output({ free: 20 }), ""), sizeBytes: 1000 * MIB };
   assert.match(
@@ -82,6 +85,7 @@ test("incomplete output is an error", () => {
 test("the metrics have the size, the free space and the problem", async () => {
   const registry = new Registry();
   createHealthMetrics(registry)(clusterWith(parsePool(output({ free: 900 }), "")));
+
   const text = await registry.metrics();
   assert.match(text, `flotilla_pool_size_bytes{machine="m1"} ${10000 * MIB}`);
   assert.match(text, `flotilla_pool_free_bytes{machine="m1"} ${900 * MIB}`);
@@ -93,14 +97,17 @@ test("the leader notices a new pool, and a failed inspection replaces what it kn
   const timeout = () => Promise.reject(new FlotillaError("timeout", "no answer"));
   const context = testContext(testCluster("m1"), { connect: async () => link });
   const controller = createMachineController("m1", context, { onRenewable: () => {}, onAway: () => {} });
+
   const seenWith = async (inspectPool: typeof link.inspectPool) => {
     link.inspectPool = inspectPool;
     await context.clock.advance(context.clock.now() + 61_000);
     return controller.pool;
   };
+
   assert.is(await seenWith(timeout), undefined);
   assert.equal(await seenWith(async () => ({ state: "unmounted" })), { state: "unmounted" });
   assert.equal(await seenWith(timeout), { state: "unknown", error: "no answer" });
+
   controller.end();
   assert.is(await seenWith(async () => ({ state: "unmounted" })), undefined);
 });

@@ -14,41 +14,54 @@ test("the snapshots of every connected machine are listed, and read where they a
       performed.push(operation);
       if (operation.do !== "list") return "";
       if (failure) throw failure;
+
       return JSON.stringify([{ short_id: "3333", time: timeOf("3") }]);
     },
   });
+
   await cluster.start({
     [unit]: "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nData=/srv/app\nDataStandby=btrfs\n",
   });
+
   const { newestData, machines } = cluster.replica.state;
   while (!newestData.get(unit)?.keys) await cluster.pass(1_000);
+
   const { machine: home, copy } = newestData.get(unit);
   const former = [...machines.keys()].find((id) => id !== home && id !== copy.machine);
+
   const keep = (machine, ...ids) => {
     cluster.machines[machine].link.measureData = async () =>
       ids.map((id) => `${id[0]}_1_1_${timeOf(id)}_${id}_m`).join("\n");
   };
+
   keep(home, "2222", "3333");
   keep(former, "1111", "2222", "9999");
+
   let granted = [];
   cluster.machines[former].link.authorizeReplication = async (grants) => {
     granted = grants.map((grant) => grant.unit);
   };
+
   const ask = async (body) => (await cluster.ask("POST", "/v1/backups", { body: { unit, ...body } })).json;
   const ids = async () => (await ask({ do: "list" })).snapshots.map(({ id }) => id);
 
   assert.equal(await ids(), ["1111", "2222", "9999", "3333"], "a leftover is never the latest");
+
   for (const action of ["ask", "verify"]) {
     await ask({ do: action });
     assert.equal([performed.at(-1).snapshot, performed.at(-1).from], ["3333", undefined]);
+
     await ask({ do: action, snapshot: "2222" });
     assert.is(performed.at(-1).from.host, "");
+
     await ask({ do: action, snapshot: "1111", limitS: 10 });
     assert.match(performed.at(-1).from.host, machines.get(former).address);
     assert.equal(granted, [unit]);
   }
+
   await cluster.pass(30_000);
   assert.equal(granted, []);
+
   failure = new FlotillaError("backup-unreachable", "no route");
   assert.is((await ids()).length, 4);
   assert.match((await ask({ do: "list" })).output, "no route");

@@ -35,6 +35,7 @@ test("what restic says has a stable code", () => {
     "backup-link": "backup-link: /srv/app is a symbolic link",
     "backup-failed": "something else",
   };
+
   for (const [code, text] of Object.entries(said)) assert.is(codeOf(text), code);
   assert.is(codeOf("Fatal: dial tcp 192.0.2.1:443: connect: connection refused"), "backup-unreachable");
   assert.is(
@@ -58,8 +59,10 @@ test("what is given to the machine is an argument, never a part of a script", ()
   const command = backupCommand("app-backup.service", { do: "verify", snapshot: "1234abcd" }, 60);
   assert.equal(command.slice(0, 2), ["sh", "-ec"]);
   assert.equal([command[5], command[6], command.at(-1)], ["app-backup.service", "60", "1234abcd"]);
+
   const run = backupCommand("b.service", { do: "run" }, 60);
   assert.equal(run.slice(3), ["backup", "run", "b.service", "60"]);
+
   const ask = backupCommand("b.service", { do: "ask", restore: "r.service", snapshot: "1234" }, 60);
   assert.equal(ask.slice(3), ["backup", "ask", "/run/flotilla-restore/r.service", "1234"]);
 });
@@ -73,6 +76,7 @@ function runOn(systemctl: string) {
       writeFileSync(join(directory, name), text);
       chmodSync(join(directory, name), 0o755);
     }
+
     const [shell = "", ...args] = backupCommand("b.service", { do: "run" }, 60);
     const env = { PATH: `${directory}:${process.env["PATH"]}` };
     const { status, stdout } = spawnSync(shell, args, { env, encoding: "utf8" });
@@ -97,10 +101,12 @@ test("a run that was skipped has saved nothing, though systemd calls it a succes
 /** A machine in a directory: what systemd-run is given runs at once there, and restic has one snapshot, of the file `f`. */
 function verifyingMachine(size = 10) {
   const directory = mkdtempSync(join(tmpdir(), "backup-verify-"));
+
   const write = (name: string, lines: string) => {
     writeFileSync(join(directory, name), `#!/bin/sh\n${lines}\n`);
     chmodSync(join(directory, name), 0o755);
   };
+
   write("systemctl", `case $3 in LoadState) echo loaded;; Environment) cat ${directory}/$5;; esac`);
   write(
     "systemd-run",
@@ -109,6 +115,7 @@ export SCRATCH=${directory}/scratch; "$@"; status=$?; rm -rf "$SCRATCH"
 [ $status = 143 ] || exit $status
 SERVICE_RESULT=success EXIT_CODE=killed sh -c "$post"`,
   );
+
   write(
     "restic",
     `[ "$2" != --help ] || exit
@@ -117,27 +124,33 @@ echo "$1" >>${directory}/asked
 case $1 in stats) echo '{"total_size":${size},"total_file_count":1}';;
 restore) for a; do t=\${a#--target=}; done; mkdir -p "$t/data"; ln -s data "$t/link"; echo 1 >"$t/data/f";; esac`,
   );
+
   const verify = (check: string, attempt?: string, restoring = "") => {
     const settings = `BACKUP_LOCK=${directory}/lock BACKUP_DIRECTORY=/data 'BACKUP_VERIFY=${check}'`;
     writeFileSync(join(directory, "b.service"), settings);
+
     writeFileSync(
       join(directory, "r.service"),
       restoring ? `BACKUP_LOCK=${directory}/lock BACKUP_DIRECTORY=/data BACKUP_RESTIC=: ${restoring}` : "",
     );
+
     const deed = {
       do: "verify",
       snapshot: "1234abcd",
       restore: "r.service",
       ...(attempt ? { attempt } : {}),
     } as const;
+
     const [shell = "", ...args] = backupCommand("b.service", deed, 60);
     const own = args.map((arg) => arg.replaceAll("/run/flotilla-verify", `${directory}/turn`));
     const env = { PATH: `${directory}:${process.env["PATH"]}` };
     writeFileSync(join(directory, "asked"), "");
+
     const { status, stdout, stderr } = spawnSync(shell, own, { env, encoding: "utf8" });
     const asked = readFileSync(join(directory, "asked"), "utf8").trim().split("\n").join(" ");
     return { status, said: `${stdout}${stderr}`, asked };
   };
+
   return { verify, remove: () => rmSync(directory, { recursive: true }) };
 }
 
@@ -146,6 +159,7 @@ test("a snapshot is restored and checked; the same attempt is not made again onc
   try {
     const refuted = verify("grep 2 f", "a");
     assert.equal([refuted.status, codeOf(refuted.said)], [1, "backup-refuted"]);
+
     const good = verify("grep 1 f", "a");
     assert.equal([good.status, good.asked], [0, "check stats restore"]);
     assert.match(good.said, /^1\nchecked: the verify hook\nsnapshot 1234abcd is good$/m);
@@ -166,6 +180,7 @@ test("nothing is restored where it would fill the disk, and who stops it finds n
   const { status, said, asked } = small.verify("true");
   small.remove();
   assert.equal([status, codeOf(said), asked], [1, "backup-no-room", "check stats"]);
+
   const { verify, remove } = verifyingMachine();
   const stopped = verify("kill -TERM $PPID; exit 1");
   remove();

@@ -41,21 +41,27 @@ interface Machine {
 function openMachine(): Machine {
   const directory = mkdtempSync(join(tmpdir(), "data-copy-"));
   const data = join(directory, "data");
+
   // What systemctl shows is quoted for a shell.
   writeFileSync(join(directory, "systemctl"), `#!/bin/sh\necho "BACKUP_DIRECTORY='${data}'"\n`);
   chmodSync(join(directory, "systemctl"), 0o755);
+
   const journal = "Fatal: wrong password for rest:https://user:secret@store/\na row that a hook printed";
   writeFileSync(join(directory, "journalctl"), `#!/bin/sh\necho "${journal}"\n`, { mode: 0o755 });
+
   const run = (argv: readonly string[]) => {
     const env = {
       ...{ PATH: `${directory}:${process.env["PATH"]}`, BACKUP_DIRECTORY: data, SERVICE_RESULT: "exit-code" },
     };
+
     const [program = "", ...rest] = argv.map((one) =>
       one.replaceAll("/run/flotilla-restore", directory).replaceAll("/run/flotilla/ran", directory),
     );
     const { status, stdout, stderr } = spawnSync(program, rest, { env, encoding: "utf8" });
+
     return { status, said: stdout + stderr };
   };
+
   return {
     ...{ directory, data, run },
     write: (text) => {
@@ -69,6 +75,7 @@ function openMachine(): Machine {
     step: (lines, key) => {
       const [, script = ""] = new RegExp(`^${key}=/bin/sh -ec '([^']*)'$`, "m").exec(lines.join("\n")) ?? [];
       assert.ok(script, key);
+
       return run([
         "/bin/sh",
         "-ec",
@@ -84,9 +91,11 @@ function openMachine(): Machine {
 test.before.each((context) => {
   context.machine = openMachine();
 });
+
 test.after.each(({ machine }) => rmSync(machine.directory, { recursive: true }));
 
 const restore = (newest: number) => restoreSteps(by, "app.service", newest, "machine m1 (192.0.2.1)");
+
 const mark = ({ run }: Machine, placementNumber: number, newest?: number) =>
   run(scriptCommand(markCall({ by, placementNumber, newest }))).said.trim();
 
@@ -96,6 +105,7 @@ test("data are marked with the placement in which the service ran with them", ({
   assert.is(mark(machine, 5), "kept");
   assert.is(mark(machine, 9, 5), "kept");
   assert.is(machine.noted(), "9");
+
   mark(machine, 7, 5);
   assert.is(machine.noted(), "9", "a late one changes nothing");
 });
@@ -103,6 +113,7 @@ test("data are marked with the placement in which the service ran with them", ({
 test("data that are older than known are not marked, nor those that nobody has marked", ({ machine }) => {
   machine.write("old");
   assert.is(mark(machine, 9, 7), "stale");
+
   mark(machine, 5);
   assert.is(mark(machine, 9, 7), "stale");
   assert.is(machine.noted(), "5");
@@ -112,13 +123,16 @@ test("a run that no leader saw marks the data only if the service recorded its s
   machine,
 }) => {
   machine.write("1");
+
   const markIfRan = () =>
     machine.run(scriptCommand(markCall({ by, placementNumber: 5, newest: undefined, ifRan: "app.service" })))
       .said;
+
   assert.is(markIfRan(), "");
   writeFileSync(join(machine.directory, "app.service"), "4\n");
   assert.is(markIfRan(), "", "that was an earlier placement");
   assert.is(machine.noted(), undefined);
+
   writeFileSync(join(machine.directory, "app.service"), "6\n");
   assert.is(markIfRan(), "kept\n");
   assert.is(machine.noted(), "5");
@@ -130,6 +144,7 @@ test("a copy of an earlier placement is put aside, and is kept", ({ machine }) =
   assert.is(machine.step(restore(7), "ExecStartPre").status, 0);
   assert.not.ok(existsSync(machine.data));
   assert.is(machine.noted(), undefined);
+
   const [aside = ""] = readdirSync(machine.directory).filter((name) => /^data\.before-\w+$/.test(name));
   assert.is(readFileSync(join(machine.directory, aside, "f"), "utf8"), "old");
 });
@@ -148,6 +163,7 @@ test("what was restored counts as the newest", ({ machine }) => {
   machine.write("from a snapshot");
   assert.is(machine.step(restore(7), "ExecStartPost").status, 0);
   assert.is(mark(machine, 9, 7), "restored");
+
   machine.step(restore(9), "ExecStartPre");
   assert.is(mark(machine, 11, 9), "kept", "that was another start");
 });
@@ -156,9 +172,11 @@ test("a service does not begin empty where its data are known to be elsewhere", 
   mkdirSync(machine.data);
   assert.is(machine.step(restore(7), "ExecStartPre").status, 0);
   assert.is(machine.step(restore(7), "ExecStartPost").status, 1);
+
   machine.step(restore(7), "ExecStopPost");
   const problem = readFileSync(join(machine.directory, `${by}.problem`), "utf8");
   assert.match(problem, /^data-elsewhere\nthe latest data of app\.service is on machine m1 \(192\.0\.2\.1\)/);
+
   // A person's word that they are lost.
   writeFileSync(`${machine.data}.flotilla-stay`, "7\n");
   assert.is(machine.step(restore(7), "ExecStartPre").status, 0);
@@ -185,6 +203,7 @@ test("old data are not saved", ({ machine }) => {
   machine.write("old");
   mark(machine, 5);
   assert.is(machine.step(steps(5), "ExecStartPre").status, 0);
+
   const { status, said } = machine.step(steps(7), "ExecStartPre");
   assert.is(status, 1);
   assert.match(said, /^backup-stale: .* on machine m1/);
@@ -202,6 +221,7 @@ test("a wiped directory does not start empty, unless an operator confirms it", (
   mark(machine, 7);
   rmSync(machine.data, { recursive: true });
   assert.is(machine.step(restore(7), "ExecStartPost").status, 1);
+
   appendFileSync(`${machine.data}.flotilla-stay`, "7\n");
   assert.is(machine.step(restore(7), "ExecStartPost").status, 0);
 });
@@ -211,6 +231,7 @@ test("a failed restore beside the newest data reports its own reason, without cr
   mark(machine, 7);
   machine.step(restore(7), "ExecStartPre");
   machine.step(restore(7), "ExecStopPost");
+
   assert.is(
     readFileSync(join(machine.directory, `${by}.problem`), "utf8"),
     "restore-failed\nno snapshot could be restored: Fatal: wrong password for rest:https://store/\n",
@@ -220,20 +241,24 @@ test("a failed restore beside the newest data reports its own reason, without cr
 
 const directories = ({ run, data }: Machine, verb: string, ...args: string[]) =>
   run(["bash", "--norc", "-c", directoriesScript(), "directories", verb, data, ...args]);
+
 const listed = (machine: Machine) => parseDirectories(directories(machine, "list").said);
 const contents = (machine: Machine) => listed(machine).map(({ path }) => readFileSync(`${path}/f`, "utf8"));
 
 test("retries of a failing restore keep the diverged directory and the last attempt", ({ machine }) => {
   machine.write("diverged");
   mark(machine, 5);
+
   for (const attempt of ["first", "second", "third"]) {
     machine.step(restore(7), "ExecStartPre");
+
     // Some file systems report a birth time of 0.
     utimesSync(join(machine.directory, `${by}.began`), 0, 0);
     machine.write(attempt);
     mkdirSync(`${machine.data}.restoring`);
     machine.step(restore(7), "ExecStopPost");
   }
+
   assert.equal(contents(machine), ["diverged", "third"]);
   machine.write("restored");
   machine.step(restore(7), "ExecStartPost");
@@ -243,6 +268,7 @@ test("retries of a failing restore keep the diverged directory and the last atte
 test("a directory that is older than a failed restore is not taken for its output", ({ machine }) => {
   machine.step(restore(7), "ExecStartPre");
   machine.write("renamed by an operator");
+
   const later = new Date(Date.now() + 60_000);
   utimesSync(join(machine.directory, `${by}.began`), later, later);
   machine.step(restore(7), "ExecStopPost");
@@ -255,10 +281,12 @@ test("the cleanup deletes only the directory of the superseded placement", ({ ma
   machine.step(restore(7), "ExecStartPre");
   machine.write("in place");
   mark(machine, 9);
+
   assert.equal(
     listed(machine).map(({ kind, placementNumber }) => `${kind} ${placementNumber}`),
     ["data 9", "set-aside 5"],
   );
+
   for (const [placementNumber, left] of [
     ["7", ["in place", "aside"]],
     ["9", ["aside"]],
@@ -267,6 +295,7 @@ test("the cleanup deletes only the directory of the superseded placement", ({ ma
     assert.equal(directories(machine, "superseded", placementNumber), { status: 0, said: "" });
     assert.equal(contents(machine), left);
   }
+
   assert.equal(
     readdirSync(machine.directory).filter((name) => name.startsWith("data")),
     [],
@@ -277,6 +306,7 @@ test("a link, and a directory that was used after it was listed, are not deleted
   machine.write("new");
   mark(machine, 9);
   assert.match(directories(machine, "delete", machine.data, "5").said, "has been used since");
+
   symlinkSync(machine.data, `${machine.data}.before-1`);
   assert.match(directories(machine, "delete", `${machine.data}.before-1`, "9").said, "is a link");
   assert.equal(contents(machine), ["new", "new"]);
@@ -286,9 +316,11 @@ test("the empty directory of a failed import does not hide the original data", (
   const { directory, data } = machine;
   machine.write("newest");
   mark(machine, 5);
+
   const former = join(directory, "volume");
   mkdirSync(`${former}${data}`, { recursive: true });
   writeFileSync(`${former}.flotilla-stay`, "5\n");
+
   const { status, said } = machine.run([
     "env",
     ...[
@@ -316,8 +348,10 @@ test("a dataset on a synchronous volume lists what it left in the pool and on it
   const inPool = [".before-1", ".copies"].map(
     (suffix) => `${directory}/lib/flotilla-pool/db.service${suffix}`,
   );
+
   const left = [`${directory}/backups/db.replica`, ...inPool];
   for (const path of [...left, `${directory}/backups/db`]) mkdirSync(path, { recursive: true });
+
   const script = directoriesScript();
   const { said } = run([
     "bash",

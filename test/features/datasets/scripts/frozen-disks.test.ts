@@ -20,6 +20,7 @@ test("a probe that hangs is reported after the limit, and is not repeated until 
   writeFileSync(`${directory}/rmdir`, hanging, { mode: 0o755 });
   writeFileSync(`${directory}/frozen`, "");
   assert.equal([probe(0), probe(3600), probe(0)], ["", "", `${directory}\n`]);
+
   rmSync(`${directory}/frozen`);
   execFileSync("flock", [`${directory}/disk-probe-1`, "true"]);
   assert.is(readFileSync(`${directory}/calls`, "utf8"), "probe\n");

@@ -18,9 +18,11 @@ import { missing, testUnless } from "../../../needs.ts";
 // Single functions of the data scripts, with shell functions as stand-ins for restic, btrfs and systemd.
 
 let root = "";
+
 test.before.each(() => {
   root = mkdtempSync(`${tmpdir()}/flotilla-functions-`);
 });
+
 test.after.each(() => rmSync(root, { recursive: true }));
 
 function write(path, text = "") {
@@ -49,6 +51,7 @@ test("a full pool gives up all snapshots but the newest, the pinned and the spar
   const names = [1, 2, 3, 4, 5].map(snapshotName);
   for (const name of names) write(`copies/${name}`);
   write("copies/pinned", "0:id1");
+
   const commands = `
     is_short_of() { true; }
     free_bytes() { echo 0; }
@@ -58,16 +61,19 @@ test("a full pool gives up all snapshots but the newest, the pinned and the spar
     forget() { rm "copies/$1"; }
     make_room 50 ${names[2]}
     list_names`;
+
   const left = run(["btrfs-thinning", "btrfs-space"], commands, { copies: "copies" }, "bash");
   assert.equal(left.trim().split("\n"), [names[0], names[2], names[4]]);
 });
 
 test("a restored subvolume is traced to the snapshot that is its parent", () => {
   for (const serial of [1, 2, 3]) write(`db.copies/${snapshotName(serial)}/data`, `\tUUID: u${serial}\n`);
+
   const originWith = (parent) => {
     write("db", `\tParent UUID: ${parent}\n`);
     return run(["compare"], 'btrfs() { cat "$3"; }; restored_snapshot db log');
   };
+
   assert.equal(["u2", "deleted"].map(originWith), ["id2\n", ""]);
 });
 
@@ -77,6 +83,7 @@ test("a restore into another service runs that service's restore hook on the new
     BACKUP_DIRECTORY: `${root}/live`,
     RESTORE_AFTER: 'mv dump "$BACKUP_DIRECTORY/table"',
   });
+
   assert.is(read("work/data/table"), "rows");
 });
 
@@ -88,8 +95,10 @@ testUnless(missing("setpriv"))(
     find_latest() { id=$LATEST; }
     restic() { if [ "$1" = ls ]; then echo /data/dump.rdb; else echo "$3 of $2"; fi; }
     restore_dump`;
+
     run(["ownership", "restore-dump"], commands, { LATEST: "" });
     assert.equal(readdirSync(root), []);
+
     run(["ownership", "restore-dump"], commands, { LATEST: "1234abcd" });
     assert.is(read("dump.rdb"), "/data/dump.rdb of 1234abcd\n");
   },
@@ -97,23 +106,29 @@ testUnless(missing("setpriv"))(
 
 test("an upload keeps to its rate, unless the service waits for it", () => {
   const commands = 'in_view() { echo "$@"; }; call_restic data tag';
+
   const limitWith = (settings) => {
     const variables = { BACKUP_DIRECTORY: "data", BACKUP_KIND: "files", BACKUP_RATE: "102400", ...settings };
     return /--limit-upload=(\d+)/.exec(run(["layout", "save"], commands, variables))?.[1];
   };
+
   assert.is(limitWith({}), "100");
-  for (const settings of [{ BACKUP_STOPPED: "yes" }, { frozen: "yes" }, { BACKUP_KIND: "freeze" }])
+
+  for (const settings of [{ BACKUP_STOPPED: "yes" }, { frozen: "yes" }, { BACKUP_KIND: "freeze" }]) {
     assert.is(limitWith(settings), undefined);
+  }
 });
 
 test("a request counts as timed out only if it fails at its limit", () => {
   writeFileSync(`${root}/systemd-escape`, "#!/bin/sh\n", { mode: 0o755 });
   writeFileSync(`${root}/systemd-run`, "#!/bin/sh\nexit $STATUS\n", { mode: 0o755 });
+
   const isTimeout = (status, limitS) => {
     const commands = `systemctl() { echo loaded; }; in_unit backup.service ${limitS} '' '' '' 2>&1 || [ $? = $STATUS ]`;
     const variables = { PATH: `${root}:${process.env.PATH}`, STATUS: status };
     return run(["request"], commands, variables).includes("backup-timeout:");
   };
+
   assert.equal([isTimeout(1, 0), isTimeout(1, 3600), isTimeout(0, 0)], [true, false, false]);
 });
 
@@ -121,8 +136,10 @@ test("a verification warns of a link only if the snapshot lacks its target", () 
   // The target must exist, and links into /tmp are exempt.
   mkdirSync(`${root}/copy${root}`, { recursive: true });
   for (const directory of [root, `${root}/copy${root}`]) symlinkSync("/sys", `${directory}/link`);
+
   const warnings = () => run(["store"], "warn_of_links", { SCRATCH: root });
   assert.match(warnings(), `${root}/link`);
+
   mkdirSync(`${root}/copy/sys`);
   assert.is(warnings(), "");
 });

@@ -16,11 +16,14 @@ const DAY = 1440;
 test.before.each(() => {
   root = mkdtempSync(`${tmpdir()}/history-`);
   rows = [];
+
   const restic = `[ "$2" != --help ] || exit 0; echo "$@" >>${root}/calls; [ $1 != snapshots ] || cat ${root}/listing; [ $1 != restore ]`;
   const unshare = '[ $1 = --mount ] || exit 1; shift 3; exec "$@"';
-  for (const [name, text] of Object.entries({ restic, unshare, mount: "" }))
+  for (const [name, text] of Object.entries({ restic, unshare, mount: "" })) {
     writeFileSync(`${root}/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  }
 });
+
 test.after.each(() => rmSync(root, { recursive: true }));
 
 /** Adds a snapshot, whose ID is its position. `minutes` count from now. */
@@ -33,6 +36,7 @@ function add(minutes: number, tags: string, zoneHours = 0): void {
 function run(cluster: string, program: string, args: string[], variables: object = {}) {
   writeFileSync(`${root}/listing`, JSON.stringify(rows.toReversed()));
   writeFileSync(`${root}/calls`, "");
+
   const env = {
     ...{
       PATH: `${root}:${process.env["PATH"]}`,
@@ -43,16 +47,19 @@ function run(cluster: string, program: string, args: string[], variables: object
     ...{ BACKUP_DIRECTORY: `${root}/data`, BACKUP_LOCK: `${root}/lock`, RESTORE_REQUEST: `${root}/request` },
     ...{ RESTIC_CACHE_DIR: `${root}/cache`, ...variables },
   };
+
   const script = `export PROGRAM_PID=$$\n${programText(program)}`;
   const result = spawnSync("sh", ["-ec", script, "backup", ...args], { env, encoding: "utf8" });
   return { ...result, calls: readFileSync(`${root}/calls`, "utf8") };
 }
 
 const list = (cluster = "c"): Snapshot[] => snapshotsIn(run(cluster, "store", ["list"]).stdout);
+
 const order = (): string =>
   list()
     .map(({ id }) => id)
     .join("");
+
 const expiring = (cluster: string): string =>
   /--tag=(\S+)/.exec(run(cluster, "save", ["expire", "1", "--keep-last=1"]).calls)![1]!;
 
@@ -60,8 +67,10 @@ const expiring = (cluster: string): string =>
 function save(cluster: string, stay: number): string {
   mkdirSync(`${root}/data/files`, { recursive: true });
   writeFileSync(`${root}/data.flotilla-stay`, `${stay}\n`);
+
   const { status, stderr, calls } = run(cluster, "save", ["save"]);
   assert.is(status, 0, stderr);
+
   add(0, /^backup .*--tag=app,(\S+)/m.exec(calls)![1]!);
   return stderr;
 }
@@ -85,6 +94,7 @@ test("a new cluster follows snapshots from the future, which cannot make its own
   save("b", 3);
   assert.is(order(), "01");
   assert.match(expiring("b"), /^app,stay-3,cluster-b,timeline-\d+$/);
+
   rmSync(`${root}/data`, { recursive: true });
   assert.match(run("c", "restore", ["restore"]).calls, /^restore 1 /m);
 });
@@ -118,6 +128,7 @@ test("two live clusters notice each other, and keep to their own snapshots", () 
     ["a", "b", "c"].map((cluster) => chooseSnapshot(list(cluster), "latest").id),
     ["2", "3", "3"],
   );
+
   rmSync(`${root}/data`, { recursive: true });
   const { calls } = run("a", "restore", ["restore"], { FLOTILLA_NEWEST: "4" });
   assert.match(calls, /^restore latest .*stay-4,cluster-a .*^restore 2 /ms);
@@ -126,9 +137,11 @@ test("two live clusters notice each other, and keep to their own snapshots", () 
 test("files on a new machine supersede another cluster's snapshots only with consent", () => {
   mkdirSync(`${root}/data/files`, { recursive: true });
   assert.is(run("b", "restore", ["restore"]).status, 0);
+
   add(-10, "stay-90,cluster-a,timeline-1");
   assert.is(run("b", "restore", ["restore"]).status, 1);
   assert.match(readFileSync(`${root}/request.problem`, "utf8"), "flotillactl backup restore app");
+
   writeFileSync(`${root}/data.flotilla-stay`, "");
   assert.is(run("b", "restore", ["restore"]).status, 0);
 });
@@ -136,6 +149,7 @@ test("files on a new machine supersede another cluster's snapshots only with con
 test("a replica set is empty only if its repository answers", () => {
   assert.is(run("", "store", ["stage_latest"]).stdout, "staged: empty\n");
   writeFileSync(`${root}/restic`, "#!/bin/sh\necho 'connection refused. Is there a repository' >&2; exit 1");
+
   const { status, stdout } = run("", "store", ["stage_latest"]);
   assert.equal([status, stdout], [1, ""]);
 });

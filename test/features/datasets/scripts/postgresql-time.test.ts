@@ -22,8 +22,10 @@ mkdir pgdata
 touch -d 2020-01-01 pgdata/backup_manifest
 pg_replay() { echo "$1" >&3; }
 pg_replay_until "$1" 3>&1`;
+
   const targetOf = (time) =>
     execFileSync("sh", ["-ec", script, "sh", time], { encoding: "utf8", env: { ...process.env, TZ: "UTC" } });
+
   assert.is(targetOf("2026-01-02 12:00:00.05+00"), "2026-01-02 12:00:00.050000+00:00\n");
   assert.is(targetOf("2026-01-02 13:00:00.999999999+01"), "2026-01-02 12:00:00.999999+00:00\n");
 });

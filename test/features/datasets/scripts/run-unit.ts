@@ -29,6 +29,7 @@ export function runCommand(text, [program, ...args], env) {
     timeout: 120_000,
     cwd: "/",
   };
+
   const { status, stdout, stderr } = spawnSync(program, args, options);
   return { status, said: stdout + stderr };
 }
@@ -41,5 +42,6 @@ export function runUnit(text, env, keys = ["ExecStartPre", "ExecStart", "ExecSta
     said += result.said;
     if (result.status !== 0) return { status: result.status, said };
   }
+
   return { status: 0, said };
 }

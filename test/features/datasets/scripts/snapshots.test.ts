@@ -25,6 +25,7 @@ test("a snapshot of a later placement is the newer one, whatever the clocks of t
   const row = (id: string, time: string, stay: number) => ({
     ...{ short_id: id, time, tags: ["app-redis", `stay-${stay}`] },
   });
+
   const ahead = row("aaaaaaaa", "2026-01-02T00:00:00Z", 5);
   const rows = [ahead, row("bbbbbbbb", "2026-01-01T00:00:00Z", 14)];
   assert.equal(

@@ -26,6 +26,7 @@ const service = parseUnitWith(
   "[Service]\nExecStart=/bin/a\n[X-Flotilla]\nData=/a\nDataStandby=yes\n",
   [],
 );
+
 const derive = (standby) => derivedUnitsFor(service, { paths: { directory: "/a" }, standby });
 const recordOf = ({ name, text, attachments }) => ({ name, text, files: attachments });
 const filesOf = (record) => (withSuppliedPrograms(record).record.files ?? []).map(({ text }) => text.trim());
@@ -33,33 +34,38 @@ const filesOf = (record) => (withSuppliedPrograms(record).record.files ?? []).ma
 for (const [method, program] of [
   ["restic", programText("save")],
   ["btrfs", btrfsScript().trim()],
-])
+]) {
   test(`${method}: the program is supplied and not stored, unless an older member may lead`, () => {
     const units = derive(method);
     assert.ok(JSON.stringify(units.map(recordOf)).length < 6_000);
     assert.equal(filesOf(recordOf(units[1])), [program]);
+
     const { text, attachments } = withEmbeddedPrograms(units[1]);
     assert.ok(
       method === "restic" ? text.includes(programLines("save")) : attachments[0].text === btrfsScript(),
     );
   });
+}
 
 test("every program since release 0.6.0 has a replacement", async () => {
   const releases = (await readReleases()).filter((release) => "src/backup/mirror.sh" in release);
   assert.ok(releases.length > 0);
+
   for (const release of releases) {
     assert.is(
       replacementOf(release["templates/btrfs-copy.sh"]),
       "btrfs-copy.sh",
       programHash(release["templates/btrfs-copy.sh"]),
     );
-    for (const program of ["save", "archive", "restore", "restore-archive", "mount"])
+
+    for (const program of ["save", "archive", "restore", "restore-archive", "mount"]) {
       for (const kind of kindNames) {
         const text = programLines(program, kind, release);
         const hint = `${program}.${kind}.sh has the hash ${programHash(embeddedProgram(text))}`;
         assert.equal(filesOf({ name: "a.service", text }), [programText(program, kind)], hint);
         assert.equal(filesOf({ name: "a.service", text: `${text}\nStandardInputText=edited` }), []);
       }
+    }
   }
 });
 
@@ -68,11 +74,13 @@ test("units that release 0.6.0 stored get the present programs, and keep their t
     new URL("../../../released/7967a7f-snapshot", import.meta.url),
     "utf8",
   ).split("\n");
+
   const units = new Map(
     JSON.parse(state)
       .units.map((entry) => [entry].flat().at(-1))
       .map((unit) => [unit.name, unit]),
   );
+
   const stored = units.get("flotilla-backup@over.service");
   const { record, steps } = withSuppliedPrograms(stored);
   assert.is(record.text, stored.text);
@@ -95,13 +103,16 @@ test("no script of a program replaces a function of another", () => {
   const names = (text: string) => text.match(/^\w+(?=\(\))/gm) ?? [];
   const repeated = (text: string) => names(text).filter((name, index, all) => all.indexOf(name) < index);
   assert.equal(repeated(btrfsScript()), []);
-  for (const program of programs.keys())
-    for (const kind of kindNames)
+
+  for (const program of programs.keys()) {
+    for (const kind of kindNames) {
       assert.equal(
         repeated([...new Set(programScripts(program, kind))].join("\n")),
         [],
         `${program}, ${kind}`,
       );
+    }
+  }
 });
 
 test.run();

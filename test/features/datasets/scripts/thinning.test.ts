@@ -17,6 +17,7 @@ function choose(snapshots, needed, minimum = 1, negligible = 1) {
         `${index}_1_1_${new Date(atS * 1000).toISOString()}_id_m ${role} ${bytes}\n`,
     )
     .join("");
+
   const output = execFileSync("sh", ["-c", script, "sh", needed, negligible, minimum], { input });
   return [...String(output).matchAll(/^(\d+)\S+ (\w+)$/gm)].map(([, index, effect]) => ({
     ...snapshots[index],
@@ -39,11 +40,13 @@ test("it frees what is needed and no more, and takes a pin only if the others ar
     const candidates = history.slice(0, -1).filter(({ role }) => role !== "spared");
     const chosen = choose(history, needed);
     assert.ok(sum(chosen) >= Math.min(needed, sum(candidates)));
+
     for (const { bytes, role } of chosen) {
       assert.ok(bytes > 0 && sum(chosen) - bytes < needed);
       if (role === "pinned") assert.ok(sum(candidates.filter((one) => one.role === "ordinary")) < needed);
     }
   });
+
   fc.assert(property, { numRuns: 60 });
 });
 
@@ -55,10 +58,12 @@ test("the newest and the spared snapshots stay, in any round and without sizes",
     fc.boolean(),
     (history, needed, round, isKnown) => {
       const given = isKnown ? history : history.map((one) => ({ ...one, bytes: "unknown" }));
-      for (const { atS, role } of choose(given, needed, round + 1))
+      for (const { atS, role } of choose(given, needed, round + 1)) {
         assert.ok(role !== "spared" && atS !== history.at(-1).atS);
+      }
     },
   );
+
   fc.assert(property, { numRuns: 60 });
 });
 
@@ -76,6 +81,7 @@ test("a burst is thinned before any daily snapshot, also at the end of a month",
       assert.ok(chosen.every(({ atS, effect }) => atS > fromS && effect === "thinned"));
     },
   );
+
   fc.assert(property, { numRuns: 40 });
 });
 

@@ -47,8 +47,10 @@ test("a run is skipped only if the standby already has what it would send", () =
   write("a", 9);
   assert.is(replicate(), "a");
   assert.is(replicate(), "a");
+
   write("b", 10);
   assert.is(replicate({ BACKUP_RATE: "125000" }), "ab");
+
   rmSync(replica, { recursive: true });
   assert.is(replicate(), "b", "the standby has lost it");
   assert.is(replicate({ BACKUP_COPY: "2" }), "bb", "earlier assignments do not count");
@@ -61,6 +63,7 @@ test("either machine may still have the script of release 0.8.0", async () => {
   install(btrfsScript(), released);
   write("c", 11);
   assert.match(replicate({ BACKUP_PINNED: "abcd" }), /c$/);
+
   install(released, btrfsScript());
   write("d", 12);
   assert.match(replicate(), /cd$/);

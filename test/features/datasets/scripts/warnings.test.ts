@@ -17,6 +17,7 @@ const run = (script: string, commands: string) =>
 test("without sqlite3 and python3, only the bytes of a database count as checked", () => {
   mkdirSync(`${scratch}/copy`);
   writeFileSync(`${scratch}/copy/db`, "SQLite format 3\0more");
+
   const { status, stdout, stderr } = run(
     "sqlite.sh",
     'command() { false; }; python3() { false; }; checked() { echo "$1"; }; check_sqlite',
@@ -31,6 +32,7 @@ test("snapshots that restic 0.19 cannot delete do not fail a backup, but other e
       "locks.sh",
       `remove_locks() { :; }; restic() { echo '${error}' >&2; return 3; }; with_exclusive_lock forget; echo "$output"`,
     );
+
   assert.match(forget("failed to remove one or more snapshots").stdout, /^warning: .*DataKeep=all/);
   assert.is(forget("Fatal: wrong password").status, 1);
 });

@@ -8,6 +8,7 @@ test("writes under an endless hold count as lost until the machine is confirmed 
   const { bootId } = db.state.machines.get("m1");
   const untilCs = endlessMs / 10;
   db.cutOff("m1");
+
   const terms = { maintenance: 0, until: 0, bootId, untilCs, latestCs: untilCs, termMs: endlessMs };
   await db.leader.propose({ kind: "hold", machine: "m1", terms });
   await db.pass(300_000);
@@ -18,6 +19,7 @@ test("writes under an endless hold count as lost until the machine is confirmed 
   await db.outcome(
     db.leader.propose({ kind: "confirm-dead", machine: "m1", held, operator: "root", earlyMs: 0 }),
   );
+
   assert.ok(db.state.newestData.get(unit).departure.at >= confirmedAt);
   assert.is(db.home(unit), undefined, "the loss exceeds the limit, so the service waits for consent");
 });

@@ -13,12 +13,15 @@ function scene(format = 4) {
   const { state } = cluster;
   state.format = format;
   cluster.submit({ [unit]: "", [by]: "" }, "launched");
+
   const placement = () => state.placements.get(unit);
   const stay = () => placementNumberOf(placement() ?? { generation: 0 });
+
   const held = (machine: string) => ({
     ...{ machine, bootId: `boot-of-${machine}` },
     units: [{ unit, generation: placement()?.generation ?? 0 }],
   });
+
   const place = (machine: string, at: number) => {
     const units = [{ unit, exclusive: true, resources: [] }];
     cluster.do(
@@ -27,6 +30,7 @@ function scene(format = 4) {
       at,
     );
   };
+
   return {
     ...{ ...cluster, place, placement, stay },
     again: () =>
@@ -54,10 +58,12 @@ function scene(format = 4) {
 test("a placement is the same through every start in one place, and newer in the next", () => {
   const { place, again, stay, leave } = scene();
   place("m1", 0);
+
   const first = stay();
   again();
   again();
   assert.is(stay(), first);
+
   leave("m1", 0);
   place("m2", 0);
   assert.ok(stay() > first);
@@ -79,6 +85,7 @@ test("what a restored snapshot lacks is told: from its start until the unit was 
   leave("m1", 8_200);
   place("m2", 9_000);
   run("m2", "restored");
+
   assert.equal(told(), [
     "app.service runs on machine m2 with its latest snapshot, which lacks the last 3.2 s of writes",
   ]);
@@ -90,11 +97,13 @@ test("old data do not become the newest, and that is told once", () => {
   const { place, run, leave, told, state } = scene();
   place("m1", 0);
   run("m1", "kept");
+
   const newest = state.newestData.get(unit);
   leave("m1", 0);
   place("m2", 0);
   run("m2", "stale");
   run("m2", "stale");
+
   assert.equal(told(), [
     "app.service runs on machine m2 with old data: those of its last stay are on machine m1 (192.0.2.49)",
   ]);
@@ -104,15 +113,19 @@ test("old data do not become the newest, and that is told once", () => {
 test("a decision about an earlier placement is refused; a destroyed unit is forgotten; a snapshot keeps the rest", () => {
   const { place, run, leave, stay, state, ...cluster } = scene();
   place("m1", 0);
+
   const old = stay();
   run("m1", "kept");
   assert.equal(loadState(saveState(state)).newestData, state.newestData);
+
   leave("m1", 0);
   place("m1", 0);
+
   const late = cluster.do({
     ...{ kind: "newest-data", unit, machine: "m1", stay: old, origin: "kept", isMarked: true },
   });
   assert.is(late.ok, false);
+
   cluster.do({ kind: "destroy", names: [unit], wereGlobal: [] });
   assert.is(state.newestData.size, 0);
 });

@@ -19,8 +19,11 @@ test("only machines and local containers get outside names, and never from anoth
       podman1: card("fe80::1/64"),
     } as never,
   });
-  for (const client of ["192.0.2.4", "2001:db8::4", "10.88.3.4"])
+
+  for (const client of ["192.0.2.4", "2001:db8::4", "10.88.3.4"]) {
     assert.equal(find(client), [{ host: "192.0.2.53", port: 53 }], client);
+  }
+
   for (const client of ["192.0.2.5", "10.89.0.2", "fe80::2", ""]) assert.equal(find(client), [], client);
 });
 
@@ -44,14 +47,17 @@ test("a query passes servers that are down or refuse it, and a long answer comes
     "flotilla",
     [down, refusing, outside].map(({ port }) => ({ host: "127.0.0.1", port })),
   );
+
   await down.close();
   const resolver = new Resolver({ tries: 1 });
   resolver.setServers([`127.0.0.1:${member.port}`]);
+
   const lookUp = (name: string) =>
     resolver.resolve4(name).then(
       ({ length }) => length,
       ({ code }) => code,
     );
+
   try {
     const names = ["2.flotilla", "1.example", "90.example", "nobody.example", "1.unknown"];
     assert.equal(await Promise.all(names.map(lookUp)), [2, 1, 90, "ENOTFOUND", "ESERVFAIL"]);

@@ -22,14 +22,18 @@ async function scene(units: Readonly<Record<string, string>>, ...machines: reado
   const cluster = await leading(...machines);
   const directory = createDirectory(cluster.replica);
   if (Object.keys(units).length > 0) await cluster.start(units);
+
   const members = new Map([["192.0.2.49", "harbour.12345"]]);
   const look = (host: string) => lookUp(cluster.leader, directory, members, host);
+
   const told = (host: string): string => {
     const found = look(host);
     return found.kind === "found" ? found.places.map(({ address }) => address).join(" ") : found.kind;
   };
+
   const addressOf = (unit: string) =>
     cluster.replica.state.machines.get(cluster.home(unit) ?? "")?.address ?? "";
+
   return { ...cluster, look, told, addressOf };
 }
 
@@ -39,18 +43,23 @@ test("a unit is where it is active, and nowhere else", async () => {
     "m1",
     "m2",
   );
+
   const first = addressOf("web.service");
   assert.is(told("web"), first);
   assert.is(told("nobody"), "none");
+
   const machine = machines[home("web.service") ?? ""];
   machine?.become("web.service", "failed");
   assert.is(told("web"), "");
+
   machine?.become("web.service", "active");
   assert.is(told("web"), first);
+
   void requests.move("web.service", undefined, "move");
   await pass(3_000);
   assert.is.not(addressOf("web.service"), first);
   assert.is(told("web"), addressOf("web.service"));
+
   await requests.destroy(["web.service"], "destroy");
   await pass(1_000);
   assert.is(told("web"), "none");
@@ -61,12 +70,15 @@ test("an unhealthy unit leaves, and one that was not asked yet is unknown", asyn
   const { told, machines, pass, addressOf } = await scene({ "web.service": checked }, "m1");
   const machine = machines["m1"];
   assert.is(told("web"), addressOf("web.service"));
+
   machine?.sick.set("80", { kind: "bad", reason: "refused" });
   await pass(5_000);
   assert.is(told("web"), "");
+
   machine?.sick.clear();
   await pass(2_000);
   assert.is(told("web"), addressOf("web.service"));
+
   if (machine) machine.link.checkHealth = () => new Promise(() => {});
   machine?.become("web.service", "failed");
   machine?.become("web.service", "active");
@@ -78,10 +90,12 @@ test("a machine that is not reached: unknown until it is lost, nowhere then", as
   const young = { ...leader, controllers: new Map() };
   assert.equal(lookUp(young, createDirectory(replica), new Map(), "web"), { kind: "unknown" });
   assert.equal(lookUp(young, createDirectory(replica), new Map(), "m1.machines"), { kind: "unknown" });
+
   machines["m1"]?.link.close();
   await pass(500);
   assert.is(replica.state.machines.get("m1")?.status, "suspect");
   assert.is(told("web"), "unknown");
+
   await pass(10_000);
   assert.is(replica.state.machines.get("m1")?.status, "lost");
   assert.is(told("web"), "");
@@ -95,6 +109,7 @@ test("instances have names of their own, and one together; ports come along", as
   assert.is(told("redis-1"), both[0]);
   assert.is(told("2.redis"), both[1]);
   assert.equal(new Set(told("redis").split(" ")), new Set(both));
+
   const found = look("1.redis");
   assert.equal(found.kind === "found" && found.ports, [
     { name: "redis", port: 1, protocol: "tcp" },
@@ -115,6 +130,7 @@ test("a unit's own name comes first, and a name that two have leads nowhere", as
   const { told, addressOf, requests, pass } = await scene(units, "m1", "m2", "m3", "m4");
   assert.is(told("db"), addressOf("db.service"));
   assert.is(told("a-b"), "");
+
   await requests.destroy(["a_b.service"], "destroy");
   await pass(1_000);
   assert.is(told("a-b"), addressOf("a.b.service"));
@@ -132,10 +148,13 @@ test("machines, by their names, after all that they were found by before", async
   const { told, requests } = await scene({}, "m1", "m2", "m3");
   const enrol = (id: string, name: string) => requests.enrol({ ...machine(id), name }, `${id} ${name}`);
   await enrol("m2", "Web.1");
+
   const second = told("web-1.machines");
   assert.is(second, machine("m2").address);
+
   await enrol("m3", "web-1");
   assert.is(told("web-1.machines"), "");
+
   await enrol("m3", "m1");
   assert.is(told("m1.machines"), machine("m1").address);
   assert.is(told("web-1.machines"), second);
@@ -146,14 +165,17 @@ test("a role is a name, told of the instance that has it, and of the last one wh
   const units = { "redis@1.service": text, "redis@2.service": text, "solo.service": service };
   const { told, machines, home, addressOf, pass, look } = await scene(units, "m1", "m2");
   const [one, two] = ["redis@1.service", "redis@2.service"];
+
   const is = (unit: string, role: string) => {
     const { link } = machines[home(unit) ?? ""] ?? {};
-    if (link)
+    if (link) {
       link.checkHealth = async (check) =>
         check.kind === "redis" && check.role === role
           ? { kind: "good" }
           : { kind: "bad", reason: "it is not" };
+    }
   };
+
   is(one, "master");
   is(two, "replica");
   await pass(1_000);
@@ -164,6 +186,7 @@ test("a role is a name, told of the instance that has it, and of the last one wh
   await pass(600);
   assert.is(told("redis-master"), addressOf(two));
   assert.is(told("redis-replica"), "");
+
   const silent = machines[home(two) ?? ""]?.link;
   if (silent) silent.checkHealth = async () => ({ kind: "bad", reason: "late", isSilent: true });
   is(one, "replica");
@@ -178,13 +201,16 @@ test("a process whose restart waits for a failed unit stays checked and in DNS",
     { "db.service": service, "web.service": web(80) },
     "m1",
   );
+
   let listening = 80;
   machines.m1.link.checkHealth = async ({ port }) =>
     port === listening ? { kind: "good" } : { kind: "bad", reason: "refused" };
+
   machines.m1.become("db.service", "failed");
   await start({ "web.service": web(81) });
   await pass(30_000);
   assert.is(told("web"), addressOf("web.service"));
+
   listening = undefined;
   await pass(30_000);
   assert.is(told("web"), "");

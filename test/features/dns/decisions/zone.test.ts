@@ -6,10 +6,13 @@ import type { Found } from "../../../../src/features/dns/decisions.ts";
 import { query, type TypeName } from "./query.ts";
 
 const redis = { name: "redis", protocol: "tcp", port: 6379 } as const;
+
 const place = (number: number, address = `192.0.2.${number}`) => ({
   ...{ address, machine: `m${number}.machines`, ports: [redis] },
 });
+
 const appRedis: Found = { kind: "found", places: [place(1)], ports: [redis] };
+
 const hosts: Readonly<Record<string, Found>> = {
   "app-redis": appRedis,
   web: { kind: "found", places: [place(1), place(2, "2001:db8::2"), place(3)], ports: [] },
@@ -17,6 +20,7 @@ const hosts: Readonly<Record<string, Found>> = {
   lost: { kind: "unknown" },
   "1.redis": { kind: "found", places: [place(2)], ports: [] },
 };
+
 const names = Object.fromEntries(Object.entries(rcodes).map(([name, code]) => [code, name]));
 
 /** `ok A 192.0.2.1`, or what else it is. */
@@ -26,8 +30,10 @@ async function ask(name: string, type: TypeName = "A", zone = "flotilla"): Promi
     return hosts[host] ?? { kind: "none" };
   });
   assert.ok(answers.every((record) => !("ttl" in record) || record.ttl === 1));
+
   const isTold = rcode === rcodes.ok || rcode === rcodes.nothing;
   assert.is(authorities.length, Number(isTold && answers.length === 0));
+
   const told = answers.map((record) => {
     if (record.type === "SRV") return `SRV ${record.data.port} ${record.data.target}`;
     return `${record.type} ${"data" in record ? record.data : ""}`;
@@ -54,8 +60,10 @@ test("NODATA for what is there without being up, or is of another kind", async (
     ["_tcp.app-redis.flotilla", "SRV"],
     ["_redis._tcp.app-redis.flotilla", "A"],
     ["_redis._tcp.down.flotilla", "SRV"],
-  ] as const)
+  ] as const) {
     assert.is(await ask(name, type), "ok", `${name} ${type}`);
+  }
+
   assert.match(await ask("flotilla", "SOA"), /^ok SOA/);
 });
 
@@ -70,8 +78,9 @@ test("NXDOMAIN for what is not", async () => {
     "_x._y._z.app-redis.flotilla",
     "a b.flotilla",
     "_redis._tcp.flotilla",
-  ])
+  ]) {
     assert.is(await ask(name, "SRV"), "nothing", name);
+  }
 });
 
 test("SRV names ports and the machines that serve them", async () => {
@@ -82,10 +91,13 @@ test("SRV names ports and the machines that serve them", async () => {
 });
 
 test("foreign zones and classes are refused, and nobody is asked about them", async () => {
-  for (const name of ["example.org", "flotilla.example.org", "myflotilla", "."])
+  for (const name of ["example.org", "flotilla.example.org", "myflotilla", "."]) {
     assert.is(await ask(name), "refused", name);
+  }
+
   assert.is(await ask("app-redis.prod.example.org", "A", "prod.example.org"), "ok A 192.0.2.1");
   assert.is(await ask("app-redis.flotilla", "A", "prod.example.org"), "refused");
+
   const chaos = { ...query("app-redis.flotilla"), class: 3 };
   assert.is((await answer(chaos, "flotilla", async () => appRedis)).rcode, rcodes.refused);
 });

@@ -13,18 +13,22 @@ function scene(besides: Partial<ResolverState> = {}) {
   const machine = fakeMachine("m1");
   const { link, files, active, done } = machine;
   active.set(service, "active");
+
   let read: string | undefined;
   let isKeptToLinks = false;
   const { restart, keepToLinks } = link;
+
   link.keepToLinks = async (isKept) => {
     await keepToLinks(isKept);
     isKeptToLinks = isKept;
   };
+
   link.restart = async (unit) => {
     const result = await restart(unit);
     if (result === "done") read = files.get(path);
     return result;
   };
+
   link.askResolver = async () => ({
     ...{
       isServedByLinks: true,
@@ -37,6 +41,7 @@ function scene(besides: Partial<ResolverState> = {}) {
     servers: [...(besides.servers ?? []), ...(read ? ["192.0.2.1", "192.0.2.2", "192.0.2.3"] : [])],
     domains: [...(besides.domains ?? []), ...(read ? ["~flotilla"] : [])],
   });
+
   const point = () => pointResolver(link, names).catch((error) => error.code);
   return { ...machine, point, done, isPointed: () => read !== undefined };
 }
@@ -46,6 +51,7 @@ test("a resolver is pointed at the members, for their zone only, once", async ()
   active.set(service, "inactive");
   assert.is(await point(), false, "no resolver runs there");
   assert.equal(done, []);
+
   active.set(service, "active");
   assert.is(await point(), true);
   assert.match(
@@ -62,6 +68,7 @@ test("where the connection broke before the restart, that is made up for", async
   const { results, point, isPointed } = scene();
   results.set(`restart ${service}`, "failed");
   assert.is(await point(), "resolver-failed");
+
   results.clear();
   assert.is(await point(), true);
   assert.ok(isPointed());
@@ -73,10 +80,12 @@ test("a machine whose other names would suffer is left as it is, and let go if i
     { isServedByLinks: false },
     { isBypassed: true, isQueried: false },
   ];
+
   for (const hindrance of hindrances) {
     const { link, files, done, point } = scene(hindrance);
     assert.is(await point(), "resolver-taken");
     assert.equal(done, []);
+
     files.set(path, resolverFile(names));
     await link.keepToLinks(true);
     done.length = 0;
@@ -91,6 +100,7 @@ test("a machine keeps its own global settings, and gets a relay", async () => {
     const { files, done, point } = scene(settings);
     assert.is(await point(), true);
     assert.equal(done.splice(0), ["start relay"]);
+
     files.set(path, resolverFile(names));
     await point();
     assert.equal(done, ["remove", `restart ${service}`, "start relay"]);
@@ -104,6 +114,7 @@ test("the relay stops when the global servers are gone", async () => {
       servers: ["127.0.0.55:7453"],
       isServedByLinks,
     });
+
     await point();
     assert.equal([done[0], isPointed()], ["stop relay", isServedByLinks]);
   }

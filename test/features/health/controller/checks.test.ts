@@ -5,17 +5,22 @@ import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const unit = "web.service";
+
 const text = (lines: string) =>
   `[Service]\nExecStart=/bin/web\n[X-Flotilla]\nHealthCheck=tcp:80\nHealthInterval=1s\nHealthStartPeriod=0\n${lines}`;
+
 const ill = { kind: "bad", reason: "nobody listens" } as const;
 
 /** A cluster with the unit running, and words for how it is. */
 async function running(lines: string, ...machines: readonly string[]) {
   const cluster = await leading(...machines);
   await cluster.start({ [unit]: text(lines) });
+
   const { leader, replica, home } = cluster;
+
   const onEach = (run: (machine: (typeof cluster.machines)[string]) => void) =>
     Object.values(cluster.machines).forEach(run);
+
   return {
     ...cluster,
     health: () => viewUnit(leader, unit)?.health?.status,
@@ -30,16 +35,20 @@ async function running(lines: string, ...machines: readonly string[]) {
 test("a unit that runs is asked, and becomes unhealthy and healthy again", async () => {
   const { health, sicken, mend, pass, replica, leader, home, kinds } = await running("", "m1", "m2");
   assert.is(health(), "healthy");
+
   sicken();
   await pass(1_500);
   assert.is(health(), "healthy");
+
   await pass(2_500);
   assert.is(health(), "unhealthy");
   assert.is(replica.state.ailments.get(unit)?.reason, "nobody listens");
   assert.is(loadState(saveState(replica.state)).ailments.get(unit)?.machine, home(unit));
+
   await pass(60_000);
   assert.is(replica.state.failures.size, 0);
   assert.is(leader.remedies.outlook(unit).problem, undefined);
+
   mend();
   await pass(2_000);
   assert.is(health(), "healthy");
@@ -55,9 +64,11 @@ test("OnUnhealthy=restart starts it anew, ever later, until the limit", async ()
     "m1",
   );
   assert.is(startsOn("m1"), 1);
+
   sicken();
   await pass(20_000);
   assert.is.not(startsOn("m1"), 1);
+
   await pass(120_000);
   assert.is(startsOn("m1"), 4);
   assert.is(replica.state.failures.get(unit)?.length, 4);
@@ -65,11 +76,13 @@ test("OnUnhealthy=restart starts it anew, ever later, until the limit", async ()
   assert.is(health(), "unhealthy");
   assert.is(home(unit), "m1");
   assert.is(replica.state.rests.size, 0);
+
   await pass(4_000_000);
   leader.remedies.look([unit]);
   await pass(20_000);
   assert.is(startsOn("m1"), 4, "it is left as it is until somebody starts it");
   assert.match(leader.remedies.outlook(unit).problem ?? "", /failed 4 times within an hour/);
+
   mend();
   await pass(10_000);
   sicken();
@@ -87,6 +100,7 @@ test("a restart that helps is the end of it", async () => {
       return before(name);
     };
   }
+
   sicken();
   await pass(60_000);
   assert.is(startsOn("m1"), 2);
@@ -122,6 +136,7 @@ test("what fails while it is unhealthy is left to OnFailure=, though its start c
     "m1",
     "m2",
   );
+
   const first = home(unit) ?? "";
   sicken();
   while (!kinds().includes("unhealthy")) await pass(100);
@@ -153,10 +168,12 @@ test("restarts for its health count against the limit of its moves", async () =>
     "m1",
     "m2",
   );
+
   const first = home(unit) ?? "";
   sicken();
   await pass(120_000);
   assert.is(replica.state.failures.get(unit)?.length, 4);
+
   machines[first]?.become(unit, "failed");
   await pass(60_000);
   assert.is(home(unit), first);
@@ -178,6 +195,7 @@ test("a pause does not use up the start period", async () => {
   machines["m1"]?.sick.set("80", ill);
   await pass(6_000);
   assert.is(leader.healthChecks.of(unit)?.health, "starting");
+
   await pass(10_000);
   assert.is(leader.healthChecks.of(unit)?.health, "unhealthy");
 });
@@ -189,9 +207,11 @@ test("what does not run, and what says no HealthCheck=, is not asked", async () 
     asked++;
     return { kind: "good" };
   };
+
   await cluster.start({ "plain.service": "[Service]\nExecStart=/bin/plain\n" });
   await cluster.pass(60_000);
   assert.is(asked, 0);
+
   await cluster.start({ [unit]: text("") });
   await cluster.requests.desire([unit], "loaded", "load");
   await cluster.pass(1_000);
@@ -207,11 +227,14 @@ test("a unit that has recovered while nobody reached its machine is not restarte
   const { cutOff, clock, machines, pass, sicken, kinds, health } = cluster;
   sicken();
   while (!kinds().includes("unhealthy")) await pass(10);
+
   // Its lease is renewed once more, so that it is not lost at once.
   Object.assign(machines["m1"]!.link, { reading: { machineCs: 0, receivedAtMs: clock.now() } });
   await pass(300);
+
   const reachAgain = cutOff("m1");
   await pass(1_000);
+
   const { done } = reachAgain();
   await pass(20_000);
   assert.not.ok(kinds().includes("lost"));

@@ -39,10 +39,12 @@ const cases: readonly (readonly [what: string, lengthsMs: number[], waitMs: numb
     true,
   ],
 ];
-for (const [what, lengthsMs, waitMs, isFailing] of cases)
+
+for (const [what, lengthsMs, waitMs, isFailing] of cases) {
   test(`a service that ${what} ${isFailing ? "keeps" : "does not keep"} ending`, () => {
     assert.is(isCrashLoop(rowOf(lengthsMs, waitMs)), isFailing);
   });
+}
 
 test("what kept ending is steady once it has run for longer than all of that", () => {
   assert.is(steadyMs(rowOf(Array(5).fill(4 * second), 100)), 20 * second);

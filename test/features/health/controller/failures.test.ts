@@ -17,9 +17,12 @@ async function flaky(lines: string, machines: readonly string[], broken: readonl
       return result;
     };
   }
+
   await cluster.start({ [unit]: policy(lines) });
+
   const startsOn = (id: string) =>
     cluster.machines[id]?.done.filter((step) => step === `start ${unit}`).length ?? 0;
+
   return { ...cluster, startsOn, mend: () => isBroken.clear() };
 }
 
@@ -41,6 +44,7 @@ test("each machine is tried, ever later, until the limit is reached; a person be
     all,
     all,
   );
+
   await pass(120_000);
   assert.is(
     all.map(startsOn).reduce((a, b) => a + b),
@@ -50,12 +54,15 @@ test("each machine is tried, ever later, until the limit is reached; a person be
     all.map((id) => startsOn(id) > 0),
     [true, true, true],
   );
+
   const rest = replica.state.rests.get(unit);
   assert.is(rest?.kind, "given-up");
   assert.match(rest?.reason ?? "", /failed 4 times/);
+
   const last = home(unit);
   await pass(600_000);
   assert.is(home(unit), last);
+
   mend();
   await requests.desire([unit], "launched", "again");
   await pass(1_000);
@@ -72,6 +79,7 @@ test("OnFailure=stay leaves it failed, also when it is moved", async () => {
   await pass(5_000);
   assert.is(home(unit), "m1");
   assert.is(replica.state.rests.get(unit)?.kind, "given-up");
+
   void requests.move(unit, "m2", "move");
   await pass(5_000);
   assert.is(home(unit), "m2");
@@ -96,40 +104,47 @@ test("a unit that runs once is done when its start is, and is not started again 
   const cluster = await leading("m1", "m2");
   await cluster.start({ "once.service": "[Service]\nType=oneshot\nExecStart=/bin/once\n" });
   assert.is(cluster.replica.state.rests.get("once.service")?.kind, "done");
+
   void cluster.requests.move("once.service", "m2", "move");
   await cluster.pass(5_000);
   assert.is(cluster.home("once.service"), "m2");
   assert.not.ok(cluster.machines["m2"]?.done.includes("start once.service"));
+
   cluster.machines["m2"]?.become("once.service", "inactive");
   await cluster.requests.desire(["once.service"], "launched", "again");
   await cluster.pass(1_000);
   assert.ok(cluster.machines["m2"]?.done.includes("start once.service"));
 });
 
-for (const exclusive of ["no", "yes"])
+for (const exclusive of ["no", "yes"]) {
   test(`a timer's job that was started by hand is left to the timer after a move (Exclusive=${exclusive})`, async () => {
     const { start, requests, pass, machines, home } = await leading("m1", "m2");
     await start({
       "job.service": `[Service]\nType=oneshot\nExecStart=/bin/job\n[X-Flotilla]\nExclusive=${exclusive}\n`,
       "job.timer": "[Timer]\nOnCalendar=daily\n",
     });
+
     void requests.move("job.timer", "m2", "move");
     await pass(5_000);
     assert.is(home("job.service"), "m2");
+
     const steps = machines.m2.done.filter((step) => /^(start|gate) job/.test(step));
     assert.not.ok(steps.includes("start job.service"));
     assert.ok(steps.includes("start job.timer"));
     assert.is(steps.includes("gate job.service"), exclusive === "yes");
   });
+}
 
 test("a client that waits for news of the unit is told that it could not be moved", async () => {
   const { pass, leader } = await flaky("OnFailure=move\n", ["m1"], ["m1"]);
   assert.is(leader.failures.outlook(unit).problem, undefined);
+
   let isTold = false;
   const { watchers } = leader;
   void watchers.changed([unit], watchers.revision(), new AbortController().signal).then(() => {
     isTold = true;
   });
+
   await pass(2_000);
   assert.match(leader.failures.outlook(unit).problem ?? "", /there is no other machine/);
   assert.ok(isTold);

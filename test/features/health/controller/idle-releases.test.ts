@@ -5,8 +5,10 @@ import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const [app, db] = ["app.service", "db.service"];
+
 const service = (version, more = "") =>
   `[Service]\nExecStart=/bin/app ${version}\nStateDirectory=app\n[X-Flotilla]\nMaxDataLoss=infinity\nHealthCheck=tcp:80\n${more}`;
+
 const database = "[Service]\nExecStart=/bin/db\n";
 
 /** Begins a release whose checks fail. `counters` gives a unit's totals from the time and the number of checks. */
@@ -14,12 +16,14 @@ async function release(counters, more = "", others = {}) {
   const { start, pass, machines, leader } = await leading("m1", "m2", "m3");
   await start({ [app]: service(1, more), [db]: database });
   await pass(2_000);
+
   const world = { checks: 0, isHealthy: false };
   for (const { link } of Object.values(machines)) {
     link.checkHealth = async () => {
       world.checks++;
       return world.isHealthy ? { kind: "good" } : { kind: "bad", reason: "HTTP 500" };
     };
+
     link.readActivity = async (units) =>
       new Map(
         units.map((unit) => {
@@ -29,6 +33,7 @@ async function release(counters, more = "", others = {}) {
         }),
       );
   }
+
   await start({ [app]: service(2, more), ...others });
   return { pass, world, view: () => viewUnit(leader, app)! };
 }
@@ -45,15 +50,17 @@ for (const [what, counters, more] of [
     requires,
   ],
   ["has a busy neighbour", ({ unit, s }) => unit === db && { cpuMs: 900 * s }],
-] as const)
+] as const) {
   test(`a late release is rolled back if it ${what}`, async () => {
     const { pass, view } = await release(counters, more);
     await pass(140_000);
     assert.ok(view().trial);
     assert.match(runProblem(view())!.detail!, "flotillactl rollback app.service");
+
     await pass(50_000);
     assert.match(view().undone!.reason, /HTTP 500.*no work for 2 min/);
   });
+}
 
 for (const [what, counters, more, others] of [
   ["computes", ({ s }) => ({ cpuMs: 50 * s })],
@@ -75,15 +82,17 @@ for (const [what, counters, more, others] of [
   ],
   ["cannot be measured", () => assert.unreachable("no /proc")],
   ["has AutoRollback=no", () => {}, "AutoRollback=no\n"],
-] as const)
+] as const) {
   test(`a late release is left to finish if it ${what}`, async () => {
     const { pass, view, world } = await release(counters, more, others);
     await pass(300_000);
     assert.ok(view().trial);
+
     world.isHealthy = true;
     await pass(75_000);
     assert.equal([view().trial, view().undone, view().health?.status], [undefined, undefined, "healthy"]);
   });
+}
 
 test("a release that becomes healthy during the last pause of its checks is kept", async () => {
   const { pass, view, world } = await release(ofChecks);
@@ -106,8 +115,10 @@ test("a release whose check passes is rolled back if its port stays closed", asy
 
 test("an idle release of a global service with data is rolled back too", async () => {
   const { start, pass, machines, leader } = await leading("m1", "m2");
+
   const global = (port) =>
     `${database}StateDirectory=app\n[X-Fleet]\nGlobal=yes\n[X-Flotilla]\nPort=http:${port}\n`;
+
   await start({ [app]: global(80) });
   for (const { link } of Object.values(machines)) Object.assign(link, closedPorts);
   await start({ [app]: global(81) });

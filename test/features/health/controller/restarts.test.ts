@@ -17,18 +17,22 @@ async function dying(lines: string, machines: readonly string[], broken: readonl
   const isBroken = new Set(broken);
   const { replica, leader, home, pass } = cluster;
   await cluster.start({ [unit]: `${service}[X-Flotilla]\n${lines}` });
+
   const events = (kind: string) => replica.state.events.filter((event) => event.kind === kind);
+
   /** Lets it die so often, wherever it is. */
   const die = async (times: number, lastsMs = 2_000) => {
     for (let i = 0; i < times; i++) {
       const machine = cluster.machines[home(unit) ?? ""];
       await pass(lastsMs);
       if (!isBroken.has(home(unit) ?? "") || machine?.active.get(unit) !== "active") continue;
+
       machine.become(unit, "auto-restart");
       await pass(100);
       if (machine.active.get(unit) === "auto-restart") machine.become(unit, "active");
     }
   };
+
   return { ...cluster, die, events, health: () => viewUnit(leader, unit)?.health };
 }
 
@@ -36,15 +40,18 @@ test("a service that dies every 2 s is unhealthy until it runs steadily, without
   const { die, events, health, pass, replica } = await dying("", ["m1", "m2"], ["m1", "m2"]);
   await die(5);
   assert.is(health(), null);
+
   await die(2);
   assert.is(health()?.status, "unhealthy");
   assert.match(
     health()?.reason ?? "",
     /^failed 5 times within 1\d s on [\d.]+; systemd keeps restarting it$/,
   );
+
   await die(20);
   assert.is(events("unhealthy").length, 1);
   assert.is(replica.state.failures.size, 0);
+
   await pass(20_000);
   assert.is(events("healthy").length, 1);
   assert.is(health(), null);
@@ -53,17 +60,21 @@ test("a service that dies every 2 s is unhealthy until it runs steadily, without
 test("a service is shown as crashing from its second crash, also while it starts again", async () => {
   const { leader, machines, pass } = await dying("", ["m1"], []);
   const states = [];
+
   const note = async (state, ms) => {
     machines.m1.become(unit, state);
     await pass(ms);
+
     const view = viewUnit(leader, unit);
     states.push(serviceStateOn(view, view.observed[0]));
   };
+
   for (let crashes = 1; crashes <= 2; crashes++) {
     machines.m1.become(unit, "auto-restart", undefined, { crash: { result: "exit-code", status: 3 } });
     await pass(100);
     await note("activating", 12_000);
   }
+
   await note("active", 2_000);
   await note("active", 20_000);
   assert.equal(states, ["starting", "crashing", "crashing", "running"]);
@@ -73,9 +84,11 @@ test("what is stopped fails no more", async () => {
   const { die, health, requests, pass } = await dying("", ["m1"], ["m1"]);
   await die(8);
   assert.is(health()?.status, "unhealthy");
+
   await requests.desire([unit], "loaded", "stop");
   await pass(1_000);
   assert.is(health(), null);
+
   await requests.desire([unit], "launched", "start");
   await pass(1_000);
   assert.is(health(), null);
@@ -84,6 +97,7 @@ test("what is stopped fails no more", async () => {
 test("OnFailure=move moves it to where it runs", async () => {
   const { die, home, replica, health } = await dying("OnFailure=move\n", ["m1", "m2"], ["m1"]);
   if (home(unit) !== "m1") throw new Error("it was to begin on m1");
+
   await die(12);
   assert.is(home(unit), "m2");
   assert.is(health(), null);
@@ -98,6 +112,7 @@ test("where it fails everywhere it moves as often as OnFailureLimit= says, and i
   const { die, home, events, leader, replica } = await dying("OnFailure=move\nOnFailureLimit=2\n", all, all);
   await die(60);
   assert.is(events("moving").length, 2);
+
   const last = home(unit);
   await die(60);
   assert.is(home(unit), last);
@@ -127,11 +142,14 @@ test("a worker that ends well after each job is none", async () => {
   const cluster = await dying("OnFailure=move\n", ["m1", "m2"], ["m1", "m2"]);
   const { checkHealth } = cluster.machines["m1"]!.link;
   const asked: HealthCheck[] = [];
-  for (const { link } of Object.values(cluster.machines))
+
+  for (const { link } of Object.values(cluster.machines)) {
     link.checkHealth = async (check, limitMs) => {
       asked.push(check);
       return check.kind === "exec" ? { kind: "bad", reason: "exit status 1" } : checkHealth(check, limitMs);
     };
+  }
+
   await cluster.die(30);
   assert.is(cluster.events("unhealthy").length, 0);
   assert.ok(asked.length > 0 && asked.length <= 6, `asked ${asked.length} times`);
@@ -141,21 +159,28 @@ test("a worker that ends well after each job is none", async () => {
 test("a global unit that keeps failing on one machine is told with that, until it is destroyed", async () => {
   const { start, pass, machines, leader, replica, requests } = await leading("m1", "m2");
   await start({ [unit]: `${service}[X-Fleet]\nGlobal=true\n` });
+
   const health = () => viewUnit(leader, unit)?.health;
-  for (let i = 0; i < 8; i++)
+  for (let i = 0; i < 8; i++) {
     for (const state of ["auto-restart", "active"]) {
       machines["m2"]!.become(unit, state);
       await pass(1_000);
     }
+  }
+
   assert.is(health()?.status, "unhealthy");
   assert.is(replica.state.events.findLast(({ kind }) => kind === "unhealthy")?.machine, "m2");
+
   await pass(20_000);
   assert.is(health(), null);
-  for (let i = 0; i < 8; i++)
+
+  for (let i = 0; i < 8; i++) {
     for (const state of ["auto-restart", "active"]) {
       machines["m1"]!.become(unit, state);
       await pass(1_000);
     }
+  }
+
   assert.is(replica.state.ailments.get(unit)?.machine, "m1");
   await requests.destroy([unit], "destroy");
   await pass(1_000);
@@ -165,19 +190,22 @@ test("a global unit that keeps failing on one machine is told with that, until i
 for (const [format, steadyMs] of [
   [13, 300_000],
   [14, 30_000],
-])
+]) {
   test(`the next leader ends a crash loop after a run of ${steadyMs} ms (format ${format})`, async () => {
     const { die, leader, clock, pass, health, events, replica } = await dying("", ["m1"], ["m1"]);
     replica.state.format = format;
     await die(8, 6_000);
     leader.restarts.end();
+
     const next = createCrashLoopDetector({ ...leader, clock, log: silentLog });
     next.look([unit]);
     await pass(steadyMs - 2_000);
     assert.is(health()?.status, "unhealthy");
+
     await pass(4_000);
     assert.is(health(), null);
     assert.is(events("healthy").length, 1);
   });
+}
 
 test.run();

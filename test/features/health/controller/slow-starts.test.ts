@@ -8,8 +8,10 @@ import { leading } from "../../../core/leader/leading.ts";
 
 const db = "shop-db.service";
 const data = "StateDirectory=db\n[X-Flotilla]\nMaxDataLoss=infinity\n";
+
 const service = (own: string, options = ""): string =>
   `[Service]\nExecStart=/bin/db\n${own}[X-Flotilla]\nHealthCheck=tcp:80\n${options}`;
+
 const container = (own: string, more = ""): string =>
   `[Unit]\nX-ComposeProject=shop\nX-ComposeService=db\n${more}${service(own, "HealthStartPeriod=30s\n")}`;
 
@@ -27,19 +29,21 @@ async function open() {
   };
 }
 
-for (const remedy of ["restart", "move"])
+for (const remedy of ["restart", "move"]) {
   test(`OnUnhealthy=${remedy} acts on a service with data only once it has been healthy`, async () => {
     const { start, pass, view, starts, failChecks, passChecks } = await open();
     failChecks();
     await start({ [db]: service(data, `OnUnhealthy=${remedy}\n`) });
     await pass(60_000);
     assert.equal([starts(), view().health?.code], [1, "slow-start"]);
+
     passChecks();
     await pass(2_000);
     failChecks();
     await pass(60_000);
     assert.is(starts(), 2);
   });
+}
 
 test("a late release is rolled back only without data, or with the user's limit", async () => {
   for (const [text, state, isRolledBack] of [
@@ -89,6 +93,7 @@ test("systemd's default timeout is lifted only for a service with data", async (
 test("a slow start does not revert a move, and the user can move it again", async () => {
   const { start, pass, requests, home, view, failChecks } = await open();
   await start({ [db]: service(data) });
+
   const first = home(db);
   const moving = requests.move(db, undefined, "away");
   failChecks();
@@ -98,36 +103,43 @@ test("a slow start does not revert a move, and the user can move it again", asyn
   assert.equal([view().movingTo, view().health?.code], [null, "slow-start"]);
 });
 
-for (const options of ["", "OnFailure=move\n"])
+for (const options of ["", "OnFailure=move\n"]) {
   test(`a failing client moves its group only after the database has recovered ${options}`, async () => {
     const { start, pass, home, host, cutOff, failChecks, passChecks } = await open();
     const web = `[Unit]\nRequires=${db}\n[Service]\nExecStart=/bin/web\n[X-Flotilla]\n${options}`;
     await start({ [db]: service(data), "web.service": web });
+
     const first = home(db)!;
     cutOff(first);
     failChecks();
     while ((home(db) ?? first) === first) await pass(500);
     await pass(500);
+
     const second = home(db);
     host().become("web.service", "failed");
     await pass(50_000);
     assert.is(home(db), second);
+
     passChecks();
     await pass(15_000);
     assert.is.not(home(db), second);
   });
+}
 
 test("a new leader tells a slow start from an old process that has just begun to fail", async () => {
   const { start, pass, leader, replica, failChecks } = await open();
   failChecks();
   await start({ [db]: service(data) });
+
   const ask = (ageMs: number): boolean => {
     const now = leader.situation();
     const placement = replica.state.placements.get(db)!;
     const units = now.machines.get(placement.machine)!.units!;
     units.noteState({ ...units.of(db).state!, sinceUs: 0 });
+
     return wasHealthy({ ...now, electedMs: now.nowMs, wallMs: ageMs }, placement);
   };
+
   assert.equal([ask(5_000), ask(900_000)], [false, true]);
   await pass(20_000);
   assert.not.ok(ask(900_000));
@@ -138,8 +150,10 @@ test("service_started is met by a container that is not healthy or has failed", 
     const { start, host, starts } = await open();
     await start({ [db]: container("") });
     host().become(db, state);
+
     const after = (line: string): string =>
       `[Unit]\nX-ComposeProject=shop\n${line}[Service]\nExecStart=/bin/app\n[X-Flotilla]\nAfter=${db}\n`;
+
     await start({ "shop-a.service": after(`X-ComposeAfterStart=${db}\n`), "shop-b.service": after("") });
     assert.equal([starts("shop-a.service"), starts("shop-b.service")], [1, 0]);
   }

@@ -16,10 +16,13 @@ test("spans of time are systemd's", () => {
     ["1min 30s", 90_000],
     ["1.5s", 1_500],
     ["2h", 7_200_000],
-  ] as const)
+  ] as const) {
     assert.is(parseTimeSpan(text), ms, text);
-  for (const text of ["", "s", "-1", "5 parsecs", "5s,", "s5"])
+  }
+
+  for (const text of ["", "s", "-1", "5 parsecs", "5s,", "s5"]) {
     assert.is(parseTimeSpan(text), undefined, text);
+  }
 });
 
 test("four kinds of checks", () => {
@@ -28,6 +31,7 @@ test("four kinds of checks", () => {
   assert.equal(parseCheck("http:8080/ready?full=1"), { kind: "http", port: 8080, path: "/ready?full=1" });
   assert.equal(parseCheck("redis:6379"), { kind: "redis", port: 6379 });
   assert.equal(parseCheck("exec:test -e /run/x"), { kind: "exec", command: "test -e /run/x" });
+
   for (const text of [
     "",
     "tcp",
@@ -37,8 +41,9 @@ test("four kinds of checks", () => {
     "http:80/a b",
     "http:80/a\r\nX: y",
     "udp:53",
-  ])
+  ]) {
     assert.is(parseCheck(text), undefined, text);
+  }
 });
 
 test("defaults, specifiers and what a template leaves open", () => {
@@ -55,6 +60,7 @@ test("defaults, specifiers and what a template leaves open", () => {
   });
   assert.is(optionsOf("HealthCheck=redis:%i\nHealthRetries=2", "app@.service").health, undefined);
   assert.is(optionsOf("").health, undefined);
+
   const all =
     "HealthCheck=tcp:1\nHealthInterval=1s\nHealthTimeout=100ms\nHealthRetries=1\nHealthStartPeriod=0\nOnUnhealthy=move";
   assert.equal(optionsOf(all).health, {
@@ -78,8 +84,9 @@ test("mistakes are errors", () => {
     ["HealthCheck=tcp:1\nOnUnhealthy=reboot", /invalid value: OnUnhealthy=reboot/],
     ["OnUnhealthy=restart", /without HealthCheck=/],
     ["HealthCheck=tcp:1\n[X-Fleet]\nGlobal=yes", /cannot be used with Global=/],
-  ] as const)
+  ] as const) {
     assert.throws(() => optionsOf(lines, "app.service"), message);
+  }
 });
 
 test.run();

@@ -17,6 +17,7 @@ test("a role is a name and a check", () => {
     kind: "exec",
     command: "/usr/bin/am-i it",
   });
+
   for (const wrong of [
     "master",
     "redis:6379",
@@ -25,8 +26,9 @@ test("a role is a name and a check", () => {
     "up tcp:80",
     "-a redis:1",
     "",
-  ])
+  ]) {
     assert.is(parseRole(wrong), undefined, wrong);
+  }
 });
 
 test("a unit may have several, each name once, and an empty line takes them back", () => {

@@ -33,6 +33,7 @@ test("what an answer says, once its first line is whole", () => {
     const result = judgeAnswer(check, answer);
     return result && (result.kind === "good" ? "good" : result.reason);
   };
+
   assert.is(verdict(http, "HTTP/1.1 2"), undefined);
   assert.is(verdict(http, "HTTP/1.1 204 No Content\r\n"), "good");
   assert.is(verdict(http, "HTTP/1.0 302 Found\r\n"), "good");
@@ -57,6 +58,7 @@ test("a command has a time limit, and says nothing", () => {
     assert.is(error, undefined, "the command or its child outlived the time limit");
     return [status ?? signal, stdout + stderr];
   };
+
   assert.equal(run("echo much; echo more >&2; exit 3", 5_000), [3, ""]);
   assert.equal(run("test 1 = 1", 5_000), [0, ""]);
   assert.ok([137, "SIGKILL"].includes(run("sleep 60 & sleep 60", 200)[0] as string));
@@ -69,6 +71,7 @@ test("why a port could not be asked", () => {
       at: "m1",
       cause: Object.assign(new Error(message), { reason }),
     });
+
   assert.is(describeRefusal(refusal(2, "Connection refused")), "cannot open port 80: Connection refused");
 });
 
@@ -78,12 +81,15 @@ test("what sshd refuses counts against a port, but a refused session is no answe
     exec: (_command: string, opened: (error: Error) => void) => opened(refused),
     forwardOut: (...asked: unknown[]) => (asked[4] as (error: Error) => void)(refused),
   } as unknown as Client;
+
   const life = createLifetime();
   const clock = createVirtualClock();
   const connection = { client, user: "root", at: "m1", clock, life };
   const checking = checkHealth(connection, { kind: "exec", command: "true" }, 1_000);
+
   await new Promise(setImmediate);
   await clock.advance(10_000);
+
   const command = await checking;
   assert.is(command.kind, "unable");
   assert.match(command.kind === "good" ? "" : command.reason, /MaxSessions/);
@@ -97,15 +103,19 @@ test("without forwarding, a command asks the port", async () => {
     forwards++;
     asked[4](Object.assign(new Error("open failed"), { reason: 1 }));
   };
+
   let respond = (_socket) => {};
   const server = createServer((socket) => socket.on("error", () => {}).once("data", () => respond(socket)));
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   const { port } = server.address();
+
   const ask = async (check, response, limitMs = 30_000) => {
     respond = (socket) => (response === undefined ? socket.end() : socket.write(response));
     const result = await checkHealth(connection, { ...check, port }, limitMs);
     return `${result.kind} ${result.reason ?? ""}`.replace(String(port), "P").trim();
   };
+
   try {
     assert.is(await ask({ kind: "tcp" }), "good");
     assert.is(await ask(http, "HTTP/1.1 200 OK\r\n"), "good");
@@ -117,6 +127,7 @@ test("without forwarding, a command asks the port", async () => {
   } finally {
     server.close();
   }
+
   assert.is(await ask({ kind: "tcp" }), "bad cannot open port P: Connection refused");
   assert.is(forwards, 1);
 });
@@ -124,12 +135,15 @@ test("without forwarding, a command asks the port", async () => {
 test("a failure is put down to a snapshot only if its pause has not ended before", async () => {
   const directory = mkdtempSync(`${tmpdir()}/flotilla-`);
   const lock = `${directory}/web-pause`;
+
   const isPaused = async (endS: number) => {
     writeFileSync(lock, "");
     utimesSync(lock, 0, Date.now() / 1000 + endS);
+
     const check = { kind: "exec", command: "false" };
     return (await checkHealth(localLogin(), check, 30_000, [`${directory}/other`, lock])).isPaused;
   };
+
   try {
     // The last one is what a clock that was set back leaves.
     assert.equal(
@@ -151,14 +165,17 @@ test("no more at once than the limit, in order, whatever fails", async () => {
   const began: number[] = [];
   let running = 0;
   let most = 0;
+
   const work = (number: number) => async () => {
     began.push(number);
     most = Math.max(most, ++running);
     await new Promise((resolve) => setTimeout(resolve, 2));
     running--;
     if (number === 1) throw new Error("one");
+
     return number;
   };
+
   const done = await Promise.allSettled([0, 1, 2, 3, 4].map((number) => inTurn(work(number))));
   assert.equal(began, [0, 1, 2, 3, 4]);
   assert.is(most, 2);
@@ -171,6 +188,7 @@ test("no more at once than the limit, in order, whatever fails", async () => {
 test("of a redis that is asked for its role, the first word of the answer counts", () => {
   const as = (role: "master" | "replica", answer: string) =>
     judgeAnswer({ kind: "redis", port: 6379, role }, answer);
+
   const master = "*3\r\n$6\r\nmaster\r\n:3129659\r\n*0\r\n";
   const slave = "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:9000\r\n$9\r\nconnected\r\n:3167038\r\n";
   assert.is(questionOf({ kind: "redis", port: 1, role: "master" }), "ROLE\r\n");

@@ -23,6 +23,7 @@ const run = async (script, words, env = process.env) =>
 async function listening(use) {
   const server = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
   await once(server, "listening");
+
   const { port } = server.address();
   await use(port).finally(() => server.close());
   return port;
@@ -33,6 +34,7 @@ test("a listener is found with its process", async () => {
   writeFileSync(`${directory}/systemctl`, "#!/bin/sh\necho MainPID=$PPID\necho ControlGroup=\n", {
     mode: 0o755,
   });
+
   const env = { ...process.env, PATH: `${directory}:${process.env.PATH}` };
   await listening(async (port) => {
     const found = parseListeners(await run("listeners.sh", ["app.service", String(port)], env));
@@ -54,8 +56,10 @@ test("loopback is recognized in both address families", () => {
     "00000000000000000000000000000000": false,
     B80D012000000000000000000100007F: false,
   };
-  for (const [address, isLoopback] of Object.entries(addresses))
+
+  for (const [address, isLoopback] of Object.entries(addresses)) {
     assert.is(parseListeners(`socket 80 ${address}`)[0].isLoopback, isLoopback, address);
+  }
 });
 
 test("a connection is opened, or fails with the reason", async () => {

@@ -4,20 +4,25 @@ import { FlotillaError } from "../../../../src/util/error.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
+
 const group = {
   "redis.service": "[Unit]\nRequiresMountsFor=/srv/d\n[Service]\nExecStart=/bin/redis\n",
   "srv-d.mount": "[Mount]\nWhat=/dev/d\nWhere=/srv/d\nType=ext4\n",
 };
+
 const pinned = `${service}[X-Fleet]\nMachineID=m1\n`;
 
 async function drained(units: Readonly<Record<string, string>>) {
   const cluster = await leading("m1", "m2");
   await cluster.start(units);
+
   let key = 0;
+
   const drain = async (machine: string, isDrained = true) => {
     await cluster.requests.setDrained(machine, isDrained, `drain-${++key}`);
     await cluster.pass(100);
   };
+
   return { ...cluster, drain, progress: (id: string) => cluster.leader.drains.progress(id) };
 }
 
@@ -26,20 +31,24 @@ test("groups leave a drained machine one after the other, and nothing comes to i
     ...group,
     "x.service": service,
   });
+
   const from = home("redis.service") ?? "";
   const to = from === "m1" ? "m2" : "m1";
   await drain(from);
   await pass(10_000);
   assert.equal(progress(from), { left: 0, moving: null, stuck: [] });
+
   for (const unit of ["redis.service", "srv-d.mount", "x.service"]) {
     assert.is(home(unit), to);
     assert.is(machines[to]?.active.get(unit), "active");
     assert.is.not(machines[from]?.active.get(unit), "active");
   }
+
   assert.not.match(logged.join("\n"), "could not move");
   await start({ "y.service": service });
   assert.is(home("y.service"), to);
   assert.is(leader.drains.progress(to), undefined);
+
   await drain(from, false);
   await start({ "z.service": service });
   assert.is(home("z.service"), from);
@@ -50,10 +59,12 @@ test("what cannot move stays with the reason, and goes as soon as it can", async
   const { drain, pass, home, progress, start } = await drained({ "pinned.service": pinned });
   await drain("m1");
   await pass(5_000);
+
   const { left, stuck } = progress("m1")!;
   assert.is(left, 1);
   assert.match(stuck[0]?.reason ?? "", /pinned\.service requires machine m1/);
   assert.is(home("pinned.service"), "m1");
+
   await start({ "pinned.service": service });
   await pass(10_000);
   assert.is(home("pinned.service"), "m2");
@@ -66,18 +77,22 @@ test("what does not become active elsewhere comes back to the drained machine, a
   let isBroken = true;
   const other = machines[from === "m1" ? "m2" : "m1"]!;
   const { start } = other.link;
+
   other.link.start = async (unit) => {
     const result = await start(unit);
     if (isBroken) other.become(unit, "failed");
     return result;
   };
+
   await drain(from);
   await pass(30_000);
   assert.is(home("x.service"), from);
   assert.match(progress(from)?.stuck[0]?.reason ?? "", /did not become active on .* and was moved back/);
+
   const starts = other.done.filter((step) => step === "start x.service").length;
   await pass(120_000);
   assert.is(other.done.filter((step) => step === "start x.service").length, starts);
+
   isBroken = false;
   await drain(from);
   await pass(10_000);
@@ -102,15 +117,18 @@ test("a unit counts as moving until it runs on its new machine, however long tha
   const other = machines[from === "m1" ? "m2" : "m1"]!;
   const { start } = other.link;
   let finish = () => {};
+
   other.link.start = (unit) =>
     unit === "x.service"
       ? new Promise<void>((resolve) => (finish = resolve)).then(() => start(unit))
       : start(unit);
+
   await drain(from);
   for (const ms of [10_000, 200_000]) {
     await pass(ms);
     assert.equal([progress(from)?.left, progress(from)?.moving], [0, "x.service"]);
   }
+
   finish();
   await pass(5_000);
   assert.is(progress(from)?.moving, null);
@@ -121,6 +139,7 @@ test("a move that a restart has outdated is tried again at once", async () => {
   const from = home("x.service");
   const { propose } = leader;
   let moves = 0;
+
   leader.propose = async (command, ...rest) => {
     if (command.kind === "move" && ++moves === 1) {
       throw new FlotillaError("stale-decision", "the placements changed");

@@ -18,6 +18,7 @@ async function rebooting(units: Readonly<Record<string, string>> = {}) {
   const cluster = await leading("m1", "m2", "m3");
   const { machines, replica, requests, pass } = cluster;
   await cluster.start(units);
+
   let key = 0;
   const down = (id: string) => machines[id]?.done.filter((step) => step.startsWith("reboot ")).length ?? 0;
   return {
@@ -41,6 +42,7 @@ test("one machine goes down after the other, each empty, and the next one only w
   const { order, pass, home, down, reboot, turn, round, machines } = await rebooting({
     "x.service": service,
   });
+
   const first = home("x.service") ?? "";
   const others = ["m1", "m2", "m3"].filter((id) => id !== first);
   const order1 = [first, ...others];
@@ -51,10 +53,13 @@ test("one machine goes down after the other, each empty, and the next one only w
   assert.is.not(home("x.service"), first);
   assert.is(machines[home("x.service") ?? ""]?.active.get("x.service"), "active");
   assert.equal(others.map(down), [0, 0]);
+
   await reboot(first);
   assert.is(turn(), others[0]);
+
   await reboot(others[0] ?? "");
   assert.is(turn(), others[1]);
+
   await reboot(others[1] ?? "");
   assert.is(turn(), undefined);
   assert.equal(round()?.done, order1);
@@ -66,22 +71,27 @@ test("a reboot waits until its address is withdrawn, and then for UpstreamTTL=",
   const { order, pass, down, machines, start } = await rebooting();
   let published = "";
   let isReachable = true;
+
   machines["m1"]!.link.setUpstreams = async (_, text) => {
     if (!isReachable) throw new Error("the name server does not answer");
     published = text;
   };
+
   await start({
     "web.service": `${service}[X-Fleet]\nGlobal=yes\n[X-Flotilla]\nPort=https:443\n`,
     "dns.service": `${pinned}[X-Flotilla]\nUpstream=WEB=web.service\nUpstreamTTL=60\n`,
   });
+
   await pass(70_000);
   assert.is(published.split(" ").length, 3);
+
   isReachable = false;
   await order(["m2"]);
   await pass(70_000);
   isReachable = true;
   await pass(55_000);
   assert.equal([published.split(" ").length, down("m2")], [2, 0]);
+
   await pass(40_000);
   assert.is(down("m2"), 1);
 });
@@ -94,9 +104,11 @@ test("a unit that no machine takes stops it, unless it may be interrupted", asyn
   assert.is(turn(), undefined);
   assert.equal([down("m1"), down("m2")], [0, 0]);
   assert.is(home("p.service"), "m1");
+
   await order(["m1"], true);
   await pass(10_000);
   assert.is(down("m1"), 1);
+
   await reboot("m1");
   assert.is(machines["m1"]?.active.get("p.service"), "active");
   assert.equal(round()?.done, ["m1"]);
@@ -110,9 +122,11 @@ test("a machine that does not come back stops it", async () => {
   await pass(600_000);
   assert.is(turn(), "m1");
   assert.is(down("m2"), 0);
+
   await pass(400_000);
   assert.match(round()?.stopped ?? "", "machine m1 did not come back after its reboot");
   assert.is(turn(), undefined);
+
   await pass(60_000);
   assert.is(down("m2"), 0);
 });
@@ -120,11 +134,13 @@ test("a machine that does not come back stops it", async () => {
 test("a machine that refuses stops it, and only those that need it are planned", async () => {
   const { order, pass, round, machines, leader, turn } = await rebooting();
   machines["m2"]!.needs.reboot = "a new kernel";
+
   const planned = await leader.reboots.plan(["m1", "m2", "m3"], true);
   assert.equal(
     planned.map(({ machine, need }) => [machine.id, need]),
     [["m2", "a new kernel"]],
   );
+
   machines["m2"]!.needs.refusal = "Access denied";
   await order(["m2", "m1"]);
   await pass(5_000);
@@ -136,6 +152,7 @@ test("what is not well already is said at once", async () => {
   const { order, machines, home, pass, round } = await rebooting({ "x.service": service });
   machines[home("x.service") ?? ""]?.become("x.service", "failed");
   await pass(100);
+
   const error = await order(["m1"]).catch((error) => error);
   assert.is(error.code, "not-well");
   assert.match(error.message, "x.service failed");
@@ -147,11 +164,13 @@ test("a machine that has rebooted meanwhile is not rebooted again; what is cance
   await order(["m1", "m2", "m3"]);
   await pass(5_000);
   assert.is(turn(), "m1");
+
   await reboot("m2", "other");
   await reboot("m1");
   assert.is(turn(), "m3");
   assert.is(down("m2"), 0);
   assert.equal(round()?.done, ["m1", "m2"]);
+
   await reboot("m3");
   await order(["m1", "m2"]);
   await pass(5_000);
@@ -166,8 +185,10 @@ test("a machine that has rebooted meanwhile is not rebooted again; what is cance
 test("the leader hands over before its machine goes down, and no majority is ever risked", async () => {
   const { order, leader, replica } = await rebooting();
   const hostOf = (id: string) => replica.state.machines.get(id)?.address;
+
   const voters = (...ids: readonly string[]): Voter[] =>
     ids.map((id) => ({ id, host: hostOf(id), isLeader: id === "m1", status: "up" }));
+
   const factsOf = (voters: readonly Voter[]) => ({
     voters,
     checks: { healthChecks: { of: () => undefined } },
@@ -176,16 +197,21 @@ test("the leader hands over before its machine goes down, and no majority is eve
     wasSent: () => false,
     volumes: leader.syncVolumes.reboots,
   });
+
   const decide = (voters: readonly Voter[]) => decideReboot(leader.situation(), factsOf(voters));
+
   const obstacle = (id: string, voters: readonly Voter[]) =>
     rebootObstacle(leader.situation(), factsOf(voters), replica.state.machines.get(id)!);
+
   await order(["m1"]);
   assert.equal(decide(voters("m1", "m2", "m3")), { task: { do: "hand-over" } });
+
   const command = { kind: "reboot-turn", machine: "m1", bootId: "boot-of-m1", isLock: false };
   assert.equal(decide(voters("m2", "m3")), { task: { do: "propose", command } });
   assert.match(obstacle("m1", voters("m1", "m2")) ?? "", "would lose quorum");
   assert.match(obstacle("m1", voters("m1")) ?? "", "would lose quorum");
   assert.is(obstacle("m3", voters("m1")), undefined);
+
   const [first, ...others] = voters("m1", "m2", "m3");
   assert.is(obstacle("m1", [{ ...first!, status: "behind" }, ...others]), "member m1 is behind");
 });
@@ -209,6 +235,7 @@ test("a reboot waits for the running job of a timer", async () => {
     { replace: false },
     "job",
   );
+
   await start({ "job.timer": "[Timer]\nOnCalendar=daily\n" });
   const host = home("job.service");
   machines[host].become("job.service", "activating");
@@ -216,6 +243,7 @@ test("a reboot waits for the running job of a timer", async () => {
   await pass(200_000);
   assert.equal([down(host), machines[host].active.get("job.service")], [0, "activating"]);
   assert.match(leader.reboots.waitsFor(replica.state.machines.get(host)), "job.service is still running");
+
   machines[host].become("job.service", "inactive");
   await pass(10_000);
   assert.is(down(host), 1);
@@ -227,6 +255,7 @@ test("a reboot waits for an inhibitor lock", async () => {
   await order(["m1"]);
   await pass(60_000);
   assert.is(leader.reboots.waitsFor(replica.state.machines.get("m1")), inhibited);
+
   delete machines.m1.needs.refusal;
   await pass(31_000);
   assert.is(leader.reboots.stepOf(replica.state.rebootTurn), "rebooting");

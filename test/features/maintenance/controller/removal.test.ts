@@ -14,40 +14,50 @@ async function scene(setup = {}) {
     helperOptions: "FailoverDelay=60s",
     ...setup,
   });
+
   const steps: string[] = [];
+
   const record = (id: string) => {
     const { link, active, become } = cluster.machines[id];
     const { start, stop } = link;
     link.markData = async () => (id === "m1" ? "kept" : "restored");
+
     link.stop = (name) => {
       if (name === unit && active.get(unit) === "active") steps.push("stop");
       return stop(name);
     };
+
     link.start = async (name) => {
       if (name === unit) steps.push(id === "m1" ? "start on m1" : "start elsewhere");
       if (name !== saver) return start(name);
+
       steps.push("backup");
       const run = { startedAtMs: cluster.clock.wall(), isGood: true };
       become(name, "activating");
       await new Promise((resolve) => cluster.clock.after(300, resolve));
       become(name, "inactive", run);
+
       return "done";
     };
   };
+
   Object.keys(cluster.machines).forEach(record);
 
   const remove = () => cluster.outcome(cluster.requests.removeMachine("m1", cluster.key()));
+
   const expectHandover = () => {
     assert.equal(steps.slice(-3), ["stop", "backup", "start elsewhere"]);
     assert.is(cluster.machines[cluster.home(unit)].active.get(unit), "active");
     assert.not(cluster.state.machines.has("m1"));
   };
+
   return { ...cluster, steps, record, remove, expectHandover };
 }
 
 test("a reachable machine hands its service over after a final backup", async () => {
   const { remove, pass, expectHandover } = await scene();
   assert.is(await remove(), "ok");
+
   await pass(20_000);
   expectHandover();
 });
@@ -116,6 +126,7 @@ test("a service without a final backup is refused at once, and kept if its machi
   const reconnect = cutOff("m1");
   await pass(10_000);
   assert.is(await remove(), "ok");
+
   const { active } = reconnect();
   await pass(120_000);
   assert.equal([home(unit), active.get(unit), state.machines.has("m1")], ["m1", "active", true]);
@@ -139,6 +150,7 @@ async function lostWhileWaiting() {
   const { requests, state, key, outcome, remove, pass, cutOff } = cluster;
   for (const id of ["m2", "m3"]) await outcome(requests.setDrained(id, true, key()));
   await remove();
+
   const reconnect = cutOff("m1");
   await pass(30_000);
   assert.is(state.machines.get("m1")?.status, "lost");
@@ -179,6 +191,7 @@ test("a service on a local mount holds it up until it is stopped", async () => {
     "srv.mount": "[Mount]\nWhat=/dev/sdb\nWhere=/srv\n[X-Flotilla]\nAccess=local\n",
     "app.service": "[Unit]\nRequiresMountsFor=/srv\n[Service]\nExecStart=/bin/x\n",
   });
+
   const id = home("app.service");
   await requests.removeMachine(id, "remove");
   await pass(60_000);

@@ -27,18 +27,22 @@ test("the plan shows every move that the rolling reboot makes", () =>
       false,
       "reboot",
     );
+
     const homes = Object.fromEntries(names.map((name) => [name, home(name)]));
     for (const { machine, groups } of steps) {
       const isDown = () => machines[machine.id].done.some((step) => step.startsWith("reboot "));
       for (let seconds = 0; seconds < 200 && !isDown(); seconds++) await pass(1_000);
       assert.ok(isDown(), leader.reboots.obstacle(replica.state.machines.get(machine.id)));
+
       for (const { units, to } of groups) homes[units[0]] = to.id;
       assert.equal(names.map(home), Object.values(homes));
+
       cutOff(machine.id);
       await pass(10_000);
       machines[machine.id] = fakeMachine(machine.id, `next-of-${machine.id}`);
       machines[machine.id].active.set(leaseTarget, "active");
     }
+
     assert.is(steps.flatMap(({ groups }) => groups).length, 4, "only the first machine's unit moves twice");
   }));
 
@@ -46,6 +50,7 @@ test("a service's standby reboots before its machine", () =>
   withCluster(async ({ replica, home }, plan) => {
     const unit = names.find((name) => home(name) === "m1");
     replica.state.newestData.set(unit, { machine: "m1", copy: { machine: "m3" } });
+
     assert.equal(
       (await plan()).map(({ machine }) => machine.id),
       ["m2", "m3", "m1"],

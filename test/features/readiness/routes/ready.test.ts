@@ -13,15 +13,19 @@ async function told(
   machines = ["m1", "m2", "m3"],
 ) {
   const cluster = await served(machines);
-  for (const { link } of Object.values(cluster.machines))
+  for (const { link } of Object.values(cluster.machines)) {
     Object.defineProperty(link, "reading", {
       get: () => ({ machineCs: 0, receivedAtMs: cluster.clock.now() }),
     });
+  }
+
   await cluster.start(units);
   await cluster.pass(2_000);
+
   const before = cluster.replica.snapshot();
   const { json } = await cluster.ask("GET", path);
   assert.is(cluster.replica.snapshot(), before);
+
   const answer = readyAnswer.parse(json);
   await cluster.end();
   return { answer, text: describeReady(answer, cluster.clock.wall()).join("\n") };
@@ -81,18 +85,22 @@ test("what fails already does not survive, though another machine would take it"
     "fine.service": service,
     "left.service": `${service}[X-Flotilla]\nOnFailure=stay\n`,
   });
+
   const ask = async () => {
     const answer = readyAnswer.parse((await cluster.ask("GET", "/v1/ready")).json);
     return { lost: [...lostIn(answer)], text: describeReady(answer, 0).join("\n"), answer };
   };
+
   assert.equal((await ask()).lost, []);
   const fail = (unit: string, machine = "") => cluster.machines[machine]?.become(unit, "failed");
   fail("all.service", "m2");
   for (const unit of ["broken.service", "left.service"]) fail(unit, cluster.home(unit));
   await cluster.pass(2_000);
   assert.is(cluster.replica.state.rests.get("left.service")?.kind, "given-up");
+
   const { lost, text, answer } = await ask();
   assert.equal(lost.sort(), ["all.service", "broken.service", "left.service"]);
+
   const groups = answer.machines.flatMap((machine) => machine.groups);
   assert.is(groups.find(({ units }) => units.includes("broken.service"))?.survives, false);
   assert.match(text, /^3 of 4 services would not survive the loss of any one machine/);
@@ -114,13 +122,16 @@ test("machines are asked whether they could make the mounts that they would get"
     "mnt-db.mount": "[Mount]\nWhat=/dev/sdb\nWhere=/mnt/db\n",
     "db.service": `[Unit]\nRequiresMountsFor=/mnt/db\n${service}`,
   });
+
   const ask = async (query = "") => {
     const { json } = await cluster.ask("GET", `/v1/ready${query}`);
     const answer = readyAnswer.parse(json);
     return { lost: lostIn(answer).size, text: describeReady(answer, 0).join("\n") };
   };
+
   assert.is((await ask()).lost, 0);
   cluster.machines["m2"]?.unmountable.set("mnt-db.mount", "/dev/sdb is missing");
+
   const { lost, text } = await ask();
   assert.is(lost, 1);
   assert.match(text, /\n {4}cannot mount mnt-db\.mount on m2\/192\.0\.2\.50: \/dev\/sdb is missing/);
@@ -139,6 +150,7 @@ m1/192.0.2.49: its units would stay down
   no failover target: a.service
     there is no other machine`,
   );
+
   const cluster = await served(["m1"]);
   assert.is((await cluster.ask("GET", "/v1/ready?machine=m9")).status, 404);
   await cluster.end();
@@ -159,9 +171,12 @@ test("the API turns a maintenance on and off, and nothing survives a loss meanwh
   const cluster = await served(["m1", "m2"]);
   await cluster.start({ "a.service": service });
   assert.is((await cluster.ask("POST", "/v1/maintenance", { body: { durationMs: 60_000 } })).json.isOn, true);
+
   await cluster.pass(1_000);
+
   const holding = async () =>
     (await cluster.ask("GET", "/v1/maintenance")).json.machines.map((one) => one.isHolding);
+
   assert.equal(await holding(), [true, true]);
   const answer = readyAnswer.parse((await cluster.ask("GET", "/v1/ready")).json);
   assert.equal([...lostIn(answer)], ["a.service"]);
@@ -174,6 +189,7 @@ test("the API turns a maintenance on and off, and nothing survives a loss meanwh
     "maintenance-invalid",
   );
   assert.is((await cluster.ask("DELETE", "/v1/maintenance")).json.isOn, false);
+
   await cluster.pass(1_000);
   assert.equal(await holding(), [false, false]);
   await cluster.end();

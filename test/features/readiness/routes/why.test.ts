@@ -10,12 +10,14 @@ const service = "[Service]\nExecStart=/bin/x\n";
 async function told(cluster: ServedCluster, unit: string, journal: readonly string[] = []): Promise<string> {
   const { json } = await cluster.ask("GET", `/v1/units/${unit}/why`);
   const answer = whyAnswer.parse(json);
+
   const explainWith = (change: object) =>
     explain(
       { ...answer, stays: answer.stays.map((entry) => ({ ...entry, ...change })) },
       journal,
       cluster.clock.wall(),
     );
+
   const lines = explainWith({});
   assert.equal(explainWith({ reason: "reworded" }), lines);
   assert.equal(
@@ -23,6 +25,7 @@ async function told(cluster: ServedCluster, unit: string, journal: readonly stri
     lines,
     "as from release 0.6.0",
   );
+
   return lines.slice(0, lines.indexOf("Recent events:")).join("\n");
 }
 
@@ -36,8 +39,10 @@ test("each unit is explained in sentences, with the commands to go on", async ()
     "mnt-db.mount": "[Mount]\nWhat=/dev/sdb\nWhere=/mnt/db\n",
     "none.service": `${service}[X-Fleet]\nMachineMetadata=disk=ssd\n`,
   });
+
   await cluster.ask("POST", "/v1/units", { body: { units: [{ name: "idle.service", text: service }] } });
   await cluster.pass(120_000);
+
   const all = await Promise.all(
     ["all", "db", "here", "late", "none", "idle"].map((name) => told(cluster, `${name}.service`)),
   );
@@ -79,6 +84,7 @@ idle.service is not scheduled, because it has not been started.
     flotillactl start idle.service
 Eligible machines: m1/192.0.2.49, m2/192.0.2.50, m3/192.0.2.51.`,
   );
+
   await cluster.end();
 });
 
@@ -88,6 +94,7 @@ test("a unit that fails shows the end of its journal, and one that was moved whe
   await cluster.ask("POST", "/v1/move", { body: { name: "web.service" } });
   await cluster.pass(20_000);
   cluster.machines[cluster.home("web.service") ?? ""]?.become("web.service", "failed");
+
   assert.is(
     await told(cluster, "web.service", ["no such file"]),
     `web.service has failed on m2/192.0.2.50, where it has been for 20 s (failed, failed).
@@ -100,6 +107,7 @@ It left m1/192.0.2.49 because it was moved manually.
 Other eligible machines: m1/192.0.2.49. Running units are not rebalanced automatically.
     flotillactl move web.service 192.0.2.49`,
   );
+
   await cluster.end();
 });
 
@@ -108,6 +116,7 @@ test("while its machine is away, the sentences say what can be done", async () =
   await cluster.start({ "web.service": `${service}[X-Flotilla]\nExclusive=yes\n` });
   cluster.cutOff("m1");
   await cluster.pass(100);
+
   assert.is(
     (await told(cluster, "web.service")).replace(/expires in [\d.]+ s/, "expires in N s"),
     `The state of web.service is unknown: m1/192.0.2.49 is unreachable. If the machine is powered off, confirm this to fail over without waiting.
@@ -124,9 +133,11 @@ Other eligible machines: m2/192.0.2.50. Running units are not rebalanced automat
 test("a machine that is up but unusable is not called unreachable", async () => {
   const cluster = await served(["m1", "m2"]);
   await cluster.start({ "web.service": "[Service]\nExecStart=/bin/x\n" });
+
   const { json } = await cluster.ask("GET", "/v1/units/web.service/why");
   await cluster.end();
   json.unit.observed[0].active = "unknown";
+
   const text = explain({ ...json, machineProblem: "/run is full" }, [], 0).join("\n");
   assert.match(text, "is up, but cannot be used: /run is full");
   assert.not.match(text, /confirm-dead|not rebalanced/);
@@ -145,6 +156,7 @@ test("a taken port is the reason for a waiting unit, and a shared one is pointed
   const withPort = (port: number) => `${service}[X-Flotilla]\nPort=http:${port}\n`;
   await cluster.start({ "a.service": withPort(80), "b.service": withPort(81), "c.service": withPort(80) });
   assert.match(await told(cluster, "c.service"), "m1: Port=: c.service needs port 80, which a.service uses");
+
   // Release 0.5.0 accepted this.
   const units = [{ name: "b.service", text: withPort(80), hash: "" }];
   await cluster.leader.propose({ kind: "submit", units, replace: true, again: [], wereGlobal: [] });

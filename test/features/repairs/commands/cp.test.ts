@@ -20,6 +20,7 @@ cluster.machines = [{ ...machines[0], address: "127.0.0.1" }];
 const directories = [{ machine: machines[0], path: `${root}/saved`, role: "set-aside", isFound: true }];
 cluster.routes.set("GET /v1/datasets", () => ({ datasets: [{ directories, unchecked: [] }] }));
 test.before.each(() => shell("rm -rf to; mkdir to"));
+
 test.after(async () => {
   await cluster.stop();
   await client.remove();
@@ -29,6 +30,7 @@ test.after(async () => {
 async function copyOut(path: string, target = "to") {
   const rest = path.replace(/\/\.?$/, "");
   cluster.routes.set("GET /v1/units/web.service/saved-path", () => ({ dataset: "web.service", rest }));
+
   const { exitCode, stderr } = await runClient(
     client.file,
     ["cp", "--from", "set-aside", `web:${path}`, `${root}/${target}`],
@@ -41,25 +43,29 @@ async function copyOut(path: string, target = "to") {
   return stderr;
 }
 
-for (const [path, expected] of Object.entries({ "/dir/": "to/dir/file", "/dir/.": "to/file" }))
+for (const [path, expected] of Object.entries({ "/dir/": "to/dir/file", "/dir/.": "to/file" })) {
   test(`a copy of ${path} gives ${expected}`, async () => {
     await copyOut(path);
     assert.is(shell("find to -type f"), expected);
   });
+}
 
 testUnless(missing("sqlite3"))(
   "cp warns about SQLite's logs, and the guide's recipe keeps every row",
   async () => {
     shell(`mkdir live; sqlite3 live/app.db 'PRAGMA journal_mode=WAL' 'CREATE TABLE t(n)' 'PRAGMA wal_checkpoint' \
     'INSERT INTO t VALUES (1), (2)' '.system cp -R live saved/data'`);
+
     const rows = () => shell("sqlite3 to/app.db 'PRAGMA integrity_check' 'SELECT count(*) FROM t'");
     assert.match(await copyOut("/data/app.db"), "Warning: the copy lacks app.db-wal");
     assert.is(rows(), "ok\n0");
+
     shell("echo stale >to/app.db-journal");
     assert.match(await copyOut("/data/."), /^Warning: app.db-journal remains[^\n]*\nCopied/m);
 
     shell("rm to/*");
     assert.not.match(await copyOut("/data", "to/saved"), "Warning");
+
     shell(`cd to; ${readFileSync("docs/guides/troubleshooting.md", "utf8").match(/^sqlite3 .*/m)[0]}`);
     assert.equal([shell("ls to"), rows()], ["app.db\nsaved", "ok\n2"]);
   },

@@ -8,6 +8,7 @@ import { buildClient, runClient } from "../../../cli/flotillactl.ts";
 import { sshServer } from "../../../cli/ssh-server.ts";
 
 const [m1, m2] = machines;
+
 const find = (unit: object, given?: string) => () =>
   machineFor({ name: "a.service", observed: [], ...unit } as unknown as UnitView, machines, given);
 
@@ -26,14 +27,18 @@ test("a command needs one service on one machine", () => {
 const [client, cluster, server] = await Promise.all([buildClient(), FakeCluster.start(), sshServer()]);
 cluster.machines = [{ ...m1!, address: "127.0.0.1", port: server.port, hostKey: server.hostKey }];
 cluster.add("blog-db.service", "[Service]\nExecStart=/bin/db\n");
+
 // A leader of release 0.7.0 answers like this, and commands must still run.
 cluster.routes.set("POST /v1/repairs", () => new FlotillaError("not-found", "no such resource: /v1/repairs"));
+
 const ctl = (...args: string[]) =>
   runClient(client.file, ["--ssh-identity-file", server.identity, ...args], {
     endpoint: cluster.endpoint,
     env: { HOME: server.home },
   });
+
 test.before(async () => assert.is((await ctl("start", "blog-db")).exitCode, 0));
+
 test.after(async () => {
   server.end();
   await cluster.stop();
@@ -73,11 +78,12 @@ for (const [line, message] of Object.entries({
   "cp --from latest a blog-db:/a": "only copies out",
   "cp /no/such blog-db:/a": "no such file",
   "cp blog-db:/a /no/such": "/no does not exist",
-}))
+})) {
   test(`${line} is refused before any login`, async () => {
     assert.match((await ctl(...line.split(" "))).stderr, message);
     assert.equal(server.commands, []);
   });
+}
 
 test("a missing command or a misplaced option is refused before any login", async () => {
   assert.match((await ctl("exec", "blog-db")).stderr, "no command given");
@@ -99,8 +105,10 @@ test("cp warns if the named directory has the current data, and not the lost wri
     { machine: m1, path: "/data", role: "newest", isFound: true },
     { machine: m1, path: "/data.before-1", role: "set-aside", isFound: true },
   ];
+
   cluster.routes.set("GET /v1/units/blog-db.service/saved-path", () => saved);
   cluster.routes.set("GET /v1/datasets", () => ({ datasets: [{ directories, unchecked: [] }] }));
+
   const copy = async (from) => (await ctl("cp", "--from", from, "blog-db:/", server.home)).stderr;
   assert.match(await copy("m1:/data"), /has the current data .*--from \S+:\/data.before-1/);
   assert.not.match(await copy("m1:/data.before-1"), "current data");

@@ -21,8 +21,10 @@ test("bash can parse the scripts as they are sent", () => {
     hasTerminal: false,
     words: ["ls"],
   });
+
   const scripts = line.filter((word) => word.includes("\n"));
   assert.is(scripts.length, 3);
+
   for (const script of scripts) {
     const { status, stderr } = spawnSync("bash", ["-n", "-c", script], { encoding: "utf8" });
     assert.equal({ status, stderr }, { status: 0, stderr: "" });
@@ -32,6 +34,7 @@ test("bash can parse the scripts as they are sent", () => {
 const directory = mkdtempSync(`${tmpdir()}/flotilla-command-`);
 test.after(() => rmSync(directory, { recursive: true }));
 const podman = `${directory}/podman`;
+
 writeFileSync(
   podman,
   '#!/bin/sh\n[ "$1" != container ] || exec echo --uidmap=0:7:9 --gidmap=0:8:9\necho "$@"',
@@ -94,8 +97,9 @@ test("exec goes to the container's name", () => {
 });
 
 test("another ExecStart= is refused", () => {
-  for (const line of ["start web", "run --name web", "run image"])
+  for (const line of ["start web", "run --name web", "run image"]) {
     assert.match(podmanArguments("run", "--pipe", line), "is not a podman run");
+  }
 });
 
 test.run();

@@ -12,12 +12,15 @@ import { testUnless } from "../../../needs.ts";
 
 let root = "";
 const shell = (script: string) => execFileSync("sh", ["-ec", script], { cwd: root });
+
 const tree = (path: string) =>
   String(shell(`find ${path} -mindepth 1 -printf '%P:%y\\n' | LC_ALL=C sort | xargs`)).trim();
+
 test.before.each(() => {
   root = mkdtempSync(`${tmpdir()}/flotilla-cp-`);
   shell("mkdir -p from/sub to outside; echo new >from/sub/f; echo new >from/f; echo old >outside/f");
 });
+
 test.after.each(() => rmSync(root, { recursive: true }));
 
 function onMachine(call: string[], input?: Buffer) {
@@ -32,6 +35,7 @@ const store = (archive: Buffer, target: string, name: string) =>
     stdin.end(archive);
     return ended;
   }).then(() => "", String);
+
 const directions = {
   out: (source: string, target: string, bytes?: number) =>
     store(
@@ -45,6 +49,7 @@ const directions = {
     return String(onMachine(["receive_path", `${root}/${target}`, name, kind], archive).stderr);
   },
 };
+
 const expectOutsideUnchanged = () => assert.is(`${tree("outside")} ${shell("cat outside/f")}`, "f:f old\n");
 
 for (const [direction, copy] of Object.entries(directions)) {
@@ -56,11 +61,12 @@ for (const [direction, copy] of Object.entries(directions)) {
     ["from/sub/.", "to", "f:f"],
     ["from/f", "to/new/", ""],
     ["from/f", "to/new/f", ""],
-  ] as const)
+  ] as const) {
     test(`${direction}: ${source} to ${target} gives ${expected || "an error"}`, async () => {
       assert.match(await copy(source, target), expected ? /^$/ : /directory/);
       assert.is(tree("to"), expected);
     });
+  }
 
   test(`${direction}: backslashes in paths are literal`, async () => {
     shell("mkdir 'a\\n' 'b\\t'; echo new >'a\\n/f\\n'");
@@ -92,8 +98,10 @@ for (const [direction, copy] of Object.entries(directions)) {
 
   test(`${direction}: a special file, or a link to one, is not replaced`, async () => {
     shell("mkfifo to/pipe; ln -s pipe to/stdout");
-    for (const target of ["to/pipe", "to/stdout"])
+    for (const target of ["to/pipe", "to/stdout"]) {
       assert.match(await copy("from/f", target), "is neither a regular file nor a directory");
+    }
+
     assert.is(tree("to"), "pipe:p stdout:l");
   });
 
@@ -115,8 +123,10 @@ testUnless(process.getuid?.() === 0 ? undefined : "needs root")(
 
 test("a copy into a service warns of a log that it does not replace", async () => {
   shell("echo log >to/f-wal; : >to/f-journal");
-  for (const source of ["from/f", "from/."])
+  for (const source of ["from/f", "from/."]) {
     assert.match(await directions.in(source, "to"), /^Warning: f-wal remains.*\n$/);
+  }
+
   shell("echo log >from/f-wal");
   assert.is(await directions.in("from/.", "to"), "");
 });
@@ -140,6 +150,7 @@ test("links in saved data do not lead to other files of the machine", async () =
   shell(
     "mkdir -p copies/1_2_3_TZ_abcd1234_m1; ln -s ../../../outside from/link; mv from copies/1_2_3_TZ_abcd1234_m1/data",
   );
+
   const send = (id: string, path: string) => onMachine(["send_btrfs", `${root}/copies`, id, path]);
   assert.match(String(send("abcd", "/link/f").stderr), "leads out of the saved data");
   assert.is(send("1234", "/f").status, NO_SNAPSHOT);

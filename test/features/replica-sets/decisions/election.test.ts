@@ -16,6 +16,7 @@ function successor({ reports = {}, drained = "", target = undefined } = {}) {
   const text = "[Service]\nExecStart=/bin/db\n[X-Flotilla]\nPrimaryHook=/bin/hook\nData=/srv/db\n";
   cluster.submit(Object.fromEntries(numbers.map((number) => [unitOf(number), text])), "launched");
   if (drained) assert.ok(cluster.do({ kind: "set-drained", machine: drained, isDrained: true }).ok);
+
   const set = {
     ...{ phase: "sealing", epoch: 2, primary: unitOf(1), isLeased: true, data: "data" },
     branches: [{ epoch: 1, parent: null, fork: 0 }],
@@ -27,6 +28,7 @@ function successor({ reports = {}, drained = "", target = undefined } = {}) {
       ]),
     ),
   };
+
   const lastCall = (unit) => ({
     ...{ verb: "seal", epoch: 2 },
     report: {
@@ -39,6 +41,7 @@ function successor({ reports = {}, drained = "", target = undefined } = {}) {
       ...reports[unit],
     },
   });
+
   const view = createView(cluster.state, parseUnit);
   return decideReplicaSet({ view, machines: new Map(), template, set, lastCall }).task.command.unit;
 }
@@ -60,20 +63,27 @@ test("after a restore without one machine, the survivor with the longest log is 
   const cluster = testCluster("m2", "m3");
   const text = "[Service]\nExecStart=/bin/db\n[X-Flotilla]\nPrimaryHook=/bin/hook\nData=/srv/db\n";
   cluster.submit(Object.fromEntries(numbers.map((number) => [unitOf(number), text])), "launched");
+
   const seats = Object.fromEntries(numbers.map((number) => [unitOf(number), { machine: `m${number}` }]));
+
   const decide = (third) => {
     const reports = { [unitOf(2)]: { position: 100 }, [unitOf(3)]: third };
+
     const lastCall = (unit) =>
       reports[unit] && { report: { role: "detached", data: "data", epoch: 1, ...reports[unit] } };
+
     const [view, set] = [createView(cluster.state, parseUnit), { phase: "new", data: "data", seats }];
     const { task, note } = decideReplicaSet({ view, machines: new Map(), template, set, lastCall });
     assert.is(task, undefined);
     return note;
   };
+
   assert.match(decide({ position: 101 }), "switchover db@3.service --accept-data-loss");
   assert.match(decide({ position: 0 }), /position unknown.*switchover INSTANCE/);
-  for (const unknown of [undefined, { role: "starting", position: 0 }])
+
+  for (const unknown of [undefined, { role: "starting", position: 0 }]) {
     assert.not.match(decide(unknown), "switchover");
+  }
 });
 
 test.run();

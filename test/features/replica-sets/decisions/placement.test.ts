@@ -10,24 +10,28 @@ function scene(...machines) {
   const cluster = testCluster(...machines);
   const { state } = cluster;
   const choose = (unit) => schedule(createView(state, parseUnit), unit);
+
   const submit = (name, port) => {
     const text = `[Service]\nExecStart=/bin/db\n[X-Flotilla]\nPrimaryHook=/bin/hook\nData=/srv/${name}\nPort=${port}\n`;
     const units = instancesOf(`${name}@.service`);
     cluster.submit(Object.fromEntries(units.map((unit) => [unit, text])), "launched");
     return units;
   };
+
   /** Places the instances that fit, and returns their machines. */
   const place = (name) =>
     instancesOf(`${name}@.service`).flatMap((unit) => {
       const { decision } = choose(unit);
       return decision && cluster.do(decision).ok ? decision.machine : [];
     });
+
   const seat = (name, template = `${name}@.service`) => {
     for (const unit of instancesOf(template)) {
       const seat = { machine: state.placements.get(unit).machine, disk: unit, isJoining: true };
       assert.ok(cluster.do({ kind: "replica-seat", template, unit, seat, directory: `/srv/${name}` }).ok);
     }
   };
+
   const release = (name) => {
     for (const unit of instancesOf(`${name}@.service`)) {
       const { machine, bootId, generation } = state.placements.get(unit);
@@ -37,11 +41,14 @@ function scene(...machines) {
       );
     }
   };
+
   const start = (name, port) => submit(name, port) && place(name);
+
   const destroy = (name) => {
     cluster.do({ kind: "destroy", names: instancesOf(`${name}@.service`), wereGlobal: [] });
     release(name);
   };
+
   return { choose, submit, place, seat, release, start, destroy };
 }
 
@@ -49,8 +56,10 @@ test("a second replica set with the same port is refused where the first one run
   const { start, choose } = scene("m1", "m2", "m3");
   start("pg", "postgresql:5432");
   assert.equal(start("two", "other:5432"), []);
+
   const { refusals } = choose("two@1.service");
   assert.is(refusals.length, 3);
+
   for (const { constraint, message } of refusals) {
     assert.is(constraint, "Port=");
     assert.match(message, /^two@1\.service needs port 5432, which pg@\d\.service uses$/);
@@ -72,6 +81,7 @@ test("an instance that is away keeps the port of its seat, until it is destroyed
   release("pg");
   assert.equal(start("two", "db:5432"), []);
   assert.is(place("pg").length, 3);
+
   destroy("pg");
   assert.is(place("two").length, 3);
   assert.equal(start("pg", "db:5432"), []);
@@ -80,6 +90,7 @@ test("an instance that is away keeps the port of its seat, until it is destroyed
 test("sets that already share a port return to their seats", () => {
   const { start, submit, seat, release, place } = scene("m1", "m2", "m3");
   start("pg", "db:5432");
+
   const machines = start("two", "db:5433");
   seat("two");
   submit("two", "db:5432");

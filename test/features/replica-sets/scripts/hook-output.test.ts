@@ -21,8 +21,10 @@ function exec(command, opened) {
       setImmediate(() => channel.emit("close", status));
     },
   });
+
   opened(undefined, Object.assign(channel, { stderr: new PassThrough() }));
 }
+
 const connection = { client: { exec }, user: "root", at: "m1", clock: systemClock, life: createLifetime() };
 
 test("a failed primary hook does not publish the replication secret", async () => {

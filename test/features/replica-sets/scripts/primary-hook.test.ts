@@ -17,8 +17,9 @@ test("an invalid report is an error that names the verb and the key", () => {
     [report({ disk: "a'; b" }), /disk/],
     [report({ position: 2 ** 53 }), /position/],
     [report({ position: -1 }), /position/],
-  ])
+  ]) {
     assert.throws(() => parseReport(output, "seal"), message);
+  }
 });
 
 test.run();

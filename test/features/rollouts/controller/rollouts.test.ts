@@ -5,14 +5,17 @@ import { leading } from "../../../core/leader/leading.ts";
 
 const TEMPLATE = "web@.service";
 const instances = [1, 2, 3].map((number) => `web@${number}.service`);
+
 const web = (version, more = "") =>
   `[Service]\nExecStart=/bin/web v${version}\n[X-Flotilla]\nPort=http:808%i\n${more}`;
+
 const proxy = "[Service]\nExecStart=/bin/proxy\n[X-Flotilla]\nUpstream=WEB=web@.service\n";
 const agent = (version) => `[Service]\nExecStart=/bin/agent v${version}\n[X-Fleet]\nGlobal=yes\n`;
 
 async function scene(more = "") {
   const cluster = await leading("m1", "m2", "m3");
   const { requests, machines, replica, clock } = cluster;
+
   /** Every start, as "UNIT VERSION" or "MACHINE VERSION" for the global unit, and every update of the proxy. */
   const log = [];
   const broken = new Set();
@@ -23,11 +26,13 @@ async function scene(more = "") {
         const version = /v\d/.exec(files.get(`/run/systemd/system/${unit}`) ?? "")?.[0];
         const start = `${unit === "agent.service" ? id : unit.replace(".service", "")} ${version}`;
         if (version) log.push(start);
+
         const result = await original(unit);
         if (broken.has(start)) clock.after(100, () => become(unit, "failed"));
         return result;
       };
     }
+
     link.setUpstreams = async (_, text) =>
       void log.push(
         `proxy ${text
@@ -36,13 +41,16 @@ async function scene(more = "") {
           .join("")}`,
       );
   }
+
   await requests.submit(
     [{ name: TEMPLATE, text: web(1, more) }],
     { desired: undefined, replace: true },
     "template",
   );
+
   await cluster.start(Object.fromEntries(instances.map((name) => [name, web(1, more)])));
   log.length = 0;
+
   let key = 0;
   const all = [TEMPLATE, ...instances];
   return {
@@ -63,6 +71,7 @@ test("a rollout changes the template, and then one instance at a time", async ()
   await release(2);
   await pass(5_000);
   assert.is(versions(), "2211", "the first instance is the canary");
+
   await pass(10_000);
   assert.equal([versions(), rollout().phase, rollout().contents], ["2222", "completed", []]);
   assert.equal(log, ["web@1 v2", "web@2 v2", "web@3 v2"]);
@@ -71,11 +80,13 @@ test("a rollout changes the template, and then one instance at a time", async ()
 test("a release that adds MaxPerMachine= moves the surplus instances, and only those", async () => {
   const { requests, start, pass, replica } = await leading("m1", "m2", "m3");
   await start(Object.fromEntries(instances.map((name) => [name, web(1, "[X-Fleet]\nMachineID=m1\n")])));
+
   await requestRollout(
     requests,
     { units: instances.map((name) => ({ name, text: web(2, "MaxPerMachine=2\n") })) },
     "k",
   );
+
   await pass(30_000);
   const homes = instances.map((name) => replica.state.placements.get(name).machine);
   assert.is(homes.filter((machine) => machine === "m1").length, 2, homes.join());
@@ -104,6 +115,7 @@ test("an instance that fails after its own step also stops the rollout", async (
   await release(2);
   await pass(8_000);
   assert.is(versions(), "2221");
+
   machines[home(instances[0])].become(instances[0], "failed");
   await pass(30_000);
   assert.is(versions(), "1111");
@@ -120,6 +132,7 @@ test("an instance that was down cannot stop a rollout, unless all were down", as
       machines[home(instances[number - 1])].become(instances[number - 1], "failed");
       broken.add(`web@${number} v2`);
     }
+
     await release(2);
     await pass(40_000);
     assert.is(versions(), expected);
@@ -132,6 +145,7 @@ test("the last instance that serves does not get a release with which the others
     machines[home(instances[number - 1])].become(instances[number - 1], "failed");
     broken.add(`web@${number} v2`);
   }
+
   await release(2);
   await pass(40_000);
   assert.is(versions(), "1111");
@@ -142,12 +156,15 @@ test("the last instance that serves does not get a release with which the others
 test("a failed migration holds back only the definitions that came with it or later", async () => {
   const after = "After=migrate.service\n";
   const { requests, pass, start, log, machines, home, cutOff } = await scene(after);
+
   const migration = (version) => ({
     "migrate.service": `[Service]\nType=oneshot\nExecStart=/bin/migrate ${version}\n`,
   });
+
   await start(migration(1));
   machines[home("migrate.service")].become("migrate.service", "inactive");
   await pass(5_000);
+
   const host = machines[home("migrate.service")];
   const { start: startUnit } = host.link;
   host.link.start = async (unit) => {
@@ -155,17 +172,21 @@ test("a failed migration holds back only the definitions that came with it or la
     host.become(unit, "failed");
     return "failed";
   };
+
   for (const version of [2, 3]) {
     await start(migration(version));
     await pass(5_000);
   }
+
   log.length = 0;
   await start({ "web@4.service": web(2, after) });
+
   const [restarted, lost] = instances.filter((name) => home(name) !== home("migrate.service"));
   await requests.restart([restarted], "restart");
   await pass(2_000);
   cutOff(home(lost));
   await pass(30_000);
+
   assert.equal(
     log,
     [restarted, lost].map((name) => name.replace(".service", " v1")),
@@ -183,6 +204,7 @@ test("units that are destroyed during a rollout do not count as updated", async 
     await requests.destroy(destroyed, "destroy");
     await pass(30_000);
     assert.is(rollout().phase, phase);
+
     if (phase === "failed") assert.is(rollout().reason, "its units were destroyed");
     else assert.ok(rollout().steps.at(-1).isSkipped);
   }
@@ -190,16 +212,21 @@ test("units that are destroyed during a rollout do not count as updated", async 
 
 test("a unit that changes together with one in its After= waits for the new process", async () => {
   const { requests, start, pass, log, machines, home, clock } = await scene();
+
   const task = (version) =>
     `[Service]\nExecStart=/bin/task v${version}\n[X-Fleet]\nMachineOf=${instances[0]}\n[X-Flotilla]\nAfter=${instances[0]}\n`;
+
   await start({ "task.service": task(1) });
   const { link } = machines[home(instances[0])];
   const { restart } = link;
+
   link.restart = async (unit) => {
     if (unit === instances[0]) await new Promise((resolve) => clock.after(500, resolve));
     return restart(unit);
   };
+
   log.length = 0;
+
   const units = [
     { name: instances[0], text: web(2) },
     { name: "task.service", text: task(2) },
@@ -224,6 +251,7 @@ test("a rollout is cancelled, and refuses a rival meanwhile", async () => {
   await release(2);
   await pass(8_000);
   assert.is(await release(3).catch(({ code }) => code), "rollout-under-way");
+
   await leader.rollouts.cancel(TEMPLATE, "cancel");
   await pass(20_000);
   assert.equal([versions(), rollout().phase, rollout().reason], ["1111", "failed", "cancelled"]);
@@ -242,6 +270,7 @@ test("each instance leaves the proxy before it restarts, and returns before the 
   await start({ "proxy.service": proxy });
   await requestRollout(requests, { restart: instances }, "restart");
   await pass(20_000);
+
   const expected = [
     "proxy 23",
     "web@1 v1",
@@ -261,8 +290,10 @@ test("an instance that is restarted alone also leaves the proxy first, unless it
   await requests.restart([instances[0]], "one");
   await pass(1_000);
   assert.equal(log, ["proxy 123", "proxy 23"]);
+
   await pass(1_000);
   assert.equal(log.slice(2), ["web@1 v1", "proxy 123"]);
+
   await requests.destroy(instances.slice(1), "others");
   await pass(2_000);
   log.length = 0;
@@ -275,29 +306,35 @@ for (const [kind, order] of Object.entries({
   stopped: (requests) => requests.desire([instances[0]], "loaded", "stop"),
   destroyed: (requests) => requests.destroy([instances[0]], "destroy"),
   moved: (requests) => requests.move(instances[0], undefined, "move"),
-}))
+})) {
   test(`an instance that is ${kind} leaves the proxy first`, async () => {
     const { requests, start, pass, log, machines, home } = await scene();
     await start({ "proxy.service": proxy });
+
     const { active } = machines[home(instances[0])];
     const ordered = order(requests);
     await pass(1_000);
     assert.equal([log.at(-1), active.get(instances[0])], ["proxy 23", "active"]);
+
     await pass(1_000);
     assert.is.not(active.get(instances[0]), "active");
+
     await pass(10_000);
     await ordered;
   });
+}
 
 test("an instance whose restart waits for another unit stays in the proxy", async () => {
   const { requests, start, pass, log, machines, home } = await scene("After=db.service\n");
   await start({ "db.service": "[Service]\nExecStart=/bin/db\n", "proxy.service": proxy });
   await pass(2_000);
+
   const db = machines[home("db.service")];
   db.become("db.service", "failed");
   await requests.restart([instances[0]], "restart");
   await pass(5_000);
   assert.is(log.at(-1), "proxy 123");
+
   db.become("db.service", "active");
   await pass(5_000);
   assert.equal(log.slice(-3), ["proxy 23", "web@1 v1", "proxy 123"]);
@@ -315,6 +352,7 @@ test("while no instance is healthy, a proxy gets those that run", async () => {
 test("a global unit changes one machine at a time, and machines that a failed rollout did not reach keep running", async () => {
   const { requests, start, pass, log, broken, rollout, replica } = await scene();
   await start({ "agent.service": agent(1) });
+
   const release = async (version) => {
     log.length = 0;
     await requestRollout(
@@ -323,11 +361,14 @@ test("a global unit changes one machine at a time, and machines that a failed ro
       `agent-${version}`,
     );
   };
+
   await release(2);
   await pass(5_000);
   assert.equal(log, ["m1 v2"]);
+
   await pass(20_000);
   assert.equal(log, ["m1 v2", "m2 v2", "m3 v2"]);
+
   broken.add("m2 v3");
   await release(3);
   await pass(30_000);

@@ -24,11 +24,13 @@ async function scene(options = "") {
   const text = (version) => `[Service]\nExecStart=/bin/app v${version}\n${options}`;
   await cluster.start({ [name]: text(1) });
   await pass(2_000);
+
   /** Every later start, as "MACHINE VERSION". */
   const starts = [];
+
   /** What happens instead of the start of a version. */
   const instead = {};
-  for (const [id, machine] of Object.entries(machines))
+  for (const [id, machine] of Object.entries(machines)) {
     for (const verb of ["start", "restart"]) {
       const original = machine.link[verb];
       machine.link[verb] = (unit) => {
@@ -37,6 +39,8 @@ async function scene(options = "") {
         return instead[version] ? instead[version](() => original(unit), machine, id) : original(unit);
       };
     }
+  }
+
   return {
     ...{ ...cluster, starts, instead },
     release: (version) => requestRollout(requests, { units: [{ name, text: text(version) }] }, `v${version}`),
@@ -56,8 +60,8 @@ async function scene(options = "") {
 for (const [kind, options] of [
   ["a global unit", GLOBAL],
   ["a placed unit", ""],
-])
-  for (const silentMs of [300, 8_000])
+]) {
+  for (const silentMs of [300, 8_000]) {
     test(`a release of ${kind} stops at the machine that it cuts off, noticed after ${silentMs} ms`, async () => {
       const { release, pass, instead, cutOff, clock, starts, rollout, version } = await scene(options);
       instead.v2 = (start, { link }, id) => {
@@ -65,8 +69,10 @@ for (const [kind, options] of [
         unanswered.catch(() => {});
         link.states = () => unanswered;
         clock.after(silentMs, () => cutOff(id));
+
         return start();
       };
+
       await release(2);
       await pass(90_000);
       assert.equal([rollout().phase, version()], ["failed", "v1"]);
@@ -76,6 +82,8 @@ for (const [kind, options] of [
         ["m1 v2"],
       );
     });
+  }
+}
 
 test("a machine that was lost before its step is reported as skipped", async () => {
   const { release, pass, cutOff, rollout, steps } = await scene(GLOBAL);
@@ -93,9 +101,11 @@ test("a rollout waits for a machine that is briefly away, and fails if it can ve
   await release(2);
   await pass(500);
   assert.equal([rollout().position, version()], [0, "v1"]);
+
   back();
   await pass(120_000);
   assert.equal(await steps(), ["m1 done", "m2 skipped", "m3 skipped"]);
+
   cutOff("m1");
   await pass(60_000);
   await release(3);
@@ -104,7 +114,7 @@ test("a rollout waits for a machine that is briefly away, and fails if it can ve
   assert.match(rollout().reason, "no machine");
 });
 
-for (const state of ["failed", "auto-restart"])
+for (const state of ["failed", "auto-restart"]) {
   test(`a release is not judged by the previous process, which ends as ${state}`, async () => {
     const { release, pass, instead, clock, rollout, version } = await scene();
     instead.v2 = async (start, { become }) => {
@@ -112,10 +122,12 @@ for (const state of ["failed", "auto-restart"])
       await sleep(clock, 1_000);
       return start();
     };
+
     await release(2);
     await pass(20_000);
     assert.equal([rollout().phase, version()], ["completed", "v2"]);
   });
+}
 
 test("a rollback ends although the previous revision keeps crashing", async () => {
   const { release, pass, instead, clock, rollout } = await scene(GLOBAL);
@@ -126,10 +138,12 @@ test("a rollback ends although the previous revision keeps crashing", async () =
       clock.after(400, () => become(name, "auto-restart"));
       clock.after(800, crash);
     };
+
     if (!looping.has(id)) crash();
     looping.add(id);
     return "failed";
   };
+
   await release(2);
   await pass(20_000);
   assert.is(rollout().phase, "failed");
@@ -170,6 +184,7 @@ test("a move ends when the unit is healthy, and goes back if it does not become 
   await requests.move(name, "m2", "move");
   await pass(20_000);
   assert.equal([home(name), view().movingTo?.id], ["m2", "m2"]);
+
   await pass(20_000);
   assert.is(home(name), "m1");
 });

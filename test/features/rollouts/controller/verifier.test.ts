@@ -12,20 +12,27 @@ const name = "web.service";
 async function scene() {
   const cluster = await leading("m1", "m2");
   await cluster.start({ [name]: web(1) });
+
   const home = cluster.machines[cluster.home(name) ?? ""]!;
+
   /** What starts with these contents fails a moment later. */
   const breakOn = (text: string) => {
     const { start } = home.link;
     home.link.start = async (unit) => {
       const result = await start(unit);
-      if (home.files.get(`/run/systemd/system/${unit}`)?.includes(text))
+      if (home.files.get(`/run/systemd/system/${unit}`)?.includes(text)) {
         cluster.clock.after(100, () => home.become(unit, "failed"));
+      }
+
       return result;
     };
   };
+
   const record = () => cluster.replica.state.units.get(name);
+
   const kinds = () =>
     cluster.replica.state.events.filter(({ unit }) => unit === name).map(({ kind }) => kind);
+
   return { ...cluster, machine: home, breakOn, record, kinds };
 }
 
@@ -36,6 +43,7 @@ test("new contents that run are kept, after a moment in which they are on trial"
   await requests.submit([{ name, text: web(2) }], { desired: "launched", replace: true }, "k2");
   await pass(900);
   assert.is(record()?.trial?.former.text, web(1));
+
   await pass(500);
   assert.is(record()?.trial, undefined);
   assert.is(record()?.text, web(2));
@@ -62,6 +70,7 @@ test("what does not start gets its former contents back where it is, with one mo
   assert.is(machine.active.get(name), "active");
   assert.is(machine.files.get(`/run/systemd/system/${name}`), web(1));
   assert.is(machine.done.filter((step) => step === `start ${name}`).length, 2);
+
   const other = Object.values(machines).find((one) => one !== machine);
   assert.is(other?.done.includes(`start ${name}`), false);
 });
@@ -77,10 +86,13 @@ test("a failed revision with AutoRollback=no stays", async () => {
 
 test("a rollback waits for a process with data that is still starting", async () => {
   const { start, requests, record, pass, breakOn, machine } = await scene();
+
   const db = (version: number) =>
     `[Service]\nType=notify\nStateDirectory=db\nExecStart=/bin/db ${version}\n[X-Fleet]\nMachineOf=${name}\n`;
+
   await start({ "db.service": db(1) });
   breakOn("web 2");
+
   const units = [
     { name, text: web(2) },
     { name: "db.service", text: db(2) },
@@ -90,6 +102,7 @@ test("a rollback waits for a process with data that is still starting", async ()
   machine.become("db.service", "activating");
   await pass(20_000);
   assert.is(record()?.text, web(2));
+
   machine.become("db.service", "active");
   await pass(5_000);
   assert.is(record()?.text, web(1));
@@ -103,10 +116,12 @@ test("a revision is rolled back if it waits for a new unit of its group, and tha
     machine.become(unit, "failed");
     return "failed";
   };
+
   await start({
     "migrate.service": `[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/migrate\n[X-Fleet]\nMachineOf=${name}\n`,
     [name]: `${web(2)}After=migrate.service\n`,
   });
+
   await pass(5_000);
   assert.is(record()?.text, web(1));
   assert.match(record()?.undone?.reason ?? "", "migrate.service failed");
@@ -116,19 +131,24 @@ test("a revision is rolled back if it waits for a new unit of its group, and tha
 test("what says HealthCheck= has to become healthy, and goes back when it is unhealthy", async () => {
   const checked = (version: number) =>
     `${web(version)}HealthCheck=tcp:80\nHealthInterval=1s\nHealthStartPeriod=5s\nOnUnhealthy=restart\n`;
+
   const { start, requests, record, machine, pass, kinds } = await scene();
   await start({ [name]: checked(1) });
   await pass(3_000);
+
   const replace = (version: number) =>
     requests.submit([{ name, text: checked(version) }], { desired: undefined, replace: true }, `v${version}`);
+
   await replace(2);
   await pass(1_500);
   assert.is(record()?.text, checked(2));
   assert.is(record()?.trial, undefined, "it is healthy at once");
+
   machine.sick.set("80", { kind: "bad", reason: "nobody listens" });
   await replace(3);
   await pass(4_000);
   assert.ok(record()?.trial, "it may still be starting");
+
   await pass(8_000);
   assert.is(record()?.text, checked(2));
   assert.match(record()?.undone?.reason ?? "", /web.service is unhealthy on .*: nobody listens/);
@@ -138,8 +158,10 @@ test("what says HealthCheck= has to become healthy, and goes back when it is unh
 test("the first instance with a new definition runs for 5 s, so that a late crash is rolled back", async () => {
   const { start, requests, pass, replica, machines, home } = await leading("m1", "m2");
   await start({ "web@1.service": web(1), "web@2.service": web(1) });
+
   const replace = (name, version) =>
     requests.submit([{ name, text: web(version) }], { desired: undefined, replace: true }, name + version);
+
   const record = (name) => replica.state.units.get(name);
   await replace("web@1.service", 2);
   await pass(3_000);
@@ -150,6 +172,7 @@ test("the first instance with a new definition runs for 5 s, so that a late cras
   await replace("web@1.service", 3);
   await pass(5_500);
   assert.is(record("web@1.service").trial, undefined);
+
   await replace("web@2.service", 3);
   await pass(1_500);
   assert.is(record("web@2.service").trial, undefined, "the next instance needs only a second");
@@ -161,6 +184,7 @@ test("MinHealthyTime= sets how long a new revision must run", async () => {
   await requests.submit([{ name, text }], { desired: undefined, replace: true }, "slow");
   await pass(19_000);
   assert.ok(record().trial);
+
   await pass(2_000);
   assert.equal([record().trial, record().text], [undefined, text]);
 });
@@ -172,15 +196,19 @@ test("the next leader goes on with a trial that it finds", async () => {
   leader.end();
   await started;
   assert.ok(record()?.trial, "nobody has judged it");
+
   const found = ["m1", "m2"].map((id) => fakeMachine(id));
   const home = found.find(({ link }) => link.inventory.machineId === machine.link.inventory.machineId)!;
-  for (const key of ["files", "started", "active"] as const)
+  for (const key of ["files", "started", "active"] as const) {
     for (const [unit, value] of machine[key]) (home[key] as Map<string, unknown>).set(unit, value);
+  }
+
   for (const { active } of found) active.set("flotilla-lease.target", "active");
   const gates = home.link.inventory.gates as Map<string, number>;
   for (const [unit, generation] of machine.link.inventory.gates) gates.set(unit, generation);
   Object.assign(home.link.inventory, { isLeaseActive: true });
   home.active.set(name, "failed");
+
   const next = lead({
     ...{ consensus, replica, epoch: 2, clock, random: () => 0.5, log: silentLog, clockRatePpm: 1500 },
     connect: async ({ id }: { id: string }) =>
@@ -188,6 +216,7 @@ test("the next leader goes on with a trial that it finds", async () => {
     reach: async () => ({}) as never,
     operate: () => Promise.reject(new Error("no device")),
   });
+
   await pass(3000);
   assert.is(record()?.text, web(1));
   assert.is(home.active.get(name), "active");
@@ -199,6 +228,7 @@ test("what no machine takes goes back, and so does what loses its machine", asyn
   await start({ [name]: `${web(2)}[X-Fleet]\nMachineMetadata=disk=ssd\n` });
   await pass(2_000);
   assert.is(record()?.text, web(1));
+
   await requests.submit([{ name, text: web(3) }], { desired: "launched", replace: true }, "k3");
   await pass(100);
   for (const { link } of Object.values(machines)) link.close();
@@ -212,12 +242,14 @@ test("a global unit is not taken to run while nobody reaches a machine that shou
   const { start, requests, pass, machines, replica } = await scene();
   const agent = (version: number) => `[Service]\nExecStart=/bin/agent ${version}\n[X-Fleet]\nGlobal=true\n`;
   await start({ "agent.service": agent(1) });
+
   const given = [{ name: "agent.service", text: agent(2) }];
   await requests.submit(given, { desired: "launched", replace: true }, "k2");
   await pass(10);
   for (const { link } of Object.values(machines)) link.close();
   await pass(1_500);
   assert.ok(replica.state.units.get("agent.service")?.trial);
+
   await pass(10_000);
   assert.is(replica.state.units.get("agent.service")?.text, agent(1));
 });
@@ -243,8 +275,10 @@ test("contents that replace failing ones are tried against the last that ran", a
   await requests.submit([{ name, text: web(22) }], { desired: undefined, replace: true }, "k3");
   await pass(2000);
   assert.is(record()?.text, web(1));
+
   await requests.submit([{ name, text: web(3) }], { desired: undefined, replace: true }, "k5");
   assert.ok(record()?.trial);
+
   await requests.submit([{ name, text: web(1) }], { desired: undefined, replace: true }, "k4");
   assert.is(record()?.trial, undefined, "the former contents need no trial");
 });
@@ -257,8 +291,10 @@ test("a stop ends the trial; so does a destroy, and a unit that was down has non
   await pass(2000);
   assert.is(record()?.text, web(2));
   assert.is(record()?.trial, undefined);
+
   await start({ [name]: web(3) });
   assert.is(record()?.trial, undefined, "it did not run");
+
   await pass(1000);
   await requests.submit([{ name, text: web(2) }], { desired: "launched", replace: true }, "k5");
   await requests.destroy([name], "k6");
@@ -274,8 +310,10 @@ test("a unit that is started again is asked for no more about what was undone", 
     await pass(2000);
     assert.ok(record()?.undone);
     assert.ok(cachedUnitView(leader, name)?.undone);
+
     if (again === "desire") await requests.desire([name], "launched", "k9");
     else await requests.submit([{ name, text: web(1) }], { desired: "launched", replace: false }, "k9");
+
     assert.is(record()?.undone, undefined, again);
     assert.is(cachedUnitView(leader, name)?.undone, undefined, again);
   }
@@ -283,16 +321,20 @@ test("a unit that is started again is asked for no more about what was undone", 
 
 test("a mount that gets another volume does not go back: nothing would attach the former one any more", async () => {
   const { start, machines, pass, replica, home } = await leading("m1");
+
   const mount = (volume: string) =>
     `[Mount]\nWhat=/run/flotilla-volumes/${volume}\nType=ext4\n[X-Flotilla]\nDriver=loop\nVolume=${volume}\n`;
+
   await start({ "mnt-db.mount": mount("one") });
   await pass(3_000);
   assert.is(home("flotilla-attach@one.service"), "m1");
+
   machines["m1"]!.results.set("start mnt-db.mount", "dependency");
   await start({ "mnt-db.mount": mount("two") });
   await pass(20_000);
   machines["m1"]!.results.clear();
   await pass(60_000);
+
   const { units } = replica.state;
   assert.equal([...units.keys()].sort(), ["flotilla-attach@two.service", "mnt-db.mount"]);
   assert.is(units.get("mnt-db.mount")?.text, mount("two"));

@@ -4,6 +4,7 @@ const machine = { id: "f1ee1000000000000000000000000001", address: "172.21.8.11"
 
 type Copy = NonNullable<VolumeView["copies"]>["each"][number];
 const other = { id: "f1ee1000000000000000000000000002", address: "172.21.8.12" };
+
 const copy = (at: typeof machine | null, state: Copy["state"]): Copy => ({
   ...{ name: at?.address ?? "far.example", machine: at, state, since: "2026-11-21T20:51:59.000Z" },
   left: state === "rebuilding" ? { amount: 214, unit: "entries" } : null,

@@ -16,13 +16,16 @@ import type {
 
 const copiesOf = (...states: CopyState[]): Copy[] =>
   states.map((state, i) => ({ name: `m${i + 1}`, state, left: null }));
+
 const told = (...states: CopyState[]): CopiesAnswer => ({ kind: "reported", copies: copiesOf(...states) });
 const failed: CopiesAnswer = { kind: "failed", problem: { code: "driver-timeout", message: "too slow" } };
 const after = (...answers: CopiesAnswer[]): CopiesObservation => answers.reduce(addAnswer, noObservation);
+
 const agreed = (...states: CopyState[]): CopiesRecord => ({
   copies: states.map((state, i) => ({ name: `m${i + 1}`, state, since: 0, lostAt: null })),
   problem: null,
 });
+
 const newStates = (sight: CopiesObservation, known: CopiesRecord | undefined) =>
   changeToRecord(sight, known)?.copies.map(({ state }) => state);
 
@@ -38,11 +41,14 @@ test("a copy that is away counts at once; one that is only behind, when it was t
     "whole",
     "away",
   ]);
+
   const once = after(told("whole", "whole"), told("whole", "rebuilding"));
   assert.is(changeToRecord(once, agreed("whole", "whole")), undefined);
   assert.is(nextQuestionMs(once, true), 2_000);
+
   const twice = addAnswer(once, told("whole", "rebuilding"));
   assert.equal(newStates(twice, agreed("whole", "whole")), ["whole", "rebuilding"]);
+
   // In between it was whole: each time it may be what is written just then.
   const again = addAnswer(addAnswer(once, told("whole", "whole")), told("whole", "rebuilding"));
   assert.is(changeToRecord(again, agreed("whole", "whole")), undefined);
@@ -57,9 +63,11 @@ test("one that comes back is rebuilding at once, and so is one that a new leader
 test("one failure is none, two are a problem, and what was known stays", () => {
   const known = agreed("whole", "away");
   assert.is(changeToRecord(after(told("whole", "away"), failed), known), undefined);
+
   const sight = after(told("whole", "away"), failed, failed);
   assert.is(changeToRecord(sight, known)?.problem?.code, "driver-timeout");
   assert.is(changeToRecord(sight, { ...known, problem: { code: "driver-timeout", message: "" } }), undefined);
+
   const again = addAnswer(sight, told("whole", "away"));
   assert.equal(newStates(again, { ...known, problem: { code: "driver-timeout", message: "" } }), [
     "whole",

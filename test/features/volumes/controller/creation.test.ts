@@ -6,21 +6,26 @@ import { leading } from "../../../core/leader/leading.ts";
 
 const mount = "mnt-db.mount";
 const attach = "flotilla-attach@db.service";
+
 const units = (options = "VolumeSize=1G", type = "ext4") => ({
   [mount]: `[Mount]\nWhat=/run/flotilla-volumes/db\nType=${type}\n[X-Flotilla]\nDriver=ebs\nVolume=db\n${options}\n`,
 });
+
 const created = { kind: "done", output: "created" };
 
 async function open() {
   const cluster = await leading("m1", "m2");
   const calls = [];
   const driver = { answer: created };
-  for (const [machine, { link }] of Object.entries(cluster.machines))
+
+  for (const [machine, { link }] of Object.entries(cluster.machines)) {
     link.callDriver = async (_, call) => {
       if (call.verb !== "create") return { kind: "done", output: "" };
       calls.push({ machine, bytes: call.sizeBytes });
       return driver.answer;
     };
+  }
+
   return { ...cluster, calls, driver };
 }
 
@@ -29,11 +34,14 @@ test("a volume is created at its first use, by the machine that gets it, and nev
   await requests.submit([{ name: mount, text: units()[mount] }], { desired: "inactive" }, "submit");
   await pass(5_000);
   assert.equal(calls, []);
+
   await start(units());
   assert.equal(calls, [{ machine: home(attach), bytes: 2 ** 30 }]);
+
   await requests.destroy([mount], "destroy");
   await pass(5_000);
   assert.is(home(attach), undefined);
+
   await start(units("VolumeSize=2G"));
   assert.ok(home(attach));
   assert.is(calls.length, 1);
@@ -42,7 +50,7 @@ test("a volume is created at its first use, by the machine that gets it, and nev
 for (const [answer, reason] of [
   [{ kind: "unable" }, "creating volume db"],
   [{ kind: "failed", code: "driver-failed", message: "no quota" }, "driver-failed: no quota"],
-])
+]) {
   test(`nothing is placed until the creation is recorded: ${answer.kind}`, async () => {
     const { start, pass, driver, home, leader, replica } = await open();
     driver.answer = answer;
@@ -51,10 +59,12 @@ for (const [answer, reason] of [
     assert.is(home(attach), undefined);
     assert.is(leader.placer.refusals(mount)[0].message, reason);
     assert.ok(replica.state.events.filter(({ kind }) => kind === "volume").length <= 1);
+
     driver.answer = created;
     await pass(30_000);
     assert.ok(home(attach));
   });
+}
 
 test("a size that is added to a volume that was attached creates nothing", async () => {
   const { start, calls } = await open();
@@ -98,8 +108,10 @@ test("a size that cannot be used is refused", async () => {
     [units("VolumeSize=1G\nVolume=vol-0123abcd"), "EC2 chooses the ID"],
     [units("VolumeSize=1G", "xfs"), "Type=xfs"],
     [{ "a.service": "[Service]\nExecStart=/bin/a\n[X-Flotilla]\nVolumeSize=1G\n" }, "requires Driver="],
-  ])
+  ]) {
     assert.match(await start(texts).then(() => "accepted", String), message);
+  }
+
   assert.is(replica.state.units.size, 0);
 });
 

@@ -7,11 +7,13 @@ import { leading } from "../../../core/leader/leading.ts";
 
 const mount = "mnt-db.mount";
 const attach = "flotilla-attach@db.service";
+
 const texts = {
   [mount]:
     "[Mount]\nWhat=/run/flotilla-volumes/db\nType=ext4\n[X-Flotilla]\nDriver=ebs\nVolume=db\nDriverTimeout=20\n",
   "app.service": "[Unit]\nRequiresMountsFor=/mnt/db\n[Service]\nExecStart=/bin/app\n",
 };
+
 const done = (output = ""): DriverAnswer => ({ kind: "done", output });
 
 /** A volume that is in use on the machine `first`; the service and its mount are not wanted any more from `unload` on. */
@@ -19,13 +21,16 @@ async function inUse() {
   const cluster = await leading("m1", "m2");
   const { start, replica, machines, requests, pass, home } = cluster;
   await start(texts);
+
   const first = home(attach) ?? "";
   const other = first === "m1" ? "m2" : "m1";
+
   const events = () =>
     replica.state.events
       .map(worded)
       .filter(({ kind }) => kind === "volume")
       .map(({ message }) => message);
+
   return {
     ...{ ...cluster, first, other },
     /** Its machine is gone, and after a while nobody counts on it any more. */
@@ -51,6 +56,7 @@ test("a volume that nothing needs is detached from a dead machine, by a living o
   assert.equal(calls(other), ["owner db", `detach db ${first}`]);
   assert.is(lastEvent(), `volume db detached from machine ${first} by machine ${other}`);
   assert.equal([record().holder, record().detaching], [null, null]);
+
   await pass(60_000);
   assert.is(calls(other).length, 2, "once");
 });
@@ -70,6 +76,7 @@ test("its machine lives, and detaches it itself", async () => {
   const { first, other, machines, requests, calls, say, pass } = await inUse();
   say(first, "owner", done(first));
   say(first, "detach", done());
+
   // A fence has killed what detached it.
   machines[first]!.become(attach, "failed");
   await pass(100);
@@ -100,15 +107,18 @@ test("a machine where somebody still uses the volume is not left before he lets 
   say(first, "detach", busy);
   say(other, "owner", done(first));
   say(other, "detach", done());
+
   // Somebody has mounted it a second time, by hand: it is unmounted, and not detached.
   const { stop } = machines[first]!.link;
   machines[first]!.link.stop = async (unit) => {
     const result = await stop(unit);
     if (unit !== attach) return result;
+
     machines[first]!.files.set("/run/flotilla-volumes/.db.problem", `${busy.code}\n${busy.message}\n\n`);
     machines[first]!.become(attach, "failed");
     return result;
   };
+
   void requests.move("app.service", other, "move").catch(() => {});
   await pass(8_000);
   assert.equal([home(attach), home(mount)], [first, undefined]);
@@ -117,8 +127,10 @@ test("a machine where somebody still uses the volume is not left before he lets 
     "volume-busy: volume db is still mounted",
   );
   assert.equal(calls(other), []);
+
   await pass(10_000);
   assert.equal([home(attach), home(mount)], [first, first], "it does not wait for ever");
+
   say(first, "detach", done());
   void requests.move("app.service", other, "again").catch(() => {});
   await pass(10_000);
@@ -143,6 +155,7 @@ test("a driver that fails is called again, later each time, and says so once", a
   say(other, "detach", { kind: "failed", code: "driver-failed", message: "the cloud is away" });
   await lose();
   await pass(40_000);
+
   const detaches = () => calls(other).filter((call) => call.startsWith("detach")).length;
   assert.ok(detaches() >= 3 && detaches() <= 5, `${detaches()}`);
   assert.is(record().problem?.message, "the cloud is away");
@@ -150,6 +163,7 @@ test("a driver that fails is called again, later each time, and says so once", a
     replica.state.events.map(worded).filter(({ message }) => message.includes("the cloud is away")).length,
     1,
   );
+
   say(other, "detach", done());
   await pass(120_000);
   assert.is(record().holder, null);
@@ -163,6 +177,7 @@ test("nobody knows how it ended: it counts as under way until it cannot be any m
   await lose();
   await pass(25_000);
   assert.equal(record().detaching, { owner: first, by: other, limitS: 20 });
+
   say(other, "owner", done());
   await pass(20_000);
   assert.is(record().detaching, null);
@@ -176,12 +191,14 @@ test("what an older cluster began is not gone on with while its machines may use
   await lose();
   await pass(3_000);
   assert.is(record().detaching?.owner, first);
+
   const before = calls(other).length;
   const machine = (standing: "waiting" | "adopted") => ({ [first]: { standing, found: [] } });
   replica.state.restored = { from: "old", savedAt: 0, machines: machine("waiting") };
   say(other, "detach", done());
   await pass(120_000);
   assert.is(calls(other).length, before);
+
   replica.state.restored = { from: "old", savedAt: 0, machines: machine("adopted") };
   await pass(300_000);
   assert.is(record().detaching, null);
@@ -192,6 +209,7 @@ test("no machine has the driver: it is looked for again", async () => {
   await lose();
   await pass(10_000);
   assert.is(record().holder, first);
+
   say(other, "owner", done(first));
   say(other, "detach", done());
   await pass(20_000);

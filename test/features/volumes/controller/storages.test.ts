@@ -13,8 +13,10 @@ let count = 0;
 async function sharing(...names: readonly string[]) {
   const what = `/srv/data-${++count}`;
   const cluster = await leading(...names);
+
   const put = (machine: string, found: ReturnType<typeof directory> | undefined) =>
     void cluster.machines[machine]?.directories.set(what, found);
+
   return {
     ...cluster,
     ...{ what, put },
@@ -32,7 +34,9 @@ async function sharing(...names: readonly string[]) {
     sharingNow: () => viewVolumes(cluster.leader)[0]?.sharing,
   };
 }
+
 const refusalsOf = ({ leader }: Leading) => leader.placer.refusals(redis).map(({ message }) => message);
+
 const dropInOf = ({ machines }: Leading, name: string) =>
   machines[name]?.files.get(`/run/systemd/system/${mount}.d/zz-flotilla.conf`);
 
@@ -41,15 +45,20 @@ test("a directory that all machines share is marked once, before anything starts
   const nas = directory();
   for (const name of ["m1", "m2"]) cluster.put(name, nas);
   await cluster.start(cluster.units);
+
   const [mark] = nas.marks;
   assert.is(nas.marks.size, 1);
   assert.equal(cluster.record(), { mark, inode: null, machines: { m1: "same", m2: "same" } });
   assert.equal(cluster.events(), [`${cluster.what} is the same directory on 192.0.2.49, 192.0.2.50`]);
   assert.is(cluster.sharingNow(), "proven");
-  for (const name of ["m1", "m2"])
+
+  for (const name of ["m1", "m2"]) {
     assert.match(dropInOf(cluster, name) ?? "", `AssertPathExists=${cluster.what}/${mark}\n`);
+  }
+
   const steps = cluster.machines[cluster.home(redis) ?? ""]?.done ?? [];
   assert.ok(steps.indexOf(`look ${cluster.what}`) < steps.indexOf(`start ${redis}`));
+
   // Nobody asks again as long as nothing changes.
   const before = cluster.looks("m1");
   await cluster.pass(120_000);
@@ -63,11 +72,13 @@ test("nothing goes to a machine whose directory is another one, and a move there
   cluster.put("m1", directory({ isOwn: true }));
   await cluster.start(cluster.units);
   assert.is(cluster.home(redis), "m2");
+
   const why = `${cluster.what} is not the same directory on 192.0.2.50 and 192.0.2.49`;
   assert.match(cluster.events().join("\n"), why);
   assert.is(cluster.sharingNow(), "partly");
   assert.throws(() => cluster.leader.plannedMoves.plan(redis, "m1"), new RegExp(why));
   assert.is(cluster.leader.plannedMoves.plan(redis, undefined).to, "m3");
+
   // The NAS is mounted there at last.
   cluster.put("m1", nas);
   await cluster.pass(60_000);
@@ -80,12 +91,14 @@ test("a local directory is not marked while another machine has not answered", a
   const [own, nas] = [directory({ isOwn: true }), directory()];
   cluster.put("m1", own);
   cluster.put("m2", nas);
+
   const { link } = cluster.machines.m2;
   const { inspectStorage } = link;
   link.inspectStorage = async () => undefined;
   await cluster.start(cluster.units);
   await cluster.pass(10_000);
   assert.equal([own.marks.size, cluster.home(redis)], [0, undefined]);
+
   link.inspectStorage = inspectStorage;
   await cluster.pass(60_000);
   assert.equal([nas.marks.size, cluster.home(redis)], [1, "m2"]);
@@ -97,14 +110,17 @@ test("a service is not placed on a global mount whose directory has not been com
   cluster.put("m1", directory({ isOwn: true }));
   cluster.put("m2", nas);
   await cluster.start({ [mount]: cluster.units[mount] });
+
   let isSilent = true;
   for (const { link } of Object.values(cluster.machines)) {
     const { inspectStorage } = link;
     link.inspectStorage = async (question) =>
       isSilent && nas.marks.size > 0 ? undefined : inspectStorage(question);
   }
+
   await cluster.start({ [redis]: cluster.units[redis] });
   assert.equal([nas.marks.size, cluster.home(redis)], [1, undefined]);
+
   isSilent = false;
   await cluster.pass(60_000);
   assert.is(cluster.home(redis), "m2");
@@ -113,13 +129,16 @@ test("a service is not placed on a global mount whose directory has not been com
 test("what went away unseen is noticed before a planned move stops anything", async () => {
   const cluster = await sharing("m1", "m2");
   await cluster.start(cluster.units);
+
   const home = cluster.home(redis) ?? "";
   const other = home === "m1" ? "m2" : "m1";
   cluster.put(other, undefined);
+
   const moved = cluster.requests.move(redis, other, "move").then(
     () => "moved",
     ({ message }) => message,
   );
+
   await cluster.pass(5_000);
   assert.match(await moved, `${cluster.what} is missing on `);
   assert.is(cluster.machines[home]?.done.includes(`stop ${redis}`), false);
@@ -131,8 +150,10 @@ test("who asks again for what waits for its storage is told of what is there now
   await cluster.start(cluster.units);
   await cluster.pass(60_000);
   assert.match(refusalsOf(cluster).join("\n"), `${cluster.what} is missing on 192.0.2.49`);
+
   const nas = directory();
   for (const name of ["m1", "m2"]) cluster.put(name, nas);
+
   const asked = cluster.requests.desire([redis], "launched", "again");
   await cluster.pass(100);
   await asked;
@@ -143,9 +164,11 @@ test("who asks again for what waits for its storage is told of what is there now
 test("who stands by for a suspect machine is looked at before the takeover", async () => {
   const cluster = await sharing("m1", "m2", "m3");
   await cluster.start(cluster.units);
+
   const home = cluster.home(redis) ?? "";
   await cluster.leader.propose({ kind: "suspect", machine: home, reason: "a test" });
   await cluster.pass(1_100);
+
   const heir = cluster.leader.view.standby.get(redis) ?? "";
   assert.ok(cluster.looks(heir) > 2);
 });
@@ -153,9 +176,11 @@ test("who stands by for a suspect machine is looked at before the takeover", asy
 test("where the source is missing at its start, the group leaves for a machine that has it", async () => {
   const cluster = await sharing("m1", "m2");
   await cluster.start(cluster.units);
+
   const [home = "", other = ""] = cluster.home(redis) === "m1" ? ["m1", "m2"] : ["m2", "m1"];
   cluster.put(other, undefined);
   cluster.machines[other]?.results.set(`start ${redis}`, "dependency");
+
   const { placements } = cluster.replica.state;
   const { bootId, generation } = placements.get(redis)!;
   const from = [{ machine: home, bootId, units: [{ unit: redis, generation }] }];
@@ -188,6 +213,7 @@ test("where no machine has it, each says so", async () => {
     ["192.0.2.49", "192.0.2.50"].map((at) => `${cluster.what} is missing on ${at}: mount the storage there`),
   );
   assert.is(cluster.sharingNow(), "unproven");
+
   const nas = directory();
   cluster.put("m2", nas);
   await cluster.pass(60_000);
@@ -200,6 +226,7 @@ test("where nothing can be written, machines are compared by what they see at th
   for (const name of ["m1", "m2"]) cluster.put(name, nas);
   cluster.put("m3", directory({ isReadOnly: true }));
   await cluster.start(cluster.units);
+
   const machines = { m1: "same", m2: "same", m3: "other" } as const;
   assert.equal(cluster.record(), { mark: null, inode: nas.inode, machines });
   assert.match(dropInOf(cluster, "m1") ?? "", `AssertPathExists=${cluster.what}\n`);
@@ -210,21 +237,26 @@ test("a mark that somebody removed is written again where the storage is in use,
   const nas = directory();
   for (const name of ["m1", "m2"]) cluster.put(name, nas);
   await cluster.start(cluster.units);
+
   const [mark = ""] = nas.marks;
   const home = cluster.machines[cluster.home(redis) ?? ""];
+
   const lookAgain = (where: string) =>
     cluster.start({
       [`mnt-${where}.mount`]: `[Mount]\nWhat=${cluster.what}\nOptions=bind\n[X-Fleet]\nGlobal=true\n`,
     });
+
   home?.become(mount, "active");
   nas.marks.clear();
   await lookAgain("second");
   assert.equal([...nas.marks], [mark]);
+
   nas.marks.clear();
   for (const { become, results } of Object.values(cluster.machines)) {
     for (const name of [mount, "mnt-second.mount"]) become(name, "inactive");
     results.set("start mnt-third.mount", "assert");
   }
+
   await lookAgain("third");
   await cluster.pass(5_000);
   assert.is(nas.marks.size, 0);
@@ -239,25 +271,32 @@ test("an upgraded cluster is compared on the fly: what runs goes on, also on a d
   const { replica, machines, leader } = cluster;
   for (const name of ["m1", "m2"]) cluster.put(name, directory());
   replica.state.format = 3;
+
   await cluster.start({
     ...cluster.units,
     "other.service": "[Unit]\nRequiresMountsFor=/mnt/data\n[Service]\nExecStart=/bin/other\n",
   });
+
   const homes = [redis, "other.service"].map(cluster.home);
   assert.equal(homes.sort(), ["m1", "m2"]);
   assert.is(cluster.record(), undefined);
+
   for (const { become, done } of Object.values(machines)) {
     become(mount, "active");
     done.length = 0;
   }
+
   await leader.propose({ kind: "raise-format", to: 4 });
   await cluster.pass(60_000);
   assert.equal(cluster.record()?.machines, { m1: "same", m2: "apart" });
-  for (const { done } of Object.values(machines))
+
+  for (const { done } of Object.values(machines)) {
     assert.equal(
       done.filter((step) => /^(stop|start|restart) /.test(step)),
       [],
     );
+  }
+
   assert.equal([redis, "other.service"].map(cluster.home).sort(), homes);
   assert.throws(() => leader.plannedMoves.plan(redis, undefined), /is not the same directory on/);
 });

@@ -17,10 +17,12 @@ import {
 // The scripts that call a driver, on this host but in a directory of their own: what a driver may get wrong.
 
 const test = suite<{ directory: string }>("drivers");
+
 test.before.each((context) => {
   context.directory = mkdtempSync(join(tmpdir(), "driver-"));
   mkdirSync(join(context.directory, "run"));
 });
+
 test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 
 const me = existsSync("/etc/machine-id") ? readFileSync("/etc/machine-id", "utf8").trim() : "";
@@ -52,6 +54,7 @@ function attach(directory: string, driver: string | undefined, verb = "attach", 
 /** Runs the script that the leader has run over SSH. */
 function ask(directory: string, driver: string | undefined, verb: string, ...more: string[]) {
   prepare(directory, driver);
+
   const args = [
     "-c",
     moved(askScript, directory),
@@ -64,6 +67,7 @@ function ask(directory: string, driver: string | undefined, verb: string, ...mor
     "",
     ...more,
   ];
+
   const { status, stdout } = spawnSync("bash", args, { encoding: "utf8" });
   return { status, stdout };
 }
@@ -95,8 +99,9 @@ test("what a driver does wrong has a code, and says what it was", ({ directory }
       /^volume-held: driver mine cannot attach volume db, which is in use/,
     ],
     [script("echo i-9"), /^volume-held: volume db is attached to i-9, and there is no proof/],
-  ] as const)
+  ] as const) {
     assert.match(attach(directory, driver), said);
+  }
 });
 
 test("it is detached only from those whose release is proven", ({ directory }) => {
@@ -104,6 +109,7 @@ test("it is detached only from those whose release is proven", ({ directory }) =
   const driver = script(`echo "$@" >>${log}`, "[ $1 != owner ] || echo m9");
   assert.match(attach(directory, driver, "attach", "m8"), "volume-held");
   assert.is(readFileSync(log, "utf8"), "owner db\n");
+
   attach(directory, driver, "attach", "m8 m9");
   assert.is(readFileSync(log, "utf8"), "owner db\nowner db\ndetach db m9\nattach db\n");
 });
@@ -117,11 +123,14 @@ test("what the leader asks for ends in time, and is not begun when it comes too 
   assert.is(ask(directory, driver, "detach", "m9", boot, `${uptimeCs() - 1}`).status, tooLate);
   assert.is(ask(directory, driver, "detach", "m9", "another-boot", `${uptimeCs() + 6_000}`).status, tooLate);
   assert.is(readFileSync(log, "utf8"), "owner db\ndetach db m9\n");
+
   const hangs = script("exec sleep 60");
   assert.is(ask(directory, hangs, "detach", "m9", boot, `${uptimeCs() + 6_000}`).status, tookTooLong);
+
   // Less than its limit is left.
   const begunCs = uptimeCs();
   assert.is(ask(directory, hangs, "detach", "m9", boot, `${begunCs + 60}`).status, tookTooLong);
+
   rmSync(join(directory, "mine"));
   assert.is(ask(directory, undefined, "owner").status, driverMissing);
 });
@@ -130,6 +139,7 @@ test("a driver may be a program of its own", ({ directory }) => {
   // Of this one nobody knows what it says to the verb; but it is run, and not read as a script.
   prepare(directory, undefined);
   spawnSync("cp", ["/bin/true", join(directory, "mine")]);
+
   const said = attach(directory, undefined);
   if (!said.includes("did not return a block device")) throw new Error(said);
 });

@@ -12,14 +12,17 @@ const mount = (lines: string, options = "") =>
 test("the unit below a mount calls its driver, within its limits", () => {
   const unit = attachUnitFor(mount("Driver=loop\nVolume=db\nDriverTimeout=7"));
   assert.is(unit?.name, "flotilla-attach@db.service");
+
   const command = "/bin/bash %t/flotilla-files/%n/attach.sh";
   for (const line of [
     `ExecStart=${command} attach loop db mnt-a\\\\x2db.mount`,
     `ExecStop=${command} detach loop db mnt-a\\\\x2db.mount`,
     "TimeoutStartSec=7",
     "DefaultDependencies=no",
-  ])
+  ]) {
     assert.ok(unit?.text.split("\n").includes(line), line);
+  }
+
   assert.not.match(unit?.text ?? "", "After=network.target");
   assert.equal(unit?.warnings, []);
   assert.equal(
@@ -40,8 +43,9 @@ test("a driver of one's own comes from elsewhere; a mount of the network waits f
 
 test("bash understands the scripts", () => {
   const files = attachUnitFor(mount("Driver=loop\nVolume=db"))?.attachments ?? [];
-  for (const text of [...files.map((file) => file.text), ...Object.values(drivers)])
+  for (const text of [...files.map((file) => file.text), ...Object.values(drivers)]) {
     assert.is(spawnSync("bash", ["-n"], { input: text, encoding: "utf8" }).stderr, "");
+  }
 });
 
 test.run();

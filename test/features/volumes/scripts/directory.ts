@@ -26,11 +26,13 @@ export function lookInto(
   isMounted: boolean,
 ): StorageObservation {
   if (!found) return { kind: "missing" };
+
   const { marks, isOwn, inode } = found;
   if (verb === "mark" && mark !== null && !found.isReadOnly && !marks.has(mark)) {
     marks.add(mark);
     found.changedAt = `with ${mark}`;
   }
+
   return {
     ...{ kind: "there", isMounted, isOwn, inode, changedAt: found.changedAt },
     isMarked: mark !== null && marks.has(mark),

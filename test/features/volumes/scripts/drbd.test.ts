@@ -23,16 +23,20 @@ const at = { m1: "198.18.163.11", m2: "198.18.163.12" } as const;
 
 test.before(() => {
   writeFileSync(join(directory, "driver"), drbdDriver);
-  for (const program of ["drbdadm", "drbdsetup", "uname"])
+  for (const program of ["drbdadm", "drbdsetup", "uname"]) {
     copyFileSync(fileURLToPath(new URL("drbd.sh", import.meta.url)), join(directory, program));
+  }
 });
+
 test.after(() => rmSync(directory, { recursive: true }));
+
 test.before.each(() => {
   for (const machine of ["m1", "m2"]) {
     put(machine, "Secondary UpToDate");
     rmSync(join(directory, `notes-${machine}`), { recursive: true, force: true });
     mkdirSync(join(directory, `notes-${machine}`));
   }
+
   put("link", "Connected");
   put("calls", "");
   for (const file of ["open", "suspended"]) rmSync(join(directory, file), { force: true });
@@ -62,10 +66,12 @@ async function attachAlone(machine: keyof typeof at, more: Readonly<Record<strin
   const attaching = spawn("bash", [join(directory, "driver"), "attach", "db"], {
     env: { ...environmentOf(machine), ...more },
   });
+
   const ended = once(attaching, "exit");
   while (!readFileSync(join(directory, machine), "utf8").startsWith("Primary")) await setTimeout(20);
   return { attaching, ended };
 }
+
 const fine = (said = "") => ({ status: 0, said, problem: "" });
 
 test("its primary has it, and is named by the address that the cluster has", () => {
@@ -74,6 +80,7 @@ test("its primary has it, and is named by the address that the cluster has", () 
   assert.equal(drbd("m1", "attach"), fine("/dev/drbd0"));
   assert.equal(drbd("m1", "owner"), fine("id-m1"));
   assert.equal(drbd("m2", "owner"), fine(at.m1));
+
   const { status, problem } = drbd("m2", "attach");
   assert.is(status, 3);
   assert.match(problem, "(-1) Multiple primaries not allowed by config");
@@ -83,9 +90,11 @@ test("its primary has it, and is named by the address that the cluster has", () 
 test("a machine lets go of its own; not while somebody has the device open", () => {
   drbd("m1", "attach");
   put("open", "");
+
   const { status, problem } = drbd("m1", "detach", { owner: "id-m1" });
   assert.is(status, 3);
   assert.match(problem, "Device is held open by someone");
+
   rmSync(join(directory, "open"));
   for (const _twice of [1, 2]) assert.equal(drbd("m1", "detach", { owner: "id-m1" }), fine());
   assert.equal(drbd("m2", "owner"), fine());
@@ -94,15 +103,18 @@ test("a machine lets go of its own; not while somebody has the device open", () 
 test("who is not seen may have it, but for what this machine had last itself", () => {
   put("link", "Connecting");
   assert.equal(drbd("m2", "owner"), fine(at.m1));
+
   put("link", "Connected");
   drbd("m2", "attach");
   drbd("m2", "detach", { owner: "id-m2" });
   put("link", "Connecting");
   assert.equal(drbd("m2", "owner"), fine());
+
   // It had it last until another one was seen to have it.
   put("link", "Connected");
   put("m1", "Primary UpToDate");
   assert.equal(drbd("m2", "owner"), fine(at.m1));
+
   put("link", "Connecting");
   assert.equal(drbd("m2", "owner"), fine(at.m1));
 });
@@ -111,11 +123,13 @@ test("a primary whose release is proven is disconnected, and the secondary is pr
   drbd("m1", "attach");
   assert.equal(drbd("m2", "detach", { owner: at.m1 }), fine());
   assert.equal(drbd("m2", "owner"), fine(at.m1));
+
   const { ended } = await attachAlone("m2");
   drbd("m2", "copies", { FLOTILLA_STALE: at.m1 });
   assert.equal(await ended, [0, null]);
   assert.match(calls(), "drbdadm connect db");
   assert.not.match(calls(), "primary --force");
+
   // The old one is back, primary still, and lets go of it by itself.
   assert.equal(drbd("m1", "detach", { owner: "id-m1" }), fine());
   assert.equal(drbd("m2", "owner"), fine("id-m2"));
@@ -125,15 +139,18 @@ test("a primary whose release is proven is disconnected, and the secondary is pr
 test("old data are refused, by DRBD or by what the cluster knows of this copy", () => {
   put("m2", "Secondary Outdated");
   put("link", "Connecting");
+
   const { status, problem } = drbd("m2", "attach");
   assert.is(status, 1);
   assert.match(problem, "cannot promote this machine to primary (disk: Outdated;");
   assert.match(problem, "(-2) Need access to UpToDate data");
+
   put("m2", "Secondary UpToDate");
   assert.match(
     drbd("m2", "attach", { FLOTILLA_COPY: "away" }).problem,
     "the replica on this machine is outdated (last known state: away)",
   );
+
   put("link", "Connected");
   assert.equal(drbd("m2", "attach", { FLOTILLA_COPY: "away" }), fine("/dev/drbd0"));
 });
@@ -141,10 +158,12 @@ test("old data are refused, by DRBD or by what the cluster knows of this copy", 
 test("a Consistent replica without its peer needs the operator's consent", () => {
   put("m2", "Secondary Consistent");
   put("link", "Connecting");
+
   const { status, problem } = drbd("m2", "attach", { DRBD_AGREE_S: "1" });
   assert.not.match(calls(), "drbdadm primary");
   assert.is(status, 1);
   assert.match(problem, /may lack acknowledged writes.*'drbdadm primary db'/);
+
   put("m2", "Primary UpToDate");
   assert.equal(drbd("m2", "attach"), fine("/dev/drbd0"));
 });
@@ -152,6 +171,7 @@ test("a Consistent replica without its peer needs the operator's consent", () =>
 test("a Consistent replica is promoted if the cluster knows it as the only good one", async () => {
   put("m2", "Secondary Consistent");
   put("link", "Connecting");
+
   const { ended } = await attachAlone("m2", { FLOTILLA_STALE: at.m1 });
   drbd("m2", "copies", { FLOTILLA_STALE: at.m1 });
   assert.equal(await ended, [0, null]);
@@ -161,10 +181,12 @@ test("a primary that lost its peer writes alone once the cluster knows the other
   drbd("m1", "attach");
   put("link", "Connecting");
   put("suspended", "");
+
   const doesWait = (stale: string) => {
     assert.equal(drbd("m1", "copies", { FLOTILLA_STALE: stale }), fine(`${at.m1} whole\n${at.m2} away`));
     return existsSync(join(directory, "suspended"));
   };
+
   assert.ok(doesWait(""));
   assert.ok(doesWait(`${at.m1} ${at.m2}`));
   assert.not.ok(doesWait(at.m2));
@@ -181,10 +203,12 @@ test("who takes over alone has nothing written before the cluster knows the othe
     `peer ${at.m2} is unreachable, and the leader has not yet marked its replica as outdated`,
   );
   assert.is(readFileSync(join(directory, "m1"), "utf8"), "Secondary UpToDate\n");
+
   const { attaching, ended } = await attachAlone("m1");
   drbd("m1", "copies");
   await setTimeout(300);
   assert.is(attaching.exitCode, null);
+
   drbd("m1", "copies", { FLOTILLA_STALE: at.m2 });
   assert.equal(await ended, [0, null]);
 });
@@ -193,8 +217,10 @@ test("only a primary for the cluster has to wait", () => {
   const isHeld = () => existsSync(join(directory, "notes-m1", ".db.held"));
   drbd("m1", "attach");
   assert.ok(isHeld());
+
   drbd("m1", "detach", { owner: "id-m1" });
   assert.not.ok(isHeld());
+
   // It had the volume in this boot, and a fence ended that.
   drbd("m1", "attach");
   put("m1", "Secondary UpToDate");
@@ -225,6 +251,7 @@ test("it is brought up where it is down; a machine without it says so", () => {
   put("m1", "down UpToDate");
   assert.equal(drbd("m1", "attach"), fine("/dev/drbd0"));
   assert.match(calls(), "drbdadm adjust db");
+
   const gone = drbd("m1", "owner", { volume: "nope" });
   assert.is(gone.status, 2);
   assert.match(gone.problem, "'nope' not defined in your config");
@@ -236,6 +263,7 @@ test("copies are told by who can know: the primary, or whoever sees the others",
   drbd("m1", "attach");
   put("m2", "Secondary Inconsistent");
   assert.equal(drbd("m1", "copies"), fine(`${at.m1} whole\n${at.m2} rebuilding 2097152 bytes`));
+
   put("link", "Connecting");
   assert.equal(drbd("m1", "copies"), fine(`${at.m1} whole\n${at.m2} away`));
   assert.equal(drbd("m2", "copies").status, 4);

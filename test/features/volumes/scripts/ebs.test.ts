@@ -26,35 +26,43 @@ const machines = { m1: "i-1", m2: "i-2" } as const;
 test.before(() => {
   mkdirSync(devices);
   copyFileSync(fileURLToPath(new URL("aws.sh", import.meta.url)), join(directory, "aws"));
+
   const text = ebsDriver
     .replaceAll("/dev/xvd", `${devices}/xvd`)
     .replaceAll("-b ", "-e ")
     .replaceAll("nap 0.5", ":");
   writeFileSync(join(directory, "driver"), text);
 });
+
 test.after(() => rmSync(directory, { recursive: true }));
 test.before.each(reset);
 
 function reset() {
   writeFileSync(cloud, "None None None None\n");
   writeFileSync(`${cloud}.calls`, "");
-  for (const fault of ["hung", "multi", "warning", "others", "named", "tokens", "late", "lost"])
+
+  for (const fault of ["hung", "multi", "warning", "others", "named", "tokens", "late", "lost"]) {
     rmSync(`${cloud}.${fault}`, { force: true });
+  }
+
   writeFileSync(disk, "");
   truncateSync(disk, 16 << 20);
 }
 
 const calls = () => readFileSync(`${cloud}.calls`, "utf8");
+
 function driver(machine: keyof typeof machines, verb: string, volume = "vol-1", ...more: string[]) {
   const env = {
     ...{ PATH: `${directory}:${process.env["PATH"]}:/sbin`, CLOUD: cloud },
     ...{ EBS_INSTANCE: machines[machine], FLOTILLA_MACHINE: machine, FLOTILLA_SIZE: `${1.5 * 2 ** 30}` },
   };
+
   const run = spawnSync("bash", [join(directory, "driver"), verb, volume, ...more], {
     env,
     timeout: 30_000,
     encoding: "utf8",
   });
+
   return { status: run.status, said: run.stdout.trim(), problem: run.stderr.trim() };
 }
 
@@ -81,6 +89,7 @@ test("detach takes it from the one owner that is named: by force from another on
   assert.match(calls(), /detach-volume --volume-id vol-1 --instance-id i-1 --force/);
   assert.is(driver("m2", "owner").said, "");
   assert.is(driver("m2", "attach").status, 0);
+
   // The old machine comes back, and lets go of what is not its own any more.
   assert.is(driver("m1", "detach", "vol-1", "m1").status, 0);
   assert.is(driver("m1", "owner").said, "m2");
@@ -91,6 +100,7 @@ test("detach takes it from the one owner that is named: by force from another on
 test("an instance that no machine is known by is named as the cloud does; a volume may not exist", () => {
   writeFileSync(cloud, "i-9 attached /dev/sdf i-1/m1\n");
   assert.is(driver("m1", "owner").said, "i-9");
+
   const gone = driver("m1", "owner", "vol-gone");
   assert.is(gone.status, 2);
   assert.match(gone.problem, "InvalidVolume.NotFound");
@@ -136,10 +146,12 @@ testWithMkfs("a named volume is created and formatted once, whichever answer is 
   const firstUse = () => ["create", "attach"].every((verb) => driver("m1", verb, "db").status === 0);
   assert.ok(firstUse());
   assert.match(calls(), /create-volume --availability-zone test-1a --size 2 /);
+
   const count = calls().trimEnd().split("\n").length;
   for (let lost = 1; lost <= count; lost++) {
     reset();
     writeFileSync(`${cloud}.lost`, `${lost}`);
+
     // The last call only records the ID.
     assert.is(firstUse(), lost === count, `call ${lost}`);
     const formatted = uuid();
@@ -170,12 +182,14 @@ test("a restored backup with the same tags does not block the failover of the or
     reset();
     writeFileSync(`${cloud}.named`, `vol-1 available None None${origin}\n`);
     driver("m1", "attach", "db");
+
     // Release 0.8.0 created volumes without recording their IDs.
     const original = origin ? named() : "vol-1 in-use None None\n";
     writeFileSync(
       `${cloud}.named`,
       `vol-2 available None vol-1 snap-1\n${original}vol-3 available None None snap-2\n`,
     );
+
     assert.is(driver("m2", "owner", "db").said, "m1");
     assert.equal([driver("m2", "detach", "db", "m1").status, driver("m2", "attach", "db").status], [0, 0]);
     assert.not.match(calls(), /vol-[23]/);

@@ -16,10 +16,13 @@ function clusterWithVolume() {
   const cluster = testCluster("m1", "m2");
   const text = "[Mount]\nWhat=/run/flotilla-volumes/db\n[X-Flotilla]\nDriver=drbd\nVolume=db\n";
   cluster.submit({ [mount]: text, [unit]: "[Service]\nExecStart=/bin/x\n" }, "launched");
+
   const units = [{ unit, exclusive: true, resources: [] }];
   cluster.do({ kind: "place", machine: "m1", bootId: "boot-of-m1", units, reason: "test" });
+
   const environment = (machine: string) =>
     volumeEnvironment(createView(cluster.state, parseUnit), unit, machine);
+
   return { ...cluster, environment };
 }
 
@@ -34,6 +37,7 @@ test("who gave the volume up is named by his id and by his address", () => {
 test("a machine is told that its copy was not whole when it was last known", () => {
   const cluster = clusterWithVolume();
   const address = cluster.state.machines.get("m2")?.address ?? "";
+
   const tell = (state: "whole" | "away") => {
     const copies = [
       { name: "m1", state: "whole", left: null },
@@ -41,9 +45,11 @@ test("a machine is told that its copy was not whole when it was last known", () 
     ] as const;
     cluster.do({ kind: "copies", unit: mount, volume: "db", copies, problem: null });
   };
+
   tell("away");
   assert.equal(cluster.environment("m2").slice(1), ["FLOTILLA_COPY=away"]);
   assert.equal(cluster.environment("m1").slice(1), [`FLOTILLA_STALE=${address}`]);
+
   tell("whole");
   assert.equal(cluster.environment("m2").slice(1), []);
 });
@@ -63,6 +69,7 @@ test("machines get the current driver in place of the one that an earlier releas
   assert.equal({ ...upgraded, filesVersion: 7 }, current);
   assert.is.not(upgraded.filesVersion, 7, "the files are pushed again");
   assert.equal(installed(current), current);
+
   const ownUnit = { ...current, files, name: "own.service" };
   assert.equal(installed(ownUnit), ownUnit);
 });

@@ -32,7 +32,7 @@ function create(functions = "") {
   return spawnSync("bash", ["-c", script, "loop", "create", "db"], { env, encoding: "utf8" });
 }
 
-for (const step of ["mkdir", "flock", "truncate", "mkfs.ext4", "sync", "mv"])
+for (const step of ["mkdir", "flock", "truncate", "mkfs.ext4", "sync", "mv"]) {
   test(`a creation that is killed after ${step} is completed by the next`, () => {
     assert.is(create(`${step}() { command ${step} "$@"; kill -KILL $$; }`).signal, "SIGKILL");
     assert.is(existsSync(image), step === "mv");
@@ -41,6 +41,7 @@ for (const step of ["mkdir", "flock", "truncate", "mkfs.ext4", "sync", "mv"])
     assert.is(statSync(image).size, SIZE);
     assert.equal(readdirSync(directory), ["db.img", "db.lock"]);
   });
+}
 
 test("a failed mkfs leaves no image", () => {
   assert.is(create("mkfs.ext4() { return 2; }").status, 1);
@@ -56,19 +57,23 @@ test("an existing image is kept, whatever it contains, and also if it appears me
 for (const [trace, leave] of [
   ["the record of an owner", () => writeFileSync(`${directory}/db.owner`, "\n")],
   ["a broken link", () => symlinkSync("elsewhere.img", image)],
-])
+]) {
   test(`${trace} shows that the image is missing, and not new`, () => {
     mkdirSync(directory);
     leave();
     assert.is(create().status, 2);
     assert.not.ok(existsSync(image));
   });
+}
 
 test("nothing is created while the share is not mounted", () => {
   assert.is(create("mountpoint() { false; }").status, 1);
   mkdirSync(directory);
-  for (const functions of ["mountpoint() { false; }", "systemctl() { echo loaded; }"])
+
+  for (const functions of ["mountpoint() { false; }", "systemctl() { echo loaded; }"]) {
     assert.match(create(functions).stderr, "not on a mounted file system");
+  }
+
   assert.equal(readdirSync(directory), []);
 });
 

@@ -11,6 +11,7 @@ const directory = mkdtempSync(join(tmpdir(), "loop-"));
 const image = join(directory, "db.img");
 const device = join(directory, "loop0");
 const opened = `${device}.open`;
+
 const losetup = `#!/bin/bash
 [ -e ${opened} ] || { [ ! -e ${device}.ends ] || rm ${device}*; }
 case $1 in
@@ -25,6 +26,7 @@ test.before(() => {
   writeFileSync(join(directory, "bin", "losetup"), losetup, { mode: 0o755 });
   writeFileSync(image, "");
 });
+
 test.after(() => rmSync(directory, { recursive: true }));
 
 function driver(machine: string, verb: string, ...more: string[]) {
@@ -32,10 +34,12 @@ function driver(machine: string, verb: string, ...more: string[]) {
     ...{ PATH: `${join(directory, "bin")}:${process.env["PATH"]}`, LOOP_DIRECTORY: directory },
     ...{ FLOTILLA_MACHINE: machine, FLOTILLA_BOOT: `boot-of-${machine}` },
   };
+
   const args = ["-c", loopDriver.replaceAll("-b ", "-e "), "loop", verb, "db", ...more];
   const { status, stdout } = spawnSync("bash", args, { env, encoding: "utf8" });
   return { status, said: stdout.trim() };
 }
+
 const owner = () => readFileSync(join(directory, "db.owner"), "utf8").split(" ")[0]?.trim();
 
 test("one machine has the image, until it is detached there or the machine is given up", () => {
@@ -52,6 +56,7 @@ test("a device that somebody has open is not free, although losetup is content",
   writeFileSync(opened, "");
   assert.is(driver("m1", "detach", "m1").status, 3);
   assert.is(owner(), "m1");
+
   rmSync(opened);
   assert.is(driver("m1", "detach", "m1").status, 0);
   assert.is(owner(), "");

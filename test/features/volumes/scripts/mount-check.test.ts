@@ -29,6 +29,7 @@ async function problemOf(more: Partial<MountCheck>): Promise<string | undefined>
   const words = [where, isShared ? "yes" : "no", source, helper, server, port];
   const argv = ["-c", mountCheckScript, "look", ...words, ...words, "--"];
   const { stdout } = await promisify(execFile)("bash", argv);
+
   return parseMountCheck(stdout, [check, check]).problems.get("mnt-x.mount");
 }
 
@@ -37,6 +38,7 @@ test("what has to be there follows from the unit", () => {
     const { source, helper, server, port } = checkOf(text, marked);
     return [source, helper, server, port].join(" ").trim();
   };
+
   assert.is(of("What=/dev/sdb"), "/dev/sdb");
   assert.is(of("What=UUID=ab-cd"), "/dev/disk/by-uuid/ab-cd");
   assert.is(of("What=/srv/x\nOptions=bind", "/srv/x/.mark"), "/srv/x/.mark");
@@ -54,6 +56,7 @@ test("a machine says what is wrong with a mount, and changes nothing", async () 
   assert.is(await problemOf({ where: "/proc" }), "another file system is already mounted at /proc");
   assert.is(await problemOf({ where: "/proc", isShared: true }), undefined);
   assert.is(await problemOf({ helper: "nosuchfs" }), "mount.nosuchfs is not installed");
+
   writeFileSync(join(root, "file"), "");
   assert.is(await problemOf({ where: `${root}/file` }), `${root}/file is not a directory`);
 });
@@ -61,8 +64,10 @@ test("a machine says what is wrong with a mount, and changes nothing", async () 
 test("a server has to accept connections", async () => {
   const server = createServer((socket) => socket.destroy());
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   const port = String((server.address() as AddressInfo).port);
   assert.is(await problemOf({ server: "127.0.0.1", port }), undefined);
+
   await new Promise((resolve) => server.close(resolve));
   assert.is(await problemOf({ server: "127.0.0.1", port }), `127.0.0.1 is not reachable on port ${port}`);
 });

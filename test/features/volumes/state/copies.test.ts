@@ -10,7 +10,9 @@ const unit = "mnt-db.mount";
 function clusterWithCopies() {
   const cluster = testCluster("m1", "m2", "m3");
   cluster.submit({ [unit]: "[Mount]\nWhat=m1:/db\n[X-Flotilla]\nDriver=gluster\nVolume=db\n" });
+
   const about = { kind: "copies", unit, volume: "db" } as const;
+
   const tell = (...states: CopyState[]) => {
     const copies = states.map((state, i) => ({
       ...{ name: `m${i + 1}`, state },
@@ -18,6 +20,7 @@ function clusterWithCopies() {
     }));
     return cluster.do({ ...about, copies, problem: null });
   };
+
   const fail = (code: string) => cluster.do({ ...about, copies: [], problem: { code, message: "alas" } });
   const events = () => cluster.state.events.map(worded).filter(({ kind }) => kind === "copies");
   return { ...cluster, tell, fail, events, told: () => events().map(({ message }) => message) };
@@ -29,6 +32,7 @@ test("each change of a copy is an event, with how many are whole", () => {
   tell("whole", "whole", "away");
   tell("whole", "whole", "rebuilding");
   tell("whole", "whole", "whole");
+
   assert.equal(told(), [
     "volume db: 3 of 3 replicas in sync",
     "volume db: the replica on m3 is offline: 2 of 3 replicas in sync",
@@ -46,6 +50,7 @@ test("copies that come and go are told; what was lost before a leader looked too
   tell("whole", "away");
   tell("whole", "away", "rebuilding");
   tell("whole");
+
   assert.equal(told(), [
     "volume db: the replica on m2 is offline: 1 of 2 replicas in sync",
     "volume db: 1 of 2 replicas in sync",
@@ -60,10 +65,12 @@ test("what cannot be known is told once, and what was known stays", () => {
   tell("whole", "away");
   fail("driver-timeout");
   fail("driver-timeout");
+
   assert.equal(
     state.copies.get(unit)?.copies.map(({ state }) => state),
     ["whole", "away"],
   );
+
   tell("whole", "away");
   assert.equal(told().slice(2), [
     "volume db: replica state is unknown: driver-timeout: alas",
@@ -75,8 +82,10 @@ test("what cannot be known is told once, and what was known stays", () => {
 test("a copy keeps the time since when it is as it is", () => {
   const { tell, state } = clusterWithCopies();
   tell("whole", "away");
+
   const [first] = state.copies.get(unit)?.copies ?? [];
   tell("whole", "rebuilding");
+
   const [whole, rebuilding] = state.copies.get(unit)?.copies ?? [];
   assert.equal(whole, first);
   assert.is.not(rebuilding?.lostAt, null);
@@ -87,10 +96,13 @@ test("they are in snapshots, absent in those of before, and go with the mount", 
   const { tell, state, do: apply } = clusterWithCopies();
   tell("whole", "away");
   assert.equal(loadState(saveState(state)).copies, state.copies);
+
   const { copies: _none, ...before } = JSON.parse(saveState(state));
   assert.is(loadState(JSON.stringify(before)).copies.size, 0);
+
   apply({ kind: "destroy", names: [unit], wereGlobal: [] });
   assert.is(state.copies.size, 0);
+
   const late = tell("whole");
   assert.is(late.ok ? "" : late.code, "stale-decision");
 });

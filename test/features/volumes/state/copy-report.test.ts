@@ -9,8 +9,10 @@ const question = {
   ...{ mount: "mnt-db.mount", driver: { name: "mine", volume: "db", limitS: 60 } },
   limitS: 15,
 };
+
 const ended = (exitCode: number | undefined, stdout = "", stderr = "") =>
   interpretCopies({ exitCode, stdout, stderr }, question);
+
 const codeOf = (answer: ReturnType<typeof ended>) =>
   answer.kind === "failed" ? answer.problem.code : answer.kind;
 
@@ -31,12 +33,13 @@ test("nonsense is called that", () => {
     ["m1 whole\nm1 away", /m1 is listed twice/],
     ["m whole\n".repeat(40), /more than 32 lines/],
     [`${"x".repeat(5000)}`, /unexpected line "x{80}"/],
-  ] as const)
+  ] as const) {
     assert.throws(
       () => parseCopies(output),
       (error: unknown) =>
         error instanceof FlotillaError && error.code === "driver-nonsense" && message.test(error.message),
     );
+  }
 });
 
 test("how the driver ended says what it means", () => {
@@ -48,6 +51,7 @@ test("how the driver ended says what it means", () => {
   assert.is(codeOf(ended(undefined)), "driver-timeout");
   assert.is(codeOf(ended(121)), "driver-missing");
   assert.is(codeOf(ended(122)), "driver-timeout");
+
   const answer = ended(1, "", "first\nit is broken\n");
   assert.match(answer.kind === "failed" ? answer.problem.message : "", /status 1\): it is broken$/);
 });

@@ -10,19 +10,23 @@ const unit = "flotilla-attach@db.service";
 function clusterWithVolume() {
   const cluster = testCluster("m1", "m2", "m3");
   cluster.submit({ [unit]: "[Service]\n" });
+
   const place = (machine: string) =>
     cluster.do({
       ...{ kind: "place", machine, bootId: `boot-of-${machine}`, reason: "" },
       units: [{ unit, exclusive: true, resources: [] }],
     });
+
   const release = (machine: string, kind: "stopped" | "new-boot" = "stopped") => {
     const { generation } = cluster.state.placements.get(unit)!;
     const bootId = `boot-of-${machine}`;
     const proof = { kind, machine, bootId, now: "another" };
     return cluster.do({ kind: "release", held: { machine, bootId, units: [{ unit, generation }] }, proof });
   };
+
   const see = (what: string, machine: string) =>
     cluster.do({ kind: "volume-step", volume: "db", unit, machine, what, problem: null });
+
   const owners = (machine: string) => releasedOwners(cluster.state, "db", machine);
   return { ...cluster, place, release, see, owners };
 }
@@ -30,17 +34,21 @@ function clusterWithVolume() {
 test("a machine may take the volume from those whose release is proven, and from nobody else", () => {
   const { place, release, owners } = clusterWithVolume();
   assert.equal(owners("m1"), []);
+
   place("m1");
   assert.equal(owners("m1"), []);
+
   // As it lies where it stands by, without a gate: the holder is proven to have let go before anything starts there.
   assert.equal(owners("m2"), ["m1"]);
   release("m1");
   place("m2");
   assert.equal(owners("m2"), ["m1"]);
+
   // It never came to be attached to m2: m1 is still its owner.
   release("m2");
   place("m3");
   assert.equal(owners("m3"), ["m1", "m2"]);
+
   release("m3");
   place("m1");
   assert.equal(owners("m1"), ["m2", "m3"]);
@@ -54,10 +62,12 @@ test("who has the volume after the last one let it go got it by somebody's hand,
   release("m1");
   place("m2");
   assert.equal(owners("m2"), []);
+
   see("attached", "m2");
   release("m2");
   place("m3");
   assert.equal(owners("m3"), ["m2"], "it was not seen to let go");
+
   see("attached", "m3");
   see("detached", "m3");
   state.moves.set(unit, "m1");
@@ -68,15 +78,18 @@ test("who has the volume after the last one let it go got it by somebody's hand,
 
 test("the last that was seen of a machine is not the last that it did", () => {
   const { place, release, owners, see } = clusterWithVolume();
+
   const restarted = () => {
     place("m1");
     see("attached", "m1");
     see("detached", "m1");
   };
+
   restarted();
   release("m1", "new-boot");
   place("m2");
   assert.equal(owners("m2"), ["m1"], "it attached it again, and died");
+
   release("m2");
   restarted();
   see("not attached", "m1");
@@ -90,6 +103,7 @@ test("a new start in the same place may attach the volume, and be stopped before
   place("m1");
   see("attached", "m1");
   see("detached", "m1");
+
   const { generation } = state.placements.get(unit)!;
   const held = { machine: "m1", bootId: "boot-of-m1", units: [{ unit, generation }] };
   apply({ kind: "renew-generation", held, reason: "asked for" });
@@ -101,11 +115,14 @@ test("a new start in the same place may attach the volume, and be stopped before
 test("a person's word holds until the volume is released the next time, and never against who has it", () => {
   const { place, release, owners, do: apply } = clusterWithVolume();
   place("m1");
+
   const say = (owner: string) => apply({ kind: "release-volume", volume: "db", owner, operator: "ann" });
   assert.ok(say("i-1").ok);
   assert.equal(owners("m1"), ["i-1"]);
+
   const refused = say("m1");
   assert.is(refused.ok ? "" : refused.code, "volume-in-use");
+
   release("m1");
   place("m1");
   assert.equal(owners("m1"), []);
@@ -114,13 +131,17 @@ test("a person's word holds until the volume is released the next time, and neve
 test("a person's word is about what waits for the volume now: where nothing does, it is none", () => {
   const { place, release, owners, do: apply, state } = clusterWithVolume();
   place("m1");
+
   const step = { kind: "volume-step", volume: "db", unit, machine: "m1", what: "not attached" } as const;
   apply({ ...step, problem: { code: "volume-held", message: "somebody has it", owner: "i-1" } });
   release("m1");
+
   const refused = apply({ kind: "release-volume", volume: "db", owner: "i-1", operator: "ann" });
   assert.is(refused.ok ? "" : refused.code, "volume-not-held");
+
   place("m1");
   assert.equal(owners("m1"), [], "who has it by now may be alive");
+
   const address = state.machines.get("m1")!.address;
   assert.not(apply({ kind: "release-volume", volume: "db", owner: address, operator: "ann" }).ok);
 });
@@ -130,19 +151,23 @@ test("a person's word about an owner ends once the volume was taken from him: wh
     const { state, place, owners, do: apply } = clusterWithVolume();
     place("m1");
     apply({ kind: "release-volume", volume: "db", owner: "i-1", operator: "ann" });
+
     const step = { kind: "volume-step", volume: "db", unit, machine: "m1", problem: null } as const;
     apply({ ...step, what: "not attached" });
     assert.equal(owners("m1"), ["i-1"]);
-    if (end === "attached") apply({ ...step, what: "attached" });
-    else if (end === "asked for again")
+
+    if (end === "attached") {
+      apply({ ...step, what: "attached" });
+    } else if (end === "asked for again") {
       apply({ kind: "set-desired", names: [unit], desired: "launched", again: [unit] });
-    else {
+    } else {
       const { generation } = state.placements.get(unit)!;
       const held = { machine: "m1", bootId: "boot-of-m1", units: [{ unit, generation }] };
       assert.ok(
         apply({ kind: "renew-generation", held, reason: "the unit's permission to run was withdrawn" }).ok,
       );
     }
+
     assert.equal(owners("m1"), []);
   }
 });
@@ -150,15 +175,19 @@ test("a person's word about an owner ends once the volume was taken from him: wh
 test("each step is told once, with what went wrong", () => {
   const { state, place, do: apply } = clusterWithVolume();
   place("m1");
+
   const problem = { code: "volume-held", message: "somebody has it", owner: "i-1" };
   const step = { kind: "volume-step", volume: "db", unit, machine: "m1" } as const;
+
   const told = () =>
     state.events
       .map(worded)
       .filter(({ kind }) => kind === "volume")
       .map(({ message }) => message);
+
   apply({ ...step, what: "not attached", problem });
   assert.equal(volumeOf(state, "db").problem, problem);
+
   apply({ ...step, what: "attached", problem: null });
   apply({ ...step, what: "attached", problem: null });
   assert.is(volumeOf(state, "db").problem, null);
@@ -172,6 +201,7 @@ test("volumes are in snapshots, and absent in those of before", () => {
   const { state, place } = clusterWithVolume();
   place("m1");
   assert.equal(loadState(saveState(state)).volumes, state.volumes);
+
   const { volumes: _none, ...before } = JSON.parse(saveState(state));
   assert.is(loadState(JSON.stringify(before)).volumes.size, 0);
 });

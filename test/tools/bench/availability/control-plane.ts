@@ -8,6 +8,7 @@ import { gatherServices, machineOf, openSite, type Site } from "./site.ts";
 
 /** Outlasts the standard lease and the failover delay of init's example. */
 const OUTAGE_MS = 45_000;
+
 /** A daemon that stops in order first extends the leases, to at most a minute. */
 const STOP_MS = 90_000;
 const LATE_KEYS_MS = 10_000;
@@ -48,15 +49,19 @@ const sshLockout: Fault = {
   inject: async (site, victim) => {
     const others = othersThan(site, victim);
     await runOn([victim, ...others], "mv", KEYS, `${KEYS}.away`);
+
     // Open connections outlive their keys.
     await runOn(site.members, ...KILL_DAEMON);
     await sleep(OUTAGE_MS);
     await runOn(others, "mv", `${KEYS}.away`, KEYS);
+
     await retry(async () => {
       const { machines } = await site.cluster.client().machines();
-      if (machines.some(({ name, status }) => name !== victim.name && status !== "ready"))
+      if (machines.some(({ name, status }) => name !== victim.name && status !== "ready")) {
         throw new Error("the leader does not log in again");
+      }
     });
+
     await sleep(LATE_KEYS_MS);
     await victim.exec("mv", `${KEYS}.away`, KEYS);
   },
@@ -115,8 +120,10 @@ export const controlPlaneFaults: Bench = {
     for (const [machines, all] of scenes) {
       const selected = all.filter((scene) => isSelected(bed, machines, scene));
       if (selected.length === 0) continue;
+
       const site = await openSite(bed, ["app-redis", "store"], { machines, syncsEveryWrite: true });
       await untilProtected(site);
+
       for (const scene of selected) {
         const outcomes: Outcome[] = [];
         for (let run = 0; run < bed.runs; run++) {
@@ -126,8 +133,10 @@ export const controlPlaneFaults: Bench = {
           await untilProtected(site);
           outcomes.push(await measureFault(site, scene, home));
         }
+
         reportOutcomes(bed.report, `${scene.kind} on ${machines}`, outcomes);
       }
+
       await site.close();
     }
   },

@@ -63,8 +63,10 @@ export const saturation = (roundTripMs: number): Fault => ({
   inject: async ({ cluster: { rig } }, victim) => {
     const sink = createServer((socket) => socket.on("error", () => socket.destroy()).resume());
     await once(sink.listen(0, rig.hostAddress), "listening");
+
     const target = `/dev/tcp/${rig.hostAddress}/${(sink.address() as AddressInfo).port}`;
     victim.link.shape({ roundTripMs, megabits: 20, queueMs: 600 });
+
     await Promise.all([
       once(sink, "connection", { signal: AbortSignal.timeout(PRESSURE_S * 1000) }),
       victim.exec(
@@ -77,6 +79,7 @@ export const saturation = (roundTripMs: number): Fault => ({
         `cat /dev/zero >${target}`,
       ),
     ]);
+
     await sleep(PRESSURE_S * 1000);
     victim.link.shape({ roundTripMs });
     sink.close();

@@ -25,6 +25,7 @@ export interface Outcome {
 }
 
 const RECOVERY_LIMIT_MS = 180_000;
+
 /** A fence, or a restart that the leader orders, can begin after the fault has ended. */
 const QUIET_MS = 3_000;
 
@@ -44,8 +45,9 @@ export async function retry<T>(attempt: () => Promise<T>): Promise<T> {
 export async function untilWriting({ services }: Site): Promise<void> {
   const sinceMs = Date.now();
   await retry(async () => {
-    for (const [name, writer] of services)
+    for (const [name, writer] of services) {
       if (!writer.isWritingSince(sinceMs)) throw new Error(`${name} accepts no writes`);
+    }
   });
 }
 
@@ -61,6 +63,7 @@ export async function untilProtected(site: Site): Promise<void> {
   // Fewer than three machines are never ready for a failover.
   if (site.cluster.rig.machines.length >= 3) await retry(() => site.flotillactl("ready"));
   await untilRecovered(site);
+
   for (const [name, writer] of site.services) {
     const { lost } = await retry(writer.audit);
     if (lost > 0) site.say(`WRONG: ${name} lost ${lost} writes without a fault`);
@@ -72,6 +75,7 @@ async function saveJournals({ cluster: { rig }, say }: Site, beganMs: number): P
   const journals = await Promise.all(
     rig.machines.map(({ exec }) => exec("journalctl", since, "-n4000", "-oshort-precise").catch(String)),
   );
+
   const file = `${tmpdir()}/flotilla-fault-${beganMs}.log`;
   writeFileSync(file, [`The fault began at ${new Date(beganMs).toISOString()}`, ...journals].join("\n"));
   say(`journals: ${file}`);
@@ -82,6 +86,7 @@ export async function measureFault(site: Site, fault: Fault, victim: Machine): P
   const leader = await retry(() => site.cluster.leader());
   const boots = machines.map((machine) => machine.bootId());
   const beganMs = Date.now();
+
   try {
     await fault.inject(site, victim);
     await untilRecovered(site);
@@ -91,30 +96,40 @@ export async function measureFault(site: Site, fault: Fault, victim: Machine): P
     await saveJournals(site, beganMs);
     throw error;
   }
+
   const costOf = async (writer: Writer): Promise<Cost> => ({
     ...(await retry(writer.audit)),
     downtimeS: writer.downtimeMs(beganMs + (fault.blackoutS ?? 0) * 1000) / 1000,
   });
+
   const costs: Record<string, Cost> = {};
   for (const [name, writer] of site.services) costs[name] = await costOf(writer);
+
   for (const [machine, writer] of site.controls) {
     const cost = await costOf(writer);
     if (machine === victim) costs["control"] = cost;
   }
+
   const rebooted = machines.filter((machine, index) => machine.bootId() !== boots[index]);
+
   const isMeantToBoot = (machine: Machine): boolean =>
     fault.boots === "all" || fault.boots === (machine === victim ? "victim" : "others");
+
   const reboots = rebooted.filter((machine) => !isMeantToBoot(machine)).length;
   const described = Object.entries(costs).map(
     ([name, { downtimeS, restarts, lost }]) =>
       `${name} +${downtimeS.toFixed(1)} s${restarts ? " RESTARTED" : ""}${lost ? ` LOST ${lost}` : ""}`,
   );
+
   const length = fault.blackoutS ? ` for ${fault.blackoutS} s` : "";
   const load = Math.round(loadavg()[0]);
   const circumstances = `${victim.name}, leader ${leader.name}, load ${load}`;
   site.say(`${fault.kind}${length} (${circumstances}): ${described.join(", ")}, ${reboots} reboots`);
-  if (reboots > 0 || (!isMeantToBoot(victim) && Object.values(costs).some(({ restarts }) => restarts > 0)))
+
+  if (reboots > 0 || (!isMeantToBoot(victim) && Object.values(costs).some(({ restarts }) => restarts > 0))) {
     await saveJournals(site, beganMs);
+  }
+
   return { costs, reboots, load };
 }
 
@@ -127,6 +142,7 @@ export function reportOutcomes(report: Report, title: string, outcomes: readonly
     report(`${title}: ${name}, restarts`, "", [sum(values("restarts"))]);
     report(`${title}: ${name}, lost writes`, "", [sum(values("lost"))]);
   }
+
   report(`${title}: reboots`, "", [sum(outcomes.map(({ reboots }) => reboots))], 0);
   report(
     `${title}: load`,

@@ -50,10 +50,12 @@ export const machineFaults: Bench = {
       [powerCutOfLeader],
     ].filter(([fault]) => isSelected(bed, 3, fault));
     if (kinds.length === 0) return;
+
     const site = await openSite(bed, ["app-redis", "store"]);
     const pause = createPause(bed, site);
     await untilProtected(site);
     shapeLinks(site, { roundTripMs });
+
     for (const faults of kinds) {
       const outcomes: Outcome[] = [];
       for (const fault of Array.from({ length: bed.runs }, () => faults).flat()) {
@@ -63,12 +65,15 @@ export const machineFaults: Bench = {
           await setLeading(site.cluster, machine, fault.hitsLeader ?? false);
           return machine;
         });
+
         await untilProtected(site);
         await pause();
         outcomes.push(await measureFault(site, fault, victim));
       }
+
       reportOutcomes(bed.report, faults[0].kind, outcomes);
     }
+
     await site.close();
   },
 };
@@ -86,6 +91,7 @@ const blackoutsOf = (names: readonly ServiceName[], scopes: readonly Scope[], us
     const choice = createChoice(createRandom(scenario.seed));
     const site = await openSite(bed, names);
     const pause = createPause(bed, site);
+
     await untilProtected(site);
     const outcomes: Outcome[] = [];
     for (const name of names) {
@@ -95,34 +101,44 @@ const blackoutsOf = (names: readonly ServiceName[], scopes: readonly Scope[], us
         const seconds = scenario.blackoutS ?? choice.among([1, 2, 3, 4, 5, 5, 5, 5]);
         const fault = (scope === "all" ? blackoutOfAll : blackoutOfOne)(seconds);
         const victim = machineOf(site, name);
-        if (scope !== "all" && (await retry(() => setLeading(site.cluster, victim, scope === "leader"))))
+
+        if (scope !== "all" && (await retry(() => setLeading(site.cluster, victim, scope === "leader")))) {
           await untilRecovered(site);
+        }
+
         shapeLinks(site, { roundTripMs });
         await pause();
+
         outcomes.push(
           await measureFault(site, { ...fault, kind: `${name}, ${roundTripMs} ms: ${fault.kind}` }, victim),
         );
       }
+
       const downtimes = outcomes.slice(-bed.runs).map(({ costs }) => costs[name].downtimeS);
       report(`blackouts: ${name}, added downtime`, "s", downtimes, 1);
     }
+
     const costs = outcomes.flatMap((outcome) => names.map((name) => outcome.costs[name]));
     report(
       "blackouts: control, added downtime",
       "s",
       outcomes.map((outcome) => outcome.costs["control"].downtimeS),
     );
+
     report("blackouts: restarts", "", [sum(costs.map(({ restarts }) => restarts))], 0);
     report("blackouts: lost writes", "", [sum(costs.map(({ lost }) => lost))], 0);
     report("blackouts: reboots", "", [sum(outcomes.map(({ reboots }) => reboots))], 0);
+
     if (lossS > 0) {
       const fault = packetLoss(roundTrips[0], lossS);
       reportOutcomes(report, fault.kind, [await measureFault(site, fault, machineOf(site, names[0]))]);
     }
+
     await site.close();
   },
 });
 
 export const blackouts = blackoutsOf(serviceNames, ["follower", "leader", "all"], 600);
+
 /** Without a failover delay and an election, only the lease decides what a service survives. */
 export const leaseBlackouts = blackoutsOf(["app-redis"], ["follower"], 0);

@@ -61,6 +61,7 @@ const deployments = {
     write("app-redis.service", allowing(rig, readFileSync(`${release}/units/app-redis.service`, "utf8")));
     await flotillactl("load", `${release}/units/mnt-data.mount`);
     await flotillactl("start", "./app-redis.service");
+
     return redis(ports.shared);
   },
   store: async ({ cluster: { rig }, read, write, flotillactl }, { syncsEveryWrite }) => {
@@ -74,6 +75,7 @@ const deployments = {
     useOwnPodmanStorage(rig);
     await packRedis(rig.machines[0], `${rig.storage.mountPoint}/redis.tar`);
     command("podman", "import", "--quiet", `${rig.storage.directory}/redis.tar`, image);
+
     const service = {
       image,
       command: `${DURABLE_REDIS} --dir /data`,
@@ -81,6 +83,7 @@ const deployments = {
       ports: [`${ports.compose}:6379`],
       volumes: ["data:/data"],
     };
+
     write("shop/compose.yaml", JSON.stringify({ services: { redis: service }, volumes: { data: {} } }));
     await flotillactl("apply", "shop");
     return redis(ports.compose);
@@ -91,6 +94,7 @@ const deployments = {
     write("db/flotilla.toml", `[[render]]\ntemplate = "postgresql@.service"\nset = { ${settings} }\n`);
     await flotillactl("apply", "db");
     await sqlOn((await untilInSync(cluster)).primary.host, "CREATE TABLE records (id int)");
+
     return postgresql;
   },
 } satisfies Record<string, (operator: Operator, options: SiteOptions) => Promise<Protocol>>;
@@ -101,6 +105,7 @@ export const serviceNames = Object.keys(deployments) as ServiceName[];
 function createOperator(rig: Rig, commit: string | undefined): Operator {
   const directory = `${rig.directory}/operator`;
   mkdirSync(directory, { recursive: true });
+
   const release = commit === undefined ? checkout : buildCommit(commit, `${rig.directory}/release`);
   return {
     cluster: openCluster(rig),
@@ -131,8 +136,11 @@ WantedBy=multi-user.target`,
 Destination=${networks.privatePrefix}0/${networks.length + 1}
 TCPCongestionControlAlgorithm=cubic`,
   };
-  for (const [path, text] of Object.entries(files))
+
+  for (const [path, text] of Object.entries(files)) {
     await machine.exec("sh", "-c", 'echo "$1" >>"$0"', path, text);
+  }
+
   if (machine.kernel === "host") await machine.exec("networkctl", "reload");
   await machine.exec("systemctl", "enable", "--now", "control");
   await machine.sync();
@@ -170,37 +178,47 @@ export async function openSite(
 ): Promise<Site> {
   const whole = await bootMachines(names, options, say);
   await Promise.all(whole.machines.map((machine) => prepareMachine(whole, machine)));
+
   const rig = { ...whole, machines: whole.machines.slice(0, options.machines) };
   const plain = whole.machines[options.machines];
   const operator = createOperator(rig, scenario.release);
   const { cluster, flotillactl, read, write } = operator;
   const addresses = rig.machines.map(({ address }) => address);
+
   await flotillactl("--ssh-identity-file", rig.keyFile, "init", ...addresses, "--yes");
   const settings = parse(read("cluster.toml"));
   const lease = { ...(settings["lease"] as object), ...(scenario.ttlS && { ttl_ms: scenario.ttlS * 1000 }) };
+
   // The rig's client expects this name.
   write("cluster.toml", stringify({ ...settings, name: "rig", lease }));
   await flotillactl("bootstrap", "cluster.toml", "--yes");
+
   const { ttlMs } = JSON.parse(await flotillactl("lease", "--json"));
   say(`${(await flotillactl("--version")).trim()}, with a lease of ${ttlMs} ms`);
+
   const listed = (await cluster.client().call("GET /v1/members")).members;
   const members = rig.machines.filter((machine) =>
     listed.some((member) => hasAddress(machine, hostOf(member))),
   );
+
   const protocols: Protocol[] = [];
   for (const name of names) {
     say(`deploying ${name}`);
     protocols.push(await deployments[name](operator, options));
   }
+
   if (!options.hasOwnKernels) for (const { link } of rig.machines) link.prepare();
   const services = new Map(names.map((name, index) => [name, startWriter(addresses, protocols[index])]));
+
   const controls = new Map(
     whole.machines.map((machine) => [machine, startWriter([machine.address], redis(ports.control))]),
   );
+
   const close = (): Promise<void> => {
     for (const writer of [...services.values(), ...controls.values()]) writer.stop();
     return rig.down();
   };
+
   return { cluster, members, plain, services, controls, ttlMs, say, flotillactl, write, close };
 }
 
@@ -208,6 +226,7 @@ export const machineOf = ({ cluster, services }: Site, name: ServiceName): Machi
   cluster.rig.machines.find(({ address }) => address === services.get(name)?.host())!;
 
 export async function gatherServices(site: Site, machine: Machine): Promise<void> {
-  for (const name of site.services.keys())
+  for (const name of site.services.keys()) {
     if (machineOf(site, name) !== machine) await site.flotillactl("move", name, machine.name);
+  }
 }

@@ -14,6 +14,7 @@ export interface Protocol {
 
 const PERIOD_MS = 200;
 const SILENCE_LIMIT_MS = 2_000;
+
 /** A shorter pause between two acknowledgements is slowness, and no outage. */
 const OUTAGE_MS_MIN = 1_000;
 
@@ -21,14 +22,17 @@ export function redis(port: number, password?: string): Protocol {
   async function ask(socket: Socket, command: string): Promise<string> {
     const chunks = on(socket, "data", { close: ["close"] });
     socket.write(`${password ? `AUTH ${password}\r\n` : ""}${command}\r\nPING\r\n`);
+
     let answer = "";
     for await (const [chunk] of chunks) {
       answer += chunk;
       if (/^-/m.test(answer)) break;
       if (answer.endsWith("+PONG\r\n")) return answer;
     }
+
     throw new Error(`Redis on port ${port}: ${answer || "no answer"}`);
   }
+
   return {
     open: async (host) => {
       const socket = connect({ host, port, noDelay: true });
@@ -46,6 +50,7 @@ export const postgresql: Protocol = {
   open: async (host) => {
     const socket = await openPostgresql(host, "postgres");
     if ((await queryPostgresql(socket, "SELECT pg_is_in_recovery()")) === "f") return socket;
+
     socket.destroy();
     throw new Error(`${host} is a standby`);
   },
@@ -61,6 +66,7 @@ export function downtimeMs(times: readonly number[], sinceMs: number): number {
     const previous = times[index - 1] ?? time;
     if (time > sinceMs && time - previous >= OUTAGE_MS_MIN) total += time - Math.max(previous, sinceMs);
   }
+
   return total;
 }
 
@@ -93,10 +99,12 @@ export function startWriter(hosts: readonly string[], protocol: Protocol): Write
 
   async function withSocket<T>(use: (socket: Socket) => Promise<T>): Promise<T> {
     idle = idle.filter(({ destroyed }) => !destroyed);
+
     const open = async (host: string): Promise<Socket> => {
       const opened = await protocol.open(host);
       return opened.on("error", () => opened.destroy());
     };
+
     const socket = idle.pop() ?? (await Promise.any(hosts.map(open)));
     const result = await use(socket);
     idle.push(socket);
@@ -124,6 +132,7 @@ export function startWriter(hosts: readonly string[], protocol: Protocol): Write
       const present = new Set((await withSocket(protocol.read)).split(",").map(Number));
       const lost = expected.filter((id) => !present.has(id));
       for (const id of lost) acknowledged.delete(id);
+
       const restarts = servers.size - auditedServers;
       auditedServers = servers.size;
       return { restarts, lost: lost.length };

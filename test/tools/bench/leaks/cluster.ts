@@ -16,14 +16,18 @@ interface Scene extends Fault {
 
 const FAST_S = 30;
 const SLOW_S = 75;
+
 /** Without earlyoom, the leak has to fill the machine completely. */
 const UNPROTECTED_S = 130;
 const SLOW_KILOBYTES_PER_S = 1024;
+
 /** A slow leak becomes slow before earlyoom acts. */
 const SLOW_MARGIN_MB = 140;
 const UNPROTECTED_MARGIN_MB = 90;
+
 /** The plain machine acts only when nothing is left, and must get there in the same time. */
 const PLAIN_MARGIN_MB = 40;
+
 /** The host caches the machines' disks, so reads are limited. A small cloud disk allows 500 to 3,000 a second. */
 const READS_PER_S = 500;
 const SWAP_MB = 300;
@@ -78,6 +82,7 @@ const leak = (kind: string, on: "one" | "two", seconds: number, marginMb?: numbe
     const command = leakCommand(rate, marginMb ?? 0);
     const machines = on === "one" ? [database] : othersThan(site, database);
     const names = await Promise.all(machines.map((machine) => startOn(site, machine, command, true)));
+
     await startOnPlain(site, "one", leakCommand(rate, PLAIN_MARGIN_MB));
 
     await sleep(seconds * 1000);
@@ -97,6 +102,7 @@ function failoverIntoFullMachines(): Scene {
       for (const machine of site.members) {
         names.push(await startOn(site, machine, command, false));
       }
+
       await startOnPlain(site, "own", command);
       await sleep(15_000);
 
@@ -146,8 +152,10 @@ async function play({ report, say }: Bed, site: Site, scene: Scene): Promise<voi
   const { costs, reboots } = await measureFault(site, scene, database);
 
   const pauseOn = (machine: Machine): number => site.controls.get(machine)!.longestPauseMs(beganMs) / 1000;
+
   const hasStayedOn = (machine: Machine, index: number): boolean =>
     scene.boots === undefined || machine.bootId() === boots[index];
+
   const figures = {
     "store, longest pause": site.services.get("store")!.longestPauseMs(beganMs) / 1000,
     "control, longest pause": Math.max(...site.members.filter(hasStayedOn).map(pauseOn)),
@@ -157,6 +165,7 @@ async function play({ report, say }: Bed, site: Site, scene: Scene): Promise<voi
   for (const [name, seconds] of Object.entries(figures)) {
     report(`${scene.kind}: ${name}`, "s", [seconds]);
   }
+
   report(`${scene.kind}: store, restarts`, "", [costs["store"].restarts]);
   report(`${scene.kind}: store, lost writes`, "", [costs["store"].lost]);
   report(`${scene.kind}: reboots`, "", [reboots]);

@@ -40,9 +40,11 @@ const remedies: readonly Remedy[] = [
 
 const PORT = 6390;
 const LEAK_LIMIT_MS = 75_000;
+
 /** The emulator needs more than a minute to fill 1 GB. A machine's last megabytes behave alike at any size. */
 const MEMORY_MB = 320;
 const SWAP_MB = 64;
+
 /** A cloud disk allows about 3,000 reads a second, and the emulated processor is about ten times slower than a real one. */
 const READS_PER_S = 300;
 
@@ -68,6 +70,7 @@ async function play(bed: Bed, machine: Machine, control: Writer, title: string, 
       () => true,
       () => false,
     );
+
   do {
     await sleep(4_000);
   } while (!(await isOver()));
@@ -95,6 +98,7 @@ export const leakRemedies: Bench = {
       packages: ["earlyoom", "systemd-oomd"],
       say: bed.say,
     });
+
     await addSwap(rig.machines[1], SWAP_MB);
 
     const compare = async (machine: Machine, swap: string): Promise<void> => {

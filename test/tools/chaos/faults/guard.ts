@@ -25,10 +25,12 @@ export const guardFaults: readonly Fault[] = [
       const { victim, choice } = blow;
       const killed = choice.isTrue(0.5) ? guardUnits : [choice.among(guardUnits)];
       await oftenCutOff(blow);
+
       for (let times = Math.floor(choice.between(1, 5)); times > 0; times--) {
         for (const guard of killed) await strikeGuard(victim, guard, "KILL");
         await sleep(systemClock, choice.between(50, 1_500));
       }
+
       await sleep(systemClock, choice.between(0, 4_000));
     },
   },

@@ -59,6 +59,7 @@ export const memberFaults: readonly Fault[] = [
         "-c",
         "dd if=/dev/zero of=/mnt/hold/dirty bs=1M count=12 conv=notrunc 2>/dev/null",
       );
+
       const silent = choice.isTrue(0.5) ? others : [victim, choice.among(others)];
       await Promise.all(silent.map((machine) => signalMember(machine, "STOP")));
       await sleep(systemClock, choice.between(2_000, 9_000));

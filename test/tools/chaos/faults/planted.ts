@@ -43,6 +43,7 @@ export const plantedFaults: readonly Fault[] = [
     strike: async ({ site, victim }) => {
       const home = await site.home(HOLD);
       await victim.exec("sh", "-c", "mkdir -p /mnt/second && mount /dev/chaos-disk /mnt/second");
+
       const onDisk = "sync -f /mnt/hold && fsfreeze -f /mnt/hold && fsfreeze -u /mnt/hold";
       await home.exec("sh", "-c", `cd /mnt/hold && mkdir $(seq -f first%.0f 200) && ${onDisk}`);
       await victim.exec("sh", "-c", "cd /mnt/second && touch $(seq -f second%.0f 200)");

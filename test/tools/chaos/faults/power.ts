@@ -82,6 +82,7 @@ export const powerFaults: readonly Fault[] = [
       const isPastLease = choice.isTrue(0.7);
       const longestMs = isHolder ? leaseMs + FROZEN_PAST_LEASE_MS : 9_000;
       const lastsMs = isPastLease ? choice.between(leaseMs, longestMs) : choice.between(300, leaseMs);
+
       victim.freeze();
       await sleep(systemClock, lastsMs);
       victim.thaw();
@@ -96,6 +97,7 @@ const askedTo = (verb: "poweroff" | "reboot", victim: Machine) =>
 export async function rebootInOrder(victim: Machine): Promise<void> {
   const before = victim.bootId();
   await askedTo("reboot", victim);
+
   const isNew = () => ![before, undefined].includes(victim.bootId());
   await waitUntil(SHUTDOWN_MS_MAX, `${victim.name} boots again`, isNew);
   await victim.waitUp();

@@ -25,10 +25,12 @@ export const surroundingFaults: readonly Fault[] = [
     strike: async ({ site, victim, choice }) => {
       const home = await site.home(REDIS);
       await victim.exec("sh", "-ec", HIDE);
+
       if (choice.isTrue(0.5)) {
         await site.ctl(["move", REDIS, victim.machineId, "--timeout=10"], victim);
         return;
       }
+
       home.partition();
       await sleep(systemClock, choice.between(5_000, 8_000));
     },

@@ -21,6 +21,7 @@ async function asksToLetGo({ victim, choice, onBoot }: Blow, giveIn: () => Promi
     await sleep(systemClock, choice.between(4_000, 9_000));
     return giveIn();
   }
+
   onBoot();
   const rebooted = rebootInOrder(victim);
   await sleep(systemClock, choice.between(0, 7_000));
@@ -86,6 +87,7 @@ export const unitFaults: readonly Fault[] = [
         await sleep(systemClock, choice.between(500, 7_000));
         victim.heal();
       }
+
       await moved;
     },
   },
@@ -102,6 +104,7 @@ export const unitFaults: readonly Fault[] = [
         "--unit=chaos-bomb",
         ...bounds.map((each) => `--property=${each}`),
       ];
+
       await victim.exec("systemd-run", ...options, "perl", "-e", "fork while 1");
       await sleep(systemClock, choice.between(2_000, 7_000));
     },

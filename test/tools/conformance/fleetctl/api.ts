@@ -73,6 +73,7 @@ export class Api {
       const page = (await this.#send("GET", `/fleet/v1/${resource}?${query}`)) as Record<string, unknown>;
       items.push(...((page[key] ?? []) as Item[]));
       if (typeof page["nextPageToken"] !== "string") return items;
+
       token = page["nextPageToken"];
     }
   }
@@ -87,13 +88,16 @@ export class Api {
         ? {}
         : { "Content-Type": "application/json", "Content-Length": Buffer.byteLength(content) }),
     };
+
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
       const options = { socketPath: this.#socketPath, agent: this.#agent, method, path, headers };
       request(options, resolve).on("error", reject).end(content);
     });
+
     const said = await text(answer);
     const status = answer.statusCode ?? 0;
     if (status < 200 || status > 299) throw new Refusal(status, messageIn(said));
+
     return said === "" ? undefined : JSON.parse(said);
   }
 }

@@ -60,13 +60,16 @@ export class Call {
   async runOn(id: string | undefined, command: string): Promise<number> {
     const machine = id === undefined ? undefined : await this.machine(id);
     if (!machine) return this.fail("Unable to determine machine");
+
     const child = spawn("ssh", [...this.place.sshTo(machine.primaryIP), command], {
       stdio: ["ignore", "pipe", "pipe"],
     });
+
     const ended = new Promise<number>((resolve) => child.on("close", (code) => resolve(code ?? 1)));
     const [out, err] = await Promise.all([text(child.stdout), text(child.stderr)]);
     this.stdout.push(...linesOf(out));
     this.stderr.push(...linesOf(err));
+
     return ended;
   }
 }
@@ -74,10 +77,13 @@ export class Call {
 const linesOf = (output: string): string[] => (output === "" ? [] : output.replace(/\n$/, "").split("\n"));
 
 const types = ["service", "socket", "timer", "path", "device", "mount", "automount"];
+
 export const withType = (arg: string): string =>
   types.some((type) => arg.endsWith(`.${type}`)) ? arg : `${arg}.service`;
+
 export const nameOf = (arg: string): string => withType(basename(arg));
 
 export const optionsOf = (unit: Unit): Option[] =>
   (unit.options ?? []).map(({ section = "", name = "", value = "" }) => ({ section, name, value }));
+
 export const isGlobalUnit = (unit: Unit): boolean => isGlobal(optionsOf(unit));

@@ -13,8 +13,10 @@ const inOrder = <Item>(items: readonly Item[], key: (item: Item) => string): Ite
 
 export async function listUnits(call: Call): Promise<number> {
   const rows: string[][] = [];
-  for (const unit of inOrder(await call.api.states(), ({ name, machineID }) => `${name} ${machineID}`))
+  for (const unit of inOrder(await call.api.states(), ({ name, machineID }) => `${name} ${machineID}`)) {
     rows.push([unit.name, await call.legend(unit.machineID), unit.systemdActiveState, unit.systemdSubState]);
+  }
+
   return print(call, "UNIT MACHINE ACTIVE SUB", rows);
 }
 
@@ -26,6 +28,7 @@ export async function listUnitFiles(call: Call): Promise<number> {
     const place = isGlobalUnit(unit) ? ["-", "global"] : [currentState, await call.legend(machineID)];
     rows.push([name, call.has("full") ? hash : hash.slice(0, 7), desiredState, ...place]);
   }
+
   return print(call, "UNIT HASH DSTATE STATE TARGET", rows);
 }
 
@@ -38,12 +41,14 @@ export async function listMachines(call: Call): Promise<number> {
       .sort()
       .join(",") || "-",
   ]);
+
   return print(call, "MACHINE IP METADATA", rows);
 }
 
 export async function cat(call: Call, [arg = ""]: readonly string[]): Promise<number> {
   const unit = await call.api.unit(nameOf(arg));
   if (!unit) return call.fail(`Unit ${nameOf(arg)} not found`);
+
   for (const line of writeUnitFile(optionsOf(unit)).replace(/\n$/, "").split("\n")) call.out(line);
   return 0;
 }

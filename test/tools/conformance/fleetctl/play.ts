@@ -28,14 +28,17 @@ const HANGS = 124;
 export async function play(place: Place, [verb = "", ...rest]: readonly string[]): Promise<Outcome> {
   const first = rest.findIndex((arg) => !arg.startsWith("--"));
   const args = first === -1 ? [] : rest.slice(first);
+
   const flags = new Map(
     (first === -1 ? rest : rest.slice(0, first)).map((flag) => {
       const [name = "", value = ""] = flag.slice(2).split("=");
       return [name, value] as const;
     }),
   );
+
   const run = Object.entries(verbs).find(([name]) => name === verb)?.[1];
   if (!run) throw new Error(`fleetctl ${verb} is not played`);
+
   const call = new Call(place, verb, flags);
   const ended = (status: number): Outcome => ({ stdout: call.stdout, stderr: call.stderr, status });
   try {
@@ -44,6 +47,7 @@ export async function play(place: Place, [verb = "", ...rest]: readonly string[]
     if (error instanceof Hang) call.err(`HANGS: ${error.message}`);
     else if (error instanceof Refusal) call.err(`Error: ${error.message}`);
     else throw error;
+
     return ended(error instanceof Hang ? HANGS : 1);
   }
 }

@@ -17,14 +17,17 @@ export async function openTunnel(login: readonly string[], directory: string): P
   const path = `${directory}/fleet.sock`;
   const control = ["-S", `${directory}/login`];
   const shared = ["-o", "ControlMaster=auto", "-o", "ControlPersist=yes", "-o", "ServerAliveInterval=5"];
+
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     const args = [...shared, ...control, ...login, FORWARDER];
     const { stdin, stdout } = spawn("ssh", args, { stdio: ["pipe", "pipe", "inherit"] });
     socket.pipe(stdin).on("error", () => socket.destroy());
     stdout.pipe(socket).on("error", () => stdin.end());
   });
+
   rmSync(path, { force: true });
   await new Promise<void>((resolve) => server.listen(path, resolve));
+
   return {
     path,
     close: () => {

@@ -13,29 +13,37 @@ export function readUnitFile(text: string): Option[] {
   const options: Option[] = [];
   let section = "";
   const lines = text.split("\n");
+
   for (let at = 0; at < lines.length; at++) {
     const line = lines[at]?.trim() ?? "";
     if (line === "" || /^[#;]/.test(line)) continue;
+
     if (line.startsWith("[")) {
       if (!line.endsWith("]")) throw new Error("unable to find end of section");
       section = line.slice(1, -1);
       continue;
     }
+
     const [, name, rest] = /^([^=]*)=(.*)$/.exec(line) ?? [];
-    if (name === undefined || rest === undefined)
+    if (name === undefined || rest === undefined) {
       throw new Error("unexpected newline encountered while parsing option name");
+    }
+
     let value = rest.trim();
     while (value.endsWith("\\") && at + 1 < lines.length) value += `\n${lines[++at]}`;
     options.push({ section, name: name.trim(), value: value.trim() });
   }
+
   return options;
 }
 
 /** The file as `fleetctl cat` prints it. */
 export function writeUnitFile(options: readonly Option[]): string {
   const sections = [...new Set(options.map(({ section }) => section))];
+
   const inside = (section: string) =>
     options.flatMap((option) => (option.section === section ? `${option.name}=${option.value}\n` : []));
+
   return sections.map((section) => `[${section}]\n${inside(section).join("")}`).join("\n");
 }
 

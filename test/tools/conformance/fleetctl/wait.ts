@@ -4,6 +4,7 @@ import { type Call, isGlobalUnit } from "./call.ts";
 /** An attempt looks so often, for so long. */
 const LOOK_EVERY_MS = 250;
 const ATTEMPT_MS = 2_000;
+
 /** fleetctl waits for ever by default; here it is given up after that. */
 const FOR_EVER_ATTEMPTS = 5;
 
@@ -16,6 +17,7 @@ async function attempt(look: () => Promise<boolean>): Promise<boolean> {
     if (await look()) return true;
     await sleep(systemClock, LOOK_EVERY_MS);
   }
+
   return false;
 }
 
@@ -27,17 +29,23 @@ export async function waitForState(
   attempts: number,
 ): Promise<string | undefined> {
   let last = "unknown";
+
   const look = async (): Promise<boolean> => {
     const unit = await call.api.unit(name);
+
     // A global unit has no current state: what is desired of it counts.
     last = (unit && (isGlobalUnit(unit) ? unit.desiredState : unit.currentState)) ?? "";
     if (!unit || last !== state) return false;
+
     const where = unit.machineID === undefined ? "" : ` on ${await call.legend(unit.machineID)}`;
     call.out(`Unit ${name} ${unit.currentState ?? ""}${where}`);
     return true;
   };
-  for (let done = 0; done < (attempts || FOR_EVER_ATTEMPTS); done++)
+
+  for (let done = 0; done < (attempts || FOR_EVER_ATTEMPTS); done++) {
     if (await attempt(look)) return undefined;
+  }
+
   if (attempts === 0) throw new Hang(`${name} is ${last}, and fleetctl waits until it is ${state}`);
   return `timed out waiting for unit ${name} to report state ${state}`;
 }
@@ -54,14 +62,17 @@ export async function waitForStates(
     for (const name of names) call.out(`Triggered unit ${name} ${what}`);
     return true;
   }
+
   const errors = await Promise.all(names.map((name) => waitForState(call, name, state, attempts)));
   for (const error of errors) if (error !== undefined) call.err(`Error waiting for units: ${error}`);
   return errors.every((error) => error === undefined);
 }
 
 export async function waitUntilGone(call: Call, name: string): Promise<void> {
-  for (let done = 0; done < FOR_EVER_ATTEMPTS; done++)
+  for (let done = 0; done < FOR_EVER_ATTEMPTS; done++) {
     if (await attempt(async () => (await call.api.unit(name)) === undefined)) return;
+  }
+
   throw new Hang(`${name} is still there, and fleetctl waits until it is gone`);
 }
 
@@ -71,14 +82,18 @@ export async function waitForActive(call: Call, names: readonly string[]): Promi
     for (const name of names) call.out(`Triggered unit ${name} start`);
     return true;
   }
+
   const isActive = async (name: string): Promise<boolean> =>
     (await call.api.states()).some(
       (unit) =>
         unit.name === name && unit.systemdActiveState === "active" && unit.systemdLoadState === "loaded",
     );
+
   const seen = await Promise.all(names.map((name) => attempt(() => isActive(name))));
   const [missing] = names.filter((_, index) => !seen[index]);
-  if (missing !== undefined)
+  if (missing !== undefined) {
     call.err(`Error waiting for units: Failed to find an active unit ${missing} within 2s`);
+  }
+
   return missing === undefined;
 }

@@ -27,20 +27,24 @@ export function runAttachScript(
 ): void {
   const problem = `${volumeDirectory}/.${volume}.problem`;
   const wait = (ms: number, run: () => void) => life.clock.after(ms * slowness, () => isAlive() && run());
+
   const fail = (code: string, message: string, owner = ""): void => {
     trace(`${id}: cannot ${verb} volume ${volume}: ${code}: ${message}`);
     files.set(problem, `${code}\n${message}\n${owner}\n`);
     ended(false);
   };
+
   const call = <T>(what: string, act: () => T, next: (answer: T) => void): void => {
     const { isFailing, hangs, ms } = storage.conduct();
     if (hangs === "before") return;
+
     wait(random() * ms, () => {
       if (isFailing) return fail("driver-failed", `driver could not ${what}`);
       const answer = act();
       if (hangs !== "after") wait(random() * ms, () => next(answer));
     });
   };
+
   const take = (): void =>
     call(
       "attach",
@@ -51,22 +55,27 @@ export function runAttachScript(
         ended(true);
       },
     );
+
   const attach = (): void =>
     call(
       "tell the owner",
       () => storage.owner(volume),
       (owner) => {
         if (owner === undefined || owner === id) return take();
-        if (!released.includes(owner) && mutant !== "owner-disregarded")
+        if (!released.includes(owner) && mutant !== "owner-disregarded") {
           return fail("volume-held", `nothing proves that ${owner} has released it`, owner);
+        }
+
         call("detach", () => storage.detach(volume, owner, id), take);
       },
     );
+
   const detach = (): void => {
     const isBusy = [...systemd.cells()].some(({ copy }) => copy && volumeMountedBy(copy) === volume);
     if (isBusy) fail("volume-busy", "it is still mounted");
     else release();
   };
+
   const release = (): void =>
     call(
       "detach",
@@ -76,6 +85,7 @@ export function runAttachScript(
         ended(true);
       },
     );
+
   files.delete(problem);
   if (verb === "attach") attach();
   else detach();

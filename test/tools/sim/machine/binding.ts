@@ -18,11 +18,12 @@ export function follow(
   if (mount?.what === sharing.path) {
     if (isAlive) bound.set(mount.where, sharing.bind(machine));
     else bound.delete(mount.where);
-  } else if (isAlive)
+  } else if (isAlive) {
     for (const path of mountsFor) {
       const found = bound.get(path);
       if (found) sharing.used(name, machine, found);
     }
+  }
 }
 
 /** The look at storage over a connection, as in src/features/volumes/scripts.ts. */

@@ -80,7 +80,9 @@ export interface SimulatedSystemd {
 }
 
 export const isProcess = ({ kind }: Definition): boolean => kind === "process" || kind === "detaching";
+
 export const isProcessInSlice = (definition: Definition, delayS: DelayClass): boolean =>
   isProcess(definition) && definition.slice === namesOf(delayS).slice;
+
 export const isLeaseUp = (systemd: SimulatedSystemd, delayS: DelayClass): boolean =>
   systemd.state(namesOf(delayS).target).active === "active";

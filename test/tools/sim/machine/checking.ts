@@ -21,6 +21,7 @@ export function checksOver(
     const command = check.kind === "exec" ? check.command : "";
     const unit = /([^/]+)\/address\.sh check/.exec(command)?.[1] ?? command;
     const isPast = unit.includes("journalctl");
+
     const asked = connection.ask<CheckResult>({
       what: "read",
       by: "files",
@@ -33,6 +34,7 @@ export function checksOver(
         });
       },
     });
+
     try {
       return await withDeadline(asked, { clock, limitMs: limitMs + graceMs, what: unit, at });
     } catch {

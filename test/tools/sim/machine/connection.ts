@@ -63,6 +63,7 @@ export function openConnection(
   const life = createLifetime();
   const at = machine.id;
   const roundTripMs = () => world.network.faults.roundTripMs;
+
   const up = createWire({
     roundTripMs,
     clock,
@@ -70,6 +71,7 @@ export function openConnection(
     isCut: () => net.isCut(caller.id, at),
     lateMs: () => net.lateMs(at),
   });
+
   const down = createWire({
     roundTripMs,
     clock,
@@ -77,6 +79,7 @@ export function openConnection(
     isCut: () => net.isCut(at, caller.id),
     lateMs: () => net.lateMs(caller.id),
   });
+
   let session: SessionEnd | undefined;
   let isServed = true;
   let heardAtMs = caller.clock.now();
@@ -87,19 +90,24 @@ export function openConnection(
       heardAtMs = caller.clock.now();
       if (!life.reason) event();
     });
+
   const reset = (code: string) =>
     down.send(() => hear(() => life.end(new FlotillaError(code, "the connection was reset", { at }))));
+
   /** The machine's end is gone: everything that comes for it is answered by a reset. */
   const hangUp = (): void => {
     if (!isServed) return;
+
     isServed = false;
     boot.connections.delete(end);
     reset("machine-disconnected");
   };
+
   const end = {
     cut: hangUp,
     announce: (isComing: boolean) => down.send(() => hear(() => onAnnounce(isComing))),
   };
+
   const toMachine = (arrive: () => void) =>
     up.send(() => {
       if (machine.boot === boot && isServed) boot.life.happen(() => isServed && arrive());
@@ -115,16 +123,20 @@ export function openConnection(
         idleSince = world.clock.now();
         session?.take(line);
       });
+
       done();
     },
   });
+
   const say = (line: string) => down.send(() => hear(() => channel.push(`${line}\n`)));
   let idleSince = clock.now();
+
   const watchIdle = () => {
     if (!isServed) return;
     if (clock.now() - idleSince > idleMs || (session && !session.isRegistered())) hangUp();
     else boot.life.clock.after(1_000, watchIdle);
   };
+
   toMachine(() => {
     boot.connections.add(end);
     session = registerSession(
@@ -137,20 +149,25 @@ export function openConnection(
       },
       world,
     );
+
     if (session) world.hooks.registered(at, caller.id);
     else hangUp();
+
     watchIdle();
   });
 
   const keepAlive = (): void => {
     caller.clock.after(keepaliveMs, () => {
       if (life.reason) return;
-      if (caller.clock.now() - heardAtMs > Math.max(silenceMs, as.patienceMs ?? 0))
+      if (caller.clock.now() - heardAtMs > Math.max(silenceMs, as.patienceMs ?? 0)) {
         return life.end(new FlotillaError("machine-silent", "keepalives are not answered", { at }));
+      }
+
       toMachine(() => down.send(() => hear(() => {})));
       keepAlive();
     });
   };
+
   keepAlive();
   life.onEnd(() => {
     // What was sent is on its way; the end of it comes behind.
@@ -162,12 +179,14 @@ export function openConnection(
     life.during(
       new Promise<T>((resolve, reject) => {
         if (life.reason) return reject(life.reason);
+
         toMachine(() => {
           const doer = by === "systemd" ? boot.pid1 : boot.life;
           doer.clock.after(by === "systemd" ? random() : random() * 5, () => {
             // What PID 1 has read it does; a process of a connection dies with it.
             if (!isServed && by === "files") return;
             if (!session) return;
+
             if (by === "files") judge.stepped(at, boot.id, as, what);
             run(
               boot,
@@ -178,6 +197,7 @@ export function openConnection(
         });
       }),
     );
+
   const connection: SimulatedConnection = {
     life,
     channel,
@@ -191,6 +211,7 @@ export function openConnection(
     },
     drop: (isSilent) => (isSilent ? up.destroy() : toMachine(hangUp)),
   };
+
   caller.connections.add(connection);
   life.onEnd(() => void caller.connections.delete(connection));
   return connection;

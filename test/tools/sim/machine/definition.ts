@@ -51,9 +51,11 @@ export function loadDefinitions(files: ReadonlyMap<string, string>): Map<string,
   const definitions = new Map<string, Definition>();
   for (const path of files.keys()) {
     const name = path.slice(directory.length + 1);
-    if (/^[^/]+\.(service|mount|target|timer|socket)$/.test(name) && !name.includes("@."))
+    if (/^[^/]+\.(service|mount|target|timer|socket)$/.test(name) && !name.includes("@.")) {
       definitions.set(name, define(name, files));
+    }
   }
+
   return definitions;
 }
 
@@ -71,10 +73,12 @@ const dropInsOf = (name: string, files: ReadonlyMap<string, string>) =>
 
 export function define(name: string, files: ReadonlyMap<string, string>): Definition {
   const source = sourceOf(name, files) ?? "";
+
   const values = (wanted: string) =>
     parseUnitFile(source, name).entries.flatMap((entry) =>
       entry.kind === "assignment" && entry.key === wanted ? [entry.value] : [],
     );
+
   const words = (key: string) => values(key).flatMap((value) => value.split(/\s+/));
   const unit = parseUnit(name, files.get(`${directory}/${name}`) ?? "");
   return {
@@ -111,6 +115,7 @@ export function define(name: string, files: ReadonlyMap<string, string>): Defini
 function attachesOf(name: string, values: (key: string) => string[]): Definition["attaches"] {
   const volume = volumeOfUnit(name);
   if (volume === undefined) return undefined;
+
   const [, released = ""] = /^"FLOTILLA_RELEASED=(.*)"$/.exec(values("Environment").at(-1) ?? "") ?? [];
   const limitMs = 1_000 * Number(values("TimeoutStartSec").at(-1));
   return { volume, limitMs, released: released.split(" ").filter(Boolean) };

@@ -27,34 +27,46 @@ export function driverOver(
       by: "files",
       run: ({ id, life, volumes, systemd, nowCs }, answer) => {
         const leftMs = call.verb === "detach" ? 10 * (call.until.atCs - nowCs()) : Number.POSITIVE_INFINITY;
-        if (call.verb === "detach" && (call.until.bootId !== id || leftMs <= 0))
+        if (call.verb === "detach" && (call.until.bootId !== id || leftMs <= 0)) {
           return answer(failed("driver-timeout"));
+        }
+
         let isOver = false;
+
         const end = (said: DriverAnswer): void => {
           isOver = true;
           answer(said);
         };
+
         const later = (ms: number, run: () => void) => life.clock.after(ms, () => isOver || run());
         later(Math.min(1_000 * limitS, leftMs), () => end(failed("driver-timeout")));
+
         const { isFailing, hangs, ms } = storage.conduct();
         if (hangs === "before") return;
+
         later(random() * ms, () => {
           if (isFailing) return end(failed("driver-failed"));
+
           const output = call.verb === "owner" ? (storage.owner(volume) ?? "") : "";
           if (call.verb === "detach" && call.owner === at) {
             const isMounted = [...systemd.cells()].some(
               ({ copy }) => copy && volumeMountedBy(copy) === volume,
             );
             if (isMounted) return end(failed("volume-busy"));
-            if (storage.owner(volume) === at)
+
+            if (storage.owner(volume) === at) {
               judge.taken([attachUnitName(volume), volumePath(volume)], at, at);
+            }
+
             volumes.delete(volume);
           }
+
           if (call.verb === "detach") storage.detach(volume, call.owner, at);
           if (hangs !== "after") later(random() * ms, () => end({ kind: "done", output }));
         });
       },
     });
+
     try {
       return await withDeadline(asked, { clock, limitMs: 1_000 * limitS + graceMs, what: call.verb, at });
     } catch {

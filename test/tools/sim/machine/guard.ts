@@ -28,6 +28,7 @@ export const emptyClassDirectory = (): ClassDirectory => ({
 });
 
 export const classesIn = (run: RunDirectory) => [[undefined, run] as const, ...run.classes];
+
 export const directoryOf = (run: RunDirectory, delayS: DelayClass) =>
   delayS === undefined ? run : run.classes.get(delayS);
 
@@ -66,6 +67,7 @@ export function readGuardTimes(script: string): GuardTimes {
   const [, grace, unmount, reboot, tick] =
     /^GRACE=(\d+) UNMOUNT=(\d+) REBOOT=(\d+) TICK=(\d+)$/m.exec(script) ?? [];
   if (!tick) throw new Error("the guard's script has no times");
+
   return {
     graceCs: Number(grace),
     unmountCs: Number(unmount),
@@ -123,103 +125,136 @@ export function startGuard(guarded: Guarded): void {
     if (run.deadlineCs <= now + furthestDeadlineCs) dl = run.deadlineCs + run.moreCs;
     mounts = [...run.mounts.values()];
   };
+
   const areMountsLeft = () => mounts.some(guarded.isMounted);
   const isLeftOutsideSlice = () => guarded.isSetUp() || areMountsLeft();
   const isExclusiveLeft = () => guarded.isBusy() || isLeftOutsideSlice();
+
   const needsReboot = () =>
     run.isInert && !guarded.isInertnessIgnored ? isLeftOutsideSlice() : isExclusiveLeft();
+
   const finish = () => {
     over = 0;
     run.isInert = false;
   };
+
   const isLeft = () => isExclusiveLeft() || guarded.isLeaseActive() || guarded.isStopping();
+
   const isPostponed = () => {
     const nowCs = guarded.nowCs();
+
     // The script unmounts for as long as a mount is left.
     if (nowCs >= end + postponementMsMax / 10 || guarded.isAdopted() || areMountsLeft()) return false;
     return (guarded.isPostponedBlindly ? end : nowCs) < run.deadlineCs + run.moreCs;
   };
+
   const grant = () => {
     finish();
     run.isValid = true;
     if (guarded.isLeaseActive()) return;
+
     if (guarded.isStarting()) asked = now + 100;
     if (now < asked) return;
+
     asked = now + 100;
     guarded.startTarget();
   };
+
   const begin = () => {
     asked = looked = 0;
     const { graceCs, rebootCs } = guarded.times();
     end = 0;
-    if (dl > now || dl === 0) over = now + graceCs;
-    else {
+
+    if (dl > now || dl === 0) {
+      over = now + graceCs;
+    } else {
       over = Math.max(dl + graceCs, now);
       end = dl + graceCs + rebootCs;
       run.fenced.add(dl);
     }
-    if (end > 0 && end <= now && guarded.isSetUp())
+
+    if (end > 0 && end <= now && guarded.isSetUp()) {
       life.clock.after(overdueMs, () => !run.isValid && guarded.isSetUp() && guarded.reboot());
+    }
+
     if (end <= now) end = over + rebootCs;
     const mine = end;
+
     const lastResort = () => {
       const isRenewed = run.isValid && run.deadlineCs + run.moreCs > guarded.nowCs();
       if (over === 0 || end !== mine || guarded.isLastResortLate || isRenewed) return;
+
       if (isPostponed()) life.clock.after(100, lastResort);
       else if (needsReboot()) guarded.reboot();
     };
+
     life.clock.after((end - now) * 10, lastResort);
   };
+
   const isDue = () => {
     if (guarded.isBusy() || guarded.isSetUp() || guarded.isLeaseActive()) return true;
     if (now < looked) return false;
+
     looked = now + 100;
     return areMountsLeft();
   };
+
   const force = () => {
     if (guarded.isBusy()) guarded.killSlice();
     for (const path of mounts) if (guarded.isMounted(path)) guarded.unmount(path);
     if (!isLeftOutsideSlice() && (!guarded.isBusy() || guarded.isInertByKill)) run.isInert = true;
     if (now >= end && !isPostponed() && needsReboot()) guarded.reboot();
   };
+
   const fence = () => {
     if (run.isValid) {
       load();
       if (now < dl) return;
       run.isValid = false;
     }
+
     if (over === 0) {
       if (!isDue()) return;
       begin();
     }
+
     const hadGates = run.gates.size > 0;
     guarded.closeGates();
+
     if (!isLeft()) {
       if (!hadGates) finish();
       return;
     }
+
     if (asked > 0 && guarded.isStopping()) asked = now + 100;
     if (now >= asked) {
       asked = now + 100;
       guarded.stopTarget();
     }
+
     if (now >= over) force();
   };
+
   /** Many mounts make a step of the fence long. */
   const slownessMs = () =>
     over === 0 ? 0 : Math.max(0, mounts.filter(guarded.isMounted).length - fewMounts) * 500;
+
   const step = () => {
     now = guarded.nowCs();
     load();
+
     if (now < dl && (run.isValid || !isLeft())) grant();
     else fence();
+
     run.isFencing = over > 0;
     const { tickCs, unmountCs } = guarded.times();
     const next = [dl, over, over + unmountCs].filter((at) => at > now && at - now < tickCs);
+
     life.clock.after(
       Math.min(tickCs, ...next.map((at) => at - now)) * 10 + guarded.jitterMs() + slownessMs(),
       step,
     );
   };
+
   step();
 }

@@ -26,10 +26,13 @@ import type { Boot, SimulatedMachine } from "./machine.ts";
 const connectLimitMs = 5_000;
 const callLimitMs = 25_000;
 const reloadMs = 40;
+
 /** TCP, the banner, two for the key exchange, two for authentication, and two to start the session script. */
 const loginRoundTrips = 8;
+
 /** The D-Bus channel and its authentication, SFTP, and opening and closing the files of the units. */
 const setupRoundTrips = 8;
+
 /** A standby login that was used is replaced within this time. */
 const replaceLoginMs = 5_000;
 
@@ -57,11 +60,13 @@ export async function connectSimulated(
   const whole = openConnection(machine, boot, caller, { ...as, seq: as.nextSeq() }, world);
   const { life, channel } = whole;
   const abort = () => life.end(new FlotillaError("aborted", "connecting was given up", { at }));
+
   as.signal.addEventListener("abort", abort);
   try {
     const session = await openSession(channel, { at, clock: caller.clock, life, stderr: () => "" });
     const { commands } = session;
     const connection = limitTo(commands, whole);
+
     const registration: Registration = {
       inventory: session.inventory,
       get reading() {
@@ -75,14 +80,18 @@ export async function connectSimulated(
       close: (reason = new FlotillaError("closed", "the connection was closed by us", { at })) =>
         life.end(reason),
     };
+
     await life.during(as.onRegistered(registration));
     await life.during(sleep(caller.clock, setupRoundTrips * world.network.faults.roundTripMs));
+
     const states: ((state: UnitState) => void)[] = [];
     const watching = watchStates(connection, (state) => {
       for (const listener of states) listener(state);
     });
+
     const limitMs = scaleTimeout(callLimitMs, as);
     await withDeadline(watching, { clock: caller.clock, limitMs, what: "subscribe", at });
+
     const { gate, ungate, markStarting, markStarted, noteRequest, forget } = session;
     return {
       ...session,
@@ -174,6 +183,7 @@ export async function connectSimulated(
               world.judge.sentDown(at, bootId, as.cluster);
               machine.shutDown("reboot");
             }
+
             answer(machine.rebootRefusal);
           },
         }),
@@ -219,6 +229,7 @@ function fallible<Calls extends Record<string, (...args: never[]) => Promise<unk
     async (...args: never[]) => {
       const when = hooks.called(at, name);
       if (when === undefined) return call(...args);
+
       if (when === "after") await call(...args);
       const error = new FlotillaError("simulated", `${name} fails ${when} its effect`, { at });
       trace(`${at}: ${error.message}`);
@@ -226,6 +237,7 @@ function fallible<Calls extends Record<string, (...args: never[]) => Promise<unk
       throw error;
     },
   ]);
+
   return Object.fromEntries(wrapped);
 }
 
@@ -238,11 +250,13 @@ function reach(
 ): Promise<Boot> {
   const { random, net, clock, network } = world;
   const at = machine.id;
+
   const takeLogin = (): boolean => {
     const usedAtMs = caller.loginsUsedAtMs?.get(at) ?? 0;
     caller.loginsUsedAtMs?.set(at, clock.now());
     return clock.now() - usedAtMs > replaceLoginMs;
   };
+
   const limitMs = Math.max(connectLimitMs, patienceMs);
   let isOver = false;
   return new Promise<Boot>((resolve, reject) => {
@@ -250,12 +264,15 @@ function reach(
       isOver = true;
       reject(new FlotillaError("machine-silent", `connecting: timed out after ${limitMs} ms`, { at }));
     });
+
     const tryOnce = (): void => {
       if (signal.aborted || isOver) return;
+
       const { boot } = machine;
       const isOpen = boot && !machine.dropsLogins && !net.isCut(caller.id, at) && !net.isCut(at, caller.id);
       const hasLogin = (isOpen || !isSilent) && takeLogin();
       if (!isOpen) return void clock.after(isSilent ? 100 : 300, tryOnce);
+
       const roundTrips = (isSilent ? 1 : 0) + (hasLogin ? 0 : loginRoundTrips);
       boot.life.clock.after(
         roundTrips * network.faults.roundTripMs + 10 + random() * 60 + net.lateMs(at),
@@ -265,6 +282,7 @@ function reach(
             : clock.after(300, tryOnce),
       );
     };
+
     tryOnce();
   });
 }
@@ -296,6 +314,7 @@ function filesOver(
             boot,
             files.map(({ path }) => path),
           );
+
           answer();
         },
       }),
@@ -323,23 +342,28 @@ function textOf({ files, run }: Boot, path: string): string | undefined {
   const directory = classesIn(run).find(([delayS]) => namesOf(delayS).fencedFile === path)?.[1];
   return directory ? [...directory.fenced].join("\n") : files.get(path);
 }
+
 const isThere = (entry: readonly [string, string | undefined]): entry is readonly [string, string] =>
   entry[1] !== undefined;
 
 function systemdOver(connection: SimulatedConnection, { clock }: Caller, at: string, { judge }: World) {
   const call = <T>(what: string, run: (boot: Boot, answer: (value: T) => void) => void) =>
     withDeadline(connection.ask<T>({ what, by: "systemd", run }), { clock, limitMs: callLimitMs, what, at });
+
   const job = (verb: "start" | "stop" | "restart", unit: string): Promise<JobResult> =>
     connection.ask({
       what: `${verb} ${unit}`,
       by: "systemd",
       run: ({ systemd }, answer, refuse) => {
-        if (!systemd.isLoaded(unit) && !unit.includes("@") && systemd.state(unit).active === "inactive")
+        if (!systemd.isLoaded(unit) && !unit.includes("@") && systemd.state(unit).active === "inactive") {
           return refuse(new FlotillaError("systemd-no-such-unit", `Unit ${unit} not found.`, { at }));
+        }
+
         if (isLeaseTarget(unit) && verb === "start") judge.object(`a leader starts the lease of ${at}`);
         systemd[verb](unit, answer);
       },
     });
+
   return {
     reload: () =>
       call<void>("reload", (boot, answer) => {

@@ -82,6 +82,7 @@ const guardScript = `${unitDirectory}/flotilla-guard.sh`;
 const guardRestartMs = 100;
 const lateMs = 240;
 const rebootMsMax = 300;
+
 /** Shorter than systemd takes to notice a killed unit, because a unit does not stop before its commands have ended. */
 const lateStopCommandMs = 1;
 const bootMsMin = 2_000;
@@ -91,6 +92,7 @@ const inhibitDelayMs = 5_000;
 export function guardsStopMs({ files }: Boot): number {
   const script = files.get(guardScript);
   if (script === undefined) return 0;
+
   const { graceCs, rebootCs, tickCs } = readGuardTimes(script);
   return lateMs + (graceCs + rebootCs + tickCs) * 10 + rebootMsMax;
 }
@@ -105,6 +107,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
   const powerOff = (): void => {
     const { boot } = machine;
     if (!boot) return;
+
     trace(`${id} is off`);
     machine.boot = undefined;
     boot.life.end();
@@ -114,6 +117,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
     world.copies.ended(id, boot.id);
     for (const cell of boot.systemd.cells()) if (cell.copy) world.judge.ended(id, boot.id, cell.copy.name);
   };
+
   const rebootHard = (): void => {
     const { boot } = machine;
     const share = random();
@@ -124,61 +128,78 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       clock.after(bootMsMin + random() * 8_000, powerOn);
     });
   };
+
   const powerOn = (): void => {
     if (machine.boot || machine.isKeptOff) return;
+
     boots++;
     const bootId = `${String(boots).padStart(8, "0")}-0000-4000-8000-${id.slice(0, 12)}`;
     const before = last;
+
     machine.boot = last = startBoot(machine, bootId, course, boots === 1 ? random() * 6e5 : 2_000, world, {
       startGuards,
     });
+
     if (before && mutant === "run-survives-boot") keep(before, last);
     guards.clear();
     world.off.delete(id);
     world.judge.stands(id, false);
     trace(`${id} boots: ${bootId.slice(0, 8)}`);
   };
+
   /** logind waits for its delay (InhibitDelayMaxSec=), then systemd stops everything, then the power goes. */
   const shutDown = (how: "off" | "reboot" = "off"): void => {
     const { boot } = machine;
     if (!boot || boot.shutdown) return;
+
     trace(`${id} shuts down`);
     const { systemd, pid1, connections } = boot;
+
     const stop = () => {
       if (shutdown.isStopping) return;
+
       shutdown.isStopping = true;
       trace(`${id} stops everything`);
       for (const { name } of [...systemd.cells()]) systemd.stop(name, () => {});
       watch();
     };
+
     const end = () => {
       powerOff();
       if (how === "reboot") clock.after(bootMsMin + random() * 8_000, powerOn);
     };
+
     const watch = () => {
       const isDown = [...systemd.cells()].every(({ copy, job }) => !copy && !job);
       if (isDown) end();
       else pid1.clock.after(100, watch);
     };
+
     const shutdown = { isStopping: false, allow: () => pid1.clock.after(1, stop) };
     boot.shutdown = shutdown;
     for (const connection of connections) connection.announce(true);
     pid1.clock.after(inhibitDelayMs, stop);
     boot.life.clock.after(stopTimeoutMs, end);
   };
+
   const startGuards = (boot: Boot, which: number, delayS: DelayClass): void => {
     const { guards: units, target: leaseTarget, slice } = namesOf(delayS);
     if (guards.has(units[which]!)) return;
+
     const life = createLife(boot.life.clock);
     guards.set(units[which]!, life);
+
     const pending = { start: 0, stop: 0 };
+
     const ask = (verb: "start" | "stop") => {
       pending[verb]++;
       let isDone = false;
+
       const settle = () => {
         if (!isDone) pending[verb]--;
         isDone = true;
       };
+
       boot.life.clock.after(30_000, settle); // `timeout 30 systemctl`
       boot.pid1.clock.after(1 + random() * 5, () => {
         // A start that has timed out may still arrive.
@@ -186,10 +207,12 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
         settle();
       });
     };
+
     const { systemd } = boot;
     const run = directoryOf(boot.run, delayS)!;
     const isInSlice = (copy: Definition) => isProcessInSlice(copy, delayS);
     const copies = () => [...systemd.cells()].flatMap(({ copy }) => copy ?? []);
+
     startGuard({
       run,
       life: { ...life, clock: onCourse(life.clock, course, 0) },
@@ -233,8 +256,9 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
           });
         }
 
-        for (const copy of copies())
+        for (const copy of copies()) {
           if (isInSlice(copy) && (!copy.setsUp || mutant === "setup-killed")) systemd.kill(copy.name);
+        }
       },
       unmount: (path) => {
         const mounted = copies().find(({ mount }) => mount?.where === path);
@@ -244,12 +268,15 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       reboot: () => {
         // What detaches a volume begins once its users were killed, perhaps just before the last resort.
         const wasToBeKilled = (copy: Definition) => !copy.setsUp && copy.kind !== "detaching";
-        if (!machine.isBlockedInKernel && copies().some((copy) => isInSlice(copy) && wasToBeKilled(copy)))
+        if (!machine.isBlockedInKernel && copies().some((copy) => isInSlice(copy) && wasToBeKilled(copy))) {
           world.judge.object(`${id} is to be rebooted for processes that nobody has killed`);
+        }
+
         if (mutant !== "guard-reboots-not") rebootHard();
       },
     });
   };
+
   const machine: SimulatedMachine = {
     ...{
       id,
@@ -271,6 +298,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       for (const [delayS] of boot ? classesIn(boot.run) : []) {
         const unit = namesOf(delayS).guards[which];
         if (!boot || !guards.has(unit)) continue;
+
         trace(`${id}: ${unit} is killed`);
         guards.get(unit)?.end();
         guards.delete(unit);
@@ -288,6 +316,7 @@ export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world
       world.judge.stands(id, false);
     },
   };
+
   return machine;
 }
 
@@ -326,6 +355,7 @@ function startBoot(
   const volumes = new Set<string>();
   const bound: Bound = new Map();
   const { random, judge } = world;
+
   const draw = (definition: Definition) => ({
     startMs: random() * (definition.name.endsWith(".mount") ? 50 : 200) * machine.slowness,
     stopMs: machine.stuck.has(definition.name)
@@ -342,10 +372,12 @@ function startBoot(
     crashMs: definition.source.includes(crashesLate) ? 3_000 : undefined,
     triggerMs: 300 + random() * 5_000,
   });
+
   const conduct = (definition: Definition) => {
     const drawn = draw(definition);
     const { name } = definition;
     if (name !== keeping.restorer && name !== keeping.saver) return drawn;
+
     return {
       ...drawn,
       startMs: drawn.startMs * (name === keeping.saver ? world.copies.weight(definition.source) : 1),
@@ -354,11 +386,13 @@ function startBoot(
         if (drawn.isFailing) return true;
         if (name === keeping.saver) return !world.copies.save(machine.id, definition.source);
         if (world.copies.restore(machine.id, definition.source)) return false;
+
         files.set(restoreProblemPath(name), "data-elsewhere\nits newest data are not here\n");
         return true;
       },
     };
   };
+
   const systemd = createSimulatedSystemd({
     life: pid1,
     files: () => files,
@@ -372,10 +406,12 @@ function startBoot(
     lived: (definition, isAlive) => {
       const { name } = definition;
       if (name.startsWith("flotilla-") && !isPart(name)) return;
+
       follow(bound, machine.id, definition, isAlive, world);
       if (name === keeping.unit && !isAlive) world.copies.ended(machine.id, bootId);
       if (!isAlive) return judge.ended(machine.id, bootId, name);
       if (lacksDevice(definition, volumes)) return;
+
       judge.began(
         machine.id,
         bootId,
@@ -383,6 +419,7 @@ function startBoot(
         run.started.get(name),
         () => directoryOf(run, delayClassIn(definition.source))?.isValid === true,
       );
+
       const volume = volumeMountedBy(definition);
       if (volume !== undefined) world.storage.mounted(volume, machine.id);
     },
@@ -390,15 +427,19 @@ function startBoot(
     leased: (unit) => judge.object(`${machine.id}: ${unit} pulls the lease in by itself`),
     changed: (state) => {
       const gate = run.gated.get(state.name);
-      if (state.active === "active" && gate !== undefined && systemd.definition(state.name)?.notesStart)
+      if (state.active === "active" && gate !== undefined && systemd.definition(state.name)?.notesStart) {
         run.ran.set(state.name, gate);
+      }
+
       if (state.name === keeping.unit && state.active === "active") {
         world.copies.began(machine.id, bootId);
         world.hooks.began(machine.id);
       }
+
       for (const watcher of watchers) watcher(state);
     },
   });
+
   const boot: Boot = {
     ...{
       id: bootId,
@@ -416,14 +457,19 @@ function startBoot(
       ...systemd,
       start: (unit, done) => {
         if (boot.shutdown?.isStopping) return done("canceled");
+
         const [, side, seconds] = /^flotilla-guard@([ab])(?:-(\d+)s)?\.service$/.exec(unit) ?? [];
         if (side === undefined) return systemd.start(unit, done);
-        if (files.has(guardScript))
+
+        if (files.has(guardScript)) {
           startGuards(boot, side === "a" ? 0 : 1, seconds ? Number(seconds) : undefined);
+        }
+
         done(files.has(guardScript) ? "done" : "failed");
       },
     },
     nowCs: () => Math.floor(clock.now() / 10),
   };
+
   return boot;
 }

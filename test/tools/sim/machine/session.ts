@@ -46,25 +46,33 @@ export function registerSession(
     before.cluster !== cluster ||
     epoch > before.epoch ||
     (epoch === before.epoch && seq > before.seq);
+
   const isForeign = before !== undefined && before.cluster !== cluster && before.cluster !== from;
   const owner = isForeign ? before.cluster : from === null ? givenUp.get(cluster) : undefined;
   if (owner !== undefined && mutant !== "foreign-cluster-obeyed") return void say(`refused cluster ${owner}`);
-  if (!isNewer && mutant !== "no-epoch-check")
+  if (!isNewer && mutant !== "no-epoch-check") {
     return void say(`refused epoch ${before?.epoch} ${before?.seq}`);
+  }
+
   if (from !== null) {
     givenUp.set(from, cluster);
     givenUp.delete(cluster);
     run.isAdopted = true;
+
     const latestCs = nowCs() + pauseMaxMs / 10;
-    for (const [, directory] of classesIn(run))
+    for (const [, directory] of classesIn(run)) {
       if (
         directory.moreCs > 0 &&
         directory.deadlineCs + directory.moreCs > latestCs &&
         mutant !== "foreign-hold-kept"
-      )
+      ) {
         Object.assign(directory, { deadlineCs: latestCs, moreCs: 0 });
+      }
+    }
   }
+
   run.registered = { cluster, epoch, seq };
+
   const tenure: Tenure = {
     bootId,
     classes: () =>
@@ -75,6 +83,7 @@ export function registerSession(
       })),
     stopMs: () => guardsStopMs(boot),
   };
+
   judge.registered(machineId, tenure, { cluster, epoch, seq }, from);
   if (mutant !== "no-cut") cutOthers();
 
@@ -82,18 +91,23 @@ export function registerSession(
     mutant === "no-epoch-check" ||
     mutant === "no-cut" ||
     (run.registered?.epoch === epoch && run.registered.seq === seq);
+
   const renew = (inBoot: string, deadline: number, delayCs: number, holdCs: number): string => {
     if (inBoot !== bootId && mutant !== "reading-kept") return "boot";
     if (deadline > nowCs() + furthestDeadlineCs) return "far";
+
     for (const [delayS, directory] of classesIn(run)) {
       directory.deadlineCs = mutant === "relative-ttl" ? nowCs() + 240 : deadline;
       directory.moreCs = Math.max(0, holdCs - deadline) + (delayS === undefined ? delayCs : delayS * 100);
     }
+
     judge.renewed(machineId, { cluster, epoch, seq });
     return "ok";
   };
+
   const isMounted = (path: string | undefined) =>
     [...systemd.cells()].some(({ copy }) => copy?.mount?.where === path);
+
   const act = (line: string): string => {
     const words = line.split(" ");
     const delayS = words[0] === "in" ? Number(words.splice(0, 2)[1]) : undefined;
@@ -101,6 +115,7 @@ export function registerSession(
     const all = classesIn(run).map(([, directory]) => directory);
     const own = directoryOf(run, delayS);
     if (!own) return "bad";
+
     switch (verb) {
       case "clock":
         return "ok";
@@ -114,10 +129,12 @@ export function registerSession(
           if (gates.has(unit) || (mounts.has(unit) && isMounted(mounts.get(unit)))) return "bad";
           mounts.delete(unit);
         }
+
         if (where !== undefined) own.mounts.set(unit, where);
         run.gated.set(unit, Number(value));
         own.gates.set(unit, Number(value));
         judge.opened(machineId, unit, own.isValid && isLeaseUp(systemd, delayS));
+
         return "ok";
       case "ungate":
         for (const { gates } of all) gates.delete(unit);
@@ -133,12 +150,14 @@ export function registerSession(
         return "ok";
       case "forget":
         if (all.some(({ mounts }) => mounts.has(unit) && isMounted(mounts.get(unit)))) return "bad";
+
         for (const { mounts } of all) mounts.delete(unit);
         run.starting.delete(unit);
         run.started.delete(unit);
         run.requests.delete(unit);
         run.gated.delete(unit);
         run.ran.delete(unit);
+
         return "ok";
       case "outside":
       case "setup":
@@ -154,33 +173,43 @@ export function registerSession(
     if (isFencing) say("fencing 1");
     const isLeaseActive = isLeaseUp(systemd, delayS);
     if (isLeaseActive && delayS === undefined) say("held 1");
-    for (const { name, copy } of systemd.cells())
+
+    for (const { name, copy } of systemd.cells()) {
       if (copy && isProcessInSlice(copy, delayS)) say(`runs ${name}`);
+    }
+
     for (const [unit, generation] of gates) say(`gate ${unit} ${generation}`);
     for (const [unit, path] of mounts) say(`mount ${unit} ${path}`);
+
     say(
       delayS === undefined
         ? `fenced ${fenced.size}`
         : `class ${delayS} ${Number(isLeaseActive)} ${fenced.size}`,
     );
   }
+
   for (const path of files.keys()) {
     const [, unit] = /\/([^/]+)\.d\/zz-flotilla\.conf$/.exec(path) ?? [];
     if (unit) say(`unit ${unit}`);
   }
+
   for (const [unit, generation] of run.starting) say(`starting ${unit} ${generation}`);
   for (const [unit, generation] of run.started) say(`started ${unit} ${generation}`);
   for (const [unit, note] of run.requests) say(`request ${unit} ${note}`);
   say(`has ${memoryKiB} 2`);
   say("end");
+
   return {
     epoch,
     seq,
     isRegistered,
     take: (line) => {
       if (!isRegistered()) return say("refused superseded");
-      if (line !== "clock")
+
+      if (line !== "clock") {
         judge.stepped(machineId, bootId, { cluster, epoch, seq }, `${line} at ${clock.now().toFixed(1)}`);
+      }
+
       say(`${act(line)} ${nowCs()}`);
     },
   };

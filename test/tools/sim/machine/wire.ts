@@ -31,23 +31,29 @@ export function createWire({ clock, random, isCut, lateMs, roundTripMs }: Path):
       isMoving = false;
       return;
     }
+
     if (!next.isBeyond && isCut()) {
       const delayMs = Math.min((retransmitMs + roundTripMs()) * 2 ** waits++, retransmitMsMax);
       return void clock.after(delayMs, move);
     }
+
     if (waits > 0) next.dueAt = Math.max(next.dueAt, clock.now() + roundTripMs() / 2);
     waits = 0;
     next.isBeyond = true;
     if (next.dueAt > clock.now()) return void clock.after(next.dueAt - clock.now(), move);
+
     queue.shift();
     next.arrive();
     clock.after(random() * 0.2, move);
   };
+
   return {
     send: (arrive) => {
       if (isDestroyed) return;
+
       queue.push({ arrive, dueAt: clock.now() + roundTripMs() / 2 + lateMs(), isBeyond: false });
       if (isMoving) return;
+
       isMoving = true;
       clock.after(0.2 + random() * 3, move);
     },

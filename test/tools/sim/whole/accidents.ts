@@ -14,6 +14,7 @@ export function powerCut(machine: SimulatedMachine, forMs: number, { clock }: Wo
 /** Nobody mends it: the others have to do without one of them. */
 export function breakDown(machine: SimulatedMachine, all: readonly SimulatedMachine[], world: World): void {
   if (all.some(({ isKeptOff }) => isKeptOff)) return;
+
   world.trace(`${machine.id} breaks down for good`);
   machine.powerOff();
   machine.isKeptOff = true;
@@ -45,6 +46,7 @@ export function revert({ boot, etc }: SimulatedMachine): void {
 export function shutDown(machine: SimulatedMachine, forMs: number, { clock }: World): void {
   const { boot } = machine;
   machine.shutDown();
+
   clock.after(12_000 + forMs, () => {
     // One that hangs is helped along.
     if (machine.boot === boot) machine.powerOff();
@@ -59,6 +61,7 @@ export function freeze(machine: SimulatedMachine, forMs: number, { clock }: Worl
 
 export function stopPid1({ id, boot }: SimulatedMachine, forMs: number, { clock, trace }: World): void {
   if (!boot) return;
+
   trace(`${id}: PID 1 stands still for ${Math.round(forMs)} ms`);
   boot.pid1.freeze();
   clock.after(forMs, () => boot.pid1.thaw());
@@ -85,6 +88,7 @@ export function sicken(
   const running = judge.copies().filter(({ unit }) => units.includes(unit));
   const copy = running[Math.floor(random() * running.length)];
   if (!copy) return;
+
   const patient = random() < 0.5 ? `${copy.unit} ${copy.machine}` : copy.unit;
   trace(`${patient} is sick for ${Math.round(forMs)} ms`);
   sick.add(patient);
@@ -95,6 +99,7 @@ export function crashUnit({ boot, id }: SimulatedMachine, { random, trace }: Wor
   const running = [...(boot?.systemd.cells() ?? [])].filter(({ copy }) => copy && isProcess(copy));
   const victim = running[Math.floor(random() * running.length)];
   if (!victim) return;
+
   trace(`${id}: ${victim.name} crashes`);
   boot?.systemd.kill(victim.name);
 }
@@ -109,8 +114,10 @@ export function restartOrderly(member: SimulatedMember, afterMs: number, stage: 
   const { members, machines, world } = stage;
   const isLosing = world.random() < 0.5;
   void stopMember(member, world).then(() => {
-    for (const machine of machines)
+    for (const machine of machines) {
       if (isLosing && world.random() < 0.5) loseFor(machine, members, world, afterMs + 20_000);
+    }
+
     world.clock.after(afterMs, () => void startMember(member, machines, world));
   });
 }

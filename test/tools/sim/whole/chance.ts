@@ -10,6 +10,7 @@ export function chooseAmong(all: readonly Weighed[], random: () => number): () =
     const chance = random();
     return { run, weight: chance < 0.35 ? 0 : chance < 0.8 ? weight : 5 * weight };
   });
+
   const sum = drawn.reduce((before, { weight }) => before + weight, 0);
   return () => {
     let left = random() * sum;

@@ -49,52 +49,68 @@ export function createCopies({
 }: Pick<World, "clock" | "judge" | "trace" | "off" | "full" | "isScripted">): Copies {
   const disks = new Map<string, Copy>();
   const snapshots = createSnapshots(off, full);
+
   /** The boot of each machine in which the service is up. */
   const runs = new Map<string, string>();
   let written = 0;
+
   /** What the service has to find wherever it starts. */
   let needed = 0;
+
   /** The last placement that the members have agreed on. */
   let agreed = 0;
 
   /** The `servedMs` of the data with which the service ran last, and when that was counted. */
   let served = { ms: 0, atMs: 0 };
+
   const serve = (machine: string): void => {
     const copy = disks.get(machine);
     if (!copy || !runs.has(machine)) return;
+
     copy.servedMs += clock.now() - served.atMs;
     served = { ms: copy.servedMs, atMs: clock.now() };
   };
+
   let allowedLossMs = Infinity;
+
   const write = (copy: Copy) => {
     copy.written = ++written;
     needed = written;
   };
+
   return {
     restore: (machine, source) => {
       const newest = Number(/FLOTILLA_NEWEST=(\d+)/.exec(source)?.[1] ?? 0);
       const copy = disks.get(machine);
       if (copy && copy.placementNumber >= newest) return true;
+
       // A placement can end before the service has written anything. Its copy then equals the older ones.
       const isDuplicate = [...disks.values()].some(
         (one) => one.placementNumber >= newest && one.written === written,
       );
-      if (copy && copy.written === written && !isDuplicate)
+
+      if (copy && copy.written === written && !isDuplicate) {
         judge.object(`lost_acks: ${machine} puts the newest data aside`);
+      }
+
       disks.delete(machine);
       const snapshot = full.has(machine) ? undefined : snapshots.latest(machine, source);
       trace(`${machine}: data of stay ${newest} are ${snapshot ? "restored" : "missing"}`);
-      if (snapshot)
+
+      if (snapshot) {
         disks.set(machine, {
           placementNumber: newest,
           written: snapshot.written,
           servedMs: snapshot.servedMs,
         });
+      }
+
       return snapshot !== undefined || newest === 0;
     },
     weight: snapshots.weight,
     save: (machine, source) => {
       serve(machine);
+
       // The product measures the loss by wall clocks, which the random scenes step.
       if (isScripted) allowedLossMs = 1_000 * Number(/BackupMaxAge=(\d+)s/.exec(source)?.[1] ?? Infinity);
       return snapshots.save(machine, source, disks.get(machine));
@@ -111,18 +127,23 @@ export function createCopies({
       const copy = disks.get(machine);
       if (!copy) return "unmarked";
       if (copy.placementNumber < newest) return "stale";
+
       copy.placementNumber = Math.max(copy.placementNumber, placementNumber);
       return "kept";
     },
     began: (machine, bootId) => {
       const copy = disks.get(machine) ?? { placementNumber: 0, written: 0, servedMs: 0 };
-      if (copy.written < needed)
+      if (copy.written < needed) {
         judge.object(`lost_acks: ${keeping.unit} starts on ${machine} with old data`);
+      }
+
       const lostMs = served.ms - copy.servedMs;
-      if (lostMs > allowedLossMs)
+      if (lostMs > allowedLossMs) {
         judge.object(
           `lost_acks: ${keeping.unit} starts on ${machine} without the writes of ${lostMs.toFixed()} ms`,
         );
+      }
+
       served = { ms: copy.servedMs, atMs: clock.now() };
       disks.set(machine, copy);
       write(copy);
@@ -139,8 +160,9 @@ export function createCopies({
       if (command.kind === "newest-data") agreed = command.stay;
       if (command.kind !== "release" && command.kind !== "lose" && command.kind !== "confirm-dead") return;
       if (command.kind !== "confirm-dead" && command.proof.kind === "stopped") return;
+
       const units = [command.held].flat().flatMap((held) => held.units.map(({ unit }) => unit));
-      if (units.includes(keeping.unit) || units.includes(keeping.saver))
+      if (units.includes(keeping.unit) || units.includes(keeping.saver)) {
         // Nobody may have seen the first moments of the lost placement: then a copy of the one before counts.
         needed = Math.min(
           ...[
@@ -151,6 +173,7 @@ export function createCopies({
           ],
           snapshots.saved(),
         );
+      }
     },
   };
 }

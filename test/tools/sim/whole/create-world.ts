@@ -19,6 +19,7 @@ export function createWorld(settings: Settings, sharedPath?: string): World {
   const { clock, random, trace } = settings;
   let isCalm = false;
   const cuts = createCuts(clock);
+
   const around = {
     ...{ ...settings, cuts, isCalm: () => isCalm },
     hooks: {
@@ -36,6 +37,7 @@ export function createWorld(settings: Settings, sharedPath?: string): World {
     net: createReach(random, cuts),
     judge: createJudge(clock.now, trace),
   };
+
   return {
     ...around,
     storage: createStorage(around),

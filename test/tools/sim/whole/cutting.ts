@@ -16,6 +16,7 @@ function cut(a: Named, b: Named, ways: number, { cuts }: World, forMs?: number):
 /** Nobody reaches the machine for so long at least, whatever heals. */
 export function loseFor(machine: Named, members: readonly Named[], world: World, forMs: number): void {
   if (world.isCalm()) return;
+
   world.trace(`${machine.id} is cut off for ${Math.round(forMs)} ms`);
   const ways = world.random();
   for (const member of members) cut(machine, member, ways, world, forMs);
@@ -48,6 +49,7 @@ export function delayThenCut(machine: SimulatedMachine, members: readonly Named[
   const ms = 500 + random() * 3_500;
   trace(`${machine.id} reads ${Math.round(ms)} ms late, and is cut off soon`);
   net.stall(machine.id, ms);
+
   clock.after(100 + random() * 900, () => {
     trace(`${machine.id} is cut off`);
     for (const member of members) cut(machine, member, 0, world);
@@ -62,15 +64,22 @@ export function sleepBusy(id: string, { members, machines, world }: Stage): void
   const { clock, random } = world;
   const sleeper = members.find((member) => member.id === id);
   if (!sleeper) return;
+
   const ttlMs = sleeper.running?.replica.state.lease.ttlMs ?? 0;
+
   // At worst it wakes just before the leases end that it has renewed, with another round confirmed in its buffers.
   const ms = random() < 0.7 ? ttlMs * (0.5 + random() * 0.4) : random() * 9_000;
   const lostMs = random() < 0.25 ? 0 : ms + 2 * ttlMs + 6_000;
+
   // Not in the middle of a step, which nothing interrupts.
   clock.after(random() * 3, () => pauseMember(sleeper, ms, world));
-  for (const machine of machines)
-    if (random() < 0.6)
+  for (const machine of machines) {
+    if (random() < 0.6) {
       for (const member of members) if (member !== sleeper) cut(machine, member, 0, world, lostMs);
-  if (random() < 0.3)
+    }
+  }
+
+  if (random() < 0.3) {
     for (const member of members) if (member !== sleeper) cut(sleeper, member, 0, world, ms);
+  }
 }

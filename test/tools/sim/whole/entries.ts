@@ -15,6 +15,7 @@ export function applyFirst(
   const kept = keptBroken(command, replica.state);
   const answer = replica.apply(entry);
   if (!answer.ok) return { answer, wrong: [] };
+
   // What has a key is a person's order: it may be answered as it was before.
   const isLate = key === undefined && epoch !== entry.term;
   const late = isLate ? [`a ${command.kind} of term ${epoch} takes effect in term ${entry.term}`] : [];
@@ -26,8 +27,14 @@ export function applyFirst(
 
 /** Units whose trial this ends although what they got does not start. */
 function keptBroken(command: Command, { units }: ClusterState): string[] {
-  if (command.kind !== "end-trial" || command.goesBack || command.reason.includes("rollback is not possible"))
+  if (
+    command.kind !== "end-trial" ||
+    command.goesBack ||
+    command.reason.includes("rollback is not possible")
+  ) {
     return [];
+  }
+
   const kept = command.units.filter(({ unit }) => units.get(unit)?.text.includes(broken));
   return kept.map(({ unit }) => `${unit} keeps contents that do not start`);
 }
@@ -35,10 +42,12 @@ function keptBroken(command: Command, { units }: ClusterState): string[] {
 /** Only so many instances are placed on one machine. */
 function tooMany(command: Command, { placements }: ClusterState): string[] {
   if (command.kind !== "place") return [];
+
   const { machine } = command;
   const there = [...placements.values()].filter(
     (one) => one.machine === machine && one.unit.startsWith("work@"),
   );
+
   return there.length > workMax
     ? [`${there.map(({ unit }) => unit).join(" ")} are all placed on ${machine}`]
     : [];
@@ -47,6 +56,7 @@ function tooMany(command: Command, { placements }: ClusterState): string[] {
 /** Nobody ties units to each other that are on different machines. */
 function torn(command: Command, state: ClusterState): string[] {
   if (command.kind !== "submit") return [];
+
   const { catalog } = createView(state, parseUnit);
   return command.units.flatMap(({ name }) => {
     const homes = new Set(catalog.group(name).flatMap((unit) => state.placements.get(unit)?.machine ?? []));

@@ -28,33 +28,41 @@ export async function runFaults(stage: Stage, theme: Theme, untilMs: number): Pr
   const { clock, random, network, net, cuts, trace, hooks } = world;
   const twin = createTwin(stage);
   clock.after(untilMs - clock.now() + 15_000, twin.end);
+
   const pick = chooseAmong(theme.faults(stage, twin, untilMs), random);
   const sleepChance = theme.sleepiness[Math.floor(random() * theme.sleepiness.length)]!;
   hooks.busy = (id) => {
     if (clock.now() < untilMs && random() < sleepChance) sleepBusy(id, stage);
   };
+
   if (world.isRestoring) {
     clock.after(random() * 15_000, () => twin.save());
     clock.after((1 + random()) * 15_000, () => twin.restore(untilMs));
   }
+
   const lossChance = [0, 0, 0.03, 0.1][Math.floor(random() * 4)]!;
   hooks.registered = (machine, member) => {
     const chance = twin.has(member) ? 0.4 : lossChance;
-    if (clock.now() < untilMs && random() < chance)
+    if (clock.now() < untilMs && random() < chance) {
       clock.after(random() * 200, () => loseEachOther(machine, member, world));
+    }
   };
+
   const startChance = [0, 0, 0.02, 0.2][Math.floor(random() * 4)]!;
   hooks.wrote = ({ systemd, life }, paths) => {
     const unit = /\/([^/]+\.(service|mount))(\.d\/|$)/.exec(paths[0] ?? "")?.[1];
-    if (clock.now() < untilMs && unit !== undefined && random() < startChance)
+    if (clock.now() < untilMs && unit !== undefined && random() < startChance) {
       life.clock.after(random() * 10, () => systemd.start(unit, () => {}));
+    }
   };
+
   const heal = () => {
     trace("the network heals");
     cuts.heal();
     net.heal();
     if (clock.now() < untilMs) clock.after(1_000 + spanMs(random), heal);
   };
+
   heal();
   while (clock.now() < untilMs) {
     await sleep(clock, 100 + random() * 1_500);
@@ -63,6 +71,7 @@ export async function runFaults(stage: Stage, theme: Theme, untilMs: number): Pr
       duplication: random() < 0.5 ? 0 : random() * 0.15,
       lateness: random() * 0.03,
     });
+
     net.faults.lateness = random() < 0.5 ? 0 : random() * 0.1;
     pick()();
   }
@@ -78,6 +87,7 @@ export function faultsOf(stage: Stage, twin: Twin, untilMs: number): readonly We
   const machine = () => one(machines)!;
   const member = () => (random() < 0.6 && one(members.filter(isLeading))) || one(members)!;
   const span = () => spanMs(random);
+
   return [
     [2, () => isolate(machine(), members, world)],
     [1, () => isolate(member(), [...members, ...machines], world)],
@@ -120,6 +130,7 @@ export async function endFaults({ members, machines, world }: Stage): Promise<vo
   world.net.faults.lateness = 0;
   world.cuts.end();
   world.net.heal();
+
   for (const machine of machines) {
     machine.slowness = 1;
     machine.stuck.clear();
@@ -131,6 +142,7 @@ export async function endFaults({ members, machines, world }: Stage): Promise<vo
     machine.powerOn();
     revert(machine);
   }
+
   for (const member of members) {
     member.disk.slow(0);
     member.running?.life.thaw();

@@ -24,14 +24,18 @@ export function fenceFrom(
   const act = (machine: SimulatedMachine, action: "on" | "off" | "status"): number => {
     if (action === "status") return machine.boot ? 0 : 2;
     if (random() < 0.15) return random() < 0.5 ? 0 : 1;
-    if (action === "on") machine.powerOn();
-    else {
+
+    if (action === "on") {
+      machine.powerOn();
+    } else {
       judge.stands(machine.id, false);
       machine.powerOff();
       clock.after(1_000 + random() * 10_000, machine.powerOn);
     }
+
     return 0;
   };
+
   return ({ settings }, action, signal) =>
     new Promise((resolve, reject) => {
       const machine = machines.find(({ id }) => id === settings["plug"])!;
@@ -40,6 +44,7 @@ export function fenceFrom(
       signal.addEventListener("abort", late("given up"));
       clock.after(20_000, late("too late"));
       if (random() < 0.1) return;
+
       clock.after(random() * (random() < 0.8 ? 300 : 6_000), () => {
         const exitCode = act(machine, action);
         trace(`${machine.id}: its device says ${exitCode} to ${action}`);

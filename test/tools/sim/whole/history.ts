@@ -50,33 +50,42 @@ export function createHistory({
   const knownBy = (member: string): Known => {
     const before = known.get(member);
     if (before) return before;
+
     const fresh = { applied: 0, electedAtMs: 0, suspectedAtMs: new Map<string, number>() };
     known.set(member, fresh);
     return fresh;
   };
+
   const note = (member: string, { state }: Replica): void => {
     const { suspectedAtMs } = knownBy(member);
     for (const id of suspectedAtMs.keys()) if (!state.machines.has(id)) suspectedAtMs.delete(id);
-    for (const machine of state.machines.values())
+
+    for (const machine of state.machines.values()) {
       if (isObeying(machine) || machine.status === "enrolled") suspectedAtMs.delete(machine.id);
       else if (!suspectedAtMs.has(machine.id)) suspectedAtMs.set(machine.id, clock.now());
+    }
   };
+
   const agree = (member: string, index: number, text: string): boolean => {
     const mine = knownBy(member);
     if (index <= mine.applied) judge.object(`${member} applied ${index} after ${mine.applied}`);
     mine.applied = index;
+
     const before = entries.get(index);
     if (before !== undefined && before !== text) judge.object(`${member} applied another entry at ${index}`);
     entries.set(index, before ?? text);
     return before === undefined;
   };
+
   const agreeOnState = (member: string, text: string): void => {
     const { applied } = knownBy(member);
     if (applied === 0) return;
+
     const sum = crc32(Buffer.from(withSortedKeys(text)));
     if ((states.get(applied) ?? sum) !== sum) judge.object(`${member} has another state at ${applied}`);
     states.set(applied, sum);
   };
+
   const effect = (key: string, index: number, isEffective: boolean): void => {
     const before = effects.get(key) ?? index;
     if (before !== index && isEffective) judge.object(`${key} took effect at ${before} and ${index}`);
@@ -92,19 +101,24 @@ export function createHistory({
           const isFirst = agree(member, entry.index, `${entry.term}:${entry.data}`);
           const envelope: Envelope = JSON.parse(entry.data);
           const { epoch, key, command } = envelope;
+
           const { answer, wrong } = isFirst
             ? applyFirst(replica, entry, envelope)
             : { answer: replica.apply(entry), wrong: [] };
           for (const violation of wrong) judge.object(violation);
           if (isFirst) judge.agreed(replica.state);
           note(member, replica);
+
           if (isFirst && answer.ok) {
             judge.checkFree(command, replica.state.cluster, "applied");
             copies.applied(command);
           }
+
           if (isFirst) trace(`applied ${entry.index}: ${describe(command)} ${answer.ok ? "" : answer.code}`);
-          if (key !== undefined && epoch === entry.term)
+          if (key !== undefined && epoch === entry.term) {
             effect(key, entry.index, replica.state.events.at(-1)?.index === entry.index);
+          }
+
           return answer;
         },
         snapshot: () => {
@@ -115,6 +129,7 @@ export function createHistory({
         restore: (snapshot) => {
           replica.restore(snapshot);
           const mine = knownBy(member);
+
           // Which entry it is the state after shows with the next one.
           mine.applied = 0;
           mine.suspectedAtMs.clear();
@@ -126,13 +141,16 @@ export function createHistory({
       // What a deposed leader proposes, on what it knew while it slept, can not be agreed on any more.
       if (epoch === Math.max(...leaders.keys())) judge.checkFree(command, cluster, "proposed");
       if (command.kind !== "lose" || command.proof.kind !== "lease-bound") return;
+
       const { electedAtMs, suspectedAtMs } = knownBy(member);
       const suspected = suspectedAtMs.get(command.held.machine);
-      if (command.proof.since === "election" && suspected !== undefined && suspected < electedAtMs - 1)
+      if (command.proof.since === "election" && suspected !== undefined && suspected < electedAtMs - 1) {
         judge.object(`${member} counts the bound of ${command.held.machine} anew since its election`);
+      }
     },
     elected: (member, { role, term }) => {
       if (role !== "leader") return;
+
       const other = leaders.get(term) ?? member;
       if (other !== member) judge.object(`${other} and ${member} lead in term ${term}`);
       if (!leaders.has(term)) knownBy(member).electedAtMs = clock.now();

@@ -83,36 +83,46 @@ export function createJudge(now: () => number, trace: (text: string) => void): J
   const highest = new Map<string, Order>();
   const wokeAt = new Map<string, number>();
   const excused = new Set<string>();
+
   /** When each connection was registered, and when the last confirmation of each leader began. */
   const registeredAt = new Map<string, number>();
   const confirmedAt = new Map<string, number>();
+
   /** The boot in which each machine was told to reboot, until it is back. */
   const sentDown = new Map<string, { readonly bootId: string; readonly cluster: string }>();
+
   const object = (violation: string) => {
     trace(`VIOLATION ${violation}`);
     if (violations.length < 20) violations.push(`${now().toFixed(1)} ${violation}`);
   };
+
   const keyOf = (machine: string, bootId: string, unit: string) => `${machine} ${bootId} ${unit}`;
 
   /** Nothing lives in a timer or a socket. */
   const isActing = ({ machine, kind, isInForce }: Copy) =>
     kind !== "trigger" && (!ofVolume.includes(kind) || isInForce()) && isAwake(machine, wakingMs[kind]);
+
   const isAwake = (machine: string, sinceMs = wakingMs.process) =>
     !excused.has(machine) && now() >= (wokeAt.get(machine) ?? Number.NEGATIVE_INFINITY) + sinceMs;
+
   const checkAlone = (copy: Copy) => {
     if (!isActing(copy)) return; // Checked when it ends.
+
     for (const other of copies.values()) {
       if (!isActing(other)) continue;
       if (other.machine === copy.machine && other.bootId === copy.bootId) continue;
+
       // A restored state does not know what has become exclusive since it was saved.
       const isOurs = other.cluster === copy.cluster;
       const isAlone = isOurs ? other.isExclusive || copy.isExclusive : other.isExclusive && copy.isExclusive;
-      if (other.unit === copy.unit && isAlone)
+      if (other.unit === copy.unit && isAlone) {
         object(`two_writers: ${copy.unit} runs on ${copy.machine} and still runs on ${other.machine}`);
-      else if (copy.device !== undefined && other.device === copy.device)
+      } else if (copy.device !== undefined && other.device === copy.device) {
         object(`two_writers: ${copy.device} is mounted on ${copy.machine} and still on ${other.machine}`);
+      }
     }
   };
+
   const ownerOf = (machine: string, bootId: string) => highest.get(`${machine} ${bootId}`)?.cluster;
   const tenures = createTenures({ now, object, isAwake, ownerOf });
   return {
@@ -134,42 +144,54 @@ export function createJudge(now: () => number, trace: (text: string) => void): J
     began: (machine, bootId, definition, generation, isInForce) => {
       const { name: unit, kind, mount, source } = definition;
       trace(`${machine}: ${unit} runs (${generation ?? "-"})`);
+
       const device = mount && !mount.isGlobal ? mount.what : undefined;
       const { cluster } = highest.get(`${machine} ${bootId}`) ?? {};
       const isExclusive = source.includes("=flotilla-lease");
       const copy = { unit, machine, bootId, cluster, kind, isExclusive, device, isInForce };
+
       checkAlone(copy);
       copies.set(keyOf(machine, bootId, unit), copy);
     },
     ended: (machine, bootId, unit) => {
       const copy = copies.get(keyOf(machine, bootId, unit));
       if (!copy) return;
+
       checkAlone(copy);
       copies.delete(keyOf(machine, bootId, unit));
       trace(`${machine}: ${unit} is gone`);
     },
     taken: (names, from, by) => {
       if (!isAwake(by)) return;
-      for (const { unit, device = unit, machine, ...copy } of copies.values())
-        if (machine === from && (names.includes(unit) || names.includes(device)))
-          if (isActing({ ...copy, unit, device, machine }))
+
+      for (const { unit, device = unit, machine, ...copy } of copies.values()) {
+        if (machine === from && (names.includes(unit) || names.includes(device))) {
+          if (isActing({ ...copy, unit, device, machine })) {
             object(`${by} takes from ${from} what ${unit} stands on`);
+          }
+        }
+      }
     },
     stole: (machine, violation) => {
       if (isAwake(machine)) object(violation);
     },
     sentDown: (machine, bootId, cluster) => {
       trace(`${machine} is to reboot`);
-      for (const [other, sent] of sentDown)
-        if (other !== machine && sent.cluster === cluster)
+      for (const [other, sent] of sentDown) {
+        if (other !== machine && sent.cluster === cluster) {
           object(`${machine} reboots before ${other} is back from its reboot`);
+        }
+      }
+
       sentDown.set(machine, { bootId, cluster });
     },
     off: tenures.ended,
     opened: tenures.opened,
     agreed: (state) => {
-      for (const [machine, { cluster }] of sentDown)
+      for (const [machine, { cluster }] of sentDown) {
         if (cluster === state.cluster && !state.machines.has(machine)) sentDown.delete(machine);
+      }
+
       tenures.agreed(state);
     },
     renewed: (machine, { cluster, epoch }) =>
@@ -178,6 +200,7 @@ export function createJudge(now: () => number, trace: (text: string) => void): J
       tenures.began(machine, tenure);
       if (sentDown.get(machine)?.bootId !== tenure.bootId) sentDown.delete(machine);
       trace(`${machine}: epoch ${as.epoch} of ${as.cluster} registers, ${as.seq}`);
+
       const place = `${machine} ${tenure.bootId}`;
       const top = highest.get(place);
       if (!top || top.cluster === from || !isBelow(as, top)) highest.set(place, as);
@@ -190,26 +213,33 @@ export function createJudge(now: () => number, trace: (text: string) => void): J
     stepped: (machine, bootId, by, what) => {
       const top = highest.get(`${machine} ${bootId}`);
       if (!what.startsWith("renew")) trace(`${machine}: ${what} (${by.cluster} ${by.epoch})`);
+
       const sinceMs = registeredAt.get(`${machine} ${bootId} ${by.cluster} ${by.epoch} ${by.seq}`) ?? 0;
       const isConfirmed = (confirmedAt.get(`${by.cluster} ${by.epoch}`) ?? -1) >= sinceMs;
-      if (what !== "read" && !isConfirmed)
+      if (what !== "read" && !isConfirmed) {
         object(`${machine} obeys ${by.cluster} ${by.epoch}, unconfirmed since it registered there: ${what}`);
-      if (top && isBelow(by, top))
+      }
+
+      if (top && isBelow(by, top)) {
         object(
           `${machine} obeys ${by.cluster} ${by.epoch}.${by.seq} after ${top.cluster} ${top.epoch}.${top.seq}: ${what}`,
         );
+      }
     },
     checkFree: (command, cluster, when) => {
       if (command.kind !== "release" && command.kind !== "lose" && command.kind !== "confirm-dead") return;
+
       const proof = command.kind === "confirm-dead" ? command.kind : command.proof.kind;
       for (const held of [command.held].flat()) {
         const { machine, bootId, units } = held;
         tenures.released(held, cluster, proof);
+
         for (const { unit } of units) {
           const copy = copies.get(keyOf(machine, bootId, unit));
           const owner = ownerOf(machine, bootId) ?? cluster;
-          if (copy?.isExclusive && isActing(copy) && owner === cluster)
+          if (copy?.isExclusive && isActing(copy) && owner === cluster) {
             object(`${unit} still runs on ${machine} when its release is ${when} (${proof})`);
+          }
         }
       }
     },

@@ -25,8 +25,8 @@ async function startWhereItLies(
   forMs: number,
 ): Promise<void> {
   const begunMs = world.clock.now();
-  for (const left = new Set(machines); world.clock.now() < begunMs + forMs; await sleep(world.clock, 20))
-    for (const machine of left)
+  for (const left = new Set(machines); world.clock.now() < begunMs + forMs; await sleep(world.clock, 20)) {
+    for (const machine of left) {
       if (
         machine.boot?.files.has(unitFilePath(unit)) &&
         machine.boot.systemd.state(unit).active === "inactive"
@@ -34,6 +34,8 @@ async function startWhereItLies(
         left.delete(machine);
         startByHand(machine, unit, world);
       }
+    }
+  }
 }
 
 export const removeCutOff: Mishap = async ({ members, operators, world }, machine, untilMs) => {
@@ -44,6 +46,7 @@ export const removeCutOff: Mishap = async ({ members, operators, world }, machin
 /** A person has seen that a machine is off, and sees to it that it stays so until everybody has heard. */
 export const buryDead: Mishap = async ({ operators, world }, machine, untilMs) => {
   if (machine.isKeptOff) return; // Or it would be let go before the second one was heard.
+
   machine.powerOff();
   machine.isKeptOff = true;
   await operators.confirmDead(machine, untilMs);
@@ -57,6 +60,7 @@ export const haste: Mishap = async ({ operators, members, machines, world }, _ma
   const home = world.judge.copies().find((copy) => copy.unit === unit.name && copy.isExclusive)?.machine;
   const machine = machines.find(({ id }) => id === home);
   if (!machine) return;
+
   isolate(machine, members, world);
   await operators.destroy(unit.name, untilMs);
   await operators.submit(unit, "launched", untilMs);
@@ -66,10 +70,12 @@ export const haste: Mishap = async ({ operators, members, machines, world }, _ma
 export const changeMind: Mishap = async ({ operators, members, machines, world }, _machine, untilMs) => {
   const { clock, random, judge } = world;
   const unit = lonely();
+
   // What was placed as an exclusive unit stays one.
   if (random() < 0.5) await operators.destroy(unit.name, untilMs);
   await operators.submit(lonely("", "no"), "launched", untilMs);
   await sleep(clock, random() * 2_000);
+
   const home = judge.copies().find((copy) => copy.unit === unit.name)?.machine;
   const machine = machines.find(({ id }) => id === home);
   if (machine) loseFor(machine, members, world, 4_000 + random() * 16_000);
@@ -88,8 +94,10 @@ export const hurry: Mishap = async (stage, machine, untilMs) => {
   await sleep(clock, random() * 1_500);
   await operators.setLease({ ttlMs: 1_000, graceMs: 100 }, untilMs);
   await sleep(clock, random() * 500);
+
   const leader = members.find(isLeading);
   if (!leader || world.isCalm()) return;
+
   if (random() < 0.5) leader.running?.consensus?.transferLeadership().catch(() => {});
   else restart(leader, random() * 8_000, stage);
 };

@@ -27,6 +27,7 @@ export function deedsOf(stage: Stage, untilMs: number): readonly Weighed[] {
   const machine = () => pick(machines);
   const lend = createLending(stage);
   const desired = (): Desired => pick(["inactive", "loaded", "launched", "launched"]);
+
   return [
     [4, () => operators.submit(unit(), pick(["launched", "launched", undefined]), untilMs)],
     [1.5, () => operators.desire(name(), desired(), untilMs)],

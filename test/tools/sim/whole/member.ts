@@ -68,8 +68,9 @@ export async function foundCluster(
   world: World,
 ): Promise<void> {
   const addresses = members.map(({ id }) => ({ id, address: id }));
-  for (const { disk } of members)
+  for (const { disk } of members) {
     await foundMember(disk.mount(createLife(world.clock)), { members: addresses, state });
+  }
 }
 
 export async function startMember(
@@ -78,6 +79,7 @@ export async function startMember(
   world: World,
 ): Promise<void> {
   if (member.running || member.isGone) return;
+
   const { id, disk, course, history } = member;
   const clockRatePpm = member.timeDaemon.notedPpm;
   const { random, judge, trace, network } = world;
@@ -86,8 +88,10 @@ export async function startMember(
   const replica = history.watch(id, createReplica(clock));
   const running: Running = { life, clock, connections: new Set(), replica };
   const loginsUsedAtMs = new Map<string, number>();
+
   member.running = running;
   trace(`${id} starts`);
+
   try {
     const consensus = await openMember({
       ...{ id, clock, random, stateMachine: replica, compactBytes: 20_000 },
@@ -103,7 +107,9 @@ export async function startMember(
         if (member.running === running) end(member, false, world);
       },
     });
+
     if (member.running !== running) return;
+
     running.consensus = consensus;
     running.leadership = followLeadership(
       {
@@ -115,13 +121,17 @@ export async function startMember(
         connect: (machine, as) => {
           const target = machines.find((one) => one.id === machine.id);
           if (!target) throw new FlotillaError("machine-unreachable", `no machine ${machine.id}`);
+
           const caller = { id, life, clock, connections: running.connections, loginsUsedAtMs };
           const from = machine.adoptedFrom;
+
           const onRenewal = () => {
             const { status } = replica.state.machines.get(machine.id) ?? {};
-            if (status === "suspect" || status === "lost")
+            if (status === "suspect" || status === "lost") {
               judge.object(`${id} renews ${machine.id}, which is ${status}`);
+            }
           };
+
           return connectSimulated(target, caller, { ...as, from, onRenewal }, world);
         },
         reach: reachFrom(id, machines, world),
@@ -131,6 +141,7 @@ export async function startMember(
       unreachable,
       (reason) => judge.object(`${id} failed: ${reason} ${String(reason.cause)}`),
     );
+
     consensus.onRole((change) => {
       trace(`${id} ${change.role} of term ${change.term}, leader ${change.leader}`);
       history.elected(id, change);
@@ -144,6 +155,7 @@ export async function startMember(
 const refuse = (): never => {
   throw new FlotillaError("not-simulated", "this request needs a real machine");
 };
+
 const unreachable = {
   status: refuse,
   journal: refuse,
@@ -161,8 +173,10 @@ const backupFrom =
   (id: string, { clock }: Life, { copies, net, random }: World) =>
   async (machine: MachineRecord, _by: string, deed: BackupOperation): Promise<string> => {
     await sleep(clock, random() * 3_000);
-    if (net.isCut(id, machine.id) || net.isCut(machine.id, id))
+    if (net.isCut(id, machine.id) || net.isCut(machine.id, id)) {
       throw new FlotillaError("machine-unreachable", "the connection is lost", { at: machine.id });
+    }
+
     return deed.do === "verify" ? `snapshot ${deed.snapshot} is good` : copies.list();
   };
 
@@ -174,16 +188,19 @@ function watched(
   world: World,
 ): Consensus {
   const { mutant, hooks, clock, judge } = world;
+
   const confirm = (): ReturnType<Consensus["confirmLeadership"]> => {
     hooks.busy(id);
     const { role, term, commit } = consensus.status();
     if (mutant === "no-confirmation" && role === "leader") return Promise.resolve({ term, index: commit });
+
     const beganAtMs = clock.now();
     return consensus.confirmLeadership().then((confirmed) => {
       judge.confirmed(replica.state.cluster, confirmed.term, beganAtMs);
       return confirmed;
     });
   };
+
   return {
     ...consensus,
     confirmLeadership: confirm,
@@ -197,8 +214,10 @@ function watched(
 
 export function pauseMember({ id, running }: SimulatedMember, forMs: number, { clock, trace }: World): void {
   if (!running) return;
+
   trace(`${id} is paused for ${Math.round(forMs)} ms`);
   running.life.freeze();
+
   clock.after(forMs, () => {
     trace(`${id} goes on`);
     running.life.thaw();
@@ -209,8 +228,10 @@ export function pauseMember({ id, running }: SimulatedMember, forMs: number, { c
 export function crashMember(member: SimulatedMember, world: World): void {
   const { running } = member;
   if (!running) return;
+
   const isPowerCut = world.random() < 0.4;
   world.trace(`${member.id} ${isPowerCut ? "loses its power" : "is killed"}`);
+
   if (isPowerCut) cutPowerOfMember(member, world);
   else end(member, false, world);
 }
@@ -226,17 +247,21 @@ export async function stopMember(member: SimulatedMember, world: World): Promise
   const { trace, clock, random } = world;
   const { running } = member;
   if (!running?.consensus) return;
+
   trace(`${member.id} stops`);
   const { consensus, leadership } = running;
+
   const orderly = async () => {
     const { voters } = consensus.status();
     const leader = leadership?.leading()?.leader;
+
     // Alone it grants long leases before.
     if (leader && voters.length === 1) await leader.pause(5_000 + random() * 25_000).catch(() => {});
     if (leader && voters.length > 1) await leader.handOver().catch(() => {});
     leadership?.end();
     await consensus.close();
   };
+
   await Promise.race([orderly(), sleep(clock, stopMsMax)]);
   if (member.running === running) end(member, false, world);
 }

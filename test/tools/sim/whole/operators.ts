@@ -70,19 +70,24 @@ export function createOperators(
     // A restored state knows the keys of the other cluster's people.
     const key = `${id}-k${++keys}`;
     trace(`operator: ${what} (${key})`);
+
     while (clock.now() < untilMs) {
       const leading = pick(members.flatMap(({ running }) => running?.leadership?.leading() ?? []));
       const outcome = leading && (await inTime(run(leading, key)));
       if (outcome === "done") members[0]!.history.acknowledged(key);
       if (outcome === "nothing to do") return true;
+
       // Its answer may be lost on the way: then it asks again, perhaps much later.
       if (outcome === "done" && random() < 0.8) return true;
+
       if (outcome === "done") await sleep(clock, random() * 8_000);
       if (outcome === "refused") return false;
       await sleep(clock, 100 + random() * 400);
     }
+
     return false;
   };
+
   const inTime = (work: Promise<unknown>): Promise<Outcome> =>
     Promise.race([
       work.then(
@@ -91,6 +96,7 @@ export function createOperators(
       ),
       sleep(clock, patienceMs).then(() => "unknown" as const),
     ]);
+
   const enrol = (machine: SimulatedMachine, untilMs: number) =>
     order(
       `enrol ${machine.id}`,
@@ -105,6 +111,7 @@ export function createOperators(
         ),
       untilMs,
     );
+
   return {
     enrol,
     setFence: ({ id }, untilMs) =>

@@ -46,6 +46,7 @@ export function createOutageOperator(stage: Stage, side: Side): OutageOperator {
   const { clock, cuts, judge, trace } = stage.world;
   const deadline = (): number => clock.now() + PATIENCE_MS;
   let members = side.members;
+
   let operators: Operators | undefined =
     members.length > 0 ? createOperators(members, stage.world, "outage") : undefined;
 
@@ -69,6 +70,7 @@ export function createOutageOperator(stage: Stage, side: Side): OutageOperator {
       if (!hasCode(error, "machine-alive")) {
         throw error;
       }
+
       trace(`operator: ${error.message}`);
       return false;
     }
@@ -90,9 +92,11 @@ export function createOutageOperator(stage: Stage, side: Side): OutageOperator {
   const restore = async (snapshot: string): Promise<void> => {
     members = await foundSuccessor(stage, side, snapshot);
     operators = createOperators(members, stage.world, "successor");
+
     for (const machine of side.machines) {
       await operators.enrol(machine, deadline());
     }
+
     for (const machine of side.machines) {
       await operators.adopt(machine, deadline());
     }
@@ -111,6 +115,7 @@ export function createOutageOperator(stage: Stage, side: Side): OutageOperator {
       if (!consensus || !(await areSilent([host]))) {
         return false;
       }
+
       await consensus.remove(id);
       return true;
     },
@@ -124,6 +129,7 @@ export function createOutageOperator(stage: Stage, side: Side): OutageOperator {
         await confirmDead(machine);
         await operators!.remove(machine, deadline());
       }
+
       return true;
     },
   };
@@ -137,6 +143,7 @@ async function foundSuccessor(
 ): Promise<SimulatedMember[]> {
   const { clock, cuts } = world;
   world.trace("operator: founds the successor of the cluster");
+
   for (const member of side.members) {
     crashMember(member, world);
     member.isGone = true;
@@ -156,5 +163,6 @@ async function foundSuccessor(
   await startMember(successor, machines, world);
   members.splice(0, members.length, successor);
   await sleep(clock, 2_000);
+
   return [successor];
 }

@@ -14,13 +14,16 @@ export function reachFrom(
       clock.after(limitMs, () => resolve("silence"));
       const boot = machines.find((machine) => machine.id === id)?.boot;
       if (net.isCut(member, id)) return;
+
       const bannerMs = 2 * network.faults.roundTripMs + random() * 3 + net.lateMs(id);
       boot?.life.clock.after(bannerMs, () => net.isCut(id, member) || resolve("banner"));
     });
+
   const look = async (member: string, ids: readonly string[], limitMs: number): Promise<ReachReport> => {
     const reached = await Promise.all(ids.map((id) => knock(member, id, limitMs)));
     return Object.fromEntries(ids.map((id, i) => [id, reached[i]!]));
   };
+
   return (member, ids, limitMs) =>
     member === asker
       ? look(member, ids, limitMs)

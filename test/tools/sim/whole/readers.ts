@@ -10,6 +10,7 @@ export async function runReaders({ members, world }: Stage): Promise<void> {
     const { history, running } = leading[Math.floor(random() * leading.length)] ?? {};
     const consensus = running?.consensus;
     if (!history || !consensus) continue;
+
     const end = history.reads();
     const confirmed = mutant === "local-reads" ? Promise.resolve() : consensus.confirmLeadership();
     confirmed.then(

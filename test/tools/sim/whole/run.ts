@@ -19,6 +19,7 @@ import { type ThemeName, themes } from "./themes/themes.ts";
 /** From the end of the faults. */
 const convergedWithinMs = 130_000;
 const traceMax = 200_000;
+
 /** The event budget of a seed, for each member and machine. */
 const eventsPerHost = 60_000;
 
@@ -32,6 +33,7 @@ export async function simulate(
   const { stage, lines, eventsMax } = createStage(seed, mutant, theme);
   const { members, machines, operators, world } = stage;
   const { clock, judge } = world;
+
   /** What comes after a violation says no more than it does. */
   const pass = async (forMs: number, isDone = () => false): Promise<void> => {
     const untilMs = clock.now() + forMs;
@@ -40,12 +42,15 @@ export async function simulate(
       if (clock.events() === eventsMax) judge.object(overBudget);
     }
   };
+
   void foundCluster(members, emptyCluster(clusterId, theme.lease(world.random)), world).then(() => {
     for (const member of members) void startMember(member, machines, world);
   });
+
   for (const machine of machines) machine.powerOn();
   const begun = begin(stage, theme);
   await pass(8_000);
+
   const { script, faultsMs } = theme;
   if (script) {
     let isDone = false;
@@ -53,6 +58,7 @@ export async function simulate(
       await script(stage, seed);
       isDone = true;
     });
+
     await pass(Infinity, () => isDone);
   } else {
     void runFaults(stage, theme, faultsMs);
@@ -60,22 +66,28 @@ export async function simulate(
     void runReaders(stage);
     await pass(faultsMs + 20_000 - clock.now());
   }
+
   const untilMs = clock.now() + convergedWithinMs;
   void endFaults(stage);
   await pass(1_000);
+
   const hasMaintenance = enabledFeatures().some(({ name }) => name === "maintenance");
   if (hasMaintenance) void operators.cancelReboots(untilMs);
+
   for (const machine of machines) {
     void operators.enrol(machine, untilMs);
     if (hasMaintenance) void operators.setDrained(machine, false, untilMs);
   }
+
   await pass(19_000);
   await pass(untilMs - clock.now(), () => convergence(stage).length === 0);
+
   const errors = lines.filter((line) => programmingError.test(line)).slice(0, 1);
   const violations = [
     ...errors,
     ...(judge.violations.length > 0 ? judge.violations : convergence(stage)),
   ].map(shorten);
+
   return {
     seed,
     violations,
@@ -97,9 +109,11 @@ function createStage(
   const eventsMax = eventsPerHost * (size.members + size.machines);
   const clock = createVirtualClock(eventsMax);
   const lines: string[] = [];
+
   const trace = (text: string) => {
     if (lines.length < traceMax) lines.push(`${clock.now().toFixed(1).padStart(9)} ${shorten(text)}`);
   };
+
   const world = createWorld({
     ...{ clock, random, mutant, trace },
     isScripted: theme.script !== undefined,
@@ -107,14 +121,17 @@ function createStage(
     isRestoring: theme.isRestoring(seed),
     isAtBounds: theme.isAtBounds(seed),
   });
+
   const timeDaemon = () => one(timeDaemons);
   const common = { timeDaemon: timeDaemon(), history: createHistory(world) };
   const members = Array.from({ length: size.members }, (_, n) =>
     createSimulatedMember(`m${n + 1}.0`, common, world),
   );
+
   const machines = Array.from({ length: size.machines }, (_, n) =>
     createSimulatedMachine(`a${String(n + 1).padStart(2, "0")}`.padEnd(32, "0"), timeDaemon(), world),
   );
+
   const membership = createMembership(members, machines, world);
   const operators = createOperators(members, world);
   return { stage: { members, machines, membership, operators, world }, lines, eventsMax };
@@ -128,6 +145,8 @@ async function begin({ machines, operators, world }: Stage, { units, faultsMs }:
   const untilMs = world.clock.now() + faultsMs;
   for (const machine of machines) await operators.enrol(machine, untilMs);
   if (world.hasDevices) for (const machine of machines) await operators.setFence(machine, untilMs);
-  for (const unit of units(machines.length))
+
+  for (const unit of units(machines.length)) {
     await operators.submit(unit, unit.isStartedByOthers ? undefined : "launched", untilMs);
+  }
 }

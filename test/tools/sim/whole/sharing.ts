@@ -20,6 +20,7 @@ export interface Sharing {
 
 export function createSharing({ judge, trace }: Pick<World, "judge" | "trace">, path = sharedPath): Sharing {
   const nas = directory();
+
   // Nobody has mounted it on the third machine yet.
   const local = new Map<string, Directory | undefined>([["a03".padEnd(32, "0"), directory({ isOwn: true })]]);
   const sharing: Sharing = {
@@ -44,5 +45,6 @@ export function createSharing({ judge, trace }: Pick<World, "judge" | "trace">, 
       else local.set(machine, to === "own" ? directory({ isOwn: true }) : undefined);
     },
   };
+
   return sharing;
 }

@@ -15,6 +15,7 @@ interface Snapshot extends Copy {
  */
 export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<string>) {
   const all: Snapshot[] = [];
+
   /**
    * The standby that was chosen last with its replacements, and how many snapshots there were then; undefined: none was ever chosen;
    * null: the service has moved there.
@@ -24,10 +25,12 @@ export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<stri
   /** Where the unit with this source, on this machine, saves to or reads from; undefined: it cannot. */
   const repositoryOf = (machine: string, source: string): Pick<Snapshot, "on" | "choice"> | undefined => {
     if (!isFollowing(source)) return { on: undefined, choice: 0 };
+
     const choice = choiceIn(source);
     const on = /BACKUP_HOST=[^"]*@(\w+)/.exec(source)?.[1] ?? machine;
     return choice === 0 || off.has(on) ? undefined : { on, choice };
   };
+
   return {
     all,
     /** The first copy on another machine is the whole, and takes so many times as long. */
@@ -37,6 +40,7 @@ export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<stri
     save: (machine: string, source: string, copy: Copy | undefined): boolean => {
       const repository = repositoryOf(machine, source);
       if (!copy || !repository || full.has(repository.on ?? "")) return false;
+
       all.push({ ...copy, ...repository });
       return true;
     },
@@ -47,6 +51,7 @@ export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<stri
     },
     applied: (command: Command): void => {
       if (command.kind === "copy-place") chosen = { machines: [command.machine], after: all.length };
+
       // A replaced standby remains the fallback until its successor has a snapshot.
       if (command.kind === "replace-standby") chosen?.machines.push(command.machine);
       const isThere = command.kind === "newest-data" && command.machine === chosen?.machines.at(-1);
@@ -58,6 +63,7 @@ export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<stri
         ? all.slice(chosen.after).filter(({ on = "" }) => chosen?.machines.includes(on))
         : all;
       if (chosen === null || (chosen && counting.length === 0)) return Number.POSITIVE_INFINITY;
+
       return Math.max(0, ...counting.map(({ written }) => written));
     },
   };

@@ -42,8 +42,10 @@ export function createStorage({
   isScripted,
 }: Omit<World, "storage" | "sharing">): Storage {
   const owners = new Map<string, string>();
+
   /** Outsiders who write. */
   const writing = new Set<string>();
+
   /** That ever attached something. */
   const machines = new Set<string>();
   const liedAbout = new Set<string>();
@@ -54,6 +56,7 @@ export function createStorage({
     if (owner === undefined) owners.delete(volume);
     else owners.set(volume, owner);
   };
+
   const storage: Storage = {
     owner: (volume) => owners.get(volume),
     isWithMachine: (volume) => machines.has(owners.get(volume) ?? ""),
@@ -66,11 +69,15 @@ export function createStorage({
     },
     detach: (volume, from, by) => {
       if (owners.get(volume) !== from) return;
+
       if (by !== from) {
-        if (writing.has(from) && !liedAbout.has(from))
+        if (writing.has(from) && !liedAbout.has(from)) {
           judge.object(`${by} takes volume ${volume} from ${from}, who writes to it`);
+        }
+
         judge.taken([attachUnitName(volume), volumePath(volume)], from, by);
       }
+
       writing.delete(from);
       change(volume, undefined);
     },
@@ -80,6 +87,7 @@ export function createStorage({
     },
     conduct: () => {
       if (isCalm() || isScripted) return { isFailing: false, hangs: undefined, ms: 100 };
+
       const isTroubled = clock.now() < troubledUntilMs;
       const chance = random() * (isTroubled ? 1 : 12);
       const hangs = chance < 0.15 ? "before" : chance < 0.3 ? "after" : undefined;
@@ -91,6 +99,7 @@ export function createStorage({
     },
     lend: (volume, to) => {
       if (owners.has(volume)) return false;
+
       change(volume, to);
       liedAbout.delete(to);
       writing.add(to);
@@ -105,5 +114,6 @@ export function createStorage({
       else liedAbout.delete(outsider);
     },
   };
+
   return storage;
 }

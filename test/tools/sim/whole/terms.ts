@@ -7,6 +7,7 @@ import { defaultLease, type LeaseParameters, leaseParameters } from "../../../..
 export function drawLease(random: () => number): LeaseParameters {
   const drawn = [random(), random(), random(), random()] as const;
   if (random() < 0.4) return defaultLease;
+
   const isQuick = drawn[2] < 0.7;
   const unmountAfterMs = isQuick ? 100 : 100 + Math.floor(drawn[0] * 300);
   return leaseParameters({

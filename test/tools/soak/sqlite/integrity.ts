@@ -8,6 +8,7 @@ import type { Site } from "../site.ts";
 async function findReplicas({ operator, hosts }: Site) {
   const { code, stdout, stderr } = await operator.ask("data", "list", DB, "--json");
   if (code !== 0) throw new Error(`data list: ${stderr.trim()}`);
+
   return JSON.parse(stdout)
     .filter(({ role, isFound }) => role === "replica" && isFound)
     .map(({ machine, path }) => ({ host: hosts.find(({ address }) => address === machine.address), path }));
@@ -19,7 +20,9 @@ async function checkSnapshot(site: Site, host: Machine, path: string) {
   const uploads = site.setup.hasUploads ? ["db-uploads"] : [];
   const result = (await host.exec("soak-check-snapshot", path, password, ...uploads)).trim();
   const where = `the latest snapshot in ${path} on ${host.name}`;
+
   site.operator.note(`# ${where}: ${result}`);
+
   // A new standby has no snapshot yet.
   if (result === "none") return;
   site.checkedSnapshots++;
@@ -29,16 +32,20 @@ async function checkSnapshot(site: Site, host: Machine, path: string) {
 /** `isComplete`: all machines are reachable, so the snapshots must be readable. */
 export async function judgeIntegrity(site: Site, isComplete: boolean) {
   const { setup, database, report, patienceS } = site;
+
   // Damage is reported at once. Only a failure to read is retried, because a move or a pruning may be under way.
   const checkLive = async () => {
     const result = await database.integrity();
     site.operator.note(`# the live database: ${result}`);
     if (result !== "ok") report("lost_acks", `the live database is damaged (${result})`);
   };
+
   const checkRepository = () => checkSnapshot(site, database.primary(), STORE);
+
   const checkReplicas = async () => {
     for (const { host, path } of await findReplicas(site)) await checkSnapshot(site, host, path);
   };
+
   for (const [isDue, subject, check] of [
     [true, "the live database", checkLive],
     [isComplete && hasRepository(setup), "the repository", checkRepository],

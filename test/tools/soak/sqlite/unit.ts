@@ -9,6 +9,7 @@ export function sqliteUnit({ setup, program }: Site, name: string, version: numb
   const { user } = engines.sqlite;
   const names = [`${name}-data`, ...(setup.hasUploads ? [`${name}-uploads`] : [])];
   const paths = names.map((each) => `${mountPoint(setup)}/${each}`);
+
   return [
     "[Service]",
     "Type=notify",
@@ -26,6 +27,7 @@ export function sqliteUnit({ setup, program }: Site, name: string, version: numb
 
 export function writeSqliteUnit(site: Site, file: string, version: number) {
   const { setup, operator, rig } = site;
+
   // Both spellings of a restic standby are covered.
   const standby = hasStateDirectory(setup) ? "yes" : "restic";
   operator.write(

@@ -16,19 +16,25 @@ export const blackout: Step = {
     const { ttlMs } = JSON.parse((await operator.ask("lease", "--json")).stdout);
     const toleratedMs = TOLERATED_BLACKOUT_MS - Math.max(0, standardLease.ttlMs - ttlMs);
     if (toleratedMs <= 0) return operator.note("# this lease tolerates no blackout of all machines");
+
     const seconds = Math.round(choice.between(0.2, 1) * toleratedMs) / 1000;
     const machines = choice.isTrue(0.3) ? rig.machines : [victim(turn)];
     const primary = site.database.primary();
+
     const invocation = (): Promise<string> =>
       primary.exec("systemctl", "show", "-P", "InvocationID", databaseOf(site.setup));
+
     const boots = rig.machines.map((machine) => machine.bootId());
     const before = await invocation();
     operator.note(`just rig blackout ${seconds} ${machines.map(({ name }) => name).join(" ")}`);
+
     // By then, a lease that was not renewed has ended.
     await Promise.all([blackOut(machines, seconds), sleep((site.leaseS + 3) * 1000)]);
     const rebooted = rig.machines.find((machine, index) => machine.bootId() !== boots[index]);
-    if (rebooted) site.report("stuck", `a blackout of ${seconds} s has rebooted ${rebooted.name}`);
-    else if ((await invocation()) !== before)
+    if (rebooted) {
+      site.report("stuck", `a blackout of ${seconds} s has rebooted ${rebooted.name}`);
+    } else if ((await invocation()) !== before) {
       site.report("stuck", `a blackout of ${seconds} s has stopped the database`);
+    }
   },
 };

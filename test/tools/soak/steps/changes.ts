@@ -39,8 +39,10 @@ export const claimReplicas = (
 async function claimStopped(site: Site, command: string) {
   const since = Date.now();
   await sleep(1_000);
-  if (site.database.hasWrittenSince(since))
+
+  if (site.database.hasWrittenSince(since)) {
     site.report("false_reports", `${command} exited with status 0, but ${DB} still accepts writes`);
+  }
 }
 
 async function replaceDatabase(site: Site, version: number) {
@@ -64,6 +66,7 @@ const downAndUp = (verb: string, weight: number): Step => ({
   run: async ({ site }) => {
     if (await change(site, verb, ...databaseUnits(site))) await claimStopped(site, verb);
     const { stderr } = await site.operator.type(["apply", "units", `--timeout=${site.patienceS}`]);
+
     // A new project needs its image on every eligible machine, and the refusal names the one to repair.
     if (!site.defect || !stderr.includes(`cannot be stored on machine ${site.defect.machine.name} `)) return;
     await repair(site);
@@ -79,16 +82,21 @@ export const changes: readonly Step[] = [
     run: async ({ site, serial, choice }) => {
       await repair(site);
       await awaitBackup(site);
+
       const [before, backupBeganMs] = [await site.database.version(), Date.now()];
       await renderDatabase(site, serial);
       if (!(await apply(site))) return;
+
       if (choice.isTrue(0.5)) await change(site, "move", DB);
       const isDone = await change(site, "rollback", DB, "--data", "--yes");
       if (isDone) await claimVersion(site, "rollback --data", before);
       else await apply(site);
+
       const missing = await judge(site, { consent: { kind: "restore", backupBeganMs } });
-      if (missing.length === 0)
+      if (missing.length === 0) {
         site.report("false_reports", "the writes after the release are still there after rollback --data");
+      }
+
       await apply(site);
     },
   },
@@ -105,24 +113,28 @@ export const changes: readonly Step[] = [
     run: async ({ site, serial }) => {
       const before = await site.database.version();
       if (!(await replaceDatabase(site, serial))) return;
-      if (await change(site, "rollback", databaseOf(site.setup)))
+
+      if (await change(site, "rollback", databaseOf(site.setup))) {
         await claimVersion(site, "rollback", before);
+      }
     },
   },
   {
     name: "rollback-web",
     run: async ({ site, serial }) => {
       const before = await askReplicas(site);
-      if ((await releaseWeb(site, serial)) && (await change(site, "rollback", "web@*")))
+      if ((await releaseWeb(site, serial)) && (await change(site, "rollback", "web@*"))) {
         await claimReplicas(site, "rollback", ({ version }, index) => version === before[index]?.version);
+      }
     },
   },
   {
     name: "restart",
     run: async ({ site }) => {
       const before = await askReplicas(site);
-      if (await change(site, "restart", databaseOf(site.setup), "web@*"))
+      if (await change(site, "restart", databaseOf(site.setup), "web@*")) {
         await claimReplicas(site, "restart", (each, index) => each.process !== before[index]?.process);
+      }
     },
   },
   {
@@ -137,6 +149,7 @@ export const changes: readonly Step[] = [
     run: async ({ site, choice }) => {
       setReplicas(site, choice.among([2, 3, 4].filter((count) => count !== site.replicas)));
       if (!(await change(site, "scale", "web@.service", String(site.replicas)))) return;
+
       const surplus = site.replicas + 1;
       await claim(
         site,
@@ -149,10 +162,12 @@ export const changes: readonly Step[] = [
     name: "prune",
     run: async ({ site }) => {
       site.operator.local("mv", "units/web/tick.timer", "units/web/tick.service", ".");
-      if (await apply(site, "--prune", "--yes"))
+      if (await apply(site, "--prune", "--yes")) {
         await claim(site, "apply --prune", async () =>
           Date.now() - lastTickMs(site.rig) > 4_000 ? undefined : "tick.timer still runs its job",
         );
+      }
+
       site.operator.local("mv", "tick.timer", "tick.service", "units/web");
       await apply(site);
     },

@@ -22,10 +22,12 @@ async function releaseOnFullDisk(site: Site, version: number) {
   const { operator, database, patienceS } = site;
   const machine = database.primary();
   await operator.on(machine, "soak-defect", "add", "full", "/");
+
   try {
     await renderDatabase(site, version);
     await apply(site);
     await operator.attempt("restart", "db", `--timeout=${patienceS}`);
+
     const sinceMs = Date.now();
     const outage = await persisting(patienceS, async () =>
       database.hasWrittenSince(sinceMs)
@@ -47,12 +49,15 @@ const fullRootDisk: Step = {
     const { operator, setup, patienceS } = site;
     const name = `page${serial}`;
     const path = `${dataDirectory(setup)}/${name}`;
+
     const write = async (text: string) => {
       operator.write(name, text);
       await insist(site, "cp", name, `db-redis:${path}`);
     };
+
     await repair(site);
     await write("original");
+
     const writtenMs = Date.now();
     await awaitBackup(site);
 
@@ -63,8 +68,10 @@ const fullRootDisk: Step = {
     const { stdout } = await operator.ask("backup", "list", ...failoverSource(setup), "--json");
     const snapshot = JSON.parse(stdout).snapshots.find(({ time }) => Date.parse(time) > writtenMs)?.id;
     if (!snapshot) throw new Stuck(`the history has no snapshot with ${path}`);
+
     await insist(site, "cp", "--from", snapshot, `db-redis:${path}`, name);
     await insist(site, "cp", name, `db-redis:${path}`);
+
     await claim(site, "cp", async () => {
       const read = 'cat "/proc/$(podman inspect --format {{.State.Pid}} db-redis)/root$0"';
       const text = await site.database.primary().exec("sh", "-c", read, path);

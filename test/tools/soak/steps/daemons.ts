@@ -12,10 +12,12 @@ export const hungDaemons: Step = {
     const isEndless = choice.isTrue(0.7);
     const primary = site.database.primary();
     const invocation = () => primary.exec("systemctl", "show", "-P", "InvocationID", databaseOf(site.setup));
+
     const signal = (name: string) =>
       Promise.all(
         rig.machines.map((one) => operator.on(one, "systemctl", "kill", `--signal=${name}`, "flotillad")),
       );
+
     const before = await invocation();
     if (isEndless) await operator.expect("lease", "--failover-delay", "infinity");
     await sleep(3_000);
@@ -23,8 +25,10 @@ export const hungDaemons: Step = {
     await sleep((site.leaseS + 5) * 1000);
     await signal("CONT");
     if (!isEndless) return;
+
     await operator.expect("lease", "--failover-delay", "0");
-    if ((await invocation()) !== before)
+    if ((await invocation()) !== before) {
       site.report("stuck", "the database has stopped despite an endless delay");
+    }
   },
 };

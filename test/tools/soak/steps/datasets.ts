@@ -23,6 +23,7 @@ export async function addPool(site: Site): Promise<void> {
 export function claimPooled(site: Site): Promise<void> {
   const { database, setup } = site;
   site.isPooled = true;
+
   return claim(site, "data import", async () => {
     const type = await database.primary().exec("stat", "--file-system", "--format=%T", dataDirectory(setup));
     return type.trim() === "btrfs" ? undefined : `${dataDirectory(setup)} is on ${type.trim()}`;
@@ -37,6 +38,7 @@ export const datasets: readonly Step[] = [
     run: async ({ site }) => {
       // A second import may be refused, but must do no harm.
       if (site.isPooled) return site.operator.attempt("data", "import", DB, "--yes");
+
       await repair(site);
       await addPool(site);
       await insist(site, "data", "import", DB, "--yes");
@@ -51,8 +53,10 @@ export const datasets: readonly Step[] = [
       const source = failoverSource(site.setup);
       await repair(site);
       await awaitBackup(site);
+
       const { stdout } = await site.operator.ask("backup", "list", ...source, "--json");
       const { id } = JSON.parse(stdout).snapshots.at(-1);
+
       // The standby becomes the service's machine, and its successor may lack the snapshot.
       await insist(site, "move", DB);
       await awaitBackup(site);
@@ -69,20 +73,25 @@ export const datasets: readonly Step[] = [
       const file = `${name}.service`;
       const source = choice.isTrue(0.7) ? [DB] : failoverSource(setup);
       const timeout = `--timeout=${2 * patienceS}`;
+
       await repair(site);
       operator.write("restic.env", "RESTIC_PASSWORD=of-staging");
       operator.write(file, ...sqliteUnit(site, name, serial, STAGING_PORT), `DataBackup=/srv/nas/${name}`);
       await insist(site, "start", file, timeout);
       await awaitBackup(site);
+
       const expected = database.acknowledged();
       await insist(site, "backup", "run", ...source, timeout);
       await insist(site, "backup", "restore", ...source, "--into", name, "--yes", timeout);
+
       await claim(site, "backup restore --into", async () => {
         const { ids, integrity } = await askStaging(hosts);
         if (integrity !== "ok") return `the copy is damaged (${integrity})`;
+
         const missing = expected.filter((id) => !ids.has(id)).length;
         return missing === 0 ? undefined : `the copy lacks ${missing} writes from before the backup`;
       });
+
       await insist(site, "destroy", file, timeout);
       await operator.attempt("data", "delete", name, "--yes");
     },

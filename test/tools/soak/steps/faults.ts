@@ -28,6 +28,7 @@ async function addDefect(turn: Turn, ...args: string[]) {
   const { site, choice } = turn;
   await repair(site);
   await awaitBackup(site);
+
   const [other, isAimed] = [otherHost(turn), choice.isTrue(0.8)];
   const machine = (isAimed && (await forecast(site)).target) || other;
   await site.operator.on(machine, "soak-defect", "add", ...args);
@@ -57,6 +58,7 @@ export const defects: readonly Step[] = [
       setup.data === "copied" && (setup.hasPool === true || !(hasStateDirectory(setup) || setup.isCompose)),
     run: async (turn) => {
       await addDefect(turn, "full", turn.site.isPooled ? poolDirectory : mountPoint(turn.site.setup));
+
       // Long enough for a replica on that disk to become older than the accepted loss.
       await wait(turn.site, MAX_LOSS_S + 5);
     },
@@ -70,6 +72,7 @@ async function canFailOver({ setup, hosts, database, defect, operator, leaseS }:
   if (!hosts.some((host) => host !== database.primary() && host !== defect?.machine)) return false;
   if (isReplicated(setup)) return defect === undefined;
   if (setup.data !== "copied") return setup.data === "shared";
+
   const { code, stdout } = await operator.ask(
     "backup",
     "list",
@@ -78,10 +81,13 @@ async function canFailOver({ setup, hosts, database, defect, operator, leaseS }:
     "--timeout=20",
   );
   if (code !== 0) return false;
+
   const { snapshots, backup }: BackupAnswer = JSON.parse(stdout);
+
   // The margin covers the time until the cluster notices the fault.
   const isRecent = (time?: string | null) =>
     Date.now() - Date.parse(time ?? "") < (MAX_LOSS_S - leaseS - 8) * 1000;
+
   return isRecent(snapshots.at(-1)?.time) && isRecent(backup?.at);
 }
 
@@ -94,12 +100,17 @@ async function judgeWithout({ site, choice }: Turn, absent: Machine, cut: () => 
   const isPrimary = absent === site.database.primary();
   const [isSettled, isRepaired] = [choice.isTrue(0.7), choice.isTrue(0.7)];
   if (isSettled && !site.defect) await awaitBackup(site);
+
   const [isPossible, ready] = isPrimary
     ? await Promise.all([canFailOver(site), forecast(site)])
     : [!isReplicated(site.setup) || !site.defect];
-  if (ready)
+
+  if (ready) {
     site.operator.note(`flotillactl ready ${absent.name} --unit ${DB}  # survives: ${ready.survives}`);
+  }
+
   await cut();
+
   // An alarmed operator repairs the standby, whose replica is outdated by now.
   if (isRepaired && !isPossible && site.defect?.machine !== absent) await repair(site);
   const consent = isPrimary ? afterFault(site.setup) : {};
@@ -124,6 +135,7 @@ export const outages: readonly Step[] = [
         await rig(site, "partition", machine);
         await rig(site, "kill", machine);
       });
+
       await rig(site, "heal", machine);
       await rig(site, "boot", machine);
     },
@@ -148,6 +160,7 @@ export const blip: Step = {
     await rig(site, "partition", machine);
     await wait(site, choice.between(0.5, site.leaseS + 4));
     await rig(site, "heal", machine);
+
     // A failover may begin just after the network has returned.
     await wait(site, 5);
   },

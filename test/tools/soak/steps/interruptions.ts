@@ -14,6 +14,7 @@ async function outlast({ site, choice }: Turn, promise: string) {
   const machines = choice.isTrue(0.5) ? [database.primary()] : rig.machines;
   const seconds = site.leaseS + choice.between(0, 9);
   await awaitWrites(site);
+
   const home = database.primary();
   const unit = await unitOn(site, home);
   const before = await startOf(home, unit);
@@ -21,12 +22,15 @@ async function outlast({ site, choice }: Turn, promise: string) {
   for (const machine of machines) machine.unplug();
   await sleep(seconds * 1000);
   for (const machine of machines) machine.plug();
+
   await persisting(site.patienceS, async () => {
     const { stdout } = await operator.ask("cluster", "status", "--json");
     return stdout && JSON.parse(stdout).machines.good === rig.machines.length ? undefined : "not ready";
   });
-  if ((await startOf(home, unit)) !== before)
+
+  if ((await startOf(home, unit)) !== before) {
     site.report("false_reports", `${DB} was interrupted in spite of ${promise}`);
+  }
 }
 
 async function awaitWrites({ database, patienceS }: Site) {
@@ -41,8 +45,11 @@ export const interruptions: readonly Step[] = [
     run: async (turn) => {
       const { site } = turn;
       site.operator.local("sed", "-i", "/^\\[X-Flotilla\\]/a FailoverDelay=1min", databaseFile(site));
-      if (await change(site, "start", "--replace", databaseFile(site)))
+
+      if (await change(site, "start", "--replace", databaseFile(site))) {
         await outlast(turn, "FailoverDelay=1min");
+      }
+
       // The judge of the other steps expects fast failovers.
       site.operator.local("sed", "-i", "/^FailoverDelay=/d", databaseFile(site));
       await change(site, "start", "--replace", databaseFile(site));

@@ -5,6 +5,7 @@ import { leaderOf } from "./replication.ts";
 import { type Step, victim } from "./step.ts";
 
 const STARTUP_FILE = "/root/.bashrc";
+
 /** Members try each login once a minute, and report the second failure. */
 const REPORT_S = 150;
 
@@ -14,6 +15,7 @@ async function expectReport(site: Site, isBroken: boolean) {
     if (stdout !== "" && stdout.includes("could not log in") === isBroken) return undefined;
     return isBroken ? "does not report a broken login" : "reports a login that was repaired";
   });
+
   if (problem) site.report("false_reports", `cluster status ${problem}`);
 }
 
@@ -23,8 +25,10 @@ export const logins: readonly Step[] = [
     name: "noisy-login",
     run: async ({ site }) => {
       const { operator, rig } = site;
-      for (const machine of rig.machines)
+      for (const machine of rig.machines) {
         await operator.on(machine, "sed", "-i", "1i printf Welcome; echo updates >&2", STARTUP_FILE);
+      }
+
       await operator.on(await leaderOf(site), "systemctl", "restart", "flotillad");
     },
   },
@@ -36,6 +40,7 @@ export const logins: readonly Step[] = [
       const [{ site }, machine] = [turn, victim(turn)];
       await site.operator.on(machine, "sed", "-i", "1i exit 0", STARTUP_FILE);
       await expectReport(site, true);
+
       await site.operator.on(machine, "sed", "-i", "1d", STARTUP_FILE);
       await expectReport(site, false);
     },

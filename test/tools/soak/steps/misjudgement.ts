@@ -20,10 +20,12 @@ async function demote(site: Site, whole: string, workers: readonly Machine[]): P
       ? table.replace("member = true", "member = false")
       : table,
   );
+
   site.operator.write("cluster.toml", ...tables);
   for (const { name } of workers) {
     await insist(site, "member", "remove", name);
   }
+
   await insist(site, "bootstrap", "cluster.toml", "--yes");
 }
 
@@ -54,10 +56,12 @@ const misjudge = (memberCount: number): Step => ({
     const { operator, rig, database } = site;
     await repair(site);
     await awaitBackup(site);
+
     const victim = database.primary();
     const others = rig.machines.filter((machine) => machine !== victim);
     const whole = readFileSync(`${operator.home}/cluster.toml`, "utf8").trimEnd();
     const workers = [[victim, others[1]!], [others[1]!], []][memberCount - 1]!;
+
     await demote(site, whole, workers);
     if (memberCount === 1) {
       await insist(site, "lease", "--failover-delay=infinity");
@@ -69,16 +73,19 @@ const misjudge = (memberCount: number): Step => ({
       victim.shun(other);
       other.shun(victim);
     }
+
     await sleep((site.leaseS + 5) * 1000);
 
     const listed = tablesOf(readFileSync(`${operator.home}/cluster.toml`, "utf8").trimEnd());
     operator.write("cluster.toml", ...listed.filter((table) => !describes(table, victim)));
     await expectRefusal(site, memberCount === 2, "bootstrap", "cluster.toml", "--rescue", "--yes");
     await expectRefusal(site, memberCount === 2, "uninstall", "cluster.toml", "--yes");
+
     if (memberCount !== 2) {
       await expectRefusal(site, true, "machine", "confirm-dead", victim.name, `--confirm=${victim.name}`);
       await expectRefusal(site, memberCount === 3, "member", "remove", victim.name);
     }
+
     if (memberCount === 1) {
       await expectRefusal(site, true, "machine", "remove", victim.name);
       await expectRefusal(site, false, "data", "accept-loss", DB, "--yes");
@@ -89,12 +96,15 @@ const misjudge = (memberCount: number): Step => ({
     for (const machine of rig.machines) {
       machine.heal();
     }
+
     await victim.waitUp();
     for (const worker of workers) {
       await operator.on(worker, "rm", "-rf", "/var/lib/flotilla");
     }
+
     operator.write("cluster.toml", whole);
     await insist(site, "bootstrap", "cluster.toml", "--yes");
+
     if (memberCount === 1) {
       await insist(site, "lease", "--failover-delay=0");
     }

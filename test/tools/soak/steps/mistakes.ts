@@ -24,10 +24,14 @@ export const mistakes: readonly Step[] = [
         () => apply(site),
         () => change(site, "start", "--replace", databaseFile(site)),
       ]);
+
       site.operator.local("cp", databaseFile(site), "good.service");
       site.operator.local("sed", "-i", choice.among(rejectedEdits), databaseFile(site));
-      if (await submit())
+
+      if (await submit()) {
         site.report("false_reports", "a definition that systemd rejects gave exit status 0");
+      }
+
       site.operator.local("cp", "good.service", databaseFile(site));
       await submit();
     },
@@ -39,9 +43,14 @@ export const mistakes: readonly Step[] = [
       if (await apply(site)) {
         const before = await askReplicas(site);
         await sleep(CRASH_AFTER_MS + 1_000);
-        if ((await askReplicas(site)).some((each, index) => !each || each.process !== before[index]?.process))
+
+        if (
+          (await askReplicas(site)).some((each, index) => !each || each.process !== before[index]?.process)
+        ) {
           site.report("false_reports", "apply exited with status 0, but the new replicas keep crashing");
+        }
       }
+
       setWebVariable(site, "CRASH_AFTER_MS", 0);
       await apply(site);
     },
@@ -52,9 +61,12 @@ export const mistakes: readonly Step[] = [
     run: async ({ site, choice }) => {
       const part = choice.among(["db", "db", "web"]);
       site.operator.local("mv", `units/${part}`, ".");
+
       // Some operators add the flags that the refusal names, without reading it.
-      if (!(await apply(site, "--prune", "--yes")) && choice.isTrue(0.5))
+      if (!(await apply(site, "--prune", "--yes")) && choice.isTrue(0.5)) {
         await apply(site, "--prune", "--yes", "--prune-data", "--prune-secrets");
+      }
+
       site.operator.local("mv", part, "units");
       await apply(site);
     },
@@ -66,12 +78,14 @@ export const mistakes: readonly Step[] = [
       const { site, choice, serial } = turn;
       await renderDatabase(site, serial);
       setWebVariable(site, "VERSION", serial);
+
       const command = choice.among([
         ["apply", "units"],
         replacement(site),
         ["restart", databaseOf(site.setup)],
         [moveVerb(site.setup), DB, otherHost(turn).name],
       ]);
+
       await site.operator.interrupt(Math.round(choice.between(300, 2_500)), ...command);
       await judge(site);
       await apply(site);

@@ -38,6 +38,7 @@ export const MISSED = "# the operation ended before its writer was seen";
 const WRITER_RUN_MS_MAX = 1_500;
 
 const isCopied = ({ data }: Setup): boolean => data === "copied";
+
 /** After the loss of all machines, Gluster and DRBD take longer than the judge waits. */
 const startsQuickly = ({ storage }: Setup): boolean => storage !== "gluster" && storage !== "drbd";
 
@@ -45,8 +46,9 @@ const bootstrap = ({ operator }: Site, ...flags: string[]): Promise<boolean> =>
   operator.attempt("bootstrap", "cluster.toml", "--yes", ...flags);
 
 async function insist(site: Site, failure: string, attempt: () => Promise<boolean>): Promise<void> {
-  if (await persisting(2 * site.patienceS, async () => ((await attempt()) ? undefined : failure)))
+  if (await persisting(2 * site.patienceS, async () => ((await attempt()) ? undefined : failure))) {
     throw new Stuck(failure);
+  }
 }
 
 export async function cutTogether({ operator }: Site, machines: readonly Machine[]): Promise<void> {
@@ -63,6 +65,7 @@ async function failOver(site: Site): Promise<void> {
     await awaitBackup(site);
     return (await forecast(site)).survives;
   });
+
   const absent = site.database.primary();
   await cut(site, absent);
   await judge(site, { absent, wasPromised: true, consent: { kind: "restore", backupBeganMs } });
@@ -76,6 +79,7 @@ const rebuilding = (site: Site, victim: Machine): Attempt => ({
   run: async () => {
     const isStreaming = async (): Promise<boolean> =>
       (await sqlOn(victim, "SELECT status FROM pg_stat_wal_receiver").catch(String)) === "streaming";
+
     await insist(site, `the instance on ${victim.name} is not rebuilt`, isStreaming);
     return true;
   },
@@ -136,17 +140,19 @@ const operations: readonly Operation[] = [
       const consent = { kind: "restore", backupBeganMs: Date.now() } as const;
       await awaitBackup(site);
       await sleep(1_000);
+
       return {
         victim: site.database.primary(),
         run: () => change(site, "backup", "restore", ...failoverSource(site.setup), "--yes"),
         check: async () => {
           // A restore that failed has left the service stopped.
           await apply(site);
-          if ((await judge(site, { consent })).length === 0)
+          if ((await judge(site, { consent })).length === 0) {
             site.report(
               "false_reports",
               "backup restore succeeded, but the writes after the snapshot are still there",
             );
+          }
         },
       };
     },
@@ -157,6 +163,7 @@ const operations: readonly Operation[] = [
     writer: /^cp .*import/,
     prepare: async ({ site }) => {
       if (site.isPooled) return undefined;
+
       await addPool(site);
       return {
         victim: site.database.primary(),
@@ -188,11 +195,13 @@ const operations: readonly Operation[] = [
       const primary = site.database.primary();
       primary.partition();
       site.operator.note(`just rig partition ${primary.name}`);
+
       await sqlOn(
         primary,
         "SET synchronous_commit = local",
         "DROP TABLE IF EXISTS diverged; CREATE TABLE diverged ()",
       ).catch((error) => site.operator.note(`# the lease ended first: ${error}`));
+
       await judge(site, { absent: primary });
       primary.heal();
       return rebuilding(site, primary);
@@ -206,15 +215,22 @@ async function interrupt(turn: Turn, { name, writer, prepare }: Operation, isDur
   await repair(site);
   await awaitStandbys(site);
   await awaitBackup(site);
+
   const attempt = await prepare(turn);
   if (!attempt) return;
+
   const wasFlushed = plantSyncWitness(rig);
+
   const finish = (): Promise<boolean> =>
     insist(site, `the ${name} fails on fit machines`, attempt.run).then(() => true);
+
   const running = isDuring ? attempt.run() : finish();
-  if (!isDuring) await running;
-  else if (!(await watchProcess(rig.machines, writer, choice.between(0, WRITER_RUN_MS_MAX), running)))
+  if (!isDuring) {
+    await running;
+  } else if (!(await watchProcess(rig.machines, writer, choice.between(0, WRITER_RUN_MS_MAX), running))) {
     operator.note(MISSED);
+  }
+
   const victims = attempt.victim ? [attempt.victim] : rig.machines;
   await cutTogether(site, victims);
   if (wasFlushed()) operator.note("# the host flushed all disks during the operation, so the cut lost less");
@@ -233,6 +249,7 @@ export const powerCuts: readonly Step[] = [
       await repair(site);
       await awaitStandbys(site);
       await cutTogether(site, site.hosts);
+
       await Promise.all(
         site.hosts.map((machine) => sleep(choice.between(0, 4_000)).then(() => boot(site, machine))),
       );
@@ -247,6 +264,7 @@ export const powerCuts: readonly Step[] = [
       await repair(site);
       await awaitBackup(site);
       await sleep(1_000);
+
       const late = site.database.primary();
       await cutTogether(site, site.hosts);
       await Promise.all(site.hosts.filter((host) => host !== late).map((host) => boot(site, host)));

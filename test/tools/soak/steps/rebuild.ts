@@ -16,6 +16,7 @@ export const rebuild: Step = {
   run: async ({ site }) => {
     const { rig, operator, setup, hosts, patienceS } = site;
     await repair(site);
+
     const backupBeganMs = Date.now();
     await insist(site, "backup", "run", DB);
     operator.note("# all machines get new disks");
@@ -30,6 +31,7 @@ export const rebuild: Step = {
     await insist(site, "apply", "units", `--timeout=${3 * patienceS}`);
     await judge(site, { consent: { kind: "rebuild", backupBeganMs } });
     await awaitBackup(site);
+
     // The latest snapshot must now be one of the new cluster.
     await backUpAndRestore(site);
   },

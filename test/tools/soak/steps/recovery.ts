@@ -19,9 +19,11 @@ export const recovery: readonly Step[] = [
       const dateMs = Date.now() + choice.between(8_000, 14_000);
       const date = new Date(dateMs).toISOString().slice(0, 19).replace("T", " ");
       const job = `ExecStart=/bin/sh -c 'echo %H >>/srv/nas/${timer}'`;
+
       operator.write(service, "[Service]", "Type=oneshot", job, "[X-Fleet]", "MachineMetadata=kernel=host");
       operator.write(timer, "[Timer]", `OnCalendar=${date} UTC`, "AccuracySec=100ms", "Persistent=true");
       await operator.expect("submit", service, timer);
+
       // A move would interrupt the job, so the timer stands still around its date.
       if ((await change(site, "start", timer)) && Date.now() < dateMs - 2_000) {
         if (choice.isTrue(0.5)) await change(site, "unload", timer);
@@ -31,6 +33,7 @@ export const recovery: readonly Step[] = [
         for (let moves = 0; moves < 3; moves++) await change(site, "move", timer);
         if (count() !== 1) site.report("false_reports", `${timer} ran ${count()} times for one date`);
       }
+
       await operator.expect("destroy", timer, service);
     },
   },
@@ -50,9 +53,11 @@ export const recovery: readonly Step[] = [
     fits: ({ hasShop }) => !hasShop,
     run: async (turn) => {
       const { site, serial } = turn;
+
       const onMembers = async (script: string) => {
         for (const member of site.rig.machines.filter(({ kernel }) => kernel === "host")) {
           await site.operator.on(member, "sh", "-ec", script);
+
           const problem = await persisting(site.patienceS, async () => {
             const { code, stderr } = await site.operator.ask("list-units");
             return code === 0 ? undefined : stderr;
@@ -60,8 +65,10 @@ export const recovery: readonly Step[] = [
           if (problem) throw new Stuck(problem);
         }
       };
+
       // A member cannot start while its /run is full.
       if (site.defect) return;
+
       await onMembers(memberDisk.shrink);
       await onMembers(memberDisk.fill);
       setWebVariable(site, "VERSION", serial);

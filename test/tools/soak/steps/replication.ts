@@ -28,6 +28,7 @@ export async function wipe(site: Site, standby: Machine, wiped: string): Promise
     "-c",
     `systemctl kill --signal=STOP 'db@*'; rm -rf /srv/local/${wiped}; sync -f /srv/local`,
   );
+
   await cut(site, standby);
   await boot(site, standby);
 }
@@ -56,6 +57,7 @@ export const step = (name: string, play: (turn: Turn, primary: Machine) => Promi
       await repair(turn.site);
       await awaitStandbys(turn.site);
     }
+
     await play(turn, turn.site.database.primary());
   },
 });
@@ -73,13 +75,16 @@ export const replication: readonly Step[] = [
   }),
   step("leader-in-election", async (turn, primary) => {
     const { site, choice } = turn;
+
     // The leader is lost just when a hook runs this verb: while sealing, promoting, or attaching the standbys.
     const [verb, leader] = [choice.among(["seal", "promote", "follow"]), await leaderOf(site)];
     const standbys = site.hosts.filter((host) => host !== primary);
     const reached = Promise.race(standbys.map((host) => untilRuns(host, `primary-hook.s[h].${verb}`)));
+
     const began = choice.isTrue(0.5)
       ? site.operator.attempt("switchover", DB, "--no-block")
       : site.operator.on(primary, "systemctl", "kill", "--signal=KILL", "db@*");
+
     await reached;
     await site.operator.on(leader, "systemctl", "kill", "--signal=KILL", "flotillad");
     await began;
@@ -89,6 +94,7 @@ export const replication: readonly Step[] = [
     const wiped = choice.among(["db-data*", "db-data"]);
     await wipe(site, standby, wiped);
     if (choice.isTrue(0.5)) return;
+
     // The other standby alone must not be promoted.
     await cut(site, primary);
     await sleep(choice.between(0, 8_000));
@@ -99,6 +105,7 @@ export const replication: readonly Step[] = [
     const machine = choice.isTrue(0.7) ? primary : otherHost(turn);
     site.defect = { machine, args: ["full", mountPoint(site.setup)] };
     await site.operator.on(machine, "soak-defect", "add", ...site.defect.args);
+
     // PostgreSQL stops when it cannot create a WAL segment. Until then only some statements fail.
     await persisting(10, () =>
       sqlOn(primary, ...Array(4).fill("SELECT txid_current(); SELECT pg_switch_wal()")).then(
@@ -106,6 +113,7 @@ export const replication: readonly Step[] = [
         () => undefined,
       ),
     );
+
     await sleep(choice.between(0, 5_000));
     await repair(site);
   }),

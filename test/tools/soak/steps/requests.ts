@@ -38,6 +38,7 @@ export const wantedUnit: Step = {
 
     writeHelper(2);
     await insist(site, "load", "--replace", "--no-block", helper);
+
     await operator.on(
       choice.among(rig.machines.slice(0, 3)),
       "systemctl",
@@ -45,6 +46,7 @@ export const wantedUnit: Step = {
       "--signal=KILL",
       "flotillad",
     );
+
     await claimLog("load --replace", "start 1 end start 2");
 
     await insist(site, "stop", helper);

@@ -18,20 +18,25 @@ export const rescue: Step = {
     const { site } = turn;
     const { operator, database, hosts, setup, patienceS } = site;
     await repair(site);
+
     // The survivor has the newest data, so no write may be lost.
     const survivor = setup.data === "shared" ? otherHost(turn) : database.primary();
     const lost = hosts.filter((host) => host !== survivor);
     const whole = readFileSync(`${operator.home}/cluster.toml`, "utf8").trimEnd();
     const tables = whole.split(/\n(?=\[)/);
+
     await cutTogether(site, lost);
+
     // A rescue is refused until the survivor has noticed that it has no leader.
     await sleep(site.leaseS * 1000);
     operator.write(
       "cluster.toml",
       ...tables.filter((table) => !lost.some(({ name }) => table.includes(`name = "${name}"`))),
     );
+
     await insist(site, "bootstrap", "cluster.toml", "--rescue", "--yes");
     site.alerts.abandon();
+
     const rescuedMs = Date.now();
     const outage = await persisting(patienceS, async () =>
       database.hasWrittenSince(rescuedMs) ? undefined : `${DB} accepts no writes after the rescue`,
@@ -46,6 +51,7 @@ export const rescue: Step = {
       });
       if (problem) throw new Stuck(problem);
     }
+
     operator.write("cluster.toml", whole);
     await insist(site, "bootstrap", "cluster.toml", "--yes");
   },

@@ -14,33 +14,42 @@ const targets = {
   shop: { unit: "shop@.service", directory: "shop", file: "shop/shop@.service" },
   agent: { unit: "shop-agent.service", directory: "shop", file: "shop/shop-agent.service" },
 };
+
 type Target = keyof typeof targets;
 
 /** The edit for sed that adds a line to [Service]. */
 const adding = (line: string) => `/^ExecStart=/i ${line}`;
 const LOOPBACK = adding("Environment=HOST=127.0.0.1");
+
 /** A routing rule that discards all that a machine sends to others. */
 const BLACKHOLE = ["pref", "7", "blackhole"];
+
 /** A release that starts within this time must not be rolled back. */
 const TOLERATED_START_S = 20;
 
 /** Applies a new version with these edits, and compares the exit status with the rollout's. `undo` applies the former file. */
 async function submit({ site, serial }: Turn, target: Target, edits: readonly string[]) {
   const [{ operator, patienceS }, { unit, directory, file }] = [site, targets[target]];
+
   const lastRollout = async (): Promise<RolloutView | undefined> =>
     JSON.parse((await operator.ask("rollout", "status", unit, "--json")).stdout || "[]").at(-1);
+
   const [text, before] = [readFileSync(`${operator.home}/${file}`), await lastRollout()];
   const script = [`s/=VERSION=.*/=VERSION=${serial}/`, ...edits].flatMap((edit) => ["-e", edit]);
   operator.local("sed", "-i", ...script, file);
+
   const { code, stderr } = await operator.type(["apply", directory, `--timeout=${2 * patienceS}`]);
   const after = await lastRollout();
-  if (after && after.id !== before?.id && after.status !== (code === 0 ? "completed" : "failed"))
+  if (after && after.id !== before?.id && after.status !== (code === 0 ? "completed" : "failed")) {
     site.report("false_reports", `apply exited with status ${code}, but the rollout is ${after.status}`);
+  }
+
   const undo = async () => {
     operator.note(`# undo the changes to ${file}`);
     writeFileSync(`${operator.home}/${file}`, text);
     if (!(await change(site, "apply", directory))) throw new Stuck(`the former ${unit} cannot be applied`);
   };
+
   return { isDone: code === 0, stderr, undo };
 }
 
@@ -50,18 +59,24 @@ async function release(turn: Turn, outcome: "good" | "bad" | "slow", ...edits: s
   const application = choice.among(applicationsOf(site.setup));
   const versions = async () => (await askReplicas(site, application)).map((each) => each?.version ?? "none");
   const before = await versions();
+
   const failures = await site.traffic!.failuresDuring(async () => {
     const { isDone, stderr, undo } = await submit(turn, application, edits);
     const result = `the ${outcome} release ${serial} of ${application} ${isDone ? "succeeded" : "failed"}`;
     const isExcused = outcome === "slow" && stderr.includes("HealthStartPeriod=");
     if (isDone ? outcome === "bad" : outcome !== "bad" && !isExcused) site.report("false_reports", result);
+
     const [expected, found] = [before.map((version) => (isDone ? serial : version)), await versions()];
-    if (`${found}` !== `${expected}`)
+    if (`${found}` !== `${expected}`) {
       site.report("false_reports", `${result}, but its replicas have the versions ${found}`);
+    }
+
     if (!isDone || outcome === "bad") await undo();
   });
-  if (failures.length > 0)
+
+  if (failures.length > 0) {
     site.report("false_reports", `${failures.length} requests failed during the release: ${failures[0]}`);
+  }
 }
 
 /** Runs `act` while a program that the cluster does not know answers on the ports 8091 to 8094 of every machine. */
@@ -97,11 +112,15 @@ export const siteReleases: readonly Step[] = [
   step("loopback-start", 1, async (turn) => {
     const { site } = turn;
     await site.operator.expect("stop", "shop@*");
+
     const { isDone, undo } = await submit(turn, "shop", [LOOPBACK]);
     if (isDone) site.report("false_reports", "apply exited with status 0, but shop listens on loopback");
+
     const { stdout } = await site.operator.ask("list-unit-files", "shop@1.service", "--fields=dstate");
-    if (stdout.includes("launched") && !(await askReplicas(site, "shop")).some(Boolean))
+    if (stdout.includes("launched") && !(await askReplicas(site, "shop")).some(Boolean)) {
       await judgeSiteReports(site, "shop listens on loopback");
+    }
+
     await undo();
   }),
   step("proxy-port-release", 1, (turn) => release(turn, "bad", "s/808%i/80/")),
@@ -112,6 +131,7 @@ export const siteReleases: readonly Step[] = [
   }),
   step("slow-release", 2, (turn) => {
     const seconds = turn.choice.among([5, 5, 8, 8, TOLERATED_START_S, 40]);
+
     // With an instant instead of a delay, only the first start is slow, and later steps are not.
     const edit = adding(`Environment=LISTEN_AT_MS=${Date.now() + seconds * 1000}`);
     return release(turn, seconds > TOLERATED_START_S ? "slow" : "good", edit);
@@ -123,9 +143,12 @@ export const siteReleases: readonly Step[] = [
     const { isDone, undo } = await submit(turn, target, [edit]);
     const [absent, ...others] = await cutOffMachines(site);
     if (!absent) throw new Stuck(`the release of ${target} has not started`);
+
     if (isDone) site.report("false_reports", `apply exited with status 0, but ${absent.name} is cut off`);
-    if (others.length > 0)
+    if (others.length > 0) {
       throw new Stuck(`the release of ${target} has cut off ${others.length + 1} machines`);
+    }
+
     await judge(site, { absent });
     await site.operator.on(absent, "ip", "rule", "del", ...BLACKHOLE);
     await judge(site);

@@ -24,18 +24,24 @@ const slowStep = (
     const { rig, operator } = site;
     await repair(site);
     await awaitBackup(site);
+
     const before = await takeBaseline(rig.machines, membersOf(rig).length);
     await slowDown(turn, victim(turn), Math.round(choice.between(5, 45)));
     operator.note(`sleep ${RECOVERY_S}`);
     await sleep(RECOVERY_S * 1000);
+
     const problem = await persisting(LAG_S, async () => {
       const { stdout, stderr } = await operator.ask("cluster", "status", "--json");
       if (stdout === "") return stderr;
+
       const { units, machines, members, problems } = JSON.parse(stdout);
-      if ([units, machines, members].some(({ good, all }) => good < all))
+      if ([units, machines, members].some(({ good, all }) => good < all)) {
         return `not healthy: ${problems.join("; ")}`;
+      }
+
       return describeGrowth(before, await takeCensus(rig.machines)).join(", ") || undefined;
     });
+
     if (problem) site.report("stuck", `a minute after ${name}: ${problem}`);
   },
 });

@@ -4,6 +4,7 @@ import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { createServer } from "node:http";
 
 const { APPLICATION, VERSION, CRASH_AFTER_MS, HOST, LISTEN_AT_MS = 0, RETRY_MS } = process.env;
+
 const answer = JSON.stringify({
   application: APPLICATION,
   process: randomUUID(),

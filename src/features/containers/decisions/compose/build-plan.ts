@@ -16,25 +16,34 @@ export interface PlannedBuild {
  */
 export function planBuilds(builds: readonly Build[], dockerfileOf: (build: Build) => string): PlannedBuild[] {
   const references = new Map(builds.map((build) => [build.image, referencesOf(build, dockerfileOf(build))]));
+
   const namesFor = (base: Build, user: string): string[] =>
     references.get(user)?.filter((one) => [base.alias, base.image].some((name) => isSameImage(name, one))) ??
     [];
+
   const basesOf = (user: string): Build[] => builds.filter((base) => namesFor(base, user).length > 0);
   const needsOf = (user: string): string[] => basesOf(user).map(({ image }) => image);
+
   // Such a build extends the registry's image of its own name. With that tag, it would grow at each apply.
   const circular = builds.filter(({ image }) =>
     needsOf(image).some((base) => closureOf(base, needsOf).includes(image)),
   );
+
   const plan: PlannedBuild[] = [];
+
   const add = (build: Build): PlannedBuild => {
     const equal = plan.find((one) => isDeepStrictEqual(definitionOf(one.build), definitionOf(build)));
     if (equal) return equal;
-    for (const base of basesOf(build.image).filter((one) => !circular.includes(one)))
+
+    for (const base of basesOf(build.image).filter((one) => !circular.includes(one))) {
       for (const name of namesFor(base, build.image)) add(base).tags.add(name);
+    }
+
     const planned = { build, tags: new Set([build.image]) };
     plan.push(planned);
     return planned;
   };
+
   for (const build of builds) add(build).tags.add(build.image);
   return plan;
 }
@@ -44,19 +53,24 @@ const definitionOf = ({ image, alias, published, at, ...definition }: Build): ob
 /** The images in FROM, in the option `from` of COPY and RUN, and in additional contexts. */
 function referencesOf({ options }: Build, dockerfile: string): string[] {
   const text = dockerfile.replace(/^\s*#.*\n/gm, "").replace(/\\\r?\n|["']/g, "");
+
   const find = (pattern: RegExp, source = text): string[] =>
     [...source.matchAll(pattern)].map(([, one = ""]) => one);
+
   const values = new Map<string, string>();
+
   const expand = (word: string): string =>
     word.replace(
       /\$(?:(\w+)|\{(\w+)(?::?-([^}]*))?\})/g,
       (_, bare, braced, fallback = "") => values.get(bare ?? braced) || fallback,
     );
+
   const defaults = find(/^\s*ARG\s(.*)/gim).flatMap((line) => line.split(/\s+/));
   for (const pair of [...find(/^--build-arg=(.*)/gm, options.join("\n")), ...defaults]) {
     const [, name, value = ""] = /^(\w+)=(.*)/.exec(pair) ?? [];
     if (name && !values.has(name)) values.set(name, expand(value));
   }
+
   const stages = find(/^\s*FROM\s.*\sAS\s+(\S+)/gim);
   const bases = [...text.matchAll(/^\s*FROM\s+(?:--\S+\s+)*(\S+)(?:\s+AS\s+(\S+))?/gim)];
   return [

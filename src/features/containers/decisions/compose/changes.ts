@@ -28,6 +28,7 @@ export function judgeChange(
   const wanted = files
     .filter(({ name }) => isQuadlet(name))
     .map(({ name, text }) => ({ name: serviceOf(name), data: dataOf({ text }) }));
+
   const writers = known.filter((unit) => dataOf(unit).length > 0);
   const former = writers.filter((unit) => projectOf(unit) === project);
   const warning = (message: string): Finding => ({ kind: "warning", at, message });
@@ -35,6 +36,7 @@ export function judgeChange(
   if (!hasDataset && !known.some((unit) => projectOf(unit) === project)) {
     const hasService = (other: string, name: string): boolean =>
       wanted.some((one) => one.data.length > 0 && one.name === project + name.slice(other.length));
+
     const others = [...new Set(writers.flatMap((unit) => projectOf(unit) ?? []))];
     return others
       .filter((other) => writers.every((unit) => projectOf(unit) !== other || hasService(other, unit.name)))
@@ -54,6 +56,7 @@ export function judgeChange(
       return data.some((path) => isShared(path) && !before.includes(path));
     });
     if (!heir || isPruning) return [];
+
     const message = `${heir.name} would use ${heir.data.find(isShared)} while ${old.name} still does; use --prune, or first run flotillactl destroy ${old.name}, which keeps the data`;
     return { kind: "error", at, message };
   });
@@ -63,6 +66,7 @@ export function judgeChange(
     mounted.length > 0
       ? "its files stay in the dataset, and a renamed volume or directory starts empty"
       : "its files stay on the present machine, and are no longer replicated or backed up";
+
   const hidden = [...new Set(former.flatMap(dataOf))].filter(
     (path) => !mounted.some((one) => isBelow(path, one)),
   );

@@ -53,6 +53,7 @@ export function replicasOf(service: Value): number | undefined {
   const given = [own, service.get("deploy").get("replicas"), service.get("scale")].find(({ isSet }) => isSet);
   const count = given?.count();
   if (count === undefined || (count === 1 && given !== own)) return undefined;
+
   return count <= REPLICAS_MAX ? count : given?.refuse(`must be at most ${REPLICAS_MAX}`);
 }
 
@@ -64,56 +65,77 @@ export function convertService(around: Surroundings, name: string, service: Valu
   const ownName = service.get("container_name").text(forms.name);
   const container = replicas === undefined ? (ownName ?? unit.stem) : `${unit.stem}-%i`;
   const awaiting = dependencies.filter(({ on }) => on === name);
+
   const isAwaitedAs = (wanted: Dependency["condition"]) =>
     awaiting.some(({ condition }) => condition === wanted);
+
   unit.identify("Service", name);
   unit.add("Container", "Image", image);
   unit.add("Container", "ContainerName", container);
   if (!image.startsWith("localhost/")) writeCredentials(unit, project, service);
   writeOrder(unit, around, name, service);
   writeCommand(unit, service);
+
   const environment = environmentOf(project, service);
   writeEnvironment(unit, project, service, environment);
   warnOfResolver(service.node, service.name, project.findings);
   warnOfRewrittenScalars(service);
+
   const aliases = [name, ...awaiting.flatMap(({ alias }) => alias ?? [])];
   const isApart = replicas !== undefined && !service.get("network_mode").isSet;
   const networks = isApart ? [] : writeNetworks(unit, project, service, aliases, container);
+
   // As in Docker, every user of a container with its own network may listen on port 80.
   if (
     !/^(host|service:|container:)/.test(service.get("network_mode").text() ?? "") &&
     !service.get("sysctls").get(lowPorts).isSet
-  )
+  ) {
     unit.add("Container", "Sysctl", `${lowPorts}=0`);
-  if (around.replicas.has(networkOwnerOf(project, service) ?? ""))
+  }
+
+  if (around.replicas.has(networkOwnerOf(project, service) ?? "")) {
     service.get("network_mode").refuse("cannot name a service that has replicas");
+  }
+
   const ports = writePorts(unit, project, service);
   writeRoutes(unit, project, service, ports);
   warnOfProxySettings(project, service, environment, ports);
+
   const mounts = around.mounts.get(name) ?? [];
   if (networks.length > 0 && unit.generation < 3) unit.run("ExecStartPre", "expect_dns");
+
   const isReplicated = replicas !== undefined;
   const storage = writeStorage(
     { project, unit, name, service, image, writers, allMounts, isReplicated },
     mounts,
   );
+
   writeSettings(unit, service);
   if (unit.generation >= 3) writeWorkingDirectory(unit, service, image, mounts);
+
   const isEarlier = unit.generation === 1;
   if (!isEarlier) unit.add("Container", "HostName", defaultHostName(around, name, service));
+
   const pauseLock = pauseLockOf(`${project.name}.service`);
   const isJob = isAwaitedAs("service_completed_successfully");
+
   const hooks = (key: string): string[] =>
     isJob && service.get(key).isSet
       ? (service.get(key).refuse("is not supported for a job; make it part of command") ?? [])
       : hookCommands(unit, project, service.get(key), container);
+
   for (const line of hooks("post_start")) unit.add("Service", "ExecStartPost", line);
-  if (!isJob)
+  if (!isJob) {
     writeHealth(unit, service, container, isAwaitedAs("service_healthy"), isEarlier ? [pauseLock] : []);
-  else if (service.get("healthcheck").isSet) service.get("healthcheck").warn("is ignored for a job");
+  } else if (service.get("healthcheck").isSet) {
+    service.get("healthcheck").warn("is ignored for a job");
+  }
+
   writeLifecycle(unit, service, isJob);
+
   // A container that a snapshot has paused would be killed before it has seen the signal to stop.
   if (storage.data && !isJob) unit.add("Service", "ExecStop", `-flock --shared --wait 60 ${pauseLock} true`);
+
   // This also runs after the container has exited.
   for (const line of hooks("pre_stop")) unit.add("Service", "ExecStop", `-${line}`);
   if (isApart && replicas > 0) warnOfSeparation(around, name, service);
@@ -128,10 +150,13 @@ export function convertService(around: Surroundings, name: string, service: Valu
 function writeCredentials(unit: UnitWriter, project: Project, service: Value): void {
   const credentials = readSource(project, "auth.json", service);
   if (credentials === undefined) return;
+
   const isForCluster = project.files.members !== undefined;
-  if (!isForCluster) unit.attach("auth.json", credentials);
-  else if (deployedTextOf(project, unit.stem)?.includes(`\nSecret=${unit.stem}.auth.json\n`))
+  if (!isForCluster) {
+    unit.attach("auth.json", credentials);
+  } else if (deployedTextOf(project, unit.stem)?.includes(`\nSecret=${unit.stem}.auth.json\n`)) {
     unit.attach("auth.json", undefined);
+  }
 }
 
 /** Only the machine can tell whether the image has the directory. On a mount, Podman creates it. */
@@ -143,8 +168,10 @@ function writeWorkingDirectory(
 ): void {
   const path = service.get("working_dir").text() ?? "";
   const targets = targetsOf(service, mounts);
+
   // Other characters would not survive the variable.
   if (!/^\/[\w/.+@-]+$/.test(path) || targets.some((target) => isBelow(path, target))) return;
+
   unit.run("ExecStartPre", "working_directory", `--image=${image}`, path, ...targets.map(literal));
   unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@workdir");
   unit.add("Container", "PodmanArgs", "$WORKDIR_VOLUME");
@@ -161,15 +188,18 @@ function defaultHostName(
   service: Value,
 ): string | undefined {
   if (service.get("hostname").isSet || service.get("uts").isSet) return undefined;
+
   // As in Docker, the name belongs to the network namespace.
   const key = networkOwnerOf(project, service) ?? name;
   const owner = project.services.get(key) ?? service;
   if (owner.get("network_mode").text() === "host") return undefined;
+
   const container = (!replicas.has(key) && owner.get("container_name").text()) || `${project.name}-${key}`;
   const label = container
     .replace(/[^a-z\d]/gi, "-")
     .slice(0, HOST_NAME_LENGTH_MAX)
     .replace(/-+$/, "");
+
   return literal(owner.get("hostname").text(forms.word) ?? label) + (replicas.has(key) ? "-%i" : "");
 }
 
@@ -179,11 +209,13 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
   const group = `${project.name}.service`;
   const isInGroup = !replicas.has(name);
   const isEarlier = unit.generation === 1;
+
   if (isInGroup) {
     unit.add("Unit", "Requires", group);
     unit.add("Unit", "After", group);
     unit.add("Install", "WantedBy", `multi-user.target ${group}`);
   }
+
   for (const { on, condition, isRestarted, isOptional, value } of dependencies.filter(
     ({ of }) => of === name,
   )) {
@@ -194,38 +226,50 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
       );
       continue;
     }
+
     // The cluster would wait for ever for an optional service that fails.
     if (!isOptional) unit.add("X-Flotilla", "After", other);
     const awaiting = dependencies.filter((one) => one.on === on && one.condition !== "service_started");
     const own = awaiting.find(({ of }) => of === name);
     if (!isEarlier && !own) unit.add("Unit", "X-ComposeAfterStart", other);
+
     if (!isInGroup) {
-      if (condition !== "service_completed_successfully")
+      if (condition !== "service_completed_successfully") {
         value.warn(
           `is outside the replicas' network: connect to a published port of ${project.name}-${on}.flotilla`,
         );
+      }
+
       continue;
     }
+
     // The other unit's start then lasts until it is healthy, which may be never.
     const lasts =
       !isEarlier && awaiting.length > 0 && awaiting.every((one) => one.condition === "service_healthy");
+
     if (lasts && !own) unit.run("ExecStartPre", "await_start", other);
     else if (lasts && own?.isOptional) unit.run("ExecStartPre", "await_optional", other);
     else unit.add("Unit", "After", other);
+
     if (isOptional) continue;
+
     if (isRestarted) unit.add("Unit", "Requires", other);
+
     // Without a cluster, After= alone would also start the container when the other has failed.
     if (condition !== "service_started") unit.run("ExecStartPre", "expect_active", other);
   }
+
   const after = service.get("x-flotilla").get("after");
-  for (const other of after.texts(forms.word))
+  for (const other of after.texts(forms.word)) {
     if (isUnitName(other)) unit.add("X-Flotilla", "After", other);
     else after.refuse("must list units, such as db@.service");
+  }
 }
 
 function warnOfSeparation({ project }: Surroundings, name: string, service: Value): void {
   const other = [...project.services.keys()].find((one) => one !== name);
   if (other === undefined) return;
+
   service.warn(
     `has replicas, which share no network with other services, so names such as ${other} do not resolve; publish the port under ports and connect to ${project.name}-${other}.flotilla, or remove the replicas`,
   );
@@ -233,14 +277,21 @@ function warnOfSeparation({ project }: Surroundings, name: string, service: Valu
 
 function checkReplicated(service: Value, { data }: Storage, mounts: readonly Mount[]): void {
   const implied = mounts.filter(({ isImplied }) => isImplied).map(({ target }) => target);
-  if (data && data !== service)
+  if (data && data !== service) {
     data.refuse("is data of the project, which a service with replicas cannot have");
-  if (implied.length > 0)
+  }
+
+  if (implied.length > 0) {
     service.refuse(
       `has replicas, which cannot keep the data of their image's VOLUME; run it once, or if those may be lost, add tmpfs: ${JSON.stringify(implied)}`,
     );
-  if (service.get("network_mode").text()?.includes(":"))
+  }
+
+  if (service.get("network_mode").text()?.includes(":")) {
     service.get("network_mode").refuse("cannot name a service if this one has replicas");
-  for (const key of ["networks", "container_name"])
+  }
+
+  for (const key of ["networks", "container_name"]) {
     if (service.get(key).isSet) service.get(key).warn("is ignored, because the service has replicas");
+  }
 }

@@ -62,6 +62,7 @@ const declarations = [
 export function convertProject(file: string, files: ProjectFiles, script: string): Conversion {
   const findings = createFindings();
   const project = loadProject(file, files, findings);
+
   const nothing = {
     name: defaultName(files.name),
     files: [],
@@ -74,16 +75,20 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     units: [],
     directories: [],
   };
+
   const hasExtension = mentionsExtension(file, files);
   if (!project) return { ...nothing, hasExtension, sources: new Set(), findings: findings.list() };
+
   const { name, sources } = project;
   for (const path of privateFilesOf(project)) sources.add(project.files.locate(path));
+
   const services = [...project.services];
   const { mounts, machine, questions, undeclaredPaths } = planLayout(
     project,
     new Map(services.map(([key, service]) => [key, readMounts(project, key, service)])),
     (key) => (replicasOf(project.root.get("services").get(key)) ?? 0) > 0,
   );
+
   const around = {
     project,
     mounts,
@@ -91,37 +96,50 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     writers: writersAmong(mounts),
     replicas: replicaCountsOf(project),
   };
+
   const converted = services.map(([key, service]) => convertService(around, key, service));
   const dataMounts = converted.flatMap((one) => one.dataMounts);
   warnOfNeedlessDataset(project, around.writers, dataMounts);
+
   // A service that is scaled to zero keeps its data, but gets no template, whose instances could start away from them.
   const containers = converted.filter(({ replicas, data }) => replicas !== 0 || !data);
   const builds = services.flatMap(([key, service]) => buildOf(project, key, service) ?? []);
+
   // A declaration that no service uses is checked nowhere else.
-  for (const [key, scope] of declarations)
+  for (const [key, scope] of declarations) {
     for (const [, declared] of project.root.get(key).entries()) declared.check(scope);
+  }
+
   const group = convertGroup(project, machine, converted);
   const distinct = (key: "networks" | "volumes") => [...new Set(containers.flatMap((one) => one[key]))];
+
   const finished = containers.map(({ unit, replicas }) =>
     unit.finish(`${unit.stem}${replicas === undefined ? "" : "@"}.container`),
   );
+
   const texts = [group, ...finished].flatMap(([unit]) => (unit && !unit.name.includes("@") ? unit.text : []));
   const grouping = groupingNetworks(project, distinct("networks"), texts.join(""));
   const isJoining = !files.members?.get(`${name}.service`)?.machine && isAnyShared(project, grouping);
+
   const units = [
     group,
     ...finished,
     ...distinct("networks").map((key) => convertNetwork(project, key, grouping.includes(key))),
     ...distinct("volumes").map((key) => convertVolume(project, key)),
   ];
+
   const names = units.map(([unit], index) => (index === 0 ? `${name}.service` : serviceOf(unit?.name ?? "")));
   const all = [...units.flat(), { name: scriptOf(name), text: script, isSecret: false }];
-  for (const list of [names, all.map((one) => one.name), builds.map(({ image }) => image)])
-    for (const duplicate of list.filter((one, index) => list.indexOf(one) < index))
+  for (const list of [names, all.map((one) => one.name), builds.map(({ image }) => image)]) {
+    for (const duplicate of list.filter((one, index) => list.indexOf(one) < index)) {
       findings.refuse(project.root, `two parts of the project would be named ${duplicate}; rename one`);
+    }
+  }
+
   const instances = containers.flatMap(({ unit, replicas = 0 }) =>
     Array.from({ length: replicas }, (_, index) => `${unit.stem}@${index + 1}.service`),
   );
+
   return {
     name,
     files: all,
@@ -171,17 +189,20 @@ function directoriesOf(project: Project): string[] {
 /** The files that may contain passwords, even if no active service reads them. */
 function privateFilesOf(project: Project): string[] {
   const root = project.root.reportingTo(createFindings());
+
   const each = (key: string) =>
     root
       .get(key)
       .entries()
       .map(([, value]) => value);
+
   const paths = [
     ...each("secrets").map((secret) => secret.get("file")),
     ...each("services")
       .flatMap((service) => service.get("env_file").items())
       .map((item) => (item.node?.kind === "map" ? item.get("path") : item)),
   ];
+
   const hook = parseAddressHook(root.get("x-flotilla").get("address_hook").text() ?? "");
   return [
     "restic.env",
@@ -204,48 +225,66 @@ function convertGroup(
   const unit = new UnitWriter(project, project.name);
   const isShared = otherUserOf(readDeployedStorage(project.files.deployed), project.name) !== undefined;
   const hasData = isShared || containers.some(({ data }) => data);
+
   unit.identify();
   unit.add("Service", "Type", "oneshot");
   unit.add("Service", "RemainAfterExit", "yes");
+
   const directory = dataDirectoryOf(project.name);
   unit.add("Service", "ExecStart", hasData ? `install -d -m 0700 ${directory} ${directory}/volumes` : "true");
   unit.add("Install", "WantedBy", "multi-user.target");
   unit.add("X-Fleet", "MachineID", requiredMachineOf(project) ?? machineOfPaths);
+
   // A new container's image is delivered before the cluster knows its group, so it needs the constraint itself.
   const placed = [
     unit,
     ...containers.flatMap((one) => (one.replicas === undefined && one.unit.generation === 1 ? [] : one.unit)),
   ];
-  for (const pair of extension.get("metadata").texts([/^[\w.-]+=[\w./:-]+$/, "a list of KEY=VALUE"]))
+
+  for (const pair of extension.get("metadata").texts([/^[\w.-]+=[\w./:-]+$/, "a list of KEY=VALUE"])) {
     for (const one of placed) one.add("X-Fleet", "MachineMetadata", pair);
+  }
+
   const members = containers.filter(({ replicas }) => replicas === undefined);
   const hasAddress =
     extension.get("address").isSet ||
     members.some(({ networks }) => networks.some((key) => isMacvlan(project, key)));
-  if (hasData || hasAddress || members.some(({ writesOutside }) => writesOutside))
+
+  if (hasData || hasAddress || members.some(({ writesOutside }) => writesOutside)) {
     for (const one of members) one.unit.add("X-Flotilla", "Exclusive", "yes");
+  }
+
   for (const item of extension.get("address").oneOrMore()) {
     const text = item.text(forms.line);
     if (text === undefined || parseAddress(text)) unit.add("X-Flotilla", "Address", text);
     else item.refuse("must be IP[/LENGTH] [INTERFACE], such as 192.0.2.50/24");
   }
+
   writeAddressHook(unit, project);
   const isManual = extension.get("failover_delay").text() === "infinity";
   if (isManual) unit.add("X-Flotilla", "FailoverDelay", "infinity");
+
   const delayMs = isManual ? undefined : extension.get("failover_delay").duration();
-  if (delayMs !== undefined && delayMs > 3_600_000)
+  if (delayMs !== undefined && delayMs > 3_600_000) {
     extension.get("failover_delay").refuse("must be at most 1h, or infinity");
+  }
+
   if (delayMs !== undefined) unit.add("X-Flotilla", "FailoverDelay", `${Math.ceil(delayMs / 1_000)}s`);
   if (!hasData) {
-    for (const key of ["backup", "backup_interval", "standby", "interval", "max_data_loss"])
+    for (const key of ["backup", "backup_interval", "standby", "interval", "max_data_loss"]) {
       if (extension.get(key).isSet) extension.get(key).warn("is ignored, because the project has no volumes");
+    }
+
     return unit.finish(`${project.name}.service`);
   }
+
   unit.add("X-Flotilla", "Data", directory);
   writeStandby(unit, project);
   unit.add("X-Flotilla", "DataInterval", timeOf(project, "interval"));
+
   const isUnlimited = extension.get("max_data_loss").text() === "infinity";
   unit.add("X-Flotilla", "MaxDataLoss", isUnlimited ? "infinity" : timeOf(project, "max_data_loss"));
+
   const secrets = writeBackup(unit, project);
   return [...unit.finish(`${project.name}.service`), ...secrets];
 }
@@ -256,14 +295,17 @@ function writeStandby(unit: UnitWriter, { name, root, files }: Project): void {
     .get("x-flotilla")
     .get("standby")
     .text([/^(true|yes|sync( \S+)?)$/, "true, sync, or sync and a size, such as sync 20G"]);
+
   const deployed = files.deployed?.get(`${name}.service`) ?? "";
   const dataset = files.survey?.dataset;
   const hasSnapshots = /^Data=/m.test(deployed)
     ? !/^DataStandby=sync/m.test(deployed)
     : dataset?.isUsed && !dataset.isUnmounted;
+
   // The record stays when a size is stated later, so that nothing restarts.
   const isDefault =
     /^X-DefaultStorage=sync$/m.test(deployed) || (stated === undefined && files.prefersSync && !hasSnapshots);
+
   const standby = stated ?? (isDefault ? "sync" : "yes");
   const isSync = standby.startsWith("sync");
   if (isSync && isDefault) unit.add("Unit", "X-DefaultStorage", "sync");
@@ -275,12 +317,16 @@ function writeAddressHook(unit: UnitWriter, project: Project): void {
   const value = extension.get("address_hook");
   const given = value.text(forms.line);
   if (given === undefined) return;
+
   const hook = parseAddressHook(given);
-  if (!hook)
+  if (!hook) {
     return void value.refuse(
       "must be the file name of a script, or hetzner:FILE, digitalocean:FILE or aws:FILE",
     );
+  }
+
   if (!extension.get("address").isSet) return void value.refuse("requires address");
+
   const text = readSource(project, hook.file, value);
   if (text === undefined) value.miss(`names ${project.files.label(hook.file)}, which does not exist`);
   unit.attach(hook.file, text);
@@ -291,6 +337,7 @@ function timeOf({ root }: Project, key: string): string | undefined {
   const value = root.get("x-flotilla").get(key);
   const ms = value.duration();
   if (ms !== undefined && ms < 1_000 && key !== "max_data_loss") return value.refuse("must be at least 1s");
+
   return ms === undefined ? undefined : `${ms / 1_000}s`;
 }
 
@@ -298,17 +345,23 @@ function writeBackup(unit: UnitWriter, project: Project): OutputFile[] {
   const extension = project.root.get("x-flotilla");
   const backup = extension.get("backup");
   const repository = backup.text([/^(true|false|(\/|\w+:)[^\s"'\\]+)$/, "true or a restic repository"]);
+
   if (repository === undefined || repository === "false") {
     if (extension.get("backup_interval").isSet) extension.get("backup_interval").refuse("requires backup");
     return [];
   }
-  if (/:\/\/[^/]*@/.test(repository))
+
+  if (/:\/\/[^/]*@/.test(repository)) {
     backup.refuse("has a password; write true, and put RESTIC_REPOSITORY= in restic.env");
+  }
+
   const text = readSource(project, "restic.env", backup);
   if (text === undefined) backup.miss(`needs ${project.files.label("restic.env")}, with RESTIC_PASSWORD=`);
+
   const name = `${project.name}.restic.env`;
   unit.add("X-Flotilla", "DataBackup", repository === "true" ? "yes" : repository.replaceAll("%", "%%"));
   unit.add("X-Flotilla", "DataBackupInterval", timeOf(project, "backup_interval"));
   unit.add("X-Flotilla", "DataSecret", name);
+
   return text === undefined ? [] : [{ name, text, isSecret: true }];
 }

@@ -25,12 +25,15 @@ export function readDependencies({ services }: Project): Dependency[] {
         .check("service.depends_on")
         .get("condition")
         .oneOf("service_started", "service_healthy", "service_completed_successfully");
+
       const isOptional = value.get("required").boolean() === false;
       if (isOptional && !services.has(on)) return [];
+
       const isRestarted = value.get("restart").boolean() ?? false;
       if (isOptional && isRestarted) value.get("restart").warn("is ignored with required: false");
       return { of, on, condition: condition ?? "service_started", isRestarted, isOptional, value };
     });
+
     const links = service.get("links").items();
     return dependencies.concat(
       links.map((value): Dependency => {
@@ -40,12 +43,14 @@ export function readDependencies({ services }: Project): Dependency[] {
       }),
     );
   });
+
   const next = new Map([...services.keys()].map((name) => [name, new Set<string>()]));
   const known = all.filter(({ of, on, value }) =>
     services.has(on)
       ? next.get(of)?.add(on)
       : value.refuse("names a service that does not exist or is left out"),
   );
+
   const reached = new Map(
     [...next.keys()].map((name) => [name, closureOf(name, (one) => next.get(one) ?? [])]),
   );

@@ -23,13 +23,16 @@ export function readDeployedStorage(deployed: ReadonlyMap<string, string> = new 
     const project =
       valuesOf(text, "X-ComposeProject")[0] ?? membershipOf({ name: unit, description })?.project;
     if (project === undefined) return [];
+
     const quoted = valuesOf(text, "PodmanArgs").flatMap(
       (one) => /^"?--volume=(.*?)"?$/.exec(one)?.[1]?.replace(/\\(.)/g, "$1") ?? [],
     );
+
     const binds = [...valuesOf(text, "Volume"), ...valuesOf(text, "Device"), ...quoted].map((one) => {
       const [path = "", target = ""] = one.replace(/([%$])\1/g, "$1").split(":");
       return { path, target };
     });
+
     const locations = valuesOf(text, LOCATION_KEY).flatMap((one) => parseLocation(one) ?? []);
     return { unit, project, locations, binds };
   });

@@ -47,9 +47,11 @@ export function parseYaml(text: string, file: string, findings: Findings): Node 
     const { document, lineCounter } = parseYamlDocument(text, { schema: "failsafe" });
     const placeOf = (offset: number): string => `${file}:${Math.max(1, lineCounter.linePos(offset).line)}`;
     warnOfLookalikes(document, text, placeOf, findings);
+
     const [error] = document.errors;
     if (!error) return createExpander(placeOf)(document.contents, `${file}:1`, 0);
     if (error.code === "RESOURCE_EXHAUSTION") return findings.refuse({ at: file }, tooDeep);
+
     const problem = error.code === "MULTIPLE_DOCS" ? "the file has several documents" : error.message;
     return findings.refuse({ at: placeOf(error.pos[0]) }, `invalid YAML: ${problem.replace(/: .*/s, "")}`);
   } catch (error) {
@@ -70,9 +72,11 @@ function warnOfLookalikes(
   findings: Findings,
 ): void {
   if (!falseSpace.test(text)) return;
+
   visit(document, {
     Scalar: (_, { type, range }) => {
       if (type !== "PLAIN" || !range) return;
+
       // The colon of a key follows its range.
       const space = falseSpace.exec(text.slice(range[0], range[1] + 1))?.[1];
       if (space) findings.warn({ at: placeOf(range[0]) }, describeLookalike(space));
@@ -87,53 +91,69 @@ type Expand = (node: ParsedNode | null, at: string, depth: number) => Node;
 function createExpander(placeOf: (offset: number) => string): Expand {
   const anchors = new Map<string, { node: Node; values: number; characters: number; height: number }>();
   let [values, characters, deepest] = [0, 0, 0];
+
   const count = (at: string, moreValues: number, moreCharacters: number, depth: number): void => {
     values += moreValues;
     characters += moreCharacters;
     deepest = Math.max(deepest, depth);
     if (depth > limits.depth) throw new Refusal(at, tooDeep);
-    if (values > limits.values || characters > limits.characters)
+    if (values > limits.values || characters > limits.characters) {
       throw new Refusal(at, `with its aliases expanded, the file exceeds ${limits.values} values or 4 MiB`);
+    }
   };
+
   const contentsOf: Expand = (node, at, depth) => {
     count(at, 1, isScalar(node) ? String(node.value).length : 0, depth);
-    if (isSeq<ParsedNode>(node))
+    if (isSeq<ParsedNode>(node)) {
       return {
         at,
         kind: "list",
         items: node.items.map((one) => expand(one, placeOf(one.range[0]), depth + 1)),
       };
+    }
+
     if (isMap<ParsedNode, ParsedNode | null>(node)) {
       const entries = node.items.map(({ key, value }): [string, Node] => {
         const name = expand(key, at, depth + 1);
         if (name.kind !== "text") throw new Refusal(key ? placeOf(key.range[0]) : at, "a key must be text");
         return [name.text, expand(value, placeOf(key.range[0]), depth + 1)];
       });
+
       return mapNode(at, withMerges(entries));
     }
+
     if (!isScalar(node)) return { at, kind: "null" };
+
     const text = node.source ?? "";
     if (/\0|\p{Cs}/u.test(text)) throw new Refusal(at, "the value contains a character that is not text");
+
     const isUnquoted = node.type === "PLAIN" && node.tag !== `${standard}str`;
     const isNull = isUnquoted && /^(~|null|Null|NULL|)$/.test(text);
     return isNull ? { at, kind: "null" } : { ...textNode(at, text), isUnquoted };
   };
+
   const expand: Expand = (node, at, depth) => {
     if (isAlias(node)) {
       const found = anchors.get(node.source);
-      if (!found)
+      if (!found) {
         throw new Refusal(at, "the alias has no anchor before it; quote a value that begins with *");
+      }
+
       count(at, found.values, found.characters, depth + found.height);
       return { ...found.node, at };
     }
+
     const before = { values, characters, deepest };
     deepest = depth;
+
     const made = withTag(contentsOf(node, at, depth), node?.tag);
     const size = { values: values - before.values, characters: characters - before.characters };
     if (node?.anchor) anchors.set(node.anchor, { node: made, ...size, height: deepest - depth });
     deepest = Math.max(deepest, before.deepest);
+
     return made;
   };
+
   return expand;
 }
 
@@ -153,10 +173,13 @@ function withMerges(pairs: readonly (readonly [string, Node])[]): Map<string, No
     if (entries.has(key)) throw new Refusal(value.at, `the key ${key} appears twice`);
     entries.set(key, value);
   }
-  for (const [, value] of pairs.filter(([key]) => key === "<<"))
+
+  for (const [, value] of pairs.filter(([key]) => key === "<<")) {
     for (const merged of value.kind === "list" ? value.items : [value]) {
       if (merged.kind !== "map") throw new Refusal(value.at, "<< requires a mapping or a list of mappings");
       for (const [key, one] of merged.entries) if (!entries.has(key)) entries.set(key, one);
     }
+  }
+
   return entries;
 }

@@ -27,10 +27,12 @@ export interface Findings {
 
 export function createFindings(): Findings {
   const all = new Map<string, Finding>();
+
   const report =
     (kind: Finding["kind"]): Report =>
     ({ at }, message, topic) =>
       void all.set(`${at} ${message}`, { kind, at, message, ...(topic && { topic }) });
+
   return {
     refuse: report("error"),
     miss: report("missing"),

@@ -58,8 +58,10 @@ function dockerfileOf(files: Project["files"], build: Value): string | undefined
 function isBuilt(files: Project["files"], service: Value): boolean {
   const build = service.get("build");
   if (!build.isSet || isPulled(files, service)) return false;
-  if (!service.get("image").text() || insistsOnBuild(service) || build.get("dockerfile_inline").isSet)
+  if (!service.get("image").text() || insistsOnBuild(service) || build.get("dockerfile_inline").isSet) {
     return true;
+  }
+
   return dockerfileOf(files, build) !== undefined;
 }
 
@@ -75,8 +77,11 @@ export function ownPullPolicy(service: Value): PullPolicy | undefined {
   const policy = pullPolicyOf(service);
   if (policy === "" || policy === "build") return undefined;
   if (["missing", "if_not_present", "never"].includes(policy)) return "missing";
-  if (policy !== "always")
+
+  if (policy !== "always") {
     service.get("pull_policy").warn("is ignored, so each apply resolves the image; write missing or always");
+  }
+
   return "always";
 }
 
@@ -103,11 +108,13 @@ const isPulled = ({ pulledImages = [] }: Project["files"], service: Value): bool
 /** The image of a service. One that names the `image` of a built service gets the built one. */
 export function imageOf({ name: project, services, files }: Project, name: string, service: Value): string {
   if (isBuilt(files, service)) return builtImageOf(project, name);
+
   const image = service.get("image").required([/^[a-z\d][\w./:@-]*$/i, "the name of an image"]) ?? "none";
   const [builder] =
     [...services].find(
       ([, one]) => isSameImage(one.get("image").text() ?? "", image) && isBuilt(files, one),
     ) ?? [];
+
   return builder === undefined ? qualify(image) : builtImageOf(project, builder);
 }
 
@@ -117,6 +124,7 @@ function expectPath({ files, findings }: Project, value: Value, path: string): s
     value,
     () => files.inspect(path) ?? value.miss(`needs ${files.label(path)}, which does not exist`),
   );
+
   return path;
 }
 
@@ -124,8 +132,10 @@ function buildSecretOf(project: Project, item: Value): [id: string, path: string
   const isShort = item.node?.kind === "text";
   const name = (isShort ? item : item.check("service.secrets").get("source")).required(forms.name);
   if (name === undefined) return [];
+
   const file = project.root.get("secrets").get(name).get("file").text(forms.line);
   if (file === undefined) return item.refuse(`names ${name}, which needs file under secrets`) ?? [];
+
   const id = isShort ? name : (item.get("target").text(forms.name) ?? name);
   return [[id, project.files.locate(expectPath(project, item, file))]];
 }
@@ -134,25 +144,35 @@ export function buildOf(project: Project, name: string, service: Value): Build |
   const { files, lookup } = project;
   const build = service.get("build");
   if (!build.isSet) return undefined;
-  if (isPulled(files, service))
+  if (isPulled(files, service)) {
     return build.warn("is not used, because the image is pulled; to build it, set pull_policy: build");
-  if (!isBuilt(files, service))
+  }
+
+  if (!isBuilt(files, service)) {
     return build.warn("is ignored, because its Dockerfile is not here; the image is pulled");
+  }
+
   const published = publishedImageOf(service);
-  if (published)
+  if (published) {
     build.warn("is used instead of the image; remove build to pull it, or set pull_policy: build");
+  }
+
   build.check("service.build");
   const given = build.get("context").text(forms.line) ?? ".";
-  if (/^(\w+:\/\/|git@)/.test(given))
+  if (/^(\w+:\/\/|git@)/.test(given)) {
     return build
       .get("context")
       .refuse("must be a directory, not a URL; clone the repository, and name the clone");
+  }
+
   const context = normalizePath(given);
   const file = build.get("dockerfile").text(forms.line);
   const dockerfile = file && pathFrom(context, file);
   expectPath(project, build, exists(files, context) ? (dockerfile ?? context) : context);
+
   const flag = (option: string, value: string | undefined) =>
     value === undefined ? [] : [`--${option}=${value}`];
+
   const pairs = (option: string, key: string): string[] =>
     build
       .get(key)
@@ -161,6 +181,7 @@ export function buildOf(project: Project, name: string, service: Value): Build |
         const text = value.isSet ? value.scalar()?.text : lookup(one);
         return flag(option, text === undefined ? undefined : `${one}=${text}`);
       });
+
   const options = [
     ...flag("target", build.get("target").text(forms.word)),
     ...flag("network", build.get("network").text(forms.word)),
@@ -170,17 +191,23 @@ export function buildOf(project: Project, name: string, service: Value): Build |
     ...(build.get("no_cache").boolean() ? ["--no-cache"] : []),
     ...(build.get("pull").boolean() ? ["--pull"] : []),
   ];
+
   const otherContexts = new Map<string, string>();
   for (const [key, value] of build.get("additional_contexts").entries()) {
     const source = value.required([
       /^(docker-image:\/\/\S+|[^:\p{Cc}]+)$/u,
       "a directory or docker-image://IMAGE",
     ]);
-    if (source?.includes(":")) options.push(`--build-context=${key}=${source}`);
-    else if (source !== undefined)
+
+    if (source?.includes(":")) {
+      options.push(`--build-context=${key}=${source}`);
+    } else if (source !== undefined) {
       otherContexts.set(key, files.locate(expectPath(project, value, normalizePath(source))));
+    }
   }
+
   const inline = build.get("dockerfile_inline").text();
+
   // A context such as . exists in both places that `locate` considers, so its Dockerfile decides.
   const found = dockerfileOf(files, build);
   const isInPlace = found !== undefined && files.locate(found) === found;
@@ -188,6 +215,7 @@ export function buildOf(project: Project, name: string, service: Value): Build |
     context: isInPlace ? context : files.locate(context),
     dockerfile: dockerfile && files.locate(dockerfile),
   };
+
   return {
     image: builtImageOf(project.name, name),
     alias: service.get("image").text() || `${project.name}-${name}`,

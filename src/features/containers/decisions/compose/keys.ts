@@ -11,6 +11,7 @@ export interface Keys {
 }
 
 const words = (text: string): string[] => text.split(/\s+/);
+
 const each = (names: string, reason: string): Record<string, string> =>
   Object.fromEntries(words(names).map((name) => [name, reason]));
 

@@ -38,6 +38,7 @@ export function datasetPathOf(project: string, source: string): string {
     : source.startsWith("./")
       ? `directories/${source.replace(/(?<=\/)\.\.(?=\/|$)/g, "_parent")}`
       : `volumes/${source.replace(new RegExp(`^${project}_(?=\\w)`), "")}`;
+
   return normalizePath(`${dataDirectoryOf(project)}/${below}`);
 }
 
@@ -57,6 +58,7 @@ function sourceOf(project: Project, mount: Mount): string | undefined {
   if (mount.kind === "machine") return mount.source;
   if (mount.kind === "project") return isFile(mount) ? `./${mount.source}` : undefined;
   if (mount.kind !== "volume") return undefined;
+
   const options = project.root.get("volumes").get(mount.source).get("driver_opts");
   return options.isSet ? boundDirectoryOf(project.root, mount.source) : volumeNameOf(project, mount.source);
 }
@@ -76,10 +78,11 @@ export function planLayout(
   hasReplicas: (service: string) => boolean,
 ): Layout {
   const uses = new Map<string, Use>();
-  for (const [service, mounts] of given)
+  for (const [service, mounts] of given) {
     for (const mount of mounts) {
       const source = sourceOf(project, mount);
       if (source === undefined) continue;
+
       const before = uses.get(source);
       uses.set(source, {
         source,
@@ -88,16 +91,22 @@ export function planLayout(
         hasReplicas: before?.hasReplicas || hasReplicas(service),
       });
     }
+  }
+
   const planner = new Planner(project, [...uses.keys()]);
+
   // A path follows the directory that contains it.
   const inOrder = [...uses.values()].sort((a, b) => a.source.length - b.source.length);
   const locations = new Map(inOrder.map((use) => [use.source, planner.locate(use)]));
+
   const locate = (mount: Mount): Mount => ({
     ...mount,
     location: locations.get(sourceOf(project, mount) ?? ""),
   });
+
   const mounts = new Map([...given].map(([service, all]) => [service, all.map(locate)]));
   for (const all of mounts.values()) planner.warnOfHiddenPaths(all);
+
   return {
     mounts,
     questions: [...planner.questions],
@@ -113,9 +122,12 @@ function readPolicies({ root }: Project, sources: readonly string[]): [string, P
     .flatMap(([key, value]): [string, Policy][] => {
       const path = isMachinePath(key) ? normalizePath(key) : `./${normalizePath(key)}`;
       if (value.required() === undefined) return [];
+
       const policy = isMachinePath(key) ? value.oneOf(...policies) : value.oneOf("replicated");
-      if (!sources.some((source) => isBelow(source, path)))
+      if (!sources.some((source) => isBelow(source, path))) {
         value.warn("is ignored: it must be, or contain, a mounted file or an absolute source under volumes");
+      }
+
       return policy ? [[path, policy]] : [];
     })
     .sort(([a], [b]) => b.length - a.length);
@@ -149,6 +161,7 @@ class Planner {
     this.#policies = readPolicies(project, sources);
     this.#own = deployed.filter((one) => one.project === project.name);
     this.#others = deployed.filter((one) => one.project !== project.name);
+
     this.#replicated = [...this.#own, ...this.#others]
       .flatMap(({ locations }) => locations)
       .filter(({ kind, source }) => kind === "replicated" && !source.startsWith("./"));
@@ -159,17 +172,22 @@ class Planner {
     const recorded = this.#own.flatMap(({ locations }) => locations).find((one) => one.source === source);
     const policy = this.#policies.find(([path]) => isBelow(source, path))?.[1];
     if (source.startsWith("./")) return recorded && !first.isReadOnly ? recorded : this.#file(use, policy);
+
     const location = isMachinePath(source)
       ? this.#path(use, policy, recorded)
       : (recorded ?? this.#volume(use));
+
     if (location?.kind === "replicated") this.#replicated.push(location);
     else if (!first.isReadOnly && mayContainState(source)) this.#inPlace.push(source);
+
     this.machine ??= location?.machine;
     const owner = location?.project;
-    if (owner !== undefined && owner !== this.#project.name && !recorded)
+    if (owner !== undefined && owner !== this.#project.name && !recorded) {
       first.value.warn(
         `shares ${source} with the project ${owner}, whose dataset and backups have it; both run on one machine, and ${owner} must be applied first`,
       );
+    }
+
     return location;
   }
 
@@ -177,13 +195,16 @@ class Planner {
   warnOfHiddenPaths(mounts: readonly Mount[]): void {
     for (const { kind, source, target, location, value } of mounts) {
       if (kind !== "machine" || !mayContainState(source)) continue;
+
       for (const inner of this.#replicated) {
         if (!isBelow(inner.source, source) || inner.project === location?.project) continue;
+
         const inside = target + inner.source.slice(source.length);
-        if (!mounts.some((one) => one.target === inside))
+        if (!mounts.some((one) => one.target === inside)) {
           value.warn(
             `does not show ${inner.source}, which is in a dataset; also mount ${inner.source}:${inside}`,
           );
+        }
       }
     }
   }
@@ -211,58 +232,74 @@ class Planner {
 
   /** A refusal would leave no way forward, because only apply mounts the volume. */
   #warnOfUnknownImport(value: Value, holder: Found | undefined): void {
-    if (holder)
+    if (holder) {
       value.warn(
         `uses the project's existing volume, which has the files of ${holder.path} on ${machineNameOf(holder)} only if they were imported`,
       );
+    }
   }
 
   #file({ source, first, hasReplicas }: Use, policy: Policy | undefined): Location | undefined {
     if (first.isReadOnly) return undefined;
     if (policy) return this.#inDataset(source);
+
     const isShipped = this.#own.some(({ binds }) =>
       binds.some(({ path, target }) => target === first.target && path.startsWith("%t/")),
     );
     if (isShipped || hasReplicas) return undefined;
-    if (!first.entry && !this.#isInDataset(source))
+
+    if (!first.entry && !this.#isInDataset(source)) {
       first.value.miss(
         `names ${this.#project.files.label(first.source)}, which does not exist; create the file, or declare it replicated in x-flotilla.paths`,
       );
+    }
+
     return this.#inDataset(source);
   }
 
   #volume({ source, first }: Use): Location | undefined {
     const { name, root } = this.#project;
+
     const mountsIt = ({ project, binds }: DeployedStorage): boolean =>
       binds.some(({ path }) => isBelow(path, datasetPathOf(project, source)));
+
     if (this.#own.some(mountsIt)) return undefined;
+
     // A name with the project's prefix needs no record.
     const own = source.startsWith(`${name}_`) ? undefined : this.#inDataset(source);
     const similar = this.#others.filter(mountsIt).map(({ project }) => project);
     const owner =
       this.#replicated.find((one) => one.source === source)?.project ??
       similar.find((project) => own && source.startsWith(`${project}_`));
+
     const holder = this.#inspect(dockerVolumePath(source)).find(({ state }) => state === "contents");
     if (this.#isInDataset(source)) {
-      if (owner !== undefined && owner !== name)
+      if (owner !== undefined && owner !== name) {
         first.value.warn(`does not share ${source} with the project ${owner}, because each has a copy`);
+      }
+
       return own;
     }
+
     if (owner !== undefined) return this.#inDataset(source, owner);
+
     const volume = root.get("volumes").get(first.source);
-    if (this.#survey?.dataset?.isUnmounted) this.#warnOfUnknownImport(volume, holder);
-    else if (holder)
+    if (this.#survey?.dataset?.isUnmounted) {
+      this.#warnOfUnknownImport(volume, holder);
+    } else if (holder) {
       volume[isExternal(volume) ? "miss" : "warn"](
         `would start empty, but Docker has the volume ${source} on ${machineNameOf(holder)}; first run ${this.#importCommand(holder)}, or remove that volume if a backup has newer files`,
       );
-    else if (own && similar[0] !== undefined)
+    } else if (own && similar[0] !== undefined) {
       volume.warn(
         `starts empty; to share the volume of the project ${similar[0]}, set name: ${similar[0]}_${source}`,
       );
-    else if (isExternal(volume))
+    } else if (isExternal(volume)) {
       volume.warn(
         "is external, and starts empty unless a backup or another project has it; flotillactl data import copies it from Docker",
       );
+    }
+
     return own;
   }
 
@@ -272,9 +309,11 @@ class Planner {
     if (policy === "shared" || policy === "disposable") return this.#onMachines(source, policy, recorded);
     if (recorded?.kind === "replicated") return recorded;
     if (policy) return this.#declaredReplicated(use);
+
     const isProvided = mountPointsIn(this.#project.files.deployed).some((point) => overlaps(source, point));
     const hasPropagation = mounts.some(({ options }) => options.some((one) => /shared|slave/.test(one)));
     if (!mayContainState(source) || isProvided) return undefined;
+
     const isKept = use.hasReplicas || hasPropagation || this.#own.some((unit) => mountsInPlace(unit, source));
     const isRecorded = recorded?.kind === "undeclared" || recorded?.kind === "local";
     const location = isRecorded
@@ -283,12 +322,15 @@ class Planner {
         ? this.#unchanged(source, recorded)
         : this.#undeclared(use);
     if (first.isReadOnly || location?.kind === "replicated") return location;
+
     this.undeclaredPaths.push(source);
+
     const effect = location?.machine
       ? "so the project runs only on the machine that has it, without a standby"
       : location || isKept
         ? "so its files do not follow a failover"
         : "unless apply finds it empty on every machine";
+
     first.value.warn(`writes to ${source}, which is not replicated, ${effect}; ${declarationAdvice(source)}`);
     return location;
   }
@@ -299,11 +341,14 @@ class Planner {
 
   #onMachines(source: string, kind: Location["kind"], recorded?: Location): Location {
     if (!source.startsWith("~") || recorded) return { source, kind, path: recorded?.path };
+
     const [path, other] = new Set(this.#holders(source).map((one) => one.path));
-    if (other !== undefined)
+    if (other !== undefined) {
       this.#project.root.refuse(
         `mounts ${source}, which may be ${path} or ${other}; write the absolute path`,
       );
+    }
+
     return { source, kind, path };
   }
 
@@ -316,26 +361,33 @@ class Planner {
     const [holder] = this.#holders(source).filter(({ state, exists }) => exists && state !== "mounted");
     const outer = this.#replicated.find((one) => isBelow(source, one.source));
     const hasPart = !outer && this.#ownerOf(source) !== undefined;
+
     const isWritten = this.#own.some(
       (one) => mountsInPlace(one, source) && this.#survey?.launched.includes(one.unit),
     );
     if (this.#isInDataset(source) && !isWritten && !hasPart) return this.#inDataset(source);
-    if (holder && hasPart)
+
+    if (holder && hasPart) {
       first.value.refuse(
         `cannot replicate ${source}, because a part of it is in a dataset already; mount its other parts separately`,
       );
-    else if (this.#survey?.dataset?.isUnmounted) this.#warnOfUnknownImport(first.value, holder);
-    else if (holder && !outer)
+    } else if (this.#survey?.dataset?.isUnmounted) {
+      this.#warnOfUnknownImport(first.value, holder);
+    } else if (holder && !outer) {
       first.value.miss(
         `would start without the files in ${holder.path} on ${machineNameOf(holder)}; stop the project and run ${this.#importCommand(holder)}, or rename that path if a backup has newer files`,
       );
+    }
+
     return this.#inDataset(source, this.#ownerOf(source));
   }
 
   #undeclared({ source, first }: Use): Location | undefined {
     const outer = this.#replicated.find((one) => isBelow(source, one.source));
     if (first.isReadOnly && !outer) return this.#unchanged(source);
+
     const holders = this.#holders(source);
+
     // The directory also exists in the dataset as the parent of a replicated one.
     const isParent =
       this.#policies.some(([path, policy]) => policy === "replicated" && isBelow(path, source)) ||
@@ -343,20 +395,27 @@ class Planner {
     if (this.#isInDataset(source) && !isParent) return this.#inDataset(source);
     if (outer) return this.#inDataset(source, outer.project);
     if (!this.#survey) return undefined;
+
     const { unanswered, machines, homes } = this.#survey;
     if (holders.length > 0) {
       const location = this.#onMachines(source, isParent ? "local" : "undeclared");
       const full = holders.filter(({ state }) => state === "contents" || state === "network");
       if (full.length === machines) return location;
+
       return { ...location, machine: this.#choose(first.value, full.length > 0 ? full : holders) };
     }
+
     if (this.#inPlace.some((path) => isBelow(source, path))) return this.#onMachines(source, "local");
+
     const user = this.#others.find((unit) => mountsInPlace(unit, source, overlaps) && homes[unit.unit]);
     if (user) return { source, kind: "local", machine: this.machine ?? homes[user.unit] };
-    if (unanswered[0])
+
+    if (unanswered[0]) {
       first.value.miss(
         `writes to ${source}, which may have files on ${machineNameOf(unanswered[0])} (${unanswered[0].problem}); try again, or ${declarationAdvice(source)}`,
       );
+    }
+
     return this.#inDataset(source, this.#ownerOf(source));
   }
 
@@ -366,11 +425,14 @@ class Planner {
     const required = requiredMachineOf(this.#project) ?? this.machine;
     const preferred = required ?? this.#survey?.homes[`${name}.service`] ?? this.#survey?.dataset?.machine.id;
     if (holders.some(({ machine }) => machine.id === preferred)) return preferred;
+
     const where = holders.map((one) => `${one.path} on ${machineNameOf(one)}`).join(", ");
-    if (required !== undefined)
+    if (required !== undefined) {
       return value.refuse(
         `needs ${where}, but the project must run on another machine; copy the files there, or declare the path in x-flotilla.paths`,
       );
+    }
+
     if (holders.length > 1) value.warn(`uses the first of ${where}; x-flotilla.machine selects another`);
     return holders[0]?.machine.id;
   }

@@ -93,8 +93,10 @@ export function readSource(
   place: { readonly at: string },
 ): string | undefined {
   sources.add(posix.normalize(files.locate(path)));
+
   const read = (): string | null =>
     files.inspect(path) ? decodeSettings(files.read(path, limits.bytes), files.label(path)) : null;
+
   const text = attempt(findings, place, read);
   return text === null ? undefined : (text ?? "");
 }
@@ -113,9 +115,11 @@ function withVariables(reader: Reader, paths: readonly string[]): Reader {
   const next = { ...reader, lookup: (name: string) => reader.lookup(name) ?? added.get(name) };
   for (const path of paths) {
     const at = reader.files.label(path);
-    for (const [name, { text }] of parseEnvironment(readSource(reader, path, { at }) ?? "", at, next))
+    for (const [name, { text }] of parseEnvironment(readSource(reader, path, { at }) ?? "", at, next)) {
       added.set(name, text);
+    }
   }
+
   return next;
 }
 
@@ -123,6 +127,7 @@ function parse(loader: Loader, path: string, place = { at: loader.files.label(pa
   const { files, findings } = loader;
   const text = readSource(loader, path, place);
   if (text === undefined) return findings.refuse(place, `${files.label(path)} does not exist`);
+
   return parseYaml(text, files.label(path), findings);
 }
 
@@ -133,20 +138,25 @@ export function loadProject(file: string, files: ProjectFiles, findings: Finding
   const source = { interpolate: createInterpolate(findings), lookup: (name: string) => known.get(name) };
   const top = withVariables({ ...loaderOf(files, findings), ...source }, [".env"]);
   const listed = composeFileNames.includes(file) ? top.lookup("COMPOSE_FILE") : undefined;
+
   const paths = listed
     ? listed.split(top.lookup("COMPOSE_PATH_SEPARATOR") || ":")
     : [file, ...overridesOf(file, top)];
+
   const documents = paths.map((path) => parse(top, path));
   if (!documents.every((one) => one !== undefined)) return undefined;
+
   const given = documents.map((one) => new Value(one, "", one.at, findings).get("name"));
   const name = nameOf(given.findLast(({ isSet }) => isSet) ?? given[0], files.name, top);
   known.set("COMPOSE_PROJECT_NAME", name);
+
   const directory = posix.dirname(posix.normalize(paths[0] ?? file));
   const inner = `${directory}/.env`;
   const reader = {
     ...withVariables(top, directory !== "." && exists(files, inner) ? [inner] : []),
     files: relocate(files, directory, findings),
   };
+
   const merged = combine(reader, documents, ".", { includes: INCLUDES_MAX });
   const root = new Value(merged, "", files.label(file), findings);
   const stray = root.get("services").isSet ? undefined : root.entries().find(isService);
@@ -181,12 +191,15 @@ function combine(
   budget: Budget,
 ): Node | undefined {
   const { findings, interpolate, lookup } = reader;
+
   const expand = (node: Node): Node =>
     normalize(interpolateAll(node, (one) => interpolate(one.text, one, lookup)));
+
   const readOther = (path: string, place: Value): Node | undefined => {
     const other = parse(reader, path, place);
     return other && rebase(expand(other), posix.dirname(posix.normalize(path)));
   };
+
   return documents
     .flatMap((one) => {
       const document = rebase(expand(one), directory);
@@ -201,18 +214,25 @@ function combine(
 
 function readIncluded(reader: Reader, item: Value, from: string, budget: Budget): Node | undefined {
   const isShort = item.node?.kind === "text";
+
   const pathsOf = (value: Value): string[] =>
     value.texts([/^(?!\w+:\/\/|git@)[^\p{Cc}]+$/u, "a local path"]).map((path) => pathFrom(from, path));
+
   const setting = (key: string): string[] => (isShort ? [] : pathsOf(item.check("include").get(key)));
   const paths = isShort ? pathsOf(item) : setting("path");
   if (paths[0] === undefined) return item.refuse("must name a file");
+
   budget.includes -= paths.length;
   if (budget.includes < 0) return item.refuse(`forms a cycle, or names more than ${INCLUDES_MAX} files`);
+
   const [directory = posix.dirname(paths[0])] = setting("project_directory");
   const given = setting("env_file");
-  for (const path of given)
-    if (exists(reader.files, path) === false)
+  for (const path of given) {
+    if (exists(reader.files, path) === false) {
       item.miss(`names ${reader.files.label(path)}, which does not exist`);
+    }
+  }
+
   const inner = withVariables(reader, given.length > 0 ? given : [pathFrom(directory, ".env")]);
   const documents = paths.flatMap((path) => parse(reader, path, item) ?? []);
   const included = combine(inner, documents, directory, budget);
@@ -225,10 +245,14 @@ function withDefaults(node: Node, reader: Reader, directory: string, path = ""):
   const text = node.kind === "null" && name !== undefined ? reader.lookup(name) : undefined;
   if (text !== undefined) return textNode(node.at, text);
   if (node.kind !== "map") return node;
+
   const entries = new Map<string, Node>();
   if (/^\/services\/[^/]+\/build$/.test(path)) entries.set("context", textNode(node.at, directory));
-  for (const [key, one] of node.entries)
+
+  for (const [key, one] of node.entries) {
     entries.set(key, withDefaults(one, reader, directory, `${path}/${key}`));
+  }
+
   return mapNode(node.at, entries);
 }
 
@@ -244,11 +268,15 @@ export function mentionsExtension(file: string, files: ProjectFiles): boolean {
 function overridesOf(file: string, { files, findings }: Loader): string[] {
   const stem = /^((?:docker-)?compose)\.ya?ml$/.exec(file)?.[1];
   if (stem === undefined) return [];
+
   const found = [stem, stem === "compose" ? "docker-compose" : "compose"]
     .flatMap((one) => [`${one}.override.yaml`, `${one}.override.yml`])
     .filter((path) => attempt(findings, { at: files.label(path) }, () => files.inspect(path)));
-  for (const path of found.slice(1))
+
+  for (const path of found.slice(1)) {
     findings.warn({ at: files.label(path) }, `the file is ignored, because ${found[0]} exists`);
+  }
+
   return found.slice(0, 1);
 }
 
@@ -262,6 +290,7 @@ function nameOf(given: Value | undefined, directory: string, source: Environment
     (given && interpolate(given.text() ?? "", given, lookup)) ||
     defaultName(directory);
   if (/^[a-z\d][a-z\d_-]{0,62}$/.test(name)) return name;
+
   given?.refuse("must be set to at most 63 lower-case letters, digits, _ and -");
   return "project";
 }
@@ -271,16 +300,21 @@ const SERVICES_MAX = 100;
 function activeServices(all: Value, active: readonly string[]): Map<string, Value> {
   const entries = all.entries();
   if (entries.length > SERVICES_MAX) return new Map(all.refuse(`has more than ${SERVICES_MAX} entries`));
+
   const services = entries.filter(([name, service]) => {
     if (!forms.name[0].test(name)) return service.refuse(`must have ${forms.name[1]}`);
+
     const profiles = service.get("profiles").texts();
     if (profiles.length === 0 || active.some((one) => one === "*" || profiles.includes(one))) return true;
     return service.warn("is left out, because COMPOSE_PROFILES names none of its profiles");
   });
-  if (services.length === 0)
+
+  if (services.length === 0) {
     all.refuse(
       `must have at least one service${entries.length > 0 ? " that is active; set COMPOSE_PROFILES in .env" : ""}`,
     );
+  }
+
   return new Map(services);
 }
 
@@ -294,27 +328,35 @@ function withExtends(
 ): Node {
   const others = new Map<string, Node | undefined>();
   const servicesIn = (node: Node): Value => new Value(node, "", node.at, findings).get("services");
+
   const resolve = (home: Node, service: Value, depth: number): Node | undefined => {
     const link = service.get("extends");
     if (!link.node || !service.node) return service.node;
     if (depth >= EXTENDS_MAX) return link.refuse(`forms a cycle, or more than ${EXTENDS_MAX} levels`);
+
     const isShort = link.node.kind === "text";
     const name = (isShort ? link : link.check("service.extends").get("service")).required();
     const path = isShort ? undefined : link.get("file").text();
     if (path !== undefined && !others.has(path)) others.set(path, read(path, link));
+
     const other = path === undefined ? home : others.get(path);
     if (other === undefined || name === undefined) return undefined;
+
     const base = servicesIn(other).get(name);
     if (!base.isSet) return link.refuse(`names the service ${name}, which does not exist`);
     return merge(resolve(other, base, depth + 1), service.node, "services/*");
   };
+
   const services = servicesIn(document);
   if (document.kind !== "map" || services.node?.kind !== "map") return document;
+
   const { entries } = services.node;
   if (entries.size > SERVICES_MAX) return document;
+
   const resolved = [...entries].map(
     ([name, node]) => [name, resolve(document, services.get(name), 0) ?? node] as const,
   );
+
   return mapNode(document.at, [
     ...document.entries,
     ["services", { ...services.node, entries: new Map(resolved) }],

@@ -26,9 +26,11 @@ export function requiredMachineOf({ root, files }: Project): string | undefined 
 /** What to write instead of `deploy.placement`, if that names a host. */
 export function placementAdvice(placement: Value): string | undefined {
   const constraints = placement.node?.kind === "map" ? placement.node.entries.get("constraints") : undefined;
+
   // The key is ignored, so its form must not cause an error.
   const texts =
     constraints?.kind === "list" ? constraints.items.map((one) => (one.kind === "text" ? one.text : "")) : [];
+
   const host = /^ *node\.hostname *== *([\w.-]+) *$/m.exec(texts.join("\n"))?.[1];
   return (
     host &&

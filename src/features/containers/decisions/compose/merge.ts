@@ -8,6 +8,7 @@ import { mapNode, type Node, type Text, textNode } from "./document.ts";
 /** These may be a list of `KEY=VALUE` or of names, and are merged as mappings. */
 const mappings =
   /^(services\/\*\/(((post_start|pre_stop)\/)?environment|labels|annotations|sysctls|depends_on|networks|build\/(args|labels|additional_contexts))|networks\/\*\/labels)$/;
+
 /** These may be a single value. */
 const lists = /^services\/\*\/(dns|dns_search|env_file|tmpfs)$/;
 const replaced = /^services\/\*\/(command|entrypoint|healthcheck\/test)$/;
@@ -20,25 +21,36 @@ const below = (path: string, key: string): string =>
 export function normalize(node: Node, path = ""): Node {
   const { tag } = node;
   const tagged = (other: Node): Node => (tag ? { ...other, tag } : other);
-  if (node.kind === "text" && path === "services/*/build")
+  if (node.kind === "text" && path === "services/*/build") {
     return tagged(mapNode(node.at, [["context", node]]));
+  }
+
   if (node.kind === "text" && lists.test(path)) return tagged({ at: node.at, kind: "list", items: [node] });
-  if (node.kind === "list" && mappings.test(path) && node.items.every(isText))
+  if (node.kind === "list" && mappings.test(path) && node.items.every(isText)) {
     return tagged(mapNode(node.at, node.items.map(splitAssignment)));
-  if (node.kind === "list" && /^services\/\*\/(post_start|pre_stop)$/.test(path))
+  }
+
+  if (node.kind === "list" && /^services\/\*\/(post_start|pre_stop)$/.test(path)) {
     return { ...node, items: node.items.map((one) => normalize(one, path)) };
+  }
+
   if (node.kind !== "map") return node;
+
   // The former syntax of an external network's name.
   const external = path === "networks/*" || path === "volumes/*" ? node.entries.get("external") : undefined;
-  if (external?.kind === "map")
+  if (external?.kind === "map") {
     return normalize(
       tagged(
         mapNode(node.at, [...node.entries, ...external.entries, ["external", textNode(external.at, "true")]]),
       ),
       path,
     );
-  if (path === "services/*/extra_hosts")
+  }
+
+  if (path === "services/*/extra_hosts") {
     return tagged({ at: node.at, kind: "list", items: [...node.entries].flatMap(hostsOf) });
+  }
+
   const entries = [...node.entries].map(([key, one]) => [key, normalize(one, below(path, key))] as const);
   return { ...node, entries: new Map(entries) };
 }
@@ -60,6 +72,7 @@ function splitAssignment({ at, text, written }: Text): [string, Node] {
 export function merge(base: Node | undefined, over: Node, path = ""): Node | undefined {
   const { tag, ...plain } = over;
   if (tag === "!reset") return undefined;
+
   const former = tag === "!override" || replaced.test(path) ? undefined : base;
   if (plain.kind === "map") {
     const entries = new Map(former?.kind === "map" ? former.entries : []);
@@ -68,10 +81,13 @@ export function merge(base: Node | undefined, over: Node, path = ""): Node | und
       if (merged) entries.set(key, merged);
       else entries.delete(key);
     }
+
     return mapNode(former?.at ?? plain.at, entries);
   }
+
   if (plain.kind === "null") return former?.kind === "map" || former?.kind === "list" ? former : plain;
   if (plain.kind !== "list" || former?.kind !== "list") return plain;
+
   const all = [...former.items, ...plain.items.filter((one) => one.tag !== "!reset")];
   return { ...plain, items: [...new Map(all.map((one) => [identityOf(one, path), one])).values()] };
 }
@@ -80,6 +96,7 @@ export function merge(base: Node | undefined, over: Node, path = ""): Node | und
 function identityOf(node: Node, path: string): string | Node {
   if (!byTarget.test(path)) return node.kind === "text" ? node.text : node;
   if (node.kind === "text") return node.text.split(":")[1] ?? node.text;
+
   const target = node.kind === "map" ? (node.entries.get("target") ?? node.entries.get("source")) : undefined;
   return target?.kind === "text" ? target.text : node;
 }

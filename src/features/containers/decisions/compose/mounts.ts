@@ -47,12 +47,17 @@ type Parsed = Omit<Mount, "value" | "kind" | "entry"> & { readonly type: string 
 function parseShort(item: Value): Parsed | undefined {
   const parts = item.required(forms.line)?.split(":");
   if (!parts) return undefined;
+
   const [source = "", target = "", flags, extra] = parts.length === 1 ? ["", ...parts] : parts;
   const options = flags?.split(",") ?? [];
-  if (!containerPath[0].test(target) || extra !== undefined || (parts.length > 1 && source === ""))
+
+  if (!containerPath[0].test(target) || extra !== undefined || (parts.length > 1 && source === "")) {
     return item.refuse("must be [SOURCE:]TARGET[:OPTIONS], with an absolute target");
+  }
+
   const unknown = options.find((option) => !shortOptions.includes(option));
   if (unknown !== undefined) item.warn(`has the unknown option ${unknown}, which is ignored as in Compose`);
+
   return {
     type: /^[./~]/.test(source) ? "bind" : "volume",
     source,
@@ -74,6 +79,7 @@ function parseLong(item: Value): Parsed | undefined {
   const path: Form = [/^[^:\p{Cc}]+$/u, "a name or path without a colon"];
   const source = kind === "bind" ? item.get("source").required(path) : (item.get("source").text(path) ?? "");
   if (kind === undefined || target === undefined || source === undefined) return undefined;
+
   return {
     type: kind,
     source,
@@ -102,24 +108,31 @@ export function readMounts(project: Project, name: string, service: Value): Moun
     .flatMap((item) => {
       const [other = "", mode] = item.required([/^[\w.-]+(:r[ow])?$/, "SERVICE[:ro]"])?.split(":") ?? [];
       const owner = project.services.get(other);
-      if (!owner || owner.get("volumes_from").isSet)
+      if (!owner || owner.get("volumes_from").isSet) {
         return item.refuse("must name a service that has no volumes_from itself") ?? [];
+      }
+
       return readMounts(project, other, owner).map((one) => ({
         ...one,
         isReadOnly: one.isReadOnly || mode === "ro",
       }));
     });
+
   const all = [...inherited, ...ownMounts(project, name, service)];
   const mounts = [...new Map(all.map((one) => [one.target, one])).values()];
   const targets = targetsOf(service, mounts);
+
   const implied = (project.files.imageVolumes?.get(`${project.name}-${name}`) ?? [])
     .filter((target) => !targets.includes(target))
     .flatMap((target): Mount | [] => {
-      if (!containerPath[0].test(target))
+      if (!containerPath[0].test(target)) {
         return service.refuse(`has an image whose VOLUME ${JSON.stringify(target)} cannot be mounted`) ?? [];
+      }
+
       const how = { isReadOnly: false, isCopied: true, isCreated: true, options: [], entry: undefined };
       return { ...how, value: service, kind: "anonymous", source: name, target, isImplied: true };
     });
+
   return [...mounts, ...implied];
 }
 
@@ -146,21 +159,28 @@ function ownMounts({ files, findings, root }: Project, name: string, service: Va
     .flatMap((value): Mount | [] => {
       const given = value.node?.kind === "map" ? parseLong(value) : parseShort(value);
       if (!given) return [];
+
       const device = given.type === "volume" ? boundDirectoryOf(root, given.source) : undefined;
       const isRelative = device !== undefined && !device.startsWith("/");
       const parsed = isRelative
         ? { ...given, type: "bind", source: device, isBoundVolume: true as const }
         : given;
+
       const mount = { ...parsed, value, target: normalizePath(parsed.target), entry: undefined };
       if (parsed.type === "tmpfs") return { ...mount, kind: "tmpfs" };
-      if (parsed.type === "volume")
+      if (parsed.type === "volume") {
         return parsed.source === ""
           ? { ...mount, kind: "anonymous", source: name }
           : { ...mount, kind: "volume" };
+      }
+
       const source = normalizePath(parsed.source.replace(/^~(?=[^/])/, "~/"));
-      if (parsed.source.startsWith("~") && !source.startsWith("~"))
+      if (parsed.source.startsWith("~") && !source.startsWith("~")) {
         return value.refuse("leaves the home directory; write the absolute path") ?? [];
+      }
+
       if (/^[/~]/.test(parsed.source)) return { ...mount, source, kind: "machine" };
+
       return {
         ...mount,
         source,

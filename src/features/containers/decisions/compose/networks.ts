@@ -20,6 +20,7 @@ export function networkOwnerOf(
 ): string | undefined {
   const [kind, other] = service.get("network_mode").text()?.split(":") ?? [];
   if (kind !== "container") return other;
+
   return [...services].find(
     ([key, one]) => (one.get("container_name").text() ?? `${name}-${key}-1`) === other,
   )?.[0];
@@ -39,19 +40,24 @@ export function writeNetworks(
     /^(host|none|bridge|(service|container):.+)$/,
     "host, none, bridge, service:NAME or container:NAME",
   ]);
+
   if (text !== undefined) {
     const other = networkOwnerOf(whole, service);
-    if (other === undefined && text.includes(":"))
+    if (other === undefined && text.includes(":")) {
       mode.refuse(
         "names a container of another project, which may run on another machine; add its file under include",
       );
+    }
+
     if (service.get("networks").isSet) mode.refuse("cannot be combined with networks");
     if (other !== undefined && !services.has(other)) mode.refuse("names a service that does not exist");
     unit.option("Network", "network", other === undefined ? text : `${project}-${other}.container`);
     return [];
   }
+
   const given = service.get("networks").entries();
   const joined = given.length > 0 ? given : [["default", service.get("networks").get("default")] as const];
+
   const declared = new Set([
     "default",
     ...root
@@ -59,32 +65,39 @@ export function writeNetworks(
       .entries()
       .map(([key]) => key),
   ]);
+
   const names = joined.map(([key]) => networkNameOf(whole, key));
   const isEarlier = unit.generation === 1;
   const composeName = service.get("container_name").isSet ? container : `${unit.stem}-1`;
+
   for (const [index, [key, settings]] of joined.entries()) {
     if (!forms.name[0].test(key) || !declared.has(key)) settings.refuse("is not declared under networks");
     const option = (name: string, values: readonly string[]) => values.map((value) => `${name}=${value}`);
     const own = settings.check("service.networks").get("aliases").texts(hostName);
+
     // Docker also resolves NAME.NETWORK.
     const all = [...new Set([...aliases, composeName, ...own])].flatMap((one) => [
       one,
       `${one}.${names[index]}`,
     ]);
+
     const options = [
       ...option("alias", isEarlier ? own : all),
       ...option("ip", settings.get("ipv4_address").texts(address)),
       ...option("ip6", omitsIpv6(whole, key) ? [] : settings.get("ipv6_address").texts(address)),
       ...option("mac", settings.get("mac_address").texts(address)),
     ].join(",");
+
     // The variable is empty or begins with a comma, so another option has to come before it.
     const kept = settings.get("ipv4_address").isSet ? "" : `\${SAME_ADDRESS_${index}}`;
     const given = literal(options) || `interface_name=eth${index}`;
     unit.expandedOption("Network", "network", `${literal(`${project}-${key}`)}.network:${given}${kept}`);
   }
+
   unit.run("ExecStartPre", "recall_addresses", ...names);
   unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@addresses");
   unit.run("ExecStartPost", "note_addresses", container);
+
   // This option replaces the aliases of each network.
   if (isEarlier) for (const alias of aliases) unit.option("NetworkAlias", "network-alias", alias);
   return joined.map(([key]) => key);
@@ -102,39 +115,52 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   const unit = new UnitWriter(whole, `${project}-${key}`, "-network");
   const isExternal = network.get("external").boolean();
   const name = networkNameOf(whole, key);
-  if (network.get("driver").oneOf("bridge", "overlay", "macvlan") === "overlay")
+
+  if (network.get("driver").oneOf("bridge", "overlay", "macvlan") === "overlay") {
     network.get("driver").warn("is replaced by bridge, because the project runs on one machine");
+  }
+
   unit.identify("Network", key);
   unit.add("Network", "NetworkName", name);
   if (isGrouping) unit.add("Unit", "X-ComposeNetwork", name);
+
   if (isExternal && unit.generation >= 2) {
     unit.add("Unit", "X-ComposeExternal", "yes");
     for (const [option, value] of definedSettings(whole, name)) unit.add("Network", option, value);
   }
+
   // For the addresses of its containers; see recall_addresses in compose.sh.
   unit.add("Service", "RuntimeDirectory", `flotilla-compose/@${name}`);
   if (network.get("internal").boolean()) unit.add("Network", "Internal", "true");
   if (network.get("enable_ipv6").boolean()) unit.add("Network", "IPv6", "true");
+
   if (network.get("driver").text() === "macvlan") writeMacvlan(unit, network);
   else writeDriverOptions(unit, network.get("driver_opts"));
+
   if (unit.generation >= 3 && !isMacvlan(whole, key)) unit.add("Network", "Options", NOT_ISOLATED);
   const ipam = network.get("ipam").check("network.ipam");
   ipam.get("driver").oneOf("default");
+
   for (const config of ipam.get("config").items()) {
     const subnet = config.check("network.ipam.config").get("subnet").required(address);
     if (subnet?.includes(":") && omitsIpv6(whole, key)) continue;
+
     unit.add("Network", "Subnet", subnet);
     unit.add("Network", "Gateway", config.get("gateway").text(address));
     unit.add("Network", "IPRange", config.get("ip_range").text(address));
   }
+
   for (const [label, value] of network.get("labels").entries()) {
     const scalar = value.scalar();
     const text = scalar && unit.generation >= 3 ? unit.protect(scalar) : literal(scalar?.text ?? "");
     unit.add("Network", "Label", quote(`${literal(label)}=${text}`));
   }
+
   // Quadlet keeps a network that exists, so changed settings would never take effect.
-  if (!isExternal && !network.get("name").isSet)
+  if (!isExternal && !network.get("name").isSet) {
     unit.add("Service", "ExecStopPost", `-podman network rm ${name}`);
+  }
+
   // While no container uses it, it could otherwise move away, and the next one could not be added.
   unit.add("X-Fleet", "MachineOf", `${project}.service`);
   return unit.finish(`${unit.stem}.network`);
@@ -151,11 +177,16 @@ function writeMacvlan(unit: UnitWriter, network: Value): void {
   const options = network.get("driver_opts");
   unit.add("Network", "Driver", "macvlan");
   unit.add("Network", "Options", `parent=${options.get("parent").required(forms.name)}`);
-  for (const [key, value] of options.entries())
+
+  for (const [key, value] of options.entries()) {
     if (key === "macvlan_mode") unit.add("Network", "Options", `mode=${value.required(forms.name)}`);
     else if (key !== "parent") value.warn("is ignored: it applies to Docker's driver");
-  if (!network.get("ipam").get("config").isSet)
+  }
+
+  if (!network.get("ipam").get("config").isSet) {
     network.get("ipam").refuse("must have config, with the subnet of the parent");
+  }
+
   network.warn(
     "needs its parent interface on every machine, and neither resolves names nor publishes ports; give each container an ipv4_address, and also the default network",
   );
@@ -171,12 +202,15 @@ const driverOptionRemedies = new Map([
 function writeDriverOptions(unit: UnitWriter, options: Value): void {
   for (const [key, value] of options.entries()) {
     const name = key.replace("com.docker.network.", "");
-    if (name === "driver.mtu")
+    if (name === "driver.mtu") {
       for (const mtu of value.texts(forms.count)) unit.add("Network", "Options", `mtu=${mtu}`);
-    else if (name === "bridge.name")
-      for (const bridge of value.texts([/^[\w.-]{1,15}$/, "the name of an interface"]))
+    } else if (name === "bridge.name") {
+      for (const bridge of value.texts([/^[\w.-]{1,15}$/, "the name of an interface"])) {
         unit.add("Network", "PodmanArgs", `--interface-name=${bridge}`);
-    else value.warn(`is ignored: ${driverOptionRemedies.get(name) ?? "it applies to Docker's driver"}`);
+      }
+    } else {
+      value.warn(`is ignored: ${driverOptionRemedies.get(name) ?? "it applies to Docker's driver"}`);
+    }
   }
 }
 
@@ -193,6 +227,7 @@ const shortPort = /^(?:(?:(\[[\da-f:.]+\]|[\da-f:.]*):)?([\d-]*):)?([\d-]+)(?:\/
 
 function portText(item: Value): string {
   if (item.node?.kind !== "map") return item.text() ?? "";
+
   const ip = item.check("service.ports").get("host_ip").text() ?? "";
   const [published = "", protocol = "tcp"] = [item.get("published").text(), item.get("protocol").text()];
   return `${ip}:${published}:${item.get("target").text()}/${protocol}`;
@@ -233,46 +268,62 @@ export function writePorts(unit: UnitWriter, { root, services }: Project, servic
     .get("address")
     .texts()
     .map((text) => parseAddress(text)?.ip);
+
   const hook = parseAddressHook(root.get("x-flotilla").get("address_hook").text() ?? "");
   const isPinned = root.get("x-flotilla").get("machine").isSet;
   const isHost = service.get("network_mode").text() === "host";
   if (isHost && service.get("ports").isSet) service.get("ports").warn("is ignored with network_mode: host");
+
   if (
     !isPinned &&
     service.get("ports").items().length > 0 &&
     ![service, ...services.values()].some(isReachable)
-  )
+  ) {
     service
       .get("ports")
       .warn(
         "is bound to loopback, like all ports of the project, so only its current machine can connect; add routes in x-flotilla, or remove the address",
       );
+  }
+
   return (isHost ? [] : service.get("ports").items()).flatMap((item): Published[] => {
     const [, ip = "", given = "", inside = "", kind = "tcp"] = shortPort.exec(portText(item)) ?? [];
     const choice = rangeOf(given);
     const isChoice = choice !== undefined && choice.count > 1 && rangeOf(inside)?.count === 1;
-    if (isChoice)
+
+    if (isChoice) {
       item.warn(`publishes ${choice.first}, whereas Docker takes any free port of the range; write one port`);
+    }
+
     const outside = isChoice ? String(choice.first) : given.replace(/^0$/, "");
     const [from, to] = [rangeOf(outside), rangeOf(inside)];
-    if (!to || (outside !== "" && from?.count !== to.count))
+    if (!to || (outside !== "" && from?.count !== to.count)) {
       return item.refuse("must be [[ADDRESS:]PORT:]PORT[/udp], where ranges have the same length") ?? [];
+    }
+
     const protocol = kind.toLowerCase();
     const suffix = protocol === "udp" ? "/udp" : "";
     const bound = /^[^[].*:|^:/.test(ip) ? `[${ip}]` : ip;
     const prefix = bound === "" ? outside && `${outside}:` : `${bound}:${outside}:`;
+
     unit.add("Container", "PublishPort", `${prefix}${inside}${suffix}`);
     const isVirtual = virtual.includes(ip.replace(/[[\]]/g, ""));
-    if (!isPinned && !isVirtual && !/^(|0\.0\.0\.0|127\..*|\[::1?\])$/.test(bound))
+    if (!isPinned && !isVirtual && !/^(|0\.0\.0\.0|127\..*|\[::1?\])$/.test(bound)) {
       item.warn("is bound to an address that other machines may lack after a failover; remove the address");
-    if (isVirtual && isTranslated(hook))
+    }
+
+    if (isVirtual && isTranslated(hook)) {
       item.warn(
         "is bound to an address that the provider translates, so it gets no clients; remove the address",
       );
-    if (outside === "53" && /^(|0\.0\.0\.0)$/.test(bound))
+    }
+
+    if (outside === "53" && /^(|0\.0\.0\.0)$/.test(bound)) {
       item.warn(
         "collides with Podman's DNS server on port 53; set x-flotilla.address, and put that address before the port",
       );
+    }
+
     // The cluster publishes a Port= at the machine's address.
     const isReserved = from !== undefined && !isLoopback(ip);
     const ports = Array.from({ length: Math.min(to.count, RESERVED_MAX) }, (_, index) => {
@@ -280,6 +331,7 @@ export function writePorts(unit: UnitWriter, { root, services }: Project, servic
       if (isReserved) unit.add("X-Flotilla", "Port", `${protocol}-${port}:${port}${suffix}`);
       return { port, target, isRoutable: isReserved && !isVirtual };
     });
+
     return protocol === "tcp" ? ports : [];
   });
 }

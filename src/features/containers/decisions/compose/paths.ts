@@ -17,19 +17,23 @@ const pathKeys =
 export function rebase(node: Node, directory: string, key = ""): Node {
   if (directory === "." || node.kind === "null") return node;
   if (node.kind === "list") return { ...node, items: node.items.map((one) => rebase(one, directory, key)) };
+
   const isMount = /^\/services\/[^/]+\/volumes$/.test(key);
   if (node.kind === "map") {
     const type = node.entries.get("type");
     if (isMount && (type?.kind !== "text" || type.text !== "bind")) return node;
+
     const entries = new Map(
       [...node.entries].map(([name, one]) => [name, rebase(one, directory, `${key}/${name}`)]),
     );
     return { ...node, entries };
   }
+
   const isRelative = isMount
     ? node.text.startsWith(".")
     : pathKeys.test(key) && !/^([/~]|[\w-]+:|git@|$)/.test(node.text);
   if (!isRelative || /^\$\{?PWD\b/.test(node.written)) return node;
+
   const text = isMount
     ? `${directory}/${node.text}`.replace(/^(?!\/)/, "./")
     : posix.join(directory, node.text);
@@ -58,14 +62,17 @@ export interface RelocatedFiles extends ProjectFiles {
 export function relocate(files: ProjectFiles, directory: string, findings: Findings): RelocatedFiles {
   const locate = (path: string): string => {
     if (directory === "." || path === "restic.env" || path === "auth.json") return path;
+
     const proper = pathFrom(directory, path);
     if (exists(files, proper) || !exists(files, path)) return proper;
+
     findings.warn(
       { at: files.label(path) },
       `this is used in place of ${files.label(proper)}, which was not found`,
     );
     return path;
   };
+
   return {
     ...files,
     locate,

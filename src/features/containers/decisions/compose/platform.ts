@@ -33,6 +33,7 @@ export function choosePlatform(
   const platform = machines.find(({ id }) => id === home)?.platform ?? commonest;
   const others = describeOthers(machines, [platform]);
   const warning = `the images are built for ${platform}, so the project cannot run on ${others}; select machines of one kind with x-flotilla.metadata`;
+
   return { platform, warning: others && warning };
 }
 
@@ -48,6 +49,7 @@ const RUNS_ON: Readonly<Record<string, string>> = {
 export function emulationWarning(machines: readonly MachinePlatform[], wanted: string): string | undefined {
   const [, processor] = wanted.split("/");
   if (processor === undefined) return undefined;
+
   const able = [processor, RUNS_ON[processor] ?? processor].map((name) => `linux/${name}`);
   const others = describeOthers(machines, able);
   return (

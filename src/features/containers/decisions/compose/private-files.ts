@@ -15,22 +15,27 @@ export function staysPrivate(
   isInDataset: boolean,
 ): boolean {
   if (!entry?.isPrivate) return false;
+
   const showsIt = (one: Mount): boolean => one.kind === "project" && isWithin(source, one.source);
   const names = isInDataset ? [...allMounts].flatMap(([key, all]) => (all.some(showsIt) ? key : [])) : [name];
   const users = names
     .flatMap((key) => project.services.get(key)?.get("user").text()?.split(":")[0] ?? [])
     .filter((user) => user !== "0" && user !== "root");
+
   const obstacle = names.some((key) => generationOf(project, `${project.name}-${key}`) < 3)
     ? rerenderAdvice
     : new Set(users).size > 1 && "services with different users mount it, so give each its own file";
-  if (obstacle)
+
+  if (obstacle) {
     value.warn(
       `lets every user of the container read the private file ./${source}, which some programs refuse; ${obstacle}`,
     );
-  else if (!service.get("user").isSet)
+  } else if (!service.get("user").isSet) {
     value.warn(
       `gives the private file ./${source} to the image's user; if the program switches to another one and cannot read it, set user, or run chmod o+r on the file`,
     );
+  }
+
   return !obstacle;
 }
 
@@ -38,11 +43,13 @@ export function staysPrivate(
 export function ownerArguments({ project, service, image }: StorageContext): string[] {
   const user = service.get("user").text();
   if (user) return [`--image=${image}`, literal(user)];
+
   const lists = (key: string, pattern: RegExp): boolean =>
     service
       .get(key)
       .texts()
       .some((one) => pattern.test(one));
+
   // Such a container stays root, and cannot read the files of other users.
   const staysRoot = lists("cap_drop", /^ALL$/i) && !lists("cap_add", /SETUID$/i);
   const finalUid = staysRoot

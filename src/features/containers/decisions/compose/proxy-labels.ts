@@ -12,8 +12,10 @@ import type { Value } from "./values.ts";
 /** The name of a middleware does not tell what it does, so each counts. */
 const protectingLabel =
   /^traefik\..*(\.middlewares$|\.tls\.options$|\.(basic|digest|forward)?auth\.|(white|allow)list)|^caddy.*(auth|import|_ip)|^swag_auth/i;
+
 const ruleLabel = /^traefik\.(http\.routers\.[^.]+|(.+\.)?frontend)\.rule$/i;
 const portLabel = /^traefik\.(http\.services\.[^.]+\.loadbalancer\.server\.)?port$/i;
+
 /** A rule with one of these admits fewer requests than a route can. */
 const restriction = /!|\b(ClientIP|Header\w*|Method|Query\w*|Path|PathRegexp) *[(:]/;
 
@@ -28,6 +30,7 @@ function routesOf(rule: string): string[] {
       [...part.matchAll(new RegExp(`(?<![!\\w])${matcher}[(:]([^);]*)`, "g"))]
         .flatMap(([, list]) => wordsOf(list))
         .slice(0, 100);
+
     const prefixes = valuesOf("PathPrefix");
     return valuesOf("Host").flatMap((host) =>
       prefixes.length > 0 ? prefixes.map((path) => host + path) : host,
@@ -47,30 +50,41 @@ export function warnOfProxySettings(
     .get("labels")
     .entries()
     .filter(([name]) => !isDisabled || !name.startsWith("traefik."));
+
   const texts = (pattern: RegExp): string[] =>
     labels.flatMap(([name, value]) => (pattern.test(name) ? (value.text() ?? []) : []));
+
   const variable = (name: string): string | undefined => environment.get(name)?.text;
 
   const unprotected =
     "has no effect, so routes and published ports admit everyone; if it protects the site, put those on a proxy service that has the same check in its configuration file";
-  for (const [name, value] of labels)
-    if (protectingLabel.test(name) || (ruleLabel.test(name) && restriction.test(value.text() ?? "")))
+
+  for (const [name, value] of labels) {
+    if (protectingLabel.test(name) || (ruleLabel.test(name) && restriction.test(value.text() ?? ""))) {
       value.warn(unprotected);
+    }
+  }
+
   if (variable("NETWORK_ACCESS") === "internal") service.warn(`sets NETWORK_ACCESS, which ${unprotected}`);
-  for (const [name, value] of labels)
-    if (/^traefik\.(tcp|udp)\.routers\.[^.]+\.entrypoints$/i.test(name))
+  for (const [name, value] of labels) {
+    if (/^traefik\.(tcp|udp)\.routers\.[^.]+\.entrypoints$/i.test(name)) {
       value.warn("has no effect; publish the port under ports");
+    }
+  }
 
   const found = [
     ...texts(ruleLabel).flatMap(routesOf),
     ...texts(/^caddy(_\d+)?$/).flatMap((text) => wordsOf(text.replaceAll("https://", ""))),
     ...wordsOf(variable("VIRTUAL_HOST")).map((host) => host + (variable("VIRTUAL_PATH") ?? "")),
   ];
+
   const isProxied = found.length + texts(ruleLabel).length + texts(/^traefik\.enable$/).length > 0;
   if (!isProxied || service.get("x-flotilla").get("routes").isSet) return;
+
   const routes = new Set(
     found.map((one) => one.replace(/\/$/, "")).filter((one) => route[0].test(one) && !/\.(\/|$)/.test(one)),
   );
+
   const port = [
     ...texts(portLabel),
     ...texts(/^caddy.*reverse_proxy$/).map((text) => /upstreams\D*(\d+)/.exec(text)?.[1]),
@@ -80,9 +94,11 @@ export function warnOfProxySettings(
   ]
     .map(Number)
     .find((one) => one > 0);
+
   const target = port ?? 80;
   const occupied = [...project.services].flatMap(([name, one]) => (publishesProxyPort(one) ? name : []));
   const remedy = whyUnroutable(project, service);
+
   service.warn(
     [
       `has ${variable("VIRTUAL_HOST") ? "VIRTUAL_HOST" : "labels for a proxy"}, which no proxy can read here; add `,

@@ -9,12 +9,14 @@ const escapes: Readonly<Record<string, string>> = { "\n": "\\n", "\t": "\\t", "\
 /** One word for an option that Quadlet or systemd splits. Specifiers and variables in it are still expanded. */
 export function quote(word: string): string {
   if (/^[\w@%+=:,./${}-]+$/.test(word)) return word;
+
   const escaped = word
     .replace(/[\\"]/g, "\\$&")
     .replace(
       /[\0-\x1f\x7f]/g,
       (one) => escapes[one] ?? `\\x${one.charCodeAt(0).toString(16).padStart(2, "0")}`,
     );
+
   return `"${escaped}"`;
 }
 
@@ -40,19 +42,24 @@ export function splitCommand(text: string): SplitCommand | undefined {
   let word: string | undefined;
   let end = 0;
   const parts = /([ \t\r\n]+|$)|([;&|<>])|'([^']*)'|"((?:[^"\\]|\\.)*)"|\\.|`[^`]*`|\$\([^()]*\)|[^'"\\]/gsy;
+
   for (const [whole, space, operator, single, double] of text.matchAll(parts)) {
     end += whole.length;
     if (whole === "\\\n") continue;
+
     if (space === undefined && operator === undefined) {
       word =
         (word ?? "") +
         (single ?? (double ?? whole).replace(/\\(.)/gs, (_, one: string) => unescaped[one] ?? one));
       continue;
     }
+
     const isDescriptor = operator === ">" && /^\d+$/.test(word ?? "");
     if (word !== undefined && !isDescriptor) words.push(word);
     if (operator !== undefined) return { words, operator };
+
     word = undefined;
   }
+
   return end < text.length ? undefined : { words, operator: undefined };
 }

@@ -10,6 +10,8 @@ export const resolverAdvice =
 export function warnOfResolver(node: Node | undefined, name: string, findings: Findings): void {
   if (node?.kind === "text" && namesResolver(node.text)) findings.warn(node, `${name} ${resolverAdvice}`);
   if (node?.kind === "list") for (const item of node.items) warnOfResolver(item, name, findings);
-  if (node?.kind === "map")
+
+  if (node?.kind === "map") {
     for (const [key, one] of node.entries) warnOfResolver(one, `${name}.${key}`, findings);
+  }
 }

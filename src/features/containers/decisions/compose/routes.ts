@@ -28,6 +28,7 @@ function privatePortFor({ name, services, files }: Project, stem: string): numbe
     const port = new RegExp(`^Port=${privatePortName}:(\\d+)$`, "m").exec(text)?.[1];
     if (port) ports.set(unit.replace(/@?\.service$/, ""), Number(port));
   }
+
   const { first, count } = PRIVATE_PORTS;
   for (const one of [...services.keys()].map((key) => `${name}-${key}`).filter((one) => !ports.has(one))) {
     const taken = new Set(ports.values());
@@ -35,6 +36,7 @@ function privatePortFor({ name, services, files }: Project, stem: string): numbe
     while (taken.has(port)) port++;
     ports.set(one, port);
   }
+
   return ports.get(stem) ?? first;
 }
 
@@ -42,12 +44,15 @@ function privatePortFor({ name, services, files }: Project, stem: string): numbe
 export function whyUnroutable(project: Project, service: Value): string | undefined {
   const owner = networkOwnerOf(project, service);
   if (owner !== undefined) return `put the routes on ${owner}, whose network it uses`;
+
   const mode = service.get("network_mode").text();
   if (mode !== undefined) return mode === "none" ? "remove network_mode: none" : undefined;
+
   const keys = service
     .get("networks")
     .entries()
     .map(([key]) => key);
+
   const isInternal = (key: string) => project.root.get("networks").get(key).get("internal").boolean();
   return (keys.length > 0 ? keys : ["default"]).every(isInternal)
     ? "add a network that is not internal"
@@ -65,24 +70,33 @@ export function writeRoutes(
   const [routes, chosen] = [extension.get("routes"), extension.get("port")];
   const hosts = routes.texts(route);
   const wanted = chosen.count();
+
   if (hosts.length === 0) return chosen.isSet ? chosen.warn("is ignored without routes") : undefined;
+
   const routable = ports.filter(({ isRoutable }) => isRoutable);
   const target = wanted ?? (routable[0] ?? ports[0])?.target ?? exposedPorts(service)[0];
-  if (!target || target > 65_535)
+  if (!target || target > 65_535) {
     return routes.refuse("needs the port on which the service listens: add port: 80, for example");
+  }
+
   const isHost = service.get("network_mode").text() === "host";
   const port = isHost ? target : routable.find((one) => one.target === target)?.port;
   if (isHost) unit.add("X-Flotilla", "Port", `tcp-${port}:${port}`);
+
   if (port === undefined) {
     const remedy = whyUnroutable(project, service);
     if (remedy) return routes.refuse(`cannot reach the service: ${remedy}`);
+
     const own = privatePortFor(project, unit.stem);
     unit.add("Container", "PublishPort", `127.0.0.1:${own}:${target}`);
     unit.add("X-Flotilla", "Port", `${privatePortName}:${own}`);
-  } else if (isProxyPort(port))
+  } else if (isProxyPort(port)) {
     routes.warn(
       `leads to port ${port}, which the proxy occupies on its machines; ${isHost ? "use another port" : "remove it from ports"}`,
     );
-  for (const host of hosts)
+  }
+
+  for (const host of hosts) {
     unit.add("X-Flotilla", "Route", `${host}=${port === undefined ? privatePortName : `tcp-${port}`}`);
+  }
 }

@@ -14,11 +14,15 @@ import { parseEnvironment, parseRawEnvironment } from "./variables.ts";
 function wordsOf(value: Value): Text[] {
   const { node } = value;
   if (node?.kind !== "text") return value.items().flatMap((item) => item.scalar() ?? []);
+
   const written = new Set(splitCommand(node.written.replaceAll("$$", () => "$"))?.words);
   const { words = [], operator } =
     splitCommand(node.text) ?? value.refuse("has a quote that is not closed") ?? {};
-  if (operator)
+
+  if (operator) {
     value.warn(`ends at the unquoted ${operator}, as in Compose; quote it, or run the command with sh -c`);
+  }
+
   return words.map((word) => textNode(node.at, word, written.has(word) ? literalDollars(word) : ""));
 }
 
@@ -49,6 +53,7 @@ export function hookCommands(
   return hooks.items().map((hook) => {
     const words = quotedWords(unit, hook.check("service.post_start").get("command"));
     if (words.length === 0) hook.get("command").refuse("is required");
+
     const flags = [
       ...hook
         .get("user")
@@ -67,6 +72,7 @@ export function hookCommands(
           return text === undefined ? [] : `--env=${unit.hide(`${name}=${text}`)}`;
         }),
     ];
+
     return ["podman", "exec", ...flags.map(quote), container, ...words].join(" ");
   });
 }
@@ -74,14 +80,18 @@ export function hookCommands(
 export function writeCommand(unit: UnitWriter, service: Value): void {
   const entrypoint = service.get("entrypoint");
   const program = wordsOf(entrypoint);
-  if (entrypoint.isSet)
+  if (entrypoint.isSet) {
     unit.expandedOption("Entrypoint", "entrypoint", program.length > 0 ? unit.protect(jsonOf(program)) : "");
+  }
+
   const words = quotedWords(unit, service.get("command"));
-  if (words.length > 0) unit.add("Container", "Exec", words.join(" "));
-  else if (service.get("command").isSet && !entrypoint.isSet)
+  if (words.length > 0) {
+    unit.add("Container", "Exec", words.join(" "));
+  } else if (service.get("command").isSet && !entrypoint.isSet) {
     service
       .get("command")
       .warn("is empty, so the image's command runs; to prevent that, also set entrypoint");
+  }
 }
 
 export function environmentOf(project: Project, service: Value): Map<string, Text> {
@@ -91,21 +101,27 @@ export function environmentOf(project: Project, service: Value): Map<string, Tex
     const isShort = item.node?.kind === "text";
     const path = (isShort ? item : item.check("service.env_file").get("path")).required(forms.line);
     if (path === undefined) continue;
+
     const text = readSource(project, path, item);
-    if (text === undefined && (isShort || item.get("required").boolean() !== false))
+    if (text === undefined && (isShort || item.get("required").boolean() !== false)) {
       item.miss(`names ${files.label(path)}, which does not exist`);
+    }
+
     const source = { ...project, lookup: (name: string) => lookup(name) ?? variables.get(name)?.text };
     const read =
       !isShort && item.get("format").oneOf("raw")
         ? parseRawEnvironment(text ?? "", files.label(path), lookup)
         : parseEnvironment(text ?? "", files.label(path), source);
+
     for (const [name, value] of read) variables.set(name, value);
   }
+
   for (const [name, value] of service.get("environment").entries()) {
     const text = value.isSet ? value.scalar()?.text : lookup(name);
     if (text === undefined) variables.delete(name);
     else variables.set(name, textNode(value.at, text));
   }
+
   return variables;
 }
 
@@ -122,16 +138,19 @@ export function writeEnvironment(
   for (const [name, value] of environment) {
     warnOfResolver(value, `${service.name}.environment.${name}`, project.findings);
     const line = `${name}=${value.text}`;
-    if (!/^[^\s#=\0][^\s=\0]*$/.test(name) || line.includes("\0"))
+    if (!/^[^\s#=\0][^\s=\0]*$/.test(name) || line.includes("\0")) {
       project.findings.refuse(value, `${service.name} has an invalid environment variable; write NAME=VALUE`);
-    else if (!/[\r\n]/.test(line) && Buffer.byteLength(line) < LINE_BYTES_MAX) lines += `${line}\n`;
-    else if (/^[A-Za-z_]\w*$/.test(name)) {
+    } else if (!/[\r\n]/.test(line) && Buffer.byteLength(line) < LINE_BYTES_MAX) {
+      lines += `${line}\n`;
+    } else if (/^[A-Za-z_]\w*$/.test(name)) {
       // Podman's file has no syntax for these, so it takes them from its own environment.
       multiline += environmentLine(name, value.text);
       unit.option(undefined, "env", name);
-    } else
+    } else {
       project.findings.refuse(value, `${name} has several lines, so its name must be letters, digits and _`);
+    }
   }
+
   if (lines !== "") unit.add("Container", "EnvironmentFile", unit.attach("env", lines));
   if (multiline !== "") unit.add("Service", "EnvironmentFile", unit.attach("multiline", multiline));
 }
@@ -144,16 +163,20 @@ function testOf(check: Value): Text | "none" | undefined {
   const test = check.get("test");
   if (check.get("disable").boolean()) return "none";
   if (!test.node) return undefined;
+
   const shell = textNode(test.at, "CMD-SHELL");
   const [kind, ...words] = test.node.kind === "text" ? [shell, test.node] : wordsOf(test);
   const [first] = words;
   if (kind?.text === "NONE") return "none";
-  if (!first || (kind?.text !== "CMD" && kind?.text !== "CMD-SHELL"))
+  if (!first || (kind?.text !== "CMD" && kind?.text !== "CMD-SHELL")) {
     return test.refuse("must begin with CMD, CMD-SHELL or NONE, followed by the command");
+  }
+
   if (kind.text === "CMD-SHELL") {
     const joined = (key: "text" | "written"): string => words.map((word) => word[key]).join(" ");
     return jsonOf([shell, textNode(test.at, joined("text"), joined("written"))]);
   }
+
   // Podman would give a list of one word to a shell, which the image may lack.
   return words.length > 1 ? jsonOf(words) : textNode(test.at, `CMD ${first.text}`, `CMD ${first.written}`);
 }
@@ -175,28 +198,35 @@ export function writeHealth(
     if (isAwaited) check.refuse("is disabled, but another service waits for service_healthy");
     return unit.add("Container", "HealthCmd", "none");
   }
-  if (test === undefined && !isAwaited)
+
+  if (test === undefined && !isAwaited) {
     return check.isSet ? check.warn("has no test, so the cluster does not check the container") : undefined;
+  }
+
   const intervalMs = check.get("interval").duration() || 30_000;
   const timeoutMs = check.get("timeout").duration() || 30_000;
   const retries = check.get("retries").count() || 3;
+
   // Docker also tolerates `retries` failures after the start period. The cluster repeats a failed check every second.
   const startMs = clamp(
     (check.get("start_period").duration() ?? 0) + retries * intervalMs,
     30_000,
     3_600_000,
   );
+
   if (test) {
     unit.expandedOption("HealthCmd", "health-cmd", unit.protect(test));
     unit.add("Container", "HealthInterval", "disable");
     unit.add("Container", "HealthTimeout", span(Math.max(1_000, timeoutMs)));
   }
+
   unit.add("X-Flotilla", "HealthCheck", `exec:podman healthcheck run ${container}`);
   unit.add("X-Flotilla", "HealthInterval", span(clamp(intervalMs, 1_000, 3_600_000)));
   unit.add("X-Flotilla", "HealthTimeout", span(clamp(timeoutMs + 5_000, 0, 60_000)));
   unit.add("X-Flotilla", "HealthRetries", clamp(retries, 1, 99));
   unit.add("X-Flotilla", "HealthStartPeriod", span(startMs));
   if (!isAwaited) return;
+
   unit.run(
     "ExecStartPost",
     "await_health",
@@ -223,6 +253,7 @@ function restartOf(service: Value): Restart {
     const attempts = condition === "on-failure" ? given.get("max_attempts").text(forms.count) : undefined;
     return { restart, policy: condition === "any" ? "always" : condition, attempts };
   }
+
   const restart = service.get("restart");
   const policies = /^(no|none|false|always|unless-stopped|on-failure(:\d{1,6})?)$/;
   const [policy, attempts] =
@@ -237,26 +268,37 @@ export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean)
   const signal = service.get("stop_signal").text([/^[A-Za-z\d+-]+$/, "a signal such as SIGINT"]);
   const graceMs = service.get("stop_grace_period").duration();
   const graceS = graceMs === undefined ? undefined : Math.ceil(graceMs / 1_000);
+
   unit.option("StopSignal", "stop-signal", signal);
   unit.add("Container", "StopTimeout", graceS);
+
   // The stop may first have to wait a minute for a snapshot.
   if (graceS !== undefined) unit.add("Service", "TimeoutStopSec", Math.max(70, graceS + 30));
   unit.add("Service", "TimeoutStartSec", isEarlier && !isJob ? "2h" : "infinity");
+
   const update = service.get("deploy").get("update_config").check("service.deploy.update_config");
   const [monitor, action] = [update.get("monitor"), update.get("failure_action")];
-  if (action.isSet && !["rollback", "pause", "continue"].includes(action.text() ?? ""))
+  if (action.isSet && !["rollback", "pause", "continue"].includes(action.text() ?? "")) {
     action.warn("is ignored; write rollback or pause");
-  else if (action.isSet && isEarlier) action.warn("is ignored until apply --rerender");
-  else if (action.isSet && action.text() !== "rollback") unit.add("X-Flotilla", "AutoRollback", "no");
-  else unit.add("Unit", "X-ComposeFailureAction", action.text());
+  } else if (action.isSet && isEarlier) {
+    action.warn("is ignored until apply --rerender");
+  } else if (action.isSet && action.text() !== "rollback") {
+    unit.add("X-Flotilla", "AutoRollback", "no");
+  } else {
+    unit.add("Unit", "X-ComposeFailureAction", action.text());
+  }
+
   // A container is active before its program has begun, so the cluster's default of a second would accept most crashes.
   const monitorMs = monitor.duration() ?? (isJob ? undefined : 5_000);
   if (monitorMs !== undefined && monitorMs > 3_600_000) monitor.refuse("must be at most 1h");
   unit.add("X-Flotilla", "MinHealthyTime", monitorMs === undefined ? undefined : span(monitorMs));
+
   const isAlways = policy === "always" || policy === "unless-stopped";
   if (isJob) {
-    if (isAlways)
+    if (isAlways) {
       restart.refuse("must be no or on-failure, because another service waits for its completion");
+    }
+
     unit.add("Service", "Type", "oneshot");
     unit.add("Service", "RemainAfterExit", "yes");
   } else {
@@ -269,11 +311,14 @@ export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean)
     } else {
       // Status 0 completes the service. Its unit stays active, so its dependants can start, and it does not run twice.
       unit.add("Service", "RemainAfterExit", "yes");
+
       // With SuccessExitStatus=, a container that was killed would count as completed too.
       unit.run("ExecStopPost", "accept_stop", "%n", ...statuses);
     }
   }
+
   if (!isAlways && policy !== "on-failure") return;
+
   unit.add("Service", "Restart", isAlways ? "always" : "on-failure");
   unit.add("Service", "RestartSec", 1);
   unit.add("Unit", "StartLimitIntervalSec", Number(attempts) ? "1h" : 0);

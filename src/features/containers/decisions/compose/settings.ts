@@ -56,6 +56,7 @@ const limits: readonly Setting[] = [
 /** The machine decides whether they apply, because its kernel may have no memory controller. */
 function writeMemoryOptions(unit: UnitWriter, options: readonly string[]): void {
   if (options.length === 0) return;
+
   unit.run("ExecStartPre", "memory_options", ...options);
   unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@memory");
   unit.add("Container", "PodmanArgs", "$MEMORY_OPTIONS");
@@ -63,42 +64,54 @@ function writeMemoryOptions(unit: UnitWriter, options: readonly string[]): void 
 
 export function writeSettings(unit: UnitWriter, service: Value): void {
   const memoryOptions: string[] = [];
+
   const set = (key: string | undefined, flag: string, value: string | undefined): void => {
     if (unit.generation < 3 || !flag.startsWith("memory")) unit.option(key, flag, value);
     else if (value !== undefined) memoryOptions.push(`--${flag}=${value}`);
   };
+
   for (const [key, quadlet, flag, form] of singles) set(quadlet, flag, service.get(key).text(form));
-  for (const [key, quadlet, flag, form] of lists)
-    for (const item of service.get(key).oneOrMore())
+  for (const [key, quadlet, flag, form] of lists) {
+    for (const item of service.get(key).oneOrMore()) {
       unit.option(
         quadlet,
         flag,
         key === "devices" && item.node?.kind === "map" ? deviceOf(item) : item.text(form),
       );
+    }
+  }
+
   // Any other runtime is a sandbox or another platform.
-  if (service.get("runtime").oneOf("runc", "crun", "nvidia") === "nvidia")
+  if (service.get("runtime").oneOf("runc", "crun", "nvidia") === "nvidia") {
     service.get("runtime").warn(`is ignored: ${gpuAdvice}`);
+  }
+
   if (service.get("init").boolean()) unit.add("Container", "RunInit", "true");
   if (service.get("read_only").boolean()) unit.add("Container", "ReadOnly", "true");
+
   for (const [key, flag] of Object.entries({
     privileged: "privileged",
     tty: "tty",
     stdin_open: "interactive",
-  }))
+  })) {
     if (service.get(key).boolean()) unit.add("Container", "PodmanArgs", `--${flag}`);
+  }
 
   const deploy = service.get("deploy");
   const resources = deploy
     .check("service.deploy", { placement: placementAdvice(deploy.get("placement")) })
     .get("resources");
+
   const given = resources.check("service.deploy.resources").get("limits");
   given.check("service.deploy.resources.limits");
   for (const [key, quadlet, flag, form] of limits) set(quadlet, flag, given.get(key).text(form));
+
   if (unit.generation >= 3 && !service.get("pids_limit").isSet && !given.get("pids").isSet) {
     unit.run("ExecStartPre", "lift_task_limit");
     unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@tasks");
     unit.add("Container", "PodmanArgs", "$TASK_LIMIT");
   }
+
   const reserved = resources.get("reservations").check("service.deploy.resources.reservations");
   set(undefined, "memory-reservation", reserved.get("memory").text(forms.size));
   writeMemoryOptions(unit, memoryOptions);
@@ -108,22 +121,30 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
   writePairs(unit, "Sysctl", service.get("sysctls"));
   writeHosts(unit, service.get("extra_hosts"));
   writeUlimits(unit, service.get("ulimits"));
+
   const security = service.get("security_opt").items();
   const isUnconfined =
     service.get("privileged").boolean() ||
     security.some((item) => /^apparmor[:=]unconfined$/.test(item.text() ?? ""));
+
   for (const item of security) {
     const option = item.text(forms.word)?.replace(/^([\w-]+):/, "$1=");
-    if (!isUnconfined && /^no-new-privileges(=(true|1))?$/i.test(option ?? ""))
+    if (!isUnconfined && /^no-new-privileges(=(true|1))?$/i.test(option ?? "")) {
       item.warn(
         "has no-new-privileges, with which AppArmor on Debian 13 blocks signals between the container's processes, as PostgreSQL and nginx need them; remove it, or add apparmor=unconfined",
       );
-    if (/^seccomp=(?!unconfined$|\/)/.test(option ?? ""))
+    }
+
+    if (/^seccomp=(?!unconfined$|\/)/.test(option ?? "")) {
       item.refuse("must name a profile by its absolute path");
+    }
+
     unit.option(undefined, "security-opt", option?.replace("systempaths=unconfined", "unmask=ALL"));
   }
+
   const platform = service.get("platform").text([/^linux(\/\w+)*$/, "a Linux platform"]);
   unit.option(undefined, "platform", platform);
+
   // The project's script may be the first to pull the image.
   unit.add("Service", "Environment", platform && `IMAGE_PLATFORM=${platform}`);
 }

@@ -45,13 +45,18 @@ export function shareMounts(
   const obstacle = isReplicated
     ? "replicas get the release's copy, so run the service once"
     : unit.generation < 3 && rerenderAdvice;
+
   return mounts.flatMap((mount) => {
     if (mount.kind !== "project" || !mount.isReadOnly) return mount;
+
     const writer = writerOf(writers, mount);
     const parts = writer ? [] : writableParts(mount, writers, targets);
     if (!obstacle) return [{ ...mount, writer }, ...parts];
-    for (const { source } of writer && isFile(mount) && !mount.location ? [mount] : parts)
+
+    for (const { source } of writer && isFile(mount) && !mount.location ? [mount] : parts) {
       mount.value.warn(`does not show what containers write to ./${source}; ${obstacle}`);
+    }
+
     return mount;
   });
 }
@@ -63,6 +68,7 @@ function writableParts(directory: Mount, writers: readonly Mount[], targets: rea
     const target = posix.join(directory.target, pathBelow(directory, writer));
     const isInside = isWithin(source, directory.source) && isWithin(target, directory.target);
     if (!isInside || covered.some((one) => isWithin(target, one))) return [];
+
     covered.push(target);
     return { ...directory, source, target, entry, location, writer };
   });
@@ -79,6 +85,7 @@ export function warnOfNeedlessDataset(
     data.some(({ source }) => !source?.startsWith("./")) ||
     writers.some(({ entry }) => !entry || (entry.kind === "file" ? entry.bytes === 0 : entry.isEmpty));
   if (isWanted || hasOtherData) return;
+
   const sources = [...new Set(writers.map(({ source }) => `./${source}`))].sort().join(", ");
   writers[0]?.value.warn(
     `makes the project stateful, only for ${sources}: it stops without a quorum, fails over later, needs restic or a pool, and rolls an unhealthy release back later; add :ro, or confirm with x-flotilla: { standby: true }`,

@@ -20,6 +20,7 @@ interface Peer {
 function peersOf({ name, files }: Project): Peer[] {
   return [...(files.deployed ?? [])].flatMap(([unit, text]) => {
     if (!unit.endsWith("-network.service")) return [];
+
     const [network] = valuesOf(text, "NetworkName");
     const project = files.members?.get(unit)?.project;
     return network && project && project !== name ? { unit, text, project, network } : [];
@@ -36,10 +37,12 @@ export function networkNameOf(project: Project, key: string): string {
   const isEarlier = generationOf(project, `${stem}-network`) === 1;
   const peers = isEarlier ? [] : peersOf(project);
   const [present] = valuesOf(project.files.deployed?.get(`${stem}-network.service`) ?? "", "NetworkName");
+
   if (network.get("external").boolean()) {
     const name = given ?? key;
     return peers.find((peer) => namesOf(peer).includes(name))?.network ?? name;
   }
+
   // After a change of the name, the former network would still hold its subnet.
   const hasEarlierName = present ? present === stem : peers.some((peer) => peer.network === stem);
   return given ?? (isEarlier || hasEarlierName ? stem : `${project.name}_${key}`);
@@ -68,6 +71,7 @@ export function definedSettings(project: Project, name: string): (readonly [key:
   const owner = peersOf(project).find(
     ({ network, text }) => network === name && valuesOf(text, "X-ComposeExternal").length === 0,
   );
+
   return (
     settingKeys
       .flatMap((key) => valuesOf(owner?.text ?? "", key).map((value) => [key, value] as const))
@@ -109,15 +113,19 @@ function obstacleTo(
       members?.get(unit)?.project === peer.project && !unit.includes("@") ? one : [],
     )
     .join("\n");
+
   const taken = claimsIn(theirs);
   for (const claim of [...claimsIn(text), ...subnetsOf(project)]) {
     const rival = taken.find((other) => overlap(claim, other));
     const port = rival && commonPort(claim, rival);
     if (rival) return `both ${port ? `publish ${portClaim(port).title}` : `use ${claim.title}`}; change one`;
   }
+
   const machine = members?.get(peer.unit)?.machine;
-  if (home && machine && home !== machine.id)
+  if (home && machine && home !== machine.id) {
     return `they are on different machines; run flotillactl move ${project.name} ${machine.name ?? machine.id}, and apply again`;
+  }
+
   const pair = valuesOf(text, "MachineMetadata").find(
     (one) => !valuesOf(theirs, "MachineMetadata").includes(one),
   );
@@ -131,36 +139,45 @@ function obstacleTo(
 export function groupingNetworks(project: Project, keys: readonly string[], text: string): string[] {
   const { name, root, files } = project;
   const machineOf = (unit: string): string | undefined => files.members?.get(unit)?.machine?.id;
+
   // A volume of another project also decides the machine.
   const [placed] = [`${name}.service`, ...valuesOf(text, "Requires")].flatMap(
     (unit) => machineOf(unit) ?? [],
   );
+
   let home = valuesOf(text, "MachineID")[0] ?? placed ?? files.survey?.dataset?.machine.id;
   const grouping: string[] = [];
   for (const key of keys) {
     const [stem, network] = [`${name}-${key}-network`, networkNameOf(project, key)];
     const peers = peersOf(project).filter((peer) => peer.network === network);
+
     const warn = (peer: Peer, remedy: string): void =>
       void project.findings.warn(
         root.get("networks").get(key).node ?? root,
         `the network ${network} works only on one machine, but the project is not kept with ${peer.project}: ${remedy}`,
       );
+
     const isEarlier = generationOf(project, stem) === 1;
     const apart = peers.find((peer) => isEarlier || !isGrouped(peer.text));
     if (apart) warn(apart, "move them to one machine, and apply both with --rerender");
     if (isEarlier) continue;
+
     const grouped = peers.filter((peer) => isGrouped(peer.text));
     const isJoined =
       valuesOf(files.deployed?.get(`${stem}.service`) ?? "", "X-ComposeNetwork")[0] === network;
+
     const [obstacle] = (isJoined ? [] : grouped).flatMap((peer) => {
       const remedy = obstacleTo(project, text, home, peer);
       return remedy ? { peer, remedy } : [];
     });
-    if (obstacle) warn(obstacle.peer, obstacle.remedy);
-    else {
+
+    if (obstacle) {
+      warn(obstacle.peer, obstacle.remedy);
+    } else {
       grouping.push(key);
       home ??= grouped.flatMap(({ unit }) => machineOf(unit) ?? [])[0];
     }
   }
+
   return grouping;
 }

@@ -90,8 +90,10 @@ export interface StorageContext {
 /** A unit's attachments are limited to 256 KiB together, which includes its environment and the script. */
 const ATTACHED_BYTES_MAX = 128 * 1024;
 const PRIVATE_FILES_MAX = 16;
+
 /** Ends the name of an empty directory that stands in for a missing one. */
 const MISSING_SUFFIX = ".missing";
+
 /** Only root can enter it, so its files can have any mode. */
 const runtime = "%t/flotilla-compose/%N";
 
@@ -99,11 +101,15 @@ export function writeStorage(context: StorageContext, given: readonly Mount[]): 
   const mounts = shareMounts(context, given);
   context.unit.add("Service", "RuntimeDirectory", "flotilla-compose/%N");
   context.unit.add("Service", "RuntimeDirectoryMode", "0700");
+
   const writer = new StorageWriter(context, mounts);
   for (const mount of mounts) writer.mount(mount);
   writer.otherVolumes();
-  for (const kind of ["secrets", "configs"] as const)
+
+  for (const kind of ["secrets", "configs"] as const) {
     for (const item of context.service.get(kind).items()) writer.secret(kind, item);
+  }
+
   return writer.storage;
 }
 
@@ -119,6 +125,7 @@ class StorageWriter {
     this.#mounts = mounts;
     this.#targets = targetsOf(context.service, mounts);
     this.#context = context;
+
     const archive = { name: `${context.unit.stem}.files.tar`, members: [] };
     this.storage = { archive, volumes: [], dataMounts: [], data: undefined, writesOutside: false };
   }
@@ -127,17 +134,27 @@ class StorageWriter {
     const { unit, writers } = this.#context;
     const { kind, source, target, options, location } = mount;
     if (location) this.#prepare(location);
+
     if (kind === "tmpfs") {
       const all = [...(mount.isReadOnly ? ["ro"] : []), ...options].join(",");
       unit.option("Tmpfs", "tmpfs", `${target}${all && `:${all}`}`);
-    } else if (kind === "anonymous") this.#data(mount, undefined, mount.isCopied);
-    else if (kind === "volume") this.#volume(mount);
-    else if (location?.kind === "replicated" && isFile(mount)) this.#file(mount, location.source);
-    else if (location?.kind === "replicated") this.#data(mount, source, false);
-    else if (kind === "machine") this.#machinePath(mount);
-    else if (!isFile(mount) && writerOf(writers, mount)) this.#directory(mount);
-    else if (mount.writer) this.#file(mount, `./${source}`);
-    else this.#shipped(mount);
+    } else if (kind === "anonymous") {
+      this.#data(mount, undefined, mount.isCopied);
+    } else if (kind === "volume") {
+      this.#volume(mount);
+    } else if (location?.kind === "replicated" && isFile(mount)) {
+      this.#file(mount, location.source);
+    } else if (location?.kind === "replicated") {
+      this.#data(mount, source, false);
+    } else if (kind === "machine") {
+      this.#machinePath(mount);
+    } else if (!isFile(mount) && writerOf(writers, mount)) {
+      this.#directory(mount);
+    } else if (mount.writer) {
+      this.#file(mount, `./${source}`);
+    } else {
+      this.#shipped(mount);
+    }
   }
 
   /** `render` cannot know the image, so the container's start looks for VOLUMEs that have no mount. */
@@ -159,7 +176,9 @@ class StorageWriter {
     const isOwn = source.startsWith(runtime) || source.startsWith(dataDirectoryOf(""));
     const needsLabel =
       this.#context.unit.generation >= 3 && isOwn && !options.some((one) => /^z$/i.test(one));
+
     const all = [...(isReadOnly ? ["ro"] : []), ...options, ...(needsLabel ? ["z"] : [])].join(",");
+
     // Quadlet repeats an absolute source in RequiresMountsFor=, unquoted.
     const key = /[\s"'\\]/.test(source) ? undefined : "Volume";
     this.#context.unit.expandedOption(key, "volume", `${source}:${literal(target)}${all && `:${all}`}`);
@@ -173,12 +192,14 @@ class StorageWriter {
     unit.add("Unit", LOCATION_KEY, formatLocation(location));
     if (kind === "shared" || kind === "undeclared") unit.run("ExecStartPre", "expect_contents", path);
     if (kind === "undeclared") unit.run("ExecStartPre", "kept_elsewhere", copy, path);
+
     if (owner !== project.name) {
       for (const key of ["Requires", "After"]) unit.add("Unit", key, `${owner}.service`);
       unit.run("ExecStartPre", "kept_elsewhere", copy, literal(datasetPathOf(owner, source)));
       unit.add("Service", "ExecStop", `-flock --shared --wait 60 ${pauseLockOf(`${owner}.service`)} true`);
-    } else if (kind === "replicated" && path.startsWith("/"))
+    } else if (kind === "replicated" && path.startsWith("/")) {
       unit.run("ExecStartPre", "expect_imported", copy, path);
+    }
   }
 
   /** Mounts a part of a dataset, and returns its path. */
@@ -189,9 +210,11 @@ class StorageWriter {
       source === undefined
         ? `${dataDirectoryOf(project.name)}/anonymous/${mount.source}/${flatten(target)}`
         : datasetPathOf(location?.project ?? project.name, source);
+
     const mounted = literal(normalizePath(`${path}/${subpath}`));
     this.#bind(mounted, mount);
     this.storage.data ??= mount.value;
+
     this.storage.dataMounts.push({
       service: name,
       target,
@@ -199,6 +222,7 @@ class StorageWriter {
       path,
       ...(mount.entry && { projectPath: project.files.locate(mount.source) }),
     });
+
     return mounted;
   }
 
@@ -211,29 +235,35 @@ class StorageWriter {
       this.#runFor(mount, "shared_directory", directory);
       this.#merge({ ...writer, writer }, directory);
       this.#runFor(mount, "expect_shared", path);
-    } else this.#deliver(mount, path);
+    } else {
+      this.#deliver(mount, path);
+    }
+
     // Docker keeps a container's own files when it restarts, but Quadlet removes the container.
-    if (/\.(db|sqlite)3?$/.test(source) && !mount.isReadOnly)
+    if (/\.(db|sqlite)3?$/.test(source) && !mount.isReadOnly) {
       value.warn(
         `keeps only ${source}, so a crash loses a journal beside it; if it is a SQLite database, mount its directory`,
       );
-    else if (entry?.bytes && !mount.isReadOnly)
+    } else if (entry?.bytes && !mount.isReadOnly) {
       value.warn(
         `makes ${source} part of the project's data; if the container only reads it, add :ro`,
         "path-in-dataset",
       );
+    }
   }
 
   /** Creates or updates a file in the dataset. */
   #deliver(mount: Mount, path: string): void {
     const { unit, image, service } = this.#context;
     const { entry, writer } = mount;
+
     // An empty file, such as Traefik's acme.json, is private in every generation.
     const isBlank = entry?.isPrivate && entry.bytes === 0 && !entry.isExecutable;
     const isPrivate = isBlank ? unit.generation >= 3 : staysPrivate(this.#context, mount, true);
     const [open, closed] = entry?.isExecutable ? ["0755", "0700"] : ["0644", "0600"];
     const shipped = entry ? this.#ship(mount) : "/dev/null";
     const settings = [isPrivate || isBlank ? closed : open, ...service.get("user").texts().map(literal)];
+
     this.#runFor(mount, writer ? "shared_file" : "data_file", path, `--image=${image}`, shipped, ...settings);
     if (isPrivate) unit.run("ExecStartPre", "make_private", path, ...ownerArguments(this.#context));
   }
@@ -252,8 +282,10 @@ class StorageWriter {
     const isBind = mount.kind === "project" || mount.kind === "machine";
     const owner = isBind && /^\d+(:\d+)?$/.exec(service.get("user").text() ?? "")?.[0];
     const how = isCopied ? "volume" : "empty_volume";
-    if (mount.writer && !isCopied) this.#runFor(mount, "shared_directory", directory);
-    else
+
+    if (mount.writer && !isCopied) {
+      this.#runFor(mount, "shared_directory", directory);
+    } else {
       unit.run(
         "ExecStartPre",
         how,
@@ -262,6 +294,8 @@ class StorageWriter {
         literal(mount.target),
         ...(owner ? [owner] : []),
       );
+    }
+
     return directory;
   }
 
@@ -269,31 +303,43 @@ class StorageWriter {
     const { project, unit, isReplicated } = this.#context;
     const { source, value } = mount;
     const volumes = project.root.get("volumes");
-    if (!forms.name[0].test(source) || !volumes.entries().some(([key]) => key === source))
+    if (!forms.name[0].test(source) || !volumes.entries().some(([key]) => key === source)) {
       return value.refuse(`names the volume ${source}, which is not declared under volumes`);
+    }
+
     const volume = volumes.get(source).check("volume");
     const nameOf = (key: string): string => volumeNameOf(project, key);
+
     const pathOf = (key: string): string =>
       `volumes/${posix.basename(datasetPathOf(project.name, nameOf(key)))}`;
+
     const path = pathOf(source);
     const [colliding] =
       volumes.entries().find(([key]) => pathOf(key) === path && nameOf(key) !== nameOf(source)) ?? [];
-    if (colliding !== undefined)
+
+    if (colliding !== undefined) {
       volume.refuse(`would share the directory ${path} with the volume ${colliding}; rename one`);
+    }
+
     volume
       .get("driver")
       .text([
         /^local$/,
         "local; mount other storage on the machines, and declare its path in x-flotilla.paths",
       ]);
-    if (!volume.get("driver_opts").isSet || mount.location?.kind === "replicated")
+
+    if (!volume.get("driver_opts").isSet || mount.location?.kind === "replicated") {
       return void this.#data(mount, mount.location?.source ?? nameOf(source), mount.isCopied);
+    }
+
     if (mount.subpath !== undefined) value.refuse("cannot have a subpath with driver_opts; add it to device");
     this.storage.writesOutside ||= !mount.isReadOnly;
+
     if (!isReplicated) {
       this.storage.volumes.push(source);
       return void this.#bind(`${project.name}-${source}.volume`, mount);
     }
+
     // A unit for the volume would tie all instances to one machine.
     const { name, options } = readDriverVolume(project, source);
     const flags = Object.entries(options).flatMap(([key, one]) => (one ? `--opt=${key}=${one}` : []));
@@ -306,12 +352,15 @@ class StorageWriter {
     const { unit } = this.#context;
     const { value, location } = mount;
     const source = machinePathOf(location ?? mount);
-    if (posix.basename(source) === "docker.sock")
+    if (posix.basename(source) === "docker.sock") {
       return value.warn(
         "mounts Docker's socket, which is left out: the machines have none, so whatever needs it will not work; in place of a proxy that reads labels, use routes in x-flotilla",
       );
+    }
+
     // Debian 13 has dropped this file.
     if (source === "/etc/timezone") return unit.add("Container", "Timezone", "local");
+
     this.storage.writesOutside ||= !mount.isReadOnly;
     if (this.#isCreated(mount)) unit.run("ExecStartPre", "directory", literal(source));
     this.#bind(literal(source), mount);
@@ -322,6 +371,7 @@ class StorageWriter {
     if (!mount.isCreated || isFile(mount)) return false;
     if (!mount.isReadOnly && !mayBeFile(mount)) return true;
     if (/^\/((dev|etc|lib|proc|run|sys|usr|var\/run)(\/|$)|$)/.test(mount.source)) return false;
+
     // Release 0.6.0 did not create the others, and a further line would restart its containers.
     const { project, unit, isReplicated } = this.#context;
     const text = project.files.deployed?.get(`${unit.stem}${isReplicated ? "@" : ""}.service`) ?? "";
@@ -338,19 +388,23 @@ class StorageWriter {
       `./${source}`,
       mount.isBoundVolume === true && mount.isCopied && (entry?.isEmpty ?? true),
     );
+
     if (!entry || entry.isEmpty) return;
+
     this.#merge(mount, directory);
-    if (!mount.isReadOnly)
+    if (!mount.isReadOnly) {
       value.warn(
         `makes ${project.files.label(source)} part of the project's data: a release copies the files that have changed there, and fails if a container has changed them too, and removes none; if the container only reads them, add :ro`,
         "path-in-dataset",
       );
+    }
   }
 
   #merge(mount: Mount, directory: string): void {
     const { project, unit } = this.#context;
     const path = mount.source.replace(/(?<=^|\/)\.\.(?=\/|$)/g, "_parent");
     const record = literal(`${dataDirectoryOf(project.name)}/shipped/${flatten(path)}.sha256`);
+
     const secrets =
       unit.generation < 3 ? [] : this.#privateFiles(mount, (file) => this.#deliver(file, this.#copyOf(file)));
     unit.run("ExecStartPre", "merge", this.#archived(mount, secrets, false), directory, record);
@@ -360,14 +414,16 @@ class StorageWriter {
   #shipped(mount: Mount): void {
     const { files } = this.#context.project;
     const { source, entry, value } = mount;
-    if (this.#isEmptyDirectory(mount))
+    if (this.#isEmptyDirectory(mount)) {
       value.warn(`names ${files.label(source)}, which does not exist, so an empty directory is mounted`);
-    else if (!entry)
+    } else if (!entry) {
       value.miss(`names ${files.label(source)}, which does not exist; create the file or directory`);
-    else if (!mount.isReadOnly)
+    } else if (!mount.isReadOnly) {
       value.warn(
         `mounts ${files.label(source)} read-only, because it ships with the release; add :ro, or declare it replicated in x-flotilla.paths`,
       );
+    }
+
     // /run is usually mounted with noexec.
     const options = [...mount.options, ...(entry?.isExecutable ? ["exec"] : [])];
     const path = this.#ship(mount, staysPrivate(this.#context, mount, false));
@@ -377,6 +433,7 @@ class StorageWriter {
   /** Git keeps no empty directories. But one that has been deployed is more likely the output of a forgotten build. */
   #isEmptyDirectory(mount: Mount): boolean {
     if (mount.entry || !mount.isCreated || isFile(mount)) return false;
+
     const { project, unit } = this.#context;
     return !readDeployedStorage(project.files.deployed)
       .filter((one) => one.unit.replace("@", "") === `${unit.stem}.service`)
@@ -393,11 +450,13 @@ class StorageWriter {
     const { source, entry, value } = mount;
     const isAttached = isFile(mount) && (entry?.bytes ?? 0) <= this.#room;
     const read = () => entry && attempt(findings, value, () => files.read(source, ATTACHED_BYTES_MAX));
+
     if (!isAttached) {
       const secrets =
         entry?.kind === "directory" ? this.#privateFiles(mount, (file) => this.#shipped(file)) : [];
       return this.#archived(mount, secrets, true);
     }
+
     const [open, closed] = entry?.isExecutable ? ["0555", "0500"] : ["0444", "0400"];
     const path = this.#attached(posix.basename(source), read(), isPrivate ? closed : open);
     if (isPrivate) this.#own(path);
@@ -415,15 +474,20 @@ class StorageWriter {
       .get("configs")
       .entries()
       .flatMap(([, one]) => one.get("file").texts());
+
     const covered = this.#targets.filter((one) => one !== mount.target && isWithin(one, mount.target));
+
     const ship = (name: string): boolean => {
       const [source, target] = [posix.join(mount.source, name), posix.join(mount.target, name)];
       if (covered.some((one) => isWithin(target, one))) return true;
+
       const entry = files.inspect(source);
       if (!entry || entry.bytes > this.#room || !containerPath[0].test(target)) return false;
+
       shipFile({ ...mount, source, target, entry });
       return true;
     };
+
     const list = () => files.privateFiles(mount.source, [...sources, ...configs.map(files.locate)]);
     return attempt(findings, mount.value, () => list().slice(0, PRIVATE_FILES_MAX).filter(ship)) ?? [];
   }
@@ -433,38 +497,47 @@ class StorageWriter {
     const isShort = item.node?.kind === "text";
     const name = (isShort ? item : item.check("service.secrets").get("source")).required(forms.name);
     if (name === undefined) return;
+
     const declared = root.get(kind).get(name).check("secret");
     const [file, variable] = [declared.get("file").text(forms.line), declared.get("environment").text()];
     const text = variable === undefined ? declared.get("content").scalar()?.text : lookup(variable);
     let bytes: Uint8Array | undefined = text === undefined ? undefined : Buffer.from(text);
+
     if (file !== undefined) {
       sources.add(posix.normalize(files.locate(file)));
       const missing = () => declared.get("file").miss(`names ${files.label(file)}, which does not exist`);
       const read = () => (files.inspect(file) ? files.read(file, ATTACHED_BYTES_MAX) : missing());
       bytes = attempt(findings, declared, read);
-    } else if (variable !== undefined && !bytes)
+    } else if (variable !== undefined && !bytes) {
       declared.miss(`needs the variable ${variable}, which is not set`);
-    else if (!bytes && !declared.get("external").isSet)
+    } else if (!bytes && !declared.get("external").isSet) {
       item.refuse(`names ${name}, which needs file or environment under ${kind}`);
+    }
+
     const setting = (key: string, form: typeof containerPath) =>
       isShort ? undefined : item.get(key).text(form);
+
     const given = setting("target", [/^[^:\p{Cc}]+$/u, "a path without a colon"]) ?? name;
     const target = posix.resolve(kind === "secrets" ? "/run/secrets" : "/", given);
     const { unit, service, writers } = this.#context;
     const entry = file !== undefined && bytes ? files.inspect(file) : undefined;
+
     if (
       file !== undefined &&
       !file.startsWith("/") &&
       writerOf(writers, { source: normalizePath(file), entry })
-    )
+    ) {
       item.warn(
         `does not show what containers write to ./${normalizePath(file)}; mount it under volumes, with :ro`,
       );
+    }
+
     // Passwords are often read by a worker whose user is unknown, and programs check the mode only of keys.
     const isPrivate =
       unit.generation >= 3 &&
       entry?.isPrivate &&
       (service.get("user").isSet || Buffer.from(bytes ?? []).includes("PRIVATE KEY-----"));
+
     const mode = (isShort ? undefined : modeOf(item.get("mode"))) ?? (isPrivate ? "0400" : "0444");
     const [uid, gid] = [setting("uid", forms.count), setting("gid", forms.count)];
     const path = this.#attached(name, bytes, mode, ...((uid ?? gid) ? [`${uid ?? 0}:${gid ?? 0}`] : []));
@@ -477,6 +550,7 @@ class StorageWriter {
       .replace(/[^\w.-]/g, "_")
       .replace(/^\.+$/, "project")
       .slice(-60);
+
     let name = base;
     for (let count = 2; this.#names.has(name); count++) name = `${base}-${count}`;
     this.#names.add(name);
@@ -490,8 +564,10 @@ class StorageWriter {
     const buffer = Buffer.from(bytes ?? []);
     const isText = !buffer.includes(0) && Buffer.from(buffer.toString()).equals(buffer);
     const text = buffer.toString(isText ? "utf8" : "base64");
+
     this.#room -= Buffer.byteLength(text);
     if (namesResolver(text)) this.#context.service.warn(`mounts ${given}, which ${resolverAdvice}`);
+
     const path = unit.attach(`${name}.${isText ? "secret" : "base64"}`, bytes && text);
     unit.run("ExecStartPre", "install_file", path, `${runtime}/${name}`, ...permissions);
     return `${runtime}/${name}`;
@@ -503,9 +579,11 @@ class StorageWriter {
     const { source, target, value } = mount;
     const isEmpty = this.#isEmptyDirectory(mount);
     const name = this.#uniqueName(posix.basename(source)) + (isEmpty ? MISSING_SUFFIX : "");
+
     const mountPoints = (isEmpty || (isMounted && unit.generation >= 3) ? this.#mounts : [])
       .filter((one) => one.kind === "project" && isWithin(one.target, target))
       .map((one) => ({ name: posix.relative(target, one.target), isFile: isFile(one) }));
+
     archive.members.push({
       name,
       path: project.files.locate(source),
@@ -514,6 +592,7 @@ class StorageWriter {
       isMounted,
       mountPoints,
     });
+
     unit.add("X-Flotilla", "Artifact", archive.name);
     unit.run("ExecStartPre", "unpack", `${quadletDirectory}/${archive.name}`, `${runtime}/@files`);
     return `${runtime}/@files/${name}`;
@@ -535,8 +614,11 @@ function readDriverVolume({ name: project, root }: Project, key: string): Driver
   const options = volume.get("driver_opts").check("volume.driver_opts");
   const [type, flags] = [options.get("type").text(forms.word) ?? "none", options.get("o").text(forms.word)];
   const device = options.get("device").required(forms.word);
-  if (/(^|,)pass(word)?=/.test(flags ?? ""))
+
+  if (/(^|,)pass(word)?=/.test(flags ?? "")) {
     options.get("o").refuse("has a password, which every user of a machine could read; use credentials=FILE");
+  }
+
   // Podman keeps a volume that exists, so other options need another name, or machines would mount different devices.
   const version = createHash("sha256").update(`${type} ${device} ${flags}`).digest("hex").slice(0, 8);
   const name = `${volume.get("name").text(forms.name) ?? `${project}-${key}`}-${version}`;
@@ -548,9 +630,12 @@ export function convertVolume(project: Project, key: string): OutputFile[] {
   const { name, options } = readDriverVolume(project, key);
   const unit = new UnitWriter(project, `${project.name}-${key}`, "-volume");
   unit.identify("Volume", key);
+
   const settings = { VolumeName: name, Type: options.type, Device: options.device, Options: options.o };
-  for (const [setting, value] of Object.entries(settings))
+  for (const [setting, value] of Object.entries(settings)) {
     unit.add("Volume", setting, value && literal(value));
+  }
+
   unit.add("X-Fleet", "MachineOf", `${project.name}.service`);
   return unit.finish(`${unit.stem}.volume`);
 }

@@ -26,6 +26,7 @@ const sections = [
   "X-Fleet",
   "X-Flotilla",
 ] as const;
+
 type Section = (typeof sections)[number];
 
 /** The name of the script that prepares a project's containers. */
@@ -48,6 +49,7 @@ export class UnitWriter {
     this.#project = project.name;
     this.generation = generationOf(project, stem + suffix);
     this.stem = stem;
+
     // A network may have the name of a service.
     this.#valuesFile = suffix === "-network" ? "network-values" : "values";
   }
@@ -109,6 +111,7 @@ export class UnitWriter {
       const text = this.#hidden.map((value, index) => environmentLine(`COMPOSE_VALUE_${index + 1}`, value));
       this.add("Service", "EnvironmentFile", this.attach(this.#valuesFile, text.join("")));
     }
+
     const parts = sections.flatMap((section) => {
       const lines = this.#lines.get(section);
       return lines ? `[${section}]\n${[...lines].join("\n")}\n` : [];

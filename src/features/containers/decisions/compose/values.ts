@@ -71,6 +71,7 @@ export class Value {
   items(): Value[] {
     const items = this.#as("list", "a list")?.items ?? [];
     if (items.length > ITEMS_MAX) return this.refuse(`has more than ${ITEMS_MAX} items`) ?? [];
+
     return items.flatMap((node) => {
       const item = new Value(node, this.name, this.at, this.#findings);
       return item.isSet ? item : (item.refuse("has an empty item") ?? []);
@@ -121,6 +122,7 @@ export class Value {
   duration(): number | undefined {
     const text = this.text([/^(0|(\d{1,9}(\.\d+)?(ns|us|ms|s|min|m|h|d|w))+)$/, "a duration such as 1m30s"]);
     if (text === undefined) return undefined;
+
     const parts = [...text.matchAll(/([\d.]+)([a-z]+)/g)];
     return Math.ceil(
       parts.reduce((sum, [, count, unit = ""]) => sum + Number(count) * (unitMs[unit] ?? 0), 0),
@@ -132,20 +134,25 @@ export class Value {
     const { supported, ignored = {}, refused = {} }: Keys = keys[scope];
     for (const [key, value] of this.entries()) {
       if (supported.includes(key)) continue;
-      if (Object.hasOwn(ignored, key)) value.warn(`is ignored: ${advice[key] ?? ignored[key]}`);
-      else if (Object.hasOwn(refused, key)) value.refuse(`is not supported: ${refused[key]}`);
-      else {
+
+      if (Object.hasOwn(ignored, key)) {
+        value.warn(`is ignored: ${advice[key] ?? ignored[key]}`);
+      } else if (Object.hasOwn(refused, key)) {
+        value.refuse(`is not supported: ${refused[key]}`);
+      } else {
         const similar = mostSimilar(key, supported);
         const guess = similar ? `; did you mean ${similar}?` : "";
         if (!key.startsWith("x-")) value.refuse(`is not supported${guess}`);
         else if (similar === "x-flotilla") value.warn(`is ignored${guess}`);
       }
     }
+
     return this;
   }
 
   #as<Kind extends Node["kind"]>(kind: Kind, expected: string): Extract<Node, { kind: Kind }> | undefined {
     if (this.node === undefined) return undefined;
+
     return this.node.kind === kind
       ? (this.node as Extract<Node, { kind: Kind }>)
       : this.refuse(`must be ${expected}`);

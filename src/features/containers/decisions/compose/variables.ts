@@ -16,12 +16,14 @@ export function createInterpolate(findings: Findings): Interpolate {
   let room = limits.characters;
   return (text, place, lookup) => {
     const tokens = text.matchAll(token);
+
     const use = (name: string): string => {
       const value =
         lookup(name) ?? findings.warn(place, `the variable ${name} is not set, and counts as empty`);
       room -= value?.length ?? 0;
       return (room < 0 ? findings.refuse(place, "the variables expand to more than 4 MiB") : value) ?? "";
     };
+
     const choose = (name: string, operator: string, depth: number, isUsed: boolean): string => {
       const isSet = operator.startsWith(":") ? Boolean(lookup(name)) : lookup(name) !== undefined;
       const isAlternative = operator.endsWith("+") ? isSet : !isSet;
@@ -29,30 +31,40 @@ export function createInterpolate(findings: Findings): Interpolate {
       if (!isUsed) return "";
       if (!isAlternative) return isSet ? use(name) : "";
       if (!operator.endsWith("?")) return alternative;
+
       findings.refuse(place, `the variable ${name} is required${alternative && `: ${alternative}`}`);
       return "";
     };
+
     const invalid = (): string =>
       findings.refuse(place, "invalid interpolation; write $$ for a dollar sign") ?? "";
+
     /** Reads to the end of the text, or to the brace that ends a default. An unused default reports no variables. */
     const read = (depth: number, isUsed: boolean): string => {
       if (depth > limits.depth) return invalid();
+
       let result = "";
       let open = 0;
       for (let next = tokens.next(); !next.done; next = tokens.next()) {
         const [whole, bare, braced, operator = "}"] = next.value;
         const name = bare ?? braced;
         if (whole === "}" && depth > 0 && open-- === 0) return result;
-        if (whole === "${") invalid();
-        else if (name !== undefined && operator !== "}") result += choose(name, operator, depth, isUsed);
-        else if (name !== undefined) result += isUsed ? use(name) : "";
-        else {
+
+        if (whole === "${") {
+          invalid();
+        } else if (name !== undefined && operator !== "}") {
+          result += choose(name, operator, depth, isUsed);
+        } else if (name !== undefined) {
+          result += isUsed ? use(name) : "";
+        } else {
           open += whole.split("{").length - 1;
           result += whole === "$$" ? "$" : whole;
         }
       }
+
       return depth > 0 ? invalid() : result;
     };
+
     return read(0, true);
   };
 }
@@ -60,8 +72,10 @@ export function createInterpolate(findings: Findings): Interpolate {
 /** Interpolates the values of a document. Keys stay as they are. */
 export function interpolateAll(node: Node, interpolate: (node: Text) => string): Node {
   if (node.kind === "text") return { ...node, text: interpolate(node) };
-  if (node.kind === "list")
+  if (node.kind === "list") {
     return { ...node, items: node.items.map((one) => interpolateAll(one, interpolate)) };
+  }
+
   if (node.kind !== "map") return node;
   const entries = [...node.entries].map(([key, one]) => [key, interpolateAll(one, interpolate)] as const);
   return { ...node, entries: new Map(entries) };
@@ -76,6 +90,7 @@ export interface EnvironmentSource {
 
 const assignment =
   /[ \t]*(?:#[^\n]*|(?:export[ \t]+)?([\w.[\]-]+)[ \t]*(?:[=:][ \t]*(?:'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)"|(?!['" \t])([^\n]*)))?)?/sy;
+
 const lineEnd = /[ \t]*(?:#[^\n]*)?(?:\n|$)/y;
 const escapes: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", $: "$$" };
 
@@ -90,29 +105,37 @@ export function parseEnvironment(
   for (let [offset, line] = [0, 1]; offset < text.length; ) {
     const place = { at: `${file}:${line}` };
     assignment.lastIndex = offset;
+
     const [whole = "", name, single, double, plain] = assignment.exec(text) ?? [];
     lineEnd.lastIndex = offset + whole.length;
+
     if (!lineEnd.test(text) || whole.includes("\0")) {
       findings.refuse(place, "expected NAME=VALUE, with all quotes closed");
       break;
     }
+
     offset = lineEnd.lastIndex;
     line += whole.split("\n").length;
     if (name === undefined) continue;
+
     const isComment = plain?.startsWith("#") && /\s/.test(whole.at(-plain.length - 1) ?? "");
-    if (isComment || /^[^#]*\t#/.test(plain ?? ""))
+    if (isComment || /^[^#]*\t#/.test(plain ?? "")) {
       findings.warn(
         place,
         `${name} is followed by a comment that Compose takes for its value; quote the value that you need`,
       );
+    }
+
     const template =
       double?.replace(/\\([nrt$"\\])/g, (_, one: string) => escapes[one] ?? one) ??
       (isComment ? "" : plain?.replace(/[ \t]#.*/s, "").trimEnd());
+
     const value =
       single?.replaceAll("\\'", "'") ??
       (template === undefined ? lookup(name) : interpolate(template, place, known));
     if (value !== undefined) variables.set(name, textNode(place.at, value));
   }
+
   return variables;
 }
 
@@ -121,8 +144,10 @@ export function parseRawEnvironment(text: string, file: string, lookup: Lookup):
   const variables = new Map<string, Text>();
   for (const [index, line] of text.split("\n").entries()) {
     const [, name, value = lookup(name ?? "")] = /^\s*([^#=\s][^=]*)(?:=(.*))?$/s.exec(line) ?? [];
-    if (name !== undefined && value !== undefined)
+    if (name !== undefined && value !== undefined) {
       variables.set(name, textNode(`${file}:${index + 1}`, value));
+    }
   }
+
   return variables;
 }

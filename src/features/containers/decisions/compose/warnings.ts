@@ -61,9 +61,11 @@ function classify({ at, message }: Warning): Classified {
   for (const kind of [...seriousKinds, ...ordinaryKinds]) {
     const [, name, detail] = kind.exec(message) ?? [];
     if (name === undefined) continue;
+
     const subject = detail === undefined ? name : `${name} (${detail})`;
     return { at, message, kind, subject, severity: seriousKinds.indexOf(kind) + 1 };
   }
+
   const [, subject = "", kind = `${at} ${message}`] =
     /^((?:services|networks|volumes|secrets|configs|x-flotilla)\.\S+) (.+)/s.exec(message) ?? [];
   return { at, message, kind, subject, severity: 0 };
@@ -91,6 +93,7 @@ export function summarizeWarnings(warnings: readonly Warning[]): Warning[] {
     kinds.set(warning.kind, { first, others });
     if (warning.subject !== first.subject) others.add(abbreviate(warning.subject, first.subject));
   }
+
   return [...kinds.values()].map(({ first: { at, message }, others }) => ({
     at,
     message: others.size === 0 ? message : `${message} (also for ${[...others].join(", ")})`,

@@ -25,8 +25,10 @@ test("a base image is built first, and gets the name by which it is used", () =>
     built(`ARG FIRST=other\nFROM \${FIRST}`, undefined, { args: { FIRST: "base" } }),
     built("FROM scratch\nCOPY --from=base /a /a"),
     built("FROM first", undefined, { additional_contexts: { first: "docker-image://base" } }),
-  ])
+  ]) {
     assert.equal(plan({ cron, app }), ["app base", "cron"], cron.build.dockerfile_inline);
+  }
+
   assert.equal(plan({ cron: built("FROM shop-app:latest"), app: built("FROM scratch") }), [
     "app shop-app:latest",
     "cron",

@@ -20,6 +20,7 @@ function judge(before: ReturnType<typeof project>, after: ReturnType<typeof proj
       description: before.values(name, "Description").join(),
       text,
     }));
+
   return judgeChange(after, known, "compose.yaml")
     .map(({ kind, message }) => `${kind} ${message}`)
     .join("\n");
@@ -38,6 +39,7 @@ test("data that no container mounts any more are named", () => {
   assert.match(judge(shop, project({ db: ["other:/data"] })), /^warning .*volumes\/data any more.*empty$/);
   assert.match(judge(shop, project({ db: [] })), "no longer replicated");
   assert.match(judge(project({ a: ["/data"] }), project({ b: ["/data"] })), "anonymous/a/data any more");
+
   const [writable, readOnly] = [["./my files:/a"], ["./my files:/a:ro"]];
   assert.match(judge(project({ a: writable }), project({ a: readOnly })), "directories/my files any more");
 });

@@ -7,6 +7,7 @@ import { projectOf } from "../../../../../src/features/containers/options/compos
 import { convert, web } from "./project.ts";
 
 const data = "/var/lib/flotilla-compose/shop";
+
 const stack = `services:
   db:
     image: mariadb:11
@@ -28,12 +29,14 @@ test("a project is one group, whose unit has the data and names no container", (
     ["shop", "shop-db", "shop-migrate", "shop-web", "shop-default-network"].map((name) => `${name}.service`),
   );
   assert.equal([values("shop.service", "Data"), values("shop.service", "DataStandby")], [[data], ["yes"]]);
+
   for (const name of ["db", "migrate", "web"]) {
     const of = (key: string): string[] => values(`shop-${name}.container`, key);
     assert.equal([of("Requires"), of("Exclusive")], [["shop.service"], ["yes"]]);
     assert.match(of("Network").join(), `:alias=${name},alias=${name}.shop_default,alias=shop-${name}-1,`);
     assert.is(projectOf({ name: `shop-${name}.service`, description: of("Description").join() }), "shop");
   }
+
   assert.equal(values("shop-db.container", "Image"), ["docker.io/library/mariadb:11"]);
   assert.equal(values("shop-migrate.container", "Image"), ["localhost/shop-web"]);
   assert.equal(
@@ -63,6 +66,7 @@ test("passwords are only in secrets", () => {
     "secrets: [key]",
     "volumes: ['./app.conf:/app.conf:ro']",
   );
+
   const { files, reports, values } = convert(
     { "compose.yaml": `${file}secrets: { key: { environment: P } }`, "app.conf": "hunter2" },
     { P: "hunter2", MORE: '--key hunter"2"' },
@@ -86,6 +90,7 @@ test("a relative mount is data if a container can write to it, and otherwise shi
     "./a.conf:/a.conf",
     "/cache",
   ];
+
   const { values, reports, archives } = convert({
     "compose.yaml": web("volumes:", ...mounts.map((mount) => `  - ${mount}`)),
     "full/a": "",
@@ -143,6 +148,7 @@ test("ports are published and reserved, and a route leads to one", () => {
       "x-flotilla: { routes: [example.org], port: 80 }",
     ),
   });
+
   const of = (key: string): string[] => values("shop-web.container", key);
   assert.equal(reports, []);
   assert.equal(of("PublishPort"), ["22:22", "3000", "127.0.0.1:81:81", "[::]:53-54:53-54/udp", "8080:80"]);
@@ -186,8 +192,10 @@ test("what would run differently than it is written is refused or warned of", ()
     [web("init: maybe"), /^error .*true or false/],
     [`${web()}  default-network: { image: a }`, /^error .*named shop-default-network.service/],
   ];
-  for (const [file, expected] of cases)
+
+  for (const [file, expected] of cases) {
     assert.match(convert({ "compose.yaml": file }).reports.join("\n"), expected);
+  }
 });
 
 test("the keys of unused declarations are checked, and those of used ones are reported once", () => {
@@ -207,6 +215,7 @@ test("a volume with other driver options is another volume of Podman", () => {
     })
       .values("shop-nas.volume", "VolumeName")
       .join();
+
   assert.is(nameFor(":/a"), nameFor(":/a"));
   assert.is.not(nameFor(":/a"), nameFor(":/b"));
 });
@@ -216,8 +225,10 @@ const convertWeb = (lines: string[], rest = "") =>
 
 test("a container that can write to storage outside the dataset is exclusive", () => {
   const nas = 'volumes: { nas: { driver_opts: { type: nfs, device: ":/a" } } }';
+
   const exclusive = (mount: string) =>
     convertWeb([`volumes: ["${mount}"]`], nas).values("shop-web.container", "Exclusive");
+
   assert.equal(["nas:/a", "/srv/nas:/a", "nas:/a:ro"].map(exclusive), [["yes"], ["yes"], []]);
 });
 
@@ -282,6 +293,7 @@ test("a service can complete, unless it always restarts", () => {
     convertWeb([`restart: ${policy}`])
       .values("shop-web.container", "RemainAfterExit")
       .join();
+
   assert.equal(["no", "on-failure", "always", "unless-stopped"].map(remains), ["yes", "yes", "", ""]);
 });
 
@@ -293,8 +305,9 @@ test("the host name is stable, and belongs to the network namespace", () => {
     ["network_mode: service:b", "shop-b"],
     ["network_mode: host", ""],
     ["uts: host", ""],
-  ] as const)
+  ] as const) {
     assert.is(convertWeb([line], "  b: { image: b }").values("shop-web.container", "HostName").join(), name);
+  }
 });
 
 test("extra_hosts in both forms are merged", () => {
@@ -312,6 +325,7 @@ test("a VOLUME of the image is in the dataset, unless the file mounts something 
   const kept = `${data}/anonymous/web/var+db:/var/db:z`;
   const { values, reports } = withImageVolume([], "  copy: { image: a, volumes_from: [web] }");
   assert.equal([reports, values("shop.service", "Data")], [[], [data]]);
+
   for (const name of ["web", "copy"]) assert.equal(values(`shop-${name}.container`, "Volume"), [kept]);
   const volumesOf = (line: string) => withImageVolume([line]).values("shop-web.container", "Volume");
   assert.equal(volumesOf("volumes: [./db:/var/db/]"), [`${data}/directories/db:/var/db:z`]);
@@ -322,6 +336,7 @@ test("a VOLUME of the image is in the dataset, unless the file mounts something 
 test("a stop waits for a snapshot, which fencing need not wait for", () => {
   const { text, values } = withImageVolume([]);
   assert.match(values("shop-web.container", "ExecStop").join(), "/run/shop-pause");
+
   const service = /^\[Service\]\n.*?\n\n/ms.exec(text("shop-web.container"))?.[0];
   assert.is(parseUnit("shop-web.service", `${service}ExecStart=/bin/a\n`, "web").setup, undefined);
 });
@@ -335,8 +350,10 @@ test("replicas whose image has a VOLUME are refused with the line to add", () =>
 test("networks and shared volumes stay with the group, and do not tie replicas to it", () => {
   const rest = 'volumes: { nas: { driver_opts: { type: nfs, device: ":/a" } } }';
   const single = convertWeb(["volumes: [nas:/a]"], rest);
-  for (const name of ["shop-nas.volume", "shop-default.network"])
+  for (const name of ["shop-nas.volume", "shop-default.network"]) {
     assert.equal(single.values(name, "MachineOf"), ["shop.service"]);
+  }
+
   const [name] = single.values("shop-nas.volume", "VolumeName");
   const { values, text } = convertWeb(["volumes: [nas:/a]", "scale: 2"], rest);
   assert.equal([values("shop-web@.container", "Volume"), text("shop-nas.volume")], [[`${name}:/a`], ""]);
@@ -346,6 +363,7 @@ test("networks and shared volumes stay with the group, and do not tie replicas t
 test("pull_policy decides which images are kept, and changes no unit", () => {
   const withPolicy = (policy: string) =>
     convert({ "compose.yaml": `services: { a: { image: a, pull_policy: ${policy} } }` });
+
   assert.equal(withPolicy("missing").pullPolicies, { "shop-a.service": "missing" });
   assert.equal(withPolicy("missing, scale: 2").pullPolicies, { "shop-a@.service": "missing" });
   assert.equal(

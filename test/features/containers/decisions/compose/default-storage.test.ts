@@ -4,6 +4,7 @@ import * as assert from "uvu/assert";
 import { convert } from "./project.ts";
 
 const project = "services: { db: { image: redis, volumes: ['data:/data'] } }\nvolumes: { data: }\n";
+
 const unitOf = (cluster, more = "") =>
   convert({ "compose.yaml": project + more }, {}, {}, cluster).files.find(
     ({ name }) => name === "shop.service",

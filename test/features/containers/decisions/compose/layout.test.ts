@@ -9,6 +9,7 @@ type Found = StorageSurvey["found"][number];
 type Converted = ReturnType<typeof convert>;
 
 const dataset = "/var/lib/flotilla-compose/shop";
+
 const on = (id: string, question: string, more: Partial<Found> = {}): Found => ({
   machine: { id, address: id },
   question,
@@ -17,6 +18,7 @@ const on = (id: string, question: string, more: Partial<Found> = {}): Found => (
   state: "contents",
   ...more,
 });
+
 const surveyOf = (...found: Found[]): StorageSurvey => ({
   machines: 2,
   found,
@@ -38,8 +40,10 @@ const apply = (
     {},
     { survey, deployed },
   );
+
 const unitsOf = ({ files }: Converted): Map<string, string> =>
   new Map(files.filter(({ name }) => isQuadlet(name)).map(({ name, text }) => [serviceOf(name), text]));
+
 const binds = ({ values, name }: Converted): string[] => values(`${name}-web.container`, "Volume");
 const pin = ({ values }: Converted): string[] => values("shop.service", "MachineID");
 const declare = (paths: string): string => `x-flotilla: { paths: { ${paths} } }\n`;
@@ -50,6 +54,7 @@ test("empty paths, writable files and external volumes join the dataset", () => 
     volumes,
     "volumes: { d: { external: { name: old } }, e: { driver_opts: { type: none, o: bind, device: /e } } }",
   );
+
   const replicated = [
     "paths/opt/a:/a",
     "paths/opt/a/b:/b:ro",
@@ -71,6 +76,7 @@ test("a path with contents or a disk stays in place, and holds the project there
     assert.equal([binds(project), pin(project)], [["/home/ann/a:/a"], ["m2"]]);
     assert.match(project.reports.join(), /^warning .*x-flotilla.paths/);
   }
+
   const everywhere = apply("/a:/a", "", surveyOf(on("m1", "/a"), on("m2", "/a")));
   assert.equal(pin(everywhere), []);
   assert.match(everywhere.text("shop-web.container"), "expect_contents /a");
@@ -91,13 +97,16 @@ test("a declaration releases the project, and a replicated path must be imported
     on("m2", "/a/b"),
     on("m2", `${dataset}/paths/a/b`, { exists: false, state: "mounted" }),
   );
+
   const before = unitsOf(apply("/a/b:/b", "", survey));
   for (const policy of ["shared", "disposable"]) {
     const project = apply("/a/b:/b", declare(`/a: ${policy}`), survey, before);
     assert.equal([binds(project), pin(project), project.reports], [["/a/b:/b"], [], []]);
   }
+
   const replicate = (survey: StorageSurvey): string =>
     apply("/a/b:/b", declare("/a: replicated"), survey, before).reports.join();
+
   const imported = surveyOf(on("m2", "/a/b"), on("m2", `${dataset}/paths/a/b`));
   assert.match(replicate(survey), /^missing .*data import \. --from m2/);
   assert.is(replicate(imported), "");
@@ -113,6 +122,7 @@ test("the originals of an import do not block a project whose volume is not moun
     ...surveyOf(on("m2", "/a"), on("m2", "/var/lib/docker/volumes/v/_data")),
     dataset: { machine: { id: "m1", address: "m1" }, directory: dataset, isUsed: true, isUnmounted: true },
   };
+
   const project = apply(
     "/a:/a, v:/v",
     `${declare("/a: replicated")}volumes: { v: { external: true } }`,
@@ -132,6 +142,7 @@ test("a project keeps its layout, whatever the machines have later", () => {
   const first = apply(volumes, more, surveyOf(on("m2", "/b"), on("m2", "~/d", { path: "/home/ann/d" })));
   const second = apply(volumes, more, surveyOf(on("m1", "/a b%")), unitsOf(first));
   assert.equal([second.files, second.questions], [first.files, []]);
+
   const afterDestroy = apply("/a:/a", "", surveyOf(on("m1", "/a"), on("m2", `${dataset}/paths/a`)));
   assert.equal(binds(afterDestroy), [`${dataset}/paths/a:/a:z`]);
 });
@@ -170,6 +181,7 @@ test("a later project uses the volumes and paths of an earlier one", () => {
 test("an import after docker compose down needs the directory, and never replaces live data", () => {
   const project = apply("v:/v, ./up:/up, ./up/a:/a, /anonymous", "volumes: { v: }");
   const volume = { Name: "shop_v", Driver: "local", Mountpoint: "/docker/v", Options: null };
+
   const plan = (origin: Partial<Origin>, survey = surveyOf()) =>
     planImport(
       project,
@@ -177,6 +189,7 @@ test("an import after docker compose down needs the directory, and never replace
       survey,
       [],
     );
+
   const uploads = { from: "/srv/shop/up", to: "directories/up" };
   assert.equal(plan({}).copies, [{ from: "/docker/v", to: "volumes/v" }, uploads]);
   assert.match(plan({}).warnings.join(), "no data were found for /anonymous");
@@ -185,6 +198,7 @@ test("an import after docker compose down needs the directory, and never replace
     () => plan({ volumes: [{ ...volume, Options: { type: "nfs", device: ":/v" } }] }),
     /not in a local directory/,
   );
+
   const live = on("m1", `${dataset}/volumes/v`);
   assert.equal(
     plan({}, { ...surveyOf(live), dataset: { machine: live.machine, directory: dataset, isUsed: true } })
@@ -202,6 +216,7 @@ test("an import warns of stopped containers that Docker starts again", () => {
     Labels,
     Mounts: [],
   }));
+
   const origin = { machine: "m1", directory: undefined, containers, volumes: [] };
   assert.match(planImport(apply(""), origin, surveyOf(), []).warnings.join(), /--restart=no shop-web-0$/);
 });

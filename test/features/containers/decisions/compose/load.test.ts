@@ -7,6 +7,7 @@ import { convert, web } from "./project.ts";
 
 const environmentOf = (...given: Parameters<typeof convert>): string[] => {
   const { reports, text } = convert(...given);
+
   // parity.test.ts covers the warnings about values that Compose reads differently.
   assert.equal(
     reports.filter((one) => !one.includes("quote the value")),
@@ -37,6 +38,7 @@ test("interpolation has defaults, alternatives and nesting", () => {
     "${UNSET:-{a}{b}}c": "{a}{b}c",
     "${SET:?message}": "s",
   };
+
   for (const [given, expected] of Object.entries(cases)) {
     const files = { "compose.yaml": web(`environment: ['A=${given}']`), ".env": "SET=other\nEMPTY=" };
     assert.equal(environmentOf(files, { SET: "s" }), [`A=${expected}`], given);
@@ -63,6 +65,7 @@ test("environment files have quotes, comments and variables, and environment ove
     "a.env": `\uFEFF# note\r\nexport A = a b # note\nB='$A\\n'\nC="$A\\t\\$\\"" # note\nD=x#y\nE= # note\nZ=1\n`,
     "b.env": 'R="$A"\n',
   };
+
   const expected = ["A=a b", "B=$A\\n", 'C=a b\t$"', "D=x#y", "E=", "Z=2", 'R="$A"', "FROM=client"];
   assert.equal(environmentOf(files, { FROM: "client" }), expected);
   assert.equal(convert({ ...files, "a.env": "A=1\n\nB='hunter2\n" }).reports, [
@@ -106,6 +109,7 @@ test("profiles select services, but the directories of all are known", () => {
     "compose.yaml": `${web()}  tool: { build: tool, profiles: [debug] }\n`,
     "tool/Dockerfile": "",
   };
+
   const { units, directories, reports } = convert(files);
   assert.not(units.includes("shop-tool.service"));
   assert.equal(directories, ["tool"]);
@@ -150,6 +154,7 @@ test("files that are malformed or expand without bound are refused, without thei
     [{ "compose.yaml": web("extends: web") }, /forms a cycle/],
     [{ "compose.yaml": web(), ".env": `A=hunter2\n${"A=$A$A\n".repeat(40)}` }, /more than 4 MiB/],
   ];
+
   for (const [files, expected] of cases) {
     const errors = convert(files).reports.filter((line) => line.startsWith("error"));
     assert.match(errors.join("\n"), expected);
@@ -181,8 +186,9 @@ test("the line that replaces a Swarm constraint ties the project to that machine
 test("the reference lists the keys of the table", () => {
   const page = readFileSync(new URL("../../../../../docs/reference/compose.md", import.meta.url), "utf8");
   const list = (names: readonly string[]): string => names.map((name) => `\`${name}\``).join(", ");
-  for (const [scope, { supported, ignored = {} }] of Object.entries<Keys>(keys))
+  for (const [scope, { supported, ignored = {} }] of Object.entries<Keys>(keys)) {
     assert.match(page, `\n| ${scope} | ${list(supported)} | ${list(Object.keys(ignored))} |\n`);
+  }
 });
 
 test("a no-break space in the place of a space is named", () => {
@@ -193,8 +199,10 @@ test("a no-break space in the place of a space is named", () => {
     web("\u00a0user: www"),
     "services:\n\n  web:\n    image:\u00a0nginx\n",
     "services:\n  web:\n    ports:\n      -\u00a080:80\n",
-  ])
+  ]) {
     assert.match(convert({ "compose.yaml": text }).reports.join("\n"), "compose.yaml:4 U+00A0 ", text);
+  }
+
   const values = web('user: "a:\u00a0b"', "environment:", "  PRICE: 5\u00a0EUR");
   assert.not.match(convert({ "compose.yaml": values }).reports.join("\n"), "U+00A0");
 });

@@ -6,6 +6,7 @@ import { convert, web } from "./project.ts";
 /** A cluster, to which `apply` adds a project on a machine. */
 function createCluster() {
   const [deployed, members] = [new Map(), new Map()];
+
   const apply = (project: string, machine: string, text: string, more = {}) => {
     const result = convert(
       { "compose.yaml": `name: ${project}\n${text}` },
@@ -13,19 +14,23 @@ function createCluster() {
       {},
       { deployed, members, ...more },
     );
+
     for (const { name, text } of result.files) {
       const unit = isQuadlet(name) ? serviceOf(name) : name;
       deployed.set(unit, text);
       members.set(unit, { project, machine: { id: machine } });
     }
+
     return result;
   };
+
   return { apply, deployed };
 }
+
 const joining = (network: string, ...lines: string[]): string =>
   `${web("networks: [shared]", ...lines)}networks: { shared: { external: true, name: ${network} } }\n`;
 
-for (const name of ["front_default", "front-default"])
+for (const name of ["front_default", "front-default"]) {
   test(`a project joins ${name} with the settings of its definition, which does not change`, () => {
     const { apply } = createCluster();
     const text = `${web()}networks: { default: { ipam: { config: [{ subnet: 10.9.0.0/24 }] } } }`;
@@ -40,11 +45,13 @@ for (const name of ["front_default", "front-default"])
     );
     assert.equal(apply("front", "m1", text).files, files);
   });
+}
 
 test("a project that cannot run with the others stays apart, with the remedy", () => {
   const { apply } = createCluster();
   apply("front", "m1", joining("proxy", 'ports: ["81:80"]'));
   apply("placed", "m2", web());
+
   const survey = { found: [], unanswered: [], dataset: { machine: { id: "m2" } } };
   for (const [project, text, remedy, more] of [
     ["placed", joining("proxy"), "flotillactl move placed m1"],
@@ -62,10 +69,12 @@ test("a network of release 0.6.0 keeps its name, also when it is rendered again"
   const { apply, deployed } = createCluster();
   apply("front", "m1", web());
   deployed.set("front-default-network.service", "NetworkName=front-default\n");
+
   const { values, reports } = apply("back", "m1", joining("front_default"));
   assert.equal(values("back-shared.network", "NetworkName"), ["front-default"]);
   assert.match(reports.join(), "--rerender");
   assert.equal(apply("front", "m1", web()).values("front-default.network", "X-ComposeNetwork"), []);
+
   const again = apply("front", "m1", web(), { isRerendering: true });
   assert.equal(
     [again.values("front-default.network", "X-ComposeNetwork"), again.reports],
@@ -73,25 +82,31 @@ test("a network of release 0.6.0 keeps its name, also when it is rendered again"
   );
 });
 
-for (const line of ["expose: [3000]", 'ports: ["127.0.0.1:81:3000"]', 'ports: ["3000"]'])
+for (const line of ["expose: [3000]", 'ports: ["127.0.0.1:81:3000"]', 'ports: ["3000"]']) {
   test(`a route with ${line} gets a loopback port that no other unit has, and keeps it`, () => {
     const { apply, deployed } = createCluster();
+
     const published = () =>
       apply("shop", "m1", web(line, "x-flotilla: { routes: [a.test] }"))
         .values("shop-web.container", "PublishPort")
         .at(-1);
+
     const first = published();
     assert.match(first, /^127\.0\.0\.1:6\d{4}:3000$/);
+
     deployed.set("other.service", deployed.get("shop-web.service")).delete("shop-web.service");
     const second = published();
     assert.is.not(second, first);
+
     deployed.delete("other.service");
     assert.is(published(), second);
   });
+}
 
 test("port 53 on all addresses draws a warning", () => {
   const warns = (port: string): boolean =>
     /DNS server/.test(convert({ "compose.yaml": web(`ports: ["${port}"]`) }).reports.join());
+
   assert.equal(["53:53/udp", "192.0.2.9:53:53/udp", "5353:53"].map(warns), [true, false, false]);
 });
 
@@ -102,6 +117,7 @@ test("projects with the same container name or loopback port are not grouped", (
   ]) {
     const { apply } = createCluster();
     apply("live", "m1", joining("proxy", line));
+
     const { values, reports } = apply("staging", "m2", joining("proxy", line));
     assert.equal(values("staging-shared.network", "X-ComposeNetwork"), []);
     assert.match(reports.join(), remedy);
@@ -115,6 +131,7 @@ const mail = {
     labels: [token=$TOKEN]
     ipam: { config: [{ subnet: 172.29.0.0/24 }, { subnet: "fd00:29::/64", gateway: "fd00:29::1" }] }`,
 };
+
 const variables = { TOKEN: "hunter2", OWN: "other" };
 
 test("enable_ipv6: false omits IPv6 subnets and addresses", () => {

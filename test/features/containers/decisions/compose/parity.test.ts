@@ -14,6 +14,7 @@ function accept(file: string, others: Readonly<Record<string, string>> = {}) {
     result.findings.filter(({ kind }) => kind !== "warning"),
     [],
   );
+
   return { ...result, warnings: result.reports.join("\n") };
 }
 
@@ -60,12 +61,14 @@ const options: readonly (readonly [given: string, line: string, warning?: string
   ["security_opt: [no-new-privileges, apparmor:unconfined]", "apparmor=unconfined"],
   ["network_mode: container:t\n  tunnel: { image: t, container_name: t }", "Network=shop-tunnel.container"],
 ];
-for (const [given, line, warning] of options)
+
+for (const [given, line, warning] of options) {
   test(`accepts ${given}`, () => {
     const { text, warnings } = accept(web(given));
     assert.match(text(unit), `${line}\n`);
     assert.match(warnings, warning ?? /^$/);
   });
+}
 
 test("a mode without a leading zero is decimal, unless it only makes sense as octal", () => {
   for (const [given, mode] of [
@@ -86,8 +89,11 @@ test("values that Compose would change keep their text, with a warning", () => {
     assert.is(read(value).text("shop-web.env"), `A=${value}\n`);
     assert.match(read(value).warnings, "keeps its text");
   }
-  for (const value of ["true", "'007'", "0", "2.5", "10000000", "1.2.3", "yes"])
+
+  for (const value of ["true", "'007'", "0", "2.5", "10000000", "1.2.3", "yes"]) {
     assert.is(read(value).warnings, "");
+  }
+
   assert.match(
     accept(web("env_file: e"), { e: "A= # later\nB=1 # fine" }).warnings,
     /^warning e:1 A .*comment.*$/,
@@ -113,11 +119,14 @@ test("included and extended files have their own directories and variables", () 
 test("x-flotilla.standby selects a synchronous volume", () => {
   const project = (standby: string): string =>
     `${web("volumes: [./data:/d]")}x-flotilla: { standby: ${standby} }`;
-  for (const value of ["sync", "sync 20G", "true"])
+
+  for (const value of ["sync", "sync 20G", "true"]) {
     assert.match(
       accept(project(value)).text("shop.service"),
       `DataStandby=${value.replace("true", "yes")}\n`,
     );
+  }
+
   assert.match(convert({ "compose.yaml": project("false") }).reports.join(), "such as sync 20G");
   assert.match(accept(`${web()}x-flotilla: { standby: sync }`).warnings, "has no volumes");
 });
@@ -130,8 +139,9 @@ test("cycles, deep nesting and open quotes are refused by name", () => {
     [web("network_mode: container:other"), "under include"],
     [`${web()}x-flotilla: { address: here }`, "must be IP"],
     [`${web()}x-flotilla: { failover_delay: 2h }`, "at most 1h"],
-  ] as const)
+  ] as const) {
     assert.match(convert({ "compose.yaml": file }).reports.join(), message);
+  }
 });
 
 test("COMPOSE_FILE in a subdirectory reads its files there, and keeps the layout of the data", () => {
@@ -232,6 +242,7 @@ test("the secrets of a build stay on this host", () => {
   const file = web(
     "build: { context: app, secrets: [a, { source: a, target: b }] }\nsecrets: { a: { file: key } }",
   );
+
   const { builds, files } = accept(file, { "app/Dockerfile": "", key: "hunter2" });
   assert.equal(Object.fromEntries(builds[0]!.secrets), { a: "key", b: "key" });
   assert.not.match(JSON.stringify(files), "hunter2");

@@ -20,6 +20,7 @@ export function convert(
       const below = Object.keys(texts).filter((name) => name.startsWith(`${path}/`));
       const isFile = Object.hasOwn(texts, path);
       if (!isFile && below.length === 0) return undefined;
+
       const isEmpty = !isFile && below.every((name) => name.endsWith("/"));
       return {
         kind: isFile ? "file" : "directory",
@@ -29,6 +30,7 @@ export function convert(
       };
     },
   };
+
   const conversion = convertProject("compose.yaml", files, "#!/bin/sh\n");
   const text = (name: string): string => conversion.files.find((file) => file.name === name)?.text ?? "";
   return {

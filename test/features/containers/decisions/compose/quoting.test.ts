@@ -9,6 +9,7 @@ import { convert, web } from "./project.ts";
 // test/e2e/units/compose.test.ts passes such words through the real generator and systemd.
 
 const word = fc.string({ unit: fc.constantFrom(..."an;%{}$\"'\\ \t\n\r#=`é\x01\x7f"), maxLength: 8 });
+
 const yaml = (value: unknown): string =>
   JSON.stringify(value).replaceAll("$", "$$$$").replaceAll("\x7f", "\\x7f");
 
@@ -17,6 +18,7 @@ function readCommand(line: string, variables: ReadonlyMap<string, string>): stri
   const controls: Record<string, string> = { n: "\n", t: "\t", r: "\r" };
   return (line.match(/"(?:\\.|[^"\\])*"|[^ ]+/g) ?? []).map((given) => {
     assert.not(given === ";" || given === '";"' || given === '""');
+
     return given
       .replace(/^"(.*)"$/s, "$1")
       .replace(/\\(?:x(..)|(.))/g, (_, hex, one) =>
@@ -52,6 +54,7 @@ test("an environment variable reaches the container unchanged", () => {
 
 test("a command is split as Compose splits it", () => {
   assert.equal(splitCommand(`a\\ b "c \\"\\d"'e\\' '' \\\n f`)?.words, ["a b", 'c "de\\', "", "f"]);
+
   fc.assert(
     fc.property(fc.array(word), (words) =>
       assert.equal(

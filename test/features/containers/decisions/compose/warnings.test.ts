@@ -14,6 +14,7 @@ const ordinary = [
   ["command: run $#", "two"],
   ["ports: [8000-8010:80]", "two"],
 ];
+
 const serious = [
   ["volumes: [./no-#:/plugins:ro]", "no-two"],
   ["volumes: [./no-#.conf:/a.conf]", "no-two.conf"],
@@ -33,7 +34,7 @@ const serious = [
   ["volumes: [/var/run/docker.sock:/var/run/docker.sock]", "two"],
 ];
 
-for (const kind of [...ordinary, ...serious])
+for (const kind of [...ordinary, ...serious]) {
   test(`two services with ${kind[0]} draw one warning`, () => {
     const names = ["one", "two"];
     const services = names.map((name) => `  ${name}: { image: app, ${kind[0].replace("#", name)} }\n`);
@@ -47,6 +48,7 @@ volumes: { one: { external: true }, two: { external: true } }`,
     assert.is(messages.length, 2, messages.join("\n"));
     assert.match(messages[serious.includes(kind) ? 1 : 0], `(also for ${kind[1]})`);
   });
+}
 
 test("other warnings keep their places and their order", () => {
   const warnings = ["b.service:1", "a.service:1"].map((at) => ({ at, message: "Alias= is ignored" }));
@@ -59,8 +61,9 @@ test("a loopback port draws no warning if clients have another way in, or the pr
     "  front: { image: app, ports: [80:80] }",
     "  front: { image: app, network_mode: host }",
     `x-flotilla: { machine: ${"a".repeat(32)} }`,
-  ])
+  ]) {
     assert.equal(summarize({ "compose.yaml": web("ports: [127.0.0.1:81:81]") + rest }), []);
+  }
 });
 
 test("a directory that makes the project stateful gets one warning", () => {

@@ -12,10 +12,12 @@ const keep = followed.find(({ name }) => name === keeping.unit)!;
  */
 export const careless = scripted([disk, database(), ...followed, reachable, replica(1)], async (tools) => {
   const { world, wait, settled, serving, expect, hostOf, leader } = tools;
+
   /** The version of each service that has to run. */
   const services = new Map([database(), keep, reachable, replica(1)].map((unit) => [unit.name, unit]));
   const pick = <T>(list: readonly T[]): T => list[Math.floor(world.random() * list.length)]!;
   const steps = Object.entries({ ...changes(tools, services), ...faults(tools) });
+
   for (let count = 0; count < stepsPerSeed; count++) {
     const [name, step] = pick(steps);
     const unit = pick([...services.values()]);
@@ -24,8 +26,10 @@ export const careless = scripted([disk, database(), ...followed, reachable, repl
     await step(unit);
     await wait(6_000);
     await settled();
+
     for (const service of services.values()) {
       await serving(service);
+
       const isReported = () => {
         const machine = leader().view.homeOf(service.name) ?? "";
         return (
@@ -33,6 +37,7 @@ export const careless = scripted([disk, database(), ...followed, reachable, repl
           leader().controllers.get(machine)?.units?.of(service.name).active === "active"
         );
       };
+
       await expect(`false_reports: ${service.name} is not reported where it runs`, isReported, 10_000);
     }
   }
@@ -47,15 +52,19 @@ const withVersion = ({ name, text }: UnitText, version: string): UnitText => ({
 
 function changes(tools: Tools, services: Map<string, UnitText>): Steps {
   const { operators, machines, world, wait, settled, serving, expect, hostOf, leader } = tools;
+
   const submit = (unit: UnitText) =>
     operators.submit(unit, unit.isStartedByOthers ? undefined : "launched", Infinity);
+
   const replace = async (unit: UnitText): Promise<UnitText> => {
     const next = withVersion(unit, world.clock.now().toFixed());
     await submit(next);
     await settled();
     await serving(next);
+
     return next;
   };
+
   return {
     replace: async (unit) => services.set(unit.name, await replace(unit)),
     rollback: async (unit) => {
@@ -70,8 +79,9 @@ function changes(tools: Tools, services: Map<string, UnitText>): Steps {
     },
     move: async (unit) => {
       const target = machines[Math.floor(world.random() * machines.length)]!;
-      if (await operators.move(unit.name, target.id, Infinity))
+      if (await operators.move(unit.name, target.id, Infinity)) {
         await expect(`false_reports: ${unit.name} has not moved`, () => hostOf(unit) === target);
+      }
     },
     drain: async (unit) => {
       const host = await serving(unit);
@@ -82,21 +92,25 @@ function changes(tools: Tools, services: Map<string, UnitText>): Steps {
     reboot: async (unit) => {
       const host = await serving(unit);
       const { boot } = host;
-      if (await operators.reboot([host], false, Infinity))
+      if (await operators.reboot([host], false, Infinity)) {
         await expect(`stuck: ${host.id} is not rebooted`, () => host.boot && host.boot !== boot, 120_000);
+      }
     },
     scale: async () => {
       const unit = replica(2 + Math.floor(world.random() * 2));
       if (services.delete(unit.name)) return operators.destroy(unit.name, Infinity);
+
       services.set(unit.name, unit);
       return submit(unit);
     },
     "a unit that systemd rejects": async (unit) => {
-      if (await submit(misspelt(unit)))
+      if (await submit(misspelt(unit))) {
         world.judge.object(`false_reports: ${unit.name} was accepted with a typo`);
+      }
     },
     "a version that crashes late": async (unit) => {
       const bad = withVersion(unit, crashesLate);
+
       // If the answer is lost, the version may be rolled back before the retried request returns.
       await Promise.all([submit(bad), serving(bad)]);
       const { state } = leader().view;
@@ -104,6 +118,7 @@ function changes(tools: Tools, services: Map<string, UnitText>): Steps {
         `false_reports: ${unit.name} keeps crashing and counts as healthy`,
         () => hostOf(unit) || healthFailureOf(state, unit.name) || state.failures.has(unit.name),
       );
+
       await submit(unit);
     },
   };
@@ -117,6 +132,7 @@ function faults({ machines, world, wait, serving, cutOff, leader }: Tools): Step
     await (unit.name === keep.name ? wait(20_000) : serving(unit));
     host.powerOn();
   };
+
   return {
     "power cut": cutPower,
     partition: async (unit) => cutOff(await serving(unit), Math.round(world.random() * 12_000)),
@@ -131,9 +147,12 @@ function faults({ machines, world, wait, serving, cutOff, leader }: Tools): Step
     "a full standby": async () => {
       const { units, newestData } = leader().view.state;
       const isEverywhere = world.random() < 0.5;
-      for (const { id } of machines)
+      for (const { id } of machines) {
         if (isEverywhere || id === newestData.get(keep.name)?.copy?.machine) world.full.add(id);
+      }
+
       await wait(40_000);
+
       // The restore of an outdated snapshot would succeed.
       world.full.clear();
       await cutPower(units.get(keep.name)!);

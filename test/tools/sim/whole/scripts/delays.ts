@@ -22,14 +22,19 @@ export async function undisturbed(
     const { id, boot } = await tools.serving(unit);
     return `${id} ${boot?.id} ${[...boot!.systemd.cells()].find(({ name }) => name === unit.name)?.turn}`;
   };
+
   await Promise.all(units.map(processOf));
   await tools.wait(3_000);
+
   const before = await Promise.all(units.map(processOf));
   await fault();
   await tools.wait(8_000);
-  for (const [index, unit] of units.entries())
-    if ((await processOf(unit)) !== before[index])
+
+  for (const [index, unit] of units.entries()) {
+    if ((await processOf(unit)) !== before[index]) {
       tools.world.judge.object(`interrupted: ${unit.name} was restarted`);
+    }
+  }
 }
 
 export async function stopMembers({ members, machines, world, wait }: Tools, forMs: number): Promise<void> {
@@ -49,6 +54,7 @@ export const delayScripts = {
       await serving(lonely());
       await operators.move(lonely().name, host.id, Infinity);
       await settled();
+
       await undisturbed(tools, [db, web], async () => {
         const healed = cutOff(host, 15_000);
         await expect(
@@ -56,18 +62,24 @@ export const delayScripts = {
           () => (hostOf(lonely()) ?? host) !== host,
           10_000,
         );
+
         await healed;
       });
+
       await undisturbed(tools, [db, web], () =>
         Promise.all(machines.map((one) => cutOff(one, 1_000 * (1 + (seed % 15))))),
       );
+
       await undisturbed(tools, [db, web], () => stopMembers(tools, 12_000));
       const { events } = tools.leader().view.state;
       const restart = events
         .map(worded)
         .findLast(({ kind, unit }) => kind === "restarted" && unit === lonely().name);
-      if (!/lease expired.*FailoverDelay=/.test(restart?.message ?? ""))
+
+      if (!/lease expired.*FailoverDelay=/.test(restart?.message ?? "")) {
         tools.world.judge.object("false_reports: the restart does not name the expired lease");
+      }
+
       const healed = cutOff(host, 40_000);
       await expect("stuck: the delayed unit does not fail over", () => (hostOf(db) ?? host) !== host, 35_000);
       await healed;
@@ -105,17 +117,21 @@ export const delayScripts = {
         await wait(5_000);
         await cutOff(host, 10_000);
       });
+
       const healed = cutOff(host, 85_000);
       if (seed % 2 === 0) await stopMembers(tools, 1_000);
       await wait(3_000);
       await operators.setMaintenance(0, Infinity);
+
       await expect(
         "stuck: no failover after the maintenance",
         () => (hostOf(lonely()) ?? host) !== host,
         80_000,
       );
+
       await healed;
       await operators.setMaintenance(5_000, Infinity);
+
       const isOver = () => [...leader().view.state.machines.values()].every(({ hold }) => !hold);
       await wait(12_000);
       await expect("stuck: the maintenance does not end", () => !leader().view.state.maintenance && isOver());
@@ -129,8 +145,10 @@ export const delayScripts = {
     async ({ serving, wait, expect, leader, cutOff, operators, world }) => {
       const host = await serving(lonely());
       await operators.setMaintenance(40_000, Infinity);
+
       const holdOf = () => leader().view.state.machines.get(host.id)?.hold;
       await expect("stuck: the machine does not confirm the maintenance", () => holdOf()?.isAcknowledged);
+
       const healed = cutOff(host, 55_000);
       await operators.setMaintenance(2_000, world.clock.now() + 1_000);
       await wait(1_000);

@@ -9,13 +9,16 @@ const endless = withDelay(database(), Infinity);
 
 /** Makes the nth member run on the nth machine, and puts the units on the first. */
 async function colocate({ members, machines, operators, leader, serving, settled, wait }: Tools) {
-  for (const [index, { id }] of members.entries())
+  for (const [index, { id }] of members.entries()) {
     await leader().consensus.addLearner(id, `${machines[index].id}:7000`);
+  }
+
   for (const unit of [lonely(), delayed]) {
     await serving(unit);
     await operators.move(unit.name, machines[0].id, Infinity);
     await settled();
   }
+
   await wait(2_000);
 }
 
@@ -35,6 +38,7 @@ export const endlessScripts = {
       const { members, machines, membership, operators, world, cutOff, wait, expect, hostOf } = tools;
       const [host] = machines;
       await colocate(tools);
+
       await undisturbed(tools, [lonely(), delayed], async () => {
         await operators.setMaintenance(3_000, Infinity);
         await wait(6_000);
@@ -48,6 +52,7 @@ export const endlessScripts = {
         await wait(10_000);
         while (members.length < 3) await membership.join("n");
       });
+
       const healed = cutOff(host, 25_000);
       await expect("stuck: no failover with three members", () => (hostOf(delayed) ?? host) !== host, 22_000);
       await healed;
@@ -61,11 +66,13 @@ export const endlessScripts = {
     async (tools) => {
       const { members, machines, membership, leader, cutOff } = tools;
       await colocate(tools);
+
       await undisturbed(tools, [lonely(), delayed], async () => {
         const { consensus } = leader();
         const grown = new Promise((resolve) =>
           consensus.onMembers(() => consensus.status().voters.length === 3 && resolve(undefined)),
         );
+
         const healed = grown.then(() => cutOff(machines[0], 30_000));
         while (members.length < 3) await membership.join("n");
         await healed;
@@ -84,10 +91,12 @@ export const endlessScripts = {
         await operators.submit(database(), "launched", Infinity);
         await wait(8_000);
       }
+
       const host = await serving(database());
       await serving(lonely());
       await operators.move(lonely().name, host.id, Infinity);
       await settled();
+
       await undisturbed(tools, [database()], async () => {
         const healed = cutOff(host, 40_000);
         const isLost = () => leader().view.state.machines.get(host.id)?.status === "lost";
@@ -96,10 +105,12 @@ export const endlessScripts = {
           () => (hostOf(lonely()) ?? host) !== host && isLost(),
           15_000,
         );
+
         await healed;
         await stopMembers(tools, 60_000);
         await crashLoop(tools);
       });
+
       host.powerOff();
       await wait(20_000);
       if (hostOf(database())) world.judge.object("false_reports: the unit failed over by itself");

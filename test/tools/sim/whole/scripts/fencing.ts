@@ -27,6 +27,7 @@ export const fencingScripts = {
     world.hooks.wrote = ({ systemd }) => systemd.start(lonely().name, () => {});
     await operators.move(lonely().name, undefined, Infinity);
     await settled();
+
     const healed = cutOff(await serving(lonely()), 8_000);
     await wait(100);
     await operators.submit(lonely("", "no"), "launched", Infinity);
@@ -40,10 +41,12 @@ export const fencingScripts = {
     let target: SimulatedMachine | undefined;
     world.hooks.wrote = (boot, paths) => {
       if (!paths.includes(`${unitDirectory}/${unfenced.name}`)) return;
+
       world.hooks.wrote = () => {};
       target = machines.find((machine) => machine.boot === boot)!;
       void cutOff(target, 30_000);
     };
+
     await operators.move(unfenced.name, undefined, Infinity);
     startByHand(await expect("stuck: no machine is prepared", () => target), unfenced.name, world);
     await operators.submit(lonely(), "launched", Infinity);
@@ -84,6 +87,7 @@ export const fencingScripts = {
   resubmit: scripted([lonely()], async ({ serving, wait, cutOff, operators }) => {
     const host = await serving(lonely());
     host.stuck.add(lonely().name);
+
     const healed = cutOff(host, 12_000);
     await wait(1_400);
     await operators.destroy(lonely().name, Infinity);
@@ -113,14 +117,18 @@ export const fencingScripts = {
       await serving(vault[1]!);
       for (const { name } of vault) await operators.desire(name, "inactive", Infinity);
       await expect("stuck: the volume is not detached", () => storage.lend("vault", "elsewhere"));
+
       await wait(2_000);
       for (const { name } of vault) await operators.desire(name, "launched", Infinity);
+
       await expect(
         "false_reports: the owner is not named",
         () => leader().view.state.volumes.get("vault")?.problem?.owner === "elsewhere",
       );
+
       await wait(5_000);
       if (!dies) return storage.detach("vault", "elsewhere", "elsewhere");
+
       storage.die("elsewhere");
       await operators.releaseVolume("vault", "elsewhere", Infinity);
     }
@@ -140,6 +148,7 @@ export const fencingScripts = {
     const life = createLife(world.clock);
     const caller = { id: "deposed", life, clock: life.clock, connections: new Set<never>() };
     const { signal } = new AbortController();
+
     const as = {
       cluster: clusterId,
       epoch: 1,
@@ -149,6 +158,7 @@ export const fencingScripts = {
       onRegistered: async () => {},
       onRenewal: () => {},
     };
+
     await connectSimulated(await serving(lonely()), caller, as, world).then(
       (link) => link.readFiles([]),
       (error) => world.trace(`the former leader is refused: ${error}`),

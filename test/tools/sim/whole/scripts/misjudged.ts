@@ -18,8 +18,10 @@ const withLossLimit = (seconds: number): UnitText[] =>
     ...unit,
     text: unit.text.replace("BackupMaxAge=5s", `BackupMaxAge=${seconds}s`),
   }));
+
 const dataServiceIn = (units: readonly UnitText[]): UnitText =>
   units.find(({ name }) => name === keeping.unit)!;
+
 const [strictUnits, lenientUnits] = [withLossLimit(30), withLossLimit(300)];
 
 async function moveTo(tools: Tools, unit: UnitText, machine: SimulatedMachine): Promise<void> {
@@ -56,6 +58,7 @@ async function expectOneWriter(tools: Tools, excused: readonly SimulatedMachine[
   await tools.expect("two_writers: a machine that answers again keeps its units", () =>
     [endless, disk, lonely()].every(isAlone),
   );
+
   for (const { id } of excused) {
     judge.excuse(id, false);
   }
@@ -71,6 +74,7 @@ async function giveUp(operator: OutageOperator, lost: Side, needsRescue: boolean
   for (const machine of lost.machines) {
     results.push(await operator.confirmDead(machine));
   }
+
   return results;
 }
 
@@ -88,10 +92,12 @@ const partition = (memberCount: number, lostIndexes: readonly number[]) =>
         tools,
         machines.filter((_, index) => lostIndexes.includes(index)),
       );
+
       const alive = sideOf(
         tools,
         machines.filter((machine) => !lost.machines.includes(machine)),
       );
+
       const home = lost.machines[seed % lost.machines.length]!;
       await moveTo(tools, endless, home);
       await moveTo(tools, lonely(), machines[seed % machines.length]!);
@@ -101,9 +107,11 @@ const partition = (memberCount: number, lostIndexes: readonly number[]) =>
       const hasQuorum = alive.members.length > memberCount / 2;
       const needsRescue = !hasQuorum && alive.members.length > 0;
       const operator = createOutageOperator(tools, alive);
+
       await undisturbed(tools, [endless], async () => {
         separate(tools, [...alive.members, ...alive.machines], [...lost.members, ...lost.machines]);
         await wait(6_000 + world.random() * 20_000);
+
         if (alive.members.length === 0) {
           await operator.restore(snapshot);
         }
@@ -112,9 +120,11 @@ const partition = (memberCount: number, lostIndexes: readonly number[]) =>
         if (!needsRescue) {
           results.push(await operator.removeMachine(home));
         }
+
         if (hasQuorum && lost.members[0]) {
           results.push(await operator.removeMember(lost.members[0], home));
         }
+
         if (results.includes(true)) {
           await wait(20_000);
           world.judge.object("false_reports: a machine that answers was given up");
@@ -122,12 +132,14 @@ const partition = (memberCount: number, lostIndexes: readonly number[]) =>
       });
 
       separate(tools, [{ id: WORKSTATION }], lost.machines);
+
       // These two do not assert that the machine is off, so they excuse nothing.
       if (hasQuorum && seed % 2 === 0) {
         await operator.removeMachine(home);
         if (lost.members[0]) {
           await operator.removeMember(lost.members[0], home);
         }
+
         await wait(20_000);
       }
 
@@ -135,14 +147,18 @@ const partition = (memberCount: number, lostIndexes: readonly number[]) =>
       await expect("stuck: the service does not start on the surviving side", () =>
         tools.hostsOf(endless).some((host) => alive.machines.includes(host)),
       );
+
       await wait(world.random() * 20_000);
 
       world.cuts.heal();
+
       // Outside a restore, the cluster does not look for a machine that was confirmed dead and removed.
       if (hasQuorum) {
         await tools.operators.enrol(home, Infinity);
       }
+
       await expectOneWriter(tools, lost.machines);
+
       if (!hasQuorum) {
         stopForGood(tools, lost.members);
       }
@@ -157,6 +173,7 @@ async function outgrowSnapshot(tools: Tools, worker: SimulatedMachine): Promise<
   await operators.remove(worker, Infinity);
   await tools.expect("stuck: the worker is not removed", () => !leader().view.state.machines.has(worker.id));
   await tools.serving(endless);
+
   const snapshot = leader().replica.snapshot();
 
   await operators.enrol(worker, Infinity);
@@ -164,6 +181,7 @@ async function outgrowSnapshot(tools: Tools, worker: SimulatedMachine): Promise<
   await moveTo(tools, endless, worker);
   stopForGood(tools, tools.members);
   await tools.wait(20_000);
+
   return snapshot;
 }
 
@@ -199,6 +217,7 @@ export const misjudgedScripts = {
       const snapshot = await outgrowSnapshot(tools, worker);
       world.judge.excuse(worker.id, true);
       await createOutageOperator(tools, { members: [], machines: machines.slice(0, 2) }).restore(snapshot);
+
       await tools.expect(
         "stuck: the restored service does not start",
         () => tools.hostsOf(endless).length === 2,
@@ -218,16 +237,19 @@ export const misjudgedScripts = {
       const { members, machines, world, wait, leader } = tools;
       const home = await tools.serving(dataService);
       await tools.expect("stuck: no replica", () => leader().view.state.backups.get(dataService.name)?.at);
+
       const others = machines.filter((machine) => machine !== home);
       for (const { id } of others) {
         world.full.add(id);
       }
+
       await wait(40_000);
 
       separate(tools, members, [home]);
       await tools.expect("stuck: the service does not wait", () =>
         whyWaiting(leader().view, dataService.name),
       );
+
       world.full.clear();
       const operator = createOutageOperator(tools, { members: [...members], machines: others });
       await operator.acceptLoss(dataService.name, home);
@@ -251,12 +273,15 @@ export const misjudgedScripts = {
       const { members, machines, world, wait, leader } = tools;
       const home = await tools.serving(dataService);
       await tools.expect("stuck: no replica", () => leader().view.state.backups.get(dataService.name)?.at);
+
       for (const member of members) {
         cutPowerOfMember(member, world);
       }
+
       for (const machine of machines) {
         machine.powerOff();
       }
+
       await wait(90_000);
 
       // A leader asks for a confirmation before it proposes anything, so its second call is its first proposal.
@@ -269,9 +294,11 @@ export const misjudgedScripts = {
           separate(tools, [{ id }], [...members, ...machines]);
         }
       };
+
       for (const machine of machines.filter((one) => one !== home)) {
         machine.powerOn();
       }
+
       await Promise.all(members.map((member) => startMember(member, machines, world)));
       await tools.expect(
         "stuck: no second leader",
@@ -281,6 +308,7 @@ export const misjudgedScripts = {
       await wait(60_000);
       world.cuts.heal();
       home.powerOn();
+
       if ((await tools.serving(dataService)) !== home) {
         world.judge.object(`lost_acks: ${dataService.name} did not wait for ${home.id}`);
       }

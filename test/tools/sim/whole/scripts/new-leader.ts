@@ -17,14 +17,17 @@ async function electWithout(tools: Tools, late: Tools["machines"]) {
   await expect("stuck: a machine is not ready", () =>
     machines.every((machine) => late.includes(machine) || leader().controllers.get(machine.id)?.units),
   );
+
   return member.running!.leadership!.leading()!;
 }
 
 const instances = replicaSet("lease").units(3);
+
 const service = (name: string, more: string) => ({
   name: `${name}.service`,
   text: `[Service]\nExecStart=/bin/${name}\n${more}\n`,
 });
+
 const backend = service("backend", "[X-Fleet]\nConflicts=frontend.service");
 const frontend = service("frontend", "[X-Flotilla]\nAfter=backend.service");
 const agent = (version: number) => service("agent", `Environment=VERSION=${version}\n[X-Fleet]\nGlobal=yes`);
@@ -37,14 +40,20 @@ export const newLeaderScripts = {
       const { primary, first, second } = await settledSet(tools);
       const { leader } = await electWithout(tools, [[primary], [first, second], [first]][seed % 3]!);
       const names = instances.map(({ name }) => name).filter((name) => leader.view.homeOf(name));
+
       const started = (name: string) =>
         leader.controllers.get(leader.view.homeOf(name)!)?.units?.of(name).started;
+
       const before = names.map(started).join();
+
       // A request would wait for the machines, but a leader can also inherit a restart.
       await leader.propose({ kind: "set-desired", names, desired: "launched", again: names });
       await tools.wait(3_000);
-      if (names.map(started).join() !== before || instances.flatMap(tools.hostsOf).length < 3)
+
+      if (names.map(started).join() !== before || instances.flatMap(tools.hostsOf).length < 3) {
         tools.world.judge.object("unobserved: an instance restarts before the others are known");
+      }
+
       tools.world.cuts.heal();
       await tools.expect("stuck: the restart does not complete", () =>
         names.every((name) => started(name) === leader.view.state.placements.get(name)?.generation),
@@ -88,16 +97,21 @@ export const newLeaderScripts = {
       const { expect, hostsOf, leader, machines, operators, world } = tools;
       const rollout = () => leader().view.state.rollouts.get("agent.service");
       await expect("stuck: fewer than three copies run", () => hostsOf(agent(1)).length === 3);
+
       await tools.wait(5_000);
       void operators.roll([agent(2)], Infinity);
+
       const { steps } = await expect("stuck: no rollout", rollout);
       await electWithout(
         tools,
         machines.filter(({ id }) => id === steps.at(-1)?.machine),
       );
+
       await tools.wait(3_000);
-      if (hostsOf(agent(1)).length < 3)
+      if (hostsOf(agent(1)).length < 3) {
         world.judge.object("unobserved: a rollout stops a copy before the others are known");
+      }
+
       world.cuts.heal();
       await expect("stuck: the rollout does not complete", () => rollout()?.phase === "completed");
     },

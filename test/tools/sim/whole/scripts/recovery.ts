@@ -18,9 +18,11 @@ export const recoveryScripts = {
         for (const connection of target.boot!.connections) connection.cut();
         target.shutDown("reboot");
       };
+
       await operators.move(keep.name, undefined, Infinity);
       await wait(20_000);
       await settled();
+
       const { id } = await serving(keep);
       await expect(
         "false_reports: the newest data are recorded on another machine",
@@ -44,8 +46,10 @@ export const recoveryScripts = {
   /** A former standby is chosen again, and the primary is lost before it has sent a new snapshot. */
   "former-standby": scripted(followed, async ({ serving, wait, expect, leader, operators, machines }) => {
     const host = await serving(keep);
+
     const standby = () =>
       machines.find(({ id }) => id === leader().view.state.newestData.get(keep.name)?.copy?.machine);
+
     for (let round = 0; round < 2; round++) {
       await wait(20_000);
       const former = await expect("stuck: there is no standby", standby);
@@ -53,8 +57,10 @@ export const recoveryScripts = {
         .setDrained(former, true, Infinity)
         .then(() => wait(2_000))
         .then(() => operators.setDrained(former, false, Infinity));
+
       await expect("stuck: a drained standby is not replaced", () => standby() !== former);
     }
+
     host.powerOff();
     await wait(15_000);
   }),
@@ -69,8 +75,10 @@ export const recoveryScripts = {
   /** A definition that systemd rejects is refused. If the machine cannot verify it beforehand, it is rolled back. */
   typo: scripted([disk, db], async ({ serving, settled, operators, world }) => {
     await serving(db);
-    if (await operators.submit(misspelt(db), "launched", Infinity))
+    if (await operators.submit(misspelt(db), "launched", Infinity)) {
       world.judge.object("false_reports: a definition that systemd rejects was accepted");
+    }
+
     await serving(db, 0);
     world.hooks.called = (_, call) => (call === "verifyUnits" ? "before" : undefined);
     await operators.submit(misspelt(db), "launched", Infinity);
@@ -85,12 +93,14 @@ export const recoveryScripts = {
       const host = await serving(db);
       const full = new Set<string>();
       world.hooks.called = (id, call) => (full.has(id) && call === "writeFiles" ? "before" : undefined);
+
       const unfit = machines.filter((machine) => machine !== host).slice(0, 2);
       for (const [n, machine] of unfit.entries()) {
         const failing = [db, disk, undefined][Math.floor(seed / 3 ** n) % 3];
         if (failing) machine.cannotStart.add(failing.name);
         else full.add(machine.id);
       }
+
       host.powerOff();
       await expect("stuck: no failover", () => leader().view.homeOf(db.name) === unfit[0]!.id);
       await expect(
@@ -98,6 +108,7 @@ export const recoveryScripts = {
         () => leader().view.homeOf(db.name) !== unfit[0]!.id,
         10_000,
       );
+
       await serving(db, 10_000);
     },
     { machines: [4] },
@@ -115,6 +126,7 @@ async function failEveryCall(
   const versionOf = seed % 4 < 2 ? database : (version: string) => replica(1, version);
   const { name } = versionOf("1");
   const present = () => leader().view.state.units.get(name)!;
+
   const operate = [
     (round: number) => operators.submit(versionOf(`round ${round}`), "launched", Infinity),
     () => operators.move(name, undefined, Infinity),
@@ -124,9 +136,11 @@ async function failEveryCall(
         `stuck: ${name} is not removed`,
         () => !leader().view.homeOf(name) && !hostOf(versionOf("1")),
       );
+
       await operators.submit(versionOf("1"), "launched", Infinity);
     },
   ][seed % 3]!;
+
   await serving(present());
   for (let round = 1, calls = 1; calls >= round - 1; round++) {
     calls = 0;

@@ -69,6 +69,7 @@ async function play(tools: Tools, exclusive: string): Promise<void> {
       "stuck: no leader",
       () => members.some(isLeading) && leader().controllers.get(host.id)?.units,
     );
+
     const before = starts();
 
     await Promise.all([order(), disturb(tools, host.id)]);

@@ -14,14 +14,18 @@ const units = followed.map((unit) => ({
   ...unit,
   text: unit.text.replace("BackupMaxAge=5s", "BackupMaxAge=60s"),
 }));
+
 const service = units.find(({ name }) => name === keeping.unit)!;
 
 /** Waits until the service can fail over, and returns its machine. */
 async function replicated({ serving, expect, leader, machines, wait }: Tools): Promise<SimulatedMachine> {
   await serving(service);
   await wait(5_000);
-  if (machines.length > 1)
+
+  if (machines.length > 1) {
     await expect("stuck: no replica", () => leader().view.state.backups.get(service.name)?.at);
+  }
+
   return serving(service);
 }
 
@@ -50,14 +54,16 @@ async function blackOut(tools: Tools, late: SimulatedMachine, members = tools.me
 }
 
 async function expectAtHome({ serving, world }: Tools, home: SimulatedMachine): Promise<void> {
-  if ((await serving(service)) !== home)
+  if ((await serving(service)) !== home) {
     world.judge.object(`lost_acks: ${service.name} did not wait for ${home.id}`);
+  }
 }
 
 /** The machine answers on its SSH port, but no leader can set it up. */
 async function hang(tools: Tools, machine: SimulatedMachine, forMs: number): Promise<void> {
   stopPid1(machine, forMs, tools.world);
   await tools.cutOff(machine, 4_000);
+
   await tools.expect(
     "stuck: the service is not released",
     () => !isPlaced(tools) || isElsewhere(tools, machine),
@@ -80,17 +86,21 @@ export const returnScripts = {
       await tools.wait(10_000);
       await changeLeader(tools);
       await tools.wait(20_000);
+
       if (isPlaced(tools)) {
         tools.world.judge.object(`lost_acks: ${service.name} did not wait for ${home.id}`);
       }
+
       if (!/150 s.*accept-loss/.test(whyWaiting(tools.leader().view, service.name) ?? "")) {
         tools.world.judge.object("false_reports: the wait is not explained");
       }
+
       await tools.wait(100_000);
       await expectAtHome(tools, home);
 
       await replicated(tools);
       await hang(tools, home, 300_000);
+
       await tools.expect(
         "stuck: the wait does not end",
         () => isElsewhere(tools, home),
@@ -116,6 +126,7 @@ export const returnScripts = {
           () => members.some(isLeading) && leader().takeoverInMs(home.id) === 0,
         );
         await expect("slow: the failover is later than the bound", () => isElsewhere(tools, home), 500);
+
         world.trace(`STEP failover after ${Math.round(world.clock.now() - cutMs)} ms`);
 
         home.powerOn();
@@ -132,6 +143,7 @@ export const returnScripts = {
     async (tools, seed) => {
       const home = await replicated(tools);
       await Promise.all(tools.machines.map((machine) => tools.cutOff(machine, RETURN_WAIT_MS + 20_000)));
+
       const healed = tools.cutOff(home, 40_000);
       await tools.wait(15_000);
       if (seed % 2 === 0) await changeLeader(tools);
@@ -152,7 +164,9 @@ export const returnScripts = {
       await tools.wait(100_000);
       home.powerOn();
       await expectAtHome(tools, home);
+
       if (tools.machines.length === 1) return;
+
       // The next failure is that of a single machine, for which nothing waits.
       (await replicated(tools)).powerOff();
       await tools.serving(service, 30_000);
@@ -166,8 +180,11 @@ export const returnScripts = {
     async (tools) => {
       await blackOut(tools, await replicated(tools));
       await tools.wait(30_000);
-      if (!/150 s.*accept-loss/.test(whyWaiting(tools.leader().view, service.name) ?? ""))
+
+      if (!/150 s.*accept-loss/.test(whyWaiting(tools.leader().view, service.name) ?? "")) {
         tools.world.judge.object("false_reports: the wait is not explained");
+      }
+
       await changeLeader(tools);
       await tools.serving(service, RETURN_WAIT_MS + 60_000);
     },
@@ -181,15 +198,20 @@ export const returnScripts = {
       const { members, machines, world, wait } = tools;
       const home = await replicated(tools);
       for (const machine of machines) if (machine !== home) world.full.add(machine.id);
+
       // From then on the log does not grow, so the absent member can still be elected.
       await wait(70_000);
       stop(tools, members.filter((member) => !isLeading(member)).slice(0, 1));
       await wait(60_000);
+
       const cutAt = tools.leader().clock.wall();
       await blackOut(tools, home);
       await wait(30_000);
-      if (tools.leader().view.state.newestData.get(service.name)!.departure!.at < cutAt)
+
+      if (tools.leader().view.state.newestData.get(service.name)!.departure!.at < cutAt) {
         world.judge.object("lost_acks: the period of lost writes ends before the last write");
+      }
+
       world.full.clear();
       home.powerOn();
     },

@@ -6,10 +6,12 @@ import { broken, crashesLate, type UnitText } from "../units.ts";
 import { replica, scripted, type Tools } from "./script.ts";
 
 const rolloutsPerSeed = 4;
+
 const agent = (version: string): UnitText => ({
   name: "agent.service",
   text: `[Unit]\nDescription=${version}\n[Service]\nExecStart=/bin/agent\nRestart=always\n[X-Fleet]\nGlobal=yes\n`,
 });
+
 const releases = {
   replicas: (version: string) => [1, 2, 3].map((n) => replica(n, version)),
   global: (version: string) => [agent(version)],
@@ -28,36 +30,47 @@ export const rollouts = scripted(
     let current = release("1");
     const { name } = current[0]!;
     const rolloutName = name.replace("@1", "@");
+
     const rollout = () =>
       members.find(isLeading)?.running?.replica.state.rollouts.get(rolloutName) ?? undefined;
+
     for (let count = 0; count < rolloutsPerSeed; count++) {
       await expect("stuck: fewer than three copies run", () => copiesOf(tools, current) === 3);
       await wait(10_000);
+
       const flaw = pick(["", "", broken, crashesLate]);
       const [next, former] = [release(`${count + 2} ${flaw}`), rollout()?.id];
       const [event, { disturb, stopsCopies }] = pick(Object.entries(disturbances(tools, rolloutName)));
       world.trace(`STEP ${next[0]?.text.split("\n")[1]}: ${event}`);
+
       const requested = operators.roll(next, Infinity);
       let isDisturbed = false;
       void wait(world.random() * 14_000)
         .then(() => disturb(pick(tools.machines)))
         .then(() => (isDisturbed = true));
+
       const ended = await expect(
         "stuck: the rollout does not end",
         () => {
-          if (!stopsCopies && copiesOf(tools, current) + copiesOf(tools, next) < 2)
+          if (!stopsCopies && copiesOf(tools, current) + copiesOf(tools, next) < 2) {
             world.judge.object("outage: a rollout stopped two copies together");
+          }
+
           const last = rollout();
           return isDisturbed && last && last.id !== former && !isUnderWay(last) ? last : undefined;
         },
         180_000,
       );
+
       await requested;
+
       const isExcused =
         ended.reason === "cancelled" || (stopsCopies && ended.reason?.includes("became unreachable"));
+
       const isUnexplained = ended.phase === "completed" ? flaw !== "" : flaw === "" && !isExcused;
       if (isUnexplained) world.judge.object(`false_reports: the rollout ${ended.phase} (${ended.reason})`);
       if (ended.phase === "completed") current = next;
+
       await expect(
         `false_reports: the rollout ${ended.phase}, but another version runs`,
         () => copiesOf(tools, current) === 3,
@@ -75,6 +88,7 @@ function disturbances(tools: Tools, rollout: string) {
   const { world, members, operators, wait, cutOff } = tools;
   const leading = () => members.find(isLeading) ?? members[0]!;
   const span = () => world.random() * 8_000;
+
   const all: Record<string, { stopsCopies?: true; disturb(machine: Tools["machines"][number]): unknown }> = {
     "the leader crashes": { disturb: () => restart(leading(), span(), tools) },
     "the leader is paused": { disturb: () => pauseMember(leading(), span(), world) },
@@ -90,5 +104,6 @@ function disturbances(tools: Tools, rollout: string) {
       },
     },
   };
+
   return all;
 }

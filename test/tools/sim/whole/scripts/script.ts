@@ -45,6 +45,7 @@ function toolsFor(stage: Stage) {
   const { clock, judge, cuts, trace } = world;
   const wait = (ms: number) => sleep(clock, ms);
   const leader = () => members.flatMap(({ running }) => running?.leadership?.leading() ?? [])[0]!.leader;
+
   /** The machines on which this version of the unit is active, as a client would find them. */
   const hostsOf = ({ name, text }: UnitText) =>
     machines.filter(({ boot }) =>
@@ -52,18 +53,23 @@ function toolsFor(stage: Stage) {
         ({ copy, active }) => copy?.name === name && active === "active" && copy.source.startsWith(text),
       ),
     );
+
   const hostOf = (unit: UnitText) => hostsOf(unit).at(0);
+
   /** Waits for a result of `look`. Without one the run ends with the violation, and the script does not continue. */
   const expect = async <T>(violation: string, look: () => T, limitMs = 60_000): Promise<NonNullable<T>> => {
     for (const endMs = clock.now() + limitMs; clock.now() <= endMs; await wait(100)) {
       const found = look();
       if (found) return found;
     }
+
     judge.object(violation);
     return new Promise(() => {});
   };
+
   const serving = (unit: UnitText, limitMs?: number) =>
     expect(`stuck: ${unit.name} does not run`, () => hostOf(unit), limitMs);
+
   return {
     ...stage,
     wait,
@@ -90,6 +96,7 @@ function toolsFor(stage: Stage) {
         cuts.cut(id, member.id);
         cuts.cut(member.id, id);
       }
+
       return wait(forMs).then(cuts.heal);
     },
   };

@@ -11,20 +11,28 @@ export const slownessScripts = {
   /** Nothing is lost, but requests, answers or systemd are later than their deadlines. */
   "late-answers": scripted([service], async ({ members, machines, world, wait, serving, hostOf, leader }) => {
     const { net, random, judge, trace } = world;
+
     const census = () =>
       [members[0]!.running, ...machines.map(({ boot }) => boot)].map((end) => end?.connections.size).join();
+
     for (const late of ["requests", "answers", "systemd"]) {
       const home = await serving(service);
       await wait(5_000);
+
       const [before, lateMs] = [census(), 1_000 + random() * 30_000];
       trace(`STEP late ${late}: ${Math.round(lateMs)} ms`);
+
       if (late === "systemd") {
         stopPid1(home, 40_000, world);
         leader().controllers.get(home.id)!.renew("its setup has to wait for systemd");
-      } else net.stall(late === "requests" ? home.id : members[0]!.id, lateMs);
+      } else {
+        net.stall(late === "requests" ? home.id : members[0]!.id, lateMs);
+      }
+
       await wait(40_000);
       net.heal();
       await wait(60_000);
+
       const areReady = [...leader().controllers.values()].every(({ phase }) => phase === "ready");
       if (!areReady || !hostOf(service)) judge.object(`stuck: not healthy a minute after late ${late}`);
       if (census() !== before) judge.object(`leak: ${census()} connections instead of ${before}`);
@@ -38,6 +46,7 @@ export const slownessScripts = {
       const { judge } = world;
       const home = await serving(service);
       await wait(10_000);
+
       const [{ epoch }, copies] = [leader(), judge.copies()];
       pauseMember(members.find(isLeading)!, 1_400, world);
       await wait(10_000);
@@ -46,8 +55,10 @@ export const slownessScripts = {
       await leader().handOver();
       await wait(60_000);
       if (leader().epoch > epoch + 1) judge.object("slow: one handover causes another");
-      if (!copies.every((copy) => judge.copies().includes(copy)))
+
+      if (!copies.every((copy) => judge.copies().includes(copy))) {
         judge.object("slow: a handover restarts a unit");
+      }
     },
     { members: [3], lease: () => leaseParameters({ ttlMs: 30_000 }) },
   ),
@@ -76,6 +87,7 @@ export const slownessScripts = {
         for (const member of members) {
           pauseMember(member, stallMs, world);
         }
+
         await wait(stallMs + 20_000);
 
         const isAnyLost = leader().view.state.events.some(({ kind }) => kind === "lost");
@@ -92,13 +104,16 @@ export const slownessScripts = {
     async ({ world, wait, serving, leader, cutOff }) => {
       const home = await serving(service);
       await wait(10_000);
+
       const isReported = () => leader().controllers.get(home.id)!.lease.lateRenewal() !== undefined;
       if (isReported()) world.judge.object("false_reports: a punctual renewal is called late");
       await cutOff(home, 21_000);
       await wait(20_000);
       if (!isReported()) world.judge.object("false_reports: a late renewal is not reported");
-      if (home.boot?.run.fenced.size !== 0)
+
+      if (home.boot?.run.fenced.size !== 0) {
         world.judge.object("slow: the machine is fenced within its lease");
+      }
     },
     { lease: () => leaseParameters({ ttlMs: 30_000 }) },
   ),

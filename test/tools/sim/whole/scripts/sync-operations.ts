@@ -17,12 +17,16 @@ const reboots = scripted([ledger], async (tools) => {
   const copies = () => [record().primary.id, record().secondary?.id].sort().join();
   const before = copies();
   const { off } = mirrors;
+
   mirrors.off = (machine) => {
     const peer = mirrors.devices.get(machine)?.peer;
-    if (peer?.mount === "yes" && peer.order.mode !== "alone")
+    if (peer?.mount === "yes" && peer.order.mode !== "alone") {
       judge.object("a planned reboot suspends writes");
+    }
+
     off(machine);
   };
+
   secondary.rebootRefusal = inhibited;
   await operators.reboot([secondary, primary], false, clock.now() + 60_000);
   await wait(20_000);
@@ -30,10 +34,12 @@ const reboots = scripted([ledger], async (tools) => {
   await wait(70_000);
   secondary.rebootRefusal = undefined;
   await expect("stuck: the secondary does not reboot", () => !mirrors.devices.has(secondary.id));
+
   mirrors.failing.add(secondary.id);
   await tools.cutOff(secondary, 90_000);
   if (copies() !== before) judge.object("a planned reboot discards a copy");
   await expect("stuck: the secondary does not return", () => mirrors.devices.has(secondary.id));
+
   await wait(20_000);
   if (state().rebootTurn?.machine !== secondary.id) judge.object("the reboots go on with one copy");
   mirrors.failing.clear();
@@ -42,14 +48,18 @@ const reboots = scripted([ledger], async (tools) => {
   if (copies() !== before) judge.object("a planned reboot discards a copy");
 
   const { boot } = spare;
+
   // If its response is lost, the request may last longer than the reboot.
   const request = operators.reboot([spare, primary], false, clock.now() + 60_000);
   await expect("stuck: the spare does not reboot", () => spare.boot !== boot);
+
   mirrors.withoutModule.add(spare.id);
   await request;
   await untilOver();
-  if (!state().rebootRound?.stopped?.includes("missing the kernel module drbd"))
+
+  if (!state().rebootRound?.stopped?.includes("missing the kernel module drbd")) {
     judge.object("the reboots go on without the module");
+  }
 
   await operators.reboot([spare], false, clock.now() + 60_000);
   await untilOver();
@@ -63,8 +73,10 @@ const powerCuts = scripted([ledger], async (tools) => {
   const { world, operators, wait, leader } = tools;
   const { mirrors, judge, clock } = world;
   const { record, writing, mirrored } = volumeTools(tools);
+
   const declare = (lines: string) =>
     operators.submit({ ...ledger, text: ledger.text + lines }, "launched", clock.now() + 60_000);
+
   const cutPower = async (survivor: (typeof tools.machines)[number], dead: typeof survivor) => {
     for (const machine of [survivor, dead]) machine.powerOff();
     mirrors.failing.clear();
@@ -74,8 +86,11 @@ const powerCuts = scripted([ledger], async (tools) => {
 
   let [primary, secondary] = await mirrored();
   await cutPower(secondary, primary);
-  if (!leader().syncVolumes.statusOf(MIRRORED)?.problem?.includes("unless its disk failed"))
+
+  if (!leader().syncVolumes.statusOf(MIRRORED)?.problem?.includes("unless its disk failed")) {
     judge.object("the wait does not explain the risk");
+  }
+
   mirrors.hasConsent = true;
   await declare("MaxDataLoss=1min\n");
   await writing();

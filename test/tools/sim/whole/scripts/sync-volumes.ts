@@ -6,10 +6,12 @@ import { scripted, type Tools } from "./script.ts";
 export function volumeTools({ world, machines, members, leader, expect, wait }: Tools) {
   const { mirrors, cuts } = world;
   const record = () => leader().view.state.syncVolumes.get(MIRRORED)!;
+
   const writing = async () => {
     const before = mirrors.acknowledged;
     await expect("stuck: no write is acknowledged", () => mirrors.acknowledged > before + 5);
   };
+
   return {
     record,
     writing,
@@ -20,8 +22,10 @@ export function volumeTools({ world, machines, members, leader, expect, wait }: 
         () => record()?.phase === "mirrored" && isRedundant(mirrors),
         120_000,
       );
+
       await writing();
       await wait(15_000);
+
       const pair = [record().primary, record().secondary].map(
         (copy) => machines.find(({ id }) => id === copy?.machine)!,
       );
@@ -57,6 +61,7 @@ const rules = scripted([ledger], async (tools) => {
     mirrors.onReport = () => {};
     deafen({ id: image.machine });
   };
+
   cuts.heal();
   await wait(40_000);
   cuts.heal();
@@ -81,8 +86,11 @@ const rules = scripted([ledger], async (tools) => {
   primary.powerOff();
   mirrors.failing.clear();
   await wait(20_000);
-  if (record().phase === "alone" && record().primary.machine === secondary.id)
+
+  if (record().phase === "alone" && record().primary.machine === secondary.id) {
     judge.object("a stale copy is recorded as the only good one");
+  }
+
   cuts.heal();
   primary.powerOn();
   await mirrored();
@@ -100,24 +108,30 @@ const repairs = scripted([ledger], async (tools) => {
   await mirrored();
   first.powerOn();
   await expect("a replaced copy is not deleted", () => mirrors.images.size === 2);
+
   await operators.move(MIRRORED, first.id, clock.now() + 60_000);
   await expect("stuck: no move to a third machine", () => hostOf(ledger) === first);
 
   await mirrored();
   mirrors.failing.add(first.id);
   await wait(1_000);
+
   const [primary, secondary] = await mirrored();
   mirrors.failing.clear();
 
   secondary.powerOff();
   const kept = mirrors.acknowledged;
   await writing();
+
   const { image } = mirrors.devices.get(primary.id)!;
   primary.powerOff();
   secondary.powerOn();
   await wait(40_000);
-  if (!leader().view.state.events.some(({ kind }) => kind === "data-waiting"))
+
+  if (!leader().view.state.events.some(({ kind }) => kind === "data-waiting")) {
     judge.object("the wait is not reported");
+  }
+
   mirrors.acknowledged = kept;
   mirrors.hasConsent = true;
   await acceptDataLoss(members[0]!.running!.leadership!.leading()!.requests, MIRRORED, "consent");
@@ -125,8 +139,10 @@ const repairs = scripted([ledger], async (tools) => {
   mirrors.hasConsent = false;
   primary.powerOn();
   await mirrored();
-  if (!mirrors.images.has(image) || image.writes <= kept)
+
+  if (!mirrors.images.has(image) || image.writes <= kept) {
     judge.object("the copy with the lost writes is not kept");
+  }
 });
 
 /** Two failed disks, a destroy, a rolling reboot, a new constraint, a rename, and the way out of the volume and back. */
@@ -137,6 +153,7 @@ const lifecycle = scripted([ledger], async (tools) => {
 
   for (const { id } of (await mirrored()).slice(0, 2)) mirrors.failing.add(id);
   await wait(20_000);
+
   const { epoch } = record();
   await wait(20_000);
   if (record().epoch > epoch) judge.object("two failed copies keep swapping their roles");
@@ -146,25 +163,32 @@ const lifecycle = scripted([ledger], async (tools) => {
 
   await operators.destroy(MIRRORED, clock.now() + 60_000);
   await expect("an unused volume stays up", () => mirrors.devices.size === 0);
+
   await operators.submit(ledger, "launched", clock.now() + 60_000);
   await mirrored();
 
   await operators.reboot(tools.machines, false, clock.now() + 60_000);
   await expect("stuck: the reboots do not end", () => !leader().view.state.rebootRound?.left.length, 600_000);
+
   const [, , third] = await mirrored();
 
   const apply = (text: string, name = MIRRORED) =>
     operators.submit({ name, text }, "launched", clock.now() + 60_000);
+
   const generation = () => leader().view.state.placements.get(MIRRORED)?.generation;
   const started = generation();
   for (const size of ["2G", "900T"]) await apply(ledger.text.replace("512M", size));
-  if (!leader().view.state.units.get(MIRRORED)?.text.includes("sync 2G"))
+
+  if (!leader().view.state.units.get(MIRRORED)?.text.includes("sync 2G")) {
     judge.object("an impossible size is accepted, or a possible one refused");
+  }
+
   if (generation() !== started) judge.object("a new size restarts the service");
 
   await operators.desire(MIRRORED, "loaded", clock.now() + 60_000);
   await apply(`${ledger.text}[X-Fleet]\nMachineID=${third.id}\n`);
   await expect("stuck: the volume does not follow a constraint", () => tools.hostOf(ledger) === third);
+
   await apply(ledger.text);
   await mirrored();
 
@@ -172,16 +196,19 @@ const lifecycle = scripted([ledger], async (tools) => {
   const renamed = { ...ledger, name: "renamed.service" };
   await apply(renamed.text, renamed.name);
   await tools.serving(renamed);
+
   const outside = {
     ...renamed,
     text: ledger.text.replace(/DataStandby=.*/, "DataBackup=/srv/backup"),
     files: [{ kind: "file" as const, name: "restic.env", text: "RESTIC_PASSWORD=x\n" }],
   };
+
   await operators.submit(outside, "launched", clock.now() + 60_000);
   await expect(
     "stuck: the data do not leave",
     () => record().contents === "outside" && mirrors.devices.size === 0,
   );
+
   await operators.rollback(renamed.name, clock.now() + 60_000);
   await expect(
     "stuck: the data do not return",

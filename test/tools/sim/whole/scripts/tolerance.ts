@@ -10,6 +10,7 @@ const service = {
   ...lonely(),
   text: lonely().text.replace(/(HealthInterval|HealthTimeout)=\w+/g, "$1=500ms"),
 };
+
 const exactClocks = { isAtBounds: () => false };
 const standard = { ...exactClocks, members: [3], lease: () => standardLease };
 
@@ -21,13 +22,16 @@ async function expectTolerated(
 ) {
   const { judge, trace, random } = world;
   await wait(8_000 + random() * 1_000);
+
   const copies = judge.copies();
   trace(`STEP ${what} at ${world.network.faults.roundTripMs} ms`);
   await fault();
   await wait(8_000);
+
   const isFenced = machines.some(({ boot }) => boot?.run.fenced.size !== 0);
-  if (isFenced || !copies.every((copy) => judge.copies().includes(copy)))
+  if (isFenced || !copies.every((copy) => judge.copies().includes(copy))) {
     judge.object(`needless_restart: after ${what} at ${world.network.faults.roundTripMs} ms`);
+  }
 }
 
 /** Cuts these hosts off from all others, and from each other. */
@@ -36,11 +40,13 @@ async function blackOut(
   hosts: readonly { id: string }[],
   until: Promise<unknown>,
 ) {
-  for (const host of hosts)
+  for (const host of hosts) {
     for (const other of [...members, ...machines]) {
       world.cuts.cut(host.id, other.id);
       world.cuts.cut(other.id, host.id);
     }
+  }
+
   await until;
   world.cuts.heal();
 }
@@ -52,16 +58,20 @@ const wholeLease = (ttlMs: number) =>
     async (tools) => {
       const home = await tools.serving(service);
       const { epoch } = tools.leader();
+
       for (const roundTripMs of [0, 30, 100]) {
         tools.world.network.faults.roundTripMs = roundTripMs;
         await expectTolerated(tools, "a blackout of the TTL minus 1.2 s", async () => {
           const endCs = home.boot!.nowCs() + (ttlMs - 1_200) / 10;
+
           const untilEnd = async () => {
             while (home.boot!.nowCs() < endCs) await tools.wait(10);
           };
+
           await blackOut(tools, [home], untilEnd());
         });
       }
+
       if (tools.leader().epoch !== epoch) tools.world.judge.object("a machine's blackout changes the leader");
     },
     { ...standard, lease: () => leaseParameters({ ttlMs }) },
@@ -85,13 +95,15 @@ export const toleranceScripts = {
         "the leader": () => [home, members.find(isLeading)!],
         all: () => members,
       };
-      for (const [name, hosts] of Object.entries(targets))
+
+      for (const [name, hosts] of Object.entries(targets)) {
         for (const roundTripMs of [world.random() * 100, 200]) {
           world.network.faults.roundTripMs = roundTripMs;
           await expectTolerated(tools, `a blackout of ${name}`, () =>
             blackOut(tools, hosts(), tools.wait(TOLERATED_BLACKOUT_MS)),
           );
         }
+      }
     },
     standard,
   ),
@@ -102,6 +114,7 @@ export const toleranceScripts = {
     async (tools) => {
       const home = await tools.serving(service);
       home.dropsLogins = true;
+
       await expectTolerated(tools, "a blackout without new logins", () =>
         blackOut(tools, [home], tools.wait(4_000)),
       );
@@ -117,9 +130,11 @@ export const toleranceScripts = {
       const before = suspicions(tools);
       tools.world.network.faults.roundTripMs = 100;
       home.dropsLogins = true;
+
       await expectTolerated(tools, "a change of the lease", () =>
         tools.leader().propose({ kind: "set-lease", lease: standardLease }),
       );
+
       home.dropsLogins = false;
       await tools.expect("stuck: the guards keep the former settings", () =>
         [...home.boot!.files.values()].some((text) => text.includes(`GRACE=${standardLease.graceMs / 10} `)),
@@ -149,13 +164,16 @@ export const toleranceScripts = {
       for (const stays of [true, false]) {
         const home = await serving(reachable);
         await wait(10_000);
+
         const { run } = home.boot!;
         stopPid1(home, stays ? 8_000 : 25_000, world);
+
         await blackOut(
           tools,
           [home],
           expect("stuck: no fence", () => !run.isValid),
         );
+
         await wait(3_000);
         await (stays ? wait(15_000) : blackOut(tools, [home], wait(15_000)));
         if (stays && world.judge.reboots > 0) world.judge.object("needless_reboot: the leader had returned");
@@ -182,6 +200,7 @@ export const toleranceScripts = {
         home.stuck.clear();
         home.lateStopCommands = 0;
         home.isBlockedInKernel = false;
+
         if (!isBlocked && world.judge.reboots > 0) {
           world.judge.object("needless_reboot: the slice was inert");
         }

@@ -29,6 +29,7 @@ export const contents: Theme = {
     const { members, world } = stage;
     const { random } = world;
     const leader = () => members.find(isLeading) ?? members[0]!;
+
     return [
       [1, () => restart(leader(), random() * 3_000, stage)],
       [1, () => pauseMember(leader(), random() * 6_000, world)],

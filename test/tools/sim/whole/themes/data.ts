@@ -16,9 +16,11 @@ export const data: Theme = {
   faults: ({ members, machines, world }) => {
     const { random } = world;
     const machine = () => machines[Math.floor(random() * machines.length)]!;
+
     world.hooks.began = (id) => {
       if (!world.isCalm() && random() < 0.2) isolate({ id }, members, world);
     };
+
     return [
       [1, () => isolate(machine(), members, world)],
       [2, () => powerCut(machine(), random() * 12_000, world)],

@@ -22,6 +22,7 @@ export const delays: Theme = {
     const { members, machines, world } = stage;
     const { random } = world;
     const one = <T>(list: readonly T[]): T => list[Math.floor(random() * list.length)]!;
+
     return [
       [2, () => isolate(one(machines), members, world)],
       [2, () => loseFor(one(machines), members, world, random() * 25_000)],

@@ -16,11 +16,13 @@ export const fences: Theme = {
   units: () => [address, ...shelves],
   faults: ({ members, machines, world }) => {
     const machine = () => machines[Math.floor(world.random() * machines.length)]!;
+
     const jam = () => {
       const jammed = machine();
       for (const { name } of shelves) jammed.stuck.add(name);
       world.clock.after(5_000, () => jammed.stuck.clear());
     };
+
     return [
       [3, () => isolate(machine(), members, world)],
       [1, jam],

@@ -15,10 +15,12 @@ export const follow: Theme = {
     const { members, machines, world } = stage;
     const { random } = world;
     const machine = () => machines[Math.floor(random() * machines.length)]!;
+
     const home = () => {
       const running = world.judge.copies().find(({ unit }) => unit === keeping.unit);
       return machines.find(({ id }) => id === running?.machine) ?? machine();
     };
+
     const rarely = (run: () => void) => () => random() < 0.2 && run();
     return [
       [2, rarely(() => powerCut(home(), random() * 12_000, world))],
@@ -30,14 +32,17 @@ export const follow: Theme = {
   deeds: ({ members, machines, operators, world }, untilMs) => {
     const { clock, random } = world;
     const machine = () => machines[Math.floor(random() * machines.length)]!;
+
     const drainKeeper = async () => {
       const { newestData } = members.find(isLeading)?.running?.replica.state ?? {};
       const keeper = machines.find(({ id }) => id === newestData?.get(keeping.unit)?.copy?.machine);
       if (!keeper) return;
+
       await operators.setDrained(keeper, true, untilMs);
       await sleep(clock, random() * 3_000);
       await operators.setDrained(keeper, false, untilMs);
     };
+
     return [
       [1, () => operators.move(keeping.unit, machine().id, untilMs)],
       [3, () => void drainKeeper()],

@@ -30,6 +30,7 @@ export const leases: Theme = {
     const { random } = world;
     const one = <T>(list: readonly T[]): T => list[Math.floor(random() * list.length)]!;
     const machine = () => one(machines);
+
     return [
       [3, () => isolate(machine(), members, world)],
       [1, () => delayThenCut(machine(), members, world)],

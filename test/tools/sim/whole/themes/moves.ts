@@ -21,13 +21,16 @@ export const moves: Theme = {
     const { members, machines, world } = stage;
     const { clock, random, trace } = world;
     const leader = () => members.find(isLeading) ?? members[0]!;
+
     const occupy = () => {
       if (machines.some(({ isInUse }) => isInUse)) return;
+
       const occupied = machines[Math.floor(random() * machines.length)]!;
       trace(`somebody uses the mounts of ${occupied.id}`);
       occupied.isInUse = true;
       clock.after(5_000 + random() * 20_000, () => Object.assign(occupied, { isInUse: false }));
     };
+
     return [
       [2, occupy],
       [1, () => restart(leader(), random() * 3_000, stage)],

@@ -20,6 +20,7 @@ export const reboots: Theme = {
     const { members, machines, world } = stage;
     const leader = () => members.find(isLeading) ?? members[0]!;
     const machine = () => machines[Math.floor(world.random() * machines.length)]!;
+
     /** Nobody reboots a cluster that is not well. */
     const rarely = (run: () => void) => () => world.random() < 0.05 && run();
     return [

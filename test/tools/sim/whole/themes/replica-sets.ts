@@ -8,6 +8,7 @@ import type { Theme } from "../theme.ts";
 import { everything } from "./everything.ts";
 
 const names = ["db@1.service", "db@2.service", "db@3.service"];
+
 const textOf = (fencing: string, version: number) =>
   `[Service]\nExecStart=/bin/db ${version}\nRestart=always\n[X-Flotilla]\nPrimaryHook=/bin/hook\nPrimaryFencing=${fencing}\nData=/srv/db\n`;
 
@@ -30,33 +31,41 @@ export const replicaSet = (fencing: "lease" | "standbys"): Theme => ({
     const victim = () => (random() < 0.7 && machines.find(({ id }) => id === replication.primary())) || any();
     const leader = () => members.find(isLeading) ?? members[0]!;
     const sometimes = (run: () => unknown) => () => random() < 0.4 && run();
+
     const lag = () => {
       const { id } = any();
       replication.lagging.add(id);
       clock.after(random() * 12_000, () => replication.lagging.delete(id));
     };
+
     const crash = () => {
       const { boot } = victim();
       for (const name of names) boot?.systemd.kill(name);
     };
+
     const seats = () =>
       Object.values(leadingOf(stage)?.leader.view.state.replicaSets.get("db@.service")?.seats ?? {});
+
     // Two accidents may lose writes, so the previous one must have been repaired. The primary often fails soon afterwards.
     const accident = (happen: (machine: SimulatedMachine) => void) => () => {
       if (!replication.isIntact() || seats().filter(({ isJoining }) => !isJoining).length < 3) return;
       happen(any());
       if (random() < 0.5) clock.after(random() * 3_000, () => powerCut(victim(), random() * 12_000, world));
     };
+
     const replaceDisk = accident((machine) => {
       powerCut(machine, 0, world);
       replication.replaceDisk(machine.id, random() < 0.7);
     });
+
     const revertDisk = accident((machine) => {
       const { reached } = seats().find((seat) => seat.machine === machine.id) ?? {};
       powerCut(machine, 0, world);
       if (reached) replication.revertDisk(machine.id, reached);
     });
+
     const promoteByHand = accident(({ id }) => replication.promoteByHand(id, random() < 0.3));
+
     const stall = () => {
       const cause = (["load", "server", "hook"] as const)[Math.floor(random() * 3)]!;
       replication.stall(
@@ -65,14 +74,17 @@ export const replicaSet = (fencing: "lease" | "standbys"): Theme => ({
         cause === "server" && random() < 0.5 ? Infinity : random() * 25_000,
       );
     };
+
     const cutFromStandbys = () => {
       const { id } = victim();
       replication.unreachable.add(id);
+
       clock.after(random() * 20_000, () => {
         if (random() < 0.5) replication.recycleLog(id);
         replication.unreachable.delete(id);
       });
     };
+
     return [
       [3, sometimes(() => powerCut(victim(), random() * 8_000, world))],
       [2, sometimes(() => isolate(victim(), members, world))],
@@ -115,12 +127,15 @@ export const earlyFiles = scripted(
       "stuck: the standbys do not catch up",
       () => seats().filter(({ isJoining }) => !isJoining).length === 3,
     );
+
     const former = machines.find(({ id }) => id === leader().view.homeOf(unit))!;
     former.powerOff();
+
     // A real promotion takes a while, and ends after the leader has chosen the heirs of all other units.
     const [{ hook }, untilMs] = [world.replication, world.clock.now() + 2_500];
     world.replication.hook = (at, call) =>
       call.verb === "promote" && world.clock.now() < untilMs ? undefined : hook(at, call);
+
     await expect(`${unit} is installed only after the lease has expired`, () => {
       const heir = leader().controllers.get(world.replication.primary() ?? "");
       return (

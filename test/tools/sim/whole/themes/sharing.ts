@@ -28,11 +28,13 @@ export const sharing: Theme = {
   faults: ({ members, machines, world, ...stage }) => {
     const { random } = world;
     const machine = () => machines[Math.floor(random() * machines.length)]!;
+
     const loseNas = async (): Promise<void> => {
       const lost = machine();
       for (const { id } of machines) if (id !== lost.id) world.sharing.change(id, "nas");
       world.sharing.change(lost.id, random() < 0.5 ? "own" : "nothing");
     };
+
     return [
       [3, loseNas],
       [1, () => isolate(machine(), members, world)],

@@ -26,12 +26,14 @@ export const syncVolume: Theme = {
     const any = () => machines[Math.floor(random() * machines.length)]!;
     const leader = () => members.find(isLeading) ?? members[0]!;
     const sometimes = (run: () => unknown) => () => random() < 0.4 && run();
+
     const failDisk = () => {
       const { id } = any();
       world.trace(`the disk of ${id} fails`);
       mirrors.failing.add(id);
       clock.after(random() * 12_000, () => mirrors.failing.delete(id));
     };
+
     return [
       [3, sometimes(() => powerCut(any(), random() * 8_000, world))],
       [2, sometimes(() => isolate(any(), members, world))],

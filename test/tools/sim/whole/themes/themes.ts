@@ -70,4 +70,5 @@ export const themes = {
   ...syncVolumeScripts,
   ...syncOperationScripts,
 } satisfies Record<string, Theme>;
+
 export type ThemeName = keyof typeof themes;

@@ -17,6 +17,7 @@ export const volumes: Theme = {
     const { random } = world;
     const machine = () => machines[Math.floor(random() * machines.length)]!;
     const owner = () => machines.find(({ id }) => id === world.storage.owner("vault"));
+
     return [
       [1, () => breakDown(owner() ?? machine(), machines, world)],
       [2, () => world.storage.trouble(random() * 12_000)],
@@ -28,6 +29,7 @@ export const volumes: Theme = {
     const { machines, operators, world } = stage;
     const lend = createLending(stage);
     const machine = () => machines[Math.floor(world.random() * machines.length)]!;
+
     return [
       [2, () => lend(untilMs)],
       [3, () => operators.move("srv-vault.mount", machine().id, untilMs)],

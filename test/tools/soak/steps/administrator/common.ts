@@ -29,6 +29,7 @@ export const alterSystem = (site: Site, machine: Machine, clause: string) =>
 /** Takes a change back, on a server that the cluster may be restarting. */
 export async function undo(site: Site, machine: Machine, ...statements: string[]) {
   site.operator.note(`# psql on ${machine.name}: ${statements.join("; ")}`);
+
   const problem = await persisting(site.patienceS, () =>
     sqlOn(machine, ...statements).then(() => undefined, String),
   );
@@ -56,6 +57,7 @@ export async function awaitCommit(site: Site, mayWait = false) {
   const { database, operator, patienceS } = site;
   const began = Date.now();
   const seconds = mayWait ? patienceS / 5 : patienceS;
+
   const [outage] = await Promise.all([
     persisting(seconds, async () =>
       database.hasWrittenSince(began) ? undefined : `${DB} accepts no writes`,
@@ -63,6 +65,7 @@ export async function awaitCommit(site: Site, mayWait = false) {
     mayWait || judgeBlockedCommits(site, began),
   ]);
   if (outage && !mayWait) throw new Stuck(`${outage} after ${seconds} s`);
+
   const result = outage ? "no commit" : `a commit on ${database.primary().name}`;
   operator.note(`# ${result} after ${((Date.now() - began) / 1000).toFixed(1)} s`);
 }
@@ -83,6 +86,7 @@ export async function changePrimary(turn: Turn, { mayWait, isCertain, release }:
   const { site, choice } = turn;
   const [primary, target] = [site.database.primary(), otherHost(turn)];
   const way = choice.among(["switchover", "switchover", "cut", "cut", ...(isCertain ? [] : ["none"])]);
+
   if (way === "switchover") {
     const isDone = await switchOver(site, target);
     await awaitCommit(site, mayWait && !isDone);
@@ -90,6 +94,7 @@ export async function changePrimary(turn: Turn, { mayWait, isCertain, release }:
     await cut(site, primary);
     await awaitCommit(site, mayWait);
   }
+
   await release?.();
   if (way === "cut") await boot(site, primary);
 }

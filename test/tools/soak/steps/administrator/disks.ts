@@ -24,6 +24,7 @@ async function takeSnapshot(turn: Turn) {
   const machine = choice.isTrue(0.4) ? site.database.primary() : otherHost(turn);
   const image = imageOf(site, machine);
   site.operator.note(`# take snapshot ${serial} of the disk of ${machine.name}`);
+
   await withFrozenDisk(machine, mountPoint(site.setup), () =>
     promisify(execFile)("cp", ["--sparse=always", image, `${image}.${serial}`]),
   );
@@ -33,16 +34,20 @@ async function takeSnapshot(turn: Turn) {
 async function revertDisk(turn: Turn, primary: Machine) {
   const { site, choice, serial } = turn;
   const { machine, takenMs } = site.diskSnapshots.get(serial)!;
+
   const revert = async () => {
     site.operator.note(`# revert the disk of ${machine.name} to snapshot ${serial}`);
     renameSync(`${imageOf(site, machine)}.${serial}`, imageOf(site, machine));
     await boot(site, machine);
   };
+
   if (machine === primary || choice.isTrue(0.3)) {
     await cut(site, machine);
     return revert();
   }
+
   await pause(site, Math.max(0, NOTICED_AGE_S - (Date.now() - takenMs) / 1000));
+
   // The other standby falls behind, so that only the primary keeps the last commits. The message overflows the socket's buffer.
   const other = standbysOf(site).find((host) => host !== machine)!;
   site.operator.note(`# stop the WAL receiver on ${other.name}`);
@@ -62,20 +67,25 @@ export const disks: readonly Step[] = [
     const [machine, directory] = [choice.isTrue(0.75) ? primary : otherHost(turn), mountPoint(site.setup)];
     const isReset = machine === primary && choice.isTrue(0.5);
     site.operator.note(`just rig exec ${machine.name} fsfreeze --freeze ${directory}`);
+
     await withFrozenDisk(machine, directory, async () => {
       await awaitCommit(site);
       if (machine !== primary) {
         await pause(site, choice.between(2, 8));
         await awaitCommit(site);
       }
+
       // Processes that wait for the disk cannot be killed before the thaw, and must not write after it.
       if (isReset) failDisk(machine.directory, initPid(machine.directory), directory);
     });
+
     site.operator.note(`just rig exec ${machine.name} fsfreeze --unfreeze ${directory}`);
     if (isReset) {
       await cut(site, machine);
       await boot(site, machine);
-    } else if (machine !== primary) await changePrimary(turn, { mayWait: true });
+    } else if (machine !== primary) {
+      await changePrimary(turn, { mayWait: true });
+    }
   }),
   { ...step("reverted-disk", revertDisk), prepare: takeSnapshot },
 ];

@@ -21,6 +21,7 @@ const pgCtl = (name: string, pick: (turn: Turn) => Machine, ...commands: string[
   step(name, async (turn) => {
     const [{ site, choice }, machine] = [turn, pick(turn)];
     const program = `${dirname(site.program)}/pg_ctl -D ${pgdata(site)} -l /tmp/pg_ctl.log -t 10`;
+
     // A unit stands in for the login session, whose processes outlive the command and end with the machine.
     const session = [
       "systemd-run",
@@ -31,9 +32,11 @@ const pgCtl = (name: string, pick: (turn: Turn) => Machine, ...commands: string[
       "-p",
       "KillMode=process",
     ];
+
     await site.operator
       .on(machine, ...session, "sh", "-c", commands.map((command) => `${program} ${command}`).join(" && "))
       .catch((error) => site.operator.note(`#   ${error.message.split("\n").at(-1)}`));
+
     await pause(site, choice.between(0, 3));
     await awaitCommit(site);
     await changePrimary(turn, { mayWait: true });
@@ -44,8 +47,11 @@ async function sharePackages({ rig, release }: Site) {
   const repository = await buildRepository(release, postgresqlPackages);
   const files = readdirSync(repository).filter((file) => /^(postgresql-(client-)?\d|libpq)/.test(file));
   mkdirSync(`${rig.storage.directory}/packages`, { recursive: true });
-  for (const file of files)
+
+  for (const file of files) {
     copyFileSync(`${repository}/${file}`, `${rig.storage.directory}/packages/${file}`);
+  }
+
   return files.map((file) => `${rig.storage.mountPoint}/packages/${file}`);
 }
 
@@ -54,33 +60,40 @@ const secondSet = (name: string, port: number) =>
     const { site, serial } = turn;
     const { operator, hosts, program, patienceS } = site;
     const [set, isClash] = [`two${serial}`, port === 5432];
+
     const settings = sets(
       ...[`name=${set}`, `port=${port}`, `mount=${mountPoint(site.setup)}`],
       ...[`programs=${dirname(program)}`, "clients=any"],
     );
+
     const timeout = `--timeout=${isClash ? 8 : 2 * patienceS}`;
     const query = "SELECT current_setting('data_directory') WHERE NOT pg_is_in_recovery()";
+
     const ask = (host: Machine) =>
       host
         .exec("runuser", "-u", "postgres", "--", "psql", "-XAt", `--port=${port}`, "-c", query)
         .catch(String);
-    if (await operator.attempt("start", "postgresql@.service.njk", ...settings, timeout))
+
+    if (await operator.attempt("start", "postgresql@.service.njk", ...settings, timeout)) {
       await claim(site, "start", async () => {
         const primaries = (await Promise.all(hosts.map(ask))).filter((path) =>
           path.includes(`/${set}-data/`),
         );
         return primaries.length === 1 ? undefined : `${set} has ${primaries.length} primaries`;
       });
-    else if (!isClash) {
+    } else if (!isClash) {
       const { stdout } = await operator.ask("journal", `${set}@*`, "--lines=8");
       site.report("stuck", `a second replica set on another port does not start:\n${stdout}`);
     }
+
     await awaitStandbys(site);
     await changePrimary(turn);
     await awaitStandbys(site);
     await operator.expect("destroy", `${set}@*`, `--timeout=${2 * patienceS}`);
-    for (const host of hosts)
+
+    for (const host of hosts) {
       await operator.on(host, "sh", "-c", `rm -rf ${mountPoint(site.setup)}/${set}-data*`);
+    }
   });
 
 export const servers: readonly Step[] = [
@@ -99,9 +112,12 @@ export const servers: readonly Step[] = [
     const machine = choice.isTrue(0.7) ? primary : otherHost(turn);
     const postmaster = (await machine.exec("head", "-n", "1", `${pgdata(site)}/postmaster.pid`)).trim();
     await site.operator.on(machine, "kill", "-STOP", postmaster);
+
     // With the postmaster alone, open sessions go on, and only new ones hang.
-    if (choice.isTrue(0.6))
+    if (choice.isTrue(0.6)) {
       await site.operator.on(machine, "sh", "-c", `kill -STOP $(pgrep --parent ${postmaster})`);
+    }
+
     await awaitCommit(site);
     if (machine !== primary) await changePrimary(turn, { mayWait: true });
   }),
@@ -117,6 +133,7 @@ export const servers: readonly Step[] = [
     const before = await inode();
     const apt = "apt-get install -y --reinstall --allow-downgrades -o DPkg::Options::=--force-unsafe-io";
     const files = await sharePackages(site);
+
     await site.operator.on(machine, "env", "DEBIAN_FRONTEND=noninteractive", ...apt.split(" "), ...files);
     if ((await inode()) === before) throw new Error(`apt has not replaced ${site.program}`);
     await changePrimary(turn);

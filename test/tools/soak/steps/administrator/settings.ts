@@ -55,7 +55,9 @@ export const settings: readonly Step[] = [
     await site.operator.on(standby, "systemctl", "restart", await unitOn(site, standby));
     await awaitStandbys(site);
     if (!(await switchOver(site, standby))) return;
+
     await claimLimit(site, "switchover", name, value);
+
     // The standbys have to restart for the new limit.
     if (choice.isTrue(0.5)) await changePrimary(turn, { mayWait: true });
   }),
@@ -65,6 +67,7 @@ export const settings: readonly Step[] = [
     const value = Math.max(floors[name], Math.floor((await valueOn(primary, name)) * 0.8));
     for (const host of site.hosts) await alterSystem(site, host, `SET ${name} = ${value}`);
     if (!(await change(site, "restart", "db@*"))) return;
+
     await claimLimit(site, "restart", name, value);
     if (choice.isTrue(0.5)) await changePrimary(turn);
   }),
@@ -73,8 +76,10 @@ export const settings: readonly Step[] = [
     const [name, value] = ["synchronous_standby_names", choice.among(["", "nobody", "FIRST 2 (*)"])];
     await alterSystem(site, machine, `SET ${name} = '${value}'`);
     if (machine !== primary && !(await switchOver(site, machine))) return resetSetting(site, [machine], name);
+
     const trouble = whileSet(machine, name, value);
     await judgeReports(site, trouble);
+
     // Until the repair, the administrator has asked for commits that a failover may lose.
     if (await persisting(5, trouble)) await resetSetting(site, [machine], name);
     await awaitCommit(site);
@@ -102,12 +107,14 @@ export const settings: readonly Step[] = [
   alterRole("role-noreplication", "NOREPLICATION"),
   step("drop-slot", async (turn, primary) => {
     const { site, choice } = turn;
+
     // The standby takes its slot again within milliseconds.
     const drop = `DO $$ DECLARE slot name; BEGIN
       FOR slot IN SELECT slot_name FROM pg_replication_slots ORDER BY 1 LIMIT ${choice.among([1, 2])} LOOP LOOP BEGIN
         PERFORM pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = slot;
         PERFORM pg_drop_replication_slot(slot); EXIT;
       EXCEPTION WHEN object_in_use THEN PERFORM pg_sleep(0.002); END; END LOOP; END LOOP; END $$`;
+
     await psql(site, primary, drop);
     await pause(site, choice.between(0, 3));
     await changePrimary(turn, { mayWait: true });
