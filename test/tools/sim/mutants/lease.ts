@@ -154,7 +154,7 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
     "hung-systemd",
     edit("lease.md 24: a machine whose setup has failed is not renewed before the next one", /no failover/, [
       "core/leader/machines/controller.ts",
-      "!attempt.followsFailedSetup && ",
+      "!attempt.followsFailedSetup &&",
       "",
     ]),
   ),
