@@ -149,6 +149,20 @@ const lanRoute = "10.0.0.0/24 dev eth0";
 const defaultRoute = `default via 10.0.0.1 dev eth0\n${lanRoute}`;
 const nameServer = "nameserver 10.0.0.1";
 
+test("public records that someone has deleted return as public ones", async () => {
+  const { reload, dns, supply } = await openUpdater();
+  supply(`${a}=192.0.2.1`, `${b}=192.0.2.2`);
+  dns.publish([www], ["192.0.2.9"]);
+  assert.equal(await reload(a), ["192.0.2.1"]);
+
+  dns.publish([www], []);
+  assert.equal(await dns.addressesOf(www), []);
+  assert.equal(await reload(a, b), ["192.0.2.1", "192.0.2.2"]);
+
+  dns.publish([www], [a]);
+  assert.equal(await reload(b), [b]);
+});
+
 test("a new name does not get the addresses of a mesh", async () => {
   const { reload, dns, supply, configureNetwork } = await openUpdater();
   configureNetwork(`${defaultRoute}\n10.77.0.0/16 dev flmesh scope link`, nameServer);

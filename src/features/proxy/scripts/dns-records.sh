@@ -90,7 +90,7 @@ has_mesh() {
   [[ $(ip route show table all) = *' dev flmesh '* ]]
 }
 
-# Prints the public addresses that a host has now. Fails if it may have some, but they are unknown.
+# Prints the public addresses that a host has, or had before its records were deleted. Fails if it may have some, but they are unknown.
 public_records() {
   local host=$1 present
   if is_lan_name "$host"; then
@@ -98,8 +98,9 @@ public_records() {
   fi
 
   if present=$(present_addresses "$host"); then
-    # The answer is kept, because a machine may lose its route or its name server later.
-    only_public <<<"$present" | tee "public/$host"
+    # The answer is kept, because someone may delete the records, or the machine may lose its route or its name server.
+    [ -z "$present" ] || only_public <<<"$present" >"public/$host"
+    [ ! -e "public/$host" ] || only_public <"public/$host"
   elif [ ! -s "public/$host" ] && is_isolated; then
     echo "cannot look up $host; it is taken for a site on a LAN, because this machine has no default route or no name server" >&2
   else
