@@ -9,6 +9,7 @@ import { copiesDirectory, engineFile, parseSurvey } from "../features/sync-volum
 import { commandsToTrust, type Firewall, howToRun } from "./firewall.ts";
 import { configuration } from "./member-files.ts";
 import {
+  type Attempt,
   type Blocked,
   connectFrom,
   judgeBlocked,
@@ -36,12 +37,14 @@ export async function prepareSyncVolumes(run: Run, sites: readonly Site[]): Prom
     orWarn(run, site, "cannot check what DataStandby=sync needs", checkMachine(run, site)),
   );
 
+  // In a dry run, a machine may not have its address in the WireGuard mesh yet, so its ports cannot be tested.
   await checkPorts(
     run,
     found.filter((site) => site !== undefined).filter(({ isMeshPending }) => !isMeshPending),
   );
 }
 
+/** Creates or removes the marker file of `private_network`. Where it exists, synchronous volumes do not encrypt their traffic. */
 async function declareNetwork(
   { file, isDry, report }: Run,
   { machine, connection, survey }: Site,
@@ -51,7 +54,8 @@ async function declareNetwork(
 
   const change = isPrivate ? 'mkdir -pm 755 "$1"; touch -d @0 "$2"' : 'rm "$2"';
 
-  // The next bootstrap would restart a member whose configuration is newer than its start.
+  // Backdate the file and its directory, because the next bootstrap would restart a member whose configuration is newer than
+  // its start.
   const script = `${change}; touch -d @0 "$1"; sync -d "$1"`;
   if (!isDry) await runStep(connection, script, [configuration, privateNetworkFile]);
 
@@ -61,7 +65,8 @@ async function declareNetwork(
   );
 }
 
-export const runEngine = ({ connection }: Site, ...words: string[]): Promise<string> =>
+/** Runs features/sync-volumes/scripts/engine.sh, which need not be installed on the machine, and returns its output. */
+export const runVolumeScript = ({ connection }: Site, ...words: string[]): Promise<string> =>
   runStep(connection, 'exec "$@"', ["bash", "-c", engineFile().text, engineFile().path, ...words]);
 
 type Candidate = Site & { readonly firewall: Firewall };
@@ -82,7 +87,7 @@ async function checkMachine(run: Run, site: Site): Promise<Candidate | undefined
 
   // A dry run would report what its own changes are going to correct.
   const isPending = run.isDry && run.report.changes.some(({ about }) => about === machine.name);
-  const lacking = isPending ? [] : judgeSurvey(await runEngine(site, "survey"));
+  const lacking = isPending ? [] : judgeSurvey(await runVolumeScript(site, "survey"));
   for (const problem of [...lacking, ...(isPrivate ? [] : judgeTunnels(firewall))]) {
     run.report.warn(machine.name, problem);
   }
@@ -124,6 +129,7 @@ async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> 
   const protocol = run.file.private_network ? "tcp" : "udp";
   const untested = "the ports of synchronous volumes were not tested";
 
+  // UDP needs no listener: `connectFrom` takes the refusal of a datagram as proof that it has arrived.
   const listeners = await forEachMachine(run, protocol === "tcp" ? sites : [], async (site) => ({
     ...site,
     listener: await orWarn(run, site, untested, listenOn(site.connection, [`${ports.port}`])),
@@ -154,14 +160,20 @@ async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> 
   );
 
   for (const { machine, firewall } of sites) {
-    const blocked = attempts
-      .flat()
-      .flatMap(([path, { error, source = path.from?.address ?? "" }]): Blocked[] =>
-        path.to === machine && error !== undefined
-          ? [{ ...path, error, source, destination: path.host }]
-          : [],
-      );
-
-    if (blocked.length > 0) run.report.warn(machine.name, judgeBlocked(blocked, firewall));
+    const blocked = blockedPathsTo(machine, attempts.flat());
+    if (blocked.length > 0) {
+      run.report.warn(machine.name, judgeBlocked(blocked, firewall));
+    }
   }
+}
+
+function blockedPathsTo(machine: Site["machine"], attempts: readonly [Path, Attempt][]): Blocked[] {
+  return attempts.flatMap(([path, attempt]) => {
+    if (path.to !== machine || attempt.error === undefined) {
+      return [];
+    }
+
+    const source = attempt.source ?? path.from?.address ?? "";
+    return [{ ...path, error: attempt.error, source, destination: path.host }];
+  });
 }

@@ -5,7 +5,7 @@ import { FlotillaError } from "../util/error.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
 import type { Site } from "./survey.ts";
-import { runEngine } from "./sync-volumes.ts";
+import { runVolumeScript } from "./sync-volumes.ts";
 
 // What uninstall does with synchronous volumes. It reads the machines' records, because no member may be left to ask.
 
@@ -43,7 +43,7 @@ export function judgeCopies(copies: readonly StoredCopy[]): Image[] {
 export async function findImages(run: Run, sites: readonly Site[]): Promise<Image[]> {
   const copies = await forEachMachine(run, sites, async (site) => {
     const isUsed = (await runStep(site.connection, '[ ! -d "$1" ] || ls "$1"', [copiesDirectory])) !== "";
-    return isUsed ? parseSurvey(site.facts.machineId, await runEngine(site, "survey")).copies : [];
+    return isUsed ? parseSurvey(site.facts.machineId, await runVolumeScript(site, "survey")).copies : [];
   });
   return judgeCopies(copies.flat());
 }
@@ -82,7 +82,9 @@ export async function stopPrimaries(
 
       run.progress(`${site.machine.name}: unmounting the volume ${name}`);
       await waitFor(run, limit, async () => {
-        const problem = /^problem (.*)/m.exec(await runEngine(site, "down", name, `${LAST_EPOCH}`))?.[1];
+        const problem = /^problem (.*)/m.exec(
+          await runVolumeScript(site, "down", name, `${LAST_EPOCH}`),
+        )?.[1];
         if (problem) throw new FlotillaError("step-failed", problem);
         return true;
       });

@@ -31,13 +31,13 @@ export function judgeMembership(
   inspected: Inspected,
 ): MachineProblem[] {
   const listedNames = file.machines.filter(({ isMember }) => isMember).map(({ name }) => name);
-  const members = cluster.members.filter(({ id }) => !listedNames.includes(nameOf(id)));
-  const machines = cluster.machines.filter((machine) => !isListed(file, machine, inspected));
-  const voters = listedNames.length + members.filter(({ isVoter }) => isVoter).length;
+  const unlistedMembers = cluster.members.filter(({ id }) => !listedNames.includes(nameOf(id)));
+  const unlistedMachines = cluster.machines.filter((machine) => !isListed(file, machine, inspected));
+  const voters = listedNames.length + unlistedMembers.filter(({ isVoter }) => isVoter).length;
 
   const notes = [
-    ...machines.map((machine) => describeMachine(file, machine)),
-    ...members.map(({ id, address }) => `member ${id} at ${address} is not listed in cluster.toml`),
+    ...unlistedMachines.map((machine) => describeMachine(file, machine)),
+    ...unlistedMembers.map(({ id, address }) => `member ${id} at ${address} is not listed in cluster.toml`),
   ];
 
   const problems: MachineProblem[] = notes.map((message) => ({ message }));
@@ -47,7 +47,7 @@ export function judgeMembership(
     problems.push({
       message: `${voters > listedNames.length ? votes : ""}bootstrap removes nothing by itself`,
       hint: "to remove what is not listed, run these commands here:",
-      commands: removalCommands(cluster, { machines, members }),
+      commands: removalCommands(cluster, { machines: unlistedMachines, members: unlistedMembers }),
     });
   }
 

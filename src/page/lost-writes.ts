@@ -7,7 +7,7 @@ import {
   describeComparison,
   describeLostWrites,
   type LostWritesView,
-  readCommand,
+  recoveryCommand,
 } from "../features/datasets/routes/lost-writes.ts";
 import type { ViewContext } from "./actions.ts";
 import { h, machineLink, time, unitLink } from "./pieces.ts";
@@ -22,7 +22,7 @@ export const lossesIn = (units: ReadonlyMap<string, UnitView>): readonly Loss[] 
 export function lossCard({ live, nowMs }: ViewContext, loss: Loss): VNode {
   const { unit, machine, at } = loss;
   const isReachable = live.cluster.machines.get(machine.id)?.status === "ready";
-  const command = readCommand(unit.name, loss);
+  const command = recoveryCommand(unit.name, loss);
   const invitation = command === undefined ? "" : ` To read them${isReachable ? "" : " when it is back"}:`;
 
   return h(

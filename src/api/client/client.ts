@@ -34,13 +34,21 @@ type QueryOf<R extends Resource> = QueryValues<
   z.output<Endpoints[R]["query"]>
 >;
 
+type PathPart<R extends Resource> = [NamesIn<R>] extends [never]
+  ? unknown
+  : { readonly path: Readonly<Record<NamesIn<R>, string>> };
+
+type QueryPart<R extends Resource> =
+  Record<never, never> extends QueryOf<R> ? { readonly query?: QueryOf<R> } : { readonly query: QueryOf<R> };
+
+type BodyPart<R extends Resource> =
+  undefined extends BodyOf<R> ? { readonly body?: Buffer } : { readonly body: BodyOf<R> };
+
 /** The parts of a request. Those that its route requires must be given. */
 type Request<R extends Resource> = Pick<Call, "serverWaitMs" | "isBinary" | "key" | "prefer"> &
-  ([NamesIn<R>] extends [never] ? unknown : { readonly path: Readonly<Record<NamesIn<R>, string>> }) &
-  (Record<never, never> extends QueryOf<R>
-    ? { readonly query?: QueryOf<R> }
-    : { readonly query: QueryOf<R> }) &
-  (undefined extends BodyOf<R> ? { readonly body?: Buffer } : { readonly body: BodyOf<R> });
+  PathPart<R> &
+  QueryPart<R> &
+  BodyPart<R>;
 
 /** The request is optional if its route requires none of its parts. */
 export type RequestArgument<R extends Resource> =
@@ -87,7 +95,10 @@ interface JournalQuery {
   readonly follow: boolean;
 }
 
-/** The leader derives, checks and stores many units in small portions, between its other work. */
+/**
+ * Allows the leader 100 ms for each unit after the first, because it derives, checks and stores many units in small portions,
+ * between its other work.
+ */
 export const serverWaitMsFor = (units: readonly unknown[]): number => 100 * (units.length - 1);
 
 /** Node refuses request heads beyond 16 KiB. For longer lists of names the client asks for all units, and selects them itself. */
@@ -208,7 +219,7 @@ function changesInParts({ call }: Calls) {
     },
     desire: (request: BodyOf<"POST /v1/desired">) =>
       forNames(request.names, (names) => call("POST /v1/desired", { body: { ...request, names } })),
-    /** Stops units, whatever started them. Members before 0.11.0 lack this request, and stop such units unasked. */
+    /** Stops units, whatever started them. Members before 0.11.0 refuse the field `stop`, and stop such units without it. */
     stop: (all: readonly string[]) =>
       forNames(all, (names) =>
         call("POST /v1/desired", { body: { names, desired: "loaded", stop: true } }).catch((error) =>

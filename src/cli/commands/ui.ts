@@ -142,8 +142,9 @@ function refuse(response: ServerResponse, status: number, message: string): void
 }
 
 function hasKey({ headers }: IncomingMessage, key: string): boolean {
-  const [given, wanted] = [headers.authorization ?? "", `Bearer ${key}`].map((text) => Buffer.from(text));
-  return given?.length === wanted?.length && timingSafeEqual(given ?? Buffer.of(0), wanted ?? Buffer.of(1));
+  const given = Buffer.from(headers.authorization ?? "");
+  const wanted = Buffer.from(`Bearer ${key}`);
+  return given.length === wanted.length && timingSafeEqual(given, wanted);
 }
 
 type Ends = Pick<Socket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">;
@@ -210,19 +211,19 @@ async function createToken({ client, clock }: Session, role: TokenView["role"]):
 async function ui({ role, open, port = 0 }: Options, command: Command): Promise<void> {
   const session = await openSession(command);
   const { connection, clock, signal } = session;
-  const own = connection.token;
-  if (own !== undefined && role !== undefined) {
+  const userToken = connection.token;
+  if (userToken !== undefined && role !== undefined) {
     throw usageError(
       "--role cannot be used with --token-file",
       "with --token-file, the web UI has the role of that token",
     );
   }
 
-  let token = own === undefined ? createToken(session, role ?? "read") : undefined;
+  let token = userToken === undefined ? createToken(session, role ?? "read") : undefined;
 
-  const present = async (): Promise<string> => {
+  const currentSecret = async (): Promise<string> => {
     const known = await token;
-    if (known === undefined) return own ?? "";
+    if (known === undefined) return userToken ?? "";
     if (known.endsMs - clock.wall() > RENEW_MS) return known.secret;
 
     // Without a leader, the previous token remains usable until it expires.
@@ -241,7 +242,7 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
   await token;
 
   try {
-    const server = await servePage(connection, port, present);
+    const server = await servePage(connection, port, currentSecret);
     print(server.address);
     tell("Serving the web UI. Press Ctrl-C to stop.");
     if (open) openBrowser(server.address);

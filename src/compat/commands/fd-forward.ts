@@ -30,10 +30,10 @@ function forward(path: string): Promise<void> {
 }
 
 /** fleetctl's own --tunnel asks for this path on a member. */
-const isFleets = (path: string) => path === fleetSocket || path === `/var${fleetSocket}`;
+const isFleetSocket = (path: string) => path === fleetSocket || path === `/var${fleetSocket}`;
 
 export function define(command: Command): void {
   command
     .argument("<socket>", "path of a Unix socket")
-    .action((path: string) => forward(isFleets(path) && !existsSync(path) ? LOCAL_SOCKET : path));
+    .action((path: string) => forward(isFleetSocket(path) && !existsSync(path) ? LOCAL_SOCKET : path));
 }

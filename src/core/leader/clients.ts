@@ -15,7 +15,10 @@ export interface Clients {
 
 interface Attempts {
   running: number;
-  /** Only the latest attempt counts, because a stalled member may keep the connection of an earlier one open. */
+  /**
+   * The signal of the latest attempt; undefined once that attempt has ended. Only the latest counts, because a stalled member may
+   * keep the connection of an earlier one open.
+   */
   latest: AbortSignal | undefined;
 }
 
@@ -24,7 +27,12 @@ export const requestCancelled = (): FlotillaError =>
 
 export function createClients(): Clients {
   const requests = new Map<string, Attempts>();
-  const hasLeft = (key: string): boolean => requests.has(key) && requests.get(key)?.latest?.aborted !== false;
+
+  const hasLeft = (key: string): boolean => {
+    const attempts = requests.get(key);
+    return attempts !== undefined && (attempts.latest === undefined || attempts.latest.aborted);
+  };
+
   return {
     serve: async (key, signal, work) => {
       const attempts = requests.get(key) ?? { running: 0, latest: undefined };

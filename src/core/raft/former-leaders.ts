@@ -9,8 +9,8 @@ import { type Message, MessageType } from "./engine.ts";
  * member of every earlier quorum, so no confirmation is later than all of these times. They are in ms since the epoch.
  */
 export interface FormerLeaders {
-  /** Call it when a quorum has confirmed this member as its leader. */
-  confirming(): void;
+  /** Records the present time as that of the last confirmation. Call it when a quorum has confirmed this member as its leader. */
+  recordConfirmation(): void;
   sending(message: Message): void;
   received(message: Message): void;
   /** For the winner of `term`. Undefined if a voter does not know its time, or has an earlier release. */
@@ -32,15 +32,15 @@ export function trackFormerLeaders(clock: Clock, endedBy: number | undefined): F
       ? (endedBy ?? Infinity)
       : Math.ceil(Math.max(latestAt, clock.wall() - clock.now() + confirmedMs));
 
-  const confirming = (): void => {
+  const recordConfirmation = (): void => {
     confirmedMs = clock.now();
     latestAt = Math.max(latestAt, clock.wall());
   };
 
   return {
-    confirming,
+    recordConfirmation,
     sending: (message) => {
-      if (message.type === MessageType.MsgHeartbeatResp) confirming();
+      if (message.type === MessageType.MsgHeartbeatResp) recordConfirmation();
       if (message.type === MessageType.MsgVoteResp) message.context = String(ownTime());
     },
     received: ({ type, from, term, context }) => {

@@ -6,9 +6,12 @@ import { Entry, roleOf } from "./engine.ts";
 import type { Loop } from "./loop.ts";
 import { additionOf, healthOf, promotionOf, removalOf, successor, transferFailed } from "./member-changes.ts";
 import { notLeader } from "./proposals.ts";
-import { type Core, noteLeader } from "./ready.ts";
+import { type Core, recordLeaderInOffice } from "./ready.ts";
 
-/** Fills a jumbo frame. Followers of every release return the context of a heartbeat, and this one confirms no round. */
+/**
+ * The context of a heartbeat that fills a jumbo frame, to reveal paths that drop large packets. Followers of every release return
+ * the context, so the reply is as large. No read has this context (reads.ts), so the replies confirm none.
+ */
 const PADDING = " ".repeat(9_000);
 
 /** The member in the form that the rest of flotillad uses. */
@@ -67,8 +70,8 @@ export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>):
     confirmLeadership: async () => {
       const askedAtMs = core.clock.now();
       const confirmed = await queue(() => reads.ask());
-      noteLeader(core, askedAtMs);
-      core.formerLeaders.confirming();
+      recordLeaderInOffice(core, askedAtMs);
+      core.formerLeaders.recordConfirmation();
 
       return confirmed;
     },
@@ -85,8 +88,11 @@ export function consensusOf(core: Core, loop: Loop, close: () => Promise<void>):
     remove: async (member) => {
       if (member !== id) return change(() => removalOf(core, member));
 
-      // If the leader removed itself, the others would have to wait for an election.
+      // This only checks the removal: `removalOf` throws if it is not allowed.
       await loop.ask(() => removalOf(core, id));
+
+      // If the leader removed itself, the others would have to wait for an election. So it hands over, and rejects the request,
+      // which the caller repeats at the new leader.
       await transferLeadership();
       throw notLeader(roles.current().leader ?? "");
     },

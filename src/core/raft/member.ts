@@ -22,7 +22,7 @@ import { consensusOf } from "./member-consensus.ts";
 import { createMembership } from "./membership.ts";
 import { createProposals } from "./proposals.ts";
 import { createReads } from "./reads.ts";
-import { type Core, currentSnapshot, noteLeader } from "./ready.ts";
+import { type Core, currentSnapshot, recordLeaderInOffice } from "./ready.ts";
 import { createRoles } from "./roles.ts";
 import { createStorage } from "./storage.ts";
 import type { Transport } from "./transport.ts";
@@ -132,7 +132,7 @@ async function listen(core: Core, loop: Loop, leave: () => void): Promise<void> 
       if (membership.isRemoved(message.from)) return false;
 
       core.heardAt.set(message.from, core.clock.now());
-      if (message.from === node.raft.lead) noteLeader(core, core.clock.now());
+      if (message.from === node.raft.lead) recordLeaderInOffice(core, core.clock.now());
       core.formerLeaders.received(message);
       loop.receive(message);
 

@@ -125,7 +125,7 @@ async function save(core: Core, ready: Ready): Promise<boolean> {
 }
 
 /** Records that a leader of the present term was in office at this time. */
-export function noteLeader(core: Core, atMs: number): void {
+export function recordLeaderInOffice(core: Core, atMs: number): void {
   core.currentAtMs = Math.max(core.currentAtMs ?? atMs, atMs);
   if (core.commandTerm === core.node.raft.term) {
     core.ledAtMs = core.currentAtMs;

@@ -79,6 +79,8 @@ export function parseUnitFile(text: string, source: string): UnitFile {
       entries.push({ kind: "stray", line, text });
     } else {
       const equals = content.indexOf("=");
+
+      // A line without "=" may be a failed continuation: look for white space after a final backslash in the last two entries.
       const broken = equals < 0 && entries.slice(-2).findLast(({ text }) => /\\[ \t]+[\r\n]+$/.test(text));
       if (broken) {
         throw new FlotillaError(
@@ -105,7 +107,10 @@ export function parseUnitFile(text: string, source: string): UnitFile {
   return { source, entries };
 }
 
-/** For two files with the same hash. fleet's hash ignores an empty line after a backslash, although that ends the setting. */
+/**
+ * Whether two files with the same hash also assign the same values. fleet's hash ignores an empty line after a backslash, although
+ * that ends the setting.
+ */
 export function hasSameValues(one: string, other: string): boolean {
   const valuesOf = (text: string): string =>
     parseUnitFile(text, "unit file")
@@ -131,8 +136,11 @@ export function hasLine(text: string, pattern: RegExp): boolean {
 }
 
 interface LogicalLine {
+  /** The number of its first physical line. */
   readonly line: number;
+  /** Its physical lines as written, with their line ends. */
   readonly text: string;
+  /** What is parsed: those lines joined, without the comments between them and the white space around them. */
   readonly content: string;
 }
 
@@ -185,8 +193,8 @@ function strip(text: string): string {
 /** The origin of some lines of a unit that was read from several files. */
 interface Part {
   readonly source: string;
-  /** Its first line is the one after this. */
-  readonly after: number;
+  /** Added to the file's own line numbers to make them continuous. */
+  readonly lineOffset: number;
 }
 
 /** A unit file followed by its drop-ins, as systemd reads them, with continuous line numbers. */
@@ -207,18 +215,18 @@ export function parseWithDropIns(
 ): WholeFile {
   const entries: Entry[] = [];
   const parts: Part[] = [];
-  let after = 0;
+  let lineOffset = 0;
 
   const add = (part: UnitFile): void => {
-    parts.push({ source: part.source, after });
+    parts.push({ source: part.source, lineOffset });
     for (const entry of part.entries) {
-      entries.push(after === 0 ? entry : { ...entry, line: entry.line + after });
+      entries.push(lineOffset === 0 ? entry : { ...entry, line: entry.line + lineOffset });
     }
 
-    after = entries.at(-1)?.line ?? after;
+    lineOffset = entries.at(-1)?.line ?? lineOffset;
 
     // A value with continuation lines ends further down.
-    after += entries.at(-1)?.text.split("\n").length ?? 0;
+    lineOffset += entries.at(-1)?.text.split("\n").length ?? 0;
   };
 
   add(parseUnitFile(text, source));
@@ -248,9 +256,9 @@ export function positionIn(
   { parts }: WholeFile,
   line: number,
 ): { readonly dropIn?: string; readonly line: number } {
-  const index = parts.findLastIndex(({ after }) => after < line);
+  const index = parts.findLastIndex(({ lineOffset }) => lineOffset < line);
   const part = parts[index];
   if (!part) return { line };
 
-  return { ...(index > 0 ? { dropIn: part.source } : {}), line: line - part.after };
+  return { ...(index > 0 ? { dropIn: part.source } : {}), line: line - part.lineOffset };
 }

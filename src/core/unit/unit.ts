@@ -162,7 +162,7 @@ const VARIANTS_MAX = 4;
 function readUnit(name: string, text: string, source: string, attachments: readonly Attachment[]): Unit {
   const unitName = parseUnitName(name);
   const file = parseWithDropIns(name, text, source, attachments);
-  const own = file.entries.filter(({ line }) => line <= (file.parts[1]?.after ?? line));
+  const own = file.entries.filter(({ line }) => line <= (file.parts[1]?.lineOffset ?? line));
   const ctx: OptionContext = { file, name: unitName, warnings: [], options: flotillaOptions() };
   const hooks = hooksOf("options");
 

@@ -12,7 +12,7 @@ import { nameMachines } from "../../core/cluster/machine-names.ts";
 import type { HistoryEntry } from "../../core/cluster/placement-history.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
-import { describeLostWrites, readCommand } from "../../features/datasets/routes/lost-writes.ts";
+import { describeLostWrites, recoveryCommand } from "../../features/datasets/routes/lost-writes.ts";
 import type { Alert, Incident, Notification } from "../../features/incidents/state.ts";
 
 type History = Pick<ClusterState, "events" | "stays" | "machines">;
@@ -234,7 +234,7 @@ function describeOutage(
   }
 
   const amounts = setAside.map(({ lost }) => describeLostWrites(lost)).join(" and ");
-  const commands = setAside.flatMap(({ unit, lost }) => readCommand(unit, lost) ?? []);
+  const commands = setAside.flatMap(({ unit, lost }) => recoveryCommand(unit, lost) ?? []);
   const advice = commands.length > 0 ? `. To read the lost writes, run ${commands.join("; ")}` : "";
   return `${downtime} and ${amounts}; ${present}${advice}`;
 }

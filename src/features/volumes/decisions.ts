@@ -14,7 +14,7 @@ import { isBind } from "../../core/unit/mount.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import type { Driver } from "./options.ts";
 import type { StorageObservation } from "./scripts/shared-directories.ts";
-import { detachedFrom, isNewVolume, volumeOf } from "./state/ownership.ts";
+import { blockingDetachment, isNewVolume, volumeOf } from "./state/ownership.ts";
 import type { Finding } from "./state/shared-directories.ts";
 import { isAgreed, type StorageRecord, storageProblem } from "./state/shared-directories.ts";
 
@@ -211,7 +211,7 @@ export const hooks: DecisionHooks = {
   resourcesOf: ({ volume }) => volume?.resources,
   isLocalMount: ({ volume }) => volume?.access === "local",
   checkUnit: (view, name, machine, refuse) => {
-    const leaving = detachedFrom(view.state, name, machine);
+    const leaving = blockingDetachment(view.state, name, machine);
     if (leaving) {
       refuse("Driver=", `machine ${leaving.by} is still detaching the unit's volume from this machine`);
     }

@@ -8,7 +8,7 @@ import type { StateHooks } from "../../core/cluster/hooks.ts";
 import { formatTimeSpan } from "../../core/unit/values.ts";
 import {
   beginDetachment,
-  detachedFrom,
+  blockingDetachment,
   endDetachment,
   forgetSteps,
   notePlaced,
@@ -139,7 +139,7 @@ export const hooks: StateHooks = {
     state.copies.delete(unit);
   },
   refusePlacement: (state, unit, machine) =>
-    detachedFrom(state, unit, machine) &&
+    blockingDetachment(state, unit, machine) &&
     refused("volume-detaching", `the volume of ${unit} is being detached from machine ${machine}`),
   placed: notePlaced,
   restarted: noteRestarted,

@@ -71,11 +71,11 @@ test("a clock that is behind after a boot does not lower the limit", async () =>
 test("a clock that is behind, or is set back, does not backdate a confirmation", () => {
   let wallMs = 1_000;
   const leaders = trackFormerLeaders({ ...systemClock, now: () => 0, wall: () => wallMs }, 100_000);
-  leaders.confirming();
+  leaders.recordConfirmation();
   assert.is(leaders.confirmedUntil(1), 100_000);
 
   wallMs = 200_000;
-  leaders.confirming();
+  leaders.recordConfirmation();
   wallMs = 1_000;
   assert.is(leaders.confirmedUntil(1), 200_000);
 });

@@ -95,7 +95,7 @@ export function unitOfPath(path: string): string | undefined {
   return Buffer.from(bytes, "latin1").toString("utf8");
 }
 
-/** A run of a Type=oneshot service that has ended. */
+/** A run of a service that has ended, such as a backup. Signals report it for every Type=, not only for oneshot. */
 export interface Run {
   /** Milliseconds since the epoch on the machine's clock. */
   readonly startedAtMs: number;
@@ -123,10 +123,10 @@ const CLD_EXITED = 1;
  */
 export function createRunFollower(): (signal: Signal, state: UnitState | undefined) => Run | undefined {
   // systemd reports the properties of the service just before those of the unit (see its send_changed_signal).
-  let ofType: Signal | undefined;
+  let lastServiceSignal: Signal | undefined;
   return (signal, state) => {
-    if (isServiceChange(signal)) ofType = signal;
-    const service = ofType;
+    if (isServiceChange(signal)) lastServiceSignal = signal;
+    const service = lastServiceSignal;
     const isAtRest = state?.active === "inactive" || state?.active === "failed";
     if (!isAtRest || service?.path !== signal.path || !state.name.endsWith(".service")) return undefined;
 
@@ -156,14 +156,18 @@ const isServiceChange = ({ member, arg0 }: Signal): boolean =>
 /** How the run with these properties went; undefined: they describe no run. */
 function judgeRun(properties: Properties): Run | undefined {
   const startedUs = properties.get("InactiveExitTimestamp");
-  const startedAt = properties.get(monotonic("InactiveExit"));
-  const endedAt = properties.get(monotonic("ExecMainExit"));
-  if (typeof startedUs !== "bigint" || typeof startedAt !== "bigint" || typeof endedAt !== "bigint") {
+  const startedMonotonicUs = properties.get(monotonic("InactiveExit"));
+  const endedMonotonicUs = properties.get(monotonic("ExecMainExit"));
+  if (
+    typeof startedUs !== "bigint" ||
+    typeof startedMonotonicUs !== "bigint" ||
+    typeof endedMonotonicUs !== "bigint"
+  ) {
     return undefined;
   }
 
   // If the service was stopped before its command began, these are the values of the run before.
-  const isOfThisRun = startedAt > 0n && endedAt >= startedAt;
+  const isOfThisRun = startedMonotonicUs > 0n && endedMonotonicUs >= startedMonotonicUs;
   const hasExitedWell =
     properties.get("ExecMainCode") === CLD_EXITED && properties.get("ExecMainStatus") === 0;
   const isSatisfied = properties.get("Result") === "success" && properties.get("ActiveState") === "inactive";

@@ -31,6 +31,7 @@ export function describeComparison({
     return `${data} are equal to the restored snapshot, but ${describeUnsynced(missingMs)}`;
   }
 
+  // The machine may have crashed, so the comparison has missed any writes that had not reached its disk.
   if (changes?.isPartial) {
     return `${data} end on ${describeTime(changes.lastWriteAt)}, but ${describeUnsynced(missingMs)}`;
   }
@@ -43,7 +44,7 @@ export function describeComparison({
 }
 
 /** The command that copies the set-aside data to the operator's computer. It cannot reach a removed machine. */
-export function readCommand(
+export function recoveryCommand(
   unit: string,
   { machine, isMachineRemoved, path }: LostWritesView,
 ): string | undefined {
@@ -57,7 +58,7 @@ export function readCommand(
 }
 
 function describeAccess(unit: string, lost: LostWritesView): string {
-  const command = readCommand(unit, lost);
+  const command = recoveryCommand(unit, lost);
   return command === undefined
     ? describeComparison(lost)
     : `${describeComparison(lost)}; to read them, run ${command}`;

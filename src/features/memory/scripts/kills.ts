@@ -18,7 +18,7 @@ const CLEANUP_US_MAX = 10_000_000;
 /** A large process takes a moment to end, and journald can receive the two lines in either order. */
 const JOURNAL_SKEW_US = 3_000_000;
 
-/** The matches of journalctl for the entries that a `KillFinder` needs. */
+/** The matches of journalctl for the entries that a `KillFinder` needs. "+" means OR between the groups. */
 export const killMatches: readonly string[] = [
   ...["_UID=0", ...KILL_MESSAGE_IDS.map((id) => `MESSAGE_ID=${id}`), "+"],
   ...[
@@ -76,7 +76,6 @@ export function createKillFinder(): KillFinder {
     exits = exits.filter(isNear);
 
     if (isEarlyoomKill(entry)) {
-      // In a reversed journal, the exit that followed first was read last.
       const exit = take(exits, (candidate) => explains(entry, candidate));
       if (exit) {
         return textOf(exit.fields["UNIT"]);
@@ -88,6 +87,7 @@ export function createKillFinder(): KillFinder {
         return textOf(entry.fields["UNIT"]);
       }
 
+      // A kill takes the first exit that matches. In a reversed journal, the exit that followed it first is read last.
       exits.unshift(entry);
     }
 

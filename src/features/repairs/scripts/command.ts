@@ -6,8 +6,11 @@ import { scriptCommand } from "../../../core/machine/script.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 
 /**
- * A command in a service (`exec`) or beside it (`run`). `cp` is the former if the service has a process, and otherwise the latter;
- * for a container, its command runs on the machine.
+ * A user's command. Its mode says where it runs:
+ *
+ *   exec  in the service
+ *   run   beside the service
+ *   cp    like `exec` if the service has a process, and otherwise like `run`; for a container, on the machine
  */
 export interface UnitCommand {
   readonly mode: "exec" | "run" | "cp";
@@ -65,12 +68,21 @@ export function unitCommandLine(
   };
 
   const script = (name: string): string => shellScript(`features/repairs/scripts/${name}.sh`, values);
+
+  // The labels are those in the header of command.sh.
   const args = [
-    entrypoint === undefined ? "" : execWord(entrypoint),
-    ...[user, workdir === undefined ? "" : execWord(workdir), env.map(execWord).join("\n")],
-    ...[mode, unit, `${commandPrefix}${id}`, hasTerminal ? "--pty" : "--pipe"],
-    ...[String(words.length), words.map(execWord).join(" ")],
-    ...[script("command-start"), script("command-watch")],
+    entrypoint === undefined ? "" : execWord(entrypoint), // ENTRYPOINT
+    user, // USER
+    workdir === undefined ? "" : execWord(workdir), // DIRECTORY
+    env.map(execWord).join("\n"), // VARIABLES
+    mode, // MODE
+    unit, // SERVICE
+    `${commandPrefix}${id}`, // NAME
+    hasTerminal ? "--pty" : "--pipe",
+    String(words.length), // COUNT
+    words.map(execWord).join(" "), // WORDS
+    script("command-start"), // START_SCRIPT
+    script("command-watch"), // WATCH_SCRIPT
   ];
 
   return asRoot(scriptCommand({ shell: "bash", text: script("command"), name: `flotilla-${mode}`, args }));

@@ -2,6 +2,9 @@
 // name the lost machine as the owner. This file records from which owners the volume may safely be taken: those for
 // which the cluster has a proof, or an operator's confirmation. ../scripts/attach-unit.ts passes that list to the next
 // machine.
+//
+// The *owner* is the machine on which the driver reports the volume as attached; it may be outside the cluster. The
+// *holder* is the cluster's own record: the machine that was last given the volume, and may still have it attached.
 
 import { type ApplyContext, done, refused } from "../../../core/cluster/command.ts";
 import { awaitedMachines } from "../../../core/cluster/restore.ts";
@@ -106,7 +109,10 @@ function updateVolume(
   state.volumes.set(volume, next(volumeOf(state, volume)));
 }
 
-/** Once the last holder has detached the volume, a released machine that shows as its owner got it by hand. */
+/**
+ * The released machines whose proofs still count. None does once the last holder has detached the volume: if the driver then
+ * names one of them as the owner, the volume was attached there manually, after the proof.
+ */
 const countedReleased = ({ holder, released }: VolumeRecord) => (holder === null ? [] : released);
 
 /** From now on only `machine` may attach the volume. */
@@ -137,10 +143,14 @@ export function noteReleased({ state }: ApplyContext, { unit, machine }: Placeme
     holder: proof.kind === "stopped" ? record.holder : machine,
   }));
 
+  // The machine may have attached the volume and written to it unobserved, so the volume no longer counts as new.
   if (proof.kind !== "stopped") updateVolume(state, volume, asExisting);
 }
 
-/** Either start may attach the volume without the leader observing it. */
+/**
+ * Makes `machine` the holder again, and ends the operators' confirmations. Both the start before the restart and the one after it
+ * may attach the volume without the leader observing it.
+ */
 export function noteRestarted({ state }: ApplyContext, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
 
@@ -152,10 +162,10 @@ export function noteRestarted({ state }: ApplyContext, unit: string, machine: st
 }
 
 /**
- * The owners from which `machine` may take a volume: those with a proof, and the present holder, because `machine` gets its
- * turn only after that one is released. In a planned move the holder detaches the volume itself, and does not count. After a
- * restore all machines of the old state count, until this cluster has attached the volume: each is accounted for before
- * anything starts.
+ * The owners from which `machine` may take a volume: those with a proof, and the machine on which it is placed now, because that
+ * placement is released before `machine` gets its turn. In a planned move the present machine detaches the volume itself, and does
+ * not count. After a restore all machines of the old state count, until this cluster has attached the volume: each is accounted
+ * for before anything starts.
  */
 export function releasedOwners(
   state: ClusterState,
@@ -164,9 +174,9 @@ export function releasedOwners(
   isMoving = false,
 ): string[] {
   const record = volumeOf(state, volume);
-  const holder = isMoving ? undefined : state.placements.get(attachUnitName(volume))?.machine;
+  const placedOn = isMoving ? undefined : state.placements.get(attachUnitName(volume))?.machine;
   const restored = record.isOurs ? [] : Object.keys(state.restored?.machines ?? {});
-  const present = holder === undefined ? [] : [holder];
+  const present = placedOn === undefined ? [] : [placedOn];
   const owners = [...countedReleased(record), ...record.confirmed, ...restored, ...present];
 
   return [...new Set(owners)].filter((owner) => owner !== machine).sort();
@@ -291,7 +301,11 @@ export function leftOn(state: ClusterState, volume: string): string | undefined 
 }
 
 /** The detachment that keeps a machine from getting a volume now: the driver does not know that it is wanted there again. */
-export function detachedFrom(state: ClusterState, unit: string, machine: string): Detachment | undefined {
+export function blockingDetachment(
+  state: ClusterState,
+  unit: string,
+  machine: string,
+): Detachment | undefined {
   const volume = volumeOfUnit(unit);
   const detaching = volume === undefined ? null : volumeOf(state, volume).detaching;
   return detaching?.owner === machine ? detaching : undefined;
@@ -350,18 +364,23 @@ export function endDetachment(
 
   // The volume may have gone elsewhere meanwhile, and been left there.
   const isDone = problem === null && (owner === null || owner === left);
+  const shouldStoreProblem = left !== undefined && (problem !== null || owner !== null);
+
   ctx.state.volumes.set(volume, {
     ...record,
     detaching: null,
-    ...(left !== undefined && (problem !== null || owner !== null) ? { problem } : {}),
+    ...(shouldStoreProblem ? { problem } : {}),
     ...(left !== undefined && isDone
       ? { holder: null, steps: { ...record.steps, [unit]: `detached ${left}` } }
       : {}),
   });
 
   ctx.changes.units.add(unit);
+
+  // A success is reported if something was detached, and a problem unless it is already recorded.
   const hasChanged = JSON.stringify(problem) !== JSON.stringify(record.problem);
-  if (problem === null ? owner !== null : hasChanged) {
+  const shouldReport = problem === null ? owner !== null : hasChanged;
+  if (shouldReport) {
     ctx.tell({ kind: "volume", step: "detached", unit, machine: owner ?? by, volume, by, problem });
   }
 
