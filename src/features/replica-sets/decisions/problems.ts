@@ -53,6 +53,10 @@ export function* replicationProblems(units: readonly UnitView[], isComplete = tr
     const blocked = instances.find(({ replication }) => replication?.blocked)?.replication?.blocked;
     yield* findingsOf(unit, instances);
 
+    // A listing of single instances cannot tell how many are in sync.
+    const canCountInstances = isComplete || instances.length >= INSTANCES;
+    const hasNoStandby = inSync === 1 && !isCatchingUp;
+
     if (noPrimary !== undefined) {
       yield problem("primary-missing", "has no primary", { unit, detail: noPrimary });
     } else if (blocked !== undefined && (inSync > 1 || isCatchingUp)) {
@@ -60,16 +64,12 @@ export function* replicationProblems(units: readonly UnitView[], isComplete = tr
         unit,
         detail: detail ? `${blocked}; ${detail}` : blocked,
       });
-    }
-    // A listing of single instances cannot tell.
-    else if (!isComplete && instances.length < INSTANCES) {
-      continue;
-    } else if (inSync === 1 && !isCatchingUp) {
+    } else if (canCountInstances && hasNoStandby) {
       yield problem("writes-blocked", "has no standby, so writes wait", {
         unit,
         detail: `${detail}${remedyFor(instances)}`,
       });
-    } else if (inSync < INSTANCES) {
+    } else if (canCountInstances && inSync < INSTANCES) {
       yield problem("replication-degraded", `has ${inSync} of ${INSTANCES} instances in sync`, {
         unit,
         detail: `${detail}${remedyFor(instances)}`,
