@@ -19,6 +19,13 @@ const centiseconds = (ms: number) => Math.round(ms / 10);
  * The script of both guards. Each decides at every tick from the files and its clock alone, so both may do the same at
  * the same time. It forks nothing while the lease is held, and waits for nothing while it fences. It cannot help if both
  * guards are stopped at once, or if the kernel stands still: RuntimeWatchdogSec= watches PID 1 and the kernel.
+ *
+ * These fragments define functions for guard.sh, and use its variables. Their comments are part of the installed script.
+ *
+ *   postponement.sh  decides whether the reboot of a fence may wait, because the lease has been renewed since
+ *   inert-slice.sh   freezes the slice of the exclusive units, and decides whether a fence still needs a reboot
+ *   explanation.sh   tells each fenced unit's journal why the unit was stopped
+ *   reboot-note.sh   keeps the cause of a coming reboot on disk, for the leader to read after the boot
  */
 export function guardScript(lease: LeaseParameters): string {
   return `#!/bin/bash

@@ -63,6 +63,10 @@ export function scriptCommand({ shell, text, name, args, isStrict, isPiped, kill
  * The words before a command that kill its whole process group after a time. The command then has no exit status, or 137.
  * `timeout --signal=KILL` does that only in GNU coreutils: uutils waits for the command, which 0.0.30 does not even kill.
  * So timeout sends SIGTERM to a shell, which kills the group.
+ *
+ * That shell runs time-limit.sh, which has no timer of its own. It starts the command in the background, because a trap would wait
+ * for a command in the foreground. sh gives a background command /dev/null as its input and makes it ignore SIGINT and SIGQUIT, so
+ * the script passes stdin through descriptor 8, and restores both signals if env can.
  */
 export const killedAfter = (seconds: number): string[] => [
   ...["timeout", String(seconds)],

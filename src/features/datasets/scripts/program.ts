@@ -1,5 +1,18 @@
 // Backup and restore units run shell programs, which are joined from the scripts of this directory. This file says
 // which scripts make up each program, and produces its text. supplied-programs.ts brings that text to the machines.
+//
+// The scripts are fragments that define functions. Their text ends up in units and installed files, so some are described here:
+//
+//   restic.sh            runs restic for the other scripts: its connection, its cache, the repository and the latest snapshot
+//   restore-dump.sh      restores the dump of a Redis group, for redis@.service
+//   postgresql-start.sh  finds PostgreSQL's programs, creates or adopts the data directory, and creates roles and databases
+//   mariadb-start.sh     creates or adopts MariaDB's data directory before each start of the server
+//   store.sh             creates the snapshot store, and lists, verifies and stages snapshots. Its functions take the snapshot from
+//                        the global $id. A "kind" is the type of the data, as in BACKUP_KIND (../options/kinds.ts).
+//   pause.sh             freezes and thaws the writers of a dataset. /run/$BACKUP_TAG-pause is its lock, and that file's mtime is
+//                        the end of the pause: at first the latest possible end, until the thawing unit sets the actual one.
+//                        `find_containers` selects writable mounts by fields 4 (root) and 6 (options) of mountinfo; `below` is
+//                        the path of the dataset within its file system.
 
 import { FlotillaError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# A fragment of the script with which check-report.ts runs a health check once, to show its output to the user.
 
 # report_check COMMAND... prints the end of the command's output, and then its exit status on a line of its own.
 report_check() {

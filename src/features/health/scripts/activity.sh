@@ -17,6 +17,7 @@ for directory in /proc/[0-9]*; do
   # shellcheck disable=SC2206 # Only numbers and a letter follow the name.
   fields=(${stat##*) })
   pid=${directory#/proc/}
+  # Field 0 is the state, 1 the parent, 11 to 14 are utime, stime, cutime and cstime, and 19 is the start time: see proc(5).
   children[${fields[1]}]+=" $pid"
   summaries[$pid]="$pid:${fields[19]} ${fields[0]} $(((fields[11] + fields[12] + fields[13] + fields[14]) * 1000 / ticks))"
 done
@@ -36,7 +37,8 @@ for unit; do
   while IFS='=' read -r key value; do properties[$key]=$value; done <<<"$shown"
   last=$(journalctl -q -n 1 -o export --output-fields=_PID "_SYSTEMD_UNIT=$unit")
   echo "unit $unit ${last%%$'\n'*}"
-  # The control process of a late container only runs its checks: see await_health.
+  # A container is late if it has not become healthy in time: see await_health in containers/scripts/lifecycle.sh. Its control
+  # process then only runs its checks. Marking that process as visited leaves it out.
   [ ! -e "/run/flotilla-compose/${unit%.service}/@late" ] || visited[${properties[ControlPID]}]=1
   print_tree "${properties[MainPID]}"
   [ -z "${properties[ControlGroup]}" ] || while IFS=/ read -r _ _ pid _; do
