@@ -38,7 +38,7 @@ export interface LeaderContext extends LeaderServices {
   readonly view: View;
   /** The controller of each machine, by machine ID. */
   readonly controllers: ReadonlyMap<string, MachineController>;
-  /** When a leader before this one was last known to work, in ms since the epoch. */
+  /** When an earlier leader was last known to work, in ms since the epoch. */
   readonly leaderlessSince?: number | undefined;
   readonly propose: Propose;
   readonly firstRound: FirstRound;
@@ -53,7 +53,7 @@ export interface LeaderContext extends LeaderServices {
     isSilent?: boolean,
   ): Promise<MachineLink>;
   /**
-   * Asks `members` (by default all, including this one) to probe these machines. Returns the reports of those that answer, by
+   * Asks `members` (by default all, including the leader) to probe these machines. Returns the reports of those that answer, by
    * Raft ID, and never rejects. `limitMs` defaults to a fraction of the TTL. Unless `isFresh` is set, a member may repeat an
    * earlier result, to stay within the machine's rate limit.
    */
@@ -97,7 +97,7 @@ export interface LeaderOptions extends LeaderServices, Pick<LeaderContext, "lead
       readonly patienceMs: number;
     },
   ) => Promise<MachineLink>;
-  /** Asks a member, this one or another, which of these machines it reaches, each within `limitMs`. */
+  /** Asks a member, which may be the leader itself, which of these machines it reaches, each within `limitMs`. */
   readonly reach: (
     member: string,
     machines: readonly string[],

@@ -33,7 +33,7 @@ export interface ClusterMember {
   /** `host:port` at which the other members reach it. */
   readonly address: string;
   readonly isVoter: boolean;
-  /** What the member told about itself at its last connection to this one; undefined: none yet. */
+  /** What the member told about itself when it last connected to the local member; undefined: none yet. */
   readonly announced: Announcement | undefined;
 }
 

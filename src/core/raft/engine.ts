@@ -139,7 +139,10 @@ export function forgoLeader({ raft }: RawNode, id: string): void {
   }
 }
 
-/** The requests for votes were lost if there was no connection. They are repeated in this member's turn, without another timeout. */
+/**
+ * Makes a pre-candidate repeat its requests for votes in its turn, without another timeout. The requests were lost if there was no
+ * connection.
+ */
 export function resumeElection({ raft }: RawNode): void {
   if (raft.state === StateType.StatePreCandidate) {
     raft.electionElapsed = Math.max(raft.electionElapsed, raft.electionTimeout);
@@ -150,6 +153,8 @@ export function resumeElection({ raft }: RawNode): void {
 const QUIET_TICKS = 6;
 
 /**
+ * Delays the leader's next heartbeat after a quorum has confirmed its leadership, which takes a round of heartbeats.
+ *
  * A confirmed round has reached the followers as heartbeats, so the leader need not send others until the next round is late
  * (raft.md, rule 14). An election timeout that leaves no room for this keeps every heartbeat. So does a single voter,
  * which confirms its rounds without a message to its learners.

@@ -41,7 +41,7 @@ export interface Core {
   readonly heardAt: Map<string, number>;
   /** When this member last had the newest state, or heard its leader; in milliseconds of `clock`. */
   currentAtMs: number | undefined;
-  /** Likewise, but only in a term of which this member has applied a command. */
+  /** Like `currentAtMs`, but only in a term of which this member has applied a command. */
   ledAtMs: number | undefined;
   /** The term of the last command or snapshot in the state machine. */
   commandTerm: number;
@@ -83,6 +83,8 @@ export async function handleReady(core: Core, ready: Ready): Promise<void> {
 }
 
 /**
+ * Sends the messages that need not wait for the write to disk, and returns the others.
+ *
  * A leader may send its entries while its own disk still writes, which saves the latency of one disk. Answers are processed only
  * after the write. This does not work with a single voter, where an appended entry is committed at once.
  */
@@ -100,6 +102,8 @@ function sendEarly(core: Core, ready: Ready): Message[] {
 }
 
 /**
+ * Whether a change of members is about to be applied. Nothing is then sent before the write.
+ *
  * A member that applies a change of members must not forget it. A removed member leaves once it is told: of two, the other one
  * would wait for its vote forever. A promoted member may not know of its vote yet, and would refuse it to a leader that has lost
  * the entry.

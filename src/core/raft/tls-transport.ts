@@ -24,7 +24,7 @@ export interface TlsTransportOptions {
   /** This member's Raft id. */
   readonly id: string;
   readonly listen: { readonly host: string; readonly port: number };
-  /** `host:port` at which the other members reach this one. */
+  /** `host:port` at which the other members reach this member. */
   readonly address: string;
   readonly credentials: Credentials;
   /** What this member says of itself. */
@@ -171,7 +171,10 @@ function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket:
   return server;
 }
 
-/** An earlier release can only exit. That is enough, because its leases expire. */
+/**
+ * The answer to a member that a rescue has removed. An earlier release understands only `removed`, on which it exits. That is
+ * enough, because its leases expire.
+ */
 const retirementAnswer = ({ formats }: Announcement): number =>
   supports({ format: formats.max }, "endless-holds") ? answers.superseded : answers.removed;
 

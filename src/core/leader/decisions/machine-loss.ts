@@ -260,8 +260,8 @@ function boundOf(now: Situation, machine: MachineRecord): Bound {
   const [lease, errors] = [machine.leaseInForce, now.clockErrors(machine)];
   const sentMs = now.machines.get(machine.id)?.lease.sentUntilMs();
 
-  // An earlier leader confirmed all that it sent before this one was elected, and before the suspicion arrived here. The leader
-  // of another cluster sent its last renewal before we registered there, and so before the suspicion.
+  // An earlier leader confirmed all that it sent before the present one was elected, and before the suspicion arrived here. The
+  // leader of another cluster sent its last renewal before we registered there, and so before the suspicion.
   const { termMs = 0, isForeign = false } = machine.granted ?? {};
   const suspectedMs = now.suspectedSinceMs(machine.id) ?? (isForeign ? now.nowMs : electedMs);
   const fromMs = isForeign ? suspectedMs : Math.min(suspectedMs, electedMs);

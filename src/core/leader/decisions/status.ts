@@ -79,7 +79,7 @@ export function startOn(
   return seen.isStarting ? "under-way" : "done";
 }
 
-/** The progress of the last requested stop. Undefined if there is none, or if it waits for the units that require this one. */
+/** The progress of the last requested stop. Undefined if there is none, or if it waits for the units that require `unit`. */
 export function stopOn(view: View, unit: string, machine: string, seen: Seen): "due" | "done" | undefined {
   const record = recordOn(view.state, unit, machine);
   const requests =

@@ -99,8 +99,8 @@ const affectedUnits = (view: View, { machine, phase, units }: MachineController)
   phase === "connecting" ? [...view.placedOn(machine), ...view.catalog.globals] : [...(units?.units() ?? [])];
 
 /**
- * After a restore, a machine of the old cluster must be adopted first. It may accept this cluster after one reboot, and return to
- * the old one after the next.
+ * Throws "machine-waits" for a machine of the old cluster that has not been adopted since a restore. Such a machine may accept
+ * this cluster after one reboot, and return to the old cluster after the next.
  */
 function refuseUnadopted(state: ClusterState, { id, adoptedFrom }: MachineRecord): void {
   if (adoptedFrom !== null || !isAwaited(state, id)) return;
@@ -446,16 +446,19 @@ async function prepareMachine(options: PrepareOptions): Promise<void> {
   const targets = [undefined, ...link.classes].map((delayS) => namesOf(delayS).target);
   if (targets.some((target) => observedUnits.of(target).active === "active")) options.onLeaseActive();
 
-  // Its shutdown may have begun while there was no leader or no connection.
+  // The machine's shutdown may have begun while there was no leader or no connection.
   if (await link.isLeaving()) await decide(context, { kind: "drain", machine: machineId, bootId }, machineId);
   await completePushes(options);
   if (context.view.state.machines.get(machineId)?.isExclusiveCapable) await installGuards(options);
 }
 
-/** A full /run must not keep a machine from becoming ready: its units could then neither be observed nor leave it. */
+/**
+ * Whether the error reports a full file system. A full /run must not keep a machine from becoming ready: its units could then
+ * neither be observed nor leave it.
+ */
 const isOutOfSpace = (error: unknown): boolean => /not enough space|No space left/.test(describeError(error));
 
-/** A connection may have been lost between a push and its reload. */
+/** Reloads systemd unless it has the units as pushed. A connection may have been lost between a push and its reload. */
 async function completePushes({ link, observedUnits }: PrepareOptions): Promise<void> {
   if (await areAsPushed(link, observedUnits.units())) return;
 
@@ -531,7 +534,7 @@ async function installGuards({ context, machineId, link }: PrepareOptions): Prom
 
   await startGuards(link, undefined, files, present);
 
-  // Its start may wait for the boot to finish, and is refused during a shutdown.
+  // Not awaited: the start of the shutdown unit may wait for the boot to finish, and is refused during a shutdown.
   link
     .startShutdownUnit()
     .catch((error) => context.log("info", describeError(error), { machine: machineId }));
@@ -562,7 +565,7 @@ async function stopMisplacedUnits(
   const present = unitsInUse(link.inventory);
 
   const stop = async (unit: string): Promise<void> => {
-    // Its files are reconciled again when the machine is ready.
+    // The files of a unit that is not in use are reconciled again when the machine is ready.
     const hasOnlyFiles = !isForeign && !present.includes(unit) && !isRunning(observedUnits.of(unit));
     await settle(unit).catch((error) => {
       if (!hasOnlyFiles || !isOutOfSpace(error)) throw error;

@@ -204,8 +204,8 @@ const isReturn = (step: Step, { text }: Seen): boolean =>
   (step.do === "push" && (text === undefined || text === UNKNOWN_TEXT));
 
 /**
- * Whether systemd has stopped a dependent unit along with this one. If a fence also closed the dependent's gate, it starts again
- * anyway.
+ * Whether systemd has stopped a dependent unit along with the unit of `step`. If a fence also closed the dependent's gate, the
+ * dependent starts again anyway.
  */
 const isStoppedAlong = (step: Step, { exclusive, generation }: Present, dependent: Seen): boolean =>
   dependent.started === generation &&

@@ -39,7 +39,7 @@ export interface UnitWork {
   settle(unit: string): Promise<void>;
   /** Like `settle`, but ignores [X-Flotilla] After=. */
   settleNow(unit: string): Promise<void>;
-  /** The unit that this one waits for. */
+  /** The unit that `unit` waits for. */
   waitsFor(unit: string): string | undefined;
   /** Wakes the units that wait for `unit`. */
   wake(unit: string): void;
@@ -232,13 +232,13 @@ const isReturning = (view: View, machine: string, unit: string): boolean =>
   !view.state.placements.has(unit) &&
   !view.catalog.globals.has(unit);
 
-/** The units that have a final run after this one has stopped. They start again with its release. */
+/** The units that have a final run after `unit` has stopped. They start again with its release. */
 function finalRunsAfter(view: View, unit: string, machine: string): { again?: readonly string[] } {
   const again = finalRuns()?.after(view, unit, machine) ?? [];
   return again.length > 0 ? { again } : {};
 }
 
-/** The unit that this step has to wait for by After=. That unit wakes the waiting one later. */
+/** The unit that this step has to wait for by After=. The predecessor wakes `unit` later. */
 function predecessorOf(
   machine: ConnectedMachine,
   unit: string,
@@ -285,7 +285,7 @@ function tryLater(unit: string, error: unknown, options: UnitWorkOptions, previo
   );
 }
 
-/** Resets failed units that this one requires: after too many failures systemd does not start them again. */
+/** Resets failed units that `unit` requires: after too many failures systemd does not start them again. */
 function resetStartLimits(unit: string, { context, link, observedUnits, machineId }: UnitWorkOptions): void {
   for (const needed of closureOf(unit, context.view.catalog.requirements)) {
     if (observedUnits.of(needed).active === "failed") {

@@ -167,7 +167,7 @@ export function isUp({ view, controllers }: Leader, name: string): boolean {
 const describeLostSlice = (slice: string): string =>
   `this exclusive unit runs in ${leaseSlice} so that it can be fenced, and the limits of ${slice} do not apply; set limits on the unit itself`;
 
-/** Warnings that depend on other units, such as those that make this one exclusive. */
+/** Warnings that depend on other units, such as those that make the unit `name` exclusive. */
 export function warningsFor(
   view: View,
   name: string,

@@ -235,7 +235,10 @@ function noteStandby(ctx: ApplyContext, command: { unit: string; stay: number; m
   return done();
 }
 
-/** Replication to a lost standby is interrupted until it returns or another machine is chosen. */
+/**
+ * Records an event for each dataset whose standby is the lost `machine`. Replication is interrupted until the machine returns or
+ * another is chosen.
+ */
 export function reportLostStandby({ state, tell }: ApplyContext, machine: string): void {
   for (const [unit, { copy }] of state.newestData) {
     if (copy?.machine === machine) tell({ kind: "copy-away", unit, machine });
@@ -386,7 +389,7 @@ export function usableFallbackOf({ newestData }: ClusterState, unit: string): Fa
   return fallback?.savedAt == null ? undefined : fallback;
 }
 
-/** For a service that left before format 7, the departure is derived from its placement history. */
+/** How the service left the dataset's machine. If it left before format 7, this is derived from its placement history. */
 export function departureOf(state: ClusterState, unit: string, dataset: NewestData): Departure {
   if (dataset.departure) return dataset.departure;
 
@@ -395,7 +398,7 @@ export function departureOf(state: ClusterState, unit: string, dataset: NewestDa
   return { at: left.at, savedAt: state.backups.get(unit)?.at ?? null, isFailover: left.proof !== "stopped" };
 }
 
-/** Clocks differ between machines, so timestamps never prove that a snapshot is complete. */
+/** The least loss that timestamps can show. Clocks differ between machines, so they never prove that a snapshot is complete. */
 const UNSAVED_MS_MIN = 100;
 
 /** How many milliseconds of writes the latest snapshot lacks; infinite if no snapshot is known. */
@@ -425,7 +428,10 @@ function update(ctx: ApplyContext, unit: string, next: (dataset: NewestData) => 
 
 const notFound = (unit: string): Answer => refused("dataset-not-found", `no such dataset: ${unit}`);
 
-/** A machine that is only cut off serves its clients until its lease or hold, the delay and the grace period have passed. */
+/**
+ * The latest time at which the service may have run on a machine that fell silent at `silentAt`. A machine that is only cut off
+ * serves its clients until its lease or hold, the delay and the grace period have passed.
+ */
 function servedUntil(state: ClusterState, placement: Placement, silentAt: number): number {
   const { hold, granted = null, leaseInForce = state.lease } = state.machines.get(placement.machine) ?? {};
   const [termMs, graceMs] = supports(state, "loss-during-lease")
@@ -464,7 +470,10 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
   });
 }
 
-/** Call it for each successful backup. */
+/**
+ * Call it for each successful backup. It drops the fallback replica, and after a final backup it records that the snapshot has
+ * every write.
+ */
 export function noteRecoveryPoint(ctx: ApplyContext, saved: BackupSucceeded): void {
   const { unit, machine, startedAt, last } = saved;
   const dataset = ctx.state.newestData.get(unit);
@@ -482,7 +491,10 @@ export function grantConsent(ctx: ApplyContext, units: readonly string[] = []): 
   for (const unit of units) update(ctx, unit, () => ({ acceptedIn: ctx.state.generation }));
 }
 
-/** Call it when a service stays on `machine` or is placed there. Unused consent must not cover a later failure. */
+/**
+ * Withdraws the consent to a loss if `machine` has the newest data, because unused consent must not cover a later failure. Call it
+ * when a service stays on `machine` or is placed there.
+ */
 export function withdrawConsent(ctx: ApplyContext, unit: string, machine: string): void {
   const dataset = ctx.state.newestData.get(unit);
   if (dataset?.machine === machine && isLossAccepted(dataset)) {
@@ -602,7 +614,7 @@ function noteCleaned(ctx: ApplyContext, { unit, stay }: Superseded & { unit: str
   }));
 }
 
-/** Without a path, the directory has been deleted. */
+/** Records where the directory with lost writes is now. Without a path, it has been deleted, and its record is removed. */
 function noteLocated(
   ctx: ApplyContext,
   { unit, stay, path }: { unit: string; stay: number; path: string | null },
