@@ -32,7 +32,13 @@ export const costlyFiles = inFolder(
   features/datasets/controller/return-wait features/datasets/controller/pools features/datasets/controller/standbys
   features/maintenance/controller/reboots features/datasets/controller/replica-checks
   features/health/controller/slow-starts features/datasets/controller/verifications
-  compat/commands/backup-upgrade compat/commands/unknown-units`,
+  compat/commands/backup-upgrade compat/commands/unknown-units
+  template/expressions bootstrap/init features/rollouts/controller/verification features/artifacts/scripts cli/render
+  features/maintenance/controller/removal bootstrap/sshd-access features/datasets/controller/layout
+  features/health/controller/checks features/containers/delivery features/containers/scripts/link-races
+  features/repairs/controller features/addresses/hooks core/leader/placement/ports features/repairs/commands/cp
+  api/watch api/contract/health cli/contexts features/datasets/routes/missing-copy
+  features/datasets/controller/declared-data`,
 );
 
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
