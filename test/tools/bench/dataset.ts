@@ -12,7 +12,7 @@ import { waitUntil } from "../rig/process.ts";
 import { type Machine, openRig } from "../rig/rig.ts";
 import type { Bed, Bench } from "./bench.ts";
 import { figureOf } from "./figure.ts";
-import { measurePoolCost, poolCostPackages } from "./pool-cost.ts";
+import { poolCostPackages } from "./pool-cost.ts";
 import { allReady, writeUnit } from "./site.ts";
 
 // PostgreSQL and uploads share a dataset without DataKind=, as in a Compose project, so every snapshot pauses the service.
@@ -181,7 +181,6 @@ async function measure(sizesGb: readonly number[], bed: Bed): Promise<void> {
   const { pool } = JSON.parse(await (await openReader(rig)).run({ at: "init", text: init }));
   say(pool.size ? `init chose a pool of ${pool.size}` : `init chose no pool: ${pool.reason}`);
   await (pool.size ? bootstrapWithPool(rig, pool.size) : bootstrapCluster(rig));
-  if (pool.size) await measurePoolCost(rig.machines[0]!, bed);
 
   const cluster = openCluster(rig, LIMIT_MS);
   await cluster.expect("machine", "drain", "m3");

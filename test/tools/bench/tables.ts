@@ -218,7 +218,8 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
         median(`${size}: ${name}`),
       ),
     ]),
-    [],
+  ],
+  "bench pool-cost": ({ median }) => [
     ["Load", "Disk", "Pool", "Ratio"],
     ...["pgbench, 4 clients", "SQLite, 1 row per commit"].map((load) => [
       load,
