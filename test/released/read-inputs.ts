@@ -1,14 +1,20 @@
 // Reads a JSON list of inputs from stdin, and prints what this checkout makes of each. Files go into the directory of the argument.
 import "../features.ts";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { json } from "node:stream/consumers";
 import { readClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { parseDescription } from "../../src/bootstrap/init/description.ts";
 import { draftMachines, formatClusterFile } from "../../src/bootstrap/init/draft.ts";
 import { readTree } from "../../src/features/apply/commands/directory.ts";
-import { readUnits } from "../../src/features/apply/commands/directory-units.ts";
 import { parseSets, renderArgument } from "../../src/template/settings.ts";
 import { describeError, FlotillaError } from "../../src/util/error.ts";
+
+// This file also runs in checkouts of earlier releases, which have readUnits in directory.ts.
+const { readUnits } = await import(
+  ["directory-units.ts", "directory.ts"]
+    .map((name) => new URL(`../../src/features/apply/commands/${name}`, import.meta.url))
+    .find((url) => existsSync(url))!.href
+);
 
 /** With `deployed`, the cluster's text of the unit or null, the result is the text that `apply` would submit. */
 async function render({ suffix, body, format, values, deployed }) {
