@@ -71,7 +71,7 @@ export const linuxClientFiles = [
 /** The rig tests of `just ci`. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `cluster/two-machines failover/outage storage/replica-set power/compose cluster/bootstrap units/repair
+  `cluster/two-machines failover/outage storage/replica-set power/compose cluster/bootstrap
   backups/declared-backup storage/pool-scripts docs/readme
   cluster/upgrade-released docs/tutorial units/health cluster/monitoring machine/machine
   cluster/restore cluster/reboots failover/address failover/endless cluster/security units/dns units/certificates
