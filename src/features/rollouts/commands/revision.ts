@@ -26,7 +26,7 @@ export function comparisonIn(text: string): Comparison {
   return { from: revisionIn(from), to: to === undefined || to === "" ? undefined : revisionIn(to) };
 }
 
-/** A revision on trial is the unit's current one too; it is only still being verified. */
+/** The status "trial" means that the revision is current, but its verification has not ended. */
 export const isCurrent = ({ status }: RevisionView): boolean => status === "current" || status === "trial";
 
 /** The difference of two revisions with all their files, as `diff -u` prints it; empty when there is none. */
