@@ -1,6 +1,7 @@
 // What the mesh costs a request. One machine asks an HTTP server on another, in turn at its public address and through the mesh.
 
 import { bootstrapCluster } from "../rig/cluster.ts";
+import { meshAddressOf } from "../rig/operator.ts";
 import { openRig } from "../rig/rig.ts";
 import type { Bench } from "./bench.ts";
 import { until } from "./site.ts";
@@ -44,7 +45,7 @@ export const mesh: Bench = {
       const meshed: number[] = [];
       for (let run = 0; run < runs; run++) {
         direct.push(await timeAt(to.address));
-        meshed.push(await timeAt("10.77.0.2"));
+        meshed.push(await timeAt(meshAddressOf(to.name)));
       }
 
       report(`${name}, direct`, "ms", direct);
