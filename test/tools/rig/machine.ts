@@ -139,7 +139,7 @@ function isListening(chassis: Chassis, address: string): Promise<boolean> {
 export function machineIn(
   chassis: Chassis,
   number: number,
-  address: string,
+  address: () => string,
   identity: Identity,
   hasProfile: boolean,
 ): Machine {
@@ -147,7 +147,10 @@ export function machineIn(
   const link = linkOf(directory, fullName);
   const machine: Machine = {
     ...identity,
-    ...{ kernel, name, address, directory, link },
+    ...{ kernel, name, directory, link },
+    get address() {
+      return address();
+    },
     isRunning: () => supervisorPid(directory) !== undefined,
     bootId: chassis.bootId,
     switchOn: () => {
@@ -165,11 +168,11 @@ export function machineIn(
     waitUp: async (limitMs = BOOT_LIMIT_MS[kernel]) => {
       const answers = async () => {
         if (!machine.isRunning()) throw new Error(`${name} went off:\n${consoleTail(directory)}`);
-        if (!hasProfile) return await hasBanner(address, limitMs);
-        return machine.bootId() !== undefined && (await isListening(chassis, address));
+        if (!hasProfile) return await hasBanner(address(), limitMs);
+        return machine.bootId() !== undefined && (await isListening(chassis, address()));
       };
 
-      await waitUntil(limitMs, `${name}: sshd at ${address} answers`, answers);
+      await waitUntil(limitMs, `${name}: sshd at ${address()} answers`, answers);
     },
     kill: async () => {
       cutPower(chassis);

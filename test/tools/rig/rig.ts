@@ -63,6 +63,8 @@ export interface Rig {
   readonly jumpHost: Machine | undefined;
   /** Put before a command, these words run it where the operator works. Without a profile there are none: that is the host. */
   readonly workstation: readonly string[];
+  /** Another machine with the image and settings of this one. It is off, and is not among `machines`. */
+  addSpare(like: Machine): Machine;
   /** Removes everything: machines, disks, storage, links, cgroups. Blocks for some 0.1 s. */
   down(): Promise<void>;
 }
@@ -127,6 +129,9 @@ const imageOf = (options: Plan["options"], index: number): string =>
   baseImage(releaseOf(options, index), allPackages(options, index));
 
 const jumpHostImage = ({ releases }: Plan["options"]): string => baseImage(releases[0] as Release);
+
+/** Holds a machine's address once it has been changed. */
+export const addressFileOf = (directory: string): string => `${directory}/address`;
 
 const MOST_MACHINES = 30;
 const DEFAULT_DISK_GB = 64;
@@ -205,11 +210,16 @@ function assemble(plan: Plan): Rig {
   const prefix = networks.privatePrefix;
 
   /** The jump host precedes m1. */
-  const machineAt = (index: number): Machine => {
-    const slot = `m${index + 1}`;
+  const machineAt = (index: number, position = index): Machine => {
+    const slot = `m${position + 1}`;
     const name = index < 0 ? "jump" : slot;
-    const address = `${prefix}${11 + index}`;
     const machineDirectory = `${directory}/${slot}`;
+    const addressFile = addressFileOf(machineDirectory);
+
+    const currentAddress = () =>
+      existsSync(addressFile) ? readFileSync(addressFile, "utf8") : `${prefix}${11 + position}`;
+
+    const address = currentAddress();
 
     const identity = prepareDisk({
       ...{ directory: machineDirectory, rig: options.name, name, prefix, address },
@@ -232,7 +242,7 @@ function assemble(plan: Plan): Rig {
         }),
     }[options.kernels?.[index] ?? "host"]();
 
-    return machineIn(chassis, number, address, identity, profile.length > 0);
+    return machineIn(chassis, number, currentAddress, identity, profile.length > 0);
   };
 
   const machines = Array.from({ length: options.machines }, (_, index) => machineAt(index));
@@ -252,6 +262,15 @@ function assemble(plan: Plan): Rig {
     workstation: profile.length === 0 ? [] : workstationPrefix(directory, number),
     hostAddress: `${prefix}1`,
     vacantAddress: `${prefix}254`,
+    addSpare: (like) => {
+      let position = MOST_MACHINES;
+      while (existsSync(`${directory}/m${position + 1}`)) position++;
+
+      const index = machines.findIndex(({ name }) => name === like.name);
+      const spare = machineAt(index, position);
+      spare.heal();
+      return spare;
+    },
     down: async () => {
       removeRig(options.name);
       owned.delete(options.name);
