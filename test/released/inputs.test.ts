@@ -130,35 +130,13 @@ const clusterFiles = sample(
   200,
 );
 
-const unexpanded = (input) =>
-  input.suffix === "j2" &&
-  input.format === "yml" &&
-  /^".*\{/.test(input.a) &&
-  withValue(input, `!unsafe ${input.a}`);
+const mayBeExpanded = ({ suffix, format, a }) => suffix === "j2" && format === "yml" && /^".*\{/.test(a);
 
 /**
  * The intended differences; empty the list after a release. `equivalent` gives an input for which the release has today's result.
  * `explains` judges the two outcomes. A reason may have both.
  */
-const reasons = [
-  {
-    text: "a value without other tags keeps {# #}, as in 0.9.0",
-    equivalent: unexpanded,
-    explains: ({ a }) => /\{#.*#\}/.test(a),
-  },
-  {
-    text: "a value that cannot be expanded stays text, as in 0.9.0",
-    equivalent: unexpanded,
-    explains: (_input, former) => former.error,
-  },
-  {
-    text: "init writes memory_reserve and earlyoom",
-    explains: ({ edits }, former, now) => {
-      const { memory_reserve: reserve, earlyoom, ...rest } = (edits && now.result) || {};
-      return reserve !== undefined && earlyoom !== undefined && isDeepStrictEqual(rest, former.result);
-    },
-  },
-];
+const reasons = [];
 
 const inputs = [...templates, ...clusterFiles];
 const equivalents = inputs.map((input) => reasons.map(({ equivalent }) => equivalent?.(input)));
@@ -204,7 +182,7 @@ test("every difference has a reason", () => {
 });
 
 const candidates = templates.filter(
-  (input, index) => !isSame(formerly.get(input), today[index]) || unexpanded(input) || index % 20 === 0,
+  (input, index) => !isSame(formerly.get(input), today[index]) || mayBeExpanded(input) || index % 20 === 0,
 );
 
 // A unit keeps its text through upgrades, so the cluster may also have those of the release before.

@@ -112,6 +112,7 @@ const changedLater = {
   "91beda8": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|isLate)):/,
   ed57340: /^\/(machines\/\d\/granted|backups\/\d\/1\/at):/,
   "1bcc66e": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt)):/,
+  b14e1eca: /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt)):/,
 };
 
 async function expectWhole({ commit, listed, text, state }: Release, member: Member): Promise<void> {
@@ -222,10 +223,11 @@ for (const release of releases) {
       return member;
     };
 
-    // Some clusters kept running while their members were copied in turn, so only m3 has every committed entry.
-    const members = [await start("m1"), await start("m3")];
+    // Some clusters kept running while their members were copied in turn, so only the last one has every committed entry.
+    const [middle, last] = release.commit === "b14e1eca" ? ["m3", "m2"] : ["m2", "m3"];
+    const members = [await start("m1"), await start(last)];
     await until("a leader", () => leader !== undefined);
-    members.push(await start("m2"));
+    members.push(await start(middle));
 
     await until("the newest format", () =>
       members.every(({ replica }) => replica.state.format === formats.max),

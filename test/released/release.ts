@@ -19,7 +19,8 @@ export const release060 = recorded("7967a7f", "0.6.0", "cff8b9dd-0304-4cba-a047-
 export const release070 = recorded("ece27a8", "0.7.0", "593c2414-5c00-4e41-a941-19ef50b7fc46", 732, 58);
 const release080 = recorded("91beda8", "0.8.0", "8ce01e4f-3b5c-4973-be49-25445335aac7", 484, 21);
 export const release090 = recorded("ed57340", "0.9.0", "39888ad8-d303-4a68-84a5-7bf748ece676", 522, 6);
-export const latest = recorded("1bcc66e", "0.10.0", "8fb55f91-b857-4d17-9465-8dc9c91b7958", 207, 4);
+const release0100 = recorded("1bcc66e", "0.10.0", "8fb55f91-b857-4d17-9465-8dc9c91b7958", 207, 4);
+export const latest = recorded("b14e1eca", "0.11.0", "8861a29c-5d3e-410f-86e4-607d4059a094", 312, 6);
 
 export const releases = [
   first,
@@ -29,6 +30,7 @@ export const releases = [
   release070,
   release080,
   release090,
+  release0100,
   latest,
 ];
 
@@ -48,6 +50,7 @@ export const scripted = [
   recorded("91beda8-scripted", "0.8.0", "f632f382-4816-4617-9e74-55c154ee9c23", 34, 2),
   recorded("ed57340-scripted", "0.9.0", "26bdb4b4-65d0-4d5b-b040-a3d4e72fcf01", 24, 2),
   recorded("1bcc66e-scripted", "0.10.0", "b8217c34-db2c-4fb7-9369-333b0fe9c739", 18, 2),
+  recorded("b14e1eca-scripted", "0.11.0", "442a975f-c79a-4baa-aac2-16d745c37eee", 40, 2),
 ];
 
 /** The releases of which this file was recorded. */

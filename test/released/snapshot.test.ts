@@ -72,6 +72,7 @@ for (const { commit, path, state } of [...clusters, ...scripted]) {
       volumes: attached = [],
       replicaSets = [],
       syncVolumes = [],
+      leftLeases = [],
       ...kept
     } = state();
 
@@ -84,6 +85,10 @@ for (const { commit, path, state } of [...clusters, ...scripted]) {
     assert.equal(now.incidents, [], "nor does an incident");
     assert.equal(now.applies, [], "nor does an apply");
     assert.is(now.lastAlertId, null, "the new log numbers its events from 1");
+
+    // The lease of a removed machine still counts, but the machine does not belong to the new cluster.
+    const leases = leftLeases.map(([id, { machine: _, ...lease }]) => [id, lease]);
+    assert.equal(lacking(leases, now.leftLeases), []);
 
     // The old cluster attached these volumes, so the new one must take them over.
     const foreign = attached.map(([name, { steps: _, ...volume }]) => [name, { ...volume, isOurs: false }]);
