@@ -30,6 +30,7 @@ import {
   removedMemberProblem,
 } from "./membership.ts";
 import { expectNames } from "./name-resolution.ts";
+import { planPublicAddresses } from "./public-addresses.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import type { Site } from "./survey.ts";
 import { warnOfMembership } from "./unlisted.ts";
@@ -69,6 +70,10 @@ export async function dryRunCluster(
 
   for (const { machine, because } of planEnrolment(sites, view.machines)) {
     report.changed(machine.name, describeEnrolment(because));
+  }
+
+  for (const { on, what } of planPublicAddresses(run, view.machines)) {
+    report.changed(on, what);
   }
 
   for (const { machine } of formerMembers(sites, run.state.cluster, view.members)) {

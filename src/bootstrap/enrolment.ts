@@ -19,6 +19,7 @@ import { readMemoryReserve, writeMemoryReserve } from "../features/memory/comman
 import { sleep } from "../util/clock.ts";
 import { type ClusterFile, readDevice } from "./cluster-file.ts";
 import { reportRecords } from "./dns-records.ts";
+import { recordPublicAddresses } from "./public-addresses.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import type { Site } from "./survey.ts";
 import { warnOfMembership } from "./unlisted.ts";
@@ -136,6 +137,7 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
     added.map(({ machine }) => machine),
   );
 
+  await recordPublicAddresses(run, client);
   await setFences(run, client, sites);
   await setDefault(run, "pull_policy", run.file.pull_policy, {
     read: () => readPullPolicy(client),

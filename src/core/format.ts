@@ -95,6 +95,7 @@ export const introducedIn = {
   "unit-requests": 16,
   memory: 16,
   "fence-reboots": 16,
+  "public-addresses": 17,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

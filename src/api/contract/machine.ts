@@ -69,6 +69,16 @@ export const enrolRequest = probeRequest.extend({
     .describe("true: the machine runs no units; if omitted, an enrolled machine keeps its setting"),
 });
 
+export const networkRequest = z.strictObject({
+  // Other operators pass it to their ssh, and so perhaps to the shell of a ProxyCommand.
+  publicAddress: z
+    .string()
+    .regex(/^[\w:][\w.:%-]{0,252}$/, "must be an IP address or a host name")
+    .optional()
+    .describe("where operators reach the machine, if not at `address`"),
+  mesh: z.cidrv4().optional().describe("the subnet of the mesh that the machine has joined"),
+});
+
 export const adoptRequest = z.strictObject({
   from: z
     .string()
@@ -138,6 +148,7 @@ const poolView = z.union([
 ]);
 
 export const machineView = machineRef.extend({
+  ...networkRequest.shape,
   port: z.int(),
   user: z.string(),
   metadata: z.record(z.string(), z.string()),
@@ -228,7 +239,7 @@ export const machinesAnswer = z.strictObject({
       machineRef.extend({
         units: z.array(z.string()),
         ssh: machineView
-          .pick({ port: true, user: true, hostKey: true })
+          .pick({ port: true, user: true, hostKey: true, publicAddress: true, mesh: true })
           .optional()
           .describe("how to reach the machine; older versions omit it"),
       }),

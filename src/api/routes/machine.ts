@@ -22,6 +22,7 @@ import {
   type MachineView,
   machinesAnswer,
   machinesQuery,
+  networkRequest,
   probeAnswer,
   probeRequest,
 } from "../contract/machine.ts";
@@ -49,8 +50,9 @@ const machinesLeftBehind = (state: ClusterState) =>
       return [];
     }
 
-    const { port, user, hostKey } = machine;
-    return [{ ...refer(machine), units: state.loose.get(id) ?? [], ssh: { port, user, hostKey } }];
+    const { port, user, hostKey, publicAddress, mesh } = machine;
+    const ssh = { port, user, hostKey, publicAddress, mesh };
+    return [{ ...refer(machine), units: state.loose.get(id) ?? [], ssh }];
   });
 
 /** A restore awaits each new machine. One that obeys no cluster has nothing to lose, so it is adopted without a further command. */
@@ -104,6 +106,13 @@ export const machineRoutes = [
       await enrol(leading, machine, key);
       return { ...revisionOf(leading), id: machine.id };
     },
+  }),
+  route("POST /v1/machines/:id/network", "admin", {
+    summary: "Record a machine's public address and mesh, as bootstrap does",
+    body: networkRequest,
+    answer: revisionAnswer,
+    handle: ({ leading, path, body, key }) =>
+      revisionAfter(leading, leading.requests.setNetwork(path.id, body, key)),
   }),
   route("POST /v1/machines/:id/adopt", "admin", {
     summary: "Adopt a machine that another cluster controls",

@@ -31,6 +31,8 @@ function agreedMachine({ tally, placedOn, state }: View, machine: MachineRecord)
   return {
     id,
     address,
+    ...(machine.publicAddress && { publicAddress: machine.publicAddress }),
+    ...(machine.mesh && { mesh: machine.mesh }),
     port,
     user,
     name: givenName(machine) ?? null,

@@ -20,11 +20,20 @@ import {
   settleMachine,
 } from "./restore.ts";
 import { noteClusterReturn, noteMachineReturn } from "./returns.ts";
-import type { Answer, Capacity, ClusterState, Enrolment, MachineRecord, MachineStatus } from "./state.ts";
+import type {
+  Answer,
+  Capacity,
+  ClusterState,
+  Enrolment,
+  MachineNetwork,
+  MachineRecord,
+  MachineStatus,
+} from "./state.ts";
 
 export const machineCommands = {
   enrol: request(setMachine, { format: ({ machine }) => "isWitness" in machine && 15 }),
   "set-metadata": request(setMetadata),
+  "set-network": request(setNetwork, { format: 17 }),
   "adopt-machine": request(adoptMachine),
   "begin-removal": request(beginRemoval, { format: 16 }),
   "cancel-removal": request(cancelRemoval, { format: 16 }),
@@ -160,6 +169,13 @@ function setMetadata(ctx: ApplyContext, { changes }: { changes: readonly Metadat
   }
 
   return done();
+}
+
+function setNetwork(ctx: ApplyContext, command: { machine: string; network: MachineNetwork }): Answer {
+  return updateMachine(ctx, command.machine, ({ publicAddress: _address, mesh: _mesh, ...machine }) => ({
+    ...machine,
+    ...command.network,
+  }));
 }
 
 /** Allows the leader to take the machine over from cluster `from`, and to stop the units that this cluster left running. */

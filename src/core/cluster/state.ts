@@ -69,7 +69,15 @@ export interface Enrolment {
   readonly isWitness?: boolean;
 }
 
-export interface MachineRecord extends Enrolment {
+/** Format 17: what the cluster file says about a machine's network. */
+export interface MachineNetwork {
+  /** Where operators reach the machine, if not at its address in the cluster. */
+  readonly publicAddress?: string | undefined;
+  /** The subnet of the mesh that the machine has joined. */
+  readonly mesh?: string | undefined;
+}
+
+export interface MachineRecord extends Enrolment, MachineNetwork {
   /** Metadata from the enrolment. `metadata` is this, overridden by `dynamicMetadata`. */
   readonly enrolledMetadata: Readonly<Record<string, string>>;
   /** Metadata that was set through the API. It stays when the machine is enrolled again. */

@@ -57,6 +57,7 @@ read     GET    /v1/units/:name/why
 read     GET    /v1/machines
 admin    POST   /v1/machines/probe
 admin    POST   /v1/machines
+admin    POST   /v1/machines/:id/network
 admin    POST   /v1/machines/:id/adopt
 operate  POST   /v1/machines/:id/drain
 admin    POST   /v1/machines/:id/fence

@@ -109,6 +109,7 @@ const access = {
     "POST /v1/machines/:id/adopt",
     "POST /v1/machines/:id/confirm-dead",
     "POST /v1/machines/:id/fence",
+    "POST /v1/machines/:id/network",
     "POST /v1/machines/:id/test-fence",
     "POST /v1/machines/probe",
     "POST /v1/maintenance",

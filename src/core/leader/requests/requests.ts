@@ -6,7 +6,7 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { Command, CommandOf } from "../../cluster/command.ts";
 import { isBeingRemoved, type MetadataChange } from "../../cluster/machines.ts";
-import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
+import type { Desired, Enrolment, MachineNetwork, MachineRecord } from "../../cluster/state.ts";
 import type { RequestKind } from "../../cluster/unit-requests.ts";
 import { isOnDemand, type SetDesired } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
@@ -182,6 +182,8 @@ function requestsOnMachines(leader: Leader) {
     /** Changes dynamic metadata of machines: all of it or nothing. */
     setMetadata: (changes: readonly MetadataChange[], key: string) =>
       proposeInTurn(leader, key, () => metadataCommand(view, changes)),
+    setNetwork: (machine: string, network: MachineNetwork, key: string) =>
+      proposeInTurn(leader, key, () => ({ kind: "set-network", machine, network })),
     /** Takes over a machine from the `given` cluster, by default from the one that the state was restored from. */
     adoptMachine: (machine: string, given: string | undefined, key: string): Promise<void> =>
       inTurn(async () => {
