@@ -4,11 +4,12 @@ import { EventEmitter } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import { createRequire } from "node:module";
+import { join } from "node:path";
 import { Readable, Writable } from "node:stream";
 import { runInThisContext } from "node:vm";
 import { limitPerTurn } from "../../../src/util/concurrency.ts";
-import { bundleClient } from "../../cli/bundle-client.ts";
 import { ownConfig } from "../rig/own-config.ts";
+import { checkout } from "../rig/release.ts";
 
 export interface Result {
   readonly isSuccess: boolean;
@@ -16,13 +17,19 @@ export interface Result {
   readonly output: string;
 }
 
-export type Flotillactl = (...args: string[]) => Promise<Result>;
+export type Flotillactl = (...args: string[]) => Promise<Result & { readonly status: number }>;
 
 type Program = (process: object) => (require: (name: string) => unknown, url: string) => Promise<void>;
 
-/** Builds the client from the sources. Its commands go to the member with this API socket. */
-export async function loadFlotillactl(directory: string, socket: string): Promise<Flotillactl> {
+/** Builds the client from the sources of a release. Its commands go to the member with this API socket. */
+export async function loadFlotillactl(
+  directory: string,
+  socket: string,
+  release = checkout,
+): Promise<Flotillactl> {
+  const { bundleClient } = await import(join(release, "test/cli/bundle-client.ts"));
   await bundleClient(directory);
+
   const filename = `${directory}/client.js`;
   const program: Program = runInThisContext(`(process) => ${readFileSync(filename, "utf8")}`, { filename });
   const require = createRequire(import.meta.url);
@@ -55,6 +62,6 @@ export async function loadFlotillactl(directory: string, socket: string): Promis
     });
 
     await program(own)((name) => (/^(node:)?process$/.test(name) ? own : require(name)), import.meta.url);
-    return { isSuccess: own.exitCode === 0, output };
+    return { isSuccess: own.exitCode === 0, status: Number(own.exitCode), output };
   };
 }

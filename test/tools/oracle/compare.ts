@@ -42,16 +42,21 @@ export const eventsOf = ({ events }: Outcome, ...units: string[]): string[] =>
 export const areSame = (one: Running, other: Running): boolean =>
   one.size === other.size && [...one].every(([unit, revision]) => other.get(unit) === revision);
 
+const unitsOf = (...outcomes: Outcome[]): string[] => [
+  ...new Set(outcomes.flatMap(({ events, running }) => [...events.map(unitOf), ...running.keys()])),
+];
+
+export const differingUnits = (one: Outcome, other: Outcome): string[] =>
+  unitsOf(one, other).filter(
+    (unit) =>
+      eventsOf(one, unit).join() !== eventsOf(other, unit).join() ||
+      one.running.has(unit) !== other.running.has(unit),
+  );
+
 export function differencesOf({ scenario, step, isComparable, systemd, flotilla }: Trial): Difference[] {
   if (!isComparable) {
     return [];
   }
-
-  const units = [
-    ...new Set(
-      [systemd, flotilla].flatMap(({ events, running }) => [...events.map(unitOf), ...running.keys()]),
-    ),
-  ];
 
   const isLogDifferent = (...names: string[]): boolean =>
     eventsOf(systemd, ...names).join() !== eventsOf(flotilla, ...names).join();
@@ -62,11 +67,8 @@ export function differencesOf({ scenario, step, isComparable, systemd, flotilla 
   const isOrdered = (unit: string, after: string): boolean =>
     namedBy(scenario, unit, "After").includes(after) || namedBy(scenario, after, "Before").includes(unit);
 
-  const different = units.filter(
-    (unit) => isLogDifferent(unit) || systemd.running.has(unit) !== flotilla.running.has(unit),
-  );
-
-  const same = units.filter((unit) => !different.includes(unit));
+  const different = differingUnits(systemd, flotilla);
+  const same = unitsOf(systemd, flotilla).filter((unit) => !different.includes(unit));
 
   return [
     ...(systemd.isSuccess === flotilla.isSuccess ? [] : [{ kind: "status" } as const]),
@@ -77,4 +79,33 @@ export function differencesOf({ scenario, step, isComparable, systemd, flotilla 
         .map((after) => ({ kind: "order", unit, after }) as const),
     ),
   ];
+}
+
+/** A reason to accept a difference. */
+export interface Exception<T> {
+  /** The name under which it is listed. */
+  readonly row: string;
+  /** Absent if no scenario shows the difference, for example because it needs a second machine. */
+  readonly explains?: (trial: T, difference: Difference) => boolean;
+}
+
+export interface Verdict {
+  /** The rows that explain differences of the trial. */
+  readonly rows: readonly string[];
+  readonly unexplained: readonly Difference[];
+}
+
+export function judgeBy<T>(
+  exceptions: readonly Exception<T>[],
+  trial: T,
+  differences: readonly Difference[],
+): Verdict {
+  const rows = differences.map(
+    (difference) => exceptions.find(({ explains }) => explains?.(trial, difference))?.row,
+  );
+
+  return {
+    rows: [...new Set(rows.filter((row) => row !== undefined))],
+    unexplained: differences.filter((_, index) => rows[index] === undefined),
+  };
 }

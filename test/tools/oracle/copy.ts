@@ -1,10 +1,17 @@
 // One copy of a scenario on the machine. A prefix on every unit name lets many copies run side by side. The copy's
 // directory is in the rig's shared storage, so that the host can read the log and reach the sockets.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import type { Rig } from "../rig/rig.ts";
 import type { Scenario } from "./scenario.ts";
 
 const UNIT_NAME = /(?<![\w@%./}-])[a-z]+(?=(@[\w%.]*)?\.(service|socket|timer|path|target|slice|mount)\b)/g;
+
+export const probeBind = {
+  from: fileURLToPath(new URL("probe.pl", import.meta.url)),
+  to: "/usr/local/lib/probe.pl",
+  isReadOnly: true,
+};
 
 export interface Copy {
   readonly scenario: Scenario;
@@ -38,7 +45,7 @@ export function createCopy({ storage }: Rig, scenario: Scenario, prefix: string)
     qualify,
     textOf: (name) =>
       qualify(scenario.units[name] ?? scenario.hostUnits?.[name] ?? "")
-        .replaceAll("{probe}", "/usr/bin/perl /usr/local/lib/probe.pl {directory}/log")
+        .replaceAll("{probe}", `/usr/bin/perl ${probeBind.to} {directory}/log`)
         .replaceAll("{revision}", String(revisionOf(name)))
         .replaceAll("{prefix}", prefix)
         .replaceAll("{directory}", onMachine),

@@ -1,51 +1,18 @@
 // The differences from systemd that the oracle accepts. Each entry is one row of docs/reference/systemd-differences.md.
 // A rule is as narrow as its row: it looks at the situation that the row describes, and at what Flotilla did in it.
-import { type Difference, differencesOf, eventsOf, type Trial } from "./compare.ts";
-import { namedBy, parseStep, type Scenario } from "./scenario.ts";
-
-export interface Exception {
-  /** The first cell of the row. */
-  readonly row: string;
-  /** Absent if no scenario shows the difference, for example because it needs a second machine. */
-  readonly explains?: (trial: Trial, difference: Difference) => boolean;
-}
-
-const REQUIREMENTS = ["Requires", "BindsTo", "Requisite"];
-const STARTS = [...REQUIREMENTS, "Wants", "Upholds", "OnFailure", "OnSuccess"];
+import {
+  type Difference,
+  differencesOf,
+  type Exception,
+  eventsOf,
+  judgeBy,
+  type Trial,
+  type Verdict,
+} from "./compare.ts";
+import { namedBy, parseStep, REQUIREMENTS, reachedFrom, STARTS } from "./scenario.ts";
 
 function commandOf({ step }: Trial): { verb: string; words: string[] } {
   return parseStep(step.replace(/^leader /, ""));
-}
-
-/** The units that `name` refers to through these options, directly or through other units. It is one of them. */
-function reachedFrom(scenario: Scenario, name: string, options: readonly string[]): Set<string> {
-  const reached = new Set([name]);
-  for (const unit of reached) {
-    for (const other of relationsOf(scenario, unit, options)) {
-      reached.add(other);
-    }
-  }
-
-  return reached;
-}
-
-/** Includes the relations that systemd derives from other options. */
-function relationsOf(scenario: Scenario, name: string, options: readonly string[]): string[] {
-  const inverse = [
-    ...(options.includes("Requires") ? ["RequiredBy"] : []),
-    ...(options.includes("Wants") ? ["WantedBy"] : []),
-  ];
-
-  const names = Object.keys(scenario.units);
-  const isTrigger = options.includes("Wants") && /\.(socket|timer|path)$/.test(name);
-  const needsMount = options.includes("Requires") && namedBy(scenario, name, "RequiresMountsFor").length > 0;
-
-  return [
-    ...namedBy(scenario, name, ...options),
-    ...names.filter((other) => inverse.some((option) => namedBy(scenario, other, option).includes(name))),
-    ...(isTrigger ? [name.replace(/\.\w+$/, ".service")] : []),
-    ...(needsMount ? names.filter((other) => other.endsWith(".mount")) : []),
-  ];
 }
 
 /** The units that are launched once the step's command is accepted. */
@@ -245,7 +212,7 @@ function explainsImplicitInstance(trial: Trial, difference: Difference): boolean
   return difference.kind === "status" ? words.some(lacksInstance) : lacksInstance(difference.unit);
 }
 
-export const exceptions: readonly Exception[] = [
+export const exceptions: readonly Exception<Trial>[] = [
   { row: "`stop` of a required unit", explains: explainsRequiredStop },
   { row: "Start with a failed requirement", explains: explainsRepeatedStart },
   { row: "Release of a launched unit that is down", explains: explainsStartByRelease },
@@ -267,23 +234,7 @@ export const exceptions: readonly Exception[] = [
   { row: "Names and types" },
 ];
 
-export interface Verdict {
-  /** The rows that explain differences of the trial. */
-  readonly rows: readonly string[];
-  readonly unexplained: readonly Difference[];
-}
-
-export function judge(trial: Trial): Verdict {
-  const differences = differencesOf(trial);
-  const rows = differences.map(
-    (difference) => exceptions.find(({ explains }) => explains?.(trial, difference))?.row,
-  );
-
-  return {
-    rows: [...new Set(rows.filter((row) => row !== undefined))],
-    unexplained: differences.filter((_, index) => rows[index] === undefined),
-  };
-}
+export const judge = (trial: Trial): Verdict => judgeBy(exceptions, trial, differencesOf(trial));
 
 export const isUnexplained = (trial: Trial): boolean => judge(trial).unexplained.length > 0;
 

@@ -4,17 +4,17 @@ import { type Choice, createChoice } from "../chaos/fault.ts";
 import { createRandom } from "../sim/clock.ts";
 import { daemon, EXCLUSIVE, job, type Scenario, type Step, unit } from "./scenario.ts";
 
-interface Node {
+export interface Node {
   readonly name: string;
   readonly kind: "daemon" | "job" | "setup" | "target";
   readonly lines: string[];
 }
 
-function createNode(letter: string, kind: Node["kind"]): Node {
+export function createNode(letter: string, kind: Node["kind"]): Node {
   return { name: `${letter}.${kind === "target" ? "target" : "service"}`, kind, lines: [] };
 }
 
-function textOf({ kind, lines }: Node): string {
+export function textOf({ kind, lines }: Node): string {
   switch (kind) {
     case "daemon":
       return daemon(...lines);
@@ -27,9 +27,11 @@ function textOf({ kind, lines }: Node): string {
   }
 }
 
-function relate(choice: Choice, from: Node, to: Node): void {
+type OptionChoice = (options: readonly string[]) => string;
+
+function relate(choice: Choice, chooseOption: OptionChoice, from: Node, to: Node): void {
   const toAny = ["Wants", "Wants", "Requires", "Requires"];
-  const option = choice.among(to.kind === "job" ? toAny : [...toAny, "BindsTo", "PartOf", "Requisite"]);
+  const option = chooseOption(to.kind === "job" ? toAny : [...toAny, "BindsTo", "PartOf", "Requisite"]);
   from.lines.push(`${option}=${to.name}`);
 
   // Without an order, it depends on timing whether a unit starts before its requirement fails.
@@ -42,7 +44,11 @@ function relate(choice: Choice, from: Node, to: Node): void {
   }
 }
 
-function createNodes(choice: Choice): Node[] {
+/** The first node is the root, from which the others can be reached. */
+export function createNodes(choice: Choice, avoidedOptions: readonly string[] = []): Node[] {
+  const chooseOption: OptionChoice = (options) =>
+    choice.among(options.filter((option) => !avoidedOptions.includes(option)));
+
   const others = ["b", "c", "d"].slice(0, choice.among([1, 2, 2, 3]));
   const nodes = [
     createNode("a", choice.among(["daemon", "daemon", "daemon", "target"])),
@@ -55,13 +61,13 @@ function createNodes(choice: Choice): Node[] {
     const earlier = nodes.slice(0, index);
     const parent = index > 0 ? choice.among(earlier) : undefined;
     for (const from of earlier.filter((node) => node === parent || choice.isTrue(0.2))) {
-      relate(choice, from, to);
+      relate(choice, chooseOption, from, to);
     }
   }
 
   // These options get a unit of their own, because they could contradict the others.
   if (choice.isTrue(0.4)) {
-    const option = choice.among(["OnFailure", "OnSuccess", "Upholds", "Conflicts", "PropagatesStopTo"]);
+    const option = chooseOption(["OnFailure", "OnSuccess", "Upholds", "Conflicts", "PropagatesStopTo"]);
     const extra = createNode("x", option.startsWith("On") ? "job" : "daemon");
     const owners = nodes.filter(({ kind }) => kind === "daemon");
 
@@ -74,6 +80,9 @@ function createNodes(choice: Choice): Node[] {
   return nodes;
 }
 
+export const chooseExclusive = (choice: Choice, nodes: readonly Node[]): Node | undefined =>
+  choice.isTrue(0.35) ? choice.among(nodes.filter(({ kind }) => kind !== "target")) : undefined;
+
 function createStep(choice: Choice, nodes: readonly Node[]): Step {
   const { name, kind } = choice.among(nodes);
   const verbs = ["start", "start", "stop", "stop", "restart", "restart", "release", "release", "replace"];
@@ -83,9 +92,7 @@ function createStep(choice: Choice, nodes: readonly Node[]): Step {
 export function generateGraph(seed: number): Scenario {
   const choice = createChoice(createRandom(seed));
   const nodes = createNodes(choice);
-  const exclusive = choice.isTrue(0.35)
-    ? choice.among(nodes.filter(({ kind }) => kind !== "target"))
-    : undefined;
+  const exclusive = chooseExclusive(choice, nodes);
 
   const someSteps = (length: number): Step[] => Array.from({ length }, () => createStep(choice, nodes));
   const steps = [`start ${nodes[0]?.name}`, ...someSteps(2), "leader", ...someSteps(3)];

@@ -2,7 +2,6 @@
 // that the manual does not list.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { fileURLToPath } from "node:url";
 import { createClient } from "../../../src/api/client/client.ts";
 import { LOCAL_SOCKET } from "../../../src/api/client/endpoint.ts";
 import { systemClock } from "../../../src/util/clock.ts";
@@ -11,10 +10,11 @@ import { bootstrapCluster } from "../rig/cluster.ts";
 import { initPid } from "../rig/power.ts";
 import { openRig } from "../rig/rig.ts";
 import { loadFlotillactl } from "./client.ts";
+import { probeBind } from "./copy.ts";
 import { generateGraph } from "./graphs.ts";
 import { flotilla, plainSystemd, plainUnitsOnMachine } from "./managers.ts";
-import { describeReport, describeScore, hasFailed } from "./report.ts";
-import { type Bench, type Report, runBatch } from "./run.ts";
+import { describeReport, describeScore, hasFailed, type Report } from "./report.ts";
+import { type Bench, runBatch } from "./run.ts";
 import type { Scenario } from "./scenario.ts";
 import { shortScenarios, table } from "./table.ts";
 
@@ -97,14 +97,7 @@ async function openBench(): Promise<Bench> {
     name: `oracle-${process.pid}`,
     machines: 1,
     profile: [],
-    binds: [
-      { from: plainUnits, to: plainUnitsOnMachine, isReadOnly: true },
-      {
-        from: fileURLToPath(new URL("probe.pl", import.meta.url)),
-        to: "/usr/local/lib/probe.pl",
-        isReadOnly: true,
-      },
-    ],
+    binds: [{ from: plainUnits, to: plainUnitsOnMachine, isReadOnly: true }, probeBind],
   });
 
   const machine = rig.machines[0]!;

@@ -85,7 +85,7 @@ async function performOnMachine(machine: Machine, copy: Copy, step: Step): Promi
 /** Where systemd finds the units that Flotilla does not manage. */
 export const plainUnitsOnMachine = "/usr/local/lib/systemd/system";
 
-function writeUnits(directory: string, copy: Copy, names: readonly string[]): string[] {
+export function writeUnits(directory: string, copy: Copy, names: readonly string[]): string[] {
   return names.map((name) => {
     const path = `${directory}/${copy.qualify(name)}`;
     writeFileSync(path, copy.textOf(name));

@@ -1,12 +1,24 @@
-// Prints the oracle's results: each difference that the manual does not list, and the score.
-import type { Difference, Outcome, Trial } from "./compare.ts";
-import { isUnexplained, judge } from "./exceptions.ts";
-import type { Report } from "./run.ts";
-import type { Scenario } from "./scenario.ts";
+// Prints the oracle's results: each difference that is not listed, and the score.
+import type { Difference, Outcome, Verdict } from "./compare.ts";
+import type { Scenario, Step } from "./scenario.ts";
 
-const comparedOf = ({ trials }: Report): Trial[] => trials.filter(({ isComparable }) => isComparable);
+export interface JudgedStep {
+  readonly step: Step;
+  /** Absent if the step was not compared. */
+  readonly verdict: Verdict | undefined;
+  /** By the name of each side. */
+  readonly outcomes: Readonly<Record<string, Outcome & { readonly status?: number }>>;
+}
 
-export const hasFailed = ({ trials }: Report): boolean => trials.some(isUnexplained);
+export interface Report {
+  readonly scenario: Scenario;
+  readonly steps: readonly JudgedStep[];
+}
+
+const verdictsOf = ({ steps }: Report): Verdict[] => steps.flatMap(({ verdict }) => verdict ?? []);
+
+export const hasFailed = (report: Report): boolean =>
+  verdictsOf(report).some(({ unexplained }) => unexplained.length > 0);
 
 function describeDifference(difference: Difference): string {
   if (difference.kind === "order") {
@@ -16,9 +28,17 @@ function describeDifference(difference: Difference): string {
   return difference.kind === "unit" ? difference.unit : "the exit status";
 }
 
-function describeOutcome(manager: string, { isSuccess, events, running }: Outcome): string {
-  const status = isSuccess ? "succeeds" : "fails";
-  return `      ${manager} ${status}; logged: ${events.join(", ") || "-"}; running: ${[...running.keys()].join(" ") || "-"}`;
+function describeOutcome([side, outcome]: [string, JudgedStep["outcomes"][string]]): string[] {
+  const { isSuccess, status, events, running, output } = outcome;
+  const result = isSuccess ? "succeeds" : `fails${status === undefined ? "" : ` with ${status}`}`;
+
+  // The deeply indented lines of `apply` are the diff.
+  const lines = output.split("\n").filter((line) => !/^( {4}[ +@-]|$)/.test(line));
+
+  return [
+    `      ${side.padEnd(9)} ${result}; logged: ${events.join(", ") || "-"}; running: ${[...running.keys()].join(" ") || "-"}`,
+    ...lines.map((line) => `      | ${line}`),
+  ];
 }
 
 /** Omits the lines that all units have. */
@@ -31,39 +51,32 @@ function describeUnits({ units, hostUnits }: Scenario): string[] {
   });
 }
 
-function describeStep(trial: Trial, isVerbose: boolean): string[] {
-  if (!trial.isComparable) {
-    return [`  - ${trial.step}: not compared`];
+function describeStep({ step, verdict, outcomes }: JudgedStep, isVerbose: boolean): string[] {
+  if (verdict === undefined) {
+    return [`  - ${step}: not compared`];
   }
 
-  const { rows, unexplained } = judge(trial);
+  const { rows, unexplained } = verdict;
   const notes = [
     ...rows.map((row) => `as listed (${row})`),
     ...unexplained.map((difference) => `DIFFERS in ${describeDifference(difference)}`),
   ];
 
-  const heading = `  - ${trial.step}: ${notes.join("; ") || "same"}`;
+  const heading = `  - ${step}: ${notes.join("; ") || "same"}`;
   if (unexplained.length === 0 && !isVerbose) {
     return [heading];
   }
 
-  // The deeply indented lines of `apply` are the diff.
-  const output = trial.flotilla.output.split("\n").filter((line) => !/^( {4}[ +@-]|$)/.test(line));
-  return [
-    heading,
-    describeOutcome("systemd ", trial.systemd),
-    describeOutcome("Flotilla", trial.flotilla),
-    ...output.map((line) => `      | ${line}`),
-  ];
+  return [heading, ...Object.entries(outcomes).flatMap(describeOutcome)];
 }
 
-export function describeReport({ scenario, trials }: Report, isVerbose: boolean): string {
-  const steps = trials.flatMap((trial) => describeStep(trial, isVerbose));
-  return [scenario.name, ...describeUnits(scenario), ...steps].join("\n");
+export function describeReport({ scenario, steps }: Report, isVerbose: boolean): string {
+  const lines = steps.flatMap((step) => describeStep(step, isVerbose));
+  return [scenario.name, ...describeUnits(scenario), ...lines].join("\n");
 }
 
 export function describeScore(reports: readonly Report[]): string {
-  const rowsOf = (report: Report): string[] => comparedOf(report).flatMap((trial) => judge(trial).rows);
+  const rowsOf = (report: Report): string[] => verdictsOf(report).flatMap(({ rows }) => rows);
   const passed = reports.filter((report) => !hasFailed(report));
   const same = passed.filter((report) => rowsOf(report).length === 0);
   const rows = reports.flatMap(rowsOf);
@@ -71,8 +84,8 @@ export function describeScore(reports: readonly Report[]): string {
 
   return [
     ...[...new Set(rows)].map((row) => `${rows.filter((each) => each === row).length} steps: ${row}`),
-    `${reports.flatMap(comparedOf).length} of ${steps.length} steps were compared.`,
-    `Of ${reports.length} scenarios, ${same.length} are the same, ${passed.length - same.length} differ as the manual ` +
-      `says, and ${reports.length - passed.length} differ otherwise.`,
+    `${reports.flatMap(verdictsOf).length} of ${steps.length} steps were compared.`,
+    `Of ${reports.length} scenarios, ${same.length} are the same, ${passed.length - same.length} differ as listed, ` +
+      `and ${reports.length - passed.length} differ otherwise.`,
   ].join("\n");
 }

@@ -5,10 +5,12 @@ import type { Client } from "../../../src/api/client/client.ts";
 import { waitUntil } from "../rig/process.ts";
 import type { Machine, Rig } from "../rig/rig.ts";
 import type { Result } from "./client.ts";
-import { areSame, type Outcome, type Running, type Trial } from "./compare.ts";
+import { areSame, type Running, type Trial } from "./compare.ts";
 import { type Copy, createCopy } from "./copy.ts";
-import { endsComparison, isUnexplained } from "./exceptions.ts";
+import { endsComparison, isUnexplained, judge } from "./exceptions.ts";
 import { listUnits, type Manager } from "./managers.ts";
+import { isBusy, outcomeOf, POLL_MS, RESTLESS_EVENTS, readStates, type States } from "./observe.ts";
+import type { JudgedStep, Report } from "./report.ts";
 import { parseStep, type Scenario } from "./scenario.ts";
 
 export interface Bench {
@@ -21,11 +23,6 @@ export interface Bench {
   readonly keepsGoing: boolean;
 }
 
-export interface Report {
-  readonly scenario: Scenario;
-  readonly trials: Trial[];
-}
-
 interface Side {
   readonly manager: Manager;
   readonly copy: Copy;
@@ -34,7 +31,9 @@ interface Side {
   running: Running;
 }
 
-interface Run extends Report {
+interface Run {
+  readonly scenario: Scenario;
+  readonly trials: Trial[];
   readonly systemd: Side;
   readonly flotilla: Side;
   /** The step that has begun and is not recorded yet. */
@@ -42,10 +41,6 @@ interface Run extends Report {
   isOver: boolean;
 }
 
-/** systemd's ActiveState of each unit. */
-type States = readonly (readonly [unit: string, state: string])[];
-
-const POLL_MS = 250;
 const LIMIT_MS = 180_000;
 
 /** The machine is at rest after so many polls without a change. Each asks systemd and the leader, so it slows down with them. */
@@ -56,36 +51,6 @@ const PATIENT_POLLS = 12;
 
 /** A round goes on without its remaining commands if none has ended for this long. They join a later round. */
 const STRAGGLER_MS = 8000;
-
-/** Units that log more in one step are being restarted endlessly. */
-const RESTLESS_EVENTS = 30;
-
-async function readStates(machine: Machine): Promise<States> {
-  const listing = await machine.exec("systemctl", "list-units", "--output=json", "[fs][0-9]*");
-  const units: { unit: string; active: string }[] = JSON.parse(listing);
-  return units.map(({ unit, active }) => [unit, active]);
-}
-
-const isBusy = ([unit, state]: States[number]): boolean =>
-  state === "deactivating" || (state === "activating" && !unit.includes("_slow"));
-
-function outcomeOf({ copy, linesSeen }: Side, result: Result, states: States): Outcome {
-  const log = copy.readLog();
-
-  const revisionOf = (unit: string): string =>
-    log.findLast((line) => line.startsWith(`${unit} start`))?.split(" ")[2] ?? "";
-
-  const running = states
-    .filter(([unit, state]) => unit.startsWith(copy.prefix) && state !== "inactive" && state !== "failed")
-    .map(([unit]) => unit.replaceAll(copy.prefix, ""));
-
-  return {
-    isSuccess: result.isSuccess,
-    output: result.output.replaceAll(copy.prefix, ""),
-    events: log.slice(linesSeen),
-    running: new Map(running.sort().map((unit) => [unit, revisionOf(unit)])),
-  };
-}
 
 const nextStep = ({ scenario, trials }: Run): string => scenario.steps[trials.length] ?? "";
 const awaitsLeader = (run: Run): boolean => parseStep(nextStep(run)).verb === "leader";
@@ -233,6 +198,12 @@ function createRun({ rig, systemd, flotilla }: Bench, scenario: Scenario, number
   };
 }
 
+const judgeStep = (trial: Trial): JudgedStep => ({
+  step: trial.step,
+  verdict: trial.isComparable ? judge(trial) : undefined,
+  outcomes: { systemd: trial.systemd, Flotilla: trial.flotilla },
+});
+
 /** The units stay on the machine, because a new machine is quicker than removing them. */
 export async function runBatch(bench: Bench, scenarios: readonly Scenario[]): Promise<Report[]> {
   const runs = scenarios.map((scenario, index) => createRun(bench, scenario, index));
@@ -245,5 +216,5 @@ export async function runBatch(bench: Bench, scenarios: readonly Scenario[]): Pr
     await playRound(bench, open);
   }
 
-  return runs;
+  return runs.map(({ scenario, trials }) => ({ scenario, steps: trials.map(judgeStep) }));
 }

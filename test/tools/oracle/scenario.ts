@@ -61,3 +61,37 @@ export function namedBy({ units, hostUnits }: Scenario, name: string, ...options
   const lines = text.matchAll(new RegExp(`^(?:${options.join("|")})=(.*)$`, "gm"));
   return [...lines].flatMap(([, names = ""]) => names.replaceAll("%n", name).split(" "));
 }
+
+export const REQUIREMENTS = ["Requires", "BindsTo", "Requisite"];
+export const STARTS = [...REQUIREMENTS, "Wants", "Upholds", "OnFailure", "OnSuccess"];
+
+/** The units that `name` refers to through these options, directly or through other units. It is one of them. */
+export function reachedFrom(scenario: Scenario, name: string, options: readonly string[]): Set<string> {
+  const reached = new Set([name]);
+  for (const unit of reached) {
+    for (const other of relationsOf(scenario, unit, options)) {
+      reached.add(other);
+    }
+  }
+
+  return reached;
+}
+
+/** Includes the relations that systemd derives from other options. */
+function relationsOf(scenario: Scenario, name: string, options: readonly string[]): string[] {
+  const inverse = [
+    ...(options.includes("Requires") ? ["RequiredBy"] : []),
+    ...(options.includes("Wants") ? ["WantedBy"] : []),
+  ];
+
+  const names = Object.keys(scenario.units);
+  const isTrigger = options.includes("Wants") && /\.(socket|timer|path)$/.test(name);
+  const needsMount = options.includes("Requires") && namedBy(scenario, name, "RequiresMountsFor").length > 0;
+
+  return [
+    ...namedBy(scenario, name, ...options),
+    ...names.filter((other) => inverse.some((option) => namedBy(scenario, other, option).includes(name))),
+    ...(isTrigger ? [name.replace(/\.\w+$/, ".service")] : []),
+    ...(needsMount ? names.filter((other) => other.endsWith(".mount")) : []),
+  ];
+}
