@@ -88,7 +88,7 @@ export const sharingFiles = inFolder(
 export const solitaryFiles = inFolder(
   "test/e2e",
   `cluster/mesh-kernel cluster/sync-uninstall cluster/upgrade-sync docs/sync-guide failover/lease failover/leader-change
-  machine/guest-agent machine/kernel machine/leaks machine/rig power/sync power/sync-members
+  machine/guest-agent machine/kernel machine/leaks machine/rig machine/victims power/sync power/sync-members
   storage/sync-engine storage/sync-sizes storage/sync-volume storage/sync-wireguard units/resolver`,
 );
 

@@ -28,17 +28,18 @@ cut() {                                    # ends the connections "pid:started .
 } 2>/dev/null
 
 # What carries this connection: the nearest sshd above, and its privileged monitor when the login is not root's.
-process $$ && carrier=
+process $$ && carrier= shells=$$
 while [ ! "$carrier" ]; do
   pid=$parent
   ((pid > 1)) && process $pid && read -r name </proc/$pid/comm || die tools sshd
-  [[ $name == sshd* ]] && carrier=$pid:$started
+  [[ $name == sshd* ]] && carrier=$pid:$started || shells+=" $pid"
 done
 monitor=$parent title=
 { read -r -d '' title </proc/$monitor/cmdline; } 2>/dev/null
 [[ $title == sshd*"[priv]"* || $title == sshd*"[postauth]"* ]] && process $monitor && carrier+=" $monitor:$started"
 for x in $carrier; do carriers+=" ${x%:*}"; done
 renice -n $NICE -p $$ $carriers >/dev/null 2>&1 # the lease depends on them, however busy the machine is
+for x in $shells; do echo $OOM_SCORE >/proc/$x/oom_score_adj; done 2>/dev/null # not sshd, whose other commands would inherit it
 
 # A member that does not lead waits here. Nothing above may write a file, or read one that can change during this boot.
 echo prepared

@@ -9,6 +9,9 @@ import { givenUpDirectory, restoreDirectory, unitDirectory } from "./paths.ts";
 /** The nice level of a connection that renews a lease. Only the guards have a higher priority. */
 const sessionNice = -18;
 
+/** Killing the session would free next to nothing, and interrupt the renewals. */
+const sessionOomScore = -900;
+
 /**
  * The script of one SSH connection: `bash -c SCRIPT flotilla-session`. It prints `prepared`, and waits for the line
  * `CLUSTER EPOCH SEQ [CLUSTER_GIVEN_UP]`.
@@ -18,7 +21,7 @@ const sessionNice = -18;
  * `starting UNIT GENERATION`, `started UNIT GENERATION`, `forget UNIT`, `outside UNIT WORD...` (see outsideNote), `setup UNIT`, `gone UNIT [killed]`.
  * `in SECONDS` before `gate`, `outside` or `setup` names the unit's delay class.
  */
-export const sessionScript = `G=${givenUpDirectory} UNITS=${unitDirectory} RESTORE=${restoreDirectory} NICE=${sessionNice}
+export const sessionScript = `G=${givenUpDirectory} UNITS=${unitDirectory} RESTORE=${restoreDirectory} NICE=${sessionNice} OOM_SCORE=${sessionOomScore}
 PAUSE=${pauseMaxMs / 10} LONGEST_HOLD=${maintenanceMaxMs / 10}
 ${shellScript("core/lease/session-start.sh")}${commonScript}
 { # bash parses the whole block before it waits

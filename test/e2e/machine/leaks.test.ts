@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
 import { redis, startWriter } from "../../tools/bench/availability/writer.ts";
-import { fillCommand, installLeak, leakCommand, writeFile } from "../../tools/bench/leaks/leak.ts";
+import { installLeak, leakCommand, writeFile } from "../../tools/bench/leaks/leak.ts";
 import { bootstrapCluster } from "../../tools/rig/cluster.ts";
 import { podmanPackages } from "../../tools/rig/podman.ts";
 import { openRig, rigAvailable } from "../../tools/rig/rig.ts";
@@ -106,15 +106,6 @@ test("so is a fast leak in a container", async () => {
   const container = "[Container]\nRootfs=/srv/root\nVolume=/usr:/usr:ro\nNetwork=none";
   await start("box.container", `${container}\nExec=${leakCommand(0, 0)}\n[Service]\nRestart=on-failure\n`);
   await expectNamedAndRestarted("box.service");
-});
-
-test("a database is spared although it is larger than each worker of a leaking server", async () => {
-  await machine.exec("rm", "/dev/shm/buffers");
-  await machine.exec("redis-cli", "setrange", "ballast", String(50 << 20), "x");
-
-  const workers = `for i in $(seq 30); do ${fillCommand(30)} & done; wait -n`;
-  await machine.exec("systemd-run", "--unit=workers", "--expand-environment=no", "bash", "-c", workers);
-  await until("a worker is killed", async () => (await show("workers", "Result")) === "exit-code", LIMIT_MS);
 });
 
 test("the database beside the leaks has lost nothing, and the kernel had no need to kill", async () => {
