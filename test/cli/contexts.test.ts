@@ -5,7 +5,13 @@ import { Command } from "commander";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { addGlobalOptions, type GlobalOptions } from "../../src/cli/arguments/global-options.ts";
-import { applyContext, noteContext, readContexts } from "../../src/cli/connection/contexts.ts";
+import {
+  applyContext,
+  forgetContexts,
+  noteContext,
+  readContexts,
+  writeContexts,
+} from "../../src/cli/connection/contexts.ts";
 import { served } from "../api/served.ts";
 import { buildClient, runClient } from "./flotillactl.ts";
 
@@ -34,10 +40,10 @@ const contextOf = (cluster: string, endpoint = `https://${cluster}:7401`) => ({
 });
 
 /** The endpoint and the key that a command line goes by. */
-const reached = (given: readonly string[], environment: NodeJS.ProcessEnv = {}) => {
+const reached = (given: readonly string[], environment: NodeJS.ProcessEnv = {}, local = undefined) => {
   const program = addGlobalOptions(new Command(), environment);
   program.parse([...given], { from: "user" });
-  applyContext(program);
+  applyContext(program, local);
 
   const { endpoint, keyFile } = program.opts<GlobalOptions>();
   return [endpoint, keyFile];
@@ -58,6 +64,33 @@ test("the cluster that was made first is meant until another one is named", () =
   assert.is(noteContext("harbour", contextOf("aaaa", "https://new:7401")), "harbour");
   assert.is(readContexts().current, "pier");
   assert.is(noteContext("harbour", contextOf("cccc")), "harbour-cccc");
+});
+
+const endpointsOnMember = (cluster: string | undefined) =>
+  ["open", "denied", "missing"].map((socket) => reached([], {}, { cluster, socket })[0]);
+
+test("a member keeps its own cluster, through the saved settings if the socket is of no use", () => {
+  noteContext("trial", contextOf("bbbb"));
+  assert.equal(endpointsOnMember("aaaa"), [socket, socket, socket]);
+  assert.is(endpointsOnMember(undefined)[1], "https://bbbb:7401");
+
+  noteContext("live", contextOf("aaaa"));
+  noteContext("third", contextOf("cccc"));
+  assert.equal(endpointsOnMember("aaaa"), [socket, "https://aaaa:7401", "https://aaaa:7401"]);
+});
+
+test("on a member, the choice of cluster use lasts until that cluster is forgotten", () => {
+  noteContext("live", contextOf("aaaa"));
+  noteContext("trial", contextOf("bbbb"));
+  writeContexts({ ...readContexts(), chosen: "trial" });
+  noteContext("third", contextOf("cccc"));
+  assert.equal(endpointsOnMember("aaaa"), Array(3).fill("https://bbbb:7401"));
+  assert.is(endpointsOnMember("bbbb")[0], socket);
+
+  forgetContexts((name) => name === "third");
+  assert.is(endpointsOnMember("aaaa")[0], "https://bbbb:7401");
+  forgetContexts((name) => name === "trial");
+  assert.is(endpointsOnMember("aaaa")[0], socket);
 });
 
 test("what is given wins", () => {
@@ -89,6 +122,13 @@ test("cluster status and machine add use the current cluster, and cluster list n
       "cluster quay is not configured",
     );
     assert.is((await run("--cluster", "quay", "cluster", "list")).exitCode, 0);
+
+    assert.is((await run("cluster", "use", "harbour")).stderr, "");
+    assert.is(readContexts().chosen, "harbour");
+
+    const env = { XDG_CONFIG_HOME: home };
+    const overridden = await runClient(client.file, ["cluster", "use", "harbour"], { endpoint, env });
+    assert.match(overridden.stderr, "unset FLOTILLACTL_ENDPOINT");
 
     noteContext("harbour", {
       cluster: "aaaa",

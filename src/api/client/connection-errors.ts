@@ -22,7 +22,7 @@ export function unreachable(
   if (signal?.aborted) return new FlotillaError("interrupted", "interrupted", { cause });
   if (code === "EACCES" || code === "EPERM") {
     return new FlotillaError("endpoint-permission", `permission denied for ${place}`, {
-      hint: "run the command as root, or join the group that owns the socket",
+      hint: "run the command with sudo, or select a saved cluster with flotillactl cluster use",
     });
   }
 

@@ -5,7 +5,7 @@ import { renameSync } from "node:fs";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type Rotation, rotations } from "../../bootstrap/run.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
-import { readContexts, writeContexts } from "../connection/contexts.ts";
+import { forgetContexts } from "../connection/contexts.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import type { InitOptions } from "../machines/init-run.ts";
 import { output, printJson, tell } from "../output/terminal.ts";
@@ -114,11 +114,7 @@ async function uninstallCluster(path: string, options: UninstallOptions, command
 
   if (!isComplete) return;
 
-  const { current, clusters } = readContexts();
-  const others = Object.fromEntries(
-    Object.entries(clusters).filter(([, { cluster }]) => cluster !== state.cluster),
-  );
-  writeContexts({ current: current !== null && current in others ? current : null, clusters: others });
+  forgetContexts((_name, { cluster }) => cluster === state.cluster);
 
   // Without its state directory, a later bootstrap creates a new cluster.
   const aside = `${state.path}.uninstalled-${state.cluster.slice(0, 8)}`;

@@ -12,7 +12,13 @@ import type { UnitView } from "../../api/contract/unit.ts";
 import { countReplicas, type ReplicaSet } from "../../api/contract/unit-problems.ts";
 import { isLaunched } from "../../api/contract/unit-status.ts";
 import { projectOf, projectsAmong, servicesAmong } from "../../features/containers/options/compose.ts";
-import { findContext, readContexts, writeContexts } from "../connection/contexts.ts";
+import {
+  defaultCluster,
+  findContext,
+  forgetContexts,
+  readContexts,
+  writeContexts,
+} from "../connection/contexts.ts";
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
 import { formatTable } from "../output/table.ts";
@@ -33,7 +39,9 @@ export function define(cluster: Command): void {
     .description("list the clusters that were bootstrapped from this host")
     .option("--json", "print the result as JSON")
     .action(({ json }: { readonly json?: boolean }) => {
-      const { current, clusters } = readContexts();
+      const contexts = readContexts();
+      const { clusters } = contexts;
+      const current = defaultCluster(contexts);
       if (json) return printJson({ current, clusters });
 
       const rows = Object.entries(clusters).map(([name, { endpoint }]) => [
@@ -65,11 +73,20 @@ export function define(cluster: Command): void {
     .command("use")
     .argument("<name>", "cluster name, as shown by cluster list")
     .description("select the cluster to use when --cluster is not given")
-    .action((name: string) => {
+    .action((name: string, _options: unknown, self: Command) => {
       const contexts = readContexts();
       findContext(contexts, name);
-      writeContexts({ ...contexts, current: name });
+      writeContexts({ ...contexts, current: name, chosen: name });
       print(`Switched to cluster ${name}`);
+
+      for (const option of ["cluster", "endpoint", "tunnel"]) {
+        if (self.getOptionValueSourceWithGlobals(option) === "env") {
+          const suffix = option.toUpperCase();
+          tell(
+            `Warning: the environment overrides this choice; unset FLOTILLACTL_${suffix} and FLEETCTL_${suffix}`,
+          );
+        }
+      }
     });
 
   cluster
@@ -77,11 +94,8 @@ export function define(cluster: Command): void {
     .argument("<name>", "cluster name, as shown by cluster list")
     .description("remove the local connection settings for a cluster; the cluster is not affected")
     .action((name: string) => {
-      const { current, clusters } = readContexts();
-      findContext({ current, clusters }, name);
-
-      const { [name]: _, ...others } = clusters;
-      writeContexts({ current: current === name ? null : current, clusters: others });
+      findContext(readContexts(), name);
+      forgetContexts((other) => other === name);
       print(`Removed the connection settings for cluster ${name}`);
     });
 }

@@ -1,7 +1,7 @@
 // Bootstrap saves how this host reaches each cluster, so that later commands need no connection options. Such an entry
 // is a context. This file reads and writes the saved contexts, and applies the chosen one to a command.
 
-import { existsSync, mkdirSync } from "node:fs";
+import { accessSync, constants, existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
@@ -28,6 +28,8 @@ export interface Context {
 /** The clusters that this user has bootstrapped, by name, and the default one. */
 interface Contexts {
   readonly current: string | null;
+  /** The last choice of `cluster use`. Unlike `current`, bootstrap does not change it. */
+  readonly chosen?: string | undefined;
   readonly clusters: Readonly<Record<string, Context>>;
 }
 
@@ -42,9 +44,9 @@ export function readContexts(): Contexts {
   if (!existsSync(at)) return none;
 
   try {
-    const { current, clusters }: Partial<Contexts> = JSON.parse(readSettings(at));
+    const { current, chosen, clusters }: Partial<Contexts> = JSON.parse(readSettings(at));
     if (typeof clusters !== "object") throw new TypeError("the clusters key is missing");
-    return { current: current ?? null, clusters };
+    return { current: current ?? null, chosen, clusters };
   } catch (cause) {
     const hint = "remove the file, and run flotillactl bootstrap to recreate it";
     throw new FlotillaError("contexts-invalid", "cannot read the saved connection settings", {
@@ -63,7 +65,7 @@ export function writeContexts(contexts: Contexts): void {
 
 /** Saves a cluster. A new one becomes the default. Returns its name here, which differs if another cluster has its name already. */
 export function noteContext(name: string, context: Context, isSuccessor = false): string {
-  const { current, clusters } = readContexts();
+  const { current, chosen, clusters } = readContexts();
 
   // A rescued cluster has a new ID, and the state directory of its predecessor.
   const known = Object.entries(clusters).find(
@@ -75,11 +77,68 @@ export function noteContext(name: string, context: Context, isSuccessor = false)
   if (!isSame || current === null) {
     writeContexts({
       current: known === undefined ? here : (current ?? here),
+      chosen,
       clusters: { ...clusters, [here]: context },
     });
   }
 
   return here;
+}
+
+export function forgetContexts(isForgotten: (name: string, context: Context) => boolean): void {
+  const { current, chosen, clusters } = readContexts();
+  const kept = Object.entries(clusters).filter((entry) => !isForgotten(...entry));
+  const ifKept = (name: unknown): string | undefined => kept.find(([other]) => other === name)?.[0];
+
+  writeContexts({
+    current: ifKept(current) ?? null,
+    chosen: ifKept(chosen),
+    clusters: Object.fromEntries(kept),
+  });
+}
+
+/** The member on this host, as far as this user can see it. */
+interface LocalMember {
+  readonly cluster: string | undefined;
+  readonly socket: "open" | "denied" | "missing";
+}
+
+const MEMBER_CONFIGURATION = "/etc/flotilla/flotillad.toml";
+
+function mayAccess(path: string, mode: number): boolean {
+  try {
+    accessSync(path, mode);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function findLocalMember(): LocalMember | undefined {
+  const text = mayAccess(MEMBER_CONFIGURATION, constants.R_OK) ? readSettings(MEMBER_CONFIGURATION) : "";
+  const cluster = /^cluster = "(.+)"/m.exec(text)?.[1];
+  if (existsSync(LOCAL_SOCKET)) {
+    return { cluster, socket: mayAccess(LOCAL_SOCKET, constants.W_OK) ? "open" : "denied" };
+  }
+
+  // A former member keeps its configuration, but not its certificate.
+  return cluster && existsSync("/etc/flotilla/member.crt") ? { cluster, socket: "missing" } : undefined;
+}
+
+/**
+ * The saved cluster to which commands go by default; null for an unsaved local one. Scripts on a member rely on its own cluster, so
+ * only `cluster use` leads away from that.
+ */
+export function defaultCluster(
+  { current, chosen, clusters }: Contexts,
+  local = findLocalMember(),
+): string | null {
+  if (local === undefined) {
+    return current;
+  }
+
+  const own = Object.keys(clusters).find((name) => clusters[name]?.cluster === local.cluster);
+  return chosen ?? own ?? (local.socket === "denied" && local.cluster === undefined ? current : null);
 }
 
 /** @throws FlotillaError `cluster-unknown` */
@@ -94,24 +153,24 @@ export function findContext({ clusters }: Contexts, name: string): Context {
 }
 
 /**
- * Sets the connection options from the context of --cluster, or else the current one. An explicit endpoint takes
- * precedence, but --cluster overrides one from the environment. Without --cluster, a tunnel or a local member also takes
- * precedence.
+ * Sets the connection options from the context of --cluster, or else the default one. An explicit endpoint takes
+ * precedence, but --cluster overrides one from the environment. Without --cluster, a tunnel also takes precedence.
  */
-export function applyContext(program: Command): void {
+export function applyContext(program: Command, local = findLocalMember()): void {
   const sourceOf = (option: string) => program.getOptionValueSource(option);
   const named: string | undefined = program.getOptionValue("cluster");
   const [byFlag, byEnvironment] = ["cli", "env"].map((source) => sourceOf("endpoint") === source);
   if (byFlag || (byEnvironment && sourceOf("cluster") !== "cli")) return;
-  if (named === undefined && (program.getOptionValue("tunnel") !== undefined || existsSync(LOCAL_SOCKET))) {
-    return;
-  }
+  if (named === undefined && program.getOptionValue("tunnel") !== undefined) return;
 
   const contexts = readContexts();
-  const name = named ?? contexts.current;
+  const name = named ?? defaultCluster(contexts, local);
   if (name === null) return;
 
-  const { cluster: _, ...values } = findContext(contexts, name);
+  // The socket needs neither the state directory nor its passphrase.
+  const { cluster, ...values } = findContext(contexts, name);
+  if (named === undefined && local?.socket === "open" && local.cluster === cluster) return;
+
   for (const [option, value] of Object.entries(values)) {
     if (sourceOf(option) !== "cli") program.setOptionValueWithSource(option, value, "config");
   }

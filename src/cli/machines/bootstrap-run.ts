@@ -27,7 +27,7 @@ import { systemClock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isSealed } from "../../util/private-key.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
-import { type Context, noteContext, readContexts } from "../connection/contexts.ts";
+import { type Context, defaultCluster, noteContext, readContexts } from "../connection/contexts.ts";
 import { configuredKnownHosts, logInWithSsh } from "../connection/operator-ssh.ts";
 import { findPassphrase } from "../connection/passphrase.ts";
 import { openJump } from "../connection/tunnel.ts";
@@ -258,8 +258,15 @@ function remember(
 
   try {
     const mesh = run.file.mesh !== undefined && { hasMesh: true };
+    const before = defaultCluster(readContexts());
     const here = noteContext(name, { ...context, ...currentRoutes(run, enrolled), ...mesh }, isSuccessor);
-    return `saved the connection settings as cluster ${here}; flotillactl now works on this host and on every member`;
+    const saved = `saved the connection settings as cluster ${here}`;
+    if (defaultCluster(readContexts()) !== here) {
+      return `${saved}; commands go to another cluster until you run flotillactl cluster use ${here}`;
+    }
+
+    const change = before === null || before === here ? "" : `, which replaces ${before} as the default`;
+    return `${saved}${change}; flotillactl now works on this host and on every member`;
   } catch (error) {
     return [
       `cannot save the connection settings: ${describeError(error)}. flotillactl works on every member; to use it on this host, set:`,
