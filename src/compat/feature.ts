@@ -17,6 +17,7 @@ export const compat: Feature = {
       summary: "connect stdin and stdout to a Unix socket (for --tunnel)",
       examples: ["/run/flotillad/api.sock"],
       isEndless: true,
+      isLocal: true,
       load: () => import("./commands/fd-forward.ts"),
     },
     {

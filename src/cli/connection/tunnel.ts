@@ -11,6 +11,7 @@ import type { Dial } from "../../api/client/sender.ts";
 import type { Jump } from "../../bootstrap/run.ts";
 import { commandLine, loginCommand, skipLoginOutput } from "../../core/machine/ssh/shell.ts";
 import { FlotillaError } from "../../util/error.ts";
+import { shellScript } from "../../util/shell-script.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { debug, readAnswer } from "../output/terminal.ts";
 import { notStarted, ownDirectory, parseDestination, sshArguments, startSsh } from "./system-ssh.ts";
@@ -19,10 +20,6 @@ const POLL_MS = 10;
 
 /** How much of ssh's output an error shows, in characters. */
 const STDERR_MAX = 1_000;
-
-/** Runs flotillactl on the far host, which connects to the socket, as with fleetctl. It first prints "ready". */
-const forwarder =
-  'PATH=$PATH:/usr/local/bin:/opt/bin; command -v flotillactl >/dev/null || { echo "flotillactl is not installed" >&2; exit 127; }; echo ready; exec flotillactl fd-forward "$0"';
 
 /** Logs in with the first request. All connections share this login through ssh's multiplexing. */
 export function tunnelDial(host: string, options: GlobalOptions, signal: AbortSignal): Dial {
@@ -98,10 +95,18 @@ async function openLogin(
   return ["-S", control, "-o", "ControlMaster=no", ...args];
 }
 
-const unreachable = (host: string, words: string): FlotillaError =>
-  new FlotillaError("ssh-unreachable", `SSH connection to ${host} failed: ${words || "ssh exited"}`, {
-    hint: `check that ssh ${host} works; flotillactl uses the same SSH configuration`,
-  });
+function unreachable(destination: string, words: string): FlotillaError {
+  const { user, host, port } = parseDestination(destination);
+  const command = `ssh ${port ? `-p ${port} ` : ""}${user ? `${user}@` : ""}${host}`;
+
+  return new FlotillaError(
+    "ssh-unreachable",
+    `SSH connection to ${destination} failed: ${words || "ssh exited"}`,
+    {
+      hint: `check that ${command} works; flotillactl uses the same SSH configuration`,
+    },
+  );
+}
 
 /** A connection to an endpoint as the far host sees it. @throws FlotillaError `tunnel-failed` */
 async function dialThrough(
@@ -114,7 +119,8 @@ async function dialThrough(
     ? []
     : ["-W", `${endpoint.host.includes(":") ? `[${endpoint.host}]` : endpoint.host}:${endpoint.port}`];
 
-  const command = isUnix ? [loginCommand(["sh", "-c", forwarder, endpoint.path])] : [];
+  const forwarder = shellScript("cli/connection/forward.sh");
+  const command = isUnix ? [loginCommand(["sh", "-c", forwarder, "sh", endpoint.path])] : [];
   const child = startSsh([...where, ...login, ...command], ["pipe", "pipe", "pipe"], signal);
   const words = collect(child.stderr);
   const { stdin, stdout, stderr } = child;
@@ -129,7 +135,9 @@ async function dialThrough(
     new FlotillaError(
       "tunnel-failed",
       `cannot reach ${formatEndpoint(endpoint)} through the tunnel: ${words() || before?.text() || "the connection was closed"}`,
-      { hint: "check that flotillad is running on that host, and that the SSH user can access its socket" },
+      {
+        hint: "check that flotillad is running on that host, and that the SSH user is root or has sudo without a password",
+      },
     );
 
   const ended = once(child, "close");
