@@ -69,7 +69,7 @@ export function uninterruptible(session: Session): Session {
   return { ...session, signal, client: createClient({ ...session.connection, signal }) };
 }
 
-const onStale = ({ member, ageMs }: Stale) => {
+export const onStale = ({ member, ageMs }: Stale) => {
   const age =
     ageMs === null
       ? "has had no contact with a leader since it started"

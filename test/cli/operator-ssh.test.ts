@@ -9,6 +9,8 @@ import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { withLogins } from "../../src/bootstrap/login.ts";
 import { machineSshArguments } from "../../src/cli/connection/machine-ssh.ts";
 import { configuredKnownHosts, logInWithSsh } from "../../src/cli/connection/operator-ssh.ts";
+import { readRevocations, refuseRevoked } from "../../src/cli/connection/revoked-host-keys.ts";
+import { parseHostKey } from "../../src/core/machine/ssh/host-key.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { sshServer } from "./ssh-server.ts";
 
@@ -153,16 +155,58 @@ test("ssh2 is not tried after ssh has refused the host key of a jump host", asyn
   assert.equal(counts, { connections: 1, logins: 0 });
 });
 
-test("a command on a machine refuses a revoked key that the cluster has pinned", async () => {
-  writeFileSync(`${home}/.ssh/config`, `IdentityFile ${key}\n`);
-  const machine = { id: "m1", address: "127.0.0.1", user: "root", port, hostKey };
-  const run = () => promisify(execFile)("ssh", [...machineSshArguments(options, machine), "true"]);
-  await run();
+/** Returns "ran", or the error. */
+async function runCommand(config: string, more = {}, pinned = hostKey): Promise<string> {
+  writeFileSync(`${home}/.ssh/config`, `IdentityFile ${key}\n${config}\n`);
+  const machine = { id: "m1", address: "127.0.0.1", user: "root", port, hostKey: pinned };
 
-  writeFileSync(`${home}/.ssh/known_hosts`, `@revoked [127.0.0.1]:${port} ${hostKey}\n`);
+  try {
+    await promisify(execFile)("ssh", [...machineSshArguments({ ...options, ...more }, machine), "true"]);
+    return "ran";
+  } catch (error) {
+    return error.stderr ?? error.message;
+  }
+}
 
-  assert.match(await run().catch(String), /revoked/);
-  assert.is(counts.logins, 1);
+test("a command on a machine refuses a pinned key, wherever it is revoked", async () => {
+  const team = `${home}/team hosts`;
+  const cases = [
+    [`UserKnownHostsFile /dev/null "${team}"`],
+    [`UserKnownHostsFile "${team}"`, { knownHostsFile: "/dev/null", strictHostKeyChecking: false }],
+    [`Host 127.0.0.1\nGlobalKnownHostsFile "${team}" /dev/null`],
+    [`Host box\nUserKnownHostsFile "%d/absent" "${team}"`, { sshHosts: { "127.0.0.1": "box" } }],
+    [`KnownHostsCommand /bin/cat "${team}"`],
+  ];
+
+  for (const [config, more] of cases) {
+    writeFileSync(team, "");
+    assert.is(await runCommand(config, more), "ran", config);
+
+    writeFileSync(team, `@revoked [127.0.0.1]:${port} ${hostKey}\n`);
+    assert.match(await runCommand(config, more), /revoked/, config);
+  }
+
+  assert.match(await runCommand(`RevokedHostKeys ${home}/.ssh/host.pub`), /revoked/);
+  copyFileSync(team, `${home}/.ssh/known_hosts`);
+  assert.match(await runCommand(""), /revoked/);
+  assert.is(counts.logins, cases.length);
+});
+
+test("a KnownHostsCommand cannot replace the pinned key, and must not fail", async () => {
+  const otherKey = readFileSync(`${key}.pub`, "utf8").trim();
+  assert.match(await runCommand(`KnownHostsCommand /bin/echo * ${hostKey}`, {}, otherKey), /has changed/);
+  assert.match(await runCommand("KnownHostsCommand /bin/false"), /KnownHostsCommand failed/);
+  assert.is(counts.logins, 0);
+});
+
+test("every file of RevokedHostKeys counts", () => {
+  copyFileSync(`${key}.pub`, `${home}/old keys`);
+  const refusal = (paths: string) =>
+    refuseRevoked(readRevocations(options, `revokedhostkeys ${paths}\n`), parseHostKey(hostKey))?.message;
+
+  assert.is(refusal(`${home}/old keys ${key}.pub`), undefined);
+  assert.match(refusal(`${home}/old keys ~/.ssh/host.pub`), /is revoked in .*host.pub/);
+  assert.match(refusal(`${key}.pub ${home}/absent`), "cannot check");
 });
 
 test("ssh2 does not offer a key again that the machine has rejected", async () => {

@@ -2,6 +2,7 @@
 // or a unit that runs there; `chooseTarget` decides which is meant.
 
 import type { Command } from "commander";
+import { createClient } from "../../api/client/client.ts";
 import type { MachineRef } from "../../api/contract/common.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
@@ -10,11 +11,12 @@ import { atLeast } from "../arguments/change-options.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";
 import { aliasHint, machineSshArguments, SSH_FAILED, sshStatus } from "../connection/machine-ssh.ts";
+import { forLogin } from "../connection/routes.ts";
 import { startSsh } from "../connection/system-ssh.ts";
-import { exitCodes, usageError } from "../exit.ts";
+import { exitCodeOf, exitCodes, usageError } from "../exit.ts";
 import { callMachine, machinesCalled } from "../machines/names.ts";
 import { debug } from "../output/terminal.ts";
-import { openSession } from "../session.ts";
+import { onStale, openSession } from "../session.ts";
 
 /** The target of `ssh`, as the user gave it. */
 export interface TargetArguments {
@@ -110,9 +112,20 @@ async function ssh(words: readonly string[], options: Options, command: Command)
   const global = command.optsWithGlobals<Options>();
   const isNamed = options.machine !== undefined || options.unit !== undefined;
   const [either, ...rest] = isNamed ? [undefined, ...words] : words;
-  const { client: api, signal } = await openSession(command);
-  const [{ machines }, { units }] = await Promise.all([api.machines(), api.units()]);
-  const machine = chooseTarget({ ...options, either }, machines, units);
+  const { client, connection, signal } = await openSession(command);
+
+  // Without a leader, a member still knows the machines, but not where units run now.
+  const reading = Promise.all([client.machines(), client.units()]);
+  const [{ machines }, { units }] = await reading.catch(async (error: unknown) => {
+    if (exitCodeOf(error) !== exitCodes.noQuorum) throw error;
+
+    const stale = await createClient({ ...connection, onStale }).machines();
+    if (machinesCalled(stale.machines, options.machine ?? either ?? "").length !== 1 || options.unit)
+      throw error;
+    return [stale, { units: [] }] as const;
+  });
+
+  const machine = chooseTarget({ ...options, either }, forLogin(global, machines), units);
 
   const args = [
     ...(options.forwardAgent ? ["-A"] : []),
@@ -148,7 +161,7 @@ export function define(command: Command): void {
       `
 Exits with the status of the remote command. The host key is checked against
 the key that the cluster has recorded, so there is no prompt. You log in with
-your own SSH agent or key file.`,
+your own SSH agent or key file. A machine can also be named without a quorum.`,
     )
     .action((target: string | undefined, words: string[], options: Options, self: Command) =>
       ssh([...(target === undefined ? [] : [target]), ...words], options, self),

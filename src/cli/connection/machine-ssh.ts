@@ -6,17 +6,27 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { MachineView } from "../../api/contract/machine.ts";
+import { parseHostKey } from "../../core/machine/ssh/host-key.ts";
 import { commandLine } from "../../core/machine/ssh/shell.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
-import { readRevocations, revocationLines } from "./revoked-host-keys.ts";
-import { notStarted, ownDirectory, parseDestination, sshArguments } from "./system-ssh.ts";
+import { hostKeyLookup, readRevocations, refuseRevoked } from "./revoked-host-keys.ts";
+import { publicAddressOf } from "./routes.ts";
+import { readConfiguration } from "./ssh-config.ts";
+import {
+  type Defaults,
+  type Destination,
+  notStarted,
+  ownDirectory,
+  parseDestination,
+  sshArguments,
+} from "./system-ssh.ts";
 
 /** The exit status of ssh for its own errors. A remote command may also end with it. */
 export const SSH_FAILED = 255;
 
-const hostOf = (options: GlobalOptions, { address }: MachineView): string =>
-  options.publicAddresses?.[address] ?? address;
+const hostOf = (options: GlobalOptions, machine: MachineView): string =>
+  publicAddressOf(options, machine) ?? machine.address;
 
 /** Bootstrap may have logged in through an alias, which the cluster does not know. */
 export const aliasHint = (options: GlobalOptions, machine: MachineView): string =>
@@ -26,16 +36,17 @@ export const aliasHint = (options: GlobalOptions, machine: MachineView): string 
 export const loginHint = (options: GlobalOptions, machine: MachineView, status: number | null): string =>
   `${status === SSH_FAILED ? aliasHint(options, machine) : "this command needs a login as root or with sudo"}; try flotillactl ssh ${machine.address}`;
 
+const defaultsOf = ({ user, port }: MachineView): Defaults => ({ User: user, Port: String(port) });
+
 /** The arguments of ssh for a machine of the cluster, without the remote command. */
 export function machineSshArguments(options: GlobalOptions, machine: MachineView, port?: number): string[] {
   const directory = ownDirectory();
-  const defaults = { User: machine.user, Port: String(machine.port) };
   const to = { host: hostOf(options, machine), port, user: undefined };
 
   return [
     ...jumpOver(options),
-    ...pinned(options, machine, directory),
-    ...sshArguments(options, to, defaults, directory),
+    ...pinned(options, machine, to, directory),
+    ...sshArguments(options, to, defaultsOf(machine), directory),
   ];
 }
 
@@ -50,17 +61,34 @@ export async function sshStatus(child: ChildProcess, signal: AbortSignal): Promi
 }
 
 /** Pins the host key that the cluster knows. So ssh asks no question, and no other machine can answer in its place. */
-function pinned(options: GlobalOptions, { id, hostKey }: MachineView, directory: string): string[] {
+function pinned(options: GlobalOptions, machine: MachineView, to: Destination, directory: string): string[] {
+  const { id, address, name, hostKey } = machine;
   if (hostKey === undefined) return [];
 
-  const file = join(directory, "known_hosts");
-  writeFileSync(file, `${id} ${hostKey}\n${revocationLines(readRevocations(options))}`);
+  // These options would hide the configured files.
+  const { knownHostsFile: _, ...plain } = { ...options, strictHostKeyChecking: true };
+  const configurationOf = (host: string): string =>
+    readConfiguration(sshArguments(plain, { ...to, host }, defaultsOf(machine), directory));
 
-  const settings = [
-    ...[`HostKeyAlias=${id}`, `UserKnownHostsFile=${file}`, "GlobalKnownHostsFile=/dev/null"],
-    "StrictHostKeyChecking=yes",
-  ];
-  return settings.flatMap((setting) => ["-o", setting]);
+  const configuration = configurationOf(to.host);
+  const alias = options.sshHosts?.[address];
+  const revocations = readRevocations(options, configuration + (alias ? configurationOf(alias) : ""));
+  const refusal = refuseRevoked(revocations, parseHostKey(hostKey));
+  if (refusal) {
+    const { message, hint, cause } = refusal;
+    throw new FlotillaError("ssh-unreachable", message, { at: name ?? address, hint, cause });
+  }
+
+  const file = join(directory, "known_hosts");
+  writeFileSync(file, `* ${hostKey}\n`);
+
+  const settings = {
+    ...hostKeyLookup(configuration, id, directory),
+    UserKnownHostsFile: file,
+    GlobalKnownHostsFile: "/dev/null",
+    StrictHostKeyChecking: "yes",
+  };
+  return Object.entries(settings).flatMap(([key, value]) => ["-o", `${key}=${value}`]);
 }
 
 /** Goes through the host of --tunnel, with the same SSH options. */

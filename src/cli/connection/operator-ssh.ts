@@ -1,7 +1,6 @@
 // The operator's login with the system's ssh. Its configuration supplies keys, agents and proxies. The cluster file decides the
 // address, the user, the port and the host key.
 
-import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { KnownHosts, Login, SystemLogin } from "../../bootstrap/login.ts";
@@ -19,9 +18,16 @@ import {
 import { FlotillaError, hasCode } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
-import { readRevocations, refuseRevoked, revocationLines, revokedHint } from "./revoked-host-keys.ts";
+import {
+  configuredFiles,
+  readRevocations,
+  refuseRevoked,
+  revocationLines,
+  revokedHint,
+} from "./revoked-host-keys.ts";
+import { directTo } from "./ssh-config.ts";
 import { openMaster } from "./ssh-master.ts";
-import { notStarted, ownDirectory, sshArguments } from "./system-ssh.ts";
+import { ownDirectory, sshArguments } from "./system-ssh.ts";
 
 const fixedSettings = {
   BatchMode: "yes",
@@ -66,6 +72,7 @@ export async function logInWithSsh(
   );
 
   const revocations = readRevocations(global, isConfigured ? configuration : configurationOf(global, target));
+  const listFiles = revocations.listFiles.map((file) => `"${file}"`).join(" ");
   const revokedHosts = join(directory, "revoked_hosts");
   writeFileSync(revokedHosts, revocationLines(revocations));
 
@@ -84,7 +91,7 @@ export async function logInWithSsh(
       HostKeyAlgorithms: hostKeyPreference(hostKey).join(","),
       UserKnownHostsFile: `"${knownHosts}"`,
       GlobalKnownHostsFile: `"${revokedHosts}"`,
-      ...(!isConfigured && revocations.listFile && { RevokedHostKeys: `"${revocations.listFile}"` }),
+      ...(!isConfigured && listFiles && { RevokedHostKeys: listFiles }),
       ConnectTimeout: Math.ceil(connectMs / 1000),
       ServerAliveInterval: Math.ceil(silenceMs / 4_000),
       ...(keyFiles.length > 0 && { IdentitiesOnly: "yes" }),
@@ -116,8 +123,7 @@ export function configuredKnownHosts(global: GlobalOptions, target: SystemLogin[
   const configuration = configurationOf(global, target);
   const revocations = readRevocations(global, configuration);
   return {
-    // ssh -G does not quote a path that contains a space.
-    files: /^userknownhostsfile (.+)/m.exec(configuration)?.[1]?.split(/ (?=\/)/) ?? [],
+    files: configuredFiles(configuration, "userknownhostsfile"),
     alias: /^hostkeyalias (.+)/m.exec(configuration)?.[1],
     refuseRevoked: (key) => refuseRevoked(revocations, key),
   };
@@ -134,21 +140,6 @@ function configurationOf(
     if (hasCode(error, "ssh-missing")) return "";
     throw error;
   }
-}
-
-function readConfiguration(args: readonly string[]): string {
-  const { error, stdout } = spawnSync("ssh", ["-G", ...args], { encoding: "utf8" });
-  if (error) throw notStarted(error);
-  return stdout;
-}
-
-/** Overrides HostName only if it differs, because `Match host` then no longer sees the alias. */
-function directTo(address: string, args: string[]): { destination: string[]; configuration: string } {
-  const configuration = readConfiguration(args);
-  if (configuration.includes(`\nhostname ${address}\n`)) return { destination: args, configuration };
-
-  const destination = ["-o", `HostName=${address.replaceAll("%", "%%")}`, ...args];
-  return { destination, configuration: readConfiguration(destination) };
 }
 
 function explainFailure(

@@ -69,3 +69,18 @@ export function configuredLogin(destination: Destination, options: GlobalOptions
       .find((path) => path !== "none" && !path.endsWith(".pub") && existsSync(path)),
   };
 }
+
+export function readConfiguration(args: readonly string[]): string {
+  const { error, stdout } = spawnSync("ssh", ["-G", ...args], { encoding: "utf8" });
+  if (error) throw notStarted(error);
+  return stdout;
+}
+
+/** Overrides HostName only if it differs, because `Match host` then no longer sees the alias. */
+export function directTo(address: string, args: string[]): { destination: string[]; configuration: string } {
+  const configuration = readConfiguration(args);
+  if (configuration.includes(`\nhostname ${address}\n`)) return { destination: args, configuration };
+
+  const destination = ["-o", `HostName=${address.replaceAll("%", "%%")}`, ...args];
+  return { destination, configuration: readConfiguration(destination) };
+}

@@ -8,6 +8,7 @@ import { createInterface } from "node:readline";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import type { GlobalOptions } from "../../../cli/arguments/global-options.ts";
 import { loginHint, machineSshArguments, sshStatus } from "../../../cli/connection/machine-ssh.ts";
+import { forLogin } from "../../../cli/connection/routes.ts";
 import { startSsh } from "../../../cli/connection/system-ssh.ts";
 import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { callMachine, findMachine } from "../../../cli/machines/names.ts";
@@ -46,7 +47,7 @@ type Run = (words: readonly string[], input?: string, onLine?: (line: string) =>
 export async function importProject(session: Session, directory: string, options: Options): Promise<void> {
   const { client, signal } = session;
   const [, given = options.from, path] = /^(.+?):(\/.*)$/.exec(options.from) ?? [];
-  const machine = findMachine((await client.machines()).machines, given);
+  const machine = findMachine(forLogin(options, (await client.machines()).machines), given);
   const run = runnerOn(machine, options, signal);
 
   logProgress();

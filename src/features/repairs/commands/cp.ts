@@ -124,7 +124,7 @@ async function inService(
   use: (archiver: Archiver) => Promise<void>,
 ): Promise<void> {
   const { session, options, remote } = copy;
-  const { unit, machine } = await locateService(session.client, remote.service, options.machine);
+  const { unit, machine } = await locateService(session.client, remote.service, options);
   const { units } = await session.client.units({ names: [unit.name], text: true });
   const words = copyCommand(...call(units.some((one) => one.text?.includes("[X-Container]"))));
 

@@ -38,7 +38,7 @@ async function runCommand(
   }
 
   const session = await openSession(command);
-  const { unit, machine } = await locateService(session.client, given, options.machine);
+  const { unit, machine } = await locateService(session.client, given, options);
 
   // A terminal would alter redirected output.
   const hasTerminal = options.tty !== false && isatty(0) && isatty(1);

@@ -13,6 +13,7 @@ import {
   SSH_FAILED,
   sshStatus,
 } from "../../../cli/connection/machine-ssh.ts";
+import { forLogin } from "../../../cli/connection/routes.ts";
 import { startSsh } from "../../../cli/connection/system-ssh.ts";
 import { exitCodes, usageError } from "../../../cli/exit.ts";
 import { callMachine, findMachine } from "../../../cli/machines/names.ts";
@@ -59,10 +60,10 @@ export function machineFor(unit: UnitView, machines: readonly MachineView[], giv
 export async function locateService(
   client: Client,
   given: string,
-  machine: string | undefined,
+  options: GlobalOptions & { readonly machine?: string },
 ): Promise<{ unit: UnitView; machine: MachineView }> {
   const [unit, { machines }] = await Promise.all([selectService(client, given), client.machines()]);
-  return { unit, machine: machineFor(unit, machines, machine) };
+  return { unit, machine: machineFor(unit, forLogin(options, machines), options.machine) };
 }
 
 const KEEPALIVE_S = 5;
