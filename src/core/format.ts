@@ -95,6 +95,8 @@ export const introducedIn = {
   "unit-requests": 16,
   memory: 16,
   "fence-reboots": 16,
+  "pulled-in-stops": 17,
+  "plain-enrolment": 17,
   "public-addresses": 17,
 } as const;
 

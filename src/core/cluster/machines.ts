@@ -91,7 +91,7 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
     );
   }
 
-  ctx.state.machines.set(machine.id, {
+  const record: MachineRecord & { machine?: MachineRecord } = {
     ...newMachineRecord(ctx.state, machine),
     ...ctx.state.leftLeases.get(machine.id),
     ...(known?.isDrainedForRemoval ? withoutRemoval(known) : known),
@@ -99,8 +99,12 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
     ...machine,
     ...((machine.isWitness || known?.isWitness) && { isDrained: machine.isWitness ?? true }),
     ...metadataOf(machine.metadata, known?.dynamicMetadata ?? {}),
-  });
+  };
 
+  // Older members copy the former record along with the lease, and all members must reach the same state.
+  if (supports(ctx.state, "plain-enrolment")) delete record.machine;
+
+  ctx.state.machines.set(machine.id, record);
   ctx.state.leftLeases.delete(machine.id);
 
   // A removed machine that had this address can no longer be reached there.
