@@ -1,6 +1,6 @@
 import { delayClassIn, namesOf, unitDirectory } from "../../../src/core/lease/paths.ts";
 import type { JobResult, MachineLink, UnitState } from "../../../src/core/machine/link.ts";
-import type { RequestNote } from "../../../src/core/machine/probes/inventory.ts";
+import type { RequestNote, StopNote } from "../../../src/core/machine/probes/inventory.ts";
 import { createCommandLifetime, createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
 import type { Run } from "../../../src/core/machine/systemd/unit-state.ts";
 import { escapePath } from "../../../src/core/unit/name.ts";
@@ -71,6 +71,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
   const starting = new Map<string, number>();
   const started = new Map<string, number>();
   const requests = new Map<string, RequestNote>();
+  const stops = new Map<string, StopNote>();
   const starts = new Map<string, number>();
   const unkillable = new Set<string>();
   const lasting = new Set<string>();
@@ -132,6 +133,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
       starting,
       started,
       requests,
+      stops,
       mounts: [],
       outside: [],
       running: [],
@@ -150,10 +152,11 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     markStarted: (unit, generation) =>
       act(`started ${unit} ${generation}`, () => void started.set(unit, generation)),
     noteRequest: async (unit, note) => void requests.set(unit, note),
+    noteLaterStop: async (unit, { deferredStop, users }) => void stops.set(unit, { deferredStop, users }),
     willStart: async () => false,
     invocation: async (unit) => String(starts.get(unit) ?? 0),
     forget: (unit) =>
-      act(`forget ${unit}`, () => void [started, requests].map((notes) => notes.delete(unit))),
+      act(`forget ${unit}`, () => void [started, requests, stops].map((notes) => notes.delete(unit))),
     writeFiles: (list) => act("write", () => void list.map(({ path, text }) => files.set(path, text))),
     removeFiles: (paths) => act("remove", () => void paths.map((path) => files.delete(path))),
     readFiles: async (paths) =>
