@@ -161,7 +161,8 @@ export function refusal(line: string, at: string): FlotillaError {
     return new FlotillaError("session-refused", `the machine refused the lease session: ${line}`, { at });
   }
 
-  const message = details ? `${meaning} (${details})` : meaning;
+  const advice = reason === "epoch" ? "; if the members were restored from backups, reboot it" : "";
+  const message = (details ? `${meaning} (${details})` : meaning) + advice;
   return reason === "cluster"
     ? new ForeignClusterError(message, details, at)
     : new FlotillaError(`session-${reason}`, message, { at });
