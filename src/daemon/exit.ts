@@ -6,7 +6,5 @@ import { hasCode } from "../util/error.ts";
 /** EX_CONFIG of sysexits.h. flotillad.service does not restart after it, because that would not help. */
 const EXIT_NO_RESTART = 78;
 
-const isRemoved = (error: unknown): boolean => hasCode(error, "member-removed");
-
 export const exitStatusOf = (error: unknown): number =>
-  isFormatUnknown(error) || isRemoved(error) ? EXIT_NO_RESTART : 1;
+  isFormatUnknown(error) || hasCode(error, "member-removed", "log-stale") ? EXIT_NO_RESTART : 1;

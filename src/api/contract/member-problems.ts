@@ -42,6 +42,10 @@ export function* memberProblems(view: WatchedMember, machines: readonly MachineV
     yield problem(`member-${status}`, `${name} is ${status}`, {
       member,
       ...(isRebooting && { severity: "info" }),
+      ...(view.hasStaleLog && {
+        detail:
+          "its log no longer matches the cluster's, as after the restore of a disk; to rejoin, run flotillactl bootstrap",
+      }),
     });
   }
 

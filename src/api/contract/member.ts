@@ -78,6 +78,7 @@ export const memberView = z.strictObject({
   isVoter: z.boolean(),
   status: z.enum(["up", "behind", "down"]),
   lag: z.int().describe("the number of log entries by which the member lags behind the leader"),
+  hasStaleLog: z.literal(true).optional().describe("the member has stopped, and must rejoin by bootstrap"),
   version: z
     .string()
     .nullable()

@@ -42,6 +42,7 @@ export interface MemberHealth {
   readonly status: "up" | "behind" | "down";
   /** How many entries of the leader's log it lacks, as far as known. */
   readonly lag: number;
+  readonly hasStaleLog?: true;
 }
 
 export interface Applied {

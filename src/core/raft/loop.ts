@@ -3,12 +3,13 @@
 // still sent.
 
 import { sleep } from "../../util/clock.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../util/error.ts";
 import { isFormatUnknown } from "../format.ts";
 import { Message, MessageType, roleOf } from "./engine.ts";
 import type { MemberOptions } from "./member.ts";
 import { duePromotion } from "./member-changes.ts";
 import { type Core, handleReady } from "./ready.ts";
+import { stepChecked } from "./stale-log.ts";
 
 /** Everything that happens to the engine happens here, one thing at a time. */
 export interface Loop {
@@ -123,7 +124,7 @@ export function startLoop(
       if (waitingMessages >= maxWaitingMessages) return;
 
       waitingMessages++;
-      tasks.push(() => core.node.step(message));
+      tasks.push(() => stepChecked(core, message));
       wake();
     },
     ask: (task) =>
@@ -161,7 +162,7 @@ function takeLeave({ node, membership, transport, stopped }: Core): void {
 }
 
 function failed(cause: unknown): FlotillaError {
-  if (isFormatUnknown(cause)) return cause;
+  if (isFormatUnknown(cause) || hasCode(cause, "log-stale")) return cause;
 
   return new FlotillaError(
     "member-failed",

@@ -113,6 +113,7 @@ export function healthOf(core: Core, id: string): MemberHealth | undefined {
   if (roleOf(node) !== "leader" || !progress) return undefined;
 
   const lag = node.raft.raftLog.lastIndex() - progress.match;
+  if (core.staleMembers.has(id)) return { status: "down", lag, hasStaleLog: true };
   if (!isPresent(core, id)) return { status: "down", lag };
   return { status: id === node.raft.id || hasCaughtUp(core, id) ? "up" : "behind", lag };
 }

@@ -24,6 +24,7 @@ import { createProposals } from "./proposals.ts";
 import { createReads } from "./reads.ts";
 import { type Core, currentSnapshot, recordLeaderInOffice } from "./ready.ts";
 import { createRoles } from "./roles.ts";
+import { expectNoStaleLog, isStaleLogNotice, recordStaleLog } from "./stale-log.ts";
 import { createStorage } from "./storage.ts";
 import type { Transport } from "./transport.ts";
 
@@ -54,9 +55,10 @@ export interface MemberOptions {
 
 const defaultCompactBytes = 8 << 20;
 
-/** Opens a member on its data directory and starts it. Throws "log-corrupt" when its log is damaged. */
+/** Opens a member on its data directory and starts it. Throws "log-corrupt" when its log is damaged, or "log-stale". */
 export async function openMember(options: MemberOptions): Promise<Consensus> {
   const { id, timing = defaultTiming, transport, onFatal } = options;
+  await expectNoStaleLog(options.disk, id);
   const core = await openCore(options, timing);
 
   const close = async (error: FlotillaError) => {
@@ -70,7 +72,15 @@ export async function openMember(options: MemberOptions): Promise<Consensus> {
     close(removed).then(options.onRemoved, onFatal);
   };
 
-  const loop = startLoop(core, options, timing.tickMs);
+  const fail = (error: FlotillaError): void => {
+    if (error.code === "log-stale") {
+      recordStaleLog(core, options.disk).then(() => onFatal(error), onFatal);
+    } else {
+      onFatal(error);
+    }
+  };
+
+  const loop = startLoop(core, { ...options, onFatal: fail }, timing.tickMs);
   await listen(core, loop, leave);
   return consensusOf(core, loop, () => close(new FlotillaError("member-closed", "the member has shut down")));
 }
@@ -104,6 +114,7 @@ async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
     beforeConfirming: options.beforeConfirming,
     clock,
     heardAt: new Map(),
+    staleMembers: new Set(),
     currentAtMs: undefined,
     ledAtMs: undefined,
     commandTerm: saved.snapshot?.metadata.term ?? 0,
@@ -131,6 +142,13 @@ async function listen(core: Core, loop: Loop, leave: () => void): Promise<void> 
     receive: (message) => {
       if (membership.isRemoved(message.from)) return false;
 
+      if (isStaleLogNotice(message)) {
+        core.staleMembers.add(message.from);
+        core.heardAt.delete(message.from);
+        return true;
+      }
+
+      core.staleMembers.delete(message.from);
       core.heardAt.set(message.from, core.clock.now());
       if (message.from === node.raft.lead) recordLeaderInOffice(core, core.clock.now());
       core.formerLeaders.received(message);

@@ -20,6 +20,7 @@ import { changeOf, type Membership } from "./membership.ts";
 import { leadershipLost, notLeader, type Proposals } from "./proposals.ts";
 import type { Reads } from "./reads.ts";
 import type { Roles } from "./roles.ts";
+import { addLogEvidence } from "./stale-log.ts";
 import type { MemberStorage } from "./storage.ts";
 import type { Transport } from "./transport.ts";
 
@@ -39,6 +40,8 @@ export interface Core {
   readonly clock: Clock;
   /** When the last message of each member arrived, in milliseconds of `clock`. */
   readonly heardAt: Map<string, number>;
+  /** The members that have stopped because their log is stale. */
+  readonly staleMembers: Set<string>;
   /** When this member last had the newest state, or heard its leader; in milliseconds of `clock`. */
   currentAtMs: number | undefined;
   /** Like `currentAtMs`, but only in a term of which this member has applied a command. */
@@ -60,6 +63,8 @@ export interface Core {
  * file's contents are unknown, so every error stops the member.
  */
 export async function handleReady(core: Core, ready: Ready): Promise<void> {
+  for (const message of ready.messages) addLogEvidence(core.node, message);
+
   const late = sendEarly(core, ready);
   if (!(await save(core, ready))) return;
 

@@ -23,7 +23,7 @@ export const violations = {
   oldData: /lost_acks/,
   stolenVolume: /takes volume \S+ from \S+ who writes to it/,
   wrongStorage: /without the data on the NAS/,
-  lostEntries: /applied another entry|applied .* others|took effect at|tocommit\(\d+\) is out of range/,
+  lostEntries: /applied another entry|applied .* others|took effect at|log no longer matches/,
   staleRead: /a read .*began after/,
   memberBehind: /has not the state of/,
 };
