@@ -348,7 +348,11 @@ export function parseClusterFile(written: unknown, path: string, text?: string):
 
   if (!parsed.success) {
     throw invalid(
-      parsed.error.issues.map((fault) => `${lineOf(fault.path)}${describeFault(fault)}`),
+      parsed.error.issues.flatMap((fault) =>
+        fault.code === "unrecognized_keys"
+          ? fault.keys.map((key) => lineOf([...fault.path, key]) + describeUnknownKey(fault, key))
+          : lineOf(fault.path) + describeFault(fault),
+      ),
       path,
     );
   }
@@ -383,6 +387,14 @@ export function parseClusterFile(written: unknown, path: string, text?: string):
   const directory = dirname(resolve(path));
   const { identityFile } = parsed.data;
   return { ...parsed.data, directory, identityFile: identityFile && findIdentity(directory, identityFile) };
+}
+
+/** TOML gives a line that was appended to the file to its last table. */
+function describeUnknownKey(fault: z.core.$ZodIssue, key: string): string {
+  const advice = Object.hasOwn(schema.in.shape, key)
+    ? " (it belongs at the top, before the first table)"
+    : "";
+  return describeFault({ ...fault, message: `Unrecognized key: "${key}"${advice}` });
 }
 
 /** Release 0.5.0 looked in the current directory, so a key that is only there is still found. */

@@ -81,7 +81,7 @@ test("a fault has its line: a key that is missing, where it belongs", () => {
     faultIn(`name = "h"\n${one}\n[[machine]]\nname = "w1"\n\n[[machine]]\naddress = "b"\nport = 0\n`),
     "cluster.toml: line 6: machine[1].address is missing; line 11: machine[2].port: Too small: expected number to be >=1",
   );
-  assert.match(faultIn(`name = "h"\n${one}[dns]\nzones = "x"\n`), /line 5: dns: unknown key "zones"/);
+  assert.match(faultIn(`name = "h"\n${one}[dns]\nzones = "x"\n`), /line 6: dns: unknown key "zones"/);
 });
 
 test("an IPv6 address is the same however it is written", () => {
@@ -275,6 +275,22 @@ test("a file that is not there", () => {
   assert.throws(
     () => readClusterFile("/nonexistent/cluster.toml"),
     (error: Error) => /^\/nonexistent\/cluster.toml: file not found$/.test(describeError(error)),
+  );
+});
+
+test("each unknown key has its own line, and one of the top level is told its place", () => {
+  const text = `name = "h"\npakages = []\n${one}earlyoom = true\nmemory_reserve = "1G"\nprot = 1\n`;
+  const advice = "(it belongs at the top, before the first table)";
+  const expected = [
+    `line 6: machine[0]: unknown key "earlyoom" ${advice}`,
+    `line 7: machine[0]: unknown key "memory_reserve" ${advice}`,
+    'line 8: machine[0]: unknown key "prot"',
+    'line 2: unknown key "pakages"',
+  ];
+
+  assert.throws(
+    () => parseClusterFile(parseWithLease(text), "f", text),
+    ({ message }: Error) => message === expected.join("; "),
   );
 });
 
