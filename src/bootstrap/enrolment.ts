@@ -8,6 +8,7 @@ import type { LeaseAnswer, LeaseRequest, MemberView } from "../api/contract/memb
 import { nameOfAddress } from "../core/cluster/machine-names.ts";
 import { describeDevice, type FenceDevice } from "../core/lease/fence-device.ts";
 import { canFence } from "../core/machine/probes/check.ts";
+import { findClusterTraces } from "../core/machine/probes/probe.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import { readDefaultStorage } from "../features/containers/commands/default-storage.ts";
@@ -17,6 +18,7 @@ import { readPoolInterval } from "../features/datasets/commands/pool-interval.ts
 import { readTransferRate, writeTransferRate } from "../features/datasets/commands/transfer-rate.ts";
 import { readMemoryReserve, writeMemoryReserve } from "../features/memory/commands/reserve.ts";
 import { sleep } from "../util/clock.ts";
+import { FlotillaError } from "../util/error.ts";
 import { type ClusterFile, readDevice } from "./cluster-file.ts";
 import { reportRecords } from "./dns-records.ts";
 import { recordPublicAddresses } from "./public-addresses.ts";
@@ -225,14 +227,17 @@ export async function awaitReady(
   client: Client,
   sites: readonly Site[],
 ): Promise<readonly MachineView[]> {
-  const enrolled = withoutFailed(run, sites);
   const limitMs = scaleTimeout(readyLimitMs, run);
   const giveUpAtMs = run.clock.now() + limitMs;
 
   for (;;) {
     const { machines } = await client.machines();
     const viewOf = ({ facts }: Site) => machines.find(({ id }) => id === facts.machineId);
-    const late = enrolled.filter((site) => !["ready", "waiting"].includes(viewOf(site)?.status ?? ""));
+    const unready = withoutFailed(run, sites).filter(
+      (site) => !["ready", "waiting"].includes(viewOf(site)?.status ?? ""),
+    );
+    await forEachMachine(run, unready, (site) => expectNotForeign(client, site, viewOf(site)));
+    const late = withoutFailed(run, unready);
 
     if (late.length === 0) {
       const waiting = machines.filter(({ status }) => status === "waiting").length;
@@ -249,6 +254,23 @@ export async function awaitReady(
     run.signal.throwIfAborted();
     await sleep(run.clock, pollMs);
   }
+}
+
+/** Waiting does not help a machine that obeys another cluster, unless this one was restored from that (lease.md, rule 29). */
+async function expectNotForeign(
+  client: Client,
+  { machine, connection }: Site,
+  view: MachineView | undefined,
+): Promise<void> {
+  const other = /belongs to another cluster \((.+?)\)/.exec(view?.statusReason ?? "")?.[1];
+
+  // The leader's reason may date from before a reboot or an adoption.
+  if (!other || (await findClusterTraces(connection)).obeys !== other) return;
+  if ((await client.call("GET /v1/restore")).from === other) return;
+
+  throw new FlotillaError("session-cluster", `the machine still belongs to another cluster (${other})`, {
+    hint: `to take it over, and stop any units of that cluster, run flotillactl machine adopt ${machine.name} --from ${other}`,
+  });
 }
 
 const notAdopted = (count: number): MachineProblem => ({
