@@ -26,13 +26,14 @@ import { prepareGuestAgents } from "./guest-agent.ts";
 import { judgeLease } from "./init/lease.ts";
 import { type Login, withLogins } from "./login.ts";
 import { memberFiles } from "./member-files.ts";
-import { assembleMembers } from "./membership.ts";
+import { assembleMembers, expectMembersUp } from "./membership.ts";
 import { checkContainers } from "./mesh/checks.ts";
 import { expectSameMesh, expectUnusedAddresses, prepareMesh } from "./mesh/mesh.ts";
 import { expectNames } from "./name-resolution.ts";
 import { checkConnections } from "./network.ts";
 import { createNodeInstaller } from "./node/installer.ts";
 import {
+  canAssemble,
   foreignClusterHint,
   isForeign,
   planMachines,
@@ -135,15 +136,7 @@ async function bringUp(
     warnOfMembers(run, membersAmong(admitted));
 
     const foreign = sites.filter((site) => site.machine.isMember && !ours.includes(site)).map(seen);
-
-    const quorumOf = (able: readonly Site[]): Quorum => {
-      const failed = membersAmong(admitted)
-        .map(({ machine }) => machine)
-        .filter((machine) => !able.some((site) => site.machine === machine));
-      return grantedQuorum(run, [...able.map(seen), ...foreign], names([...absent, ...failed]));
-    };
-
-    const quorum = quorumOf(membersAmong(admitted));
+    const quorum = grantedQuorum(run, [...membersAmong(admitted).map(seen), ...foreign], names(absent));
 
     // A restored cluster has the lease of its snapshot.
     const shortLease = quorum.kind === "found" && !run.restore && judgeLease(run.file.lease);
@@ -201,8 +194,11 @@ async function bringUp(
     }
 
     await prepareMachines(run, own, { steps, files }, release, nodes);
+    const failed = membersAmong(admitted).filter(({ machine }) => run.report.hasFailed(machine.name));
+    if (!canAssemble(quorum, failed.map(seen))) return undefined;
+
     const able = withoutFailed(run, members);
-    const assembling = { members: able, quorum: quorumOf(able), credentials, steps, files };
+    const assembling = { members: able, quorum, credentials, steps, files };
     const outdated = clientOfOutdated(able);
     const before = outdated && (await askReady(run, outdated));
     const client = await assembleMembers(run, assembling);
@@ -212,6 +208,7 @@ async function bringUp(
     await retireMembers(run, client, withoutFailed(run, own));
 
     const machines = await awaitReady(run, client, own);
+    await expectMembersUp(run, client, assembling);
     await expectNames(run, own, machines);
 
     await retireSshKeys(run, client, own, machines, steps);

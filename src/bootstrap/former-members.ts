@@ -3,6 +3,8 @@
 
 import type { AnswerOf, Client } from "../api/client/client.ts";
 import type { MemberView } from "../api/contract/member.ts";
+import { hostOf } from "../core/raft/address.ts";
+import { nameOf } from "../core/raft/identity.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
 import { removedMemberProblem } from "./membership.ts";
 import { sshKeysOf } from "./plan.ts";
@@ -54,23 +56,41 @@ export async function refuseRemoved(
     members.map(async (by) => ({ by, answer: await askMember(run, by, credentials) })),
   );
 
-  return sites.filter((site) => {
-    const { machine, survey } = site;
+  return sites.flatMap((site) => {
+    const { machine } = site;
 
     // A removed member may be compromised, so its own answer does not count.
-    const isRemoved = answers.some(({ by, answer }) => by !== site && answer && wasRemoved(survey, answer));
-    if (!machine.isMember || !isRemoved) return true;
+    const others = answers.flatMap(({ by, answer }) =>
+      machine.isMember && by !== site && answer ? [answer] : [],
+    );
+    const isRestored = others.some((answer) => hasFormerIdentity(site, answer));
+    const survey = isRestored ? { ...site.survey, hasStaleLog: true } : site.survey;
+    if (!others.some((answer) => wasRemoved(survey, answer))) return [{ ...site, survey }];
 
     run.report.fail(machine.name, removedMemberProblem(survey.identity?.id ?? machine.name));
-    return false;
+    return [];
   });
 }
+
+/** Whether the machine is a member under another ID than its disk has, because that was restored from before a rejoin. */
+export const hasFormerIdentity = (
+  { machine, survey: { identity, logBytes } }: Site,
+  { members }: MembersAnswer,
+): boolean =>
+  logBytes > 0 &&
+  members.some(
+    (member) =>
+      member.id !== identity?.id &&
+      nameOf(member.id) === machine.name &&
+      hostOf(member) === machine.address &&
+      member.status === "down",
+  );
 
 /** A member without data may be a new one with the keys of a removed one. */
 function wasRemoved(survey: Survey, { members, revokedKeys = [] }: MembersAnswer): boolean {
   const { identity, logBytes } = survey;
   const isUnknown = identity !== undefined && logBytes > 0 && !members.some(({ id }) => id === identity.id);
-  return isUnknown || sshKeysOf(survey).some((key) => revokedKeys.includes(key));
+  return (isUnknown && !survey.hasStaleLog) || sshKeysOf(survey).some((key) => revokedKeys.includes(key));
 }
 
 /** Undefined: it does not run, or there is no leader. */

@@ -8,14 +8,16 @@ import { isOutOfContact, refuseIfAnswering } from "../api/client/evidence.ts";
 import type { MemberView } from "../api/contract/member.ts";
 import { type Backup, encodeBackup } from "../core/cluster/snapshot-file.ts";
 import type { MachineFile } from "../core/lease/machine-files.ts";
+import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import { nameOf } from "../core/raft/identity.ts";
+import { sleep } from "../util/clock.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
 import { describeLease } from "./enrolment.ts";
 import { handOver, type RunningCluster, untilQuorum, untilReady } from "./handover.ts";
 import { isForRestart, type Preparation, type Quorum } from "./plan.ts";
-import { problemOfError, type Run, waitFor } from "./run.ts";
+import { forEachMachine, problemOfError, type Run, waitFor, withoutFailed } from "./run.ts";
 import {
   type Changeover,
   changeBack,
@@ -24,9 +26,11 @@ import {
   controlService,
   foundFrom,
   runFlotillad,
+  runStep,
+  setDataAside,
   settleChangeover,
 } from "./run-steps.ts";
-import type { Site, Survey } from "./survey.ts";
+import { type Site, type Survey, staleLogTest } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
 /** A listed member that is prepared. */
@@ -34,7 +38,7 @@ export interface PreparedMember {
   readonly name: string;
   /** `host:port` of its Raft. */
   readonly address: string;
-  readonly survey: Pick<Survey, "identity" | "logBytes" | "isActive">;
+  readonly survey: Pick<Survey, "identity" | "logBytes" | "isActive" | "hasStaleLog">;
   /** Its files or its release changed. */
   readonly isChanged: boolean;
 }
@@ -62,7 +66,7 @@ export const removedMemberProblem = (id: string): MachineProblem => ({
 
 /** Whether the member has data of the cluster. All others join. */
 const hasData = ({ name, survey }: PreparedMember, quorum: Quorum): boolean =>
-  survey.logBytes > 0 || (quorum.kind === "found" && quorum.on === name);
+  (survey.logBytes > 0 && !survey.hasStaleLog) || (quorum.kind === "found" && quorum.on === name);
 
 /**
  * Plans to found the cluster, and to start the members that have its data. An empty member is never started here, because it could form a
@@ -92,21 +96,19 @@ export function planMembers(
   const leads = ({ survey }: PreparedMember) =>
     known.some(({ id, role }) => id === survey.identity?.id && role === "leader");
 
-  // The leader comes last, to avoid needless changes of the leader.
+  const isDown = ({ survey }: PreparedMember) =>
+    known.some(({ id, status }) => id === survey.identity?.id && status === "down");
+
+  // The others cannot restart while a member is down. The leader comes last, to avoid needless changes of the leader.
   const present = members
     .filter((member) => hasData(member, quorum))
-    .sort((a, b) => Number(leads(a)) - Number(leads(b)));
+    .sort((a, b) => Number(leads(a)) - Number(leads(b)) || Number(isDown(b)) - Number(isDown(a)));
 
   const blank = members.filter((member) => !hasData(member, quorum));
   const plans = present.map((member) => planPresent(member, known));
   const isRepair = (steps: readonly MemberStep[]): boolean => steps.some(({ kind }) => kind !== "restart");
 
-  const joins = blank.map(({ name: on, survey }) => {
-    const former = known.filter(({ id }) => nameOf(id) === on && id !== survey.identity?.id);
-    const instead = former.map(({ id }) => id);
-    const lost = instead.length === 0 ? "" : `, replacing ${instead.join(", ")}, whose data was lost`;
-    return { kind: "join", on, instead, what: `join as a new member${lost}` } as const;
-  });
+  const joins = blank.map(({ name, survey }) => planJoin(name, survey, known));
 
   return [
     ...plans.filter(isRepair).flat(),
@@ -114,6 +116,19 @@ export function planMembers(
     ...plans.filter((steps) => !isRepair(steps)).flat(),
     ...joins.filter(({ instead }) => instead.length === 0),
   ];
+}
+
+function planJoin(
+  on: string,
+  { identity, hasStaleLog }: PreparedMember["survey"],
+  known: readonly MemberView[],
+): MemberStep & { readonly kind: "join" } {
+  const instead = known
+    .map(({ id }) => id)
+    .filter((id) => nameOf(id) === on && (hasStaleLog || id !== identity?.id));
+  const why = hasStaleLog ? "whose log no longer matches the cluster's" : "whose data was lost";
+  const replacing = instead.length === 0 ? "" : `, replacing ${instead.join(", ")}, ${why}`;
+  return { kind: "join", on, instead, what: `join as a new member${replacing}` };
 }
 
 function planPresent(member: PreparedMember, known: readonly MemberView[]): MemberStep[] {
@@ -167,7 +182,7 @@ async function restartMember(
     await untilBack(run, site, restarts);
   } catch (cause) {
     run.signal.throwIfAborted();
-    throw await rollBack(run, site, restarts, cause);
+    if (!(await rejoinIfStale(run, restarts.client, site))) throw await rollBack(run, site, restarts, cause);
   }
 
   await settleChangeover(connection);
@@ -234,6 +249,7 @@ export interface Assembling {
 
 const leaderLimitMs = 15_000;
 const joinLimitMs = 60_000;
+const settlePollMs = 500;
 
 /** Members that have just started, on busy machines, may elect more than once. */
 const retryForMs = 30_000;
@@ -266,7 +282,14 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
   const client = await reachCluster(run, { ...assembling, members: asked });
   run.state.setFounding("done");
 
-  const steps = planMembers(quorum, prepared, (await client.call("GET /v1/members")).members);
+  // Only its leader can tell a member that has just started that its log is stale.
+  const rejoined = new Set<string>();
+  for (const site of withoutFailed(run, asked).filter(({ survey }) => !survey.isActive)) {
+    if ((await settleMember(run, client, site)) === "rejoined") rejoined.add(site.machine.name);
+  }
+
+  const remaining = prepared.filter(({ name }) => !rejoined.has(name));
+  const steps = planMembers(quorum, remaining, (await client.call("GET /v1/members")).members);
 
   // One step after another, because Raft changes one member at a time, and two restarts at once could lose the quorum.
   const restarts = { client, credentials: assembling.credentials, ready: await readyMachines(client) };
@@ -285,6 +308,57 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
   }
 
   return client;
+}
+
+/** Reports the members that are down although none of their steps has failed. */
+export async function expectMembersUp(run: Run, client: Client, { members }: Assembling): Promise<void> {
+  for (const site of withoutFailed(run, members)) {
+    if ((await settleMember(run, client, site)) !== "down") continue;
+
+    run.report.fail(site.machine.name, {
+      message: "the member is down: the leader does not hear it",
+      hint: `check \`journalctl -u flotillad\` on the machine, and that the members reach each other on TCP port ${run.file.memberPort}`,
+    });
+  }
+}
+
+/** Waits a while for the member to be up or to have a stale log. Undefined: a failure was reported. */
+async function settleMember(
+  run: Run,
+  client: Client,
+  site: Site,
+): Promise<MemberView["status"] | "rejoined" | undefined> {
+  const giveUpAtMs = run.clock.now() + scaleTimeout(backLimitMs, run);
+  const [outcome] = await forEachMachine(run, [site], async ({ machine }) => {
+    while (!(await rejoinIfStale(run, client, site))) {
+      const { members } = await client.call("GET /v1/members");
+      const status = members.find(({ id }) => nameOf(id) === machine.name)?.status ?? "down";
+      if (status === "up" || run.clock.now() >= giveUpAtMs) return status;
+
+      run.progress(`waiting for member ${machine.name}`);
+      run.signal.throwIfAborted();
+      await sleep(run.clock, settlePollMs);
+    }
+
+    return "rejoined" as const;
+  });
+
+  return outcome;
+}
+
+const isLogStale = async ({ connection }: Site): Promise<boolean> =>
+  (await runStep(connection, `! ${staleLogTest} || echo stale`)) !== "";
+
+/** For a member that finds its log stale after the survey. Returns whether it has joined again. */
+async function rejoinIfStale(run: Run, client: Client, site: Site): Promise<boolean> {
+  if (!(await isLogStale(site))) return false;
+
+  const survey = { ...site.survey, hasStaleLog: true };
+  const step = planJoin(site.machine.name, survey, (await client.call("GET /v1/members")).members);
+  await join(run, client, step.instead, { ...site, survey }, "start");
+  run.report.changed(step.on, step.what);
+
+  return true;
 }
 
 /** A longer TTL in cluster.toml takes effect first, because restarts and joins are what slow machines need it for. */
@@ -319,14 +393,26 @@ async function attempt<Step extends StartStep | MemberStep>(
     run.report.changed(step.on, step.what);
   } catch (error) {
     run.signal.throwIfAborted();
-    run.report.fail(step.on, problemOfError(error));
+
+    // The loss of another member may have cost the quorum.
+    const others = withoutFailed(run, members).filter((other) => other !== site);
+    await forEachMachine(run, others, ({ connection }) => runStep(connection, "true"));
+
+    const lost = others.map(({ machine }) => machine.name).filter(run.report.hasFailed);
+    const hint = `${lost.join(", ")} stopped answering meanwhile; correct that first, then run bootstrap again`;
+    run.report.fail(step.on, { ...problemOfError(error), ...(lost.length > 0 && { hint }) });
   }
 }
 
 /** Saves "begun" before it founds, and "done" before any member starts. So a repeated run can neither skip the founding nor repeat it. */
-async function startMember(step: StartStep, { connection, survey }: Site, run: Run): Promise<void> {
+async function startMember(step: StartStep, site: Site, run: Run): Promise<void> {
+  const { connection, survey } = site;
   const { state, restore, report } = run;
-  if (step.kind === "start") return controlService(connection, "start");
+  if (step.kind === "start") {
+    return controlService(connection, "start").catch(async (error) => {
+      if (!(await isLogStale(site))) throw error;
+    });
+  }
 
   state.setFounding("begun");
   if (survey.isActive) await controlService(connection, "stop");
@@ -359,7 +445,7 @@ async function changeMember(
     case "restart":
       return restart(run, site, assembling, restarts);
     case "join":
-      return join(run, client, step.instead, site, assembling);
+      return join(run, client, step.instead, site, isChanged(site, assembling) ? "restart" : "start");
     case "expelled":
       throw new FlotillaError("member-removed", step.what, removedMemberProblem(step.id));
     default:
@@ -431,10 +517,15 @@ async function join(
   client: Client,
   instead: readonly string[],
   site: Site,
-  assembling: Assembling,
+  verb: "start" | "restart",
 ): Promise<void> {
-  const { connection, survey } = site;
+  const { connection, survey, machine } = site;
   await expectReplacedAbsent(run, client, instead, site);
+
+  if (survey.hasStaleLog) {
+    const aside = await setDataAside(connection, `stale-${survey.identity?.id.slice(-8)}`);
+    run.report.changed(machine.name, `move the member's log to ${aside}`);
+  }
 
   const id = await runFlotillad(connection, survey.node, "identify");
   for (const former of instead) {
@@ -443,7 +534,7 @@ async function join(
 
   // This changes nothing if the member is already a learner from an interrupted run.
   await client.call("POST /v1/members", { body: { id, address: raftAddress(run, site) } });
-  await controlService(connection, isChanged(site, assembling) ? "restart" : "start");
+  await controlService(connection, verb);
 
   const limit = {
     ms: joinLimitMs,

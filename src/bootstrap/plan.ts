@@ -80,8 +80,11 @@ export function planMachines(
 }
 
 /** Whether a step must wait for the restart by bootstrap, because systemd may restart the member at any time before. */
-export const isForRestart = ({ kind }: Preparation, { isActive, logBytes }: Survey): boolean =>
-  (kind === "install" || kind === "write" || kind === "take-ssh-key") && isActive && logBytes > 0;
+export const isForRestart = ({ kind }: Preparation, { isActive, logBytes, hasStaleLog }: Survey): boolean =>
+  (kind === "install" || kind === "write" || kind === "take-ssh-key") &&
+  isActive &&
+  logBytes > 0 &&
+  !hasStaleLog;
 
 /** The SSH keys of a member that machines must accept. */
 export const sshKeysOf = ({ sshKey, nextSshKey, formerSshKey }: Survey): string[] =>
@@ -131,7 +134,9 @@ export function planQuorum(
   if (founding === "done") {
     return refuse(
       `the cluster already exists, but no reachable member has its data (unreachable: ${list(absent)})`,
-      "start a member that has the data; if all data is lost, move the state directory aside to create a new cluster, with --restore if you have a snapshot (docs/guides/disaster-recovery.md)",
+      absent.length > 0
+        ? "correct the errors above, then run bootstrap again; for machines that are lost for good, see docs/guides/disaster-recovery.md"
+        : "start a member that has the data; if all data is lost, move the state directory aside to create a new cluster, with --restore if you have a snapshot (docs/guides/disaster-recovery.md)",
     );
   }
 
@@ -153,6 +158,18 @@ export function planQuorum(
   return first
     ? { kind: "found", on: first.name }
     : refuse("no member responded", "at least one member must be reachable");
+}
+
+/** Whether the run can go on without the members on which a step has failed. Those that run still vote. */
+export function canAssemble(
+  quorum: Quorum,
+  failed: readonly { readonly name: string; readonly survey: Pick<Survey, "isActive"> }[],
+): boolean {
+  if (quorum.kind !== "exists") return failed.length === 0;
+
+  const voters = failed.filter(({ name }) => quorum.members.includes(name));
+  const stopped = voters.filter(({ survey }) => !survey.isActive);
+  return voters.length < quorum.members.length && stopped.length < quorum.members.length / 2;
 }
 
 const refuse = (message: string, hint: string): Quorum => ({ kind: "refused", message, hint });

@@ -16,7 +16,7 @@ import { dataDirectory, releases } from "./member-files.ts";
 import { expectUnusedAddresses, keepRescuedPeers } from "./mesh/mesh.ts";
 import { sshKeysOf } from "./plan.ts";
 import { forEachMachine, type Run, waitFor, withoutFailed } from "./run.ts";
-import { controlService, forgetMemberKeys, runStep } from "./run-steps.ts";
+import { controlService, forgetMemberKeys, setDataAside } from "./run-steps.ts";
 import type { Site } from "./survey.ts";
 
 /** In the state directory, from the operator's consent to the end of the rescue. Any run of bootstrap continues from it. */
@@ -86,15 +86,7 @@ export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Bac
 }
 
 async function setLogAside({ report }: Run, { connection, machine }: Site, former: string): Promise<void> {
-  const aside = `${dataDirectory}.rescued-${former.slice(0, 8)}`;
-  await controlService(connection, "stop");
-
-  await runStep(
-    connection,
-    shellScript("bootstrap/scripts/set-data-aside.sh", { DATA_DIRECTORY: dataDirectory }),
-    [aside],
-  );
-
+  const aside = await setDataAside(connection, `rescued-${former.slice(0, 8)}`);
   report.changed(machine.name, `move the old cluster's log to ${aside}`);
 }
 
@@ -235,7 +227,9 @@ export async function readNewestState(survivors: readonly Site[]): Promise<Backu
     return decodeBackup(stdout, machine.name);
   };
 
-  return (await Promise.all(survivors.map(read))).reduce((a, b) =>
+  // A stale log may be the longer one, but the cluster has abandoned its end.
+  const current = survivors.filter(({ survey }) => !survey.hasStaleLog);
+  return (await Promise.all((current.length > 0 ? current : survivors).map(read))).reduce((a, b) =>
     (b.term - a.term || b.index - a.index) > 0 ? b : a,
   );
 }

@@ -12,6 +12,7 @@ import {
   type AuthorizedKey,
   authorize,
   configuration,
+  dataDirectory,
   findPrefix,
   ownNodeIn,
   releases,
@@ -128,6 +129,16 @@ export async function controlService(connection: Connection, verb: ServiceVerb):
       cause,
     });
   }
+}
+
+/** Stops flotillad, and moves the contents of its data directory to one with this suffix. Returns its path. */
+export async function setDataAside(connection: Connection, suffix: string): Promise<string> {
+  const target = `${dataDirectory}.${suffix}`;
+  const script = shellScript("bootstrap/scripts/set-data-aside.sh", { DATA_DIRECTORY: dataDirectory });
+
+  await controlService(connection, "stop");
+  await runStep(connection, script, [target]);
+  return target;
 }
 
 /** Runs a command of flotillad on a member, with the member's configuration. Returns its output. */

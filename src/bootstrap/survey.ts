@@ -32,6 +32,9 @@ export type Survey = Readonly<ReturnType<typeof parseSurvey>>;
 export const isBlank = ({ identity, hashes }: Pick<Survey, "identity" | "hashes">): boolean =>
   identity === undefined && !hashes.has(memberCertificateFile);
 
+/** A shell condition. An identity without a log remains if `setDataAside` is interrupted. */
+export const staleLogTest = `(cd ${dataDirectory} && [ -e identity.json ] && { [ ! -e log ] || grep -qFf stale-log identity.json; }) 2>/dev/null`;
+
 /**
  * Lists what earlier runs of bootstrap left on a machine. It runs as root, and changes nothing. Each line is "KEY VALUE". A line is
  * missing if the thing does not exist.
@@ -42,6 +45,7 @@ const surveyScript =
     FIND_PREFIX: findPrefix,
     OWN_NODE: ownNodeIn("$prefix"),
     DATA_DIRECTORY: dataDirectory,
+    HAS_STALE_LOG: staleLogTest,
     RELEASES: releases,
     SSH_KEY_FILE: sshKeyFile,
     UNIT_FILE: unitFile,
@@ -114,6 +118,8 @@ export function parseSurvey(
     identity: parseIdentity(facts.get("identity"), at),
     /** Length of the member's log. A member with an empty log has never voted. */
     logBytes: Number(facts.get("log-bytes") ?? 0),
+    /** The member must join again under a new ID (raft.md, rule 15). */
+    hasStaleLog: facts.has("stale-log"),
     /** The release that flotillad starts with. */
     release: facts.get("release"),
     /** A file of that release, or a command, is missing or changed. Earlier releases have another hash, and always look so. */

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formerMembers } from "../../src/bootstrap/former-members.ts";
+import type { MemberView } from "../../src/api/contract/member.ts";
+import { formerMembers, hasFormerIdentity } from "../../src/bootstrap/former-members.ts";
 import type { Site } from "../../src/bootstrap/survey.ts";
 
 const cluster = "c1";
@@ -25,6 +26,28 @@ test("a flotillad that is no member any more is retired where only units are to 
     { cluster: "c2", id: "w2.2" },
   ];
   for (const identity of others) assert.not(isRetired(site(false, { identity, isActive: true })));
+});
+
+test("a disk from before a rejoin is told from that of a member that was removed or replaced elsewhere", () => {
+  const restored = {
+    machine: { name: "m1", address: "192.0.2.11" },
+    survey: { identity: { cluster, id: "m1.1" }, logBytes: 9 },
+  } as Site;
+
+  const isFormer = (more: Partial<MemberView>): boolean =>
+    hasFormerIdentity(restored, {
+      members: [{ id: "m1.2", address: "192.0.2.11:7400", status: "down", ...more } as MemberView],
+    });
+
+  assert.ok(isFormer({}));
+  for (const more of [
+    { id: "m1.1" },
+    { id: "m2.2" },
+    { address: "192.0.2.12:7400" },
+    { status: "up" },
+  ] as const) {
+    assert.not(isFormer(more), JSON.stringify(more));
+  }
 });
 
 test.run();

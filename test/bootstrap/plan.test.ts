@@ -169,6 +169,24 @@ test("members that changed are restarted, stopped ones started", () => {
   ]);
 });
 
+test("a member with a stale log is not started, and rejoins before others restart", () => {
+  const members = [
+    member("m1", { ...has("m1"), isActive: true }, true),
+    member("m2", { ...has("m2"), hasStaleLog: true }, true),
+  ];
+
+  assert.equal(assemble({ kind: "exists", members: ["m1", "m2"] }, members, [view("m1.1"), view("m2.1")]), [
+    "m2: join as a new member, replacing m2.1, whose log no longer matches the cluster's",
+    "m1: restart flotillad",
+  ]);
+});
+
+test("a member that runs but is down is restarted first", () => {
+  const members = ["m1", "m2"].map((name) => member(name, { ...has(name), isActive: true }, true));
+  const known: MemberView[] = [view("m1.1"), { ...view("m2.1"), status: "down" }];
+  assert.is(assemble({ kind: "exists", members: ["m1", "m2"] }, members, known)[0], "m2: restart flotillad");
+});
+
 test("of the members that are restarted, the leader is the last", () => {
   const members = ["m1", "m2", "m3"].map((name) => member(name, { ...has(name), isActive: true }, true));
   const known = [{ ...view("m1.1"), role: "leader" }, view("m2.1"), view("m3.1")];

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { planQuorum, type SeenMember } from "../../src/bootstrap/plan.ts";
+import { canAssemble, planQuorum, type SeenMember } from "../../src/bootstrap/plan.ts";
 import type { Founding } from "../../src/bootstrap/state-dir.ts";
 
 const blank = (name: string): SeenMember => ({ name, survey: { identity: undefined, logBytes: 0 } });
@@ -92,6 +92,23 @@ test("nothing is ever founded beside data, a silent member, or a cluster that wa
       },
     ),
   );
+});
+
+test("after failed steps the run ends, unless the other members can find a leader", () => {
+  const exists = { kind: "exists", members: ["m1", "m2", "m3"] } as const;
+  const failed = (isActive: boolean, ...names: string[]) =>
+    names.map((name) => ({ name, survey: { isActive } }));
+
+  assert.ok(canAssemble(exists, failed(true, "m1", "m2")));
+  assert.ok(canAssemble(exists, failed(false, "m1", "m4")));
+  assert.not(canAssemble(exists, failed(true, "m1", "m2", "m3")));
+  assert.not(canAssemble(exists, failed(false, "m1", "m2")));
+  assert.ok(canAssemble({ kind: "found", on: "m1" }, []));
+  assert.not(canAssemble({ kind: "found", on: "m1" }, failed(false, "m2")));
+});
+
+test("members that could not be inspected are no reason to give up the state directory", () => {
+  assert.not.match(JSON.stringify(planQuorum("C", "done", [], ["m1"])), "state directory");
 });
 
 test.run();
