@@ -98,6 +98,7 @@ export const introducedIn = {
   "pulled-in-stops": 17,
   "plain-enrolment": 17,
   "public-addresses": 17,
+  "restored-disks": 17,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
