@@ -5,6 +5,7 @@
 import type { Client } from "../../api/client/client.ts";
 import type { SubmitAnswer, SubmitRequest, UnitView } from "../../api/contract/unit.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
+import { checkReplacedOrigin } from "../../features/containers/decisions/names.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
@@ -71,6 +72,9 @@ async function resolve(
       : isOpen
         ? await fromTemplate(argument, known, isReplacing)
         : undefined;
+
+  const message = isReplacing && local && checkReplacedOrigin(local.unit, own);
+  if (message) tell(describeWarning({ at: null, message }));
 
   const earlier = !isOpen && local && (await readAsEarlier(argument, local, own));
   if (own && earlier) {

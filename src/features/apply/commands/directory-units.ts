@@ -21,6 +21,7 @@ import { isGlob } from "../../../cli/units/selection.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { checkReplacedOrigin, refuseSharedNames } from "../../containers/decisions/names.ts";
 import { isQuadlet } from "../../containers/options.ts";
 import { instancesOf } from "../../datasets/options/replica-set.ts";
 import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
@@ -114,6 +115,11 @@ export async function readUnits(
   };
 
   const applied = withoutNeedlessFallback(all, known, warnings);
+  for (const { unit } of applied) {
+    const message = checkReplacedOrigin(unit, units.get(unit.name));
+    if (message) warnings.push({ at: null, message });
+  }
+
   return { units: isRerendering ? applied : applied.map(keep), outdated, warnings };
 }
 
@@ -227,6 +233,8 @@ async function generate(
   warnings: Warning[],
 ): Promise<UnitArgument[]> {
   if (quadlets.length === 0) return [];
+
+  refuseSharedNames(quadlets.map(({ name }) => name));
 
   // Refuses drop-ins from outside the directory before the generator receives them.
   for (const { path } of quadlets) await readDropIns(`${path}.d`, tree.read);

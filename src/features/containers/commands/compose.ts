@@ -7,12 +7,11 @@ import { join } from "node:path";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { onExit } from "../../../cli/exit.ts";
 import type { Session } from "../../../cli/session.ts";
-import { FlotillaError } from "../../../util/error.ts";
 import { expectDistinctFiles } from "../../../util/file-identity.ts";
 import { judgeChange } from "../decisions/compose/changes.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
-import { projectOf } from "../options/compose.ts";
+import { refuseForeignUnits } from "../decisions/names.ts";
 import { findKeysInContext, findKeysInOtherContexts } from "./cluster-keys.ts";
 import { buildImages } from "./compose-build.ts";
 import { listArchives, refuseFindings, writeArchive } from "./compose-files.ts";
@@ -52,7 +51,7 @@ export async function stageProject(
   };
 
   const findings = judge(conversion);
-  refuseForeignUnits(conversion, known);
+  refuseForeignUnits(conversion.name, conversion.units, known);
 
   const staged = mkdtempSync(join(tmpdir(), "flotilla-compose-"));
   onExit(() => rmSync(staged, { recursive: true, force: true }));
@@ -80,18 +79,4 @@ export async function stageProject(
   };
 
   return write(conversion, findings);
-}
-
-/** The service `web-db` of the project `shop` has the same unit as the service `db` of `shop-web`. */
-function refuseForeignUnits({ name, units }: Conversion, known: readonly UnitView[]): void {
-  const taken = known.find((unit) => units.includes(unit.name) && (projectOf(unit) ?? name) !== name);
-  if (!taken) return;
-
-  throw new FlotillaError(
-    "compose-invalid",
-    `${taken.name} belongs to the Compose project ${projectOf(taken)}`,
-    {
-      hint: "nothing was changed; rename the service, or give the project another name",
-    },
-  );
 }

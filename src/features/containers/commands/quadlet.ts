@@ -9,6 +9,7 @@ import { readDropIns, readText } from "../../../cli/units/local-unit.ts";
 import { describeWarning, type Warning } from "../../../cli/units/resolve.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { plainText } from "../../../util/text-file.ts";
+import { refuseSharedNames } from "../decisions/names.ts";
 import { isQuadlet, type QuadletFile, quadletsNamedIn } from "../options.ts";
 
 /**
@@ -30,7 +31,8 @@ export async function generateQuadletArguments(
     if (!found.has(name)) throw missing(name, path);
   }
 
-  refusePods(files);
+  refuseSharedNames([...found.keys()]);
+  refuseUnsupported(files);
   for (const { name, text } of files) {
     if (/%h\b/.test(text.replaceAll("%%", ""))) {
       warn({ at: name, message: "%h expands to /root on the machines, not to your home directory" });
@@ -55,9 +57,20 @@ function missing(name: string, path: string): FlotillaError {
   return new FlotillaError("file-missing", `file ${path} does not exist`, hint);
 }
 
-/** Refuses pods. The pod starts its containers outside their services, so no lease could end them for certain. */
-function refusePods(files: readonly QuadletFile[]): void {
+/** Refuses builds and pods. A pod starts its containers outside their services, so no lease could end them for certain. */
+function refuseUnsupported(files: readonly QuadletFile[]): void {
   for (const { name, text } of files) {
+    const [, build] = /^\s*Image\s*=\s*([^\s/:]+\.build)\s*$/m.exec(text) ?? [];
+    if (build !== undefined) {
+      throw new FlotillaError(
+        "quadlet-invalid",
+        `${name} uses ${build}, but .build files are not supported`,
+        {
+          hint: "run podman build -t NAME on this host, and write Image=localhost/NAME",
+        },
+      );
+    }
+
     const [, pod] = /^\s*Pod\s*=\s*(\S+)/m.exec(text) ?? [];
     if (pod === undefined) continue;
 

@@ -157,6 +157,28 @@ test("a unit of another project is not replaced", async ({ write, run }) => {
   assert.match(await run(1, "apply shop-web"), "shop-web.service belongs to the Compose project shop");
 });
 
+for (const name of ["shop.service", "shop-web.service", "shop-default-network.service"]) {
+  test(`a project does not replace the plain unit ${name}`, async ({ write, run, units }) => {
+    write({ [`plain/${name}`]: service, "shop/compose.yaml": project() });
+    await run(0, "apply plain");
+    await run(0, "render shop/compose.yaml -o rendered");
+
+    assert.match(await run(1, "apply shop"), /already called.*name: NAME/s);
+    assert.match(await run(1, "apply rendered"), "already called");
+    assert.equal(
+      [...units.values()].map(({ text }) => text),
+      [service],
+    );
+
+    await run(0, `destroy ${name}`);
+    await run(0, "apply shop");
+    assert.match(
+      await run(7, "apply plain --dry-run"),
+      `Warning: ${name} belongs to the Compose project shop`,
+    );
+  });
+}
+
 test("render writes what apply uses, with replicas, and secrets only for their owner", async ({
   write,
   run,
