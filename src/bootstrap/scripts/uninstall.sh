@@ -169,7 +169,7 @@ remove_program() {
     [ ! -e $prefix/libexec/flotilla ] || rm -r $prefix/libexec/flotilla
   done
   [ "$(readlink @FLEET_SOCKET@)" != @LOCAL_SOCKET@ ] || rm @FLEET_SOCKET@
-  rm -rf @RELEASES@ @UNIT_FILE@ @CONFIGURATION@/{flotillad.toml,ca.crt,member.*,ssh_key*,given-up,private-network} /etc/needrestart/conf.d/flotilla.conf /var/lib/flotilla-reboot-note
+  rm -rf @RELEASES@ @UNIT_FILE@ @CONFIGURATION@/{flotillad.toml,ca.crt,member.*,ssh_key*,given-up,private-network} /etc/needrestart/conf.d/flotilla.conf /var/lib/flotilla-reboot-note /var/lib/flotilla-networks
   [ ! -d @CONFIGURATION@ ] || rmdir --ignore-fail-on-non-empty @CONFIGURATION@
   [ ! -e @DATA_DIRECTORY@ ] || mv -T @DATA_DIRECTORY@ "@DATA_DIRECTORY@.uninstalled-$(date +%Y%m%d%H%M%S)"
 }

@@ -12,6 +12,7 @@ export const containers: Feature = {
   decisions: () => import("./decisions/hooks.ts"),
   scripts: () => import("./scripts.ts"),
   controller: () => import("./controller.ts"),
+  requests: () => import("./requests/hooks.ts"),
   routes: () => import("./routes.ts"),
   commands: [
     { extends: "data", examples: ["import shop --from m1"], load: () => import("./commands/data.ts") },

@@ -12,6 +12,7 @@ import { withPodmanFlags, withQuadletKeys } from "./decisions/podman-flags.ts";
 import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
 import { withAddedSteps } from "./scripts/added-steps.ts";
 import { bridgeAdmission } from "./scripts/bridges.ts";
+import { changedNetworkRemoval } from "./scripts/changed-network.ts";
 import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
 import { withPinnedMounts } from "./scripts/pinned-mounts.ts";
@@ -124,9 +125,22 @@ async function readPlatform(connection: Connection): Promise<string | undefined>
   return /^linux\/\w+$/m.exec(stdout)?.[0];
 }
 
+/** Null if the machine lacks the volume, and undefined if Podman fails. An ordinary volume has an empty device. */
+async function readVolumeDevice(connection: Connection, name: string): Promise<string | null | undefined> {
+  const text = shellScript("features/containers/scripts/volume-device.sh");
+  const { exitCode, stdout } = await runScript(connection, {
+    shell: "sh",
+    text,
+    args: [name],
+    limitMs: LIMIT_MS,
+  });
+  return exitCode === 0 ? (/^device=(.*)/m.exec(stdout)?.[1] ?? null) : undefined;
+}
+
 const operations = (bind: BindOperation) => ({
   maintainFirewall: bind(maintainFirewall, 1),
   readPlatform: bind(readPlatform, 1),
+  readVolumeDevice: bind(readVolumeDevice, 1),
 });
 
 declare module "../../core/machine/link.ts" {
@@ -138,9 +152,13 @@ export const hooks: ScriptHooks = {
   bundleInstaller: imageInstaller,
   extendUnit: (view, stored, machine) => {
     const supplied = withSuppliedScript(stored, view.catalog.get(stored.name)?.flotilla.image);
-    const steps = [staleNetworkRemoval, bridgeAdmission, pruneRecovery, startingPortRefusal].map((of) =>
-      of(view, stored, machine),
-    );
+    const steps = [
+      staleNetworkRemoval,
+      changedNetworkRemoval,
+      bridgeAdmission,
+      pruneRecovery,
+      startingPortRefusal,
+    ].map((of) => of(view, stored, machine));
     return { record: steps.reduce(withAddedSteps, withPinnedMounts(view, supplied)) };
   },
 };

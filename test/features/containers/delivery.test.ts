@@ -5,7 +5,7 @@ import { createArtifacts } from "../../../src/features/artifacts/controller/hook
 import { useOf } from "../../../src/features/artifacts/decisions/delivery.ts";
 import { deliverArtifacts } from "../../../src/features/artifacts/requests.ts";
 import { withPin } from "../../../src/features/containers/decisions/pin.ts";
-import { resolveImage } from "../../../src/features/containers/requests.ts";
+import { resolveImage } from "../../../src/features/containers/requests/image.ts";
 import { judgeStart, questionsFor, startCheckOf } from "../../../src/features/readiness/decisions/start.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 import { leading } from "../../core/leader/leading.ts";

@@ -7,7 +7,7 @@ import { submitRequest } from "../../../api/contract/unit.ts";
 import { machineRefOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { proposeRequest } from "../../../core/leader/requests/requests.ts";
-import { resolveImage } from "../requests.ts";
+import { resolveImage } from "../requests/image.ts";
 import { pullPolicies } from "../state.ts";
 
 const image = z.strictObject({

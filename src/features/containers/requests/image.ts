@@ -1,17 +1,17 @@
 // To pin an image from a registry, the leader has one machine pull it, and puts the result into that machine's store of
-// artifacts. The other machines then get exactly that image from there. commands/image.ts is the client's side.
+// artifacts. The other machines then get exactly that image from there. ../commands/image.ts is the client's side.
 
-import type { Leader } from "../../core/leader/leader.ts";
-import { type GivenUnit, readGiven } from "../../core/leader/requests/given-unit.ts";
-import type { Unit } from "../../core/unit/unit.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
-import { isEligible, isInstalled } from "../artifacts/decisions/delivery.ts";
-import { filesOf, isUnfitMachine } from "../artifacts/options.ts";
-import { refusalOf } from "../artifacts/requests.ts";
-import { qualify } from "./decisions/compose/images.ts";
-import { credentialsOf, wantedImageOf } from "./decisions/pin.ts";
-import { bundleOf, type Image, type PinnedImage } from "./options.ts";
-import { imageInstaller, type PullFailure, pullImage, saveImage } from "./scripts/image.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { type GivenUnit, readGiven } from "../../../core/leader/requests/given-unit.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { isEligible, isInstalled } from "../../artifacts/decisions/delivery.ts";
+import { filesOf, isUnfitMachine } from "../../artifacts/options.ts";
+import { refusalOf } from "../../artifacts/requests.ts";
+import { qualify } from "../decisions/compose/images.ts";
+import { credentialsOf, wantedImageOf } from "../decisions/pin.ts";
+import { bundleOf, type Image, type PinnedImage } from "../options.ts";
+import { imageInstaller, type PullFailure, pullImage, saveImage } from "../scripts/image.ts";
 
 interface Resolution {
   readonly machine: string;
