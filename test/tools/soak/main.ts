@@ -27,7 +27,11 @@ const program = new Command("just soak")
   .option("--seed <s>", "seed of the first walk (default: random)", positive)
   .option("--walk <n>", `number of steps on the same machines (default: ${WALK_STEPS})`, positive)
   .addOption(new Option("--setup <name...>", "use only these set-ups").choices(namesOf(setups)))
-  .addOption(new Option("--play <step...>", "play these steps in this order").choices(namesOf(steps)))
+  .addOption(
+    new Option("--play <step...>", "play these steps in this order, repeatedly with --walk").choices(
+      namesOf(steps),
+    ),
+  )
   .option("--package <file>", "test this result of npm pack instead of the checkout", (file) => resolve(file))
   .addOption(
     new Option("--postgresql <version>", "use the Debian release that has this version").choices(

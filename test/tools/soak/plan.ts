@@ -27,6 +27,7 @@ import { offlineRepair } from "./steps/repairs.ts";
 import { replication } from "./steps/replication.ts";
 import { wantedUnit } from "./steps/requests.ts";
 import { rescue } from "./steps/rescue.ts";
+import { secondOperator } from "./steps/second-operator.ts";
 import { siteReleases } from "./steps/sites.ts";
 import { slowness } from "./steps/slowness.ts";
 import type { Step } from "./steps/step.ts";
@@ -59,6 +60,7 @@ const operation = [
   ...misjudgements,
   offlineRepair,
   wantedUnit,
+  secondOperator,
 ];
 
 export const steps = [...operation, ...administration, ...siteReleases];
@@ -79,12 +81,12 @@ const draw = <T>(choice: Choice, items: readonly T[], weightOf: (item: T) => num
 const setupWeight = ({ data, storage }: Setup) =>
   data === "copied" ? 6 : storage === "gluster" || storage === "drbd" ? 1 : 3;
 
-/** `given` replaces the random steps. */
+/** `given` replaces the random steps, and repeats until the walk has its length. */
 export function planWalk(
   seed: number,
   setups: readonly Setup[],
   given?: readonly Step[],
-  length = WALK_STEPS,
+  length = given?.length ?? WALK_STEPS,
 ): Plan {
   const choice = createChoice(createRandom(seed));
   const setup = draw(choice, setups, setupWeight);
@@ -92,11 +94,11 @@ export function planWalk(
   const special = setup.hasShop ? siteReleases : isReplicated(setup) ? administration : undefined;
   let previous: Step | undefined;
 
-  const turns = Array.from({ length: given?.length ?? length }, (_, index) => {
+  const turns = Array.from({ length }, (_, index) => {
     // A defect stays hidden until a failover needs the machine.
     const isProbing = previous !== undefined && defects.includes(previous) && choice.isTrue(0.7);
     const kinds = isProbing ? outages : special && choice.isTrue(0.55) ? special : fitting;
-    previous = given?.[index] ?? draw(choice, kinds, ({ weight = 1 }) => weight);
+    previous = given?.[index % given.length] ?? draw(choice, kinds, ({ weight = 1 }) => weight);
     return { step: previous, seed: Math.floor(choice.between(0, 2 ** 32)) };
   });
 

@@ -80,7 +80,7 @@ export async function walk({ setup, turns }: Plan, tally: Tally, options: WalkOp
       for (const neighbour of site.neighbours) neighbour.mayLose = hadDefect || !isPlanned(step.name);
       await next?.step.prepare?.(next.turn);
       await step.run(turn);
-      await judge(site, step.expectation?.(setup));
+      if (!step.isSelfContained || next?.step !== step) await judge(site, step.expectation?.(setup));
 
       if (!isPlanned(step.name) || hadDefect || site.operator.failures() > failures) {
         site.alerts.excuse(began, Date.now());

@@ -69,8 +69,7 @@ export const releases: readonly Step[] = [
     },
   },
   {
-    name: "second-operator",
-    weight: 2,
+    name: "two-applies",
     run: async ({ site, choice, serial }) => {
       const { operator } = site;
       const [copy, otherVersion] = [`colleague-${serial}`, serial + 1_000_000];

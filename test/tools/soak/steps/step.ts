@@ -17,6 +17,8 @@ export interface Step {
   readonly fits?: (setup: Setup) => boolean;
   /** The loss that the judge accepts after the step; none by default. */
   readonly expectation?: (setup: Setup) => Expectation;
+  /** It has its own units, and judges them. If it repeats, the other services are judged only after the last time. */
+  readonly isSelfContained?: true;
   /** Runs before the previous step, so that time passes until `run` without a wait. */
   readonly prepare?: (turn: Turn) => Promise<unknown>;
   /** Ends with good definitions submitted and all machines reachable, so that every service must answer. */
