@@ -230,9 +230,15 @@ export const fileView = z.strictObject({
   text: z.string().optional().describe("absent for a secret"),
 });
 
+export const filesVersion = z
+  .int()
+  .optional()
+  .describe("changes with the unit's drop-ins, files and secrets; absent if it has none");
+
 export const unitView = z.strictObject({
   name: z.string(),
   hash: z.string().describe("the SHA-1 hash, as computed by fleet; empty for a destroyed unit"),
+  filesVersion,
   description: z.string(),
   compose: z
     .strictObject({ project: z.string(), service: z.string().optional() })
@@ -422,6 +428,7 @@ export const submitAnswer = z.strictObject({
     z.strictObject({
       name: z.string(),
       outcome: submitOutcome,
+      filesVersion,
       warnings: z
         .array(
           z.strictObject({

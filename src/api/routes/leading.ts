@@ -2,7 +2,7 @@
 // and compute long plans in time slices, so that leases are still renewed.
 
 import { givenName } from "../../core/cluster/machine-names.ts";
-import type { Enrolment } from "../../core/cluster/state.ts";
+import type { Enrolment, MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Requests } from "../../core/leader/requests/requests.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
@@ -60,6 +60,22 @@ export const machineRefOf = (
   const machine = leader.view.state.machines.get(id);
   return machine ? refer(machine) : { id, address: "" };
 };
+
+/** The machines where a destroyed unit is still stopping without a placement. Nobody waits for unreachable ones. */
+export function remainingCopies({ view: { state }, controllers }: Leader, unit: string): MachineRecord[] {
+  if (state.units.has(unit)) return [];
+
+  const home = state.placements.get(unit)?.machine;
+  return [...state.machines.values()].filter(
+    ({ id }) => id !== home && state.loose.get(id)?.includes(unit) && controllers.get(id)?.units?.has(unit),
+  );
+}
+
+/** Whether the unit exists, or was destroyed and is still stopping. */
+export function isKnownUnit(leader: Leader, unit: string): boolean {
+  const { units, placements } = leader.view.state;
+  return units.has(unit) || placements.has(unit) || remainingCopies(leader, unit).length > 0;
+}
 
 /** The time slice after which a plan yields to other work, such as lease renewals. */
 const TURN_MS = 5;

@@ -121,7 +121,11 @@ export const unitRoutes = [
       };
 
       const fileWarnings = verifyGiven(leading.leader, body.units);
-      const units = await leading.requests.submit(body.units, how, key);
+      const units = (await leading.requests.submit(body.units, how, key)).map((unit) => ({
+        ...unit,
+        filesVersion: leading.leader.view.state.units.get(unit.name)?.filesVersion,
+      }));
+
       return { ...revisionOf(leading), units: withFileWarnings(units, await fileWarnings) };
     },
   }),

@@ -44,7 +44,7 @@ import { hasRestorePoint } from "../../features/rollouts/state/restore-points.ts
 import { awaitedVolume } from "../../features/sync-volumes/controller/volumes.ts";
 import { storageConstraint } from "../../features/volumes/decisions.ts";
 import type { Observed, Reason, UnitView } from "../contract/unit.ts";
-import { refer } from "../routes/leading.ts";
+import { refer, remainingCopies } from "../routes/leading.ts";
 import { endpointsOf } from "./endpoints.ts";
 
 type Traits = Pick<
@@ -221,14 +221,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
   const { state } = leader.view;
   const record = state.units.get(name);
   const placement = state.placements.get(name);
-
-  // Copies on unreachable machines are not shown: they are stopped later, and nobody waits for that.
-  const hasCopy = ({ id }: MachineRecord) =>
-    id !== placement?.machine &&
-    state.loose.get(id)?.includes(name) &&
-    leader.controllers.get(id)?.units?.has(name);
-
-  const copies = record ? [] : [...state.machines.values()].filter(hasCopy);
+  const copies = remainingCopies(leader, name);
   if (!record && !placement && copies.length === 0) return undefined;
 
   const home = state.machines.get(placement?.machine ?? "");
@@ -269,6 +262,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     downSince: dateOf(state.downSince.get(name) ?? null) ?? undefined,
     lostWrites: viewLostWrites(state, name, leader.clock.wall()),
     slowSnapshots: cost && { ...cost, remedy: remedyFor(leader, name) },
+    filesVersion: record?.filesVersion,
     trial: record?.trial ? (true as const) : undefined,
     isRollbackUnfinished: record?.unfinishedRollback === undefined ? undefined : (true as const),
     undone: record?.undone && {
