@@ -27,6 +27,8 @@ test("a recent handshake is no session if nothing arrives from the peer any more
     UNIT: "flotilla-mesh.service",
     UNIT_FILE: `${directory}/flotilla-mesh.service`,
     CONFIGURATION: directory,
+    PEER_PRIORITY: 1,
+    BLOCK_PRIORITY: 2,
   });
 
   const silent = execFileSync("sh", ["-c", script, "mesh", "await", "0", "live", "blocked", "expired"], {

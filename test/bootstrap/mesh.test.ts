@@ -7,14 +7,18 @@ import { parseDescription } from "../../src/bootstrap/init/description.ts";
 import { draftMachines, formatClusterFile } from "../../src/bootstrap/init/draft.ts";
 import { withMeshRejections } from "../../src/bootstrap/init/inspect.ts";
 import { chooseMesh, explainMesh } from "../../src/bootstrap/init/mesh.ts";
-import { formatConfig, meshUnitText, type Peer, parseConfig } from "../../src/bootstrap/mesh/files.ts";
+import { adviseOnFirewalls } from "../../src/bootstrap/mesh/checks.ts";
+import { formatConfig, formatFiles, type Peer, parseConfig } from "../../src/bootstrap/mesh/files.ts";
 import { type MeshSurvey, parseMeshSurvey } from "../../src/bootstrap/mesh/machine.ts";
 import { rotateKeys } from "../../src/bootstrap/mesh/mesh.ts";
 import {
   describeChange,
   type Enrolled,
+  formerSources,
   isConnected,
   judgeCandidate,
+  judgeCopy,
+  judgeFilter,
   judgeOverlap,
   judgeReuse,
   judgeSnapshot,
@@ -161,8 +165,10 @@ const peer = (n: number, publicKey = `key${n}`): Peer => ({
 /** Machine `n`, up to date with these peers. */
 function nodeOf(n: number, peers: readonly Peer[], changes: Partial<MeshSurvey> = {}): MeshNode {
   const prefixed = (key: string, text: string) => text.replace(/.*\n/g, `${key} $&`);
+  const { config, unit } = formatFiles(file, peer(n), peers, true);
   const survey = [
-    prefixed("config", formatConfig(file, peer(n).address, peers)) + prefixed("unit", meshUnitText),
+    prefixed("config", config) + prefixed("unit", unit),
+    ...["xfrm available", "blocks 0.0.0.0/0", ...peers.map(({ endpoint }) => `admits ${endpoint}`)],
     ...[able, `saved-key key${n}`, "boot enabled", `public-key key${n}`, "listen-port 7400"],
     ...peers.map(({ publicKey, address }) => `allowed-ips ${publicKey}\t${address}/32`),
   ];
@@ -201,9 +207,12 @@ test("an interface that does not follow its files is a change", () => {
     peers,
   });
   assert.is(describeChange(file, nodeOf(1, peers), peers), undefined);
+  assert.match(describeChange(file, nodeOf(1, peers, { running: undefined }), peers), "start flotilla-mesh");
 
   for (const changes of [
-    { running: undefined },
+    { filter: { isBlocking: false, admitted: ["2001:db8::2/128"] } },
+    { filter: { isBlocking: true, admitted: [] } },
+    { filter: { isBlocking: true, admitted: ["2001:db8::2/128", "2001:db8::3/128"] } },
     { running: { ...running, publicKey: "former" } },
     { running: { ...running, peers: [] } },
     { isEnabled: false },
@@ -211,6 +220,56 @@ test("an interface that does not follow its files is a change", () => {
   ]) {
     assert.is(describeChange(file, nodeOf(1, peers, changes), peers), "bring the mesh up to date");
   }
+});
+
+test("the filter is not added where it would cut a link that works", () => {
+  const judge = (source: string, endpoint = "192.0.2.2") => {
+    const { sources } = parseMeshSurvey(`endpoints key2\t${source}`);
+    return judgeFilter(file, nodeOf(1, [{ ...peer(2), endpoint }], { sources }))?.message ?? "added";
+  };
+
+  assert.is(judge("192.0.2.2:7400"), "added");
+  assert.is(judge("[2001:db8::2]:7400", "2001:db8:0::2"), "added");
+  assert.match(judge("192.0.2.9:7400"), "m2 sends from 192.0.2.9:7400");
+  assert.match(judge("192.0.2.2:1024"), "m2 sends from 192.0.2.2:1024");
+  assert.match(judgeFilter(file, nodeOf(1, [], { filter: undefined })).hint, "xfrm_user");
+});
+
+test("a machine that has inherited the public address of a former peer does not block itself", () => {
+  const heir = { ...nodeOf(1, [peer(2), peer(3)]), endpoint: "192.0.2.3" };
+  assert.not.match(formatFiles(file, heir, [peer(2), peer(3)], true).unit, "192.0.2.3");
+  assert.equal(formerSources(heir, [peer(2), peer(3)]), ["192.0.2.3"]);
+});
+
+test("a copy cannot be listed while its original runs", () => {
+  const judge = (endpoint: string, status: string, bootId: string) => {
+    const listed = { ...nodeOf(2, []), endpoint, facts: { machineId: "m2", bootId } };
+    return judgeCopy(listed, [nodeOf(1, [peer(2)])], { machines: [{ id: "m2", status, bootId: "first" }] });
+  };
+
+  assert.match(judge("192.0.2.9", "ready", "second").message, "still runs at 192.0.2.2");
+  assert.not(judge("192.0.2.9", "suspect", "second"), "moved");
+  assert.not(judge("192.0.2.9", "ready", "first"), "a second address");
+  assert.not(judge("192.0.2.2", "ready", "second"), "just rebooted");
+});
+
+test("a firewall that is enabled later gets the rules for the interface and for the tunnels", () => {
+  const run = runOf();
+  const sites = ["firewall ufw", "firewall ufw\nmesh-rule", ""].map((output, index) => ({
+    ...nodeOf(index + 1, []),
+    machine: file.machines[index],
+    firewall: parseFirewall(output),
+  }));
+
+  adviseOnFirewalls(run, sites);
+  assert.equal(
+    run.report.warnings.flatMap(({ commands }) => commands),
+    [
+      "ufw prepend allow in on flmesh",
+      "ufw prepend allow proto udp from 192.0.2.2 to any port 7400",
+      "ufw prepend allow proto udp from 192.0.2.3 to any port 7400",
+    ],
+  );
 });
 
 test("a dry run tests no connections of a machine that the others do not admit yet", () => {

@@ -4,7 +4,7 @@
 import { runScript } from "../../core/machine/script.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
-import { commandsToTrust, type Firewall, howToRun } from "../firewall.ts";
+import { commandsToAllow, commandsToTrust, type Firewall, howToRun } from "../firewall.ts";
 import { type Blocked, IN_USE, judgeBlocked, listenOn, orWarn } from "../network.ts";
 import { forEachMachine, type Run } from "../run.ts";
 import { runStep } from "../run-steps.ts";
@@ -65,13 +65,16 @@ function reportBlocked(
   }
 }
 
-/** Names the rule for the mesh's interface before that exists, so that one visit to the firewall is enough. */
-export function adviseOnInterface({ report }: Run, { machine, firewall, mesh }: MeshSite): void {
-  if (mesh.configText === "" && firewall.kind !== undefined && !firewall.hasMeshRule) {
-    report.warn(machine.name, {
+/** No test finds these rules missing: the services' ports are unknown, and a session outlives the start of a firewall. */
+export function adviseOnFirewalls(run: Run, sites: readonly MeshSite[]): void {
+  for (const to of sites.filter(({ firewall }) => firewall.kind !== undefined && !firewall.hasMeshRule)) {
+    const { machine, firewall } = to;
+    const tunnels = sites.filter((from) => from !== to).map((from) => blockedPath(run, from, to, "no rule"));
+
+    run.report.warn(machine.name, {
       message: `${firewall.kind} has no rule for the mesh's interface ${MESH_INTERFACE}`,
-      hint: `to admit the cluster's traffic, ${howToRun(firewall)}`,
-      commands: commandsToTrust(firewall, MESH_INTERFACE),
+      hint: `to admit the traffic of the cluster and its services, ${howToRun(firewall)}`,
+      commands: [...commandsToTrust(firewall, MESH_INTERFACE), ...commandsToAllow(firewall, tunnels)],
     });
   }
 }
@@ -83,7 +86,7 @@ export function adviseOnInterface({ report }: Run, { machine, firewall, mesh }: 
 export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<void> {
   const port = run.file.memberPort;
   const untested = `UDP port ${port} was not tested`;
-  const free = sites.filter(({ mesh }) => mesh.running?.port !== port);
+  const free = sites.filter(({ mesh }) => mesh.running?.port !== port && !mesh.filter?.isBlocking);
   if (free.length === 0) {
     return;
   }

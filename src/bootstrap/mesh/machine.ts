@@ -6,6 +6,7 @@ import { shellScript } from "../../util/shell-script.ts";
 import { configuration } from "../member-files.ts";
 import { runStep } from "../run-steps.ts";
 import { type Config, MESH_CONFIG_FILE, MESH_UNIT, MESH_UNIT_FILE, parseConfig } from "./files.ts";
+import { BLOCK_PRIORITY, PEER_PRIORITY } from "./filter.ts";
 import { MESH_INTERFACE } from "./subnet.ts";
 
 /** What a machine has of the mesh. */
@@ -22,6 +23,12 @@ export interface MeshSurvey {
   readonly publicKey: string | undefined;
   readonly unitText: string;
   readonly isEnabled: boolean;
+  /** The filter that is in force. Undefined if the kernel cannot have one. */
+  readonly filter: { readonly isBlocking: boolean; readonly admitted: readonly string[] } | undefined;
+  /** The filter was installed, so it must follow the peers. */
+  readonly isFiltered: boolean;
+  /** Where each peer's last packet came from, by its key: `HOST:PORT`. */
+  readonly sources: ReadonlyMap<string, string>;
   /** Undefined if the interface is not up. Each peer is `KEY ADDRESS/32`. */
   readonly running:
     | { readonly publicKey: string; readonly port: number; readonly peers: readonly string[] }
@@ -38,6 +45,9 @@ export function parseMeshSurvey(output: string): MeshSurvey {
 
   const [runningKey] = valuesOf("public-key");
   const peers = valuesOf("allowed-ips").flatMap((line) => line.replace("\t", " ") || []);
+  const sources = valuesOf("endpoints").map((line) => line.split("\t"));
+  const canFilter = valuesOf("xfrm").length > 0;
+  const isBlocking = valuesOf("blocks").length > 0;
 
   return {
     hasWireGuard: valuesOf("wireguard").length > 0,
@@ -49,6 +59,9 @@ export function parseMeshSurvey(output: string): MeshSurvey {
     publicKey: valuesOf("saved-key")[0],
     unitText: textOf("unit"),
     isEnabled: valuesOf("boot").length > 0,
+    filter: canFilter ? { isBlocking, admitted: valuesOf("admits") } : undefined,
+    isFiltered: canFilter && (isBlocking || textOf("unit").includes(" xfrm ")),
+    sources: new Map(sources.map(([key = "", source = ""]) => [key, source])),
     running: runningKey
       ? { publicKey: runningKey, port: Number(valuesOf("listen-port")[0]), peers }
       : undefined,
@@ -67,6 +80,8 @@ export async function runMeshScript(connection: Connection, verb: Verb, ...args:
     UNIT: MESH_UNIT,
     UNIT_FILE: MESH_UNIT_FILE,
     CONFIGURATION: configuration,
+    PEER_PRIORITY,
+    BLOCK_PRIORITY,
   });
 
   const text = shellScript("bootstrap/scripts/mesh-facts.sh") + script;

@@ -1,5 +1,5 @@
 // With `mesh` in cluster.toml, the machines' addresses belong to a WireGuard network between all of them. Bootstrap builds it before
-// anything else, and wg-quick keeps it up; flotillad does not know that it exists. This file has the steps. The decisions are in
+// anything else, and wg-quick keeps it up without flotillad. This file has the steps. The decisions are in
 // plan.ts, and the tests of the network in checks.ts.
 
 import { lookup } from "node:dns/promises";
@@ -17,15 +17,18 @@ import { orWarn, readFirewall } from "../network.ts";
 import { installMissing } from "../prepare.ts";
 import { forEachMachine, type Run, withoutFailed } from "../run.ts";
 import type { Site } from "../survey.ts";
-import { adviseOnInterface, checkPort, checkSessions, type MeshSite } from "./checks.ts";
-import { formatConfig, MESH_UNIT, meshUnitText, type Peer, removalCommands } from "./files.ts";
+import { adviseOnFirewalls, checkPort, checkSessions, type MeshSite } from "./checks.ts";
+import { formatFiles, MESH_UNIT, type Peer, removalCommands } from "./files.ts";
 import { runMeshScript, surveyMesh } from "./machine.ts";
 import {
   describeChange,
   type Enrolled,
+  formerSources,
   isConnected,
   isSettled,
   judgeCandidate,
+  judgeCopy,
+  judgeFilter,
   judgeOverlap,
   judgeReuse,
   judgeSetting,
@@ -93,7 +96,7 @@ export async function prepareMesh(
 
   const fit = (await forEachMachine(run, sites, (site) => admit(run, site, subnet, enrolled))).flat();
   const surveyed = fit.filter((site) => {
-    const refusal = judgeReuse(site, fit, reserved, enrolled);
+    const refusal = judgeReuse(site, fit, reserved, enrolled) ?? judgeCopy(site, fit, enrolled);
     if (refusal) {
       run.report.fail(site.machine.name, refusal);
     }
@@ -106,6 +109,7 @@ export async function prepareMesh(
     return [];
   }
 
+  adviseOnFirewalls(run, surveyed);
   await checkPort(run, surveyed);
   if (isBlocked(withoutFailed(run, surveyed))) {
     return [];
@@ -132,6 +136,10 @@ export async function prepareMesh(
   const joined = withoutFailed(run, keyed);
   const isUp = (site: MeshSite): boolean => !run.isDry || isConnected(site, joined);
   const hasSessions = await checkSessions(run, joined.filter(isUp));
+  await addFilters(
+    run,
+    joined.filter((site) => !site.mesh.isFiltered && peersIn(site).length > 0),
+  );
 
   const absent = [...new Set(joined.flatMap(peersIn).map(({ address }) => address))].filter(
     (address) => !joined.some((site) => site.address === address),
@@ -224,7 +232,6 @@ async function admit(
     publicKey: mesh.publicKey ?? "",
   };
 
-  adviseOnInterface(run, admitted);
   return [admitted];
 }
 
@@ -296,9 +303,10 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
   }
 
   const saved = await forEachMachine(run, changes, async (change) => {
-    const { connection, mesh, publicKey, address, peers } = change;
+    const { connection, mesh, publicKey, peers } = change;
     const key = mesh.publicKey === publicKey ? "same" : "new";
-    await runMeshScript(connection, "write", key, formatConfig(run.file, address, peers), meshUnitText);
+    const { config, unit } = formatFiles(run.file, change, peers, mesh.isFiltered);
+    await runMeshScript(connection, "write", key, config, unit);
     return change;
   });
   if (isAllOrNothing && saved.length < changes.length) {
@@ -306,7 +314,8 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
   }
 
   const activate = async (change: Change): Promise<void> => {
-    await runMeshScript(change.connection, "activate").catch((cause: unknown) => {
+    const former = formerSources(change, change.peers);
+    await runMeshScript(change.connection, "activate", ...former).catch((cause: unknown) => {
       throw new FlotillaError("mesh-failed", `cannot start the mesh: ${describeError(cause)}`, {
         hint: `check \`journalctl -u ${MESH_UNIT}\` on the machine, and run bootstrap again`,
       });
@@ -324,6 +333,23 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
   );
 
   await forEachMachine(uninterrupted, saved.filter(isSettled), activate);
+}
+
+/** Runs after the test of the sessions, which shows where the peers' packets really come from. */
+async function addFilters(run: Run, sites: readonly MeshSite[]): Promise<void> {
+  const changes = await forEachMachine(run, sites, async (site): Promise<Change[]> => {
+    const mesh = await surveyMesh(site.connection);
+    const obstacle = judgeFilter(run.file, { ...site, mesh });
+    if (obstacle) {
+      run.report.warn(site.machine.name, obstacle);
+      return [];
+    }
+
+    const what = "admit the mesh's peers only from their public addresses";
+    return [{ ...site, mesh: { ...mesh, isFiltered: true }, peers: mesh.config.peers, what }];
+  });
+
+  await applyChanges(run, changes.flat());
 }
 
 /** Replaces the keys one at a time, so that a failure cuts off at most one machine. Returns whether all were replaced. */

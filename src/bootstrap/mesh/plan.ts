@@ -4,13 +4,13 @@ import type { MachineView } from "../../api/contract/machine.ts";
 import type { ClusterFile, ListedMachine } from "../cluster-file.ts";
 import { contains } from "../firewall.ts";
 import type { MachineProblem } from "../verdict.ts";
-import { formatConfig, meshUnitText, type Peer, removalCommands } from "./files.ts";
+import { formatFiles, MESH_UNIT, type Peer, removalCommands } from "./files.ts";
 import type { MeshSurvey } from "./machine.ts";
 import { addressIn, overlaps, PODMAN_DEFAULT_NETWORK, subnetOf } from "./subnet.ts";
 
 /** The running cluster's view. */
 export interface Enrolled {
-  readonly machines: readonly Pick<MachineView, "id" | "address" | "status" | "name">[];
+  readonly machines: readonly Pick<MachineView, "id" | "address" | "status" | "name" | "bootId">[];
   /** Of its machines and members. */
   readonly addresses: readonly string[];
   /** The addresses of removed machines that it still tries to reach, to stop their units. */
@@ -127,6 +127,33 @@ export function judgeReuse(
   };
 }
 
+/** Refuses a new public address for a machine that still runs at its former one. */
+export function judgeCopy(
+  {
+    address,
+    endpoint,
+    facts,
+  }: MeshNode & { readonly facts: { readonly machineId: string; readonly bootId: string } },
+  nodes: readonly MeshNode[],
+  enrolled: Enrolled | undefined,
+): MachineProblem | undefined {
+  const isRunningElsewhere = enrolled?.machines.some(
+    ({ id, status, bootId }) => id === facts.machineId && status === "ready" && bootId !== facts.bootId,
+  );
+
+  const original = nodes
+    .flatMap(({ mesh }) => mesh.config.peers)
+    .find((peer) => peer.address === address && peer.endpoint !== endpoint);
+  if (!isRunningElsewhere || original === undefined) {
+    return undefined;
+  }
+
+  return {
+    message: `${endpoint} is a copy of the machine, which still runs at ${original.endpoint}`,
+    hint: "restore the former public_address; to use the copy instead, first switch the original off",
+  };
+}
+
 /** A restored or rescued cluster begins with the machines of its snapshot, so a new machine cannot enrol at one of their addresses. */
 export function judgeSnapshot(
   { mesh: subnet, machines }: ClusterFile,
@@ -209,6 +236,47 @@ export function peersOf(
   return peers.filter(({ address }) => address !== node.address);
 }
 
+/** Finds why a machine cannot get the filter. A link that works is never cut for it. */
+export function judgeFilter(file: ClusterFile, { mesh }: MeshNode): MachineProblem | undefined {
+  const risk = "the machine cannot keep copies of other machines out of the mesh";
+  if (mesh.filter === undefined) {
+    return {
+      message: `${risk}, because \`ip xfrm policy\` fails`,
+      hint: "the kernel needs the module xfrm_user",
+    };
+  }
+
+  for (const peer of mesh.config.peers) {
+    const [source, host = "", port] =
+      /^\[?(.*?)\]?:(\d+)$/.exec(mesh.sources.get(peer.publicKey) ?? "") ?? [];
+    if (source !== undefined && !(contains(peer.endpoint, host) && Number(port) === file.memberPort)) {
+      return {
+        message: `${risk}, because ${nameIn(file, peer)} sends from ${source} instead of ${peer.endpoint}, port ${file.memberPort}`,
+        hint: "if that is a copy, switch it off; otherwise correct public_address, or make the NAT keep the port; then run bootstrap again",
+      };
+    }
+  }
+
+  return undefined;
+}
+
+/** The addresses that the machine's filter admits, and no longer should. */
+export const formerSources = ({ mesh, endpoint: own }: MeshNode, peers: readonly Peer[]): string[] =>
+  mesh.filter?.admitted.filter(
+    (source) => contains(source, own) || !peers.some(({ endpoint }) => contains(source, endpoint)),
+  ) ?? [];
+
+function isFilterCurrent(node: MeshNode, peers: readonly Peer[]): boolean {
+  const { isBlocking = false, admitted = [] } = node.mesh.filter ?? {};
+  const isAdmitted = ({ endpoint }: Peer): boolean =>
+    [node.endpoint, ...admitted].some((source) => contains(source, endpoint));
+
+  return isBlocking && peers.every(isAdmitted) && formerSources(node, peers).length === 0;
+}
+
+const nameIn = ({ machines }: ClusterFile, { address }: Peer): string =>
+  machines.find((machine) => machine.address === address)?.name ?? address;
+
 /** What must change on a machine, in words; undefined: nothing. */
 export function describeChange(
   file: ClusterFile,
@@ -221,9 +289,7 @@ export function describeChange(
   }
 
   const before = mesh.config.peers;
-
-  const nameOf = ({ address }: Peer): string =>
-    file.machines.find((machine) => machine.address === address)?.name ?? address;
+  const nameOf = (peer: Peer): string => nameIn(file, peer);
 
   const isAmong = (peer: Peer, list: readonly Peer[]): boolean =>
     list.some(({ address }) => address === peer.address);
@@ -240,12 +306,18 @@ export function describeChange(
     return `change the mesh's peers: ${differences.join("; ")}`;
   }
 
+  if (mesh.running === undefined) {
+    return `start ${MESH_UNIT}, because the mesh is down`;
+  }
+
+  const { config, unit } = formatFiles(file, node, peers, mesh.isFiltered);
   const wanted = peers.map(({ publicKey, address }) => `${publicKey} ${address}/32`);
   const isCurrent =
-    mesh.configText === formatConfig(file, node.address, peers) &&
-    mesh.unitText === meshUnitText &&
+    mesh.configText === config &&
+    mesh.unitText === unit &&
+    (!mesh.isFiltered || isFilterCurrent(node, peers)) &&
     mesh.isEnabled &&
-    mesh.running?.publicKey === node.publicKey &&
+    mesh.running.publicKey === node.publicKey &&
     mesh.running.port === file.memberPort &&
     mesh.running.peers.toSorted().join() === wanted.sort().join();
 

@@ -26,13 +26,17 @@ survey() {
   sed -n '/^\[listen\]/,/^$/s/^host = "\(.*\)"$/member-address \1/p' @CONFIGURATION@/flotillad.toml 2>/dev/null || true
   [ ! -e "$config" ] || sed '/PrivateKey/Id; /PresharedKey/Id; s/^/config /' "$config"
   [ ! -e "$unit_file" ] || sed 's/^/unit /' "$unit_file"
+  if policies=$(ip -o xfrm policy list dir in 2>/dev/null); then
+    echo 'xfrm available'
+    printf '%s\n' "$policies" | awk '/ priority @PEER_PRIORITY@ / { print "admits", $2 } / priority @BLOCK_PRIORITY@ / { print "blocks", $2 }'
+  fi
   command -v wg-quick >/dev/null || return 0
 
   echo 'tools installed'
   if [ -e "$config" ] && key=$(private_key | wg pubkey 2>/dev/null); then echo "saved-key $key"; fi
   if systemctl -q is-enabled "$unit" 2>/dev/null; then echo 'boot enabled'; fi
   if is_up; then
-    for field in public-key listen-port allowed-ips; do show $field; done
+    for field in public-key listen-port allowed-ips endpoints; do show $field; done
   fi
 }
 
@@ -68,9 +72,14 @@ write() {
   fi
 }
 
-# Makes the interface follow the saved configuration. If it is up, it stays up, and unchanged peers keep their sessions.
+# activate [FORMER_SOURCE...]: makes the interface and its filter follow the saved files. If it is up, it stays up, and unchanged peers
+# keep their sessions.
 activate() {
+  for source; do ip xfrm policy deleteall src "$source" priority @PEER_PRIORITY@; done
+
   if is_up; then
+    sed -n 's/^ExecStartPre=-//p' "$unit_file" | sh -e
+
     # syncconf erases the interface's key if the file has none.
     trap 'rm -f "$config.sync"' EXIT
     grep -vE '^(Address|MTU) ' "$config" >"$config.sync"
@@ -124,6 +133,6 @@ case $verb in
   survey) survey ;;
   make-key) make_key ;;
   write) write "$@" ;;
-  activate) activate ;;
+  activate) activate "$@" ;;
   await) await "$@" ;;
 esac

@@ -217,7 +217,7 @@ test("after a power cut the mesh is up before sshd and flotillad, and bootstrap 
   assert.not.match(await shell(m2, "journalctl -b -o cat"), "ordering cycle");
 
   await shell(m2, "ip link delete flmesh");
-  await bootstrap("", { expect: "m2 +bring the mesh up to date" });
+  await bootstrap("", { expect: "m2 +start flotilla-mesh.service" });
 });
 
 test("a machine is a peer until the cluster has removed it, and another takes its place", async () => {
@@ -266,7 +266,8 @@ test("uninstall leaves the mesh, init adopts it, and the printed commands remove
   });
 
   await onEach([m1, m2], warnings.find(({ message }) => message.includes("mesh")).commands.join("\n"));
-  assert.equal(await onEach([m1, m2], "ls -A /etc/wireguard; ip -o link show type tun"), ["", ""]);
+  const remains = "ls -A /etc/wireguard; ip -o link show type tun; ip xfrm policy";
+  assert.equal(await onEach([m1, m2], remains), ["", ""]);
 });
 
 test("a cluster without a mesh cannot get one", async () => {
