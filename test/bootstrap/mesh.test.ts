@@ -6,7 +6,7 @@ import { parseFirewall } from "../../src/bootstrap/firewall.ts";
 import { parseDescription } from "../../src/bootstrap/init/description.ts";
 import { draftMachines, formatClusterFile } from "../../src/bootstrap/init/draft.ts";
 import { withMeshRejections } from "../../src/bootstrap/init/inspect.ts";
-import { chooseMesh, explainMesh } from "../../src/bootstrap/init/mesh.ts";
+import { chooseMesh, explainMesh, findOuterAddress, offerMesh } from "../../src/bootstrap/init/mesh.ts";
 import { adviseOnFirewalls } from "../../src/bootstrap/mesh/checks.ts";
 import { formatConfig, formatFiles, type Peer, parseConfig } from "../../src/bootstrap/mesh/files.ts";
 import { type MeshSurvey, parseMeshSurvey } from "../../src/bootstrap/mesh/machine.ts";
@@ -106,6 +106,32 @@ test("init writes no mesh on a private network, and says what else prevents one"
     assert.is(machines[0]?.address, "192.0.2.1");
     assert.match(explainMesh(mesh, 2)[0], reason);
   }
+});
+
+test("behind NAT, init writes a mesh if the private addresses do not connect, and otherwise offers one", async () => {
+  const behindNat = async (...pairs: [host: string, inner: string][]) => {
+    const found = pairs.map(async ([host, inner]) => {
+      const description = parseDescription(
+        `${able}\nmesh-tools installed\nreached-at ${inner}\naddress ${inner}/24 eth0`,
+      );
+      return { ...description, host, outerAddress: await findOuterAddress(host, description) };
+    });
+
+    return draftMachines(await Promise.all(found));
+  };
+
+  const subnetFor = (machines) => chooseMesh(machines, [], []).mesh.subnet;
+  const pair = await behindNat(["192.0.2.1", "10.0.0.4"], ["192.0.2.2", "10.0.0.5"]);
+  assert.is(subnetFor(pair), null);
+  assert.is(subnetFor(pair.map((machine) => ({ ...machine, isIsolated: true }))), SUBNET);
+  assert.is(subnetFor(await behindNat(["192.0.2.1", "10.0.0.4"], ["192.0.2.2", "10.0.0.4"])), SUBNET);
+
+  assert.match(
+    offerMesh(pair.slice(0, 1), []).join(),
+    /network of 10.0.0.4.*"10.77.0.0\/16".*"10.77.0.1" for m1/,
+  );
+  assert.equal(offerMesh(await behindNat(["10.0.0.4", "10.0.0.4"]), []), []);
+  assert.equal(offerMesh(await behindNat(["192.0.2.1", "10.0.0.4"], ["192.0.2.1", "10.0.0.5"]), []), []);
 });
 
 test("the subnet avoids the routes of every machine, and further networks", () => {

@@ -23,6 +23,8 @@ export interface FoundMachine extends Description, Pick<Login, "identity" | "key
   readonly port: number;
   readonly hostKey: string;
   readonly sshHost?: string | undefined;
+  /** Behind NAT: the public address at which the operator reached it. */
+  readonly outerAddress?: string | undefined;
 }
 
 export interface DraftMachine extends FoundMachine {
@@ -30,6 +32,8 @@ export interface DraftMachine extends FoundMachine {
   readonly address: string;
   readonly isMember: boolean;
   readonly isWitness: boolean;
+  /** The machines are behind NAT, and their private addresses do not connect. */
+  readonly isIsolated?: boolean;
   /** Why its sshd would reject a member that came through the mesh. */
   readonly meshRejection?: string | undefined;
 }
@@ -84,7 +88,10 @@ function chooseAddresses(machines: readonly FoundMachine[]): string[] {
   );
 
   const routed = machines.map(({ addresses }) => addresses.find((one) => one.hasDefaultRoute)?.address);
-  const choice = [...shared, reached, routed].find(isUsable);
+
+  // Machines on separate networks may have the same private address.
+  const outer = machines.map(({ outerAddress }, index) => outerAddress ?? reached[index]);
+  const choice = [...shared, reached, routed, outer].find(isUsable);
   if (choice) return choice;
 
   throw new FlotillaError("address-unknown", "cannot find a distinct IP address for each machine", {

@@ -6,12 +6,12 @@ import { type Login, withLogins } from "../login.ts";
 import { createNodeInstaller } from "../node/installer.ts";
 import { forEachMachine, problemOfError, type Run, retryOnTimeout } from "../run.ts";
 import { checkMemberLogins } from "../sshd-access.ts";
-import { inspectMachines } from "../survey.ts";
+import { inspectMachines, type Site } from "../survey.ts";
 import { type Application, warningsOn } from "./application.ts";
 import { describeMachine } from "./description.ts";
 import { type DraftMachine, draftMachines } from "./draft.ts";
 import { measureLinks } from "./links.ts";
-import { chooseMesh } from "./mesh.ts";
+import { chooseMesh, findOuterAddress, isBehindNat } from "./mesh.ts";
 
 export interface Inspection {
   readonly machines: readonly DraftMachine[];
@@ -57,6 +57,7 @@ export function inspectForDraft(
         return {
           ...description,
           host: machine.address,
+          outerAddress: await findOuterAddress(machine.address, description),
           user: machine.user,
           port: machine.port,
           hostKey,
@@ -93,7 +94,7 @@ export function inspectForDraft(
       }),
     );
 
-    const roundTripMs = await measureLinks(run, sites);
+    const { roundTripMs, isIsolated } = await measureNetwork(run, sites, drafted);
     const inCluster = drafted
       .filter(({ address }) =>
         sites.some(({ machine, survey }) => machine.address === address && survey.identity),
@@ -104,9 +105,29 @@ export function inspectForDraft(
       return undefined;
     }
 
-    const checked = await withMeshRejections(run, logins, drafted, inCluster, avoided);
+    const measured = drafted.map((machine) => ({ ...machine, isIsolated }));
+    const checked = await withMeshRejections(run, logins, measured, inCluster, avoided);
     return report.failures.length > 0 ? undefined : { machines: checked, roundTripMs, inCluster };
   });
+}
+
+/** If the machines need a mesh between their outer addresses, the lease must suit that path. */
+async function measureNetwork(
+  run: Run,
+  sites: readonly Site[],
+  drafted: readonly DraftMachine[],
+): Promise<{ readonly roundTripMs: number | null; readonly isIsolated: boolean }> {
+  const links = await measureLinks(run, sites);
+  if (!links.hasFailures || !isBehindNat(drafted)) {
+    return { ...links, isIsolated: false };
+  }
+
+  const outer = sites.flatMap((site) => {
+    const address = drafted.find((one) => one.address === site.machine.address)?.outerAddress;
+    return address ? { ...site, machine: { ...site.machine, address } } : [];
+  });
+
+  return { ...(await measureLinks(run, outer)), isIsolated: true };
 }
 
 const asDrafted = (logins: readonly Login[], drafted: readonly DraftMachine[]): Login[] =>

@@ -2,11 +2,14 @@ import { connectFrom, isRisky, orWarn, readFirewall, requiredPaths, warnOfLostPa
 import { forEachMachine, type Run } from "../run.ts";
 import type { Site } from "../survey.ts";
 
-/**
- * Sends full-sized packets from each member to the sshd of each other machine. Returns the longest round trip in milliseconds, or
- * null if none could be measured. Bootstrap reports the connections that are blocked.
- */
-export async function measureLinks(run: Run, sites: readonly Site[]): Promise<number | null> {
+interface Links {
+  /** The longest one; null if none could be measured. */
+  readonly roundTripMs: number | null;
+  readonly hasFailures: boolean;
+}
+
+/** Sends full-sized packets from each member to the sshd of each other machine. Bootstrap reports the connections that are blocked. */
+export async function measureLinks(run: Run, sites: readonly Site[]): Promise<Links> {
   run.progress("measuring the network between the machines");
 
   const logins = requiredPaths(
@@ -37,5 +40,8 @@ export async function measureLinks(run: Run, sites: readonly Site[]): Promise<nu
 
   warnOfLostPackets(run, attempts.flat());
   const roundTripsMs = attempts.flat().flatMap(([, { roundTripMs }]) => roundTripMs ?? []);
-  return roundTripsMs.length === 0 ? null : Math.ceil(Math.max(...roundTripsMs));
+  return {
+    roundTripMs: roundTripsMs.length === 0 ? null : Math.ceil(Math.max(...roundTripsMs)),
+    hasFailures: attempts.flat().some(([, { error }]) => error !== undefined),
+  };
 }

@@ -1,7 +1,9 @@
 // Decides whether a new cluster gets a mesh, and with which addresses.
 
+import { lookup } from "node:dns/promises";
 import { isLocalAddress, isPublicAddress } from "../../util/networks.ts";
 import { addressIn, chooseSubnet, subnetOf } from "../mesh/subnet.ts";
+import type { Description } from "./description.ts";
 import type { DraftMachine } from "./draft.ts";
 
 /** `subnet` is null without a mesh. `obstacle` then says why the machines cannot have one that they need. */
@@ -9,6 +11,19 @@ export interface MeshChoice {
   readonly subnet: string | null;
   readonly obstacle: string | null;
 }
+
+export async function findOuterAddress(
+  host: string,
+  { reachedAt = "" }: Description,
+): Promise<string | undefined> {
+  // A name may be known only to the jump host.
+  const resolved = isPublicAddress(reachedAt) ? [] : await lookup(host, { all: true }).catch(() => []);
+  return resolved.map(({ address }) => address).find(isPublicAddress);
+}
+
+/** Whether each machine has an outer address of its own, as with one-to-one NAT. */
+export const isBehindNat = (machines: readonly DraftMachine[]): boolean =>
+  new Set(machines.flatMap(({ outerAddress }) => outerAddress ?? [])).size === machines.length;
 
 function obstacleOn(machine: DraftMachine, inCluster: readonly string[]): string | undefined {
   const { name, host } = machine;
@@ -56,7 +71,8 @@ export function chooseMesh(
 ): { readonly mesh: MeshChoice; readonly machines: readonly DraftMachine[] } {
   const without = (obstacle: string | null) => ({ mesh: { subnet: null, obstacle }, machines });
   const present = machines.flatMap(({ meshAddress }) => meshAddress ?? []);
-  if (!machines.some(({ address }) => isPublicAddress(address)) && present.length < machines.length) {
+  const isNeeded = machines.some(({ address, isIsolated }) => isIsolated || isPublicAddress(address));
+  if (!isNeeded && present.length < machines.length) {
     return without(null);
   }
 
@@ -108,6 +124,27 @@ export function meshSettings(subnet: string | null | undefined): string[] {
     "# Bootstrap connects the machines with WireGuard, over UDP port 7400 of each public_address. Their addresses are in this subnet.",
     "# To do without, delete this key and use each public_address as address, before the first bootstrap. See docs/guides/mesh.md.",
     `mesh = "${subnet}"`,
+  ];
+}
+
+/** Nothing shows where later machines will be, so the operator has to decide. */
+export function offerMesh(machines: readonly DraftMachine[], avoided: readonly string[]): string[] {
+  if (!isBehindNat(machines)) {
+    return [];
+  }
+
+  const offer = chooseMesh(
+    machines.map((machine) => ({ ...machine, isIsolated: true })),
+    [],
+    avoided,
+  );
+  const addresses = offer.machines.map(({ name, address }) => `address = "${address}" for ${name}`);
+
+  return [
+    `A later machine can join only from the private network of ${machines[0]?.address}, because a running cluster cannot get a mesh`,
+    offer.mesh.subnet === null
+      ? `A mesh is not possible now either, because ${offer.mesh.obstacle}`
+      : `For machines elsewhere, set mesh = "${offer.mesh.subnet}" at the top of cluster.toml and ${addresses.join(", ")}, before the first bootstrap`,
   ];
 }
 

@@ -18,7 +18,7 @@ import { explainEarlyoom } from "../../bootstrap/init/earlyoom.ts";
 import { createFiles, excludeFromImages, findComposeFiles, isTaken } from "../../bootstrap/init/files.ts";
 import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
 import { explainLease } from "../../bootstrap/init/lease.ts";
-import { chooseMesh, explainMesh } from "../../bootstrap/init/mesh.ts";
+import { chooseMesh, explainMesh, offerMesh } from "../../bootstrap/init/mesh.ts";
 import { choosePool, explainPool } from "../../bootstrap/init/pool.ts";
 import {
   dnsRecords,
@@ -369,6 +369,7 @@ export async function runInit(
     ...extended.map((path) => `Added the cluster's files to ${path}`),
     ...describeProjects(composeFiles),
     ...explainMesh(mesh, machines.length),
+    ...(mesh.subnet || mesh.obstacle ? [] : offerMesh(machines, subnetsIn(composeFiles))),
     ...(machines.length > 1 ? [explainLease(lease, found.roundTripMs)] : []),
     ...(isSync ? [] : explainPool(pool)),
     explainSync(isSync, obstacles),
