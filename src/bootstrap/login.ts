@@ -397,7 +397,7 @@ function withHint(
   const { code, message, at } = error;
   const unreachable = file.jump
     ? `check that ${file.jump} reaches port ${port} of ${address}, and that its sshd allows TCP forwarding`
-    : "check address and port in cluster.toml; if this host reaches the machine only at another address or through a jump host, set public_address, or jump under [ssh]; after many connections, a rate limit or fail2ban may block this host for a while";
+    : `check ${file.mesh ? "public_address, which may have changed," : "address"} and port in cluster.toml; if this host reaches the machine only at another address or through a jump host, set public_address, or jump under [ssh]; after many connections, a rate limit or fail2ban may block this host for a while`;
 
   const hints: Readonly<Record<string, string>> = {
     "host-key-changed": `if the machine was reinstalled, set host_key in cluster.toml to the key that \`ssh-keyscan -p ${port} ${address}\` prints; otherwise another host may be impersonating it`,

@@ -41,6 +41,7 @@ import {
 import { logEvents, withNames } from "./log-events.ts";
 import { join } from "./member.ts";
 import { createMemberReports } from "./member-reports.ts";
+import { withMeshDiagnosis } from "./mesh.ts";
 import { createMonitor, lastProbeAt } from "./monitor/monitor.ts";
 import { serveLoopback, serveSocket, serveTls } from "./serve.ts";
 
@@ -98,14 +99,14 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
       random: Math.random,
       log,
       clockRatePpm: config.clock_ppm,
-      connect: async (machine, as) => {
+      connect: withMeshDiagnosis(systemClock, async (machine, as) => {
         if (as.isSilent) await waitForPort(machine, Math.max(connectLimitMs, as.patienceMs), as.signal);
         const login = logins.take(machine);
         const common = { target: machine, givenUp: machine.adoptedFrom, identity, clock: systemClock, log };
         const connect = () => connectMachine({ ...common, login, ...as });
 
         return login ? connect() : budget.attempt(machine, connect, as.epoch);
-      },
+      }),
     },
     machineRequests,
     end,

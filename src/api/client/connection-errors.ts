@@ -60,7 +60,7 @@ export function unreachable(
       "endpoint-unreachable",
       `cannot reach ${place}: flotillad is not running on this member`,
       {
-        hint: "run systemctl status flotillad, or use another member; see /opt/flotilla/current/docs/guides/when-flotilla-is-down.md",
+        hint: "run systemctl status flotillad, or use another member; with a mesh, flotillad needs flotilla-mesh.service; see /opt/flotilla/current/docs/guides/when-flotilla-is-down.md",
       },
     );
   }
@@ -89,7 +89,8 @@ export const connectionHint = (kind: Endpoint["kind"], code: string, platform: N
 const hints: Readonly<Record<Endpoint["kind"], string>> = {
   unix: "create a cluster with flotillactl init and bootstrap, start flotillad on this host, or select a member with --endpoint https://HOST:PORT or FLOTILLACTL_ENDPOINT",
   http: "flotillad serves plain HTTP only if [api] http_port is set in its configuration",
-  https: "check that flotillad is running and its port is open, or select another member with --endpoint",
+  https:
+    "check that flotillad is running and its port is open, or select another member with --endpoint; with a mesh, flotillad needs flotilla-mesh.service",
 };
 
 const descriptions: Readonly<Record<string, string>> = {
