@@ -286,6 +286,7 @@ export async function runInit(
   );
 
   const composeFiles = findComposeFiles(".");
+  const avoided = subnetsIn(composeFiles);
   const isSync = options.storage === "sync";
   const proxy = planProxy(".", composeFiles);
   const application = chooseApplication(composeFiles, proxy, isSync);
@@ -302,7 +303,7 @@ export async function runInit(
   };
 
   const { found, warnings, failures } = await withMachines(file, state, how, async (run) => {
-    const inspection = await inspectForDraft(run, application, subnetsIn(composeFiles));
+    const inspection = await inspectForDraft(run, application, avoided);
     const found = inspection && { ...inspection, ...(await chooseRoute(run, inspection.machines, logins)) };
     run.signal.throwIfAborted();
     return { ...run.report, found };
@@ -316,7 +317,7 @@ export async function runInit(
     throw cannotUse(failures.map(({ about }) => about));
   }
 
-  const { mesh, machines } = chooseMesh(found.machines, found.inCluster, subnetsIn(composeFiles));
+  const { mesh, machines } = chooseMesh(found.machines, found.inCluster, avoided);
   const lease = leaseForRoundTrip(found.roundTripMs ?? 0);
   const withUnits = machines.filter(({ isWitness }) => !isWitness);
   const obstacles = syncObstacles(withUnits);
@@ -346,7 +347,6 @@ export async function runInit(
   createFiles(".", files);
 
   const created = files.map(({ path }) => path);
-  const next = nextCommands(application, machines);
   const result = {
     name: file.name,
     machines: machines.map(viewMachine),
@@ -357,7 +357,7 @@ export async function runInit(
     dns: dnsRecords(proxy.hosts, withUnits),
     created,
     extended,
-    next,
+    next: nextCommands(application, machines),
     warnings,
     failures,
   };
@@ -368,8 +368,7 @@ export async function runInit(
     `Created ${created.join(", ")}`,
     ...extended.map((path) => `Added the cluster's files to ${path}`),
     ...describeProjects(composeFiles),
-    ...explainMesh(mesh, machines.length),
-    ...(mesh.subnet || mesh.obstacle ? [] : offerMesh(machines, subnetsIn(composeFiles))),
+    ...(mesh.subnet || mesh.obstacle ? explainMesh(mesh, machines.length) : offerMesh(machines, avoided)),
     ...(machines.length > 1 ? [explainLease(lease, found.roundTripMs)] : []),
     ...(isSync ? [] : explainPool(pool)),
     explainSync(isSync, obstacles),
@@ -378,6 +377,6 @@ export async function runInit(
     ...explainMembers(machines, isSync),
     ...proxy.notes,
     ...explainRecords(result.dns),
-    ...explainNext(next),
+    ...explainNext(result.next),
   ]);
 }
