@@ -55,14 +55,15 @@ export function judgeMembership(
   return countProblem ? [...problems, countProblem] : problems;
 }
 
-function isListed(file: ClusterFile, { id, address }: MachineView, inspected: Inspected): boolean {
+function isListed(file: ClusterFile, { id, address, name }: MachineView, inspected: Inspected): boolean {
   if (inspected.some((each) => each.id === id)) {
     return true;
   }
 
-  // A machine that did not answer is compared by its address.
-  const hasAnswered = inspected.some((each) => each.address === address);
-  return !hasAnswered && file.machines.some((each) => each.address === address);
+  // A table whose machine has failed may have a mistaken address, which is no reason to remove the machine.
+  return file.machines
+    .filter((listed) => !inspected.some((each) => each.address === listed.address))
+    .some((listed) => listed.address === address || listed.name === name);
 }
 
 function describeMachine(file: ClusterFile, { id, address, name }: MachineView): string {

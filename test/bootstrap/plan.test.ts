@@ -312,6 +312,7 @@ test("what is not listed is left alone, and named with the commands that remove 
     judgeMembership(file, { members, machines }, inspected).flatMap((one) => one.commands ?? one.message);
 
   assert.equal(judge([], [known], []), []);
+  assert.equal(judge([], [{ ...other, name: "m1" }], []), [], "its table has a mistaken address");
   assert.equal(judge([], [known, replaced, other]).slice(1), [
     "machine id9 at 192.0.2.9 is enrolled but not listed in cluster.toml",
     "flotillactl machine remove id8",

@@ -212,6 +212,10 @@ export const machineView = machineRef.extend({
   memoryShortage: memoryShortage
     .optional()
     .describe("present until the machine has had enough memory for 10 minutes"),
+  isReplaced: z
+    .boolean()
+    .optional()
+    .describe("true if a host with another key or machine ID has its address"),
   isRebootOverdue: z
     .boolean()
     .optional()

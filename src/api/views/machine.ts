@@ -104,6 +104,7 @@ export function viewMachine(
     ...(late && {
       lateRenewal: { afterMs: late.afterMs, ttlMs: late.ttlMs, suggestedTtlMs: suggestTtlMs(late) },
     }),
+    ...(controller?.isReplaced && controller.phase !== "ready" && { isReplaced: true }),
     ...(needlessFence && { needlessFence }),
     ...(controller?.frozenDirectories?.length && { frozenDirectories: controller.frozenDirectories }),
     ...(controller?.pool && { pool: viewPool(controller.pool, controller.poolUsage) }),

@@ -43,7 +43,15 @@ async function remove(given: string, options: WaitOptions, command: Command): Pr
   const name = callMachine(machine);
   print(options.block ? `Machine ${name} removed` : `Triggered machine ${name} removal`);
 
-  if (machine.member) {
+  if (machine.isReplaced) {
+    tell(
+      "Hint: another host has its address; if the machine was reinstalled, run flotillactl bootstrap cluster.toml to enrol it again",
+    );
+  }
+
+  // The member at a reinstalled machine's address may be its healthy successor.
+  const { members = [] } = machine.isReplaced ? await session.client.call("GET /v1/members") : {};
+  if (machine.member && !members.some(({ id, status }) => id === machine.member && status !== "down")) {
     tell(
       `Warning: member ${machine.member} on this machine still counts towards the quorum; to remove it, run flotillactl member remove ${machine.member}`,
     );
@@ -60,7 +68,7 @@ async function remove(given: string, options: WaitOptions, command: Command): Pr
   }
 
   const { hasMesh, publicAddresses } = command.optsWithGlobals<GlobalOptions>();
-  if (hasMesh) {
+  if (hasMesh && !machine.isReplaced) {
     tell(
       "Warning: the machine is still in the mesh; delete it from cluster.toml, and run flotillactl bootstrap",
     );

@@ -64,7 +64,7 @@ export function createMachineLease(
 
   /** When the lease of each delay class expires, by the last renewal acknowledged on this connection. */
   let endsCs: ((delayS: DelayClass) => number) | undefined;
-  const margin = watchMargin(context);
+  const margin = watchMargin(context, machineId);
   let isUnanswered = false;
   let last: Promise<boolean> = Promise.resolve(true);
 
@@ -213,11 +213,20 @@ function unlessOverdue(
 }
 
 /** Measures, on the machine's clock, how much of each lease was used up when the next one arrived. */
-function watchMargin({ clock, view }: LeaderContext) {
+function watchMargin({ clock, view }: LeaderContext, machineId: string) {
   let previous: { readonly bootId: string; readonly deadlineCs: number; readonly ttlMs: number } | undefined;
   let worst: LateRenewal | undefined;
+  let measuredAt: string | undefined;
+
   return {
     renewed: ({ inventory: { bootId }, reading }: Registration, deadlineCs: number): void => {
+      // A change of the public address interrupts the renewals once, and a longer lease is no remedy.
+      const publicAddress = view.state.machines.get(machineId)?.publicAddress;
+      if (publicAddress !== measuredAt) {
+        measuredAt = publicAddress;
+        previous = worst = undefined;
+      }
+
       const { ttlMs } = view.state.lease;
       if (previous?.bootId === bootId && previous.ttlMs === ttlMs) {
         const afterMs = ttlMs - 10 * (previous.deadlineCs - reading.machineCs);
