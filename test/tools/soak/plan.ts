@@ -20,6 +20,7 @@ import { misjudgements } from "./steps/misjudgement.ts";
 import { mistakes } from "./steps/mistakes.ts";
 import { neighbours } from "./steps/neighbours.ts";
 import { powerCuts } from "./steps/power.ts";
+import { providerSteps } from "./steps/provider.ts";
 import { rebuild } from "./steps/rebuild.ts";
 import { recovery } from "./steps/recovery.ts";
 import { releases } from "./steps/releases.ts";
@@ -54,6 +55,7 @@ const operation = [
   ...neighbours,
   ...logins,
   ...powerCuts,
+  ...providerSteps,
   ...slowness,
   rebuild,
   rescue,
