@@ -212,6 +212,8 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     measureData: async () => "",
     listData: async () => [],
     locateData: async (directory) => directory,
+    findOlderData: async () => undefined,
+    findReplicaEnd: async () => undefined,
     findRestoredSnapshot: async () => null,
     deleteData: (_, { path }) => act(`delete ${path}`, () => {}),
     deleteSuperseded: (directory, placementNumber) =>

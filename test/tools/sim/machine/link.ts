@@ -165,6 +165,8 @@ export async function connectSimulated(
       measureData: async () => "",
       listData: async () => [],
       locateData: async (directory) => directory,
+      findOlderData: async () => undefined,
+      findReplicaEnd: async () => undefined,
       findRestoredSnapshot: async () => null,
       findFrozenDirectories: async () => [],
       inspectPool: async () => undefined,
