@@ -21,6 +21,7 @@ import { systemClock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import type { EnrolRequest, ProbeAnswer, ProbeRequest } from "../contract/machine.ts";
 import type { StatusAnswer } from "../contract/unit.ts";
+import { isKnownUnit, remainingCopies } from "./leading.ts";
 
 /** What requests do on machines. Each has its own SSH connection, so that none can delay a lease renewal. */
 export interface MachineRequests extends ReturnType<typeof coreRequests> {}
@@ -121,9 +122,9 @@ const withoutFormer = (identity: Identity): Identity =>
   identity.kind === "key" ? { ...identity, before: undefined } : identity;
 
 /** The machines of a unit: the one where it is placed, or every machine that is up for a global unit. */
-function machinesOf({ view }: Leader, unit: string): MachineRecord[] {
-  const { state, catalog } = view;
-  if (!state.units.has(unit) && !state.placements.has(unit)) {
+function machinesOf(leader: Leader, unit: string): MachineRecord[] {
+  const { state, catalog } = leader.view;
+  if (!isKnownUnit(leader, unit)) {
     throw new FlotillaError("unit-not-found", `no such unit: ${unit}`, {
       hint: "list the units with flotillactl list-unit-files",
     });
@@ -133,7 +134,7 @@ function machinesOf({ view }: Leader, unit: string): MachineRecord[] {
   if (catalog.globals.has(unit)) return inOrder.filter(({ status }) => status === "up");
 
   const machine = state.machines.get(state.placements.get(unit)?.machine ?? "");
-  return machine ? [machine] : [];
+  return machine ? [machine] : remainingCopies(leader, unit);
 }
 
 const notPlaced = (unit: string): FlotillaError =>

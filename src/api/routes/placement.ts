@@ -9,7 +9,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { machineRef, revision, unitName } from "../contract/common.ts";
 import { type HistoryEntryView, historyAnswer, reason } from "../contract/unit.ts";
 import { route } from "../server/route.ts";
-import { type Leading, machineRefOf, revisionOf } from "./leading.ts";
+import { isKnownUnit, type Leading, machineRefOf, revisionOf } from "./leading.ts";
 
 export const placementsAnswer = z.strictObject({
   revision,
@@ -75,7 +75,7 @@ export const placementRoutes = [
     answer: historyAnswer,
     handle: async ({ leading, path: { name } }) => {
       const { state, catalog } = leading.leader.view;
-      if (!state.units.has(name) && !state.placements.has(name)) {
+      if (!isKnownUnit(leading.leader, name)) {
         throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
       }
 

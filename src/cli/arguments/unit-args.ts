@@ -40,7 +40,7 @@ export const isUnitFile = (name: string): boolean => knownSuffix.test(name);
 const isTemplateArgument = (argument: string): boolean =>
   argument.endsWith(".njk") || (isJinjaFile(argument) && isUnitFile(withoutTemplateSuffix(argument)));
 
-const instanceName = /^(.+@)[^@]+(\.\w+)$/;
+const instanceName = /^([^@]+@).+(\.\w+)$/;
 
 /** `dir/foo` means the unit `foo.service`, and the file `dir/foo.service`. */
 export function parseUnitArgument(argument: string): UnitArgument {

@@ -110,7 +110,9 @@ shown.`,
 
       const chosen = chooseColumns(columns, options.fields);
       const { client } = await openSession(self);
-      const units = await selectUnits(client, await expandProjects(client, given, isProjectService));
+      const units = await selectUnits(client, await expandProjects(client, given, isProjectService), {
+        withDestroyed: true,
+      });
 
       const answers = await Promise.all(
         units.map(({ name }) => client.call("GET /v1/units/:name/history", { path: { name } })),

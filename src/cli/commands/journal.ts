@@ -109,7 +109,7 @@ export async function showJournals(
     (unit) => isProjectService(unit) && unit.observed.length > 0,
   );
 
-  const sources = journalSources(await selectUnits(session.client, names));
+  const sources = journalSources(await selectUnits(session.client, names, { withDestroyed: true }));
   const [first, ...others] = sources;
   if (first === undefined) return;
 
@@ -203,9 +203,7 @@ interface Source {
 function journalSources(units: readonly UnitView[]): Source[] {
   const byId = new Map<string, { machine: MachineRef; units: string[] }>();
   for (const unit of units) {
-    const machines = unit.isGlobal
-      ? unit.observed.map(({ machine }) => machine)
-      : [unit.machine ?? []].flat();
+    const machines = unit.machine ? [unit.machine] : unit.observed.map(({ machine }) => machine);
     if (machines.length === 0) {
       throw new FlotillaError("unit-not-loaded", `Unit ${unit.name} does not appear to be loaded.`, {
         hint: "run flotillactl list-unit-files to see its state",

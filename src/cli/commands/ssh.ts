@@ -62,7 +62,7 @@ export function chooseTarget(
 }
 
 const named = (given: string, units: readonly UnitView[]) =>
-  units.find(({ name, isDestroyed }) => !isDestroyed && name === parseUnitArgument(given).name);
+  units.find(({ name }) => name === parseUnitArgument(given).name);
 
 function notFound(unit: string): never {
   throw new FlotillaError("unit-not-found", `unit does not exist: ${unit}`, {

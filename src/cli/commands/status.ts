@@ -77,7 +77,7 @@ export function define(command: Command): void {
     .action(async (given: string[], _options: unknown, self: Command) => {
       const session = await openSession(self);
       const names = await expandProjects(session.client, given, isProjectService);
-      const units = await selectUnits(session.client, names);
+      const units = await selectUnits(session.client, names, { withDestroyed: true });
       const inTurn = limitConcurrency(REQUESTS_AT_ONCE);
 
       const answers = units.map(async (unit) => ({

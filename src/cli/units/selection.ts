@@ -16,18 +16,34 @@ import { usageError } from "../exit.ts";
 export const isGlob = (text: string): boolean => /[*?[]/.test(text) && !text.includes("/");
 
 /** Whether the pattern, with or without `.service` behind it, matches the whole name. Derived units match only `flotilla-...`. */
-export const matchesUnit = (pattern: string, name: string): boolean =>
-  (!isDerived(name) || pattern.startsWith("flotilla-")) &&
-  (matchGlob(pattern, name) || matchGlob(`${pattern}.service`, name));
+export function matchesUnit(pattern: string, name: string): boolean {
+  if (isDerived(name) && !pattern.startsWith("flotilla-")) return false;
+
+  // A backslash quotes in a glob, but in systemd's escapes, such as \x2d, it is part of the name.
+  const glob = pattern.replace(/\\\\|\\(?=x)/g, "\\\\");
+  return ["", ".service"].some((suffix) => name === pattern + suffix || matchGlob(glob + suffix, name));
+}
+
+interface Scope {
+  /** Includes the destroyed units that are still stopping. */
+  readonly withDestroyed?: boolean;
+}
+
+const within = (units: readonly UnitView[], scope: Scope = {}): UnitView[] =>
+  units.filter(({ isDestroyed }) => scope.withDestroyed || !isDestroyed);
 
 /**
  * Replaces each pattern by the names of the known units that match; names are unchanged. A pattern matches templates only if it
  * says so (`app@.*`), because commands for instances do not work on them.
  * @throws FlotillaError `unit-not-found` for a pattern that matches nothing
  */
-export async function expandGlobs(client: Client, given: readonly string[]): Promise<string[]> {
+export async function expandGlobs(
+  client: Client,
+  given: readonly string[],
+  scope?: Scope,
+): Promise<string[]> {
   if (!given.some(isGlob)) return [...given];
-  const known = (await client.units()).units.filter((unit) => !unit.isDestroyed);
+  const known = within((await client.units()).units, scope);
   return given.flatMap((argument) => (isGlob(argument) ? unitsMatching(known, argument) : [argument]));
 }
 
@@ -73,11 +89,30 @@ export async function expandProjects(
   ]);
 }
 
+/**
+ * Returns patterns for the units that a check must cover. A template stands for its instances.
+ * @throws FlotillaError `unit-not-found`, because a check of nothing would pass
+ */
+export async function unitsToCheck(client: Client, given: readonly string[]): Promise<string[]> {
+  const { units } = await client.units();
+  const known = within(units);
+
+  return (await expandProjects(client, given)).map((one) => {
+    const { name } = parseUnitArgument(one);
+    const instances = name.replace(/@?(?=\.\w+$)/, "@*");
+    const candidates = /@\.\w+$/.test(name) ? [instances] : [one, name, instances];
+    const found = candidates.find((pattern) => known.some((unit) => matchesUnit(pattern, unit.name)));
+    if (found === undefined) throw isGlob(one) ? noMatch(one) : unknownError(units, [name]);
+
+    return found;
+  });
+}
+
 /** Tests for the units that run under a name: a unit, the containers of a project, or the instances of a template. */
 function runsUnder(given: string): (unit: UnitView) => boolean {
   const { name } = parseUnitArgument(given);
   return (unit) => {
-    if (unit.isTemplate || unit.isDestroyed || isProject(unit)) return false;
+    if (unit.isTemplate || isProject(unit)) return false;
     if (isGlob(given)) return matchesUnit(given, unit.name);
 
     const aliases = isProjectService(unit)
@@ -100,7 +135,7 @@ export function expectNamed(known: readonly UnitView[], given: readonly string[]
   if (isGlob(missing)) throw noMatch(missing);
 
   const { name } = parseUnitArgument(missing);
-  const unit = known.find((one) => one.name === name && !one.isDestroyed);
+  const unit = known.find((one) => one.name === name);
   if (!unit) throw unknownError(known, [name]);
 
   throw new FlotillaError(
@@ -121,14 +156,18 @@ export async function selectService(client: Client, given: string): Promise<Unit
 }
 
 /** The units that were named, by name or glob, each once. @throws FlotillaError `usage`, `unit-not-found` */
-export async function selectUnits(client: Client, given: readonly string[]): Promise<UnitView[]> {
-  const names = parseUnitArguments(await expandGlobs(client, given)).map(({ name }) => name);
-  return knownUnits(client, names);
+export async function selectUnits(
+  client: Client,
+  given: readonly string[],
+  scope?: Scope,
+): Promise<UnitView[]> {
+  const names = parseUnitArguments(await expandGlobs(client, given, scope)).map(({ name }) => name);
+  return knownUnits(client, names, scope);
 }
 
 /** The one unit that was named, by name or by a glob that fits only it. @throws FlotillaError `usage`, `unit-not-found` */
-export async function selectUnit(client: Client, given: string): Promise<UnitView> {
-  const [unit, ...others] = await selectUnits(client, [given]);
+export async function selectUnit(client: Client, given: string, scope?: Scope): Promise<UnitView> {
+  const [unit, ...others] = await selectUnits(client, [given], scope);
   if (unit !== undefined && others.length === 0) return unit;
 
   const names = [unit, ...others].flatMap((each) => each?.name ?? []);
@@ -136,19 +175,26 @@ export async function selectUnit(client: Client, given: string): Promise<UnitVie
 }
 
 /** The named units, in that order. @throws FlotillaError `unit-not-found` naming every unknown one */
-export async function knownUnits(client: Client, names: readonly string[]): Promise<UnitView[]> {
+export async function knownUnits(
+  client: Client,
+  names: readonly string[],
+  scope?: Scope,
+): Promise<UnitView[]> {
   const { units } = await client.units({ names });
-  const byName = new Map(units.filter((unit) => !unit.isDestroyed).map((unit) => [unit.name, unit]));
+  const byName = new Map(within(units, scope).map((unit) => [unit.name, unit]));
   const missing = names.filter((name) => !byName.has(name));
   if (missing.length > 0) throw unknownError((await client.units()).units, missing);
 
   return names.flatMap((name) => byName.get(name) ?? []);
 }
 
+const isBeingDestroyed = (known: readonly UnitView[], name: string): boolean =>
+  known.some((unit) => unit.name === name && unit.isDestroyed);
+
 function unknownError(known: readonly UnitView[], names: readonly string[]): FlotillaError {
   const [first = ""] = names;
-  const message =
-    names.length === 1 ? `unit ${first} does not exist` : `units do not exist: ${names.join(", ")}`;
+  const state = isBeingDestroyed(known, first) ? "is being destroyed" : "does not exist";
+  const message = names.length === 1 ? `unit ${first} ${state}` : `units do not exist: ${names.join(", ")}`;
 
   return new FlotillaError("unit-not-found", message, {
     hint: hintAmong(known, first) ?? "run flotillactl list-unit-files to see all units",
@@ -160,6 +206,9 @@ export const hintFor = async (client: Client, name: string): Promise<string | un
   hintAmong((await client.units()).units, name);
 
 function hintAmong(units: readonly UnitView[], name: string): string | undefined {
+  if (isBeingDestroyed(units, name))
+    return `it is still stopping; flotillactl destroy ${name} waits for that`;
+
   const services = units.filter((unit) => {
     const service = membershipOf(unit)?.service;
     return service !== undefined && `${service}.service` === name && !unit.isTemplate && !unit.isDestroyed;

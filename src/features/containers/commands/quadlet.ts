@@ -51,7 +51,7 @@ export async function generateQuadletArguments(
 
 /** The error for a missing file. Only systemd can make an instance of a template's file, so the hint names the template. */
 function missing(name: string, path: string): FlotillaError {
-  const template = name.replace(/@[^@]+(\.\w+)$/, "@$1");
+  const template = name.replace(/@.+(\.\w+)$/, "@$1");
   const hint =
     template === name ? {} : { hint: `submit ${template}, then start the instance of its service` };
   return new FlotillaError("file-missing", `file ${path} does not exist`, hint);

@@ -53,8 +53,8 @@ const RETRY_MS = 1_000;
 const MACHINE_RETRY_MS = 10_000;
 
 const presentPlaces = (units: readonly UnitView[]): Place[] =>
-  units.flatMap(({ name, isGlobal, observed, machine }) =>
-    (isGlobal ? observed.map((on) => on.machine) : [machine ?? []].flat()).map((one) => ({
+  units.flatMap(({ name, observed, machine }) =>
+    (machine ? [machine] : observed.map((on) => on.machine)).map((one) => ({
       unit: name,
       machine: one,
     })),

@@ -84,7 +84,7 @@ async function survey(session: Session): Promise<Survey> {
 /** Whether the unit runs a program of the user's, unlike a project's network or a backup job. */
 function isApplication(unit: UnitView): boolean {
   const membership = membershipOf(unit);
-  if (unit.type !== "service" || unit.isTemplate || unit.isDestroyed) return false;
+  if (unit.type !== "service" || unit.isTemplate) return false;
   return membership ? membership.service !== undefined : unit.partOf === undefined && !isDerived(unit.name);
 }
 

@@ -2,7 +2,7 @@
 // output. The leader answers each by running a command on the unit's machine.
 
 import type { RouteHooks } from "../../../api/hooks.ts";
-import { refer } from "../../../api/routes/leading.ts";
+import { isKnownUnit, refer } from "../../../api/routes/leading.ts";
 import type { ConnectOptionsOf } from "../../../api/routes/machine-requests.ts";
 import { route, textStream } from "../../../api/server/route.ts";
 import { serviceEndpoints } from "../../../api/views/endpoints.ts";
@@ -103,7 +103,7 @@ const routes = [
       const isReversed = !follow && cursor === undefined;
 
       // A unit may be destroyed while a client follows it with others.
-      const units = query.unit.split(",").filter((name) => state.units.has(name));
+      const units = query.unit.split(",").filter((name) => isKnownUnit(leader, name));
       if (units.length === 0) throw new FlotillaError("unit-not-found", `no such unit: ${query.unit}`);
 
       const machine = state.machines.get(query.machine);

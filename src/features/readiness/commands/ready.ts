@@ -8,7 +8,7 @@ import { exitCodes } from "../../../cli/exit.ts";
 import { askForMachine, callMachine } from "../../../cli/machines/names.ts";
 import { output, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
-import { expandProjects, matchesUnit } from "../../../cli/units/selection.ts";
+import { matchesUnit, unitsToCheck } from "../../../cli/units/selection.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { withComposeKeys } from "../../containers/decisions/compose/hints.ts";
 import { templateOfPrimaryUnit } from "../../datasets/options/replica-set.ts";
@@ -46,6 +46,7 @@ function restrictTo(answer: ReadyAnswer, patterns: readonly string[]): ReadyAnsw
 async function ready(given: string | undefined, { unit, look, json }: Options, self: Command): Promise<void> {
   const { client, clock } = await openSession(self);
   const machine = given === undefined ? undefined : await askForMachine(client, given);
+  const patterns = unit && (await unitsToCheck(client, unit));
   showProgress("simulating machine failures");
 
   const whole = {
@@ -53,7 +54,7 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
     ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
   };
 
-  const answer = unit === undefined ? whole : restrictTo(whole, await expandProjects(client, unit));
+  const answer = patterns ? restrictTo(whole, patterns) : whole;
   output({ json }, answer, () => describeReady(answer, clock.wall(), unit !== undefined));
 
   if (!look && !json) {
@@ -73,7 +74,7 @@ function otherFailureOf({ problems, lateBackups, badBackups }: ReadyAnswer): str
 function defineReady(command: Command): void {
   command
     .argument("[machine]", "simulate only the failure of this machine (name, address, ID or ID prefix)")
-    .option("--unit <name...>", "check only these units, projects or quoted glob patterns")
+    .option("--unit <name...>", "check only these units, projects or quoted glob patterns; each must match")
     .option("--no-look", "skip the checks of programs, users, mounts and free space on the failover targets")
     .option("--json", "print the result as JSON")
     .addHelpText(

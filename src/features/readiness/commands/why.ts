@@ -53,7 +53,7 @@ async function examine(session: Session, name: string): Promise<Finding> {
 async function why(given: string, { json }: { readonly json?: boolean }, self: Command): Promise<void> {
   const session = await openSession(self);
   const { client, clock } = session;
-  const unit = await selectUnit(client, given);
+  const unit = await selectUnit(client, given, { withDestroyed: true });
   const own = await examine(session, unit.name);
 
   if (!isProject(unit)) return output({ json }, own, () => explain(own, own.log, clock.wall()));
