@@ -1,6 +1,7 @@
 import type { EventView } from "../../src/api/contract/member.ts";
 import type { HistoryAnswer, HistoryEntryView } from "../../src/api/contract/unit.ts";
 import { reasonForRevert } from "../../src/core/cluster/placement-history.ts";
+import { parseUnit } from "../../src/core/unit/unit.ts";
 import type { RevisionsAnswer } from "../../src/features/rollouts/routes/hooks.ts";
 
 // What has happened in the fake cluster: always the same, so that the transcript can show it.
@@ -67,7 +68,7 @@ export function revisionsOf(unit: string, { text = "", hash = "" }, revision: nu
     ...{ revision, unit, previous: 1 },
     revisions: [
       {
-        ...{ number: 1, since: null, hash: "0a4d55a8d778e5022fab701977c5d840bbc486d0", status: "former" },
+        ...{ number: 1, since: null, status: "former" },
         ...{
           reason: null,
           text: text.replace("Description=", "Description=Old "),
@@ -78,7 +79,6 @@ export function revisionsOf(unit: string, { text = "", hash = "" }, revision: nu
         ...{
           number: 2,
           since: since(60),
-          hash: "1b4d55a8d778e5022fab701977c5d840bbc486d0",
           status: "not-kept",
         },
         ...{ reason, text: "[Service]\nExecStart=/bin/false\n" },
@@ -87,6 +87,6 @@ export function revisionsOf(unit: string, { text = "", hash = "" }, revision: nu
         ...{ number: 3, since: since(90), hash, status: "current", reason: null, text },
         files: [{ ...key, sameAs: 3 }],
       },
-    ],
+    ].map((one) => ({ hash: parseUnit(unit, one.text).hash, ...one })),
   };
 }

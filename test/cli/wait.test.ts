@@ -47,7 +47,10 @@ async function play(
       }
 
       const index = indexAt(clock.now());
-      return { revision: index, units: [history[index]?.[1]] };
+      return {
+        revision: index,
+        units: [{ ...history[index]?.[1], desired: goal === "stopped" ? "loaded" : "launched" }],
+      };
     },
   };
 

@@ -22,6 +22,7 @@ import { askForMachine, callMachine } from "../machines/names.ts";
 import { logProgress, print, printJson, showProgress, tell } from "../output/terminal.ts";
 import { openSession, type Session, uninterruptible } from "../session.ts";
 import { journalTailOf } from "../units/failures.ts";
+import { superseded } from "../units/request.ts";
 import { knownUnits, selectUnit } from "../units/selection.ts";
 import { expectGoal } from "../units/wait.ts";
 
@@ -136,6 +137,7 @@ export async function arrive(
     );
     await expectGoal(session, {
       names: names.map((unit) => unit.name),
+      implied: names.filter(({ desired }) => desired === "inactive").map((unit) => unit.name),
       goal,
       timeoutMs,
       isPatient: true,
@@ -157,6 +159,9 @@ export async function arrive(
   }
 
   const failure = failureOfMove(events, units);
+  if (!failure && (await wasMovedAway(session, stray.name, machine.id)))
+    throw superseded("moved", stray.name);
+
   const unit = failure?.unit ?? stray.name;
   const lines = [
     `unit ${unit} failed to start on ${callMachine(machine)} and is now on ${callMachine(stray.machine)}`,
@@ -175,6 +180,12 @@ export async function arrive(
   throw new FlotillaError("move-failed", lines.join("\n  "), { hint });
 }
 
+async function wasMovedAway({ client }: Session, name: string, from: string): Promise<boolean> {
+  const { stays } = await client.call("GET /v1/units/:name/history", { path: { name } });
+  const former = stays.at(-2);
+  return former?.machine.id === from && former.wasMovedManually === true;
+}
+
 export function define(command: Command): void {
   command
     .argument("<unit>", "unit name, or the name of a Compose project")
@@ -191,9 +202,8 @@ Copies the unit files to the target machine, stops the group, unmounts its
 file systems, and starts it on the target. If the target is not eligible,
 nothing is stopped, and the error names the constraint.
 
-The command returns when the units have been active and healthy for one second.
-If they fail to start, they are moved back once, and the command fails. You can
-also use move to put units on one machine before you add a dependency between
+If the units fail to start, they are moved back once, and the command fails.
+Also use move to put units on one machine before you add a dependency between
 them.`,
     );
 

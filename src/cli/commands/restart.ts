@@ -2,6 +2,7 @@
 
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { isLaunched } from "../../api/contract/unit-status.ts";
 import { expectRollouts } from "../../features/rollouts/commands/earlier-members.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
@@ -9,6 +10,7 @@ import { tellOnInterrupt } from "../exit.ts";
 import { callOnTerminal } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+import type { Definitions } from "../units/request.ts";
 import { expandProjects, isProjectService, selectUnits } from "../units/selection.ts";
 import { expectGoal } from "../units/wait.ts";
 
@@ -45,7 +47,9 @@ async function restart(
       asked,
       session.client.call("POST /v1/rollouts", { body: { restart: names } }),
     );
-    if (options.block) await completeRollout(session, rollout, timeoutMsOf(options));
+
+    const launched = units.filter(isLaunched).map(({ name }) => name);
+    if (options.block) await completeRollout(session, rollout, timeoutMsOf(options), launched);
   } else {
     await tellOnInterrupt(asked, session.client.restart({ names }));
   }
@@ -60,6 +64,7 @@ export async function followRestart(
   verb: string,
   units: readonly UnitView[],
   options: WaitOptions,
+  definitions?: Definitions,
 ): Promise<void> {
   for (const { name, isGlobal } of units) {
     if (isGlobal) print(`Triggered global unit ${name} ${verb}`);
@@ -73,6 +78,7 @@ export async function followRestart(
   const waiting = expectGoal(session, {
     names,
     revised: names,
+    definitions,
     goal: "launched" as const,
     timeoutMs,
     isPatient: isPatient(options),
@@ -91,8 +97,7 @@ export function define(command: Command): void {
       "after",
       `
 Units that systemd stops along with the named units are also restarted. A unit
-that is only loaded is started. The command returns when all units are active
-and healthy again; for a global unit, it waits for every machine.`,
+that is only loaded is started.`,
     );
 
   addWaitOptions(command)

@@ -6,6 +6,7 @@ import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
+import { isQuadlet, serviceOf } from "../../features/containers/options.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
@@ -13,6 +14,7 @@ import { usageError } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
 import { printJson, requireConsent, reserveStdoutForJson, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+import { confirmInForce, superseded } from "../units/request.ts";
 import { resolveUnits } from "../units/resolve.ts";
 import { type BackupUnit, lossOf, planScale, type ScalePlan } from "../units/scale-plan.ts";
 import { runStartVerb } from "./start.ts";
@@ -42,6 +44,13 @@ async function scale(given: string, digits: string, options: Options, command: C
   for (const { name } of plan.surplus) await runStopVerb("destroy", [name], options, session);
 
   const removed = plan.surplus.map(({ name }) => name);
+  if (options.block) {
+    await confirmInForce(session.client, { names: plan.wanted, goal: "launched" });
+
+    const [added] = planScale(template.name, count, (await session.client.units()).units).surplus;
+    if (added) throw superseded("added", added.name);
+  }
+
   if (options.json) return printJson({ template: template.name, count, started: starting, removed });
 
   if (starting.length + removed.length === 0) {
@@ -51,7 +60,8 @@ async function scale(given: string, digits: string, options: Options, command: C
 
 /** @throws FlotillaError `unit-not-template` */
 function templateIn(given: string): UnitArgument {
-  const argument = parseUnitArgument(given);
+  const file = parseUnitArgument(given);
+  const argument = isQuadlet(file.name) ? parseUnitArgument(pathBeside(file)(serviceOf(file.name))) : file;
   if (parseUnitName(argument.name).isTemplate) return argument;
 
   const { prefix, type } = parseUnitName(argument.name);

@@ -31,6 +31,7 @@ import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { throwOnFailures } from "../units/failures.ts";
 import { describeSecrets, hasSecrets, readText } from "../units/local-unit.ts";
+import { type Definitions, definitionsOf, localUnitsOf } from "../units/request.ts";
 import {
   type Candidate,
   describeWarning,
@@ -110,7 +111,7 @@ export async function runStartVerb(
   if (names.length === 0) return;
 
   const asked = `the request to ${verb} ${names.join(", ")}`;
-  await tellOnInterrupt(
+  const stored = await tellOnInterrupt(
     `${asked} may already have been sent`,
     sendRequest(session, concerned, desiredBy[verb], options),
   );
@@ -120,7 +121,7 @@ export async function runStartVerb(
   } else {
     await tellOnInterrupt(
       `${asked} is still being processed`,
-      awaitResult(session, verb, concerned, options),
+      awaitResult(session, verb, concerned, definitionsOf(localUnitsOf(found), stored), options),
     );
   }
 }
@@ -199,7 +200,9 @@ async function rollOut(
       body: { units: rolled.map(submissionOf), acceptDataLoss },
     });
     tellWarnings(answer, rolled);
-    if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options));
+
+    const launched = found.filter(isRunning).map(nameOf);
+    if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options), launched);
   }
 
   const checked = options.block ? found.filter(isRunning) : [];
@@ -256,7 +259,7 @@ async function sendRequest(
   candidates: readonly Candidate[],
   desired: DesiredState | undefined,
   { replace = false, acceptDataLoss }: StartVerbOptions,
-): Promise<void> {
+): Promise<SubmitAnswer["units"]> {
   const names = candidates.map(({ name }) => name);
 
   const mustSubmit = (one: Candidate) =>
@@ -264,7 +267,7 @@ async function sendRequest(
 
   if (!candidates.some(mustSubmit)) {
     if (desired !== undefined) await client.desire({ names, desired });
-    return;
+    return [];
   }
 
   tellLocalWarnings(candidates);
@@ -282,12 +285,15 @@ async function sendRequest(
   for (const { name, outcome } of answer.units) {
     if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);
   }
+
+  return answer.units;
 }
 
 async function awaitResult(
   session: Session,
   verb: "load" | "start",
   candidates: readonly Candidate[],
+  definitions: Definitions,
   options: StartVerbOptions,
 ): Promise<void> {
   const goal = desiredBy[verb];
@@ -312,6 +318,7 @@ async function awaitResult(
   const failures = await waitForUnits(session, {
     names: candidates.map(nameOf),
     revised: candidates.map(nameOf),
+    definitions,
     goal,
     timeoutMs,
     isPatient: isPatient(options),
@@ -329,7 +336,9 @@ async function awaitResult(
     );
     const names = replaced.map(nameOf).filter((name) => !failures.some((failure) => failure.name === name));
 
-    failures.push(...(await waitForUnits(session, { names, goal: "replaced", timeoutMs, isPatient: false })));
+    failures.push(
+      ...(await waitForUnits(session, { names, definitions, goal: "replaced", timeoutMs, isPatient: false })),
+    );
   }
 
   await throwOnFailures(session, failures, timeoutMs);
@@ -354,10 +363,9 @@ const notes = {
 A running unit keeps running. For a global unit, the command waits for every
 machine.`,
   start: `
-The command returns when the units have been active and healthy for one second,
-or have exited successfully. For a global unit, it waits for every machine. If
-no machine is eligible, it fails at once and prints the reason for each
-machine; use --timeout or --block-attempts to wait instead.
+For a global unit, the command waits for every machine. If no machine is
+eligible, it fails at once and prints the reason for each machine; use
+--timeout or --block-attempts to wait instead.
 
 With --replace, a running unit is updated and restarted once on its machine.
 If the new revision fails to start, the unit is rolled back and the command

@@ -169,8 +169,7 @@ function describe(failure: UnitFailure, timeoutMs: number): string | [] {
     case "undone":
       return [];
     case "failed": {
-      if (unit === undefined || unit.isDestroyed) return `unit ${name} was destroyed during the operation`;
-      if (verdict.on === undefined) return `unit ${name} failed${reasonLines(unit)}`;
+      if (unit === undefined || verdict.on === undefined) return `unit ${name} failed${reasonLines(unit)}`;
 
       const { machine, load, active, sub } = verdict.on;
       const status = statusOn(unit, verdict.on);
@@ -241,5 +240,6 @@ function hintFor(failures: readonly UnitFailure[]): string {
     return `the cluster keeps trying until a machine is eligible; to cancel, run flotillactl unload ${project ?? unplaced}`;
   }
 
-  return "the operation continues in the background; run flotillactl list-unit-files to check its progress";
+  const listing = failures.some(({ goal }) => goal === "gone") ? "list-units" : "list-unit-files";
+  return `the operation continues in the background; run flotillactl ${listing} to check its progress`;
 }

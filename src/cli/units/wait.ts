@@ -10,11 +10,11 @@ import type { Session } from "../session.ts";
 import { awaitsCheck, createCheckReporter } from "./checks.ts";
 import { awaitedUnitOf } from "./earlier-sentences.ts";
 import { throwOnFailures } from "./failures.ts";
+import { expectInForce, type UnitRequest } from "./request.ts";
 import { createSlowStartNotes } from "./slow-starts.ts";
 import { type Goal, judge, runsOn, type Verdict, waiting } from "./verdict.ts";
 
-interface Wait {
-  readonly names: readonly string[];
+export interface Wait extends UnitRequest {
   readonly goal: Goal;
   readonly timeoutMs: number;
   /** Keeps waiting for units that no machine can take now, or that wait for a person. */
@@ -39,7 +39,10 @@ const maxPollMs = 25_000;
 /** Pause between two polls. Without it, a thousand starting units would cause a thousand answers with a thousand units each. */
 const pauseMs = (units: number): number => Math.max(10, Math.min(250, units));
 
-/** Waits until every unit has reached the goal or cannot reach it. Returns the latter. Shows progress on a terminal. */
+/**
+ * Waits until every unit has reached the goal or cannot reach it. Returns the latter. Shows progress on a terminal.
+ * @throws FlotillaError `request-superseded`, also for a unit that had reached the goal
+ */
 export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFailure[]> {
   const { client, clock } = session;
   const deadlineMs = clock.now() + wait.timeoutMs;
@@ -65,7 +68,9 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
   };
 
   while (open.size > 0) {
-    const answer = await client.units({ names: [...open], after, waitSeconds: pollMs / 1000 });
+    const answer = await client.units({ names: wait.names, after, waitSeconds: pollMs / 1000 });
+    expectInForce(wait, answer.units);
+
     const byName = new Map(answer.units.map((unit) => [unit.name, withoutOldRollback(unit)]));
     const machines = answer.units.some((unit) => unit.isGlobal) ? await readyMachines(session) : [];
     const nowMs = clock.now();
@@ -109,7 +114,7 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
     }
 
     showProgress(describeProgress([...open].map((name) => byName.get(name))));
-    if (open.size > 0) await sleep(clock, pauseMs(open.size));
+    if (open.size > 0) await sleep(clock, pauseMs(wait.names.length));
   }
 
   showProgress(undefined);

@@ -17,6 +17,8 @@ import {
   tellError,
 } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { definitionsOf } from "../../../cli/units/request.ts";
+import { expectGoal } from "../../../cli/units/wait.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
@@ -138,12 +140,37 @@ async function applySurvey(
     async () => refuseStuck(plan),
     // They may be running by now, because the changes may have supplied what they lacked.
     () => reach(session, down, "launched", timeoutMs),
+    () => awaitEarlierStarts(session, found, plan, timeoutMs),
     () => tellFindings(session, [...plan.prerequisites, ...plan.changes]),
   ]);
 
   await clearRollbacks(session, found);
   const applied = units.map(({ unit }) => unit);
   if (found.isProject) printLines(await describeEndpoints(session, applied, timeoutMs));
+}
+
+/** An interrupted apply leaves units that count as unchanged, although their start can still fail. */
+function awaitEarlierStarts(
+  session: Session,
+  { units, known }: Survey,
+  plan: Plan,
+  timeoutMs: number,
+): Promise<void> {
+  const unchanged = new Set(units.map(({ unit }) => unit.name));
+  for (const { name } of [...plan.changes, ...plan.prerequisites, ...plan.stuck]) unchanged.delete(name);
+
+  const isStarting = ({ trial, runsOnce, observed }: UnitView): boolean =>
+    trial ?? (!runsOnce && observed.some(({ start }) => start === "under-way"));
+
+  const starting = known.filter((unit) => unchanged.has(unit.name) && isLaunched(unit) && isStarting(unit));
+  return expectGoal(session, {
+    names: starting.map(({ name }) => name),
+    revised: starting.filter(({ trial }) => trial).map(({ name }) => name),
+    definitions: definitionsOf(starting, starting),
+    goal: "launched",
+    timeoutMs,
+    isPatient: false,
+  });
 }
 
 /** A rollback is no longer a problem once the directory has the revision that runs. A request for the same state ends it. */

@@ -8,22 +8,16 @@ import { isRefusal } from "../../../cli/exit.ts";
 import { logProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
-import {
-  describeWarning,
-  submissionOf,
-  type Warning,
-  warningsIn,
-  withText,
-} from "../../../cli/units/resolve.ts";
+import { confirmInForce, type Definitions, definitionsOf, localUnitsOf } from "../../../cli/units/request.ts";
+import { describeWarning, submissionOf, type Warning, warningsIn } from "../../../cli/units/resolve.ts";
 import type { Goal } from "../../../cli/units/verdict.ts";
-import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
+import { failuresAmong, type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
 import { limitConcurrency } from "../../../util/concurrency.ts";
-import { FlotillaError } from "../../../util/error.ts";
 import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/commands/follow.ts";
 import type { RolloutView } from "../../rollouts/routes/hooks.ts";
 import { describeEnd } from "./describe.ts";
-import { type Change, compareDefinitions, type Plan } from "./plan.ts";
-import { changesOf, divideStage, divideSteps, isRaised } from "./planned-requests.ts";
+import type { Change, Plan } from "./plan.ts";
+import { changesOf, divideStage, divideSteps, isLowered, isRaised } from "./planned-requests.ts";
 import { createReplacement, remove } from "./replacement.ts";
 import { causesOf, nameOf, needsVerification, replacesProcess, type Stage, type Step } from "./stages.ts";
 import { attempt, setStates } from "./unit-states.ts";
@@ -43,7 +37,7 @@ export async function execute(
   shown: readonly Warning[] = [],
 ): Promise<void> {
   logProgress();
-  const warn = createWarn(shown);
+  const answers = createAnswers(plan, shown);
   const replacement = createReplacement(session, plan, timeoutMs);
   const failures: UnitFailure[] = [];
   const failed: StageResult["failed"][number][] = [];
@@ -59,14 +53,14 @@ export async function execute(
       const changes = steps.flatMap((step) => step.changes);
       begun.push(...changes);
 
-      const result = await executeStage(session, steps, timeoutMs, warn);
+      const result = await executeStage(session, steps, timeoutMs, answers);
       failures.push(...result.failures);
       failed.push(...result.failed);
 
       const rolledBack = failed.flatMap(({ step }) => step.changes);
       causes = causesOf([...failures, ...rolledBack].map(nameOf), stages);
       done.push(...changes.filter((change) => isSound(change) && !plan.prerequisites.includes(change)));
-      await expectOwnJobs(session, done.filter(isSound));
+      await confirmChanges(session, done.filter(isSound), answers.definitions);
       await replacement.narrow(plan.changes.filter(isSound));
     }
 
@@ -75,6 +69,7 @@ export async function execute(
     // An accepted unit may have failed while others were changing. A rollout watches its own units.
     const accepted = done.filter((one) => needsVerification(one) && !rolled.includes(one)).map(nameOf);
     failures.push(...(await failuresAmong(session, accepted, hasFailed, timeoutMs)));
+    failures.push(...(await awaitStops(session, done, timeoutMs)));
     await throwOnFailures(session, failures, timeoutMs);
     if (failed[0]) throw rolloutFailed(failed[0].rollout);
   } catch (error) {
@@ -95,25 +90,34 @@ export async function execute(
   }
 
   await remove(session, replacement.remaining(), timeoutMs);
+  if (plan.removed.length > 0) await confirmChanges(session, done, answers.definitions);
 }
 
-/**
- * Commands other than apply need no admission, and neither do earlier clients. If one has replaced a migration, the success that
- * this apply has seen says nothing about its own revision.
- * @throws FlotillaError `apply-superseded`
- */
-async function expectOwnJobs({ client }: Session, changes: readonly Change[]): Promise<void> {
-  const jobs = changes.filter(({ local }) => local.unit.isOneshot);
-  if (jobs.length === 0) return;
+/** Commands other than apply need no admission, so they may undo an earlier stage. */
+async function confirmChanges(
+  { client }: Session,
+  changes: readonly Change[],
+  definitions: Definitions,
+): Promise<void> {
+  const launched = changes.filter(({ desired }) => desired === "launched").map(nameOf);
+  const others = changes.filter(({ desired }) => desired !== "launched").map(nameOf);
 
-  const { units } = await client.units({ names: jobs.map(nameOf), text: true });
-  const present = new Map(units.map((unit) => [unit.name, withText(unit)]));
-  const replaced = jobs.find(({ name, local }) => compareDefinitions(local, present.get(name)) === "changed");
-  if (replaced) {
-    throw new FlotillaError("apply-superseded", `another command has replaced ${replaced.name}`, {
-      hint: "flotillactl diff shows what differs now; run apply again to restore your revision",
-    });
-  }
+  await confirmInForce(client, { names: launched, definitions, goal: "launched" });
+  await confirmInForce(client, { names: others, definitions });
+}
+
+/** Waits for the units that are no longer launched. One that another unit requires keeps running. */
+async function awaitStops(
+  session: Session,
+  changes: readonly Change[],
+  timeoutMs: number,
+): Promise<UnitFailure[]> {
+  const names = changes
+    .filter((one) => isLowered(one) && one.known?.desired === "launched" && !one.local.unit.fleet.isGlobal)
+    .map(nameOf);
+
+  const failures = await waitForUnits(session, { names, goal: "stopped", timeoutMs, isPatient: true });
+  return failures.filter(({ verdict }) => verdict.kind !== "needed");
 }
 
 interface StageResult {
@@ -122,17 +126,28 @@ interface StageResult {
   readonly failed: readonly { readonly step: Step; readonly rollout: RolloutView }[];
 }
 
-type Warn = (answer: SubmitAnswer, changes: readonly Change[]) => void;
+/** Takes the answers to submissions: prints their warnings, and remembers what was stored. */
+interface Answers {
+  readonly definitions: Definitions;
+  add(answer: SubmitAnswer, changes: readonly Change[]): void;
+}
 
-/** The review has shown the warnings already, unless the cluster has changed since or is too old for a dry run. */
-function createWarn(shown: readonly Warning[]): Warn {
+function createAnswers(plan: Plan, shown: readonly Warning[]): Answers {
+  const definitions = new Map(definitionsOf(localUnitsOf(plan.changes)));
+
+  // The review has shown the warnings already, unless the cluster has changed since or is too old for a dry run.
   const told = new Set(shown.map(describeWarning));
-  return (answer, changes) => {
+
+  const add: Answers["add"] = (answer, changes) => {
+    for (const entry of definitionsOf(localUnitsOf(changes), answer.units)) definitions.set(...entry);
+
     for (const line of warningsIn(answer, changes).map(describeWarning)) {
       if (!told.has(line)) tell(line);
       told.add(line);
     }
   };
+
+  return { definitions, add };
 }
 
 /** Stops units, then changes definitions, then starts units. Returns the failures. */
@@ -140,45 +155,46 @@ async function executeStage(
   session: Session,
   stage: Stage,
   timeoutMs: number,
-  warn: Warn,
+  answers: Answers,
 ): Promise<StageResult> {
   const { lowered, plain, rolling } = divideStage(stage);
   await setStates(session, lowered, ({ desired }) => desired);
-  await change(session, plain, warn);
+  await change(session, plain, answers);
 
   const begun: (RolloutView | null)[] = [];
   for (const { rolled } of rolling) {
     const answer = await session.client.call("POST /v1/rollouts", {
       body: { units: rolled.map(submissionOf) },
     });
-    warn(answer, rolled);
+    answers.add(answer, rolled);
     begun.push(answer.rollout);
   }
 
-  const failures = await settle(session, changesOf(plain), timeoutMs);
+  const failures = await settle(session, changesOf(plain), answers.definitions, timeoutMs);
   const failed: StageResult["failed"][number][] = [];
   for (const [index, step] of rolling.entries()) {
     const first = begun[index];
-    const rollout = first && (await followRollout(session, first, timeoutMs));
+    const launched = step.rolled.filter(needsVerification).map(nameOf);
+    const rollout = first && (await followRollout(session, first, timeoutMs, launched));
     if (rollout?.status === "failed") {
       failed.push({ step, rollout });
       failures.push(...(await failuresOf(session, rollout, timeoutMs)));
       continue;
     }
 
-    await change(session, [step], warn);
-    failures.push(...(await settle(session, step.changes, timeoutMs)));
+    await change(session, [step], answers);
+    failures.push(...(await settle(session, step.changes, answers.definitions, timeoutMs)));
   }
 
   return { failures, failed };
 }
 
 /** Submits the definitions that are not rolled out, and then starts the units. */
-async function change(session: Session, steps: Stage, warn: Warn): Promise<void> {
+async function change(session: Session, steps: Stage, answers: Answers): Promise<void> {
   const { submissions, started } = divideSteps(steps);
 
   const submit = async (group: readonly Change[]): Promise<void> =>
-    warn(await session.client.submit({ units: group.map(submissionOf), replace: true }), group);
+    answers.add(await session.client.submit({ units: group.map(submissionOf), replace: true }), group);
 
   const inTurn = limitConcurrency(REQUESTS_MAX);
 
@@ -199,6 +215,7 @@ async function change(session: Session, steps: Stage, warn: Warn): Promise<void>
 async function settle(
   session: Session,
   changes: readonly Change[],
+  definitions: Definitions,
   timeoutMs: number,
 ): Promise<UnitFailure[]> {
   // A unit that is not restarted may have failed long ago.
@@ -207,7 +224,7 @@ async function settle(
 
   const attemptAll = (goal: Goal) => {
     const names = moved.filter((change) => goalOf(change) === goal).map(nameOf);
-    return attempt(session, names, goal, timeoutMs, names);
+    return attempt(session, names, goal, timeoutMs, { revised: names, definitions });
   };
 
   return [

@@ -9,7 +9,7 @@ import { inheritedBy, replacedBy } from "./succession.ts";
 
 const rankOf = (state: DesiredState): number => desires.indexOf(state);
 const formerOf = ({ known }: Change): DesiredState => known?.desired ?? "inactive";
-const isLowered = (change: Change): boolean => rankOf(change.desired) < rankOf(formerOf(change));
+export const isLowered = (change: Change): boolean => rankOf(change.desired) < rankOf(formerOf(change));
 export const isRaised = (change: Change): boolean => rankOf(change.desired) > rankOf(formerOf(change));
 
 export const changesOf = (steps: Stage): Change[] => steps.flatMap((step) => step.changes);

@@ -7,7 +7,7 @@ import { print } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import type { Goal } from "../../../cli/units/verdict.ts";
-import { type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
+import { type UnitFailure, type Wait, waitForUnits } from "../../../cli/units/wait.ts";
 import { desires } from "../../../core/cluster/units.ts";
 import { nameOf } from "./stages.ts";
 
@@ -29,14 +29,14 @@ export async function attempt(
   names: readonly string[],
   goal: Goal,
   timeoutMs: number,
-  revised: readonly string[] = [],
+  request: Pick<Wait, "revised" | "definitions"> = {},
 ): Promise<readonly UnitFailure[]> {
   const onReached = (name: string, unit: UnitView | undefined) => {
     const where = unit?.machine && goal !== "gone" ? ` on ${callOnTerminal(unit.machine)}` : "";
     print(`Unit ${name} ${goal === "gone" ? "removed" : goal}${where}`);
   };
 
-  return waitForUnits(session, { names, revised, goal, timeoutMs, isPatient: false, onReached });
+  return waitForUnits(session, { ...request, names, goal, timeoutMs, isPatient: false, onReached });
 }
 
 /** Like `attempt`, but throws if any unit fails. */

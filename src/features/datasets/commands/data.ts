@@ -157,6 +157,7 @@ async function awaitStart(session: Session, name: string, options: WaitOptions):
 
   const started = expectGoal(session, {
     names: [name],
+    implied: unit?.desired === "inactive" ? [name] : [],
     goal,
     timeoutMs,
     isPatient: true,

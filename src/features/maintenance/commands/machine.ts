@@ -222,6 +222,17 @@ async function reboot(given: readonly string[], options: Options, command: Comma
 
   logProgress();
   const last = await tellOnInterrupt(continuation, followReboots(session, limitMs, !json));
+  const missed = machines.filter(({ id }) => !last.round?.done.some((one) => one.id === id));
+  if (missed.length > 0) {
+    throw new FlotillaError(
+      "request-superseded",
+      `another command has cancelled the reboot of ${listOf(missed)}`,
+      {
+        hint: "run flotillactl events to see what happened",
+      },
+    );
+  }
+
   if (json) printJson({ ...last, ...(leftBehind.length > 0 && { leftBehind }) });
 }
 

@@ -11,6 +11,7 @@ import { openSession } from "../../../cli/session.ts";
 import { maintenanceMaxMs } from "../../../core/lease/bound.ts";
 import { formatTimeSpan, parseTimeSpan } from "../../../core/unit/values.ts";
 import { systemClock } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
 import type { MaintenanceAnswer } from "../routes.ts";
 
 interface Options {
@@ -42,6 +43,15 @@ async function awaitMachines(client: Client, first: MaintenanceAnswer): Promise<
   const unseen = [first];
   return follow(systemClock, { pauseMs: POLL_MS }, async () => {
     const answer = unseen.pop() ?? (await client.call("GET /v1/maintenance"));
+    if (answer.isOn !== first.isOn) {
+      const change = answer.isOn
+        ? "another command has turned maintenance on"
+        : "maintenance has expired or was turned off";
+      throw new FlotillaError("request-superseded", `${change} before all machines had answered`, {
+        hint: "run flotillactl events to see what happened",
+      });
+    }
+
     const waitedMs = systemClock.now() - beganMs;
     const isAwaited = unconfirmed(answer).some(
       ({ isConnected }) => waitedMs < (isConnected ? CONFIRM_MS : CONNECT_MS),
@@ -85,7 +95,7 @@ export function define(maintenance: Command): void {
       .description(description)
       .option("--json", "print the result as JSON");
 
-  command("on", "suspend fencing and failover; exits with 1 unless every machine confirms it")
+  command("on", "suspend fencing and failover")
     .requiredOption("--for <time>", "end it after this time, at most 24h; replaces an earlier end", duration)
     .action(async (options: Options, self: Command) => {
       const { client } = await openSession(self);

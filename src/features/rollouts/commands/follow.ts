@@ -10,6 +10,7 @@ import type { Session } from "../../../cli/session.ts";
 import { createCheckReporter } from "../../../cli/units/checks.ts";
 import { sharesFailure } from "../../../cli/units/earlier-sentences.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
+import { confirmInForce, superseded } from "../../../cli/units/request.ts";
 import { failuresAmong, type UnitFailure } from "../../../cli/units/wait.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/hooks.ts";
@@ -37,22 +38,25 @@ export function describeActivity({ steps, waitsFor }: RolloutView): string {
 
 /**
  * Prints the steps of a rollout as they end, and returns its final state. `timeoutMs` applies to each step.
- * @throws FlotillaError `timed-out`, `interrupted`
+ * The command that began the rollout passes the units that must stay `launched`.
+ * @throws FlotillaError `timed-out`, `interrupted`, `request-superseded`
  */
 export async function followRollout(
   session: Session,
   first: RolloutView,
   timeoutMs: number,
+  launched?: readonly string[],
 ): Promise<RolloutView> {
   const { client, clock } = session;
   const continuation = `the rollout of ${first.name} continues in the background`;
   const hint = `follow it with flotillactl rollout status --wait, or revert it with flotillactl rollout cancel ${first.name}`;
   const checks = createCheckReporter(client);
   const printed = new Set<string>();
+  let confirmed: number | undefined;
 
   try {
     return await follow<RolloutView>(clock, { pauseMs: POLL_MS, timeoutMs }, async () => {
-      const { rollouts } = await client.call("GET /v1/rollouts");
+      const { rollouts, revision } = await client.call("GET /v1/rollouts");
       const rollout = rollouts.find(({ id }) => id === first.id);
       if (!rollout) {
         throw new FlotillaError(
@@ -64,6 +68,14 @@ export async function followRollout(
       for (const line of linesOf(rollout).filter((one) => !printed.has(one))) {
         printed.add(line);
         print(line);
+      }
+
+      if (launched && revision !== confirmed) {
+        if (rollout.replaced) throw superseded("replaced", rollout.replaced);
+        if (rollout.reason === "cancelled") throw superseded("cancelled the rollout of", rollout.name);
+
+        await confirmInForce(client, { names: launched, goal: "launched" });
+        confirmed = revision;
       }
 
       if (!isInProgress(rollout)) return { result: rollout };
@@ -126,10 +138,25 @@ export async function completeRollout(
   session: Session,
   begun: RolloutView | null,
   timeoutMs: number,
+  launched: readonly string[],
 ): Promise<void> {
-  const rollout = begun && (await followRollout(session, begun, timeoutMs));
-  if (rollout?.status !== "failed") return;
+  if (!begun) return;
+
+  const rollout = await followRollout(session, begun, timeoutMs, launched);
+  const undone = rollout.steps.flatMap(({ status, units }) => (status === "rolled-back" ? units : []));
+  await throwOnFailures(session, await failuresAmong(session, undone, () => true, timeoutMs), timeoutMs);
+  if (rollout.status !== "failed") return;
 
   await throwOnFailures(session, await failuresOf(session, rollout, timeoutMs), timeoutMs);
   throw rolloutFailed(rollout);
+}
+
+/** Follows a cancelled release until its units are rolled back. @throws FlotillaError `request-superseded` */
+export async function completeReversal(
+  session: Session,
+  begun: RolloutView,
+  timeoutMs: number,
+): Promise<void> {
+  const { name, steps } = await followRollout(session, begun, timeoutMs);
+  if (steps.some(({ status }) => status === "pending")) throw superseded("cancelled the rollback of", name);
 }

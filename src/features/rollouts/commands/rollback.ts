@@ -5,19 +5,23 @@
 import type { Command } from "commander";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
+import { isLaunched } from "../../../api/contract/unit-status.ts";
 import { addWaitOptions, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { followRestart } from "../../../cli/commands/restart.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { print, printJson, printLines, reserveStdoutForJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { definitionsOf } from "../../../cli/units/request.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
+import { isRestartedByRelease, isStartedBySystemd } from "../../../cli/units/verdict.ts";
+import { expectGoal } from "../../../cli/units/wait.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isProject, otherMembersOf } from "../../containers/commands/compose-project.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/hooks.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 import { canRoll } from "./earlier-members.ts";
-import { completeRollout, followRollout, rolloutsOver } from "./follow.ts";
+import { completeReversal, completeRollout, rolloutsOver } from "./follow.ts";
 import { differenceOfRevisions, isCurrent, revisionIn } from "./revision.ts";
 import { type RollbackOptions, rollBackWithData } from "./rollback-data.ts";
 
@@ -139,11 +143,12 @@ async function performRollbacks(
     isRolling &&
     (rollbacks.length > 1 || rollbacks.some(({ unit }) => unit.isGlobal && unit.type === "service"));
 
-  const request = isRolled
-    ? client.call("POST /v1/rollouts", { body: { rollback: units } }).then(({ rollout }) => rollout)
-    : client.call("POST /v1/rollback", { body: { units } }).then(() => null);
+  const request = async () =>
+    isRolled
+      ? client.call("POST /v1/rollouts", { body: { rollback: units } })
+      : { ...(await client.call("POST /v1/rollback", { body: { units } })), rollout: null };
 
-  const rollout = await tellOnInterrupt(asked, request);
+  const answer = await tellOnInterrupt(asked, request());
   const others = rollbacks.filter(({ unit }) => !unit.isTemplate);
   for (const { unit, from, to, of, next } of others) {
     print(
@@ -151,18 +156,36 @@ async function performRollbacks(
     );
   }
 
-  if (options.block) await completeRollout(session, rollout, timeoutMsOf(options));
-  const isRunning = ({ desired }: UnitView) => desired === "launched";
-  const running = others.map(({ unit }) => unit).filter(isRunning);
+  const changed = others.map(({ unit }) => unit);
+  const running = changed.filter(isLaunched);
+  const timeoutMs = timeoutMsOf(options);
+  const restored = others.map(({ unit, to }) => ({ name: unit.name, hash: to.hash }));
+  const definitions = definitionsOf(restored, answer.units);
 
-  for (const { unit } of others) {
-    if (!isRunning(unit)) {
+  if (options.block) {
+    await completeRollout(session, answer.rollout, timeoutMs, running.map(nameOf));
+
+    const names = changed.filter(isRestartedByRelease).map(nameOf);
+    await expectGoal(session, {
+      names,
+      implied: names,
+      definitions,
+      goal: "replaced",
+      timeoutMs,
+      isPatient: false,
+    });
+  }
+
+  for (const unit of changed) {
+    if (!isLaunched(unit) && !isStartedBySystemd(unit)) {
       tell(`Unit ${unit.name} remains stopped; to start it, run flotillactl start ${unit.name}`);
     }
   }
 
-  if (running.length > 0) await followRestart(session, "rollback", running, options);
+  if (running.length > 0) await followRestart(session, "rollback", running, options, definitions);
 }
+
+const nameOf = ({ name }: UnitView): string => name;
 
 /** With `isRolling`, the instances of a template are rolled back as one release. */
 async function planRollbacks(
@@ -210,7 +233,15 @@ async function revertRollouts(
       await session.client.call("DELETE /v1/rollouts/:name", { path: { name: rollout.name } });
     }
 
-    if (options.block) await followRollout(session, rollout, timeoutMsOf(options));
+    if (!options.block) continue;
+
+    const timeoutMs = timeoutMsOf(options);
+    await completeReversal(session, rollout, timeoutMs);
+
+    // The reversal also ends if the previous revision fails.
+    const { units: reverted } = await session.client.units({ names: rollout.units });
+    const names = reverted.filter((unit) => isLaunched(unit) && unit.undone).map(nameOf);
+    await expectGoal(session, { names, goal: "launched", timeoutMs, isPatient: false });
   }
 
   return rollouts.length > 0;

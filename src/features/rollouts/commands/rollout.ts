@@ -7,10 +7,10 @@ import { exitCodes } from "../../../cli/exit.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { print, printJson, reserveStdoutForJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
-import { expandProjects } from "../../../cli/units/selection.ts";
+import { expandProjects, unitsToCheck } from "../../../cli/units/selection.ts";
 import type { RolloutView } from "../routes/hooks.ts";
 import { expectRollouts } from "./earlier-members.ts";
-import { describeActivity, followRollout, isInProgress } from "./follow.ts";
+import { completeReversal, describeActivity, followRollout, isInProgress } from "./follow.ts";
 
 interface StatusOptions {
   readonly wait?: boolean;
@@ -53,6 +53,10 @@ async function status(given: string | undefined, options: StatusOptions, command
     rollouts.push(rollout);
   }
 
+  // A check of a misspelt name must not pass.
+  if (options.wait && given !== undefined && rollouts.length === 0)
+    await unitsToCheck(session.client, [given]);
+
   if (options.json) return printJson(rollouts);
   if (rollouts.length === 0) return tell(`No rollouts${given === undefined ? "" : ` of ${given}`}`);
 
@@ -72,7 +76,10 @@ async function cancel(given: string, options: WaitOptions, command: Command): Pr
   for (const name of names) await session.client.call("DELETE /v1/rollouts/:name", { path: { name } });
 
   if (options.block) {
-    for (const rollout of running) await followRollout(session, rollout, timeoutMsOf(options));
+    for (const rollout of running) {
+      const isReverted = rollout.kind === "release" && rollout.status === "updating";
+      await (isReverted ? completeReversal : followRollout)(session, rollout, timeoutMsOf(options));
+    }
   }
 
   for (const name of names) print(`Cancelled the rollout of ${name}`);

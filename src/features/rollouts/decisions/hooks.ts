@@ -317,6 +317,20 @@ export function targetOf(view: View, rollout: Rollout, unit: string): Definition
   return (from ? hasDefinition(view, unit, from) : !view.state.units.has(unit)) ? to : undefined;
 }
 
+/** A unit that will not have the definition of the rollout, because another command has replaced it. */
+export function replacedUnitOf(view: View, rollout: Rollout): string | undefined {
+  if (rollout.phase !== "updating" || isRestart(rollout)) return undefined;
+
+  const reached = new Set(reachedSteps(rollout).flatMap(({ units }) => units));
+  return rollout.units.find((unit) => {
+    const record = view.state.units.get(unit);
+    const { from, to } = changeOf(rollout, unit);
+    const mayHaveFormer = !reached.has(unit) || record?.undone !== undefined;
+
+    return record && !hasDefinition(view, unit, to) && !(mayHaveFormer && hasDefinition(view, unit, from));
+  });
+}
+
 /** The units of a step that are still to be restarted. */
 const pendingUnits = (view: View, rollout: Rollout, { units, machine }: RolloutStep): readonly string[] =>
   isRestart(rollout) || machine !== undefined ? units : units.filter((unit) => targetOf(view, rollout, unit));

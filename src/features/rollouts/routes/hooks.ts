@@ -13,6 +13,7 @@ import {
 } from "../../../api/contract/common.ts";
 import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
 import {
+  filesVersion,
   fileView,
   releaseFailure,
   restartRequest,
@@ -28,6 +29,7 @@ import { hideValues } from "../../../api/views/unit-cache.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { replacedUnitOf } from "../decisions/hooks.ts";
 import { requestRollback, requestRollout } from "../requests.ts";
 import { type KnownRevision, presentRevision, previousOf, revisionsOf } from "../state/revisions.ts";
 import { isRestart, isUnderWay, type Rollout, type RolloutStep } from "../state/rollouts.ts";
@@ -91,7 +93,11 @@ export const rollbackRequest = z.strictObject({
 export const rollbackAnswer = z.strictObject({
   revision,
   units: z.array(
-    z.strictObject({ name: unitName, number: number.describe("the unit's new revision number") }),
+    z.strictObject({
+      name: unitName,
+      number: number.describe("the unit's new revision number"),
+      filesVersion,
+    }),
   ),
 });
 
@@ -126,6 +132,7 @@ const rolloutView = z.strictObject({
       }),
     )
     .describe("in order; once the rollout is reverted, the steps of the rollback"),
+  replaced: unitName.optional().describe("while it is updating: a unit that another command has replaced"),
   waitsFor: z.array(unitName).describe("the units in After=, while the first step waits for them"),
 });
 
@@ -172,7 +179,9 @@ const routes = [
       const { state } = leading.leader.view;
       const numbers = units.flatMap(({ name }) => {
         const record = state.units.get(name);
-        return record ? { name, number: presentRevision(state, record).number } : [];
+        return record
+          ? { name, number: presentRevision(state, record).number, filesVersion: record.filesVersion }
+          : [];
       });
 
       return { ...revisionOf(leading), units: numbers };
@@ -278,6 +287,7 @@ function viewRollout(leading: Leading, rollout: Rollout): RolloutView {
       machine: step.machine === undefined ? null : machineRefOf(leading, step.machine),
       status: statusOf(step, index),
     })),
+    replaced: replacedUnitOf(leading.leader.view, rollout),
     waitsFor: isWaiting ? rollout.prerequisites.map(({ unit }) => unit) : [],
   };
 }
