@@ -2,6 +2,12 @@
 
 import { isTable } from "./template.ts";
 
+export interface ParsedValues {
+  readonly content: unknown;
+  /** The same, with strings in place of the numbers that would be printed differently. */
+  readonly quoted: unknown;
+}
+
 /** The strings and comments of TOML or JSON, which are skipped, and their decimal numbers. */
 const tokens =
   /"""(?:\\[\s\S]|[^\\])*?"{3,5}|'''[\s\S]*?'{3,5}|"(?:\\.|[^"\\])*"|'[^']*'|#.*|(?<=[\s=,[]|["\s]:)(-?\d+(?:\.\d+)?)(?=[\s,\]}#]|$)/g;

@@ -21,7 +21,7 @@ import { isJinjaFile } from "./file-name.ts";
 import { taggedTextsIn, withoutExpansion } from "./file-values.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
 import { required } from "./language/values.ts";
-import { inexactKeys, quoteInexactNumbers, withWholeFloats } from "./numbers.ts";
+import { inexactKeys, type ParsedValues, quoteInexactNumbers, withWholeFloats } from "./numbers.ts";
 import { variablesOf } from "./plain.ts";
 import { type RenderedUnit, renderAsRelease8, renderTemplate } from "./render.ts";
 import { isTable, parseTemplate, type Settings, splitWarnings, type Template, textsIn } from "./template.ts";
@@ -321,21 +321,19 @@ async function valuesFor({ parameters }: Template, file: string, values: Setting
 
 const isYaml = (file: string): boolean => /\.ya?ml$/i.test(file);
 
-async function parserFor(
-  file: string,
-): Promise<(text: string, quotesInexact: boolean, file: string) => unknown> {
-  if (isYaml(file)) return (await import("./yaml-values.ts")).parseYaml;
+async function parseValues(text: string, file: string): Promise<ParsedValues> {
+  if (isYaml(file)) return (await import("./yaml-values.ts")).parseYaml(text, file);
+
   const parse = /\.json$/i.test(file) ? JSON.parse : parseToml;
-  return (text, quotesInexact) => parse(quotesInexact ? quoteInexactNumbers(text) : text);
+  return { content: parse(text), quoted: parse(quoteInexactNumbers(text)) };
 }
 
 /** From a file, or from one that ships: `hooks/redis-aof.toml`. `quoted` has strings in place of inexact numbers. */
 async function readValues(file: string): Promise<{ values: Settings; quoted: Settings }> {
   try {
     const text = (await readShipped(file)) ?? readSettings(file);
-    const parse = await parserFor(file);
-    const content = parse(text, false, file);
-    if (isTable(content)) return { values: { ...content }, quoted: parse(text, true, file) as Settings };
+    const { content, quoted } = await parseValues(text, file);
+    if (isTable(content)) return { values: { ...content }, quoted: quoted as Settings };
   } catch (cause) {
     if (cause instanceof FlotillaError) throw cause;
     throw new FlotillaError("template-values-unreadable", `cannot read values from ${file}`, { cause });

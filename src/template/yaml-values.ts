@@ -5,6 +5,7 @@ import { isMap, isNode, isScalar, type Node, type Pair, Scalar, visit } from "ya
 import { FlotillaError } from "../util/error.ts";
 import { parseYamlDocument } from "../util/yaml.ts";
 import { TaggedText } from "./file-values.ts";
+import type { ParsedValues } from "./numbers.ts";
 
 /** YAML 1.1 makes booleans and numbers of these, but Ansible does not. */
 const isTextInAnsible = (source: string): boolean =>
@@ -17,10 +18,10 @@ const isMerge = ({ key }: Pair): boolean => isScalar(key) && key.source === "<<"
 const isUnsafe = (node: unknown): boolean => isNode(node) && node.tag === "!unsafe";
 
 /**
- * Reads YAML as Ansible does. With `quotesInexact`, the numbers that would be printed differently become strings. Text with tags
- * becomes a TaggedText, and a value that cannot be used a FlotillaError.
+ * Reads YAML as Ansible does. Text with tags becomes a TaggedText, and a value that cannot be used a FlotillaError. The parser
+ * needs about a kilobyte for each value, so both results come from one document.
  */
-export function parseYaml(text: string, quotesInexact: boolean, file: string): unknown {
+export function parseYaml(text: string, file: string): ParsedValues {
   const { document, lineCounter } = parseYamlDocument(text, {
     version: "1.1",
     customTags: [
@@ -43,16 +44,21 @@ export function parseYaml(text: string, quotesInexact: boolean, file: string): u
   const [problem] = [...document.errors, ...document.warnings];
   if (problem) throw errorAt(problem.pos[0], problem.message);
 
+  // The library would search the whole document for each alias.
+  const anchors = new Map<string, Node>();
   visit(document, {
-    Value(_, { tag = "", range }) {
+    Value(_, node) {
+      const { tag = "", range, anchor } = node;
       if (/:(binary|omap|pairs|set)$/.test(tag)) throw errorAt(range?.[0], `${tag} is not supported`);
+      if (anchor) anchors.set(anchor, node);
     },
     Alias(_, node, ancestors) {
-      const target = node.resolve(document);
+      const target = anchors.get(node.source);
       if (target && ancestors.includes(target)) throw errorAt(node.range?.[0], "a value contains itself");
     },
   });
 
+  const inexact: Scalar[] = [];
   visit(document, {
     Map(_, node) {
       const { items, flow } = node;
@@ -74,10 +80,8 @@ export function parseYaml(text: string, quotesInexact: boolean, file: string): u
       }
 
       const { value, source = "" } = node;
-      const isInexact = typeof value === "number" && String(value) !== source;
-      if (value instanceof Date || isTextInAnsible(source) || (quotesInexact && isInexact)) {
-        node.value = source;
-      }
+      if (value instanceof Date || isTextInAnsible(source)) node.value = source;
+      if (typeof value === "number" && String(value) !== source) inexact.push(node);
 
       if (role !== "key" && /\{[{%#]/.test(source) && ![...ancestors, node].some(isUnsafe)) {
         node.value = new TaggedText(source, placeOf(node));
@@ -87,5 +91,8 @@ export function parseYaml(text: string, quotesInexact: boolean, file: string): u
     },
   });
 
-  return document.toJS() ?? {};
+  const content = document.toJS() ?? {};
+  for (const node of inexact) node.value = node.source;
+
+  return { content, quoted: document.toJS() ?? {} };
 }
