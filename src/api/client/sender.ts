@@ -263,11 +263,11 @@ export function createSender(options: ClientOptions) {
 }
 
 /**
- * Errors that end with an election, a leadership transfer or a restart. A change can safely be retried after them: either it
- * was not accepted, or its idempotency key identifies it.
+ * Errors that end with an election, a leadership transfer, a restart or a peak of load. A change can safely be retried after them:
+ * either it was not accepted, or its idempotency key identifies it.
  */
 const transientCodes =
-  /^(not-leader|no-leader|leadership-lost|proposal-refused|member-closed|endpoint-lost)$/;
+  /^(not-leader|no-leader|leadership-lost|proposal-refused|member-closed|member-busy|endpoint-lost)$/;
 
 /** Whether another try may succeed. A server that was never reached is not retried. */
 export function isTransient(error: unknown, wasReached: boolean): boolean {

@@ -14,27 +14,49 @@ export const BODY_BYTES_MAX = 32 * 1024 * 1024;
 const VALUES_MAX = 300_000;
 const FAULTS_MAX = 20;
 
+/** A body of this size needs no reservation, so commands such as `stop` never wait behind large requests. */
+const SMALL_BYTES = 16 * 1024;
+
 const noBody = Buffer.alloc(0);
 
-export async function readBody(request: IncomingMessage, bytesMax: number): Promise<Buffer> {
+/** Awaits `reserve` before it keeps a large body. One of unknown length counts as `bytesMax`. */
+export async function readBody(
+  request: IncomingMessage,
+  bytesMax: number,
+  reserve: (bytes: number) => Promise<void>,
+): Promise<Buffer> {
   const { headers } = request;
 
   // A request without these headers has no body. Waiting for one costs more than a short read does.
   if (headers["content-length"] === undefined && headers["transfer-encoding"] === undefined) return noBody;
 
-  const chunks: Buffer[] = [];
+  const expected = Math.min(Number(headers["content-length"] ?? bytesMax), bytesMax);
+  let body = Buffer.allocUnsafe(Math.min(expected, SMALL_BYTES));
   let length = 0;
-  for await (const chunk of request) {
-    length += chunk.length;
-    if (length > bytesMax) {
-      throw new FlotillaError("body-too-long", `the request body exceeds the limit of ${bytesMax} bytes`);
-    }
 
-    chunks.push(chunk);
+  try {
+    for await (const chunk of request.iterator({ destroyOnReturn: false })) {
+      if (length + chunk.length > expected) {
+        throw new FlotillaError("body-too-long", `the request body exceeds the limit of ${bytesMax} bytes`);
+      }
+
+      if (length + chunk.length > body.length) {
+        await reserve(expected);
+
+        const start = body;
+        body = Buffer.allocUnsafe(expected);
+        start.copy(body);
+      }
+
+      length += chunk.copy(body, length);
+    }
+  } finally {
+    // Many clients read a refusal only when they have sent everything.
+    request.resume();
   }
 
   if (headers["content-type"] === "application/octet-stream") expectManyBuffers();
-  return Buffer.concat(chunks);
+  return body.subarray(0, length);
 }
 
 const [QUOTE, BACKSLASH, COMMA, BRACKET, BRACE] = Buffer.from('"\\,[{');

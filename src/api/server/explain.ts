@@ -65,6 +65,7 @@ const statuses: Readonly<Record<string, number>> = {
   "proposal-refused": 503,
   "leadership-lost": 503,
   "member-closed": 503,
+  "member-busy": 503,
   "disk-full": 507,
 };
 

@@ -5,11 +5,12 @@
 
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
 import { z } from "zod";
 import type { TokenRecord } from "../../core/cluster/credentials.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
-import type { Clock } from "../../util/clock.ts";
+import { type Clock, systemClock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import { version } from "../../util/version.ts";
@@ -19,6 +20,7 @@ import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
 import { viewError } from "../views/error.ts";
 import { BODY_BYTES_MAX, parseJson, readBody, validate } from "./body.ts";
+import { createBodyBudget } from "./body-budget.ts";
 import { type Caller, callerOf, type Entrance, expectRole, forwardedRoleOf, type Rate } from "./caller.ts";
 import { dialectOf, explain, Refusal } from "./explain.ts";
 import { type Call, createRouter, type Found, json, Reply, type Route, sendReply } from "./route.ts";
@@ -122,6 +124,7 @@ export function createRequestHandler(
   const findStale = createRouter(staleRoutes);
   const keys = createKeyRing();
   const openRequests = monitorAccess();
+  const budget = createBodyBudget(systemClock);
 
   /** The route under which an answer is counted: there are few routes, whatever clients send. */
   const counted = new WeakMap<ServerResponse, Route>();
@@ -131,6 +134,7 @@ export function createRequestHandler(
     request: IncomingMessage,
     response: ServerResponse,
     entrance: Entrance,
+    reserve: (caller: string, bytes: number) => Promise<void>,
   ): Promise<Reply | undefined> => {
     const url = urlOf(request);
     const isStale = url.searchParams.get("stale") === "1";
@@ -144,7 +148,8 @@ export function createRequestHandler(
     expectAccess(caller, route);
 
     // Read the body before forwarding, so that the request can be sent again to the next leader, which knows it by its key.
-    const raw = await readBody(request, route.method === "GET" ? 0 : BODY_BYTES_MAX);
+    const bytesMax = route.method === "GET" ? 0 : BODY_BYTES_MAX;
+    const raw = await readBody(request, bytesMax, (bytes) => reserve(caller.name, bytes));
     if (route.isKeyless) request.headers["idempotency-key"] ??= crypto.randomUUID();
     if (route.method !== "GET" && !(await isStillConnected(request))) return undefined;
 
@@ -212,18 +217,38 @@ export function createRequestHandler(
       member.answered(method, path, response.statusCode, member.clock.now() - beganMs);
     });
 
+    const { socket } = request;
+    let free: (() => void) | undefined;
+
     try {
-      const reply = await answer(request, response, entrance);
+      const reply = await answer(request, response, entrance, async (caller, bytes) => {
+        free = await budget(caller, bytes);
+      });
       if (reply) await sendReply(response, reply);
     } catch (error) {
       const reply = replyToError(member, error, dialect);
       if (response.headersSent) response.destroy();
       else await sendReply(response, reply);
+    } finally {
+      if (free) whenSent(response, socket, free);
     }
   };
 
   return (request: IncomingMessage, response: ServerResponse, entrance: Entrance): void =>
     void serve(request, response, entrance);
+}
+
+/** A response that is queued behind another one on its connection does not report the end of that connection. */
+function whenSent(response: ServerResponse, socket: Socket, listener: () => void): void {
+  const end = (): void => {
+    response.off("close", end);
+    socket.off("close", end);
+    listener();
+  };
+
+  response.on("close", end);
+  socket.on("close", end);
+  if (response.destroyed || socket.destroyed) end();
 }
 
 function serveChange(

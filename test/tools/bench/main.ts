@@ -8,6 +8,7 @@ import { address } from "./address.ts";
 import { controlPlaneFaults } from "./availability/control-plane.ts";
 import { blackouts, leaseBlackouts, machineFaults } from "./availability/series.ts";
 import type { Bench, Scenario } from "./bench.ts";
+import { bodies } from "./bodies.ts";
 import { compose } from "./compose.ts";
 import { copies, copiesParts } from "./copies.ts";
 import { dataset } from "./dataset.ts";
@@ -50,6 +51,7 @@ const benches: Readonly<Record<string, Bench>> = {
   scale,
   footprint,
   requests,
+  bodies,
   ready,
   "start-1000": start1000,
   takeover,
