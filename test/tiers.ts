@@ -38,7 +38,7 @@ export const costlyFiles = inFolder(
   features/health/controller/checks features/containers/delivery features/containers/scripts/link-races
   features/repairs/controller features/addresses/hooks core/leader/placement/ports features/repairs/commands/cp
   api/watch api/contract/health cli/contexts features/datasets/routes/missing-copy
-  features/datasets/controller/declared-data`,
+  features/datasets/controller/declared-data features/containers/objects`,
 );
 
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
@@ -49,7 +49,7 @@ export const slowFiles = inFolder(
   "test",
   `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
   template/jinja-reference tools/demo/demo tools/help
-  features/diagnosis/check-output released/commands released/inputs`,
+  cli/secrets features/diagnosis/check-output released/commands released/inputs`,
 );
 
 /** The beginnings of the paths of the client's tests, which also run on macOS. */

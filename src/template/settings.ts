@@ -324,7 +324,7 @@ const isYaml = (file: string): boolean => /\.ya?ml$/i.test(file);
 async function parseValues(text: string, file: string): Promise<ParsedValues> {
   if (isYaml(file)) return (await import("./yaml-values.ts")).parseYaml(text, file);
 
-  const parse = /\.json$/i.test(file) ? JSON.parse : parseToml;
+  const parse = /\.json$/i.test(file) ? parseJson : parseToml;
   return { content: parse(text), quoted: parse(quoteInexactNumbers(text)) };
 }
 

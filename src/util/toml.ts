@@ -6,7 +6,7 @@ const lookalike = /^[\u00a0\u2000-\u201f\u2028-\u202f\u205f\u3000«»]/u;
 
 /** An error quotes the lines around its place. The URL and the headers of a webhook are credentials. */
 const secretValue =
-  /^(\d+: +[^=\n]*\b(?:url|headers|authorization|password|secret|token|key)\b[^=\n]*=).*$/gim;
+  /^(\d+: +[^=\n]*(?<![a-z])(?:url|headers|authorization|pass|password|secret|token|(?<!host_)key)(?![a-z])[^=\n]*=).*$/gim;
 
 /** In a table of headers, any key may have a secret value. */
 const anyValue = /^(\d+: +[^=\n]*=).*$/gm;

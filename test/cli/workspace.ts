@@ -37,14 +37,16 @@ export function workspaceSuite(name: string) {
       },
       link: (path: string, target: string) => symlinkSync(target, place(path)),
       remove: (path: string) => rmSync(place(path), { recursive: true }),
-      /** Returns all output, and fails unless the command exits with `status`. */
-      run: async (status: number, line: string, ...more: string[]) => {
+      /** Returns all output, and fails unless the command exits with `status`. Null accepts any. */
+      run: async (status: number | null, line: string, ...more: string[]) => {
         const endpoint = `unix://${cluster.socket}`;
         const { exitCode, stdout, stderr } = await runClient(client.file, [...line.split(" "), ...more], {
           endpoint,
           cwd,
         });
-        if (exitCode !== status) throw new Error(`${line}: exit status ${exitCode}\n${stdout}${stderr}`);
+        if (status !== null && exitCode !== status) {
+          throw new Error(`${line}: exit status ${exitCode}\n${stdout}${stderr}`);
+        }
 
         return stdout + stderr;
       },

@@ -450,6 +450,16 @@ test("the chat text does not repeat a line, unless another comes between", async
   assert.equal(notifications, batch);
 });
 
+test("a service's answer stays text in a chat", async () => {
+  const message = "web@1.service: <!channel> @everyone [a](b) \x1b[31mred\nline";
+  await postWebhook(webhook, "here", [{ status: "firing", severity: "warning", message }]);
+
+  assert.is(
+    receiver.requests[0].text,
+    "[harbour] warning: web@1.service: &lt;!channel> @\u200beveryone [a]\u200b(b) red line",
+  );
+});
+
 test("the leader tells the webhook of another member's failed calls, but not of its own", async () => {
   const cluster = await leading("m1");
   const reports = new Map([["here", { webhookError: "status 503" }]]);

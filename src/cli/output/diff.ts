@@ -1,10 +1,10 @@
 // Shows how a unit on this host differs from the one in the cluster, in the format of `diff -u`. The output may end up
-// in the log of a CI job, so it omits secrets and the passwords in URLs.
+// in the log of a CI job, so it masks secrets.
 
 import { type Hunk, structuredPatch } from "diff";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { type Attachment, placeOfAttachment } from "../../core/unit/attachment.ts";
-import { maskUrlCredentials } from "../../util/error.ts";
+import { maskSecrets } from "../../core/unit/secrets.ts";
 import type { LocalUnit } from "../units/local-unit.ts";
 
 /** Bounds the running time, which is quadratic in the number of changed lines. Beyond it, all lines are shown as changed. */
@@ -13,18 +13,31 @@ const CHANGED_LINES_MAX = 1_000;
 /** Marks a last line without a newline, because the library misplaces its own note. No UTF-8 text has a lone surrogate. */
 const NO_NEWLINE = "\ud800";
 
-/** The difference of two texts as `diff -u` prints it, but without passwords in URLs; empty when there is none. */
+/** The difference of two texts as `diff -u` prints it, but with secrets masked; empty when there is none. */
 export function unifiedDiff(before: string, after: string, beforeName: string, afterName: string): string[] {
   if (before === after) return [];
 
-  const lines = hunksOf(terminated(before), terminated(after)).flatMap((hunk) => [
-    `@@ -${range(hunk.oldStart, hunk.oldLines)} +${range(hunk.newStart, hunk.newLines)} @@`,
-    ...hunk.lines
-      .filter((line) => !line.startsWith("\\"))
-      .map((line) => line.replace(NO_NEWLINE, "\n\\ No newline at end of file")),
-  ]);
+  // The real texts are compared, so that a line shows as changed even if only its secret has.
+  const hunks = hunksOf(terminated(before), terminated(after));
+  const [old = [], fresh = []] = [before, after].map((text) => terminated(maskSecrets(text)).split("\n"));
 
-  return [`--- ${beforeName}`, `+++ ${afterName}`, ...lines.map(maskUrlCredentials)];
+  return [`--- ${beforeName}`, `+++ ${afterName}`, ...hunks.flatMap((hunk) => formatHunk(hunk, old, fresh))];
+}
+
+/** Takes the hunk's lines from the masked texts. */
+function formatHunk(hunk: Hunk, old: readonly string[], fresh: readonly string[]): string[] {
+  const lines = [`@@ -${range(hunk.oldStart, hunk.oldLines)} +${range(hunk.newStart, hunk.newLines)} @@`];
+  let [oldIndex, freshIndex] = [hunk.oldStart - 1, hunk.newStart - 1];
+
+  for (const [sign] of hunk.lines.filter((line) => !line.startsWith("\\"))) {
+    const line = (sign === "-" ? old[oldIndex] : fresh[freshIndex]) ?? "";
+    lines.push(sign + line.replace(NO_NEWLINE, "\n\\ No newline at end of file"));
+
+    if (sign !== "+") oldIndex++;
+    if (sign !== "-") freshIndex++;
+  }
+
+  return lines;
 }
 
 const terminated = (text: string): string =>

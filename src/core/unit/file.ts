@@ -4,6 +4,7 @@
 
 import { FlotillaError } from "../../util/error.ts";
 import { type Attachment, dropInsOf, placeOfAttachment } from "./attachment.ts";
+import { isSecretSetting, keyIn } from "./secrets.ts";
 
 /** In bytes, for a whole file: every unit travels through the log, and stays in the state. */
 const maxFileBytes = 256 * 1024;
@@ -93,7 +94,13 @@ export function parseUnitFile(text: string, source: string): UnitFile {
         );
       }
 
-      if (equals < 0) throw refuse(`missing "=" in ${JSON.stringify(content)}`, "use the form Key=value");
+      if (equals < 0) {
+        // It may be the second line of a secret.
+        const shown = isSecretSetting(keyIn(entries.at(-1)?.text ?? ""))
+          ? "this line"
+          : JSON.stringify(content);
+        throw refuse(`missing "=" in ${shown}`, "use the form Key=value");
+      }
 
       const key = strip(content.slice(0, equals));
       if (key === "") throw refuse('missing option name before "="', "use the form Key=value");

@@ -4,6 +4,7 @@
 
 import * as http from "node:http";
 import * as https from "node:https";
+import { stripVTControlCharacters } from "node:util";
 import { z } from "zod";
 import { findProblems } from "../../api/contract/health.ts";
 import { inTurns, type Leading } from "../../api/routes/leading.ts";
@@ -263,6 +264,16 @@ const TIMEOUT_MS = 10_000;
 /** Chat services limit the length of a message. */
 const LINES_MAX = 20;
 
+/**
+ * A message may quote a service's answer to its health check. Chat services would interpret mentions and links in it;
+ * a space of zero width breaks those.
+ */
+const withoutMarkup = (message: string): string =>
+  stripVTControlCharacters(message)
+    .replace(/\p{Cc}+/gu, " ")
+    .replaceAll("<", "&lt;")
+    .replace(/(?<![\w*])@|@(?=(channel|here|all|everyone)\b(?!\.\w))|\](?=\()/gi, "$&\u200b");
+
 /** Rejects unless the receiver answers with a status of 2xx. Errors never contain the URL's path, which is often a secret. */
 export function postWebhook(
   { url, headers, label }: NonNullable<Config["webhook"]>,
@@ -270,7 +281,8 @@ export function postWebhook(
   notifications: readonly Notification[],
 ): Promise<void> {
   const all = notifications.map(
-    ({ status, severity, message }) => `[${label}] ${status === "resolved" ? status : severity}: ${message}`,
+    ({ status, severity, message }) =>
+      `[${label}] ${status === "resolved" ? status : severity}: ${withoutMarkup(message)}`,
   );
 
   // The end of an outage resolves each of its alerts with the same message.

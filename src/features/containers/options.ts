@@ -8,6 +8,7 @@ import { parseUnitFile, serializeUnitFile, type UnitFile } from "../../core/unit
 import type { OptionHooks } from "../../core/unit/hooks.ts";
 import { type FlotillaOption, readOption } from "../../core/unit/option.ts";
 import { listOf, type ParseContext } from "../../core/unit/parse-context.ts";
+import { maskSecrets } from "../../core/unit/secrets.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Bundle } from "../artifacts/options.ts";
@@ -100,10 +101,14 @@ export function unitOfGenerated(source: string, { name, text }: QuadletFile, dir
   const kept = withAttachedPaths({ ...file, entries } as UnitFile).trimEnd();
   const relative = kept.split("\n").find((line) => line.includes(directory));
   if (relative !== undefined) {
-    throw new FlotillaError("quadlet-relative", `the Quadlet file uses a relative path: ${relative}`, {
-      at: source,
-      hint: "use absolute paths, which are the same on every machine",
-    });
+    throw new FlotillaError(
+      "quadlet-relative",
+      `the Quadlet file uses a relative path: ${maskSecrets(relative)}`,
+      {
+        at: source,
+        hint: "use absolute paths, which are the same on every machine",
+      },
+    );
   }
 
   return { name, text: `${kept}\n\n[X-Flotilla]\nFile=${source}\n` };

@@ -14,7 +14,7 @@ import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { definitionOn } from "../../core/schedule/view.ts";
 import { type Attachment, dropInMode } from "../../core/unit/attachment.ts";
-import { describeError, FlotillaError, maskUrlCredentials } from "../../util/error.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import type { ProcessCounters, UnitActivity } from "./decisions/idle-releases.ts";
 import { hasData } from "./decisions/slow-starts.ts";
@@ -222,6 +222,10 @@ function withCleanup(command: string, limitMs: number): [script: string, limitMs
   return [`${functions}check_container ${container} ${Math.ceil(limitMs / 1000)}`, limitMs + CLEANUP_MS];
 }
 
+/** A reason reaches events and alerts, so it omits the arguments and variables, which may include a password. */
+const nameCommand = (command: string): string =>
+  checkedContainer(command) ? command : (/^[\w./-]+(?=\s|$)/.exec(command)?.[0] ?? "the command");
+
 /** `timeout` kills the command on the machine, even if the connection is lost. */
 async function runCheck(connection: Connection, command: string, limitMs: number): Promise<CheckResult> {
   const [script, killMs] = withCleanup(command, limitMs);
@@ -235,7 +239,7 @@ async function runCheck(connection: Connection, command: string, limitMs: number
   const reason = isKilled ? `timed out after ${limitMs / 1000} s` : `exit status ${exitCode}`;
   return {
     kind: "bad",
-    reason: `${maskUrlCredentials(command).slice(0, 60)}: ${reason}`,
+    reason: `${nameCommand(command)}: ${reason}`,
     ...(isKilled ? { isSilent: true } : {}),
   };
 }

@@ -6,6 +6,7 @@ import { callMachine } from "../../../cli/machines/names.ts";
 import { unifiedDiff } from "../../../cli/output/diff.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
+import { maskSecrets } from "../../../core/unit/secrets.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { DriftAnswer } from "../routes/hooks.ts";
 import { reach } from "./unit-states.ts";
@@ -55,6 +56,12 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
     hint: "log in with flotillactl ssh MACHINE, remove the file or unmask the unit, and run systemctl daemon-reload",
   });
 }
+
+export const maskDrift = (drift: Drifts[number]): Drifts[number] => ({
+  ...drift,
+  ...(drift.pushed && { pushed: maskSecrets(drift.pushed) }),
+  ...(drift.found && { found: maskSecrets(drift.found) }),
+});
 
 /** Describes the drift on a machine, with a diff if a file was modified. */
 export function describeDrift({

@@ -23,7 +23,7 @@ import type { Tree } from "./directory.ts";
 import { requestCheck, requestDryRun } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
 import { requestsOf } from "./planned-requests.ts";
-import { type Drifts, describeDrift } from "./repair.ts";
+import { type Drifts, describeDrift, maskDrift } from "./repair.ts";
 import { type Stage, stagesOf } from "./stages.ts";
 import type { Survey } from "./survey.ts";
 
@@ -196,7 +196,7 @@ export function printAsJson(
     warnings: warnings.map(({ topic: _, ...warning }) => warning),
     staleImages,
     ...(blocked.length > 0 && { blocked }),
-    ...(drifts && { drifts }),
+    ...(drifts && { drifts: drifts.map(maskDrift) }),
     ...(refusal && { refusal: refusalAsJson(refusal) }),
   });
 }

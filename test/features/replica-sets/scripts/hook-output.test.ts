@@ -36,10 +36,11 @@ test("a failed primary hook does not publish the replication secret", async () =
   );
 });
 
-test("a failed health check does not publish the password of its URL", async () => {
-  const command = "false postgres://app:hunter2@localhost/app";
-  const { reason } = await checkHealth(connection, { kind: "exec", command }, 60_000);
-  assert.is(reason, "false postgres://***@localhost/app: exit status 1");
+test("a failed health check does not publish its arguments and variables", async () => {
+  const reasonOf = async (command) =>
+    (await checkHealth(connection, { kind: "exec", command }, 60_000)).reason;
+  assert.is(await reasonOf("false -a hunter2 postgres://app:hunter2@localhost/app"), "false: exit status 1");
+  assert.is(await reasonOf("PGPASSWORD=hunter2 false"), "the command: exit status 1");
 });
 
 test.run();
