@@ -97,10 +97,16 @@ export function guardsStopMs({ files }: Boot): number {
   return lateMs + (graceCs + rebootCs + tickCs) * 10 + rebootMsMax;
 }
 
-export function createSimulatedMachine(id: string, timeDaemon: TimeDaemon, world: World): SimulatedMachine {
+/** `earlierBoots` gives the copy of a machine boot IDs of its own. */
+export function createSimulatedMachine(
+  id: string,
+  timeDaemon: TimeDaemon,
+  world: World,
+  earlierBoots = 0,
+): SimulatedMachine {
   const { random, trace, clock, mutant } = world;
   const course = drawCourse(timeDaemon, -1, world);
-  let boots = 0;
+  let boots = earlierBoots;
   let last: Boot | undefined;
   const guards = new Map<string, Life>();
 

@@ -226,6 +226,10 @@ export const leaseMutants: Readonly<Record<string, Mutant>> = {
       "began !== unit",
     ]),
   ),
+  "copy-admitted": ofScene(
+    "copied-machine",
+    planted("33: an identity has one machine", /still runs .*new-boot/),
+  ),
   "fenced-without-status": ofScene(
     "devices",
     edit("lease.md D: a fencing device counts when it reports off", /still runs .*fence-device/, [

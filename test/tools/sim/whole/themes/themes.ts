@@ -1,4 +1,5 @@
 import { careless } from "../scripts/careless.ts";
+import { copiedMachine } from "../scripts/copied-machine.ts";
 import { delayScripts } from "../scripts/delays.ts";
 import { endlessScripts } from "../scripts/endless.ts";
 import { fencingScripts } from "../scripts/fencing.ts";
@@ -55,6 +56,7 @@ export const themes = {
   careless,
   rollouts,
   repair,
+  "copied-machine": copiedMachine,
   ...delayScripts,
   ...endlessScripts,
   ...misjudgedScripts,
