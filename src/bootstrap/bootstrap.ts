@@ -23,6 +23,7 @@ import { awaitReady, enrolMachines } from "./enrolment.ts";
 import { refuseRemoved, retireMembers } from "./former-members.ts";
 import { withFormerWorkers } from "./former-workers.ts";
 import { prepareGuestAgents } from "./guest-agent.ts";
+import { warnOfImplicitInstances } from "./implicit-instances.ts";
 import { judgeLease } from "./init/lease.ts";
 import { type Login, withLogins } from "./login.ts";
 import { memberFiles } from "./member-files.ts";
@@ -161,6 +162,7 @@ async function bringUp(
     const upgraded = clientOfOutdated(membersAmong(supplied));
     if (isFirstPass && upgraded) await warnIfUnstable(run, upgraded);
     if (isFirstPass && upgraded) await warnOfChainedCommands(run, upgraded);
+    if (isFirstPass && upgraded) await warnOfImplicitInstances(run, upgraded);
     if (isFirstPass && upgraded) suggestEarlyoom(run);
 
     const meshed = isFirstPass
