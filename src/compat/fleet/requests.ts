@@ -7,23 +7,25 @@ import type { Leading } from "../../api/routes/leading.ts";
 import { parseJson, validate } from "../../api/server/body.ts";
 import type { MetadataChange } from "../../core/cluster/machines.ts";
 import type { Desired } from "../../core/cluster/state.ts";
+import { closureOf } from "../../core/schedule/catalog.ts";
 import { parseUnitFile } from "../../core/unit/file.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
-import { unitHash } from "../../core/unit/unit.ts";
+import { isPart, unitHash } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { fleetUnitRequest, foldKeys } from "./contract.ts";
 import { renderOptions } from "./options.ts";
-import { forgetStop, noteStop } from "./views.ts";
+import { beginTransition, endTransition } from "./transitions.ts";
 
 /** `created` also stands for new options of a known unit. */
 type SetResult = "created" | "updated";
 
 /** Handles the PUT of a unit by fleet's rules. Errors that fleet also has are in fleet's words. */
 export async function setUnit(
-  { leader, requests }: Leading,
+  leading: Leading,
   name: string,
   request: { readonly contentTypes: readonly string[]; readonly body: Buffer; readonly key: string },
 ): Promise<SetResult> {
+  const { leader, requests } = leading;
   expectJson(request.contentTypes);
   const given = readRequest(request.body);
   if (given.name !== "" && given.name !== name) {
@@ -33,10 +35,17 @@ export async function setUnit(
     );
   }
 
-  const { isTemplate } = parseUnitName(name);
+  const { isTemplate, template = "" } = parseUnitName(name);
   const known = leader.view.state.units.get(name);
   if (!known && given.options.length === 0) {
-    throw new FlotillaError("unit-incomplete", "unit does not exist and options field empty");
+    const text = leader.view.state.units.get(template)?.text;
+    if (text === undefined) {
+      throw new FlotillaError("unit-incomplete", "unit does not exist and options field empty");
+    }
+
+    const options = { desired: readDesired(given.desiredstate), replace: false };
+    await requests.submit([{ name, text, filesOf: template }], options, request.key);
+    return "created";
   }
 
   const desired = readDesired(given.desiredstate);
@@ -60,6 +69,9 @@ export async function setUnit(
       request.key,
     );
 
+    // A unit that requires it may start it at once.
+    endTransition(leader, name);
+    if (desired === undefined || desired === "inactive") beginTransition(leader, name, "inactive");
     return "created";
   }
 
@@ -67,10 +79,37 @@ export async function setUnit(
     throw new FlotillaError("unit-incomplete", "must provide DesiredState to update existing unit");
   }
 
-  forgetStop(leader, name);
-  await requests.desire([name], desired, request.key);
-  if (known?.desired === "launched" && desired === "loaded") noteStop(leader, name);
+  await setDesired(leading, name, desired, request.key);
   return "updated";
+}
+
+/**
+ * A unit keeps running while a launched one requires it, which fleet's client has no way to report. As in fleet and systemd,
+ * a stop therefore includes those units, and so does a restart.
+ */
+async function setDesired(
+  { leader, requests }: Leading,
+  name: string,
+  desired: Desired,
+  key: string,
+): Promise<void> {
+  const { state, catalog } = leader.view;
+  const has =
+    (wanted: Desired) =>
+    (unit: string): boolean =>
+      state.units.get(unit)?.desired === wanted;
+
+  const stopped = endTransition(leader, name).filter(has("loaded"));
+  if (desired === "launched") return requests.desire([name, ...stopped], desired, key);
+  if (!has("launched")(name)) return requests.desire([name], desired, key);
+
+  const users = closureOf(name, (unit) => catalog.requirers(unit))
+    .filter(has("launched"))
+    .filter((unit) => unit !== name && !isPart(unit));
+  if (users.length > 0) await requests.desire(users, "loaded", `${key}/users`);
+
+  await requests.desire([name], desired, key);
+  if (desired === "loaded") beginTransition(leader, name, "launched", users);
 }
 
 function expectJson(given: readonly string[]): void {

@@ -6,18 +6,26 @@ import { cachedUnitView, type Form, hideValue, writeUnit } from "../../api/views
 import { isObeying } from "../../core/cluster/machines.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
+import { isWanted } from "../../core/schedule/wanted.ts";
 import { parseUnitFile } from "../../core/unit/file.ts";
 import { optionsOf, type UnitOption } from "./options.ts";
+import { formerState } from "./transitions.ts";
 
 const fleetForm: Form = (view, leader) => fleetUnitOf(view, leader, (option) => option);
 
 const publicForm: Form = (view, leader) =>
   fleetUnitOf(view, leader, (option) => ({ ...option, value: hideValue(option.name, option.value) }));
 
+/** A unit stays installed while a loaded one requires it, but fleet's client waits until an unloaded unit is inactive. */
+const isUnloaded = ({ name, desired, observed }: UnitView, { view }: Leader): boolean =>
+  desired === "inactive" &&
+  isWanted(view, name) &&
+  observed.every(({ active }) => active === "inactive" || active === "failed");
+
 const fleetUnitOf = (view: UnitView, leader: Leader, show: (option: UnitOption) => UnitOption): unknown => {
   const unit = leader.view.catalog.get(view.name);
   return {
-    currentState: view.current ?? "inactive",
+    currentState: isUnloaded(view, leader) ? "inactive" : (view.current ?? "inactive"),
     desiredState: view.desired,
     ...(view.machine ? { machineID: view.machine.id } : {}),
     name: view.name,
@@ -34,11 +42,11 @@ export const listedUnit = (leader: Leader, name: string, isForAnybody: boolean):
     ? writeUnit(leader, name, isForAnybody ? publicForm : fleetForm)
     : undefined;
 
-/** fleet's Unit for a request of this unit alone. Just after a request to stop it, it is still reported as launched. */
+/** fleet's Unit for a request of this unit alone. Just after a change, it still has its former state. */
 export function fleetUnit(leader: Leader, name: string, isForAnybody: boolean): string | undefined {
   const unit = listedUnit(leader, name, isForAnybody);
-  if (unit === undefined || !reportAsLaunched(leader, name)) return unit;
-  return JSON.stringify({ ...JSON.parse(unit), currentState: "launched" });
+  const currentState = formerState(leader, name);
+  return unit && currentState ? JSON.stringify({ ...JSON.parse(unit), currentState }) : unit;
 }
 
 /** fleet's UnitStates of a unit: one for each reachable machine that has it. */
@@ -66,40 +74,3 @@ export function fleetMachines({ view }: Leader) {
 }
 
 const fleetMachine = ({ id, address, metadata }: MachineRecord) => ({ id, metadata, primaryIP: address });
-
-/**
- * How long a unit is still reported as launched after a request to stop it, in milliseconds. This lasts REPORTED_MS; if no
- * client has asked for the unit by then, it lasts until the first one asks, at most UNASKED_MS. fleet's agents took a
- * moment to stop a unit, and its client relies on that: for a restart it requests a stop, polls until the unit is launched,
- * and requests a start. If it polled too late, it would wait forever.
- */
-const REPORTED_MS = 600;
-const UNASKED_MS = 3_000;
-
-interface Stop {
-  readonly atMs: number;
-  wasReported: boolean;
-}
-
-const stops = new WeakMap<Leader, Map<string, Stop>>();
-
-const isOver = ({ atMs, wasReported }: Stop): boolean =>
-  performance.now() - atMs > (wasReported ? REPORTED_MS : UNASKED_MS);
-
-export function noteStop(leader: Leader, unit: string): void {
-  const known = stops.get(leader) ?? new Map<string, Stop>();
-  for (const [name, stop] of known) if (isOver(stop)) known.delete(name);
-  stops.set(leader, known.set(unit, { atMs: performance.now(), wasReported: false }));
-}
-
-/** Whether to report the unit as launched to the client that asks for it now. */
-function reportAsLaunched(leader: Leader, unit: string): boolean {
-  const stop = stops.get(leader)?.get(unit);
-  if (!stop || isOver(stop)) return false;
-
-  stop.wasReported = true;
-  return true;
-}
-
-/** The unit has a new desired state, so its last stop no longer matters. */
-export const forgetStop = (leader: Leader, unit: string): void => void stops.get(leader)?.delete(unit);

@@ -144,6 +144,95 @@ test("the start after such a stop is a new one, even if nothing has stopped yet"
     assert.is(starts(), 2);
   }));
 
+const [app, side] = ["app.service", "side.service"];
+
+/** Plays the requests of fleet's client on a service with a launched sidekick. */
+const withSidekick = (use) => () =>
+  withCluster(async (cluster) => {
+    const service = "[Service]\nExecStart=/bin/x\n";
+    await cluster.start({
+      [app]: service,
+      [side]: `[Unit]\nBindsTo=${app}\nAfter=${app}\n${service}[X-Fleet]\nMachineOf=${app}\n`,
+    });
+
+    const until = async (state: string) => {
+      for (
+        let tries = 0;
+        (await cluster.ask("GET", `/fleet/v1/units/${app}`)).json.currentState !== state;
+        tries++
+      ) {
+        assert.ok(tries < 50, `${app} is never ${state}`);
+        await cluster.pass(200);
+        await new Promise((resolve) => setTimeout(resolve, 50));
+      }
+    };
+
+    const request = async (desiredState: string, awaited = desiredState) => {
+      assert.is((await put(cluster, app, { desiredState })).status, 204);
+      await until(awaited);
+    };
+
+    const running = async () => {
+      await cluster.pass(2_000);
+      const { states } = (await cluster.ask("GET", "/fleet/v1/state")).json;
+      return states.filter((one) => one.systemdActiveState === "active").map(({ name }) => name);
+    };
+
+    await use({ cluster, request, until, running });
+  });
+
+test(
+  "a restart gives a service with a sidekick a new process, and both run",
+  withSidekick(async ({ cluster, request, running }) => {
+    await request("loaded", "launched");
+    await request("launched");
+
+    assert.equal(await running(), [app, side]);
+    assert.is(cluster.machines.m1.done.filter((step) => step.endsWith(`start ${app}`)).length, 2);
+  }),
+);
+
+for (const state of ["loaded", "inactive"]) {
+  test(
+    `the state ${state} stops both, and a later start only the service, as in systemd`,
+    withSidekick(async ({ request, running }) => {
+      await request(state);
+      assert.equal(await running(), []);
+
+      await request("launched");
+      assert.equal(await running(), [app]);
+    }),
+  );
+}
+
+for (const isDestroyed of [false, true]) {
+  test(
+    `a ${isDestroyed ? "created" : "replaced"} unit is reported as inactive, although its sidekick starts it`,
+    withSidekick(async ({ cluster, request, until, running }) => {
+      if (isDestroyed) await cluster.ask("DELETE", `/fleet/v1/units/${app}`);
+      await cluster.pass(1_000);
+
+      assert.is((await put(cluster, app, { options: sleeper })).status, 201);
+      await cluster.pass(1_000);
+      await until("inactive");
+
+      await request("launched");
+      assert.equal(await running(), [app, side]);
+    }),
+  );
+}
+
+test("an instance needs no options if its template is stored", () =>
+  withCluster(async (cluster) => {
+    assert.is((await put(cluster, "web@1.service", { desiredState: "launched" })).status, 409);
+    await put(cluster, "web@.service", { options: sleeper });
+    assert.is((await put(cluster, "web@1.service", { desiredState: "launched" })).status, 201);
+
+    await cluster.pass(1_000);
+    const { json } = await cluster.ask("GET", "/fleet/v1/units/web@1.service");
+    assert.equal([json.currentState, json.options], ["launched", sleeper]);
+  }));
+
 test("PUT and DELETE of a unit: fleet's status and words", () =>
   withCluster(async (cluster) => {
     const said = async (...[, name, body, headers]: [unknown, string, unknown, object?]) => {
