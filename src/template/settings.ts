@@ -319,6 +319,16 @@ async function valuesFor({ parameters }: Template, file: string, values: Setting
   return hooks.map((text) => parseToml(text)).find(fits) ?? values;
 }
 
+/** Some of Node's messages quote the text around a mistake, which may be a password. */
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    if (!String(error).endsWith("is not valid JSON")) throw error;
+    throw new SyntaxError("it is not valid JSON; look for a value without double quotes, or a surplus comma");
+  }
+}
+
 const isYaml = (file: string): boolean => /\.ya?ml$/i.test(file);
 
 async function parseValues(text: string, file: string): Promise<ParsedValues> {
