@@ -1,12 +1,13 @@
 // Through the mesh, a machine that is off looks like one whose mesh has stopped or whose public address has changed. This file
 // tells them apart for the operator. No decision depends on it.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import type { MachineRecord } from "../core/cluster/state.ts";
 import { probeSshPort } from "../core/machine/probes/ssh-port.ts";
 import { isSilence } from "../core/machine/ssh/budget.ts";
 import type { Clock } from "../util/clock.ts";
 import { FlotillaError } from "../util/error.ts";
+import { readSettings } from "../util/text-file.ts";
 
 const STATISTICS = "/proc/net/xfrm_stat";
 const PROBE_MS = 3_000;
@@ -25,7 +26,7 @@ interface Outage {
 
 /** The packets that the mesh's filter has dropped on this member. */
 function countDropped(): number {
-  const text = existsSync(STATISTICS) ? readFileSync(STATISTICS, "utf8") : "";
+  const text = existsSync(STATISTICS) ? readSettings(STATISTICS) : "";
   return Number(/XfrmInPolBlock\s+(\d+)/.exec(text)?.[1] ?? 0);
 }
 

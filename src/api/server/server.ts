@@ -6,6 +6,7 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { networkInterfaces } from "node:os";
 import { z } from "zod";
 import type { TokenRecord } from "../../core/cluster/credentials.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
@@ -359,7 +360,20 @@ const staleUnsupported = () =>
     hint: "stale=1 is supported only for GET /v1/units and GET /v1/machines",
   });
 
-function noLeader({ certificateEndsMs, clock }: ApiMember): FlotillaError {
+function adviseOnMesh({ machines }: Pick<ClusterState, "machines">): string {
+  const addresses = [...machines.values()].filter(({ mesh }) => mesh).map(({ address }) => address);
+  if (addresses.length === 0) return "";
+
+  const isUp = Object.values(networkInterfaces())
+    .flat()
+    .some((own) => own && addresses.includes(own.address));
+  const cause = isUp
+    ? "the mesh may be broken, or a public_address may have changed"
+    : "the mesh is down on this member";
+  return `${cause}; flotillactl bootstrap cluster.toml starts flotilla-mesh.service and tests its links. Otherwise, `;
+}
+
+function noLeader({ certificateEndsMs, clock, changes }: ApiMember): FlotillaError {
   const endsMs = certificateEndsMs?.() ?? null;
 
   // There may well be a leader, which refuses new connections from this member. A rescue would be the wrong advice.
@@ -371,7 +385,7 @@ function noLeader({ certificateEndsMs, clock }: ApiMember): FlotillaError {
   }
 
   return new FlotillaError("no-leader", "the cluster has no leader", {
-    hint: "this member may only be cut off from the others, so ask them too. Quorum requires a majority of the members to be up and connected; run systemctl status flotillad on each member. Until then, a machine that has rebooted starts nothing. If the majority is lost, for good or for longer than you can wait, make sure that those machines are off, delete them from cluster.toml, and run: flotillactl bootstrap cluster.toml --rescue; they can rejoin later",
+    hint: `${adviseOnMesh(changes())}this member may only be cut off from the others, so ask them too. Quorum requires a majority of the members to be up and connected; run systemctl status flotillad on each member. Until then, a machine that has rebooted starts nothing. If the majority is lost, for good or for longer than you can wait, make sure that those machines are off, delete them from cluster.toml, and run: flotillactl bootstrap cluster.toml --rescue; they can rejoin later`,
   });
 }
 

@@ -150,4 +150,23 @@ test("a request whose client has left is not passed on again", async () => {
   await cluster.end();
 });
 
+test("without a leader, the hint begins with the mesh if there is one", async () => {
+  const machines = new Map();
+  const front = { leading: () => undefined, changes: () => ({ machines, answers: new Map() }) };
+  const cluster = await served(["m1"], { front });
+
+  const hintWith = async (machine: object): Promise<string> => {
+    machines.set("m1", { id: "m1", metadata: {}, ...machine });
+    return (await cluster.ask("GET", "/v1/units")).json.error.hint;
+  };
+
+  try {
+    assert.not.match(await hintWith({ address: "10.77.0.1" }), "mesh");
+    assert.match(await hintWith({ address: "10.77.0.1", mesh: "10.77.0.0/16" }), /^the mesh is down/);
+    assert.match(await hintWith({ address: "127.0.0.1", mesh: "127.0.0.0/16" }), /^the mesh may be broken/);
+  } finally {
+    await cluster.end();
+  }
+});
+
 test.run();
