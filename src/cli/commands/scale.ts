@@ -61,7 +61,7 @@ async function scale(given: string, digits: string, options: Options, command: C
 /** @throws FlotillaError `unit-not-template` */
 function templateIn(given: string): UnitArgument {
   const file = parseUnitArgument(given);
-  const argument = isQuadlet(file.name) ? parseUnitArgument(pathBeside(file)(serviceOf(file.name))) : file;
+  const argument = isQuadlet(file.name) ? parseUnitArgument(serviceOf(file.name)) : file;
   if (parseUnitName(argument.name).isTemplate) return argument;
 
   const { prefix, type } = parseUnitName(argument.name);

@@ -178,6 +178,13 @@ function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number)
     ];
   }
 
+  if (unit.isDestroyed) {
+    const machines = machine ? [machine] : observed.map((on) => on.machine);
+    return [
+      `${name} was destroyed, but has not been removed from ${machines.map(callMachine).join(", ")} yet.`,
+    ];
+  }
+
   if (unit.isGlobal) return explainGlobal(unit);
 
   if (machine === null) {
@@ -191,8 +198,6 @@ function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number)
   }
 
   const on = callMachine(machine);
-  if (unit.isDestroyed) return [`${name} was destroyed, but has not been removed from ${on} yet.`];
-
   const { active = "unknown", sub = "" } = observed[0] ?? {};
   const since = stays.at(-1)?.since;
   const there =
