@@ -31,6 +31,8 @@ interface Declaration {
   readonly before?: string;
   /** Arguments for the examples in the help. A test parses each of them. */
   readonly examples: readonly string[];
+  /** What exit status 0 promises, for a command that changes something; or the same by subcommand. */
+  readonly success?: string | Readonly<Record<string, string>>;
   /** The roles whose hooks it calls. For example, the parser of unit files needs `options`. A test checks this. */
   readonly roles?: readonly Role[];
   /** Only the module of the command that runs is loaded. A module of several commands maps their names to definitions. */
@@ -96,11 +98,12 @@ export async function addCommand(program: Command, declaration: CommandDeclarati
 
   // Commander has no other way to order subcommands.
   const children = command.commands as Command[];
-  for (const { load, before } of parts) {
+  for (const { load, before, success } of parts) {
     const known = children.map((child) => child.name());
     const { define } = await load();
     (typeof define === "function" ? define : define[declaration.name])?.(command);
     children.splice(indexOrEnd(known, before), 0, ...children.splice(known.length));
+    describeSuccess(command, success);
   }
 
   distributeExamples(
@@ -108,6 +111,14 @@ export async function addCommand(program: Command, declaration: CommandDeclarati
     parts.flatMap(({ examples }) => examples),
   );
   return command;
+}
+
+function describeSuccess(command: Command, success: Declaration["success"] = {}): void {
+  if (typeof success === "string") {
+    command.addHelpText("after", `\n${command.createHelp().boxWrap(`Status 0: ${success}.`, 79)}`);
+  } else {
+    for (const child of command.commands) describeSuccess(child, success[child.name()]);
+  }
 }
 
 /** Each subcommand shows its own examples, and its parent the first of each. */

@@ -22,6 +22,7 @@ export const compat: Feature = {
     },
     {
       extends: "backup",
+      success: { upgrade: "the faulty units are replaced, and the restarted services run" },
       examples: ["upgrade --dry-run", "upgrade db.service"],
       roles: ["options"],
       load: () => import("./commands/backup-upgrade.ts"),

@@ -84,12 +84,19 @@ function helpFooter(command: Command): string[] {
   command.outputHelp();
 
   const parts = shown.slice(command.helpInformation().length).trim().split("\n\n").filter(Boolean);
-  return parts.flatMap((part) => (/^ /m.test(part) ? literal(part.split("\n")) : paragraph(part)));
+
+  // A command with subcommands only repeats their examples.
+  const isRepeated = (part: string): boolean => command.commands.length > 0 && part.startsWith("Examples:");
+  return parts
+    .filter((part) => !isRepeated(part))
+    .map((part) => part.replace(/^Examples:\n/, ""))
+    .flatMap((part) => (/^ /m.test(part) ? literal(part.split("\n")) : paragraph(part)));
 }
 
 const meanings: Readonly<Record<keyof typeof exitCodes, string>> = {
-  ok: "Success.",
-  failed: "The command failed. The reason is printed on standard error.",
+  ok: "Success, as each command defines it. With --no-block, the request was only accepted.",
+  failed:
+    "The command failed, or another command replaced or withdrew its request. The reason is printed on standard error.",
   usage: "The command line is invalid.",
   notActive: "status: a unit is not active.",
   unreachable: "No member could be reached.",

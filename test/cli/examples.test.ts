@@ -11,11 +11,14 @@ const treeOf = (command: Command): Command[] => [command, ...command.commands.fl
 const pathOf = (command: Command): string =>
   command.parent ? `${pathOf(command.parent)} ${command.name()}` : command.name();
 
-function examplesIn(command: Command): string[] {
+function helpOf(command: Command): string {
   let help = "";
   command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
+  return help;
+}
 
-  const [, section = "", ...others] = help.split("\nExamples:\n");
+function examplesIn(command: Command): string[] {
+  const [, section = "", ...others] = helpOf(command).split("\nExamples:\n");
   assert.equal(others, [], `${pathOf(command)} has several lists of examples`);
   return section.match(/(?<=^ {2}).+/gm) ?? [];
 }
@@ -47,6 +50,17 @@ const commands = [...flotillactl.commands.flatMap(treeOf), ...treeOf(flotillad)]
 test("every command and subcommand has an example", () => {
   assert.ok(commands.length > 75, String(commands.length));
   assert.equal(commands.filter((command) => examplesIn(command).length === 0).map(pathOf), []);
+});
+
+/** The commands that change nothing themselves. */
+const reading =
+  / (list(-.+)?|status|show|diff|ps|top|ui|ready|why|logs|journal|events|history|cat|templates|completion|fd-forward|version)$/;
+
+test("every command that changes something says what status 0 promises, in one sentence", () => {
+  for (const command of treeOf(flotillactl).filter((one) => one.commands.length === 0)) {
+    const sentences = helpOf(command).match(/^Status 0: ([^.]|\.\w){10,120}\.\n\n/gm) ?? [];
+    assert.is(sentences.length, reading.test(pathOf(command)) ? 0 : 1, pathOf(command));
+  }
 });
 
 test("every example parses, runs the command that shows it, and names existing columns", async () => {

@@ -16,6 +16,8 @@ export const apply: Feature = {
       group: "units",
       before: "start",
       summary: "deploy a Compose project or a directory of units",
+      success:
+        "the cluster has the directory's definitions, and the changed units have started or stopped as with start and stop",
       examples: ["units.d --dry-run", "units.d", "units.d --prune --yes"],
       roles: ["options", "state"],
       load: () => import("./commands/apply.ts"),
@@ -34,6 +36,7 @@ export const apply: Feature = {
       group: "units",
       before: "start",
       summary: "write the cluster's units to a directory for apply",
+      success: "the directory is complete, with secrets only if requested",
       examples: ["units.d", "units.d --secrets"],
       roles: ["options", "state"],
       load: () => import("./commands/export.ts"),

@@ -21,6 +21,12 @@ export const datasets: Feature = {
       group: "data",
       before: "volume",
       summary: "create, list, verify and restore backups of service data",
+      success: {
+        run: "a backup that began after the request has succeeded",
+        verify: "the snapshot was restored and has passed its check",
+        init: "the repository exists",
+        restore: "the service has started with the snapshot's data",
+      },
       examples: [
         "run db.service",
         "list db.service",
@@ -37,6 +43,12 @@ export const datasets: Feature = {
       group: "data",
       before: "volume",
       summary: "manage the datasets of services on local disks",
+      success: {
+        "accept-loss": "the consent is recorded, and launched services have started",
+        import: "the data are imported, unless the output names a remaining step",
+        forget: "the record is removed",
+        delete: "the printed directories are deleted",
+      },
       examples: [
         "list",
         "list db.service",

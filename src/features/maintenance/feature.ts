@@ -19,6 +19,7 @@ export const maintenance: Feature = {
       group: "units",
       before: "submit",
       summary: "spread units evenly across the machines",
+      success: "every printed move has succeeded",
       examples: ["--dry-run", "--max-moves 3 --yes"],
       load: () => import("./commands/rebalance.ts"),
     },
@@ -27,12 +28,21 @@ export const maintenance: Feature = {
       group: "cluster",
       before: "token",
       summary: "suspend fencing and failover for a time",
+      success: {
+        on: "maintenance is on, and every machine has confirmed it",
+        off: "maintenance is off; a warning names each machine that has not confirmed it",
+      },
       examples: ["on --for 2h", "off", "status"],
       load: () => import("./commands/maintenance.ts"),
     },
     {
       extends: "machine",
       before: "confirm-dead",
+      success: {
+        drain: "only global units remain on the machine",
+        undrain: "the drain or removal has ended",
+        reboot: "every planned machine has rebooted; with --cancel, no further one will",
+      },
       examples: [
         "drain m2",
         "undrain m2",

@@ -19,6 +19,7 @@ export const repairs: Feature = {
       group: "monitoring",
       before: "ssh",
       summary: "run a command in a running service or container",
+      success: "the command has succeeded",
       examples: ["web sh", "db pg_dump -Fc shop > shop.dump", "--machine m2 agent.service ls -l"],
       needsFullName: true,
       guard: guardAfterOperand,
@@ -29,6 +30,7 @@ export const repairs: Feature = {
       group: "monitoring",
       before: "ssh",
       summary: "run a command with a service's user, environment and secrets",
+      success: "the command has succeeded; a failed replication is only a warning",
       examples: ["web@1 ./manage.py migrate --no-input", "-u root shop-db rm /data/lock"],
       guard: guardAfterOperand,
       load: () => import("./commands/exec.ts"),
@@ -38,6 +40,7 @@ export const repairs: Feature = {
       group: "monitoring",
       before: "ssh",
       summary: "copy files into or out of a service, or out of a snapshot",
+      success: "the files are copied; a failed replication is only a warning",
       examples: [
         "logo.png shop-web:/uploads",
         "--from latest shop-web:/uploads/logo.png .",

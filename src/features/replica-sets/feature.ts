@@ -20,6 +20,7 @@ export const replicaSets: Feature = {
       group: "data",
       before: "backup",
       summary: "promote another instance of a replica set",
+      success: "the instance is the primary, and those that were in sync are so again",
       examples: ["db@.service", "db@.service m2", "db@3.service --accept-data-loss"],
       load: () => import("./commands/switchover.ts"),
     },

@@ -27,6 +27,7 @@ export const volumes: Feature = {
       name: "volume",
       group: "data",
       summary: "manage volumes that are attached by a driver",
+      success: { release: "the volume will be detached from its owner before its next use" },
       examples: ["release db-data --confirm-dead"],
       load: () => import("./commands/volume.ts"),
     },

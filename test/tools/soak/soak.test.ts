@@ -3,6 +3,7 @@ import * as assert from "uvu/assert";
 import { problem } from "../../../src/api/contract/problem.ts";
 import { plannedSteps, receiveAlerts } from "./alerts.ts";
 import { administration, planWalk, steps } from "./plan.ts";
+import { statesDuring } from "./processes.ts";
 import {
   contentReports,
   countOverlaps,
@@ -161,6 +162,15 @@ test("each alert must be resolved after it has fired, and each failover must end
   } finally {
     alerts.close();
   }
+});
+
+test("only the processes that ran during a command can keep its promise", () => {
+  const log = "10 a m1 old\n20 a m1\n30 a m2 first\n40 a m2\n50 a m2 second\n";
+  const states = statesDuring(log, { fromMs: 35, untilMs: 45 });
+  assert.equal(
+    states.map((running) => running.map(({ version }) => version)),
+    [["first"], []],
+  );
 });
 
 test.run();

@@ -154,8 +154,7 @@ export function define(command: Command): void {
       "after",
       `
 Stops the primary, promotes a standby that is in sync, and restarts the former
-primary as a standby. No write is lost; clients must reconnect. The command
-returns when the instances are in sync again.`,
+primary as a standby. No write is lost; clients must reconnect.`,
     );
 
   addWaitOptions(command).action(switchover);

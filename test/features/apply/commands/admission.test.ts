@@ -1,6 +1,7 @@
 import * as assert from "uvu/assert";
 import { unfinishedMigrations } from "../../../../src/features/apply/decisions/admission.ts";
 import type { ServedCluster } from "../../../api/served.ts";
+import { holdJob } from "../../../cli/hold-job.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
 
 const test = workspaceSuite("admission of applies");
@@ -14,25 +15,7 @@ const release = (version: string) => ({
   [`${version}/web.service`]: `[Service]\nExecStart=/bin/web ${version}\n[X-Flotilla]\nAfter=${JOB}\n`,
 });
 
-/** The next start of the migration lasts until the function is called with which this resolves. */
-const holdMigration = ({ machines }: ServedCluster) =>
-  new Promise<() => void>((onStart) => {
-    let isHeld = false;
-    for (const { link, become } of Object.values(machines)) {
-      for (const verb of ["start", "restart"] as const) {
-        const original = link[verb];
-        link[verb] = async (unit) => {
-          if (unit === JOB && !isHeld) {
-            isHeld = true;
-            become(unit, "activating");
-            await new Promise<void>(onStart);
-          }
-
-          return original(unit);
-        };
-      }
-    }
-  });
+const holdMigration = (cluster: ServedCluster) => holdJob(cluster, JOB);
 
 async function begin({ ask }: ServedCluster, ...units: string[]) {
   const id = crypto.randomUUID();
