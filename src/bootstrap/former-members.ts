@@ -5,6 +5,7 @@ import type { AnswerOf, Client } from "../api/client/client.ts";
 import type { MemberView } from "../api/contract/member.ts";
 import { hostOf } from "../core/raft/address.ts";
 import { nameOf } from "../core/raft/identity.ts";
+import { FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
 import { removedMemberProblem } from "./membership.ts";
 import { sshKeysOf } from "./plan.ts";
@@ -56,6 +57,8 @@ export async function refuseRemoved(
     members.map(async (by) => ({ by, answer: await askMember(run, by, credentials) })),
   );
 
+  expectOneCluster(answers.flatMap(({ answer }) => answer ?? []));
+
   return sites.flatMap((site) => {
     const { machine } = site;
 
@@ -70,6 +73,23 @@ export async function refuseRemoved(
     run.report.fail(machine.name, removedMemberProblem(survey.identity?.id ?? machine.name));
     return [];
   });
+}
+
+/** A disk from when its member was alone has no peers in the mesh. It would have all other members count as removed. */
+export function expectOneCluster(answers: readonly MembersAnswer[]): void {
+  const alone = answers.find(({ members }) => members.length === 1)?.members[0]?.id;
+  const isMissed = answers.some(({ members }) =>
+    members.some(({ id, status }) => id === alone && status === "down"),
+  );
+  if (!alone || !isMissed) return;
+
+  throw new FlotillaError(
+    "log-stale",
+    `${nameOf(alone)} has a disk from before the other members joined, and may run their units a second time`,
+    {
+      hint: "run `systemctl disable --now flotillad; mv /var/lib/flotilla /var/lib/flotilla.old; reboot` there, then run bootstrap again",
+    },
+  );
 }
 
 /** Whether the machine is a member under another ID than its disk has, because that was restored from before a rejoin. */

@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { MemberView } from "../../src/api/contract/member.ts";
-import { formerMembers, hasFormerIdentity } from "../../src/bootstrap/former-members.ts";
+import { expectOneCluster, formerMembers, hasFormerIdentity } from "../../src/bootstrap/former-members.ts";
 import type { Site } from "../../src/bootstrap/survey.ts";
 
 const cluster = "c1";
@@ -48,6 +48,19 @@ test("a disk from before a rejoin is told from that of a member that was removed
   ] as const) {
     assert.not(isFormer(more), JSON.stringify(more));
   }
+});
+
+test("a member that leads alone while the others miss it is named, instead of them", () => {
+  const answer = (...statuses: string[]) => ({
+    members: statuses.map((status, index) => ({ id: `m${index + 1}.1`, status }) as MemberView),
+  });
+
+  expectOneCluster([answer("up")]);
+  expectOneCluster([answer("down", "up", "up")]);
+  assert.throws(
+    () => expectOneCluster([answer("up"), answer("down", "up", "up")]),
+    /m1 has a disk from before/,
+  );
 });
 
 test.run();

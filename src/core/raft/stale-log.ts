@@ -9,7 +9,7 @@ import type { Disk } from "./disk.ts";
 import { type Entry, Message, MessageType, ProgressStateType, type RawNode, roleOf } from "./engine.ts";
 import type { Core } from "./ready.ts";
 
-const { MsgApp, MsgHeartbeat, MsgPreVoteResp, MsgUnreachable } = MessageType;
+const { MsgApp, MsgHeartbeat, MsgPreVote, MsgPreVoteResp, MsgUnreachable } = MessageType;
 
 /** Holds the ID of the member. Bootstrap looks for this file too. */
 const MARKER = "stale-log";
@@ -67,9 +67,11 @@ export function stepChecked({ node, membership }: Core, message: Message): void 
   // With this vote, the member would overwrite what the voter has committed.
   if (type === MsgPreVoteResp && lacks(node, index, logTerm, context)) return;
 
-  // A single voter hears another leader only if its log predates the other members.
+  // A single voter hears a leader or an unknown candidate only if its log predates the other members.
   const leadsAlone = roleOf(node) === "leader" && raft.prs.isSingleton();
-  if (type === MsgHeartbeat && leadsAlone && !membership.isRemoved(from)) throw staleLogError();
+  const isRival = type === MsgHeartbeat || (type === MsgPreVote && !raft.prs.progress.has(from));
+  if (leadsAlone && isRival && !membership.isRemoved(from)) throw staleLogError();
+
   if (type === MsgApp && term >= raft.term && hasOtherHistory(node, message)) throw staleLogError();
 
   // A heartbeat commits only what its receiver has acknowledged.

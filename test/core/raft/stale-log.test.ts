@@ -232,4 +232,15 @@ test("a backup from when the member was alone does not remain a second cluster",
   assert.equal(b.items, ["old", "later"]);
 });
 
+test("such a member also stops if the only other one cannot be elected", async () => {
+  const { a, b, complete, leader, start, backUp } = await createCluster(1);
+  const restore = await backUp(a);
+  await complete(leader().addLearner(b.id, b.id));
+  await start(b);
+
+  restore();
+  await start(a);
+  assert.equal([a.stopCode, b.stopCode], ["log-stale", undefined]);
+});
+
 test.run();
