@@ -8,6 +8,7 @@ import { type Entry, parseUnitFile } from "../../core/unit/file.ts";
 import { isSecretSetting, keyIn, maskEnvironmentFlags } from "../../core/unit/secrets.ts";
 import { withoutUrlCredentials } from "../../util/error.ts";
 import type { UnitView } from "../contract/unit.ts";
+import { isKnownUnit } from "../routes/leading.ts";
 import { textOf, viewUnit } from "./unit.ts";
 
 const HIDDEN = "(hidden: requires a token)";
@@ -87,13 +88,14 @@ export function writeUnit(leader: Leader, name: string, form: Form): string | un
   return text;
 }
 
-/** The names of every unit, and of destroyed ones that are still placed. */
+/** The names of every unit, and of destroyed ones that are still stopping. */
 export function unitNames(leader: Leader): readonly string[] {
   const cache = cacheOf(leader);
   const stirred = leader.watchers.stirred();
   if (cache.names.stirred !== stirred) {
-    const { units, placements } = leader.view.state;
-    const all = new Set([...units.keys(), ...placements.keys()]);
+    const { units, placements, loose } = leader.view.state;
+    const unplaced = [...loose.values()].flat().filter((name) => isKnownUnit(leader, name));
+    const all = new Set([...units.keys(), ...placements.keys(), ...unplaced]);
     for (const name of cache.units.keys()) if (!all.has(name)) cache.units.delete(name);
     cache.names = { stirred, sorted: [...all].sort() };
   }

@@ -28,13 +28,15 @@ export async function runStopVerb(
 ): Promise<UnitView[]> {
   const { client } = session;
   const goal = goals[verb];
-  const named = await selectUnits(client, given);
+  const named = await selectUnits(client, given, { withDestroyed: verb === "destroy" });
   const members = [...named, ...(await otherMembersOf(client, named))];
   const found = await withoutSharedDatasets(client, members, verb !== "stop");
 
   if (verb === "stop") refuseInactive(found, given);
 
-  const lowered = found.filter((unit) => verb === "destroy" || isHigher(unit, verb));
+  const lowered = found.filter(
+    (unit) => verb === "destroy" || isHigher(unit, verb) || (verb === "unload" && isUnloading(unit)),
+  );
   const unlaunched =
     verb === "stop" ? found.filter((unit) => !lowered.includes(unit) && isStoppable(unit)) : [];
   if (lowered.length + unlaunched.length === 0) return [];
@@ -43,13 +45,14 @@ export async function runStopVerb(
   const asked = `the request to ${verb} ${names.join(", ")}`;
   const withData = verb === "destroy" ? await servicesWithData(session, lowered) : [];
 
+  const existing = lowered.filter(({ isDestroyed }) => !isDestroyed).map(nameOf);
   const requests = {
     stop: () => client.stop(names),
     unload: () => client.desire({ names, desired: "inactive" }),
-    destroy: () => client.destroy({ names }),
+    destroy: async () => existing.length > 0 && client.destroy({ names: existing }),
   };
 
-  await tellOnInterrupt(`${asked} may already have been sent`, requests[verb]());
+  await tellOnInterrupt<unknown>(`${asked} may already have been sent`, requests[verb]());
   for (const name of withData) {
     tell(`Note: the data of ${name} are kept; to delete them, run flotillactl data delete ${name}`);
   }
@@ -116,6 +119,10 @@ async function servicesWithData({ client }: Session, units: readonly UnitView[])
 const isHigher = ({ desired, repair }: UnitView, verb: "stop" | "unload"): boolean =>
   desired === "launched" || repair === "running" || (desired === "loaded" && verb === "unload");
 
+/** Whether an earlier unload has yet to take the unit off its machine. */
+const isUnloading = ({ machine, partOf, reasons }: UnitView): boolean =>
+  machine !== null && partOf === undefined && !reasons.some(({ constraint }) => constraint === "needed");
+
 const isNamed = ({ name }: UnitView, given: readonly string[]): boolean =>
   given.some((one) => parseUnitArgument(one).name === name);
 
@@ -157,9 +164,9 @@ where a launched unit requires them.`,
   unload: `
 The command does not wait for global units.`,
   destroy: `
-Waits until the units have stopped. If a global unit cannot be stopped on an
-unreachable machine, a warning names the machine. A pattern matches template
-units only if it contains '@.', so use '*' '*@.*' to destroy all units.
+If a global unit cannot be stopped on an unreachable machine, a warning names
+the machine. A pattern matches template units only if it contains '@.', so use
+'*' '*@.*' to destroy all units. A unit can be inspected until it has stopped.
 
 Data, volumes and backups are kept: see flotillactl data list.`,
 };

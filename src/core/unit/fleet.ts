@@ -59,7 +59,7 @@ export const fleetOptionTable = [
     meaning:
       "Never places the unit on the same machine as a unit whose name matches. The rule applies in both " +
       "directions and includes global units. A unit never conflicts with itself. Cannot be combined with " +
-      "MachineID= or Replaces=.",
+      "MachineID= or Replaces=. Double a name's backslashes.",
   },
   {
     name: "Global",
