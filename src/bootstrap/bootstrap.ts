@@ -46,7 +46,7 @@ import { installPackages, prepareMachines, preparePools, retireSshKeys } from ".
 import { askReady, reportLostProtection } from "./protection.ts";
 import { recoverState } from "./recovery.ts";
 import { findRelease } from "./release.ts";
-import { expectCurrentAuthority, renewExpired } from "./renewal.ts";
+import { expectCurrentAuthority, renewExpired, warnOfOlderState } from "./renewal.ts";
 import { beginRescue, completeRescue, isRescue, resetReturned } from "./rescue.ts";
 import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.ts";
 import { warnIfUnstable } from "./stability.ts";
@@ -129,14 +129,18 @@ async function bringUp(
   try {
     const ours = sites.filter((site) => !refuseForeign(run, site) && !refuseRenamed(run, site));
     const blank = new Set(names(ours.filter(({ survey }) => isBlank(survey)).map(({ machine }) => machine)));
+    const absent = listedMembers(run).filter((machine) => !sites.some((site) => site.machine === machine));
+    const foreign = sites.filter((site) => site.machine.isMember && !ours.includes(site)).map(seen);
+
+    // A run that is refused anyway must not leave a new CA behind.
+    if (foreign.length > 0) grantedQuorum(run, [...membersAmong(ours).map(seen), ...foreign], names(absent));
     await expectCurrentAuthority(run, ours);
+    await warnOfOlderState(run, ours);
 
     const credentials = await ensureCredentials(run.state, run.file, { ...run, blank }, new Date());
     const admitted = await refuseRemoved(run, await renewExpired(run, ours, credentials), credentials);
-    const absent = listedMembers(run).filter((machine) => !sites.some((site) => site.machine === machine));
     warnOfMembers(run, membersAmong(admitted));
 
-    const foreign = sites.filter((site) => site.machine.isMember && !ours.includes(site)).map(seen);
     const quorum = grantedQuorum(run, [...membersAmong(admitted).map(seen), ...foreign], names(absent));
 
     // A restored cluster has the lease of its snapshot.

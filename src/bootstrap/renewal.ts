@@ -75,6 +75,26 @@ export async function expectCurrentAuthority({ state }: Run, sites: readonly Sit
   );
 }
 
+/** Members get the certificates of the state directory, even if another copy of it has issued later ones. */
+export async function warnOfOlderState({ state, report }: Run, sites: readonly Site[]): Promise<void> {
+  for (const site of sites.filter(isRunningMember)) {
+    const pem = state.read(`member-${site.machine.name}.crt`) ?? "";
+    if (site.survey.hashes.get(memberCertificateFile) === hashOfText(pem)) {
+      continue;
+    }
+
+    const [saved] = parseCertificates(pem);
+    const [installed] = await readCertificates(site, memberCertificateFile);
+    if (installed && (!saved || Date.parse(saved.validFrom) < Date.parse(installed.validFrom))) {
+      report.warn(site.machine.name, {
+        message:
+          "its certificate is newer than this copy of the state directory, so bootstrap replaces it and restarts flotillad",
+        hint: "to avoid that, get the current directory from whoever ran bootstrap last",
+      });
+    }
+  }
+}
+
 async function hasExpired({ clock }: Run, site: Site, credentials: ClusterCredentials): Promise<boolean> {
   const { machine, survey } = site;
   const isCurrent = filesOf(machine.name, credentials).every(
