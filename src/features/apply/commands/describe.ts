@@ -21,7 +21,7 @@ export function describePlan(plan: Plan, call: Call): string[] {
   const shown = new Map<string, string>();
   const lines = plan.changes.flatMap((change) => [
     `${wordFor(change).padEnd(8)} ${change.name}: ${describeChange(change, call)}`,
-    ...differenceFor(change, shown).map((line) => `    ${line}`),
+    ...[...whyOnlyLoaded(change), ...differenceFor(change, shown)].map((line) => `    ${line}`),
   ]);
 
   const heirs = inheritedBy(plan);
@@ -61,6 +61,12 @@ export function describePlan(plan: Plan, call: Call): string[] {
     ...describeProjects(plan),
     summarize(plan),
   ];
+}
+
+/** The services of a Compose project follow its own rules. */
+function whyOnlyLoaded({ whyLoaded, known, local: { unit } }: Change): string[] {
+  const isNews = unit.type === "service" && !unit.compose && known?.desired !== "loaded";
+  return isNews && whyLoaded ? [`only loaded, because ${whyLoaded}`] : [];
 }
 
 /** `Project shop: cache new, web changed` */

@@ -19,6 +19,7 @@ import { projectOf } from "../../containers/options/compose.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory-units.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
+import { handledUnit } from "./handlers.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
 import { catalogOf, findMissedRenames, inheritedBy, type MissedRename, replacedBy } from "./succession.ts";
 
@@ -28,6 +29,7 @@ interface WantedState {
   /** The state is a minimum that follows from other units, so a unit that a user started keeps running. */
   readonly isMinimum: boolean;
   readonly isHandler?: true;
+  readonly whyLoaded?: string;
 }
 
 /**
@@ -75,10 +77,12 @@ function wantedStates(
   const isLaunched = (name: string) => states.get(name)?.desired === "launched";
   const mayRun = (name: string) => isLaunched(name) || states.get(name)?.isHandler === true;
 
-  for (const name of names.filter(
-    (one) => hasNoStatement(one) && isLaunched(one) && isHandler(catalog, one),
-  )) {
-    states.set(name, { desired: "loaded", isMinimum: true, isHandler: true });
+  for (const name of names.filter((one) => hasNoStatement(one) && isLaunched(one))) {
+    const handled = handledUnit(catalog, name);
+    if (handled === undefined) continue;
+
+    const whyLoaded = `it is a handler of ${handled}; to launch it, list it under start in flotilla.toml`;
+    states.set(name, { desired: "loaded", isMinimum: true, isHandler: true, whyLoaded });
   }
 
   // A socket and its service may name each other: the socket is the one to start.
@@ -86,24 +90,18 @@ function wantedStates(
     for (const name of [...names].sort()) {
       if (!isLaunched(name) || !hasNoStatement(name) || !isStartedByOthers(catalog, name)) continue;
 
-      if (closureOf(name, catalog.wanters).some((other) => other !== name && mayRun(other))) {
-        states.set(name, { desired: "loaded", isMinimum: true });
+      const starter = closureOf(name, catalog.wanters).find((other) => other !== name && mayRun(other));
+      if (starter !== undefined) {
+        states.set(name, {
+          desired: "loaded",
+          isMinimum: true,
+          whyLoaded: `systemd starts it for ${starter}`,
+        });
       }
     }
   }
 
   return states;
-}
-
-/** Whether other units name this one only in OnFailure= or OnSuccess=. In a cycle of handlers, none would ever start. */
-function isHandler(catalog: Catalog, name: string): boolean {
-  const namers = [...catalog.namers(name)].flatMap((namer) => catalog.get(namer) ?? []);
-  const followers = closureOf(name, (unit) => catalog.get(unit)?.handlers ?? []);
-
-  return (
-    namers.some((namer) => !followers.includes(namer.name)) &&
-    !namers.some(({ wants }) => wants.includes(name))
-  );
 }
 
 /** Whether a timer, socket, path or automount unit activates the unit. */
@@ -142,6 +140,8 @@ export interface Change extends Candidate {
   /** How the definition differs; the name is a key of --json. `reworded`: only comments differ, so the unit is not restarted. */
   readonly contents: "new" | "changed" | "reworded" | "same";
   readonly desired: DesiredState;
+  /** Why it is not launched, unless flotilla.toml says so. */
+  readonly whyLoaded?: string | undefined;
   /** Why the unit must leave its machine. */
   readonly leaves: string | undefined;
   /** Its new settings take effect without a restart. */
@@ -222,6 +222,7 @@ export function planApply(
       known: unit,
       contents: contents === "same" && answer?.outcome === "replaced" ? "changed" : contents,
       desired,
+      whyLoaded: desired === "loaded" ? states.get(name)?.whyLoaded : undefined,
       leaves: answer?.leaves,
       ...(answer?.isLive && { isLive: true }),
       isDown: isDown(unit, desired),
@@ -320,7 +321,11 @@ function refuseKeptPredecessors(changes: readonly Change[], kept: readonly UnitV
 function isDown(known: KnownUnit | undefined, desired: DesiredState): boolean {
   if (known === undefined || desired !== "launched") return false;
 
-  const verdict = judge(known, "launched", []);
+  const verdict = judge(
+    known,
+    "launched",
+    known.observed.map(({ machine }) => machine.id),
+  );
 
   // A unit that systemd is restarting may be up in a moment.
   return verdict.kind === "unplaced" || (verdict.kind === "failed" && verdict.on?.active !== "activating");
