@@ -273,13 +273,18 @@ function perform(
       become("inactive");
       break;
     case "stop-once":
+      note({ deferredStop: undefined });
       note({ request: { generation: step.generation }, ...(!isGuarded(sight.of(unit)) && { started: 0 }) });
       become("inactive");
       break;
     case "note-request":
       note({ request: step.note });
       break;
+    case "defer-stop":
+      note({ deferredStop: step.generation });
+      break;
     case "start":
+    case "start-dependencies":
     case "restart":
       note({ started: step.generation, ...(step.completion && { request: step.completion }) });
       become("active");

@@ -202,6 +202,14 @@ function changesInParts({ call }: Calls) {
     return answer;
   };
 
+  // Members before 0.11.0 refuse the field `stop`, and stop every unused unit without it.
+  const load = (names: string[], stop: boolean): Promise<Answer> =>
+    call("POST /v1/desired", { body: { names, desired: "loaded", stop } }).catch((error) =>
+      hasCode(error, "request-invalid")
+        ? call("POST /v1/desired", { body: { names, desired: "loaded" } })
+        : Promise.reject(error),
+    );
+
   return {
     submit: async (request: BodyOf<"POST /v1/units">): Promise<AnswerOf<"POST /v1/units">> => {
       const answers: AnswerOf<"POST /v1/units">[] = [];
@@ -217,17 +225,12 @@ function changesInParts({ call }: Calls) {
       const revision = answers.at(-1)?.revision ?? 0;
       return { revision, units: answers.flatMap(({ units }) => units) };
     },
-    desire: (request: BodyOf<"POST /v1/desired">) =>
-      forNames(request.names, (names) => call("POST /v1/desired", { body: { ...request, names } })),
-    /** Stops units, whatever started them. Members before 0.11.0 refuse the field `stop`, and stop such units without it. */
-    stop: (all: readonly string[]) =>
+    desire: ({ names: all, desired }: Omit<BodyOf<"POST /v1/desired">, "stop">) =>
       forNames(all, (names) =>
-        call("POST /v1/desired", { body: { names, desired: "loaded", stop: true } }).catch((error) =>
-          hasCode(error, "request-invalid")
-            ? call("POST /v1/desired", { body: { names, desired: "loaded" } })
-            : Promise.reject(error),
-        ),
+        desired === "loaded" ? load(names, false) : call("POST /v1/desired", { body: { names, desired } }),
       ),
+    /** Stops units, whatever started them. */
+    stop: (all: readonly string[]) => forNames(all, (names) => load(names, true)),
     /** Restarts launched units on their machines. */
     restart: (request: BodyOf<"POST /v1/restart">) =>
       forNames(request.names, (names) => call("POST /v1/restart", { body: { names } })),

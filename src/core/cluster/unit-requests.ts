@@ -7,10 +7,11 @@ import type { ClusterState, UnitRecord } from "./state.ts";
 
 /**
  * - `stop`: stop the unit, whatever started it.
+ * - `stop-pulled-in`: also stop what ran only for it, as if it had left its machine. Format 17.
  * - `restart`: replace its process, if it has one.
  * - `start`: start it although it runs, so that systemd starts the units that it wants or requires.
  */
-export type RequestKind = "start" | "stop" | "restart";
+export type RequestKind = "start" | "stop" | "stop-pulled-in" | "restart";
 
 /** The generation of the last request of each kind. */
 export type UnitRequests = Readonly<Partial<Record<RequestKind, number | undefined>>>;
@@ -29,11 +30,11 @@ export function withRequest(
     return record;
   }
 
-  const withdrawn = record.desired === "launched" ? "stop" : "start";
+  const withdrawn = record.desired === "launched" ? ["stop", "stop-pulled-in"] : ["start"];
   const entries = [
     ...Object.entries(former?.requests ?? {}),
     ...kinds.map((kind) => [kind, state.generation] as const),
-  ].filter(([kind]) => kind !== withdrawn);
+  ].filter(([kind]) => !withdrawn.includes(kind));
 
   const rest = withoutRequests(record);
   return entries.length === 0 ? rest : { ...rest, requests: Object.fromEntries(entries) };

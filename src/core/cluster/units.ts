@@ -15,7 +15,9 @@ export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 
 export const unitCommands = {
   submit: request(submit, { format: (command) => "lossy" in command && 7 }),
-  "set-desired": request(setDesired, { format: ({ requested }) => requested && 16 }),
+  "set-desired": request(setDesired, {
+    format: ({ requested }) => requested && (requested.kind === "stop-pulled-in" ? 17 : 16),
+  }),
   destroy: request(destroy),
   "timer-stamp": decision(noteStamp, { format: 8 }),
 };

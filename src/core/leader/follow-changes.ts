@@ -10,6 +10,7 @@ import { needrestartFile } from "../lease/machine-files.ts";
 import { closureOf, groupFilter } from "../schedule/catalog.ts";
 import { collisionsOf } from "../schedule/collisions.ts";
 import { implicitInstances, implicitInstancesOf } from "../schedule/implicit-instances.ts";
+import { pulledInBy } from "../schedule/pulled-in.ts";
 import { updateStandby } from "../schedule/schedule.ts";
 import type { View } from "../schedule/view.ts";
 import { spawnedBy, spawnerOn } from "../schedule/wanted.ts";
@@ -190,10 +191,10 @@ const colliding = (view: View, units: Iterable<string>): string[] =>
 /** The units that systemd may start for these, or that may wait for these, outside their groups. The placer ignores them. */
 function startedWith({ catalog }: View, units: Iterable<string>): string[] {
   const changed = [...units];
-  const named = new Set(changed.flatMap((unit) => [...catalog.named(unit)]));
+  const named = new Set(changed.flatMap((unit) => pulledInBy(catalog, unit)));
 
   for (const unit of named) {
-    for (const other of [...catalog.named(unit), ...catalog.requirements(unit)]) {
+    for (const other of [...pulledInBy(catalog, unit), ...catalog.requirements(unit)]) {
       named.add(other);
     }
   }

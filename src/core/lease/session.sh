@@ -49,7 +49,7 @@ TMOUT='' read -r cluster epoch seq given_up || exit
 epoch=$((10#$epoch)) seq=$((10#$seq))
 read -r machine </etc/machine-id
 
-directories=($D/{conn,placed,starting,started,requests,mounts,outside,setups,copies,gated,arrived,ran})
+directories=($D/{conn,placed,starting,started,requests,stops,mounts,outside,setups,copies,gated,arrived,ran})
 for f in "${directories[@]}"; do [ -d $f ] || mkdir -p "${directories[@]}" 2>/dev/null || die write; done
 exec {lock}>>$D/lock || die write
 flock -w 10 $lock || die lock
@@ -118,6 +118,7 @@ done
 for f in $D/starting/*; do { read -r g <"$f"; } 2>/dev/null && echo "starting ${f##*/} $g"; done
 for f in $D/started/*; do { read -r g <"$f"; } 2>/dev/null && echo "started ${f##*/} $g"; done
 for f in $D/requests/*; do { read -r g <"$f"; } 2>/dev/null && echo "request ${f##*/} $g"; done
+for f in $D/stops/*; do { read -r g <"$f"; } 2>/dev/null && echo "stop ${f##*/} $g"; done
 key= mem= cpus=0
 { read -r key mem _ </proc/meminfo; while read -r key _; do [[ $key == cpu[0-9]* ]] && ((++cpus)); [ "$key" = intr ] && break; done </proc/stat; } 2>/dev/null
 [[ $mem =~ ^[0-9]{1,15}$ ]] && ((cpus)) && echo "has $mem $cpus"
@@ -196,6 +197,10 @@ request() {                                # UNIT, GENERATION and the progress o
   unit "$1" && [[ $2 =~ ^[0-9]{1,15}$ && $3 =~ ^(done|interrupted|[0-9a-f]{32})$ ]] || return
   { echo "$2 $3" >"$D/requests/$1"; } 2>/dev/null && answer=ok
 }
+later_stop() {                             # UNIT, the GENERATION of a deferred stop or 0, and the units for which it runs
+  unit "$1" && [[ $2 =~ ^[0-9]{1,15}$ ]] || return
+  { echo "${*:2}" >"$D/stops/$1"; } 2>/dev/null && answer=ok
+}
 has_left() {                               # not while it is still mounted anywhere
   local at= dev root
   unit "$1" || return
@@ -208,7 +213,7 @@ forget() {
   local traces=()
   everywhere has_left "$1"
   [ $answer = ok ] || return
-  rm -f "${traces[@]}" "$D/starting/$1" "$D/started/$1" "$D/requests/$1" "$D/copies/$1" "$D/gated/$1" "$D/arrived/$1" "$D/ran/$1" "$RESTORE/$1" || die write
+  rm -f "${traces[@]}" "$D/starting/$1" "$D/started/$1" "$D/requests/$1" "$D/stops/$1" "$D/copies/$1" "$D/gated/$1" "$D/arrived/$1" "$D/ran/$1" "$RESTORE/$1" || die write
 }
 copied() {                                 # whether another mount namespace than PID 1's has $root of device $dev; false if PID 1's has it too
   local there=(-e " $dev $root/" -e " $dev $root ")
@@ -295,6 +300,7 @@ while :; do                                # looks up once a second, and ends af
     ungate) everywhere ungate "$2" ;;
     starting | started) note "$1" "$2" "$3" ;;
     request) request "$2" "$3" "$4" ;;
+    stop) shift; later_stop "$@" ;;
     forget) forget "$2" ;;
     outside) shift; outside "$@" ;;
     setup) setup "$2" ;;

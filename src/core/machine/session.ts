@@ -13,6 +13,7 @@ import {
   parseInventory,
   type RequestNote,
   refusal,
+  type StopNote,
 } from "./probes/inventory.ts";
 import { readLines } from "./ssh/channel.ts";
 import {
@@ -57,6 +58,8 @@ export interface Session {
    * stopped or restarted; the next leader may then repeat that.
    */
   noteRequest(unit: string, note: RequestNote): Promise<void>;
+  /** Like `noteRequest`, this tolerates a full /run. The next leader then leaves the unit running. */
+  noteLaterStop(unit: string, note: StopNote): Promise<void>;
   forget(unit: string): Promise<void>;
   /** Records what the unit will start outside its cgroup, before its gate opens: the words of outsideNote. */
   noteOutside(unit: string, words: string, delayS?: DelayClass): Promise<void>;
@@ -197,6 +200,8 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     markStarted: (unit, generation) => command("started", unit, generation),
     noteRequest: async (unit, { generation, invocation, isInterrupted }) =>
       void (await order("request", unit, generation, invocation ?? (isInterrupted ? "interrupted" : "done"))),
+    noteLaterStop: async (unit, { deferredStop = 0, users = [] }) =>
+      void (await order("stop", unit, deferredStop, ...users)),
     forget: (unit) => command("forget", unit),
     noteOutside: (unit, words, delayS) => command(...inClass(delayS), "outside", unit, words),
     noteSetup: (unit, delayS) => command(...inClass(delayS), "setup", unit),

@@ -18,6 +18,8 @@ export interface Activation {
   readonly rests: boolean;
   /** The requests that apply on this machine now. */
   readonly requests?: UnitRequests | undefined;
+  /** The generation of a stop that does not apply yet, because a launched unit requires this one. */
+  readonly deferredStop?: number | undefined;
   /** No stop is recorded. If Flotilla has started the unit, it was therefore stopped before format 16. */
   readonly isUnrecorded?: boolean;
   readonly reason: string;
@@ -28,11 +30,13 @@ export function activationOn(view: View, machine: string, record: UnitRecord): A
   const rest = view.state.rests.get(name);
   const isReserved = whyReserved(view, name) !== undefined;
   const starter = rest || desired !== "launched" ? launchedStarter(view, machine, name) : undefined;
+  const requests = isReserved ? undefined : requestsOn(view, machine, record);
 
   const common = {
     // A unit that requires it starts it anyway, as systemd does.
     rests: rest !== undefined && starter === undefined && !isReserved,
-    requests: isReserved ? undefined : requestsOn(view, machine, record),
+    requests,
+    deferredStop: requests && requests.stop === undefined ? record.requests?.stop : undefined,
   };
 
   // A job that is done runs again only when systemd starts it, for its timer or for a unit that requires it.
@@ -52,7 +56,7 @@ export function activationOn(view: View, machine: string, record: UnitRecord): A
 }
 
 /** A mount is supervised so that storage follows its service. Before format 16 a stop left no record, so all units are. */
-function isSupervised({ state, catalog }: View, name: string): boolean {
+export function isSupervised({ state, catalog }: View, name: string): boolean {
   const unit = catalog.get(name);
 
   return (

@@ -11,6 +11,7 @@ import { checkLoadedUnit } from "../lease/loaded-unit.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { delayClassIn, namesOf, unitFilePath } from "../lease/paths.ts";
 import type { JobResult, MachineLink, UnitState } from "../machine/link.ts";
+import type { StopNote } from "../machine/probes/inventory.ts";
 import { unescapePath } from "../unit/name.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
 import { isGuarded, isOurs, isRunning, NOT_STARTED, type Seen, type Step } from "./plan.ts";
@@ -29,16 +30,20 @@ interface StepCallbacks {
   startSucceeded(unit: string, generation: number): Promise<void>;
   /** systemd has finished the start that it was asked for, with any result. */
   startEnded(unit: string): void;
+  /** Resolves with the reason if that has failed. */
+  startDependencies(unit: string): Promise<string | undefined>;
 }
 
-const removed: Partial<Seen> = {
-  text: undefined,
-  dropIn: undefined,
-  gate: undefined,
+/** The notes that `link.forget` deletes. */
+const forgotten: Partial<Seen> = {
   started: undefined,
   asked: undefined,
   request: undefined,
+  deferredStop: undefined,
+  users: undefined,
 };
+
+const removed: Partial<Seen> = { ...forgotten, text: undefined, dropIn: undefined, gate: undefined };
 
 /** Returns the function that runs a step on one machine and records its effect in `observed`. Nothing else runs steps. */
 export function createExecutor(
@@ -52,6 +57,12 @@ export function createExecutor(
   const stop = createStop(clock, link, observed);
   const requests = createRequestSteps(clock, link, observed);
   const start = createStart(link, observed, requests, callbacks);
+  const startDependencies = createSecondStart(link, observed, requests, callbacks);
+
+  const noteLaterStop = async (unit: string, change: StopNote): Promise<void> => {
+    await link.noteLaterStop(unit, { ...observed.of(unit), ...change });
+    observed.note(unit, change);
+  };
 
   return async function execute(unit: string, step: Step): Promise<void> {
     switch (step.do) {
@@ -70,6 +81,7 @@ export function createExecutor(
 
         // Until systemd had unloaded the file, anything could have started the unit again.
         if (isTemplate(unit) || (await link.states([unit])).some(isRunning)) await stop(unit);
+        await clearFailures(link, observed, unit);
         await link.forget(unit);
         return observed.note(unit, removed);
       case "gate":
@@ -91,7 +103,19 @@ export function createExecutor(
         return stop(unit);
       case "stop-once":
         await noteStop(link, observed, unit);
-        return requests.stop(unit, step.generation, () => stopJob(link, unit));
+        await requests.stop(unit, step.generation, () => stopJob(link, unit));
+        if (observed.of(unit).deferredStop) await noteLaterStop(unit, { deferredStop: undefined });
+        return;
+      case "stop-unused":
+        // The start of a new user cancels the stop.
+        await stopJob(link, unit).catch((error) => hasCode(error, "job-canceled") || Promise.reject(error));
+        return noteLaterStop(unit, { users: [] });
+      case "defer-stop":
+        return noteLaterStop(unit, { deferredStop: step.generation });
+      case "note-users":
+        return noteLaterStop(unit, { users: step.users });
+      case "start-dependencies":
+        return startDependencies(unit, step);
       case "note-request":
         return requests.note(unit, step.note);
       case "start":
@@ -102,7 +126,7 @@ export function createExecutor(
         if (isOurs(observed.of(unit))) {
           await stop(unit).then(() => confirmStop(link, observed, unit));
           await link.forget(unit);
-          observed.note(unit, { started: undefined, asked: undefined, request: undefined });
+          observed.note(unit, forgotten);
         }
 
         return callbacks.release(unit, step.generation, step.isLoose);
@@ -186,6 +210,32 @@ function createStart(
   return start;
 }
 
+/** The unit runs whatever the result, so a failure is only recorded for the client, and the request is not repeated. */
+function createSecondStart(
+  link: MachineLink,
+  observed: ObservedUnits,
+  requests: RequestSteps,
+  callbacks: StepCallbacks,
+) {
+  return async (
+    unit: string,
+    { generation, completion }: Extract<Step, { do: "start-dependencies" }>,
+  ): Promise<void> => {
+    await markStarted(link, observed, unit, generation);
+    observed.note(unit, { isStarting: true, failedRequest: undefined });
+
+    const job = callbacks.startDependencies(unit).then((message): JobResult => {
+      if (message) observed.note(unit, { failedRequest: { generation: completion.generation, message } });
+      return message ? "dependency" : "done";
+    });
+
+    requests
+      .complete(unit, completion, job)
+      .catch((error) => callbacks.startFailed(unit, generation, error, generation))
+      .finally(() => endStart(observed, callbacks, unit, generation));
+  };
+}
+
 async function markStarted(
   link: MachineLink,
   observed: ObservedUnits,
@@ -217,6 +267,15 @@ function install(
     () => pushFiles(link, unit, pushed, dropIn, (naming) => observed.note(unit, { dropIn: naming })),
     () => isAsPushed(link, unit),
   );
+}
+
+/** systemd keeps a failed unit even without its file, and reports the machine as degraded. */
+async function clearFailures(link: MachineLink, observed: ObservedUnits, unit: string): Promise<void> {
+  const failed = isTemplate(unit)
+    ? (await link.instances(unit)).filter((instance) => !observed.has(instance))
+    : [unit].filter(() => observed.of(unit).active === "failed");
+
+  await Promise.all(failed.map((name) => link.resetFailed(name).catch(doneIfUnknown)));
 }
 
 async function confirmStop(link: MachineLink, observed: ObservedUnits, unit: string): Promise<void> {

@@ -49,7 +49,7 @@ export async function observeUnits(
   onState: (state: UnitState) => void,
   clock: Clock,
 ): Promise<ObservedUnits> {
-  const { units: pushed, gates, starting, started, requests, outside } = link.inventory;
+  const { units: pushed, gates, starting, started, requests, stops, outside } = link.inventory;
   const classes = [[undefined, link.inventory] as const, ...link.inventory.classes];
   const names = classes.map(([delayS]) => namesOf(delayS));
   const units = [...new Set([...pushed, ...gates.keys(), ...started.keys(), ...requests.keys(), ...outside])];
@@ -87,7 +87,11 @@ export async function observeUnits(
   ]);
 
   for (const unit of units) {
-    observed.note(unit, { text: files.get(unitFilePath(unit)), dropIn: files.get(dropInPath(unit)) });
+    observed.note(unit, {
+      text: files.get(unitFilePath(unit)),
+      dropIn: files.get(dropInPath(unit)),
+      ...stops.get(unit),
+    });
   }
 
   // A signal that came meanwhile is newer than the list.

@@ -31,6 +31,12 @@ export interface Seen {
   readonly asked?: number | undefined;
   /** The last request that has reached the machine. */
   readonly request?: RequestNote | undefined;
+  /** The generation of a stop that is still open, whatever has been started since. */
+  readonly deferredStop?: number | undefined;
+  /** The units for which it runs: see unused.ts. */
+  readonly users?: readonly string[] | undefined;
+  /** Why the last start that found it running has failed. */
+  readonly failedRequest?: { readonly generation: number; readonly message: string } | undefined;
   /** systemd has not reported the result of that start yet. */
   readonly isStarting?: boolean | undefined;
   /** The generation of the start that the guards stopped because the lease had expired. */
@@ -43,17 +49,20 @@ export interface Seen {
 
 /** One thing to do on a machine, in the terms of systemd and the lease. */
 export type Step = { readonly reason: string } & (
-  | { readonly do: "ungate" | "stop" | "remove" }
+  | { readonly do: "ungate" | "stop" | "stop-unused" | "remove" }
   | {
       readonly do: "push";
       readonly text: string;
       readonly dropIn: string;
       readonly files: readonly MachineFile[];
     }
-  | { readonly do: "renew-generation" | "mark-started"; readonly generation: number }
+  | { readonly do: "renew-generation" | "mark-started" | "defer-stop"; readonly generation: number }
   /** An operator's stop. Unlike "stop" it proves nothing, and systemd may start the unit again. */
   | { readonly do: "stop-once"; readonly generation: number }
   | { readonly do: "note-request"; readonly note: RequestNote }
+  | { readonly do: "note-users"; readonly users: readonly string[] }
+  /** A start request for a unit that runs: see second-start.ts. */
+  | { readonly do: "start-dependencies"; readonly generation: number; readonly completion: RequestNote }
   | { readonly do: "note-outside"; readonly outside: string }
   | { readonly do: "release"; readonly generation: number; readonly isLoose?: true }
   | {
@@ -184,6 +193,12 @@ function planRequest(wanted: Present, seen: Seen, push: readonly Step[]): Step[]
 
   if (request?.kind === "stop") {
     return [{ do: "stop-once", generation: request.generation, reason: "a stop was requested" }, ...push];
+  }
+
+  // The note of a later restart would make the stop pass for carried out.
+  const deferred = openRequest({ stop: wanted.deferredStop }, seen)?.generation;
+  if (deferred !== undefined && deferred !== seen.deferredStop && isRunning(seen)) {
+    return [{ do: "defer-stop", generation: deferred, reason: "a launched unit requires the unit" }];
   }
 
   if (wanted.isUnrecorded && seen.started && seen.request === undefined && isRunning(seen)) {
@@ -334,7 +349,8 @@ function planExclusive(
   if (!isGated) steps.push({ do: "gate", generation, where, outside, reason });
   const isStarted = wanted.kind === "launched" || seen.request?.isInterrupted === true;
   const waitsFor = isStarted ? wanted.after.find((unit) => !isPrepared(unit)) : undefined;
-  if (waitsFor === undefined) steps.push(isStarted ? start(wanted, seen) : markStarted(wanted, reason));
+  const begin = isGated ? startUnlessUp : start;
+  if (waitsFor === undefined) steps.push(isStarted ? begin(wanted, seen) : markStarted(wanted, reason));
 
   return { steps, waitsFor };
 }
@@ -361,7 +377,7 @@ function planNonExclusive(wanted: Present, seen: Seen, push: readonly Step[]): S
 
   return [
     ...push,
-    request?.kind === "restart" ? { ...restart, request: request.generation } : start(wanted, seen),
+    request?.kind === "restart" ? { ...restart, request: request.generation } : startUnlessUp(wanted, seen),
   ];
 }
 
@@ -377,6 +393,16 @@ function start({ generation, exclusive, runsOnce, requests, reason }: Present, s
     ...(runsOnce && ({ isNoted: true } as const)),
     ...(isCompleted && { completion: completionNote(requests, seen) }),
   } as const;
+}
+
+function startUnlessUp(wanted: Present, seen: Seen): Step {
+  const step = start(wanted, seen);
+  const { generation, completion, reason } = step;
+  const isRequested = openRequest(wanted.requests, seen)?.kind === "start" && !seen.request?.isInterrupted;
+
+  return completion && isRequested && isUp(seen)
+    ? { do: "start-dependencies", generation, completion, reason }
+    : step;
 }
 
 const markStarted = ({ generation }: Present, reason: string): Step => ({

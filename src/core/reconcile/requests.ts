@@ -13,8 +13,9 @@ export interface OpenRequest {
 /** The notes on a machine that concern the requests for one unit. */
 export interface Notes {
   readonly request?: RequestNote | undefined;
-  /** The generation of Flotilla's last start. It satisfies all earlier requests. */
+  /** The generation of Flotilla's last start. It satisfies all earlier requests, except a deferred stop. */
   readonly started: number | undefined;
+  readonly deferredStop?: number | undefined;
 }
 
 /** A stop makes an earlier restart unnecessary, and a restart does the work of a start. */
@@ -39,7 +40,7 @@ export function openRequest(requests: UnitRequests | undefined, notes: Notes): O
   for (const kind of precedence) {
     const generation = requests[kind] ?? 0;
 
-    if (generation > completed) {
+    if (generation > completed || (kind === "stop" && generation === notes.deferredStop)) {
       return { kind, generation };
     }
   }

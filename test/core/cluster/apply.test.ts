@@ -205,6 +205,20 @@ test("so does a machine that was removed meanwhile, and enrolled again", () => {
   assert.is(cluster.state.leftLeases.size, 0);
 });
 
+test("a machine that is enrolled again keeps its former record only while older members do", () => {
+  for (const format of [16, 17]) {
+    const cluster = testCluster("a");
+    cluster.state.format = format;
+
+    const former = cluster.state.machines.get("a")!;
+    cluster.state.machines.delete("a");
+    cluster.state.leftLeases.set("a", { leaseInForce: former.leaseInForce, machine: former });
+
+    cluster.do({ kind: "enrol", machine: machine("a") });
+    assert.is("machine" in cluster.state.machines.get("a")!, format === 16);
+  }
+});
+
 /** Commands over few names, so that they meet. */
 const commands = (): fc.Arbitrary<Command> => {
   const unit = fc.constantFrom("x.service", "y.service", "z.service");

@@ -75,7 +75,7 @@ const codeOf = (work: Promise<unknown>) =>
 
 test("the inventory is read, however it arrives", async () => {
   const { opening, say } = start();
-  const text = `${hello}held 1\nruns b.service\nunit a@1.service\nunit b.service\ngate b.service 7\nstarting b.service 7\nstarted b.service 6\nrequest a@1.service 4 done\nrequest b.service 5 ${"ab".repeat(16)}\nrequest c.service 6 interrupted\nmount mnt-x.mount /mnt/a b\noutside b.service\nfenced 2\nhas 4096 2\nend\n`;
+  const text = `${hello}held 1\nruns b.service\nunit a@1.service\nunit b.service\ngate b.service 7\nstarting b.service 7\nstarted b.service 6\nrequest a@1.service 4 done\nrequest b.service 5 ${"ab".repeat(16)}\nrequest c.service 6 interrupted\nstop b.service 0 x.service y.target\nmount mnt-x.mount /mnt/a b\noutside b.service\nfenced 2\nhas 4096 2\nend\n`;
   for (const character of text) say(character);
 
   const session = await opening;
@@ -91,6 +91,7 @@ test("the inventory is read, however it arrives", async () => {
       ["b.service", { generation: 5, invocation: "ab".repeat(16) }],
       ["c.service", { generation: 6, isInterrupted: true }],
     ]),
+    stops: new Map([["b.service", { deferredStop: undefined, users: ["x.service", "y.target"] }]]),
     mounts: [{ unit: "mnt-x.mount", path: "/mnt/a b" }],
     outside: ["b.service"],
     running: ["b.service"],

@@ -33,6 +33,10 @@ function wantedCases(exclusive: boolean): Record<string, Wanted> {
     "needed, stop requested": present("needed", { requests: { stop: 8 } }),
     "needed, restart requested": present("needed", { requests: { restart: 6 } }),
     "needed, stop and then restart requested": present("needed", { requests: { stop: 5, restart: 6 } }),
+    "needed, stop deferred, restart requested": present("needed", {
+      deferredStop: 5,
+      requests: { restart: 6 },
+    }),
     "needed job, restart requested": present("needed", { runsOnce: true, requests: { restart: 6 } }),
     launched: present("launched"),
     "launched, start requested": present("launched", { requests: { start: 8 } }),
@@ -73,6 +77,7 @@ function seenCases(exclusive: boolean): Record<string, Omit<Seen, "active">> {
     stopped: { ...installed, started: exclusive ? 7 : 0 },
     restarting: { ...startedIn(3), request: { generation: 6, invocation: "run" } },
     interrupted: { ...startedIn(7), request: { generation: 6, isInterrupted: true } },
+    deferred: { ...startedIn(7), deferredStop: 5 },
     served: { ...startedIn(7), request: { generation: 8 } },
   };
 }

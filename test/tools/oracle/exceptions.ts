@@ -188,6 +188,38 @@ function explainsUnusedStop(trial: Trial, difference: Difference): boolean {
   );
 }
 
+function explainsDeparture(trial: Trial, difference: Difference): boolean {
+  const { verb, words } = commandOf(trial);
+  const isPulledInBy = (user: string): boolean =>
+    difference.kind === "unit" && reachedFrom(trial.scenario, user, STARTS).has(difference.unit);
+
+  return (
+    ["unload", "destroy"].includes(verb) &&
+    difference.kind === "unit" &&
+    hasOnlyStopped(trial, difference.unit) &&
+    words.some(isPulledInBy) &&
+    !launchedUnits(trial).some((name) => !words.includes(name) && isPulledInBy(name))
+  );
+}
+
+/** systemd's run of the job may also start its handlers, or fail the command. */
+function explainsSecondStart(trial: Trial, difference: Difference): boolean {
+  const { scenario, before, systemd } = trial;
+  const { verb, words } = commandOf(trial);
+
+  const skipped = words
+    .filter((name) => verb === "start" && before.has(name))
+    .flatMap((name) => [...reachedFrom(scenario, name, STARTS)])
+    .filter((name) => namedBy(scenario, name, "Type").includes("oneshot"))
+    .filter((name) => !namedBy(scenario, name, "RemainAfterExit").includes("yes"))
+    .filter((name) => isUntouched(trial, name) && eventsOf(systemd, name).length > 0);
+
+  return difference.kind === "status"
+    ? skipped.length > 0 && lacksRequirement(trial)
+    : isUntouched(trial, difference.unit) &&
+        skipped.some((job) => reachedFrom(scenario, job, STARTS).has(difference.unit));
+}
+
 function explainsImplicitInstance(trial: Trial, difference: Difference): boolean {
   const { scenario, units, flotilla } = trial;
   const { verb, words } = commandOf(trial);
@@ -215,6 +247,7 @@ function explainsImplicitInstance(trial: Trial, difference: Difference): boolean
 export const exceptions: readonly Exception<Trial>[] = [
   { row: "`stop` of a required unit", explains: explainsRequiredStop },
   { row: "Start with a failed requirement", explains: explainsRepeatedStart },
+  { row: "Start of a running unit", explains: explainsSecondStart },
   { row: "Release of a launched unit that is down", explains: explainsStartByRelease },
   { row: "Release of a required job", explains: explainsJobRelease },
   { row: "Release of a running job" },
@@ -223,6 +256,7 @@ export const exceptions: readonly Exception<Trial>[] = [
   { row: "Start of an exclusive unit", explains: explainsRefusedStart },
   { row: "Restart of an exclusive unit", explains: explainsRestartByStop },
   { row: "Unused exclusive unit or mount", explains: explainsUnusedStop },
+  { row: "Unit that leaves a machine", explains: explainsDeparture },
   { row: "Lease" },
   { row: "`Slice=`, `KillMode=`, `SendSIGKILL=`, `LazyUnmount=`" },
   { row: "Login sessions" },

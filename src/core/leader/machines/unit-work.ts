@@ -16,6 +16,7 @@ import type { ConnectedMachine, FailureFile } from "../../reconcile/hooks.ts";
 import { createFailedSteps, type ObservedUnits } from "../../reconcile/observed-units.ts";
 import { isAlive, plan, type Step } from "../../reconcile/plan.ts";
 import { openRequest } from "../../reconcile/requests.ts";
+import { startDependencies } from "../../reconcile/second-start.ts";
 import { finalRuns, type Wanted, wantedOn } from "../../reconcile/wanted.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { whyReserved } from "../../schedule/hooks.ts";
@@ -27,6 +28,7 @@ import { proposeUntilTaken, resultOf } from "../propose.ts";
 import { createDependentRestarts, restartsAfter, returnsAfter } from "./dependents.ts";
 import { createClasses } from "./guards.ts";
 import type { UnitQueue } from "./unit-queue.ts";
+import { createUnusedUnits } from "./unused-units.ts";
 
 /** The maximum number of consecutive steps for one unit. More means that two steps undo each other. */
 const STEPS_MAX = 30;
@@ -57,6 +59,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const waiting = new Map<string, string>();
   const classes = createClasses(link);
   const failedSteps = createFailedSteps(link, observedUnits);
+  const unused = createUnusedUnits(options, onWake);
   const stamps = createTimerStamps(context, machineId, link, observedUnits);
 
   const removalChecks = hooksOf("scripts")
@@ -89,6 +92,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const settle = async (unit: string, isOrdered: boolean): Promise<void> => {
     if (isOrdered && isReturning(view, machineId, unit)) await sleep(clock, PLACE_MS);
     if (failedSteps.has(unit)) await failedSteps.reread(unit);
+    let mayWait = isOrdered;
 
     // What is wanted may have changed during the last step, so the next one is planned again.
     for (let count = 0; count < STEPS_MAX; count++) {
@@ -99,7 +103,16 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       }
 
       const { steps, waitsFor } = plan(wanted, observedUnits.of(unit), isPreparedFor(wanted));
-      const [step] = steps;
+      const step = steps[0] ?? (wanted.kind === "absent" ? undefined : unused.stepFor(unit));
+      unused.review(unit);
+
+      const stopping = mayWait && step?.do === "release" && unused.untilStopped(unit);
+      if (stopping) {
+        mayWait = false;
+        await stopping;
+        continue;
+      }
+
       if (stamps.isDue(unit, step)) {
         await stamps.exchange(unit, step);
         wake(unit);
@@ -209,6 +222,7 @@ function createSteps(options: UnitWorkOptions) {
       await recordCompletion(context, unit, refOf(unit, generation));
     },
     startEnded: (unit) => context.observed([unit]),
+    startDependencies: (unit) => startDependencies(view.catalog, link, observedUnits, unit),
     startFailed: (unit, generation, error, previous) => {
       const wanted = wantedOn(view, machineId, unit);
 

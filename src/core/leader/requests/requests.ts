@@ -14,11 +14,13 @@ import { supports } from "../../format.ts";
 import { isEndless, type LeaseParameters, leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
 import { isRunning } from "../../reconcile/plan.ts";
+import { idleDependencies } from "../../reconcile/second-start.ts";
 import { closureOf } from "../../schedule/catalog.ts";
-import { implicitInstances } from "../../schedule/implicit-instances.ts";
+import { pulledInBy } from "../../schedule/pulled-in.ts";
 import { removalObstacle } from "../../schedule/removal.ts";
 import type { View } from "../../schedule/view.ts";
 import { destroyCommand, orphans, withParts, withUsers } from "../../schedule/wanted.ts";
+import { contextOf, isSet } from "../../unit/parse-context.ts";
 import { isPart } from "../../unit/unit.ts";
 import { placementsByBoot } from "../decisions/machine-loss.ts";
 import { untilObserved } from "../first-observation.ts";
@@ -34,6 +36,7 @@ import {
 import type { GivenUnit } from "./given-unit.ts";
 import type { EvictionCause } from "./hooks.ts";
 import { bytesOf, listBriefly, proposeSubmission, refuseOversized } from "./large-submissions.ts";
+import { restoreMissingFiles } from "./missing-files.ts";
 import { createMoveRequests } from "./move.ts";
 import { isUp, refuseParts, type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
 
@@ -79,18 +82,19 @@ function requestsOnUnits(context: RequestContext) {
       if (!view.state.answers.has(key)) context.expectSpace(0);
       return requestSubmission(context, given, options, key);
     },
-    /** `isStop`: units that are loaded already are stopped too, because systemd may have started them. */
+    /** For `isStop`, see `stopRequest`. */
     desire: async (
       names: readonly string[],
       desired: Desired,
       key: string,
-      isStop = false,
+      isStop?: boolean,
     ): Promise<void> => {
       if (desired === "launched") {
         await untilObserved(
           leader,
           names.flatMap((name) => view.homeOf(name) ?? []),
         );
+        await restoreMissingFiles(leader, names);
       }
 
       await refreshUnplaced(leader, names, desired);
@@ -103,6 +107,7 @@ function requestsOnUnits(context: RequestContext) {
     /** Starts units again where they are, with the units that systemd stops along with them. */
     restart: async (names: readonly string[], key: string): Promise<void> => {
       if (!view.state.answers.has(key)) await refuseUnstartable(leader, [], names);
+      await restoreMissingFiles(leader, names);
       return proposeInTurn(leader, key, () => restartCommand(view, names));
     },
     destroy: async (names: readonly string[], key: string): Promise<void> => {
@@ -132,6 +137,7 @@ export async function requestSubmission(
   }
 
   const names = given.map(({ name }) => name);
+  if (options.desired === "launched") await restoreMissingFiles(leader, names);
   await refreshUnplaced(leader, names, options.desired);
 
   return leader.inTurn(async () => {
@@ -402,6 +408,22 @@ export function restartCommand(view: View, names: readonly string[]): CommandOf<
     });
   }
 
+  // systemd refuses such a restart, but would accept the stop with which that of an exclusive unit begins.
+  for (const unit of names.flatMap((name) => view.catalog.get(name) ?? [])) {
+    if (
+      view.state.placements.get(unit.name)?.exclusive &&
+      isSet(contextOf(unit), "Unit", "RefuseManualStart")
+    ) {
+      throw new FlotillaError(
+        "start-refused",
+        `unable to restart ${unit.name}, which has RefuseManualStart=`,
+        {
+          hint: "nothing was restarted; stop it, and start the unit that pulls it in",
+        },
+      );
+    }
+  }
+
   // Units without a placement, such as global ones, have a generation of their own.
   const unplaced = names.filter((name) => !view.state.placements.has(name));
   const again = [...withUsers(view, names), ...unplaced];
@@ -447,7 +469,7 @@ export function desireCommand(
   leader: Leader,
   names: readonly string[],
   desired: Desired,
-  isStop = false,
+  isStop?: boolean,
 ): CommandOf<"set-desired"> {
   const { view } = leader;
   for (const name of names) {
@@ -463,35 +485,45 @@ export function desireCommand(
   const all = withParts(view, names).filter((name) => !isOnDemand(name));
   const command = { kind: "set-desired", names: all, desired } as const;
   if (desired !== "launched") {
-    return {
-      ...command,
-      again: [],
-      ...requestField(view, "stop", isStop && desired === "loaded" ? all : []),
-    };
+    return { ...command, again: [], ...(desired === "loaded" && stopRequest(view, all, isStop)) };
   }
 
   const isDown = (name: string): boolean => !isUp(leader, name);
   const again = withUsers(view, all.filter(isDown)).filter(isDown);
-  const incomplete = names.filter((name) => !isDown(name) && lacksDependency(leader, name));
+  const incomplete = names.filter((name) => !isDown(name) && needsStartRequest(leader, name));
   return { ...command, again, ...requestField(view, "start", incomplete) };
 }
 
-/** Whether systemd would start another unit for a unit that runs already. A generated unit starts with its owner. */
-function lacksDependency({ view, controllers }: Leader, name: string): boolean {
-  const { catalog, state } = view;
-  const seen = controllers.get(state.placements.get(name)?.machine ?? "")?.units;
+/**
+ * With `isStop`, units that are loaded already are stopped too, because systemd may have started them. fleet's clients and
+ * those before 0.11.0 leave it undefined. They cannot stop such units, and rely on these to stop with their users.
+ */
+function stopRequest(
+  view: View,
+  names: readonly string[],
+  isStop: boolean | undefined,
+): Pick<SetDesired, "requested"> {
+  if (isStop !== undefined || !supports(view.state, "pulled-in-stops")) {
+    return requestField(view, "stop", isStop ? names : []);
+  }
 
-  const pulledIn = (unit: string): string[] => {
-    const { wants = [], requires = [] } =
-      catalog.get(unit) ?? implicitInstances(catalog).get(unit)?.unit ?? {};
+  const isUser = (name: string): boolean =>
+    view.state.units.get(name)?.desired === "launched" && pulledInBy(view.catalog, name).length > 0;
 
-    const installed = catalog.installedIn(unit, "wantedBy");
-    return [...catalog.requirements(unit), ...requires, ...wants, ...installed].filter(
-      (other) => !isPart(other),
-    );
-  };
+  return requestField(view, "stop-pulled-in", names.filter(isUser));
+}
 
-  return closureOf(name, pulledIn).some(
-    (unit) => seen?.of(unit).text !== undefined && !isRunning(seen.of(unit)),
-  );
+/** For a running unit. If it is not launched yet, the request replaces the ordinary start, which would repeat its jobs. */
+function needsStartRequest({ view, controllers }: Leader, name: string): boolean {
+  // A global unit counts as running, because a new generation would restart it on every machine.
+  if (view.catalog.globals.has(name)) {
+    const instances = [...controllers.values()].flatMap(({ units }) => units?.of(name) ?? []);
+    return !view.catalog.get(name)?.runsOnce && instances.some((seen) => seen.started && !isRunning(seen));
+  }
+
+  const observed = controllers.get(view.state.placements.get(name)?.machine ?? "")?.units;
+  if (!observed) return false;
+
+  const { missing, finished } = idleDependencies(view.catalog, observed, name);
+  return missing.length > 0 || (finished.length > 0 && view.state.units.get(name)?.desired !== "launched");
 }

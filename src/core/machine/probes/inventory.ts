@@ -14,6 +14,14 @@ export interface RequestNote {
   readonly isInterrupted?: boolean;
 }
 
+/** What makes a unit stop later. */
+export interface StopNote {
+  /** The generation of a stop that waits for the units that require it. */
+  readonly deferredStop?: number | undefined;
+  /** The units for which it runs. */
+  readonly users?: readonly string[] | undefined;
+}
+
 /** Flotilla's state on a machine, which it reports when a connection registers. */
 export interface Inventory {
   readonly machineId: string;
@@ -27,6 +35,7 @@ export interface Inventory {
   /** Units that were started, with the generation of the last start. */
   readonly started: ReadonlyMap<string, number>;
   readonly requests: ReadonlyMap<string, RequestNote>;
+  readonly stops: ReadonlyMap<string, StopNote>;
   /** Exclusive units that have processes, whether allowed or not. */
   readonly running: readonly string[];
   /** The lease target is up. */
@@ -62,6 +71,7 @@ export function parseInventory(
     starting: new Map<string, number>(),
     started: new Map<string, number>(),
     requests: new Map<string, RequestNote>(),
+    stops: new Map<string, StopNote>(),
     running: [] as string[],
     isLeaseActive: false,
     isFencing: false,
@@ -84,6 +94,9 @@ export function parseInventory(
       inventory.started.set(name, Number(value));
     } else if (verb === "request" && isRequestNote(value)) {
       inventory.requests.set(name, parseRequestNote(value));
+    } else if (verb === "stop" && value) {
+      const [generation, ...users] = value.split(" ");
+      inventory.stops.set(name, { deferredStop: Number(generation) || undefined, users });
     } else if (verb === "mount" && value) {
       inventory.mounts.push({ unit: name, path: value });
     } else if (verb === "outside") {

@@ -15,6 +15,7 @@ import { includes, type Role } from "../../../core/cluster/credentials.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
+import { reinstall } from "../../../core/leader/requests/missing-files.ts";
 import { overSsh } from "../../../core/machine/ssh/ssh.ts";
 import { plan } from "../../../core/reconcile/plan.ts";
 import { pushedFilesOf, type Wanted, wantedOn } from "../../../core/reconcile/wanted.ts";
@@ -216,9 +217,7 @@ function pushAgain({ controllers }: Pick<Leader, "controllers">, drifts: DriftAn
     if (kind !== "file" && kind !== "not-loaded") continue;
 
     const controller = controllers.get(machine.id);
-    const { dropIn = "" } = controller?.units?.of(unit) ?? {};
-    controller?.units?.note(unit, { dropIn: `${dropIn}# changed on the machine\n` });
-    controller?.settle(unit);
+    if (controller) reinstall(controller, unit);
   }
 }
 

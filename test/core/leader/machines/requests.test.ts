@@ -236,7 +236,7 @@ test("an exclusive unit that is no longer needed stops after its last user", asy
 
   const release = holdStop(machine, "web.service");
   assert.equal(
-    await jobsAfter(cluster, (key) => cluster.requests.desire(["web.service"], "loaded", key)),
+    await jobsAfter(cluster, (key) => cluster.requests.desire(["web.service"], "loaded", key, true)),
     [],
   );
   assert.equal(await jobsAfter(cluster, release), ["stop web.service", "stop db.service"]);

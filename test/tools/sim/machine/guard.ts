@@ -40,6 +40,7 @@ export interface RunDirectory extends ClassDirectory {
   readonly starting: Map<string, number>;
   readonly started: Map<string, number>;
   readonly requests: Map<string, string>;
+  readonly stops: Map<string, string>;
   readonly gated: Map<string, number>;
   readonly ran: Map<string, number>;
 }
@@ -51,6 +52,7 @@ export const emptyRunDirectory = (): RunDirectory => ({
   starting: new Map(),
   started: new Map(),
   requests: new Map(),
+  stops: new Map(),
   gated: new Map(),
   ran: new Map(),
 });

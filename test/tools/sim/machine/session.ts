@@ -148,6 +148,9 @@ export function registerSession(
       case "request":
         run.requests.set(unit, `${value} ${where}`);
         return "ok";
+      case "stop":
+        run.stops.set(unit, words.slice(2).join(" "));
+        return "ok";
       case "forget":
         if (all.some(({ mounts }) => mounts.has(unit) && isMounted(mounts.get(unit)))) return "bad";
 
@@ -155,6 +158,7 @@ export function registerSession(
         run.starting.delete(unit);
         run.started.delete(unit);
         run.requests.delete(unit);
+        run.stops.delete(unit);
         run.gated.delete(unit);
         run.ran.delete(unit);
 
@@ -196,6 +200,7 @@ export function registerSession(
   for (const [unit, generation] of run.starting) say(`starting ${unit} ${generation}`);
   for (const [unit, generation] of run.started) say(`started ${unit} ${generation}`);
   for (const [unit, note] of run.requests) say(`request ${unit} ${note}`);
+  for (const [unit, note] of run.stops) say(`stop ${unit} ${note}`);
   say(`has ${memoryKiB} 2`);
   say("end");
 

@@ -98,10 +98,55 @@ async function play(tools: Tools, exclusive: string): Promise<void> {
   }
 }
 
-const scene = (exclusive: string) =>
-  scripted([], (tools) => play(tools, exclusive), {
+/** A loaded global service runs only where its user is, after a move, a failover and a destroy. */
+async function playDepartures(tools: Tools, exclusive: string): Promise<void> {
+  const { operators, serving, hostsOf, expect, wait, cutOff, members } = tools;
+  const address = service("address", "", "[X-Fleet]\nGlobal=true");
+  const shop = service(
+    "shop",
+    "Requires=address.service\nAfter=address.service",
+    `[X-Flotilla]\nExclusive=${exclusive}`,
+  );
+  const idsOf = (unit: typeof shop): string =>
+    hostsOf(unit)
+      .map(({ id }) => id)
+      .join();
+
+  const expectTogether = async (after: string, count: number): Promise<void> => {
+    await wait(25_000);
+    await expect(
+      `request: after ${after}, the address is not with its user`,
+      () => members.some(isLeading) && hostsOf(shop).length === count && idsOf(address) === idsOf(shop),
+    );
+  };
+
+  await operators.submit(address, "loaded", Infinity);
+  await operators.submit(shop, "launched", Infinity);
+
+  const first = await serving(shop);
+  await Promise.all([operators.move(shop.name, undefined, Infinity), disturb(tools, first.id)]);
+  await expectTogether("a move", 1);
+
+  const absence = cutOff(await serving(shop), 120_000);
+  await expect("stuck: no failover", () => hostsOf(address).length === 2, 110_000);
+  restart(members.find(isLeading)!, 1_000, tools);
+  await absence;
+  await expectTogether("a failover", 1);
+
+  const last = await serving(shop);
+  await Promise.all([operators.destroy(shop.name, Infinity), disturb(tools, last.id)]);
+  await expectTogether("a destroy", 0);
+}
+
+const scene = (script: typeof play, exclusive: string) =>
+  scripted([], (tools) => script(tools, exclusive), {
     members: [1, 3],
     lease: () => leaseParameters({ ttlMs: 30_000 }),
   });
 
-export const requestScripts = { requests: scene("no"), "exclusive-requests": scene("yes") };
+export const requestScripts = {
+  requests: scene(play, "no"),
+  "exclusive-requests": scene(play, "yes"),
+  "pulled-in": scene(playDepartures, "no"),
+  "exclusive-pulled-in": scene(playDepartures, "yes"),
+};

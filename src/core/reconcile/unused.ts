@@ -1,0 +1,143 @@
+// What a launched unit has pulled in leaves a machine with it. Otherwise a global service that adds an address, for
+// example, would keep it after its user has moved.
+//
+// By then the user may be destroyed, and the leader may be another one. So the machine has a note of each loaded unit's
+// users. When one of them has left and no other launched unit takes its place, the unit is stopped and the note is cleared.
+
+import { closureOf } from "../schedule/catalog.ts";
+import { whyReserved } from "../schedule/hooks.ts";
+import { definitionOf, pulledInBy, usersOf } from "../schedule/pulled-in.ts";
+import type { View } from "../schedule/view.ts";
+import { stopsBefore } from "../schedule/wanted.ts";
+import { isSupervised } from "./activation.ts";
+import type { ObservedUnits } from "./observed-units.ts";
+import { isAlive, isRunning, type Step } from "./plan.ts";
+import { wantedOn } from "./wanted.ts";
+
+export interface MachineUnits {
+  readonly view: View;
+  readonly machine: string;
+  readonly observed: Pick<ObservedUnits, "of">;
+}
+
+/** A note must fit into one line of the session. */
+const USERS_MAX = 16;
+
+/** The next step for an installed unit, or else the units whose end may make one necessary. */
+interface UsagePlan {
+  readonly step?: Step;
+  readonly watched?: readonly string[];
+}
+
+/** Units that are unused at the same time stop in the reverse order of After=. */
+export function planUsage(here: MachineUnits, name: string): UsagePlan {
+  const own = planUnordered(here, name);
+  const earlier = isStop(own) ? stopsBefore(here.view, name, here.machine) : [];
+  const awaited = earlier.find((other) => isStop(planUnordered(here, other)));
+
+  return awaited === undefined ? own : { watched: [awaited] };
+}
+
+const isStop = ({ step }: UsagePlan): boolean => step?.do === "stop-unused";
+
+function planUnordered(here: MachineUnits, name: string): UsagePlan {
+  const { users: noted = [] } = here.observed.of(name);
+  if (noted.length > 0 && !staysOn(here, name)) return {};
+
+  const users = followsUsers(here.view, name) ? launchedUsers(here, name) : [];
+
+  if (users !== undefined && users.join() !== noted.join()) {
+    return { step: { do: "note-users", users, reason: "the unit's users changed" } };
+  }
+
+  const departed = noted.filter((user) => !staysOn(here, user) || takesAllDown(here.view, user, noted));
+  if (users !== undefined || departed.length === 0) {
+    return { watched: noted };
+  }
+
+  const awaited = departed.find((user) => isRunning(here.observed.of(user))) ?? runningUser(here, name);
+
+  return awaited === undefined
+    ? { step: { do: "stop-unused", reason: `it ran only for ${departed.join(", ")}` } }
+    : { watched: [awaited] };
+}
+
+/** The units that a stopped unit has pulled in, and that run on although no launched unit has a use for them. */
+export function leftRunningBy(here: MachineUnits, name: string): string[] {
+  const { view, observed } = here;
+  const { catalog } = view;
+  const stoppedAlong = closureOf(name, (unit) => [...catalog.requirers(unit), ...catalog.components(unit)]);
+
+  return closureOf(name, (unit) => pulledInBy(catalog, unit)).filter(
+    (unit) =>
+      !stoppedAlong.includes(unit) &&
+      isAlive(observed.of(unit)) &&
+      followsUsers(view, unit) &&
+      launchedUsers(here, unit) === undefined,
+  );
+}
+
+const isLaunched = (view: View, name: string): boolean =>
+  view.state.units.get(name)?.desired === "launched" || whyReserved(view, name) !== undefined;
+
+/** A job ends by itself, a supervised unit stops anyway, and the stop of a slice would reach units of the machine's own. */
+function followsUsers(view: View, name: string): boolean {
+  const unit = isLaunched(view, name) ? undefined : definitionOf(view.catalog, name);
+
+  return (
+    unit !== undefined &&
+    !unit.runsOnce &&
+    unit.type !== "slice" &&
+    !(view.state.units.has(name) && isSupervised(view, name))
+  );
+}
+
+/** A copy that is only installed ahead of a failover does not count. */
+function staysOn({ view, machine }: MachineUnits, name: string): boolean {
+  const needsPlacement = view.state.units.has(name) && !view.catalog.globals.has(name);
+
+  return (
+    (!needsPlacement || view.state.placements.get(name)?.machine === machine) &&
+    wantedOn(view, machine, name).kind !== "absent"
+  );
+}
+
+/** Whether `user` is the launched unit of a note, and was stopped by a client that expects the others to follow. */
+const takesAllDown = ({ state }: View, user: string, [launched]: readonly string[]): boolean =>
+  user === launched && state.units.get(user)?.requests?.["stop-pulled-in"] !== undefined;
+
+/** The nearest launched unit on the machine that pulls in `name`, followed by the units through which it does so. */
+function launchedUsers(here: MachineUnits, name: string): string[] | undefined {
+  const chains = new Map<string, string[]>([[name, []]]);
+
+  for (const [unit, chain] of chains) {
+    for (const user of usersOf(here.view.catalog, unit)) {
+      if (chains.has(user) || !staysOn(here, user)) continue;
+
+      const longer = [user, ...chain].slice(0, USERS_MAX);
+      if (isLaunched(here.view, user)) return longer;
+
+      chains.set(user, longer);
+    }
+  }
+
+  return undefined;
+}
+
+/** A unit that has to end before `name` stops, because it uses that unit or would stop with it. Jobs thus finish. */
+function runningUser({ view: { catalog }, observed }: MachineUnits, name: string): string | undefined {
+  const dependentsOf = (start: string): string[] =>
+    closureOf(start, (unit) =>
+      [...usersOf(catalog, unit), ...catalog.components(unit)].filter(
+        (other) => observed.of(other).text !== undefined,
+      ),
+    );
+
+  return dependentsOf(name).find((unit) => {
+    const seen = observed.of(unit);
+    const isWorking = definitionOf(catalog, unit)?.isOneshot && seen.state?.sub === "start";
+
+    // Units that depend on each other stop together.
+    return isRunning(seen) && (isWorking || !seen.users?.length || !dependentsOf(unit).includes(name));
+  });
+}
