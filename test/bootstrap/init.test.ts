@@ -271,6 +271,12 @@ test("a witness is a member without a pool, and needs other machines", () => {
   assert.throws(() => parse(witness), /all machines are witnesses/);
 });
 
+test("a machine without a pool gets one like those of an earlier cluster", () => {
+  const used = `${disk(80, 4)}\npool exists\npool-bytes ${37 * 2 ** 30}`;
+  assert.is(poolOf(used, used, disk(80, 60)).size, "37G");
+  assert.match(poolOf(used, used, disk(40, 30)).reason, "m3 has no room for the 37G");
+});
+
 test("if one machine cannot have a pool, none gets one, and the cluster file says why", () => {
   for (const [output, reason] of [
     [disk(10, 6), "m2 has only 6G free"],

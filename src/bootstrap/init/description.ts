@@ -22,6 +22,8 @@ export interface Storage {
   readonly sizeBytes: number;
   readonly freeBytes: number;
   readonly hasPool: boolean;
+  /** The size of that pool if it is in a file, and otherwise 0. */
+  readonly poolBytes: number;
   /** The missing requirements of a pool: `loop devices`. */
   readonly lacks: readonly string[];
 }
@@ -99,6 +101,7 @@ export function parseDescription(output: string): Description {
       sizeBytes: Number(size),
       freeBytes: Number(free),
       hasPool: valuesOf("pool").length > 0,
+      poolBytes: Number(valuesOf("pool-bytes")[0] ?? 0),
       lacks: valuesOf("pool-lacks"),
     },
   };

@@ -2,7 +2,7 @@
 // `flotillactl init` whether the machines can have one, and of which size.
 
 import { formatSize } from "../../core/unit/values.ts";
-import { GIB } from "../../util/sizes.ts";
+import { GIB, MIB } from "../../util/sizes.ts";
 import type { Storage } from "./description.ts";
 
 const SIZE_GIB_MIN = 2;
@@ -24,14 +24,21 @@ export type PoolChoice =
   | { readonly size: string; readonly reason: null }
   | { readonly size: null; readonly reason: string };
 
-function sizeGibOn({ sizeBytes, freeBytes }: Storage): number {
-  const reserve = Math.max(freeBytes / 2, RESERVE_BYTES, sizeBytes * RESERVE_FRACTION);
-  return Math.floor((freeBytes - reserve) / GIB);
-}
+/** An existing pool counts as free space, so that the same machines get the same roles again. */
+const spaceOn = ({ freeBytes, poolBytes }: Storage): number => freeBytes + poolBytes;
+
+const largestPoolOn = (storage: Storage): number =>
+  Math.max(
+    storage.poolBytes,
+    spaceOn(storage) - Math.max(RESERVE_BYTES, storage.sizeBytes * RESERVE_FRACTION),
+  );
+
+const sizeGibOn = (storage: Storage): number =>
+  Math.floor(Math.min(spaceOn(storage) / 2, largestPoolOn(storage)) / GIB);
 
 function obstacleOn(storage: Storage): string | undefined {
   const { hasPool, lacks, fileSystem, freeBytes } = storage;
-  if (hasPool) return "already has one";
+  if (hasPool) return storage.poolBytes > 0 ? undefined : "already has one on a device";
   if (lacks.length > 0) return `lacks ${lacks.join(" and ")}`;
   if (fileSystem === undefined) return "does not report the free space of /var/lib";
   if (!preallocating.includes(fileSystem)) return `cannot preallocate a file in /var/lib (${fileSystem})`;
@@ -53,7 +60,7 @@ export function chooseWitness<One extends { readonly storage: Storage }>(
   }
 
   const isLarge = (other: One): boolean =>
-    obstacleOn(other.storage) === undefined && other.storage.freeBytes >= 2 * storage.freeBytes;
+    obstacleOn(other.storage) === undefined && spaceOn(other.storage) >= 2 * storage.freeBytes;
 
   return others.every(isLarge) ? smallest : undefined;
 }
@@ -67,6 +74,16 @@ export function choosePool(machines: readonly { name: string; storage: Storage }
   for (const { name, storage } of machines) {
     const obstacle = obstacleOn(storage);
     if (obstacle !== undefined) return { size: null, reason: `${name} ${obstacle}` };
+  }
+
+  // The pools of an earlier cluster hold its data, and cannot shrink.
+  const kept = Math.max(...machines.map(({ storage }) => storage.poolBytes));
+  if (kept > 0) {
+    const size = kept % GIB === 0 ? `${kept / GIB}G` : `${Math.ceil(kept / MIB)}M`;
+    const small = machines.find(({ storage }) => largestPoolOn(storage) < kept);
+    return small
+      ? { size: null, reason: `${small.name} has no room for the ${size} that another machine has` }
+      : { size, reason: null };
   }
 
   const sizes = machines.map(({ storage }) => sizeGibOn(storage));

@@ -38,6 +38,7 @@ df -B1 --output=fstype,size,avail /var/lib 2>/dev/null | awk 'NR == 2 { print "d
 for path in /var/lib/flotilla-pool.img '/etc/systemd/system/var-lib-flotilla\x2dpool.mount'; do
   [ ! -e "$path" ] || echo 'pool exists'
 done
+[ ! -f /var/lib/flotilla-pool.img ] || stat -Lc 'pool-bytes %s' /var/lib/flotilla-pool.img
 grep -qw btrfs /proc/filesystems || modprobe -qn btrfs 2>/dev/null || echo 'pool-lacks a kernel with btrfs'
 [ -c /dev/loop-control ] || echo 'pool-lacks loop devices'
 command -v bash >/dev/null || echo 'pool-lacks bash'

@@ -31,7 +31,9 @@ export function remedyForMissingCopy(view: View, unit: string): string | undefin
   }
 
   const machines = [...state.machines.values()].filter((one) => !one.isWitness && !isBeingRemoved(one));
-  return machines.length > 1
-    ? `it has no standby yet, which needs data and another machine that can run it; see flotillactl why ${unit}, or set DataBackup=`
-    : "add a second machine, or set DataBackup=";
+  if (machines.length < 2) return "add a second machine, or set DataBackup=";
+
+  return state.newestData.get(unit)?.isMarked
+    ? `it has no standby yet, which needs another machine that can run it; see flotillactl why ${unit}, or set DataBackup=`
+    : "it has no standby yet, which needs the running service to have files in its data directory, and that must not be a mount point";
 }

@@ -11,6 +11,7 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import {
+  type Answers,
   type Ask,
   areAllFound,
   createAsk,
@@ -86,7 +87,11 @@ export async function chooseDataStorage(
 
     const isMovable = !forVolume && obstacle === undefined && (!former || (intoPool && !isInPool(former)));
     const pools = isMovable && (await ask(unit, poolQuestion));
-    const isPooled = pools && areAllFound(pools);
+    const lacking =
+      pools && !former
+        ? await whyPoolIsNeeded(ask, unit, pools, poolLayout(view, name, directories))
+        : undefined;
+    const isPooled = pools && (areAllFound(pools) || lacking !== undefined);
     if (intoPool && isMovable && !isPooled) throw poolMissing(name);
 
     const paths: DatasetPaths =
@@ -105,7 +110,7 @@ export async function chooseDataStorage(
         ? `no eligible machine responded, so the data are kept outside the pool; if the machines have one, run flotillactl data import ${name}`
         : former && former.directory !== paths.directory
           ? `the data move from ${former.directory} to ${paths.directory}, and are mounted at their declared paths`
-          : undefined;
+          : lacking;
 
     const poolIntervalMs =
       method === "btrfs" && isInPool(paths) ? (view.state.poolIntervalMs ?? undefined) : undefined;
@@ -113,6 +118,23 @@ export async function chooseDataStorage(
   }
 
   return chosen;
+}
+
+/** The data of an earlier cluster stay in their pool, although some machines have none. Outside it, the service would lose them. */
+async function whyPoolIsNeeded(
+  ask: Ask,
+  unit: Unit,
+  pools: Answers,
+  { directory }: DatasetPaths,
+): Promise<string | undefined> {
+  if (pools.found.length === 0 || pools.missing.length === 0) return undefined;
+
+  const [holder] = (await ask(unit, `contents ${directory}`)).found;
+  const others = pools.missing.map(callByAddress).join(", ");
+  return (
+    holder &&
+    `its data are in the pool of ${callByAddress(holder)}, so it can neither run on nor replicate to ${others}; set pool or witness in cluster.toml, and run flotillactl bootstrap`
+  );
 }
 
 /** A service starts with the files that it finds, and the scheduler does not know where a new service has some. */

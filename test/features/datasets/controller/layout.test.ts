@@ -50,7 +50,11 @@ async function cluster() {
         answers: new Map(
           questions.map((question) => [
             question,
-            /^(pool|subvolume|contents|file) /.test(question) ? answers[index] : "found",
+            /^contents .*-pool\/(?!earlier)/.test(question)
+              ? "missing"
+              : /^(pool|subvolume|contents|file) /.test(question)
+                ? answers[index]
+                : "found",
           ]),
         ),
       });
@@ -85,6 +89,7 @@ test("with DynamicUser=, a state directory is saved where it really is", () => {
 test("a new dataset goes into the pool if every machine has one; an existing one only on request", async () => {
   const { submit, renew, answerProbes, leader } = await cluster();
   answerProbes("found", "missing");
+  assert.equal(await submit("earlier", "Data=/earlier"), inPool("earlier", "/earlier"), "its data are there");
   assert.equal(await submit("old", "Data=/old"), { directory: "/old" });
   assert.match(await failureOf(renew("old", true)), "pool-missing");
 
