@@ -23,7 +23,10 @@ export function lossCard({ live, nowMs }: ViewContext, loss: Loss): VNode {
   const { unit, machine, at } = loss;
   const isReachable = live.cluster.machines.get(machine.id)?.status === "ready";
   const command = recoveryCommand(unit.name, loss);
-  const invitation = command === undefined ? "" : ` To read them${isReachable ? "" : " when it is back"}:`;
+  const invitation =
+    command === undefined
+      ? ""
+      : ` To ${loss.older ? "use them instead" : "read them"}${isReachable ? "" : " when it is back"}:`;
 
   return h(
     "section",
@@ -34,14 +37,20 @@ export function lossCard({ live, nowMs }: ViewContext, loss: Loss): VNode {
       h("h2", {}, unitLink(unit.name, projectOf(unit)), ` ${describeLostWrites(loss)}`),
       time(Date.parse(at), nowMs),
     ),
-    h("p", {}, "They are set aside on ", machineLink(machine), `; ${describeComparison(loss)}.${invitation}`),
+    h(
+      "p",
+      {},
+      loss.older ? "Data are set aside on " : "They are set aside on ",
+      machineLink(machine),
+      `; ${describeComparison(loss)}.${invitation}`,
+    ),
     command !== undefined && h("pre", {}, command),
     h(
       "p",
       { class: "soft" },
       loss.isMachineRemoved
         ? "This notice stays for a week."
-        : `This notice stays until ${loss.changes ? "" : "the data prove unchanged, or "}you remove that directory with flotillactl data delete.`,
+        : `This notice stays until ${loss.changes || loss.older ? "" : "the data prove unchanged, or "}you remove that directory with flotillactl data delete.`,
     ),
   );
 }

@@ -323,6 +323,12 @@ export const unitView = z.strictObject({
           })
           .optional()
           .describe("how the directory differs from the restored snapshot; absent until they are compared"),
+        older: z
+          .strictObject({ needsMove: z.boolean().describe("the service is on another machine") })
+          .optional()
+          .describe(
+            "present if the machine has gone back in time, so that the directory has older data instead",
+          ),
         comparisonProblem: z.string().optional().describe("why they could not be compared"),
       }),
     )

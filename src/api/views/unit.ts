@@ -278,7 +278,7 @@ const NOTICE_AFTER_REMOVAL_MS = 7 * 86_400_000;
 function viewLostWrites(state: ClusterState, unit: string, wallMs: number): UnitView["lostWrites"] {
   return state.newestData
     .get(unit)
-    ?.lostWrites?.flatMap(({ machine, at, missingMs, path, changes, problem }) => {
+    ?.lostWrites?.flatMap(({ machine, at, missingMs, path, changes, problem, isOlder }) => {
       const host = state.machines.get(machine);
       if (!host && wallMs - at > NOTICE_AFTER_REMOVAL_MS) return [];
 
@@ -290,6 +290,7 @@ function viewLostWrites(state: ClusterState, unit: string, wallMs: number): Unit
         ...(!host && { isMachineRemoved: true as const }),
         path,
         changes: changes && { ...changes, lastWriteAt: new Date(changes.lastWriteAt).toISOString() },
+        ...(isOlder && { older: { needsMove: state.newestData.get(unit)?.machine !== machine } }),
         comparisonProblem: problem,
       };
     });

@@ -235,6 +235,9 @@ function describeOutage(
 
   const amounts = setAside.map(({ lost }) => describeLostWrites(lost)).join(" and ");
   const commands = setAside.flatMap(({ unit, lost }) => recoveryCommand(unit, lost) ?? []);
-  const advice = commands.length > 0 ? `. To read the lost writes, run ${commands.join("; ")}` : "";
+  const purpose = setAside.some(({ lost }) => lost.older)
+    ? "go back to the older data of the restored disk"
+    : "read the lost writes";
+  const advice = commands.length > 0 ? `. To ${purpose}, run ${commands.join("; ")}` : "";
   return `${downtime} and ${amounts}; ${present}${advice}`;
 }

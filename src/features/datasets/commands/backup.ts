@@ -146,7 +146,10 @@ see when each service was last backed up and verified, run:
     .description(
       "stop a service, restore its data from a snapshot, and start it; the previous data is kept in a renamed directory",
     )
-    .option("--snapshot <id>", "snapshot to use (default: the latest)")
+    .option(
+      "--snapshot <id>",
+      "snapshot to use, or set-aside for the older data of a restored disk (default: the latest)",
+    )
     .option(
       "--time <time>",
       "target time for PostgreSQL point-in-time recovery, such as '2026-01-31 12:00:00+00'",

@@ -10,7 +10,7 @@ import { isStartedBySystemd } from "../../../cli/units/verdict.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
 import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import { isInSync } from "../decisions/replica-set.ts";
-import { chooseSnapshot } from "../decisions/restore.ts";
+import { chooseSnapshot, SET_ASIDE } from "../decisions/restore.ts";
 import type { BackupAnswer } from "../routes/backup.ts";
 import { DEFAULT_S, requestBackup } from "./backup-requests.ts";
 import { warnBeforeRestore } from "./pool-problems.ts";
@@ -33,16 +33,23 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   const { client } = session;
   const limitS = Math.ceil(options.timeout);
   const { time } = options;
-  const found = await requestBackup(client, { unit, do: "list", limitS, time });
+  const isSetAside = options.snapshot === SET_ASIDE;
+  const found = await requestBackup(client, {
+    unit,
+    do: "list",
+    limitS,
+    time,
+    ...(isSetAside && { snapshot: SET_ASIDE }),
+  });
 
   const snapshot =
     options.snapshot ?? (time === undefined ? undefined : await snapshotFor(session, found, time, limitS));
 
-  const chosen = chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
+  const chosen = isSetAside ? undefined : chooseSnapshot(found.snapshots, options.snapshot ?? "latest");
   const asOf = time === undefined ? "" : ` as of ${time}`;
   await warnBeforeRestore(session, found);
 
-  const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen.time})`}${asOf}`;
+  const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen?.time})`}${asOf}`;
   await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
 
   const wanted = { ...options, snapshot: snapshot ?? "latest" };

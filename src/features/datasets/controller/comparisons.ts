@@ -13,6 +13,7 @@ import { backupRolesOf, requiredRestoreUnitOf, snapshotSpecOf, specOf } from "..
 import type { BackupOperation } from "../scripts/backup-commands.ts";
 import type { LostWrites } from "../state/dataset.ts";
 import { linkTo } from "./link.ts";
+import { noteOlderData } from "./older-data.ts";
 import { routeTo } from "./pins.ts";
 import type { Grants } from "./replication-keys.ts";
 
@@ -59,7 +60,9 @@ export function compareLostWrites(context: LeaderContext, grants: Grants): Leade
   return createQueue<LostWrites>(context, {
     decide: (unit) => {
       const all = view.state.units.has(unit) ? (view.state.newestData.get(unit)?.lostWrites ?? []) : [];
-      const open = all.filter(({ snapshot, changes }) => snapshot !== undefined && !changes);
+      const open = all.filter(
+        ({ snapshot, changes, isOlder }) => snapshot !== undefined && !changes && !isOlder,
+      );
       const task = open.find(
         ({ machine, stay: placementNumber }) =>
           controllers.get(machine)?.phase === "ready" &&
@@ -69,6 +72,8 @@ export function compareLostWrites(context: LeaderContext, grants: Grants): Leade
       return task ? { task } : open.length > 0 ? { againMs: POLL_MS } : {};
     },
     perform: async (unit, lost) => {
+      if (await noteOlderData(context, unit, lost, "failed")) return;
+
       const { stay: placementNumber } = lost;
       const key = `${unit} ${placementNumber}`;
       const beganMs = clock.now();

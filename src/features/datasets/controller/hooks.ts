@@ -17,6 +17,7 @@ import { linkTo } from "./link.ts";
 import { followLostWrites } from "./lost-writes.ts";
 import { secureData } from "./moves.ts";
 import { createDataWatch } from "./newest-data.ts";
+import { noteOlderData } from "./older-data.ts";
 import { followPools } from "./pools.ts";
 import { type Grants, installGrants, rotateKeys } from "./replication-keys.ts";
 import { followSnapshotCosts } from "./snapshot-costs.ts";
@@ -53,7 +54,10 @@ function createDatasets(context: LeaderContext): Grants {
     createQueue<Cleanup>(context, {
       backoffMs: [5_000, 600_000],
       decide: (unit) => decideCleanup(context.situation(), unit),
-      perform: async (unit, { machine, stay: placementNumber, directory, isKept }) => {
+      perform: async (unit, cleanup) => {
+        if (await noteOlderData(context, unit, cleanup, "moved")) return;
+
+        const { machine, stay: placementNumber, directory, isKept } = cleanup;
         if (!isKept) await linkTo(context, machine).deleteSuperseded(directory, placementNumber);
         resultOf(await context.propose({ kind: "data-cleaned", unit, machine, stay: placementNumber }));
       },

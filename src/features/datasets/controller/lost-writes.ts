@@ -2,6 +2,7 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import type { LostWrites } from "../state/dataset.ts";
+import { noteOlderData } from "./older-data.ts";
 
 /** A restore renames the directory, and an administrator may delete it. Neither tells the leader. */
 const INTERVAL_MS = 30_000;
@@ -20,6 +21,7 @@ export function followLostWrites(context: LeaderContext): LeaderComponent {
     perform: async (unit, lost) => {
       const { machine, directory, stay: placementNumber } = lost;
       checkedMs.set(lost, clock.now());
+      if (await noteOlderData(context, unit, lost, "failed")) return;
 
       const path = await controllers.get(machine)?.link?.locateData(directory, placementNumber);
       if (path !== undefined && path !== lost.path) {

@@ -8,10 +8,15 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { dataOf, newestDataCommand, noteLastPlacement } from "../scripts/data-marks.ts";
+import { dataOf, isAhead, newestDataCommand, noteLastPlacement } from "../scripts/data-marks.ts";
+import { lastOwnBackup } from "../state/dataset.ts";
+import { noteOlderData } from "./older-data.ts";
 
 /** An empty directory is not marked, and has no standby. Its first file is unprotected until the next attempt. */
 export const MARK_INTERVAL_MS = 5_000;
+
+/** The names of btrfs snapshots have twelve digits for a placement number. */
+const MARKER_MAX = 5e11;
 
 /**
  * Records where the newest data of a service are, once per placement, when it is seen running. The machine marks the data
@@ -31,9 +36,10 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
     if (by === undefined) return known === undefined || known.machine === machine ? "kept" : "left";
 
     const newest = known?.isMarked ? known.stay : undefined;
+    const aheadMax = supports(view.state, "restored-disks") ? MARKER_MAX : undefined;
     return controllers
       .get(machine)
-      ?.link?.markData({ by, placementNumber: placementNumberOf(placement), newest });
+      ?.link?.markData({ by, placementNumber: placementNumberOf(placement), newest, aheadMax });
   };
 
   const queue = createQueue<Placement>(context, {
@@ -55,7 +61,23 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
       const origin = await findOrigin(unit, placement);
       const { machine } = placement;
       const [placementNumber, isMarked] = [placementNumberOf(placement), markedBy.get(unit) !== undefined];
+      if (isAhead(origin)) {
+        const marker = Number(origin.split(" ")[1]);
+        resultOf(await propose({ kind: "renumber-placement", unit, stay: placementNumber, marker }));
+        return;
+      }
+
       const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== placementNumber;
+
+      const known = newestData.get(unit);
+      if (origin === "restored" && known?.machine === machine && known.paths) {
+        await noteOlderData(
+          context,
+          unit,
+          { ...known, ...known.paths, ...lastOwnBackup(view.state, unit) },
+          "returned",
+        );
+      }
 
       if (origin !== undefined && origin !== "unmarked" && isNews) {
         resultOf(await propose(newestDataCommand(view, placement, origin, isMarked)));

@@ -59,6 +59,14 @@ export function checkReplicas(context: LeaderContext): LeaderComponent {
         return;
       }
 
+      // This comes first, because a failover may rely on the replica's age while its data are still being read.
+      if (task.expectedUntil !== undefined) {
+        const endsAt = await link.findReplicaEnd(task.location);
+        if (endsAt !== undefined && endsAt < task.expectedUntil) {
+          resultOf(await context.propose({ kind: "copy-outdated", unit, number, endsAt }));
+        }
+      }
+
       const found = await link.checkReplica(task.location, number);
       const isLost = found === "empty" && task.hasSnapshot;
       const damage = typeof found === "object" ? found.damage : isLost ? "its snapshots are missing" : null;

@@ -10,7 +10,7 @@ import { environmentFilesOf, parseEnvironmentFile } from "../../../core/unit/env
 import type { Unit } from "../../../core/unit/unit.ts";
 import type { StandbyMethod } from "../options/data.ts";
 import type { Standby } from "../state/dataset.ts";
-import { isCurrent } from "./replication.ts";
+import { backupUnitOf, isCurrent } from "./replication.ts";
 import { specOf } from "./spec.ts";
 
 /** The password of the restic replica of DataStandby=yes. Only root can read that replica. */
@@ -58,12 +58,21 @@ function readLocation(unit: Unit): ReplicaLocation | undefined {
 }
 
 export type ReplicaTask = { readonly location: ReplicaLocation; readonly standby: Standby } & (
-  | { readonly do: "check"; readonly bootId: string; readonly hasSnapshot: boolean }
+  | {
+      readonly do: "check";
+      readonly bootId: string;
+      readonly hasSnapshot: boolean;
+      /** After a reboot: a replica that has received nothing since this time has gone back. */
+      readonly expectedUntil?: number;
+    }
   | { readonly do: "set-aside" }
 );
 
 /** While replication fails, checks are at least this far apart, in milliseconds. The distance doubles, because a check reads all data. */
 const RECHECK_MS = 60_000;
+
+/** Clocks differ. Unchanged data of a frequent backup are confirmed only once a minute, which a power cut can also undo. */
+const TOLERANCE_MS = { ordinary: 10_000, frequent: 150_000 };
 
 /** A replica is checked once in each boot of its standby, and after a failed replication, verification or restore. */
 export function decideReplicaCheck(
@@ -81,7 +90,13 @@ export function decideReplicaCheck(
 
   const check = (standby: Standby, savedAt: number | null): Verdict<ReplicaTask> => {
     const bootId = state.machines.get(standby.machine)?.bootId;
-    return bootId ? { task: { do: "check", location, standby, bootId, hasSnapshot: savedAt !== null } } : {};
+    if (!bootId) return {};
+
+    const task = { do: "check", location, standby, bootId, hasSnapshot: savedAt !== null } as const;
+    if (savedAt === null || isChecked(view, standby) || !supports(state, "restored-disks")) return { task };
+
+    const isFrequent = view.catalog.get(backupUnitOf(view, unit) ?? "")?.flotilla.backup?.isFrequent;
+    return { task: { ...task, expectedUntil: savedAt - TOLERANCE_MS[isFrequent ? "frequent" : "ordinary"] } };
   };
 
   if (fallback && isReady(fallback.copy.machine) && !isChecked(view, fallback.copy)) {

@@ -239,8 +239,9 @@ function nextStandby(now: Pools, unit: string, { machine, copy, fallback }: Newe
 /** No failover is possible until a new standby has a replica. The task is the backup unit to start anew. */
 export function decideFirstRun({ view, machines }: Situation, unit: string): Verdict<string> {
   const dataset = view.state.newestData.get(unit);
-  const backup = view.state.backups.get(unit);
-  if (!dataset?.copy || backup?.at != null || !isCurrent(view, unit, dataset)) return {};
+  const savedAt = view.state.backups.get(unit)?.at;
+  const hasReplica = savedAt != null && savedAt !== dataset?.copy?.endsAt;
+  if (!dataset?.copy || hasReplica || !isCurrent(view, unit, dataset)) return {};
 
   const observed = machines.get(dataset.machine)?.units;
   const by = backupUnitOf(view, unit);

@@ -6,6 +6,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import type { BackupAnswer } from "../routes/backup.ts";
+import type { LostWrites } from "../state/dataset.ts";
 import { type BackupRoles, backupRolesOf, snapshotSpecOf } from "./spec.ts";
 
 type Snapshot = BackupAnswer["snapshots"][number];
@@ -26,6 +27,30 @@ export function chooseSnapshot(snapshots: readonly Snapshot[], wanted: string): 
     },
   );
 }
+
+/** In place of a snapshot ID: the older data of a machine that has gone back in time. */
+export const SET_ASIDE = "set-aside";
+
+/** The older data of a service on its machine `home`. @throws FlotillaError `backup-no-snapshot`, `restore-not-home` */
+export function chooseOlderData({ state }: View, unit: string, home: string): LostWrites {
+  const dataset = state.newestData.get(unit);
+  const older =
+    dataset?.lostWrites?.filter(
+      ({ isOlder, directory }) => isOlder && directory === dataset.paths?.directory,
+    ) ?? [];
+  const found = older.findLast(({ machine }) => machine === home) ?? older.at(-1);
+  if (!found) throw noOlderData(unit);
+  if (found.machine === home && dataset?.machine === home) return found;
+
+  throw new FlotillaError("restore-not-home", `the older data of ${unit} are on machine ${found.machine}`, {
+    hint: "first move the service there, and let it start",
+  });
+}
+
+export const noOlderData = (unit: string): FlotillaError =>
+  new FlotillaError("backup-no-snapshot", `${unit} has no older data from a restored disk`, {
+    hint: "flotillactl cp --from set-aside reads other set-aside directories",
+  });
 
 // Whether a snapshot of one service can become the data of another.
 

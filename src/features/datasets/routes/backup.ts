@@ -14,10 +14,19 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import type { RequestContext } from "../../../core/leader/requests/requests.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { linkTo } from "../controller/link.ts";
 import { listHistory, openSnapshot } from "../controller/snapshot-history.ts";
 import { awaitFirstStandby } from "../controller/standbys.ts";
 import { recordVerification } from "../controller/verifications.ts";
-import { checkRestoreInto, chooseSnapshot, mountsNeededBy, restoreTargetOf } from "../decisions/restore.ts";
+import {
+  checkRestoreInto,
+  chooseOlderData,
+  chooseSnapshot,
+  mountsNeededBy,
+  noOlderData,
+  restoreTargetOf,
+  SET_ASIDE,
+} from "../decisions/restore.ts";
 import { type BackupRoles, backupRolesOf, recordOf, snapshotSpecOf, verifierOf } from "../decisions/spec.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
 import {
@@ -42,10 +51,12 @@ const backupRequest = z.strictObject({
     .describe(
       "`ask`: restore the snapshot at the next start, or at once for a replica set; `asked`: report which requested snapshot was restored; `withdraw`: cancel `ask`",
     ),
-  snapshot: snapshotId
+  snapshot: z
+    .string()
+    .regex(/^(latest|set-aside|[0-9a-f]{4,64})$/, "must be `latest` or a snapshot ID")
     .optional()
     .describe(
-      "for `verify` and `ask`; default: the latest snapshot. For `list`: read the replica that has this snapshot of a release",
+      "for `verify` and `ask`; default: the latest snapshot. For `list`: read the replica that has this snapshot of a release. `set-aside`: the older data of a restored disk",
     ),
   time: z.iso
     .datetime({ offset: true })
@@ -139,6 +150,23 @@ export const backupRoutes = [
         snapshots: [],
       };
 
+      const ask = async (request: Extract<BackupOperation, { do: "ask" }>): Promise<void> => {
+        const { clients } = leading.leader;
+        clients.expectWaiting(key);
+        await perform(request);
+        if (clients.hasLeft(key)) await perform({ do: "withdraw", restore: request.restore });
+        clients.expectWaiting(key);
+      };
+
+      if (body.snapshot === SET_ASIDE && (body.do === "list" || body.do === "ask")) {
+        const directory = await locateOlderData(leading.leader, unit, home.id, body.time);
+        if (body.do === "ask") {
+          await ask({ do: "ask", restore: restorerOf(backupRoles), snapshot: SET_ASIDE, directory });
+        }
+
+        return { ...known, output: SET_ASIDE };
+      }
+
       const list = (from?: FormerStandby) => perform({ do: "list", from });
       const open = () => openSnapshot(leading.leader, backupRoles, list, body);
       switch (body.do) {
@@ -157,12 +185,8 @@ export const backupRoutes = [
         }
         case "list": {
           const { snapshots, problems } = await listHistory(leading.leader, backupRoles, list, body.snapshot);
-          return {
-            ...known,
-            ...viewBackup(leading.leader.view, recordOf(backupRoles)),
-            snapshots,
-            output: problems.join("\n"),
-          };
+          const backup = viewBackup(leading.leader.view, recordOf(backupRoles));
+          return { ...known, ...backup, snapshots, output: problems.join("\n") };
         }
         case "init":
           return { ...known, output: await perform({ do: "init" }) };
@@ -200,11 +224,7 @@ export const backupRoutes = [
               key,
             );
           } else {
-            const { clients } = leading.leader;
-            clients.expectWaiting(key);
-            await perform({ do: "ask", restore, from, ...wanted });
-            if (clients.hasLeft(key)) await perform({ do: "withdraw", restore });
-            clients.expectWaiting(key);
+            await ask({ do: "ask", restore, from, ...wanted });
           }
 
           return { ...known, output: found.id, snapshots: [found] };
@@ -291,6 +311,18 @@ declare module "../../../core/leader/requests/hooks.ts" {
 
 async function adoptStaged(context: RequestContext, staged: StagedSnapshot, key: string): Promise<void> {
   for (const hooks of hooksOf("requests")) await hooks.adoptStaged?.(context, staged, key);
+}
+
+/** The recorded path may be out of date, because a move to that machine renames the directory. */
+async function locateOlderData(leader: Leader, unit: string, home: string, time?: string): Promise<string> {
+  if (time !== undefined) {
+    throw new FlotillaError("restore-time-invalid", "set-aside data cannot be restored to a time");
+  }
+
+  const { directory, stay } = chooseOlderData(leader.view, unit, home);
+  const path = await linkTo(leader, home).locateData(directory, stay);
+  if (path === null) throw noOlderData(unit);
+  return path;
 }
 
 /** What a verification has checked, from its lines `checked: ...`. */

@@ -9,7 +9,8 @@ import { describeChanges, describeTime, describeUnsynced } from "../state/events
 export type LostWritesView = NonNullable<UnitView["lostWrites"]>[number];
 
 /** The period is an upper bound: a machine that is only cut off serves until its lease ends. */
-export function describeLostWrites({ missingMs, changes }: LostWritesView): string {
+export function describeLostWrites({ missingMs, changes, older }: LostWritesView): string {
+  if (older && missingMs === 0) return "kept its newest data";
   if (changes?.files) return describeChanges(changes.files, changes.isPartial);
   return `may have lost ${missingMs === null ? "an unknown amount" : `up to ${Math.ceil(missingMs / 1000)} s`} of writes`;
 }
@@ -21,10 +22,13 @@ export function describeComparison({
   changes,
   comparisonProblem,
   missingMs,
+  older,
 }: LostWritesView): string {
   if (isMachineRemoved) {
     return `the data in ${path} on ${callMachine(machine)} are out of reach until that machine is added again`;
   }
+
+  if (older) return `${callMachine(machine)} has gone back in time, and its older data are in ${path}`;
 
   const data = `the data on ${callMachine(machine)}`;
   if (changes?.files === 0) {
@@ -43,13 +47,18 @@ export function describeComparison({
     : `${data} could not be compared (${comparisonProblem})`;
 }
 
-/** The command that copies the set-aside data to the operator's computer. It cannot reach a removed machine. */
+/** The command that copies the set-aside data to the operator's computer, or that chooses older data. It cannot reach a removed machine. */
 export function recoveryCommand(
   unit: string,
-  { machine, isMachineRemoved, path }: LostWritesView,
+  { machine, isMachineRemoved, path, older }: LostWritesView,
 ): string | undefined {
   if (isMachineRemoved) {
     return undefined;
+  }
+
+  if (older) {
+    const move = older.needsMove ? `flotillactl move ${quote(unit)} ${quote(callMachine(machine))} && ` : "";
+    return `${move}flotillactl backup restore ${quote(unit)} --snapshot set-aside`;
   }
 
   const name = unit.replace(/\.service$/, "");
@@ -61,7 +70,7 @@ function describeAccess(unit: string, lost: LostWritesView): string {
   const command = recoveryCommand(unit, lost);
   return command === undefined
     ? describeComparison(lost)
-    : `${describeComparison(lost)}; to read them, run ${command}`;
+    : `${describeComparison(lost)}; to ${lost.older ? "use them instead" : "read them"}, run ${command}`;
 }
 
 export const lostWritesProblems = ({ name: unit, lostWrites = [] }: UnitView): Problem[] =>

@@ -26,6 +26,8 @@ export type BackupOperation =
   /** Requests a snapshot from the restore unit. `asked` reads the result, and `withdraw` cancels the request. */
   | {
       readonly do: "ask";
+      /** For the snapshot `set-aside`. */
+      readonly directory?: string;
       readonly from?: FormerStandby | undefined;
       readonly restore: string;
       readonly snapshot: string;
@@ -174,7 +176,9 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
         "ask",
         `${restoreDirectory}/${operation.restore}`,
         operation.snapshot,
-        ...requestDetails(unit, operation.time, operation.from),
+        ...(operation.directory
+          ? ["", "directory", operation.directory]
+          : requestDetails(unit, operation.time, operation.from)),
       );
     case "asked":
     case "withdraw":

@@ -5,7 +5,7 @@
 #   btrfs-copy.sh serve KEEP FUNCTION [NAME [PARENT]]   on the standby, for a restricted key
 #
 # The cluster sets the standby machine (BACKUP_HOST; empty if it is this machine), and the number of the standby assignment
-# (BACKUP_COPY). A snapshot has the same path on every machine: DIRECTORY.copies/SERIAL_STAY_COPY_TIME_ID_HOST/data. The serial
+# (BACKUP_COPY). A snapshot has the same path on every machine: DIRECTORY.copies/SERIAL_STAY_COPY_TIME_ID_HOST_STAMP/data. The serial
 # number orders snapshots, because the clocks of machines may differ. The name of an incomplete snapshot begins with a dot.
 
 prepare_shell() {
@@ -303,6 +303,7 @@ save() {
   read_placement "$directory"
   [ -e "$marker" ] || fail backup-stale "$directory has no placement marker"
   stay=$placement
+  expect_not_older latest_btrfs_stamp
   await_start "$stay"
   began=${EPOCHREALTIME/./}
   keep_connection
@@ -310,6 +311,8 @@ save() {
   serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
   printf -v name '%012d_%012d_%s_%.23sZ_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%N)" \
     "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
+  advance_stamp 0
+  name+=${series:+_$series-$stamp_time}
   begin "$name"
   # Without a pause, btrfs may miss an unsynced write and include a later one. A database of a known kind syncs what it needs.
   # The snapshot must write all cached changes, so most of them are written before the pause.
@@ -379,11 +382,15 @@ begin_empty() { # If the cluster knows of existing data, it does not let the ser
   echo "no snapshot exists yet: starting with an empty $directory"
 }
 
-restore() {
-  local name=
+prepare_restore() {
   mkdir -p "${problem%/*}"
   rm -f "$problem"
   expect_no_link "$directory"
+  choose_data latest_btrfs_stamp
+}
+
+restore() {
+  local name=
   need_btrfs
   if [ -s "$RESTORE_REQUEST" ]; then # flotillactl backup restore
     use_requested_standby
@@ -398,6 +405,7 @@ restore() {
     [ -z "$BACKUP_COPY" ] || name=$(at_keeper list_names | awk -F_ -v copy="$BACKUP_COPY" '$3 == copy' | tail -n 1)
     if [ -n "$name" ]; then bring "$name"; else begin_empty; fi
   fi
+  accept_data
 }
 
 list() { # in the JSON format of restic snapshots
@@ -414,12 +422,14 @@ serve() {
   keep=${1#all}
   need_btrfs
   "$2" "${3:-}" "${4:-}"
+  [ "$2" != hold ] || note_confirmation "$3"
 }
 
 case ${1:-} in
   serve | trim) "$@" ;;
   save | restore)
     if [ -n "$current" ] && confirm_current; then exit 0; fi
+    [ "$1" != restore ] || prepare_restore
     # Such a restore changes nothing, and the service must not wait for a transfer.
     if [[ $1 = restore && ! -s $RESTORE_REQUEST ]] && holds_data "$directory"; then
       RESTORE_REQUEST=/dev/null restore

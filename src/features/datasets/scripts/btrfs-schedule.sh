@@ -13,6 +13,9 @@ confirm_current() { # Fails unless the standby still has the snapshot of an unch
   at_keeper hold "$current" && record_current
 }
 
+# On the standby, the ctime of a snapshot says until when it was current: see replica_end in replica-check.sh.
+note_confirmation() { touch -ac "$copies/$1"; }
+
 note_snapshot() { # NAME. A change in a nested subvolume does not raise the generation of its parent.
   current=
   [[ -n ${BACKUP_FREQUENT:-} && ! -e $copies/.$1/1 ]] || return 0
@@ -75,4 +78,11 @@ pace() {
 
 send_paced() { # NAME PARENT
   if [[ -z ${BACKUP_RATE:-} || ${BACKUP_STOPPED:-} = yes ]]; then send "$@"; else send "$@" | pace "$BACKUP_RATE"; fi
+}
+
+latest_btrfs_stamp() { # For has_gone_back. A standby whose disk hangs must not hold up a start.
+  local names problem=
+  [ -n "$BACKUP_COPY" ] || return 0
+  read -r -t 20 -d '' names < <(at_keeper list_names && printf '\0') || return
+  awk -F_ -v copy="$BACKUP_COPY" '$3 == copy { stamp = $7 } END { print stamp }' <<<"$names"
 }

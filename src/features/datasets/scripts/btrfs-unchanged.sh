@@ -24,7 +24,9 @@ is_unchanged() {
   for path in "${paths[@]}"; do [ "$path" -ef "$directory$path" ] || return; done
   [[ $(</proc/self/mountinfo) != *" $directory/"* ]] || return
   marker=$(btrfs subvolume find-new "$directory" 9223372036854775807) || return
-  [ "${marker##* }" -le "$generation" ] && read_fingerprint && [ "$fingerprint" = "$recorded" ]
+  [ "${marker##* }" -le "$generation" ] && read_fingerprint && [ "$fingerprint" = "$recorded" ] || return
+  # This run counts as a backup, but an idle dataset must not cause a write every few seconds.
+  is_stamped_until $((${EPOCHREALTIME/./} / 1000)) || advance_stamp 60000
 }
 
 # A reboot of the standby ends the login.

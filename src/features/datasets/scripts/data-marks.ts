@@ -23,7 +23,8 @@ import { shellScript } from "../../../util/shell-script.ts";
 import { describeDirectory, directoriesLostInFailover } from "../decisions/data-loss.ts";
 import { requiredRestoreUnitOf, specOf } from "../decisions/spec.ts";
 import { archivedBy } from "../options/data.ts";
-import type { DataOrigin, NewestData } from "../state/dataset.ts";
+import { type DataOrigin, lastOwnBackup, type NewestData } from "../state/dataset.ts";
+import { raisesStamp } from "./supplied-programs.ts";
 
 /** `by` is a backup or restore unit, `placementNumber` the number to record, and `newest` the highest one known. */
 export interface DataMark {
@@ -32,10 +33,14 @@ export interface DataMark {
   readonly newest: number | undefined;
   /** Only if this service has recorded that it ran in that placement: see `startSteps`. */
   readonly ifRan?: string;
+  /** A marker between `placementNumber` and this limit is reported as `ahead`. */
+  readonly aheadMax?: number | undefined;
 }
 
 /** `unmarked`: there are no data, or no place for the record. The others are as in `DataOrigin`. */
-export type MarkAnswer = "kept" | "restored" | "stale" | "unmarked";
+export type MarkAnswer = "kept" | "restored" | "stale" | "unmarked" | `ahead ${number}`;
+
+export const isAhead = (answer = ""): answer is `ahead ${number}` => /^ahead \d+$/.test(answer);
 
 const withoutComments = (script: string): string => script.replace(/^\s*(#.*\n\s*)*/gm, "").trim();
 
@@ -69,15 +74,17 @@ const LIMIT_MS = 10_000;
 export async function markData(connection: Connection, mark: DataMark): Promise<MarkAnswer> {
   const { exitCode, stdout } = await runScript(connection, markCall(mark));
   const output = stdout.trim();
+  if (isAhead(output)) return output;
+
   const answer = (["kept", "restored", "stale"] as const).find((word) => word === output);
   return exitCode === 0 && answer ? answer : "unmarked";
 }
 
-export const markCall = ({ by, placementNumber, newest = 0, ifRan = "" }: DataMark): Script => ({
+export const markCall = ({ by, placementNumber, newest = 0, ifRan = "", aheadMax }: DataMark): Script => ({
   shell: "sh",
   text: markScript,
   name: "flotilla-mark",
-  args: [by, String(placementNumber), String(newest), ifRan],
+  args: [by, String(placementNumber), String(newest), ifRan, String(aheadMax ?? "")],
   limitMs: LIMIT_MS,
 });
 
@@ -165,10 +172,13 @@ export function dataSteps({ state, catalog }: View, name: string, on: string): D
     return { environment: [`BACKUP_NEWEST=${placementNumber}`, ...copied], steps: skip };
   }
 
+  const { savedAt } = lastOwnBackup(state, unit);
+  const saved = savedAt && on === machine && raisesStamp(state, unit) ? [`FLOTILLA_SAVED=${savedAt}`] : [];
+
   return restores === undefined
     ? { environment: copied, steps: [...skip, ...backupSteps(placementNumber, where)] }
     : {
-        environment: [`FLOTILLA_NEWEST=${placementNumber}`, ...copied],
+        environment: [`FLOTILLA_NEWEST=${placementNumber}`, ...saved, ...copied],
         steps: restoreSteps(name, unit, placementNumber, on === machine ? undefined : where),
       };
 }
@@ -244,7 +254,7 @@ export async function noteLastPlacement(
     newest,
     ...(isSeen || isHome ? {} : { ifRan: unit }),
   });
-  if (origin === "unmarked") return;
+  if (origin === "unmarked" || isAhead(origin)) return;
 
   await propose(newestDataCommand(view, placement, origin, true));
 }

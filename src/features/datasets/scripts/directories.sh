@@ -1,10 +1,11 @@
 #!/bin/bash
-# Lists and deletes the directories of a dataset on one machine. The functions of marker.sh and btrfs-subvolumes.sh precede this script.
+# Lists and deletes the directories of a dataset on one machine. The functions of marker.sh, stamp.sh and btrfs-subvolumes.sh precede this script.
 #
 #   directories.sh list DIRECTORY REPOSITORY [MOUNT...]
 #                                                prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
 #   directories.sh superseded DIRECTORY STAY     deletes the directory that the service last used in that placement
 #   directories.sh locate DIRECTORY STAY         prints the present path of that directory
+#   directories.sh older DIRECTORY TIME HOW      prints STAY and PATH of data that have gone back to before the backup at TIME
 #   directories.sh delete DIRECTORY PATH STAY    deletes PATH, unless its placement has changed since it was listed
 #   directories.sh damaged REPLICA               sets a replica aside
 set -euo pipefail
@@ -72,7 +73,7 @@ delete() { # PATH STAY
   if [ "$path" = "$directory" ]; then
     unmount_directories
     [ ! -e "$directory.flotilla-snapshot/atomic" ] || btrfs -q subvolume delete "$directory.flotilla-snapshot/atomic"
-    rm -rf --one-file-system "$directory.flotilla-snapshot"
+    rm -rf --one-file-system "$directory.flotilla-snapshot" "$directory.flotilla-stamp"
     # An interrupted deletion must not leave partial data where the service would find them.
     set_aside "$directory" >/dev/null
     path=$aside
@@ -85,6 +86,17 @@ delete() { # PATH STAY
   if is_subvolume "$path" && is_on_btrfs "$path"; then delete_subvolume "$path"; fi
   rm -rf --one-file-system "$path"
   rm -f "$path.flotilla-stay"
+}
+
+find_older() { # TIME HOW. See Departed in storage.ts.
+  local marker
+  if [ "$2" = returned ]; then
+    for marker in "$directory".before-*.flotilla-stay; do (($(stat -c %.3Z "$marker" | tr -d .) < $1)) || echo "${marker%.*}"; done
+  elif [ -d "$directory" ] && BACKUP_DIRECTORY=$directory read_stamp; then
+    # A final backup always raises the stamp.
+    [ "$2" != moved ] || stamp_until=${stamp_time:?}
+    ((stamp_until >= $1)) || echo "$directory"
+  fi
 }
 
 case $1 in
@@ -122,6 +134,10 @@ case $1 in
     for path in "$directory" "$directory".before-*; do
       if [ -d "$path" ] && [ "$(stay_of "$path")" = "$3" ]; then printf 'found\t%s\n' "$path"; fi
     done
+    ;;
+  older)
+    path=$(find_older "$3" "$4" | tail -n 1)
+    [ -z "$path" ] || printf 'found\t%s\t%s\n' "$(stay_of "$path")" "$path"
     ;;
   damaged)
     [ -d "$directory" ] || exit 0

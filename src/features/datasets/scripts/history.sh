@@ -64,3 +64,24 @@ next_timeline() {
       printf "%.0f %s %s\n", timeline, (newest > now ? "placement" : is_shared ? "cluster" : "all"), other
     }'
 }
+
+# For has_gone_back of stamp.sh. A repository outlives a restore of all machines, which are then meant to keep what they have. So it
+# counts only if the cluster remembers more than this disk does, and all snapshots but the last.
+latest_restic_stamp() {
+  [ -n "${BACKUP_COPY:-}" ] || { [ -z "${BACKUP_COPY+set}" ] && is_stamp_doubtful; } || return 0
+  use_restic
+  repair_cache
+  if ! listing=$(query snapshots --no-lock --json --tag="$BACKUP_TAG${BACKUP_COPY:+,copy-$BACKUP_COPY}" 2>&1); then
+    # A new standby has no replica yet.
+    case ${BACKUP_COPY:+standby}$listing in standby*'Is there a repository'*) is_stamp_doubtful || return 0 ;; esac
+    printf '%s\n' "$listing" >&2
+    return 1
+  fi
+  id=$(printf '%s\n' "$listing" | order_snapshots | grep ' own$' | tail -n 1 | cut -d' ' -f4)
+
+  printf '%s\n' "$listing" | sed 's/"short_id":"[0-9a-f]*"/&\n/g' | sed -nE 's/.*,"stamp-([0-9]+)-([0-9]+)".*"short_id":"(.*)"$/\1 \2 \3/p' |
+    awk -v id="$id" -v standby="${BACKUP_COPY:-}" -v saved="${FLOTILLA_SAVED:-0}" '
+      $3 "" == id { stamp = $1 "-" $2 }
+      $2 > saved { recent++ }
+      END { if (standby != "" || recent <= 2) print stamp }'
+}

@@ -12,11 +12,12 @@ import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemP
 import { findFrozenDirectories, watchDisks } from "./frozen-disks.ts";
 import { measureData } from "./measure.ts";
 import { hasReplica, measurePool, trimSnapshots } from "./pool-usage.ts";
-import { checkReplica, flushReplica } from "./replica-check.ts";
+import { checkReplica, findReplicaEnd, flushReplica } from "./replica-check.ts";
 import {
   authorizeReplication,
   deleteData,
   deleteSuperseded,
+  findOlderData,
   findRestoredSnapshot,
   inspectPool,
   listData,
@@ -33,6 +34,8 @@ const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => 
     measureData: bind(measureData, 1),
     listData: bind(listData, 1),
     locateData: bind(locateData, 1),
+    findOlderData: bind(findOlderData, checks),
+    findReplicaEnd: bind(findReplicaEnd, checks),
     findRestoredSnapshot: bind(findRestoredSnapshot, checks),
     deleteData: bind(deleteData, deletions),
     deleteSuperseded: bind(deleteSuperseded, deletions),

@@ -204,6 +204,7 @@ swap() {
   if [ -e "$directory" ] || [ ! -e "$work/before" ]; then durable_write "$work/before" echo "$before"; fi
   [ ! -e "$directory" ] || mv -T "$directory" "$before"
   mv -T "$work/data" "$directory"
+  accept_data
   sync -f "$work" "${directory%/*}/"
 }
 

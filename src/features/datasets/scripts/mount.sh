@@ -30,6 +30,7 @@ check_path() {
 # An original that returned after a power cut would be imported again into a directory that the service has emptied.
 retire() {
   set_aside "$1"
+  rm -f "$1.flotilla-stamp"
   sync -d "${1%/*}/"
 }
 
@@ -142,7 +143,7 @@ mount_path() {
     fi
   fi
   ! has_data "$1" || retire "$1"
-  rm -f "$1.flotilla-stay"
+  rm -f "$1.flotilla-stay" "$1.flotilla-stamp"
   # The mirrors of the former layouts are only caches.
   for old in "$1" "$1.dataset"; do [ "$old" = "$dataset" ] || [ -d "$old.flotilla-snapshot/atomic" ] || rm -rf "$old.flotilla-snapshot"; done
   mkdir -p "$1"

@@ -26,6 +26,7 @@ const save = [
   "replica",
   "locks",
   "marker",
+  "stamp",
   "layout",
   "pause",
   "snapshot",
@@ -45,7 +46,7 @@ const store = [
   ...new Set(kindScripts),
 ];
 
-const restore = [...restic, "replica", "marker", "layout", "progress", "mount", "restore"];
+const restore = [...restic, "replica", "marker", "stamp", "layout", "progress", "mount", "restore"];
 
 /** The scripts of each program, besides common.sh, durable.sh and those of the kind. */
 export const programs = new Map(
@@ -63,7 +64,7 @@ export const programs = new Map(
     request: ["request"],
     store,
     compare: [...restic, "replica", "layout", "marker", "methods/restic", "store", "compare"],
-    into: [...store, "marker", "request", "into"],
+    into: [...store, "marker", "stamp", "request", "into"],
   }),
 );
 
@@ -122,7 +123,7 @@ const joinScripts = (...names: string[]): string => names.map((name) => scriptOf
 /** The script of btrfs units. The build writes it to templates/btrfs-copy.sh. */
 export const btrfsScript = (): string =>
   shellScript("features/datasets/scripts/btrfs-copy.sh", {
-    UNCHANGED: joinScripts("btrfs-unchanged"),
+    UNCHANGED: joinScripts("stamp", "btrfs-unchanged"),
     SHARED_FUNCTIONS: joinScripts("btrfs-subvolumes", "btrfs-thinning", "btrfs-space"),
     FUNCTIONS: joinScripts("marker", "layout", "pause", "progress", "btrfs-files", "btrfs-schedule"),
   });

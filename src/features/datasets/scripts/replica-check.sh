@@ -76,6 +76,12 @@ examine() {
   report intact
 }
 
+# replica_end METHOD PATH prints when a snapshot last arrived or was confirmed, in seconds.
+replica_end() {
+  [ "$1" = btrfs ] || set -- "$1" "$2/snapshots"
+  [ ! -d "$2" ] || find "$2/" -ignore_readdir_race -mindepth 1 -maxdepth 1 -name '[0-9a-f][0-9a-f][0-9a-f]*' -printf '%C@\n' | sort -n | tail -n 1
+}
+
 is_unmounted() {
   while [ -n "$1" ] && ! mountpoint -q "$1"; do
     ! has_mount_unit "$1" || return 0

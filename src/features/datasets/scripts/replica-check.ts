@@ -47,6 +47,15 @@ export async function checkReplica(
   throw new FlotillaError(FAILURE, `unexpected output: ${output.slice(0, 200)}`, { at: connection.at });
 }
 
+/** The time after which a replica has received nothing; undefined if it has no snapshot. */
+export async function findReplicaEnd(
+  connection: Connection,
+  { method, path }: ReplicaLocation,
+): Promise<number | undefined> {
+  const output = await run(connection, ["replica_end", method, path], FLUSH_MS_MAX);
+  return output === "" ? undefined : Math.round(1000 * Number(output));
+}
+
 export async function flushReplica(connection: Connection, path: string): Promise<void> {
   await run(connection, ["flush_replica", path], FLUSH_MS_MAX);
 }

@@ -8,6 +8,12 @@ restore() {
   # Without .clean the next backup checks the repository, which may be a new one.
   rm -f "$request.problem" "$BACKUP_LOCK.clean"
   expect_no_link "$directory"
+  choose_data latest_restic_stamp
+  fill_directory
+  accept_data
+}
+
+fill_directory() {
   if [ ! -s "$request" ]; then
     if holds_data "$directory"; then
       expect_known_data

@@ -19,10 +19,26 @@ enter_hooks() {
   expect_no_link "$BACKUP_DIRECTORY"
 }
 
+# Stamps belong to the unit from whose snapshots the service starts. That is neither an archive unit nor one of a replica set.
+has_stamps() {
+  read_placement "$BACKUP_DIRECTORY"
+  [ "${placement:?}" != 0 ] && { [ -n "${BACKUP_COPY:-}" ] || [ -z "${BACKUP_TURN:-}" ]; }
+}
+
+# may_freeze [COMMAND]. No stamp can be written between such hooks, so the first one covers a whole day.
+may_freeze() { [ "${BACKUP_STOPPED:-}" != yes ] && { [ $# != 0 ] || [ "${BACKUP_KIND:-}" = freeze ]; } && has_stamps; }
+
+stamp_snapshot() {
+  if [ "${BACKUP_STOPPED:-}" = yes ] || ! is_stamped_until "$(date +%s%3N)"; then advance_stamp 0; fi
+  tag=$tag${series:+,stamp-$series-${stamp_time:?}}
+}
+
 # before [COMMAND]. The user's command replaces the hook.
 before() {
   need_restic
   rm -f "$BACKUP_LOCK.time"
+  expect_not_older latest_restic_stamp
+  ! may_freeze "$@" || advance_stamp 86400000
   enter_hooks
   if [ "${BACKUP_STOPPED:-}" = yes ]; then hook "$BACKUP_KIND" stopped
   elif [ $# != 0 ]; then /bin/sh -ec "$1"
@@ -33,8 +49,11 @@ before() {
 # after [COMMAND]
 after() {
   [ "${BACKUP_STOPPED:-}" != yes ] || return 0
-  enter_hooks
-  if [ $# != 0 ]; then /bin/sh -ec "$1"; else hook "$BACKUP_KIND" after; fi
+  (
+    enter_hooks
+    if [ $# != 0 ]; then /bin/sh -ec "$1"; else hook "$BACKUP_KIND" after; fi
+  )
+  ! is_stamped_until "$(date +%s%3N)" || [ "${stamp_boot:?}" != "${boot:?}" ] || ! has_stamps || advance_stamp 0
 }
 
 claim_repository() {
@@ -180,6 +199,7 @@ save() {
   [ "${placement:?}" = 0 ] || stay=$placement
   tag=$BACKUP_TAG${stay:+,stay-$stay}${BACKUP_COPY:+,copy-$BACKUP_COPY}
   choose_timeline
+  ! has_stamps || stamp_snapshot
   set -f
   for pattern in $(hook "$BACKUP_KIND" excluded); do set -- "$@" "--exclude=$pattern"; done
   # Patterns are anchored below the directory: "data" would otherwise exclude all of /mnt/data.

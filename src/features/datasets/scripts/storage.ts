@@ -40,6 +40,7 @@ export const withSubvolumeFunctions = (script: string): string =>
 
 export const directoriesScript = (): string =>
   shellScript("features/datasets/scripts/marker.sh") +
+  shellScript("features/datasets/scripts/stamp.sh") +
   withSubvolumeFunctions(shellScript("features/datasets/scripts/directories.sh"));
 
 async function run(connection: Connection, args: readonly string[], limitMs: number): Promise<string> {
@@ -83,6 +84,21 @@ export async function locateData(
 ): Promise<string | null> {
   const output = await run(connection, ["locate", directory, String(placementNumber)], LIST_MS_MAX);
   return /^found\t(.+)$/m.exec(output)?.[1] ?? null;
+}
+
+/** `moved`: with a final backup · `failed`: without one · `returned`: a restore on the same machine has set the data aside. */
+export type Departed = "moved" | "failed" | "returned";
+
+/** The directory that the service left on this machine, if it has gone back to before its backup at `savedAt`. */
+export async function findOlderData(
+  connection: Connection,
+  directory: string,
+  savedAt: number,
+  departed: Departed,
+): Promise<{ stay: number; path: string } | undefined> {
+  const output = await run(connection, ["older", directory, String(savedAt), departed], LIST_MS_MAX);
+  const [, stay, path] = /^found\t([1-9]\d*)\t(.+)$/m.exec(output) ?? [];
+  return path === undefined ? undefined : { stay: Number(stay), path };
 }
 
 /** The ID of the snapshot from which the restore unit `by` has restored the directory; null if it is unknown. */

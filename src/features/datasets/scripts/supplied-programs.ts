@@ -4,7 +4,7 @@
 // replaces them without a new definition, which would restart the service. A run that is under way may execute its remaining steps
 // with the new program, so the functions that units call must keep their names and arguments.
 
-import type { UnitRecord } from "../../../core/cluster/state.ts";
+import type { ClusterState, UnitRecord } from "../../../core/cluster/state.ts";
 import { type Attachment, wholeText } from "../../../core/unit/attachment.ts";
 import { parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
 import { scriptVersion } from "../../../util/shell-script.ts";
@@ -114,4 +114,10 @@ export function commitsSnapshots({ name, text, files = [] }: UnitRecord): boolea
   );
 
   return committingTexts.has(embedded);
+}
+
+/** Whether every backup of the service raises its stamp (stamp.sh). A unit that the user has written does not. */
+export function raisesStamp({ units, backups }: ClusterState, service: string): boolean {
+  const record = units.get(backups.get(service)?.by ?? "");
+  return record !== undefined && (callsBtrfsScript(record.text) || commitsSnapshots(record));
 }

@@ -61,6 +61,8 @@ export interface Standby {
   readonly since: number;
   /** Format 12: the last check of its replica, and the boot of the standby in which it began. */
   readonly check?: { readonly bootId: string; readonly at: number; readonly damage: string | null };
+  /** Format 17: its replica was found to have gone back to this time. */
+  readonly endsAt?: number;
 }
 
 /**
@@ -106,7 +108,7 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
   const copy = before?.copy && before.copy.machine !== machine ? { copy: before.copy } : {};
   const dataset = supports(ctx.state, "datasets") ? before : undefined;
   const fields = dataset && {
-    ...carryOver(dataset, command, placement.since),
+    ...carryOver(ctx.state, dataset, command, placement.since),
     ...withLostWrites(ctx, dataset, command),
   };
 
@@ -146,7 +148,12 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
 const SUPERSEDED_MAX = 20;
 
 /** The fields that a dataset keeps or gains when its service runs in a new placement, which began at `since`. */
-function carryOver(before: NewestData, command: NewestDataFound, since: number): DatasetFields {
+function carryOver(
+  state: ClusterState,
+  before: NewestData,
+  command: NewestDataFound,
+  since: number,
+): DatasetFields {
   const {
     paths,
     keys,
@@ -166,7 +173,7 @@ function carryOver(before: NewestData, command: NewestDataFound, since: number):
   if (command.machine === machine) return { ...kept, superseded, restoredAt, fallback };
   if (command.origin !== "restored") return kept;
 
-  const left = before.departure?.isSaved ? [{ machine, stay }] : [];
+  const left = before.departure?.isSaved ? [{ machine, stay, ...lastOwnBackup(state, command.unit) }] : [];
   return { ...kept, restoredAt: since, superseded: [...superseded, ...left].slice(-SUPERSEDED_MAX) };
 }
 
@@ -189,9 +196,10 @@ function withLostWrites(
   const evidence = before.departure?.evidence;
 
   return {
-    lostWrites: [...(lostWrites ?? []), { ...lost, ...source, ...(evidence && { evidence }) }].slice(
-      -SUPERSEDED_MAX,
-    ),
+    lostWrites: [
+      ...(lostWrites ?? []),
+      { ...lost, ...source, ...lastOwnBackup(state, found.unit), ...(evidence && { evidence }) },
+    ].slice(-SUPERSEDED_MAX),
   };
 }
 
@@ -328,9 +336,11 @@ interface Evidence {
 export interface Superseded {
   readonly machine: string;
   readonly stay: number;
+  /** Format 17: see `lastOwnBackup`. */
+  readonly savedAt?: number;
 }
 
-export interface LostWrites {
+export interface LostWrites extends Pick<Superseded, "savedAt"> {
   /** The placement that made the writes. */
   readonly machine: string;
   readonly stay: number;
@@ -347,6 +357,8 @@ export interface LostWrites {
   /** Format 14: how the directory differs from that snapshot, or why the two could not be compared. */
   readonly changes?: Changes;
   readonly problem?: string;
+  /** Format 17: the machine has gone back in time, so the directory lacks those writes, and is older than the snapshot. */
+  readonly isOlder?: true;
   readonly evidence?: Evidence;
 }
 
@@ -398,6 +410,14 @@ export function departureOf(state: ClusterState, unit: string, dataset: NewestDa
   return { at: left.at, savedAt: state.backups.get(unit)?.at ?? null, isFailover: left.proof !== "stopped" };
 }
 
+/** When the machine that the service has left began its last backup, by its own clock. Its disk must remember that backup. */
+export function lastOwnBackup(state: ClusterState, unit: string): { savedAt?: number } {
+  const { machine, departure, copy } = state.newestData.get(unit) ?? {};
+  const savedAt = departure?.savedAt;
+  const isOwn = state.backups.get(unit)?.machine === machine && savedAt !== copy?.endsAt;
+  return savedAt && isOwn && supports(state, "restored-disks") ? { savedAt } : {};
+}
+
 /** The least loss that timestamps can show. Clocks differ between machines, so they never prove that a snapshot is complete. */
 const UNSAVED_MS_MIN = 100;
 
@@ -417,7 +437,11 @@ export const locationOf = ({ paths, machine, address }: NewestData): DataLocatio
   address,
 });
 
-function update(ctx: ApplyContext, unit: string, next: (dataset: NewestData) => Partial<NewestData>): Answer {
+export function updateDataset(
+  ctx: ApplyContext,
+  unit: string,
+  next: (dataset: NewestData) => Partial<NewestData>,
+): Answer {
   const dataset = ctx.state.newestData.get(unit);
   if (!dataset || !supports(ctx.state, "datasets")) return notFound(unit);
 
@@ -456,7 +480,7 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
   const evidence = { bootId, previousBackupAt: backups.get(unit)?.previousAt ?? null };
   const isWaitOver = proof.kind === "fence-device" && supports(ctx.state, "return-order");
 
-  update(ctx, unit, ({ fallback }) => {
+  updateDataset(ctx, unit, ({ fallback }) => {
     const savedAt = fallback ? fallback.savedAt : (backups.get(unit)?.at ?? null);
     const departure = {
       at,
@@ -479,16 +503,16 @@ export function noteRecoveryPoint(ctx: ApplyContext, saved: BackupSucceeded): vo
   const dataset = ctx.state.newestData.get(unit);
   if (dataset?.machine !== machine) return;
 
-  if (dataset.fallback) update(ctx, unit, () => ({ fallback: undefined }));
+  if (dataset.fallback) updateDataset(ctx, unit, () => ({ fallback: undefined }));
   if (last === undefined) return;
 
   const departure = departureOf(ctx.state, unit, dataset);
-  update(ctx, unit, () => ({ departure: { ...departure, savedAt: startedAt, isSaved: true } }));
+  updateDataset(ctx, unit, () => ({ departure: { ...departure, savedAt: startedAt, isSaved: true } }));
 }
 
 /** Lets these services start on another machine without their newest writes, once. */
 export function grantConsent(ctx: ApplyContext, units: readonly string[] = []): void {
-  for (const unit of units) update(ctx, unit, () => ({ acceptedIn: ctx.state.generation }));
+  for (const unit of units) updateDataset(ctx, unit, () => ({ acceptedIn: ctx.state.generation }));
 }
 
 /**
@@ -498,7 +522,7 @@ export function grantConsent(ctx: ApplyContext, units: readonly string[] = []): 
 export function withdrawConsent(ctx: ApplyContext, unit: string, machine: string): void {
   const dataset = ctx.state.newestData.get(unit);
   if (dataset?.machine === machine && isLossAccepted(dataset)) {
-    update(ctx, unit, () => ({ acceptedIn: undefined }));
+    updateDataset(ctx, unit, () => ({ acceptedIn: undefined }));
   }
 }
 
@@ -507,7 +531,7 @@ function acceptDataLoss(ctx: ApplyContext, { unit }: { unit: string }): Answer {
     return refused("data-not-waiting", `${unit} is no longer waiting for its data`);
   }
 
-  return update(ctx, unit, (dataset) => {
+  return updateDataset(ctx, unit, (dataset) => {
     ctx.tell({ kind: "data-loss-accepted", unit, latest: locationOf(dataset) });
     return { acceptedIn: ctx.state.generation };
   });
@@ -558,7 +582,7 @@ function importDataset(
 
 function notePaths(ctx: ApplyContext, { unit, paths }: { unit: string; paths: DatasetPaths }): Answer {
   const { newestData, units } = ctx.state;
-  return update(ctx, unit, ({ machine }) => {
+  return updateDataset(ctx, unit, ({ machine }) => {
     // A renamed service takes over the dataset of its predecessor.
     for (const [name, other] of newestData) {
       const isSame = other.machine === machine && other.paths?.directory === paths.directory;
@@ -573,7 +597,7 @@ function setKeys(
   ctx: ApplyContext,
   { unit, current, next }: { unit: string; current: KeyPair; next: KeyPair },
 ): Answer {
-  return update(ctx, unit, ({ stay, keys }) => ({
+  return updateDataset(ctx, unit, ({ stay, keys }) => ({
     keys: {
       stay,
       since: ctx.at,
@@ -596,20 +620,23 @@ function noteRewound(
 }
 
 function noteWaiting(ctx: ApplyContext, { unit, reason }: { unit: string; reason: string }): Answer {
-  return update(ctx, unit, (dataset) => {
+  return updateDataset(ctx, unit, (dataset) => {
     ctx.tell({ kind: "data-waiting", unit, machine: dataset.machine, reason });
     return { departure: { ...departureOf(ctx.state, unit, dataset), isReported: true } };
   });
 }
 
 function endWait(ctx: ApplyContext, { unit }: { unit: string }): Answer {
-  return update(ctx, unit, (dataset) => ({
+  return updateDataset(ctx, unit, (dataset) => ({
     departure: { ...departureOf(ctx.state, unit, dataset), isWaitOver: true },
   }));
 }
 
-function noteCleaned(ctx: ApplyContext, { unit, stay }: Superseded & { unit: string }): Answer {
-  return update(ctx, unit, ({ superseded }) => ({
+function noteCleaned(
+  ctx: ApplyContext,
+  { unit, stay }: { unit: string; machine: string; stay: number },
+): Answer {
+  return updateDataset(ctx, unit, ({ superseded }) => ({
     superseded: superseded?.filter((one) => one.stay !== stay),
   }));
 }
@@ -629,7 +656,7 @@ export function updateLostWrites(
   stay: number,
   next: (lost: LostWrites) => LostWrites | undefined,
 ): Answer {
-  return update(ctx, unit, ({ lostWrites }) => ({
+  return updateDataset(ctx, unit, ({ lostWrites }) => ({
     lostWrites: lostWrites?.flatMap((one) => (one.stay === stay ? (next(one) ?? []) : one)),
   }));
 }
@@ -654,7 +681,7 @@ function replaceStandby(
   backups.set(unit, { ...backup, at: isBack ? fallback.savedAt : null });
   ctx.tell({ kind: "copy-place", unit, machine, failed, ...(isForSpace && { isForSpace }) });
 
-  return update(ctx, unit, () => ({
+  return updateDataset(ctx, unit, () => ({
     copy: { machine, number: isBack ? fallback.copy.number : ++ctx.state.generation, since: ctx.at },
     fallback: { ...fallback, tried: isForSpace ? [failed] : [...fallback.tried, failed] },
   }));

@@ -32,6 +32,8 @@ interface DatasetEvents {
   "writes-compared": UnitOnMachine & Changes & { lostAt: number; missingMs?: number | null };
   "data-stale": UnitOnMachine & { latest: DataLocation };
   "data-left": UnitOnMachine & { latest: DataLocation; directories: readonly string[] | null };
+  "data-outdated": UnitOnMachine & { path: string };
+  "copy-outdated": UnitOnMachine & { endsAt: number };
   "data-waiting": UnitOnMachine & WithReason;
   "data-loss-accepted": OfUnit & { latest: DataLocation };
   "data-forgotten": (OfUnit & { latest: DataLocation }) | { template: string };
@@ -61,6 +63,10 @@ export const datasetWording: Wording<keyof DatasetEvents> = {
     event.directories === null
       ? `${started(event)} without its data: its latest data is on ${nameHost(event)}`
       : `${started(event)} without its data in ${event.directories.join(", ")}: that data was left behind on ${nameHost(event)}`,
+  "data-outdated": ({ unit, machine, path }) =>
+    `machine ${machine} has gone back in time, so ${unit} continues from its latest snapshot; the older data are in ${path}, and flotillactl cluster status shows how to use them instead`,
+  "copy-outdated": ({ unit, machine, endsAt }) =>
+    `the replica of ${unit} on machine ${machine} has gone back in time, and lacks the writes since ${describeTime(endsAt)} until the next replication`,
   "data-waiting": ({ reason }) => reason,
   "data-loss-accepted": ({ unit, latest }) =>
     `data loss accepted: ${unit} may start without its latest data, which is ${describeLocation(latest)}`,

@@ -18,6 +18,7 @@ import { dataDelayFields } from "./delay.ts";
 import { deletionCommands } from "./deletions.ts";
 import { datasetWording } from "./events.ts";
 import { replicaCheckCommands } from "./replica-checks.ts";
+import { restoredDiskCommands } from "./restored-disks.ts";
 
 const commands = {
   ...datasetCommands,
@@ -26,6 +27,7 @@ const commands = {
   ...replicaCheckCommands,
   ...deletionCommands,
   ...comparisonCommands,
+  ...restoredDiskCommands,
 };
 
 declare module "../../../core/cluster/command.ts" {

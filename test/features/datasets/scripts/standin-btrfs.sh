@@ -8,6 +8,7 @@ btrfs() {
     'subvolume show '*) echo "Gen at creation: $(<"$ROOT/generation")" ;;
     'subvolume list '*) ;;
     'subvolume snapshot -r '*) cp -a "$4" "$5" ;;
+    'subvolume snapshot '*) cp -a "$3" "$4" ;;
     'subvolume delete '*) rm -r "$3" ;;
     '-q send '*) tar -c -C "${*: -1}/.." data ;;
     *) return 1 ;;
@@ -28,7 +29,8 @@ stat() {
 ssh() {
   until [ "$1" = root@standby ]; do shift; done
   printf '\0'
-  BACKUP_DIRECTORY=$ROOT/standby bash "$ROOT/receiver.sh" serve "${@:3}"
+  read -ra words <<<"${*:3}"
+  BACKUP_DIRECTORY=$ROOT/standby bash "$ROOT/receiver.sh" serve "${words[@]}"
 }
 
 sync() { :; }

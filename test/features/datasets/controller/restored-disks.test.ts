@@ -1,0 +1,81 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { viewUnit } from "../../../../src/api/views/unit.ts";
+import { whyWaiting } from "../../../../src/features/datasets/decisions/placement.ts";
+import { chooseOlderData } from "../../../../src/features/datasets/decisions/restore.ts";
+import { lostWritesProblems } from "../../../../src/features/datasets/routes/lost-writes.ts";
+import { database, unit } from "../decisions/database.ts";
+
+const environment = `"BACKUP_RESTIC=sftp:copy:" BACKUP_COPY= BACKUP_STOPPED=no RESTIC_REPOSITORY=/var/backups/db`;
+
+test("the older data of a machine that the service has left are kept and reported", async () => {
+  const db = await database({ environment: "BACKUP_STOPPED=no BACKUP_SCRIPT=%n/btrfs-copy.sh" });
+  const { stay } = db.state.newestData.get(unit);
+  assert.throws(() => chooseOlderData(db.leader.view, unit, "m1"), /no older data/);
+
+  db.machines.m1.link.findOlderData = async (path) => ({ stay, path });
+  await db.move("m2");
+  await db.save();
+  await db.pass(60_000);
+  assert.equal(db.deletedOn("m1"), []);
+  assert.is(db.told("data-outdated").length, 1);
+
+  const notice = JSON.stringify(lostWritesProblems(viewUnit(db.leader, unit)));
+  assert.match(
+    notice,
+    /gone back in time.*move db.service \S+ && flotillactl backup restore db.service --snapshot set-aside/,
+  );
+  assert.throws(() => chooseOlderData(db.leader.view, unit, "m2"), /are on machine m1/);
+
+  await db.move("m1");
+  assert.is(chooseOlderData(db.leader.view, unit, "m1").stay, stay);
+  db.leader.end();
+});
+
+/** Reboots the standby, whose replica then ends this long before the last backup. */
+async function withOlderReplica(ms: number) {
+  const db = await database({ environment, options: "MaxDataLoss=1min" });
+  await db.pass(100_000);
+  await db.save();
+
+  const { machine, number } = db.state.newestData.get(unit).copy;
+  const savedAt = db.state.backups.get(unit).at;
+
+  db.machines[machine].link.findReplicaEnd = async () => savedAt - ms;
+  await db.leader.propose({ kind: "replica-checked", unit, number, bootId: "earlier", damage: null });
+  await db.pass(100);
+  return { db, savedAt };
+}
+
+test("a restored standby is brought up to date without waiting for the timer", async () => {
+  const { db, savedAt } = await withOlderReplica(90_000);
+  assert.is(db.told("copy-outdated").length, 1);
+  assert.ok(db.state.backups.get(unit).at < savedAt);
+
+  await db.pass(15_000);
+  assert.ok(db.state.backups.get(unit).at > savedAt);
+  db.leader.end();
+});
+
+test("a failover judges a restored standby by what it has, and a small difference of clocks is none", async () => {
+  for (const ms of [90_000, 2_000]) {
+    const { db } = await withOlderReplica(ms);
+    db.cutOff("m1");
+    await db.pass(40_000);
+    assert.is(whyWaiting(db.leader.view, unit) !== undefined, ms > 2_000);
+    db.leader.end();
+  }
+});
+
+test("a placement is numbered above the marker that an earlier cluster has left", async () => {
+  const db = await database();
+  const { link, done } = db.machines.m2;
+  link.markData = async ({ placementNumber }) => (placementNumber < 500 ? "ahead 500" : "restored");
+
+  await db.move("m2");
+  assert.is(db.state.newestData.get(unit).stay, 501);
+  assert.is(done.filter((step) => step.endsWith(`start ${unit}`)).length, 1);
+  db.leader.end();
+});
+
+test.run();

@@ -1,0 +1,168 @@
+import { execFileSync, spawnSync } from "node:child_process";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { fileURLToPath } from "node:url";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { btrfsScript, programText } from "../../../../src/features/datasets/scripts/program.ts";
+import { directoriesScript } from "../../../../src/features/datasets/scripts/storage.ts";
+import { missing, testUnless } from "../../../needs.ts";
+
+// A disk that goes back in time, with the real scripts and a stand-in for btrfs.
+
+let root = "";
+let home = "";
+
+function run(verb: string, settings = {}) {
+  const env = {
+    ...{ PATH: process.env.PATH, SHLVL: "2", ROOT: root },
+    BASH_ENV: fileURLToPath(new URL("standin-btrfs.sh", import.meta.url)),
+    ...{ BACKUP_DIRECTORY: home, BACKUP_LOCK: `${root}/lock`, BACKUP_RESTRICTED: "yes", BACKUP_CLUSTER: "c" },
+    ...{ BACKUP_COPY: "1", BACKUP_KEY: "key", BACKUP_HOST: "root@standby", BACKUP_HOST_KEY: "key" },
+    ...{ FLOTILLA_NEWEST: "1", RESTORE_REQUEST: `${root}/request`, RESTORE_PROBLEM: `${root}/problem` },
+    ...settings,
+  };
+
+  execFileSync("bash", [`${root}/sender.sh`, verb], { env, stdio: "pipe" });
+}
+
+const write = (text: string) => writeFileSync(`${home}/file`, text);
+const read = (directory = home) => readFileSync(`${directory}/file`, "utf8");
+const setAside = () =>
+  readdirSync(`${root}/disk`).flatMap((name) => (/before-[\dT.]+$/.test(name) ? `${root}/disk/${name}` : []));
+const setStandby = (isUp: boolean) => writeFileSync(`${root}/receiver.sh`, isUp ? btrfsScript() : "exit 255");
+
+function reboot(): void {
+  const file = `${home}.flotilla-stamp`;
+  writeFileSync(file, readFileSync(file, "utf8").replace(/\S+-\S+/, "earlier-boot"));
+}
+
+function goBack(): void {
+  rmSync(`${root}/disk`, { recursive: true });
+  renameSync(`${root}/backup`, `${root}/disk`);
+  reboot();
+}
+
+/** The provider's backup has "old", the standby "copied", and the disk "latest". */
+let savedAt = "";
+
+test.before.each(() => {
+  root = mkdtempSync(`${tmpdir()}/stamps-`);
+  home = `${root}/disk/home`;
+  mkdirSync(home, { recursive: true });
+  writeFileSync(`${home}.flotilla-stay`, "1\n");
+  writeFileSync(`${root}/generation`, "1");
+  writeFileSync(`${root}/sender.sh`, btrfsScript());
+  setStandby(true);
+
+  write("old");
+  run("restore");
+  execFileSync("cp", ["-a", `${root}/disk`, `${root}/backup`]);
+  write("copied");
+  savedAt = String(Date.now());
+  run("save");
+  write("latest");
+});
+
+test.after.each(() => rmSync(root, { recursive: true }));
+
+function findOlder(departed: string): string {
+  const input = directoriesScript();
+  const { status, stdout, stderr } = spawnSync("bash", ["-s", "older", home, savedAt, departed], {
+    input,
+    encoding: "utf8",
+  });
+  assert.is(status, 0, stderr);
+  return stdout;
+}
+
+test("a restored disk gets the standby's data, and its own can be chosen for good", () => {
+  goBack();
+  assert.is(findOlder("moved"), `found\t1\t${home}\n`);
+  assert.throws(() => run("save", { BACKUP_STOPPED: "yes" }), /backup-stale/);
+
+  run("restore");
+  assert.equal([read(), ...setAside().map(read)], ["copied", "old"]);
+  assert.is(findOlder("returned"), `found\t1\t${setAside()[0]}\n`);
+
+  writeFileSync(`${root}/request`, `set-aside\n\ndirectory\n${setAside()[0]}\n`);
+  run("restore");
+  reboot();
+  run("restore");
+  assert.equal([read(), ...setAside().map(read)], ["old", "copied"]);
+});
+
+test("a power cut keeps the writes since the last copy, without a standby and with a wrong clock too", () => {
+  for (const [isUp, FLOTILLA_SAVED] of [
+    [true, "9999999999999"],
+    [false, savedAt],
+  ] as const) {
+    setStandby(isUp);
+    reboot();
+    assert.is(findOlder("failed"), "");
+    run("restore", { FLOTILLA_SAVED });
+    assert.is(read(), "latest");
+  }
+});
+
+test("a disk that lacks a recorded backup waits for its standby, until its stamp is removed", () => {
+  goBack();
+  setStandby(false);
+  assert.throws(() => run("restore", { FLOTILLA_SAVED: savedAt }), /backup-unreachable.*home.flotilla-stamp/);
+
+  rmSync(`${home}.flotilla-stamp`);
+  run("restore", { FLOTILLA_SAVED: savedAt });
+  assert.is(read(), "old");
+});
+
+test("data with which the service has started are not replaced later", () => {
+  goBack();
+  setStandby(false);
+  run("restore");
+  write("continued");
+
+  setStandby(true);
+  reboot();
+  run("restore");
+  assert.is(read(), "continued");
+});
+
+test("a stamp that cannot be written does not prevent a backup", () => {
+  execFileSync("ln", ["-sf", `${root}/target`, `${home}.flotilla-stamp`]);
+  run("save");
+  assert.not.ok(existsSync(`${root}/target`));
+});
+
+testUnless(missing("restic"))("a repository's snapshot wins only if the cluster remembers it", () => {
+  const call = (program: string, settings = {}) => {
+    const env = {
+      ...{ PATH: process.env.PATH, RESTIC_CACHE_DIR: `${root}/cache`, RESTIC_PASSWORD: "test" },
+      ...{ RESTIC_REPOSITORY: `${root}/repository`, BACKUP_DIRECTORY: home, BACKUP_LOCK: `${root}/lock` },
+      ...{ BACKUP_CLUSTER: "c", BACKUP_TAG: "db", BACKUP_KIND: "files", RESTORE_REQUEST: `${root}/request` },
+      ...{ FLOTILLA_NEWEST: "1", ...settings },
+    };
+
+    execFileSync("sh", ["-es", program], { env, input: programText(program), stdio: "pipe" });
+  };
+
+  call("save", { BACKUP_COPY: "1", BACKUP_STOPPED: "yes" });
+  goBack();
+  const stamp = readFileSync(`${home}.flotilla-stamp`);
+  call("restore");
+  assert.is(read(), "old");
+
+  writeFileSync(`${home}.flotilla-stamp`, stamp);
+  call("restore", { FLOTILLA_SAVED: savedAt });
+  assert.equal([read(), ...setAside().map(read)], ["latest", "old"]);
+});
+
+test.run();
