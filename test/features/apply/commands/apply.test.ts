@@ -105,6 +105,7 @@ test("a directory becomes what the cluster runs, and then nothing is left to do"
 new      app@1.service: launched
 new      app@2.service: launched
 new      clean.service: loaded
+    only loaded, because systemd starts it for clean.timer
 new      clean.timer: launched
 new      web.service: launched
 6 new, 0 unchanged
