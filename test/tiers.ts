@@ -38,7 +38,7 @@ export const costlyFiles = inFolder(
   features/health/controller/checks features/containers/delivery features/containers/scripts/link-races
   features/repairs/controller features/addresses/hooks core/leader/placement/ports features/repairs/commands/cp
   api/watch api/contract/health cli/contexts features/datasets/routes/missing-copy
-  features/datasets/controller/declared-data features/containers/objects`,
+  features/datasets/controller/declared-data features/datasets/scripts/stamps features/containers/objects`,
 );
 
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
@@ -88,7 +88,7 @@ export const sharingFiles = inFolder(
 export const solitaryFiles = inFolder(
   "test/e2e",
   `cluster/mesh-kernel cluster/sync-uninstall cluster/upgrade-sync docs/sync-guide failover/lease failover/leader-change
-  machine/guest-agent machine/kernel machine/leaks machine/rig machine/victims power/sync power/sync-members
+  machine/guest-agent machine/kernel machine/leaks machine/rig machine/victims power/sync power/sync-members power/sync-restored
   storage/sync-engine storage/sync-sizes storage/sync-volume storage/sync-wireguard units/resolver`,
 );
 
