@@ -43,8 +43,7 @@ await installLeak(machine);
 cpSync(repository, `${machine.directory}/seen/packages`, { recursive: true });
 await sh(`cp -r /run/rig/packages /srv
   rm -f /etc/apt/sources.list.d/*
-  echo 'deb [trusted=yes] file:/srv/packages ./' >/etc/apt/sources.list
-  systemctl start postgresql@17-main`);
+  echo 'deb [trusted=yes] file:/srv/packages ./' >/etc/apt/sources.list`);
 
 const cluster = await bootstrapCluster(rig, undefined, {}, "earlyoom = false\n[lease]\nttl_ms = 9000\n");
 const clusterFile = `${rig.directory}/operator/cluster.toml`;
