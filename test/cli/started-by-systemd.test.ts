@@ -1,4 +1,5 @@
 import * as assert from "uvu/assert";
+import { unitFilePath } from "../../src/core/lease/paths.ts";
 import { workspaceSuite } from "./workspace.ts";
 
 const test = workspaceSuite("commands on units that systemd starts");
@@ -49,7 +50,7 @@ test("stop fails for a required unit, and reaches it afterwards even if it is on
   const machine = machineOf(cluster, "db.service");
   machine.become("db.service", "active");
 
-  await run(0, "stop app");
+  assert.match(await run(0, "stop app"), "no launched unit: db.service; run flotillactl stop db.service\n");
   assert.is(machine.active.get("db.service"), "active");
 
   await run(0, "stop db");
@@ -76,6 +77,100 @@ test("apply loads a handler without running it, and warns if it can be elsewhere
     [units.get("app.service").desired, units.get("alert.service").desired],
     ["launched", "loaded"],
   );
+});
+
+test("apply launches an application that a job names, and says why it only loads a fallback", async ({
+  write,
+  run,
+  units,
+}) => {
+  write({
+    "d/app.service": service("OnFailure=page.service"),
+    "d/page.service": service(),
+    "d/setup.service": service("OnSuccess=app.service", "Type=oneshot\n[X-Fleet]\nMachineOf=app.service\n"),
+  });
+
+  assert.match(
+    await run(0, "apply d"),
+    /page.service: loaded\n +only loaded, because it is a handler of app.service/,
+  );
+  assert.is(units.get("app.service").desired, "launched");
+});
+
+test("a second start skips a finished job, and reports a failed requirement once", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({
+    "app.service": service("Requires=migrate.service db.service"),
+    "migrate.service": service("", "Type=oneshot\n"),
+    "db.service": service(),
+  });
+  await run(0, "submit migrate.service db.service");
+  await run(0, "start app.service");
+
+  const { become, done, results } = machineOf(cluster, "app.service");
+  const starts = () => done.splice(0).filter((line) => /^start (app|db|migrate)/.test(line));
+  become("db.service", "active");
+  starts();
+
+  await run(0, "start app");
+  assert.equal(starts(), []);
+
+  become("db.service", "failed");
+  results.set("start db.service", "failed");
+  assert.match(await run(1, "start app"), /app.service keeps running on .*, but db.service did not start/);
+  await cluster.pass(60_000);
+  assert.equal(starts(), ["start db.service"]);
+
+  become("db.service", "active");
+  await run(0, "start app");
+});
+
+test("start and restart restore missing files, also those of a requirement", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({ "app.service": service("Requires=db.service"), "db.service": service() });
+  await run(0, "start db.service app.service");
+
+  const { files } = machineOf(cluster, "app.service");
+  const paths = ["app.service", "db.service"].map(unitFilePath);
+
+  for (const command of ["start app", "restart app", "start --replace app.service"]) {
+    for (const path of paths) files.delete(path);
+    await run(0, command);
+    assert.ok(
+      paths.every((path) => files.has(path)),
+      command,
+    );
+  }
+});
+
+test("apply fails for a global unit that has failed on one machine, and start starts it there", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({ "d/agent.service": service("", "[X-Fleet]\nGlobal=true\n") });
+  await run(0, "apply d");
+
+  const machines = Object.values(cluster.machines);
+  machines[0].become("agent.service", "failed");
+  assert.match(await run(1, "apply d"), "agent.service: should be running but is not");
+
+  await run(0, "start agent");
+  assert.is(machines[0].active.get("agent.service"), "active");
+  assert.not.ok(machines.some(({ done }) => done.includes("restart agent.service")));
+});
+
+test("restart does not stop an exclusive unit that it may not start", async ({ write, run }) => {
+  write({ "db.service": service("RefuseManualStart=yes", "[X-Flotilla]\nExclusive=yes\n") });
+  await run(0, "load db.service");
+
+  assert.match(await run(1, "restart db"), "nothing was restarted");
 });
 
 test("the replacement of a template says that its instances keep their definition", async ({

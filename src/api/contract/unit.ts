@@ -78,7 +78,9 @@ export const desireRequest = z.strictObject({
   stop: z
     .boolean()
     .optional()
-    .describe("with `loaded`: also stop the units that are loaded already, which systemd may have started"),
+    .describe(
+      "with `loaded`: also stop the units that are loaded already, which systemd may have started; if omitted, what ran only for the stopped units stops with them",
+    ),
 });
 
 export const restartRequest = z.strictObject({ names });
@@ -166,6 +168,14 @@ const observed = z
       .describe(
         "the progress of the last requested stop; after `done`, systemd may have started the unit again",
       ),
+    failedRequest: z
+      .strictObject({ generation: z.number().int(), message: z.string() })
+      .optional()
+      .describe("why the last start that found the unit running has failed; it is not repeated"),
+    leftRunning: z
+      .array(unitName)
+      .optional()
+      .describe("for a stopped unit: the units that it pulled in, and that now run for no launched unit"),
     isCrashing: z.literal(true).optional().describe("it has crashed repeatedly, last within 20 s"),
   })
   .describe("the systemd state of a unit on one machine; `unknown` while the machine is unreachable");

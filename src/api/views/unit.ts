@@ -15,6 +15,7 @@ import type { Outlook } from "../../core/leader/recovery.ts";
 import { awaitsStops } from "../../core/leader/requests/exclusivity.ts";
 import { awaitedBy } from "../../core/leader/start-order.ts";
 import { isEndless } from "../../core/lease/bound.ts";
+import { leftRunningBy } from "../../core/reconcile/unused.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { collisionsOf } from "../../core/schedule/collisions.ts";
 import { failoverDelayMs, isExclusive } from "../../core/schedule/exclusive.ts";
@@ -373,17 +374,21 @@ function observe(
         : [{ machine: refer(machine), load: "unknown", active: "unknown", sub: "unknown" }];
     }
 
-    const { state, text } = observedUnits.of(name);
+    const { state, text, failedRequest } = observedUnits.of(name);
     if (text === undefined) return [];
 
     const { load, active, sub } = state ?? { load: "loaded", active: "inactive", sub: "dead" };
     const start = startOn(leader.view.state, name, machine.id, observedUnits.of(name));
     const stop = stopOn(leader.view, name, machine.id, observedUnits.of(name));
+    const here = { view: leader.view, machine: machine.id, observed: observedUnits };
+    const leftRunning = stop === undefined ? [] : leftRunningBy(here, name);
 
     const more = {
       ...sinceOf(state?.sinceUs),
       ...(start === undefined ? {} : { start }),
       ...(stop === undefined ? {} : { stop }),
+      ...(failedRequest && { failedRequest }),
+      ...(leftRunning.length > 0 && { leftRunning }),
       ...(leader.crashes.isCrashing(name, machine.id) ? { isCrashing: true as const } : {}),
     };
 

@@ -5,7 +5,7 @@
 
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
-import type { DesiredState, SubmitAnswer } from "../../api/contract/unit.ts";
+import type { DesiredState, SubmitAnswer, UnitView } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { overwritesFallback, removeFallback } from "../../features/apply/commands/fallback-proxy.ts";
 import { otherMembersOf } from "../../features/containers/commands/compose-project.ts";
@@ -315,6 +315,7 @@ async function awaitResult(
     one.known?.current === goal && !isDifferent(one) && !mayDifferInSecrets(one) && !hasFailed(one);
 
   const alreadyAtGoal = new Set(candidates.filter(isAtGoal).map(nameOf));
+  const failedRequests: string[] = [];
   const failures = await waitForUnits(session, {
     names: candidates.map(nameOf),
     revised: candidates.map(nameOf),
@@ -323,6 +324,7 @@ async function awaitResult(
     timeoutMs,
     isPatient: isPatient(options),
     onReached: (name, unit) => {
+      if (unit) failedRequests.push(...newFailedRequests(unit, candidates));
       if (!unit?.machine || alreadyAtGoal.has(name)) return;
       print(`Unit ${name} ${goal} on ${callOnTerminal(unit.machine)}`);
     },
@@ -342,6 +344,26 @@ async function awaitResult(
   }
 
   await throwOnFailures(session, failures, timeoutMs);
+
+  if (failedRequests.length > 0) {
+    throw new FlotillaError("unit-failed", failedRequests.join("\n"), {
+      hint: "the start is not repeated; see flotillactl journal for the unit that did not start",
+    });
+  }
+}
+
+/** A unit that was running has reached its goal even if its start fails. An earlier command has reported older failures. */
+function newFailedRequests({ name, observed }: UnitView, candidates: readonly Candidate[]): string[] {
+  const isKnown = (generation: number): boolean | undefined =>
+    candidates
+      .find((one) => one.name === name)
+      ?.known?.observed.some(({ failedRequest }) => failedRequest?.generation === generation);
+
+  return observed.flatMap(({ machine, failedRequest }) =>
+    failedRequest && !isKnown(failedRequest.generation)
+      ? `${name} keeps running on ${callOnTerminal(machine)}, but ${failedRequest.message}`
+      : [],
+  );
 }
 
 const nameOf = ({ name }: Candidate) => name;

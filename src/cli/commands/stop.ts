@@ -13,6 +13,7 @@ import { callMachine, callOnTerminal } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { failureError } from "../units/failures.ts";
+import { describeLeftRunning } from "../units/left-running.ts";
 import { selectUnits } from "../units/selection.ts";
 import { waitForUnits } from "../units/wait.ts";
 
@@ -95,6 +96,8 @@ export async function runStopVerb(
   );
   if (counted.length > 0) throw failureError(counted, timeoutMs);
 
+  if (verb === "stop") for (const note of await describeLeftRunning(client, names)) tell(note);
+
   return units.filter((unit) => !failures.some(({ name }) => name === unit.name));
 }
 
@@ -157,7 +160,8 @@ const notes = {
   stop: `
 Also stops a unit that systemd has started, such as the service of a socket.
 systemd may start it again later. The command fails if a launched unit requires
-the unit; name both.
+the unit; name both. As with systemctl, the units that it pulled in keep
+running. A note names those that no launched unit uses.
 
 The command does not wait for global units. They keep running on machines
 where a launched unit requires them.`,
