@@ -1,12 +1,16 @@
 #!/bin/bash
 # publish.sh HOST ADDRESS...: the script of dns-records.service for Cloudflare. The token needs the permission DNS Write.
 token=YOUR_TOKEN
+zone=example.org
 zone_id=YOUR_ZONE_ID
 
 set -euo pipefail
 url=https://api.cloudflare.com/client/v4/zones/$zone_id/dns_records
 host=${1,,}
 shift
+
+# Cloudflare would append the zone to a foreign name.
+[[ .$host = *."${zone,,}" ]] || { echo "$host is not in the zone $zone" >&2 && exit 1; }
 
 # Every user can see a command line, so the token is passed as a file.
 call() {

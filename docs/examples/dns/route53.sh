@@ -5,6 +5,7 @@ export AWS_ACCESS_KEY_ID=YOUR_KEY_ID AWS_SECRET_ACCESS_KEY=YOUR_TOKEN
 zone_id=YOUR_ZONE_ID
 
 set -euo pipefail
+PATH=$PATH:/snap/bin
 host=${1,,}.
 shift
 

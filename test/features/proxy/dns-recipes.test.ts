@@ -26,8 +26,10 @@ async function openProvider(name: keyof typeof providers, lines: readonly string
 
   const zone: Zone = { records, isLocked: false };
   const provider = providers[name](zone);
+  const requests: string[] = [];
 
   const server = createServer(async (request, response) => {
+    requests.push(`${request.method} ${request.url}`);
     const body = await text(request);
     try {
       assert.match(request.headers.authorization, /^Bearer secret$|^AWS4-HMAC-SHA256 Credential=key\//);
@@ -70,7 +72,7 @@ async function openProvider(name: keyof typeof providers, lines: readonly string
     );
   };
 
-  return { zone, publish, close: () => server.close() };
+  return { zone, requests, publish, close: () => server.close() };
 }
 
 for (const name of Object.keys(providers)) {
@@ -132,10 +134,21 @@ test("route53: a new host takes nothing from the name that follows it in the lis
   );
 });
 
-test("hetzner: a host of another zone is refused", async () => {
-  const { publish } = await openProvider("hetzner", []);
+for (const name of ["cloudflare", "hetzner"]) {
+  test(`${name}: a host of another zone is refused`, async () => {
+    const { publish, zone } = await openProvider(name, []);
 
-  assert.match(await publish([`other-${ZONE}`, "192.0.2.1"]), "is not in the zone");
+    assert.match(await publish([`other-${ZONE}`, "192.0.2.1"]), "is not in the zone");
+    assert.equal(zone.records, []);
+  });
+}
+
+test("hetzner: both sets are changed before an action is awaited", async () => {
+  const { publish, requests } = await openProvider("hetzner", [`${www} 60 A 192.0.2.1`]);
+  await publish([www, "192.0.2.2", "2001:db8::2"]);
+
+  const steps = requests.flatMap((request) => /^POST|(?<=^GET .v1.)actions/.exec(request) ?? []);
+  assert.equal(steps, ["POST", "POST", "actions", "actions"]);
 });
 
 test.run();

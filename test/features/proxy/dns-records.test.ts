@@ -290,6 +290,51 @@ test("the owner's script is retried until it succeeds, and is not called again f
   assert.is(readFileSync(`${files}/provider.log`, "utf8"), `30 ${www} ${a} ${b}\n`.repeat(3));
 });
 
+async function openScripted(script: string, hosts = ["one.internal", "two.internal"]) {
+  const updater = await openUpdater({ server: "", script: "provider", hosts });
+  writeFileSync(`${updater.files}/provider`, `#!/bin/sh\n${script}\n`);
+  return updater;
+}
+
+test("a script serves one host at a time", async () => {
+  const { reload, isHealthy } = await openScripted("mkdir busy && sleep 0.5 && rmdir busy");
+  await reload(a);
+  assert.ok(isHealthy());
+});
+
+test("a concurrent script serves all hosts at once, and each failure counts", async () => {
+  const { reload, isHealthy } = await openScripted(`# flotilla: concurrent
+    touch "$1"; until [ -e one.internal ] && [ -e two.internal ]; do sleep 0.1; done
+    [ "$*" != "one.internal ${b}" ]`);
+
+  await reload(a);
+  assert.ok(isHealthy());
+  assert.match(await reload(b), "one.internal (exit status 1)");
+  assert.not.ok(isHealthy());
+});
+
+test("a lasting refusal is retried less often, but other addresses are sent at once", async () => {
+  const { reload, files, isHealthy } = await openScripted('echo "$2" >>"$0.log"; exit 1', ["one.internal"]);
+  const calls = (): string[] => readFileSync(`${files}/provider.log`, "utf8").trim().split("\n");
+
+  const pass = (seconds: number): void => {
+    const file = `${files}/../refused/one.internal`;
+    const [since, due, address] = readFileSync(file, "utf8").split(" ");
+    writeFileSync(file, `${since - seconds} ${due - seconds} ${address}`);
+  };
+
+  await reload(a);
+  pass(3_600);
+  await reload(a);
+  await reload(a);
+  assert.equal([calls(), isHealthy()], [[a, a], false]);
+
+  pass(120);
+  await reload(a);
+  await reload(b);
+  assert.equal(calls(), [a, a, a, b]);
+});
+
 test("invalid settings are refused", () => {
   for (const [settings, message] of [
     [{ server: "" }, /either server or script/],

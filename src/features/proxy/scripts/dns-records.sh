@@ -171,15 +171,38 @@ update_message() {
   echo send
 }
 
+# A script must ask for this, because it may rewrite the whole zone for each host.
+is_concurrent() {
+  [ -n "${SCRIPT:-}" ] && grep -qx '# flotilla: concurrent' "$SCRIPT"
+}
+
 publish() {
-  local interpreter
+  local interpreter limit=20
+  ! is_concurrent || limit=60
   if [ -n "${SCRIPT:-}" ]; then
     # /run may be mounted with noexec.
     read -ra interpreter <<<"$(sed -n '1s/^#!//p' "$SCRIPT")"
-    timeout -k 1 20 "${interpreter[@]:-sh}" "$SCRIPT" "$@"
+    timeout -k 1 "$limit" "${interpreter[@]:-sh}" "$SCRIPT" "$@"
   else
     update_message "$@" | timeout 10 nsupdate -v -k "$KEY"
   fi
+}
+
+# Providers limit the number of requests. The same addresses are therefore sent again only after half of the time for which they
+# have been refused, or after two minutes.
+publish_with_backoff() {
+  local host=$1 record=refused/$1 now since due addresses='' pause
+  shift
+  now=$(cut -d. -f1 /proc/uptime)
+  [ ! -e "$record" ] || read -r since due addresses <"$record"
+  [ "$addresses" = "$*" ] || since=$now due=$now
+  ((now >= due)) || return 1
+
+  publish "$host" "$@" && rm -f "$record" && return
+  echo "could not update the records of $host (exit status $?)" >&2
+  pause=$(((now - since) / 2))
+  echo "$since $((now + (pause < 120 ? pause : 120))) $*" >"$record"
+  return 1
 }
 
 update_host() {
@@ -198,15 +221,15 @@ update_host() {
   # An update that reports a failure may still have been applied.
   rm -f "$record"
   mapfile -t addresses < <(visitor_addresses "$host" "${working[@]}" 9>&- | sort -u)
-  [ ${#addresses[@]} != 0 ] || return 1
-  publish "$host" "${addresses[@]}" 9>&- || return
+  [ ${#addresses[@]} != 0 ] || { echo "could not update the records of $host" >&2 && return 1; }
+  publish_with_backoff "$host" "${addresses[@]}" 9>&- || return
   echo "$inputs" >"$record"
   echo "published $host: ${addresses[*]}"
   [ ${#working[@]} = $# ] || echo "only ${#working[@]} of $# proxies answer this machine with a certificate for $host" >&2
 }
 
 update_all() {
-  local listed proxy proxies=() host status=0
+  local listed proxy proxies=() host pid pids=() status=0
   read -ra listed <<<"$(supplied PROXIES)"
   if [ ${#listed[@]} = 0 ]; then
     echo "no proxy is running; the records are left unchanged"
@@ -221,9 +244,15 @@ update_all() {
   done
   [ ${#proxies[@]} != 0 ] || return 1
   for host in $HOSTS; do
-    update_host "$host" "${proxies[@]}" && continue
-    echo "could not update the records of $host (exit status $?)" >&2
-    status=1
+    if is_concurrent; then
+      update_host "$host" "${proxies[@]}" &
+      pids+=($!)
+    else
+      update_host "$host" "${proxies[@]}" || status=1
+    fi
+  done
+  for pid in "${pids[@]}"; do
+    wait "$pid" || status=1
   done
   return $status
 }
@@ -231,7 +260,7 @@ update_all() {
 # The file "succeeded" is the unit's health check.
 update() {
   flock 9
-  mkdir -p published public
+  mkdir -p published public refused
   # Publishing again undoes a manual change, or a late request of the machine on which this unit ran before.
   find published -type f -mmin +10 -delete
   rm -f incomplete
@@ -247,7 +276,8 @@ watch() {
   local due=0
   while :; do
     if [ -e incomplete ] || [ ! -e succeeded ] || ((SECONDS >= due)); then
-      update || echo "trying again in 5 s" >&2
+      # A failure is logged, and fails the health check.
+      update || true
       due=$((SECONDS + 60))
     fi
     sleep 5
