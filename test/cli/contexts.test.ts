@@ -93,6 +93,19 @@ test("on a member, the choice of cluster use lasts until that cluster is forgott
   assert.is(endpointsOnMember("aaaa")[0], socket);
 });
 
+test("a system service on a member ignores root's choice", () => {
+  noteContext("trial", contextOf("bbbb"));
+  writeContexts({ ...readContexts(), chosen: "trial" });
+
+  const { env } = process;
+  process.env = { XDG_CONFIG_HOME: home, INVOCATION_ID: "1" };
+  try {
+    assert.is(endpointsOnMember("aaaa")[0], socket);
+  } finally {
+    process.env = env;
+  }
+});
+
 test("what is given wins", () => {
   noteContext("harbour", contextOf("aaaa"));
   const environment = { FLOTILLACTL_ENDPOINT: "https://env:7401" };

@@ -79,6 +79,10 @@ export function define(cluster: Command): void {
       writeContexts({ ...contexts, current: name, chosen: name });
       print(`Switched to cluster ${name}`);
 
+      if (defaultCluster(readContexts()) !== name) {
+        tell("Warning: a service on a member ignores this choice; set HOME, or use --cluster");
+      }
+
       for (const option of ["cluster", "endpoint", "tunnel"]) {
         if (self.getOptionValueSourceWithGlobals(option) === "env") {
           const suffix = option.toUpperCase();

@@ -138,7 +138,11 @@ export function defaultCluster(
   }
 
   const own = Object.keys(clusters).find((name) => clusters[name]?.cluster === local.cluster);
-  return chosen ?? own ?? (local.socket === "denied" && local.cluster === undefined ? current : null);
+
+  // A system service has no HOME. apply.service must not deploy to the cluster that root has chosen in a shell.
+  const { INVOCATION_ID, HOME } = process.env;
+  const choice = INVOCATION_ID && !HOME ? undefined : chosen;
+  return choice ?? own ?? (local.socket === "denied" && local.cluster === undefined ? current : null);
 }
 
 /** @throws FlotillaError `cluster-unknown` */
