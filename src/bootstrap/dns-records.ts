@@ -8,11 +8,13 @@ export async function reportRecords(
   run: Run,
   client: Client,
   action: MachineChange["action"],
-  machines: readonly MachineChange["machine"][],
+  machines: readonly (MachineChange["machine"] & { readonly publicAddress?: string | undefined })[],
 ): Promise<void> {
   const changes = machines.map((machine) => {
     const listed = run.file.machines.find(({ address }) => address === machine.address);
-    const publicAddress = listed ? listed.publicAddress : run.savedPublicAddress(machine.address);
+    const publicAddress = listed
+      ? listed.publicAddress
+      : (machine.publicAddress ?? run.savedPublicAddress(machine.address));
     return { action, machine, publicAddress };
   });
 

@@ -4,8 +4,8 @@
 // files again. Start at `assembleMembers`.
 
 import type { Client } from "../api/client/client.ts";
-import { isOutOfContact, refuseIfAnswering } from "../api/client/evidence.ts";
 import type { MemberView } from "../api/contract/member.ts";
+import { isOutOfContact, refuseIfAnswering } from "../core/absence/workstation.ts";
 import { type Backup, encodeBackup } from "../core/cluster/snapshot-file.ts";
 import type { MachineFile } from "../core/lease/machine-files.ts";
 import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";

@@ -4,7 +4,7 @@
 import { hostname, userInfo } from "node:os";
 import { z } from "zod";
 import type { Client } from "../api/client/client.ts";
-import { refuseIfAnswering, type SoughtMachine } from "../api/client/evidence.ts";
+import { refuseIfAnswering, type SoughtMachine } from "../core/absence/workstation.ts";
 import { type Backup, decodeBackup, encodeBackup } from "../core/cluster/snapshot-file.ts";
 import { retireScript } from "../core/lease/retire.ts";
 import { runScript } from "../core/machine/script.ts";

@@ -2,8 +2,8 @@
 // failures. A failure on one machine is reported, and the run goes on with the others; `forEachMachine` implements
 // that.
 
-import type { Workstation } from "../api/client/evidence.ts";
 import type { Dial } from "../api/client/sender.ts";
+import type { Workstation } from "../core/absence/workstation.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
 import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import { type Clock, sleep } from "../util/clock.ts";

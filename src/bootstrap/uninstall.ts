@@ -4,8 +4,8 @@
 
 import type { Client } from "../api/client/client.ts";
 import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
-import { refuseIfAnswering } from "../api/client/evidence.ts";
 import type { UnitView } from "../api/contract/unit.ts";
+import { refuseIfAnswering } from "../core/absence/workstation.ts";
 import { formats } from "../core/format.ts";
 import { artifactDirectory, filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths.ts";
 import { runScript } from "../core/machine/script.ts";

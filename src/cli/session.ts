@@ -9,6 +9,7 @@ import type { ClientOptions, Dial } from "../api/client/sender.ts";
 import type { Stale } from "../api/contract/common.ts";
 import { expiryWarning } from "../api/contract/expiry.ts";
 import { withoutDeprecated } from "../compat/commands/fleetctl.ts";
+import type { Workstation } from "../core/absence/workstation.ts";
 import { type Clock, systemClock } from "../util/clock.ts";
 import { readNamed, readPem } from "../util/text-file.ts";
 import type { GlobalOptions } from "./arguments/global-options.ts";
@@ -24,6 +25,7 @@ export interface Session {
   end(): void;
   /** How the client reaches the cluster. */
   readonly connection: ClientOptions;
+  readonly workstation: Workstation;
 }
 
 /** @throws FlotillaError `usage` for an invalid endpoint, `file-unreadable` for a missing key */
@@ -54,8 +56,20 @@ export async function openSession(command: Command): Promise<Session> {
     resumeForMs: (options.requestTimeout || 60) * 1000,
   };
 
+  const client = createClient(connection);
+  const workstation: Workstation = {
+    lookFor: async (machine) => {
+      const { lookForMachine } = await import("./connection/workstation.ts");
+      const { isInside } = await import("./connection/routes.ts");
+      const { machines } = await client.machines();
+      return lookForMachine(options, machine, signal, dial, !isInside(options, machines));
+    },
+    warn: (message) => tell(`Warning: ${message}`),
+  };
+
   return {
-    client: createClient(connection),
+    client,
+    workstation,
     clock: systemClock,
     signal,
     end: () => interruption.abort(),

@@ -5,7 +5,7 @@ const localNetworks = ["127.0.0.0/8", "169.254.0.0/16", "::1/128", "fe80::/10"];
 
 export const familyOf = (address: string): "ipv4" | "ipv6" => (isIPv6(address) ? "ipv6" : "ipv4");
 
-function listOf(networks: readonly string[]): BlockList {
+export function listOf(networks: readonly string[]): BlockList {
   const list = new BlockList();
   for (const network of networks) {
     const [base = "", length] = network.split("/");

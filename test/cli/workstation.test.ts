@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { refuseIfAnswering } from "../../src/api/client/evidence.ts";
 import { lookForMachine } from "../../src/cli/connection/workstation.ts";
+import { refuseIfAnswering } from "../../src/core/absence/workstation.ts";
 import { missing, skipFileIf } from "../needs.ts";
 import { sshServer } from "./ssh-server.ts";
 
@@ -40,11 +40,11 @@ test.after(() => {
 });
 
 /** Returns the refusal, or else the warnings. */
-async function verdict(changes = {}, options = {}, dial = undefined): Promise<string> {
+async function verdict(changes = {}, options = {}, dial = undefined, isOutside = false): Promise<string> {
   const warnings: string[] = [];
   const global = { sshTimeout: 10, strictHostKeyChecking: true, ...options };
   const workstation = {
-    lookFor: (sought) => lookForMachine(global, sought, new AbortController().signal, dial),
+    lookFor: (sought) => lookForMachine(global, sought, new AbortController().signal, dial, isOutside),
     warn: (message) => warnings.push(message),
   };
 
@@ -86,6 +86,23 @@ test("silence draws no warning, but a route that fails earlier does", async () =
 
   configure("ProxyCommand sh -c 'echo the gateway wants a password >&2'");
   assert.match(await verdict(), /^accepted: cannot tell .*wants a password/);
+});
+
+test("an address without a route is no evidence", async () => {
+  const failWith = (error) => configure(`ProxyCommand sh -c 'echo channel 0: open failed: ${error} >&2'`);
+  const fromOutside = (changes = {}) => verdict(changes, {}, undefined, true);
+
+  failWith("Network is unreachable");
+  assert.match(await verdict(), /^accepted: cannot tell .*Network is unreachable/);
+
+  failWith("Connection timed out");
+  assert.match(await fromOutside(), /^accepted: cannot tell .*no route/);
+  assert.is(await fromOutside({ publicAddress: "127.0.0.2" }), "accepted: ");
+});
+
+test("a machine is found at either address that the cluster serves", async () => {
+  assert.match(await verdict({ address: "127.0.0.2", publicAddress: "127.0.0.1" }), /^machine-alive/);
+  assert.match(await verdict({ publicAddress: "127.0.0.2" }), /^machine-alive/);
 });
 
 test("the open login to the jump host is used, and the command to power off names that host", async () => {

@@ -243,7 +243,7 @@ export const machinesAnswer = z.strictObject({
       machineRef.extend({
         units: z.array(z.string()),
         ssh: machineView
-          .pick({ port: true, user: true, hostKey: true, publicAddress: true, mesh: true })
+          .pick({ port: true, user: true, hostKey: true, publicAddress: true })
           .optional()
           .describe("how to reach the machine; older versions omit it"),
       }),

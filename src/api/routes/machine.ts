@@ -1,12 +1,15 @@
 // The endpoints that list, enrol, drain, fence and remove machines. The handlers pass their requests to
 // core/leader/requests/requests.ts. ../contract/machine.ts has the schemas.
 
+import { refuseIfReachedPublicly } from "../../core/absence/members.ts";
 import { newMachineRecord } from "../../core/cluster/machines.ts";
 import { leftBehind } from "../../core/cluster/placements.ts";
 import { awaitedMachines, isAwaited, removedMachineOfOldCluster } from "../../core/cluster/restore.ts";
 import type { ClusterState, Enrolment, MachineRecord } from "../../core/cluster/state.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import type { ClusterMember, Consensus } from "../../core/raft/consensus.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { listOf } from "../../util/networks.ts";
 import {
   adoptRequest,
   confirmDeadRequest,
@@ -50,10 +53,28 @@ const machinesLeftBehind = (state: ClusterState) =>
       return [];
     }
 
-    const { port, user, hostKey, publicAddress, mesh } = machine;
-    const ssh = { port, user, hostKey, publicAddress, mesh };
+    const { port, user, hostKey, publicAddress } = machine;
+    const ssh = { port, user, hostKey, publicAddress };
     return [{ ...refer(machine), units: state.loose.get(id) ?? [], ssh }];
   });
+
+/** Only the members' mesh counts, because a restored cluster also knows the machines of its predecessor. */
+function refuseOutsideMesh({ leader, consensus }: Leading, address: string): void {
+  const machines = [...leader.view.state.machines.values()];
+  const hosts = consensus.members().map(hostOf);
+  const mesh = machines.find((machine) => machine.mesh && hosts.includes(machine.address))?.mesh;
+  if (!mesh || listOf([mesh]).check(address) || machines.some((known) => known.address === address)) {
+    return;
+  }
+
+  throw new FlotillaError(
+    "mesh-refused",
+    `cannot add ${address}: only bootstrap can join a machine to the mesh ${mesh}`,
+    {
+      hint: "add a [[machine]] table to cluster.toml, and run flotillactl bootstrap cluster.toml",
+    },
+  );
+}
 
 /** A restore awaits each new machine. One that obeys no cluster has nothing to lose, so it is adopted without a further command. */
 async function enrol(
@@ -95,13 +116,17 @@ export const machineRoutes = [
     summary: "Get the SSH host key at an address, and the machine ID if the login succeeds",
     body: probeRequest,
     answer: probeAnswer,
-    handle: async ({ leading, body }) => leading.machineRequests.probe(body),
+    handle: async ({ leading, body }) => {
+      refuseOutsideMesh(leading, body.address);
+      return leading.machineRequests.probe(body);
+    },
   }),
   route("POST /v1/machines", "admin", {
     summary: "Enrol a machine, or update its connection settings and metadata",
     body: enrolRequest,
     answer: enrolAnswer,
     handle: async ({ leading, body, key }) => {
+      refuseOutsideMesh(leading, body.address);
       const machine = await leading.machineRequests.enrolment(body);
       await enrol(leading, machine, key);
       return { ...revisionOf(leading), id: machine.id };
@@ -153,8 +178,10 @@ export const machineRoutes = [
     summary: "Confirm that a machine is powered off, so that its units can fail over",
     body: confirmDeadRequest,
     answer: revisionAnswer,
-    handle: ({ leading, path, body: { bootId, operator }, key }) =>
-      revisionAfter(leading, leading.requests.confirmDead(path.id, bootId, operator, key)),
+    handle: async ({ leading, path, body: { bootId, operator }, key }) => {
+      await refuseIfReachedPublicly(leading.leader, path.id);
+      return revisionAfter(leading, leading.requests.confirmDead(path.id, bootId, operator, key));
+    },
   }),
   route("DELETE /v1/machines/:id", "admin", {
     summary: "Move all units off a machine and remove it",

@@ -4,8 +4,8 @@
 import type { Command } from "commander";
 import { expiryWarning } from "../../api/contract/expiry.ts";
 import type { MemberView } from "../../api/contract/member.ts";
+import { expectAbsent } from "../../core/absence/workstation.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { expectAbsentIfOutOfContact } from "../machines/absence.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
@@ -48,9 +48,8 @@ async function findMember({ client }: Session, given: string): Promise<MemberVie
 }
 
 /** A member whose machine the cluster still reaches, for example after the loss of its disk, is down for another reason. */
-async function expectMachineAbsent(command: Command, session: Session, member: string): Promise<void> {
-  await expectAbsentIfOutOfContact(
-    command,
+async function expectMachineAbsent(session: Session, member: string): Promise<void> {
+  await expectAbsent(
     session,
     (machine) => machine.member === member,
     "its member may only be cut off, and was not removed",
@@ -98,7 +97,7 @@ export function define(member: Command): void {
       const session = await openSession(self);
       const { id, status } = await findMember(session, given);
       if (status === "down") {
-        await expectMachineAbsent(self, session, id);
+        await expectMachineAbsent(session, id);
       }
 
       const known = await knownTo(session);

@@ -7,12 +7,15 @@ import { writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import type { Sighting, SoughtMachine } from "../../api/client/evidence.ts";
 import type { Dial } from "../../api/client/sender.ts";
-import { connectSsh, hostKeyPreference, pinnedHostKey } from "../../core/machine/ssh/ssh.ts";
+import type { Sighting, SoughtMachine } from "../../core/absence/workstation.ts";
+import { expectHostKey } from "../../core/machine/probes/probe.ts";
+import { hostKeyPreference } from "../../core/machine/ssh/ssh.ts";
 import { systemClock } from "../../util/clock.ts";
-import { describeError, FlotillaError, hasCode } from "../../util/error.ts";
+import { describeError, hasCode } from "../../util/error.ts";
+import { isPublicAddress } from "../../util/networks.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
+import { publicAddressOf } from "./routes.ts";
 import { ownDirectory, sshArguments } from "./system-ssh.ts";
 
 interface Route {
@@ -32,30 +35,33 @@ const SYN_SHARE = 0.35;
 const LIMIT_MS_MAX = 86_400_000;
 const ANOTHER_KEY = "a host with another host key answers";
 
-/** The errors that mean that nothing has answered. */
-const SILENCE =
-  /timed out|No route to host|Network is unreachable|Host is down|E(HOST|NET)UNREACH|ETIMEDOUT/i;
+/** The errors that mean that nothing has answered. With "Network is unreachable", nothing was asked. */
+const SILENCE = /timed out|No route to host|Host is down|EHOSTUNREACH|ETIMEDOUT/i;
 
-/** `dial` uses the command's open login to the jump host in `options.tunnel`, because a new one may need a password. */
+/**
+ * `dial` uses the command's open login to the jump host in `options.tunnel`, because a new one may need a password.
+ * `isOutside` says that this host is not known to reach the cluster's own network.
+ */
 export async function lookForMachine(
   options: GlobalOptions,
   machine: SoughtMachine,
   signal: AbortSignal,
   dial?: Dial,
+  isOutside = false,
 ): Promise<Sighting[]> {
   const { address, hostKey } = machine;
   if (hostKey === undefined) {
     return [{ kind: "unclear", at: address, reason: "the cluster does not report its host key" }];
   }
 
-  const outer = options.publicAddresses?.[address] ?? address;
+  const outer = publicAddressOf(options, machine) ?? address;
   const routes: Route[] = [{ address: outer, alias: options.sshHosts?.[address] ?? outer }];
   if (outer !== address) {
     routes.push({ address, alias: address });
   }
 
   const pinned = { ...machine, hostKey };
-  const sightings = await Promise.all(
+  const [sighting, inner] = await Promise.all(
     routes.map((route) =>
       dial
         ? tryBuiltInClient(options, pinned, route.address, signal, dial)
@@ -64,7 +70,19 @@ export async function lookForMachine(
   );
 
   signal.throwIfAborted();
-  return sightings.flatMap((sighting) => sighting ?? []);
+
+  // Most hosts have no route to the inner address, so only an answer counts there.
+  if (sighting?.kind !== "machine" && inner?.kind === "machine") {
+    return [inner];
+  }
+
+  // A default route accepts any private address, and its silence looks like that of a dead machine.
+  if (!sighting && isOutside && outer === address && isIP(address) > 0 && !isPublicAddress(address)) {
+    const reason = "this host may have no route there, and the cluster knows no public address";
+    return [{ kind: "unclear", at: address, reason }];
+  }
+
+  return sighting ? [sighting] : [];
 }
 
 /** As in bootstrap's logins, the built-in client stands in where ssh is missing or rejects its configuration. */
@@ -184,28 +202,16 @@ async function tryBuiltInClient(
   dial?: Dial,
 ): Promise<Sighting | undefined> {
   const target = { address: at, port: machine.port, user: machine.user, hostKey: machine.hostKey };
-  const recognized = new FlotillaError("closed", "the machine has answered");
   const stream = await dial?.({ kind: "http", host: at, port: machine.port });
 
-  const outcome: unknown = await connectSsh(
-    {
-      target,
-      stream,
-      identity: { kind: "agent", socket: "/dev/null" },
-      clock: systemClock,
-      limitMs: sshTimeout * 1000,
-      signal,
-    },
-    (key) => pinnedHostKey(target)(key) ?? recognized,
-  ).catch((error) => error);
-
-  stream?.destroy();
-
-  if (outcome === recognized) {
+  try {
+    await expectHostKey({ target, stream, clock: systemClock, limitMs: sshTimeout * 1000, signal });
     return { kind: "machine", at, jumpHost: dial && tunnel };
+  } catch (error) {
+    const reason = hasCode(error, "host-key-changed") ? ANOTHER_KEY : describeError(error);
+    const isSilent = hasCode(error, "machine-silent") || SILENCE.test(reason);
+    return isSilent ? undefined : { kind: "unclear", at, reason };
+  } finally {
+    stream?.destroy();
   }
-
-  const reason = hasCode(outcome, "host-key-changed") ? ANOTHER_KEY : describeError(outcome);
-  const isSilent = hasCode(outcome, "machine-silent") || SILENCE.test(reason);
-  return isSilent ? undefined : { kind: "unclear", at, reason };
 }

@@ -1,12 +1,12 @@
 // The cluster cannot always prove that a lost machine has stopped its units. With this command, the user vouches that
-// it is powered off, which releases them. absence.ts first checks that the machine does not answer.
+// it is powered off, which releases them.
 
 import { hostname, userInfo } from "node:os";
 import type { Command } from "commander";
 import type { MachineView } from "../../api/contract/machine.ts";
+import { refuseIfAnswering } from "../../core/absence/workstation.ts";
 import { print } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { expectAbsent } from "./absence.ts";
 import { confirmMachine } from "./confirmation.ts";
 import { callMachine, findMachine } from "./names.ts";
 
@@ -19,19 +19,22 @@ async function confirmDead(given: string, { confirm }: { confirm?: string }, sel
   // A removed machine is in no list, but units that it may still run can wait for it, too.
   const isForgotten = wholeId.test(given) && !machines.some(({ id }) => id === given);
   const machine = isForgotten ? { id: given, address: "", bootId: null } : findMachine(machines, given);
-  await confirmMachine(machine, await warningFor(machine, session), confirm, session);
 
   // The leader itself refuses a machine that it controls.
   const sought = [
     ...machines.filter(({ status }) => status !== "ready"),
     ...leftBehind.flatMap(({ ssh, ...removed }) => (ssh ? { ...removed, ...ssh } : [])),
-  ];
-  await expectAbsent(
-    self,
-    session,
-    sought.filter(({ id }) => id === machine.id),
-    "its units would run twice",
-  );
+  ].filter(({ id }) => id === machine.id);
+  const look = (): Promise<void> =>
+    refuseIfAnswering(session.workstation, sought, "its units would run twice");
+
+  // The user must learn of a doubt before the prompt, and the machine may return during it.
+  if (confirm === undefined && process.stdin.isTTY) {
+    await look();
+  }
+
+  await confirmMachine(machine, await warningFor(machine, session), confirm, session);
+  await look();
 
   const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
   await session.client.call("POST /v1/machines/:id/confirm-dead", {
@@ -73,7 +76,7 @@ export function registerConfirmDead(machine: Command): void {
     .command("confirm-dead")
     .argument("<machine>", "machine name, address, ID or ID prefix; for a removed machine, the full ID")
     .description(
-      "confirm that a machine is powered off, so that its units fail over immediately; refused while a member can reach it",
+      "confirm that a machine is powered off, so that its units fail over immediately; refused while this host or a member can reach it",
     )
     .option("--confirm <machine>", "repeat the machine's name, address or ID to skip the confirmation prompt")
     .action(confirmDead);

@@ -2,18 +2,18 @@
 // user what is left to do.
 
 import type { Command } from "commander";
-import { isOutOfContact } from "../../api/client/evidence.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
 import { runProblem } from "../../api/contract/run-problem.ts";
+import { isOutOfContact, refuseIfAnswering } from "../../core/absence/workstation.ts";
 import { adviseOnRecords } from "../../features/proxy/commands/dns-advice.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
+import { publicAddressOf } from "../connection/routes.ts";
 import { tellOnInterrupt } from "../exit.ts";
 import { follow } from "../follow.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { expectAbsent } from "./absence.ts";
 import { askForMachine, callMachine } from "./names.ts";
 
 const POLL_MS = 500;
@@ -33,7 +33,11 @@ async function remove(given: string, options: WaitOptions, command: Command): Pr
   const session = await openSession(command);
   const machine = await askForMachine(session.client, given);
   if (isOutOfContact(machine) && (await hasUnitsOrData(session, machine))) {
-    await expectAbsent(command, session, [machine], "it can still hand over its services and their data");
+    await refuseIfAnswering(
+      session.workstation,
+      [machine],
+      "it can still hand over its services and their data",
+    );
   }
 
   await session.client.call("DELETE /v1/machines/:id", { path: { id: machine.id } });
@@ -67,14 +71,14 @@ async function remove(given: string, options: WaitOptions, command: Command): Pr
     );
   }
 
-  const { hasMesh, publicAddresses } = command.optsWithGlobals<GlobalOptions>();
-  if (hasMesh && !machine.isReplaced) {
+  const global = command.optsWithGlobals<GlobalOptions>();
+  if ((machine.mesh || global.hasMesh) && !machine.isReplaced) {
     tell(
       "Warning: the machine is still in the mesh; delete it from cluster.toml, and run flotillactl bootstrap",
     );
   }
 
-  const publicAddress = publicAddresses?.[machine.address];
+  const publicAddress = publicAddressOf(global, machine);
   for (const advice of await adviseOnRecords(session.client, [
     { action: "delete", machine, publicAddress },
   ])) {

@@ -3,12 +3,12 @@
 // consent, such as `data accept-loss`. `hooks` shows where the core calls each check. requests/storage.ts chooses where
 // the data of a new service lie.
 
+import { refuseIfReached } from "../../core/absence/members.ts";
 import type { Command } from "../../core/cluster/command.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
 import { supports } from "../../core/format.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { refuseIfReached } from "../../core/leader/requests/absence.ts";
 import { asIf } from "../../core/leader/requests/checks.ts";
 import { isChange, mapInTurns, TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
 import type {

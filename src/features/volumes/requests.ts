@@ -1,9 +1,10 @@
 // Checks the mount units of volumes when they are submitted, so that no two claim the same device. It also serves a
 // user's request to take a volume from a machine that cannot be reached.
 
+import { expectSilence } from "../../core/absence/members.ts";
 import type { Command } from "../../core/cluster/command.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
-import { expectSilence, proposeRequest, type RequestContext } from "../../core/leader/requests/requests.ts";
+import { proposeRequest, type RequestContext } from "../../core/leader/requests/requests.ts";
 import { notSeparately } from "../../core/leader/requests/submit.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import type { View } from "../../core/schedule/view.ts";

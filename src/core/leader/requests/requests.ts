@@ -4,6 +4,7 @@
 // their checks through hooks.ts.
 
 import { FlotillaError } from "../../../util/error.ts";
+import { expectSilence, notDead } from "../../absence/members.ts";
 import type { Command, CommandOf } from "../../cluster/command.ts";
 import { isBeingRemoved, type MetadataChange } from "../../cluster/machines.ts";
 import type { Desired, Enrolment, MachineNetwork, MachineRecord } from "../../cluster/state.ts";
@@ -359,18 +360,6 @@ async function checkDevice({ fencing }: Leader, machine: string, device: FenceDe
     },
   );
 }
-
-/** @throws FlotillaError `machine-alive` while any member reaches the machine */
-export async function expectSilence({ signOfLife }: Leader, machine: string): Promise<void> {
-  const heard = await signOfLife(machine);
-  if (heard !== undefined) throw notDead(machine, heard);
-}
-
-const notDead = (machine: string, signOfLife: string): FlotillaError =>
-  new FlotillaError("machine-alive", `the machine may still be running: ${signOfLife}`, {
-    at: machine,
-    hint: "power off the machine first, or move its units away with flotillactl machine remove",
-  });
 
 type LeaseSettings = Partial<Pick<LeaseParameters, "ttlMs" | "graceMs" | "failoverDelayMs">>;
 

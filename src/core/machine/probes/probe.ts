@@ -7,7 +7,7 @@ import { runDirectory, unitDirectory } from "../../lease/paths.ts";
 import { runScript } from "../script.ts";
 import { runCommand } from "../ssh/exec.ts";
 import type { HostKey } from "../ssh/host-key.ts";
-import { type Connection, type ConnectOptions, connectSsh } from "../ssh/ssh.ts";
+import { type Connection, type ConnectOptions, connectSsh, pinnedHostKey } from "../ssh/ssh.ts";
 
 export interface Probe {
   /** "ssh-ed25519 AAAA...", to be pinned once a person has compared the fingerprint. */
@@ -49,6 +49,18 @@ export async function probeMachine(options: ConnectOptions): Promise<Probe> {
   } catch (error) {
     if (!seen || !(error instanceof FlotillaError)) throw error;
     return { hostKey: seen.line, fingerprint: seen.fingerprint, machineId: undefined, problem: error };
+  }
+}
+
+/** Resolves when a server has presented the target's host key, without a login. Otherwise rejects like `connectSsh`. */
+export async function expectHostKey(options: Omit<ConnectOptions, "identity">): Promise<void> {
+  const recognized = new FlotillaError("closed", "the machine has answered");
+  const identity = { kind: "agent", socket: "/dev/null" } as const;
+
+  try {
+    await connectSsh({ ...options, identity }, (key) => pinnedHostKey(options.target)(key) ?? recognized);
+  } catch (error) {
+    if (error !== recognized) throw error;
   }
 }
 

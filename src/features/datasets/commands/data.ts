@@ -7,13 +7,13 @@ import type { BodyOf, Client } from "../../../api/client/client.ts";
 import { describeProblem } from "../../../api/contract/problem.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../../../cli/arguments/change-options.ts";
 import { tellIfUnfinished, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
-import { expectAbsentIfOutOfContact } from "../../../cli/machines/absence.ts";
 import { askForMachine, callMachine } from "../../../cli/machines/names.ts";
 import { addListing, type Listing } from "../../../cli/output/listing.ts";
 import { logProgress, print, requireConsent, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { knownUnits } from "../../../cli/units/selection.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
+import { expectAbsent } from "../../../core/absence/workstation.ts";
 import { isUnitName } from "../../../core/unit/name.ts";
 import { formatSize, formatTimeSpan } from "../../../core/unit/values.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
@@ -105,34 +105,24 @@ async function acceptLoss(given: string[], options: Options & WaitOptions, comma
   const names: string[] = [];
 
   // All consents come first, because one service may need another to start.
-  for (const unit of given) names.push(await consentToLoss(command, session, unit, options));
+  for (const unit of given) names.push(await consentToLoss(session, unit, options));
   if (options.block) for (const name of names) await awaitStart(session, name, options);
 }
 
 /** Data are not given up while their machine is only cut off from the cluster. */
-async function expectDataAbsent(
-  command: Command,
-  session: Session,
-  { name, directories, volume }: DatasetView,
-): Promise<void> {
+async function expectDataAbsent(session: Session, { name, directories, volume }: DatasetView): Promise<void> {
   const newestRoles = volume ? ["newest", "replica"] : ["newest"];
   const holders = directories
     .filter(({ role }) => newestRoles.includes(role))
     .map(({ machine }) => machine.id);
-  await expectAbsentIfOutOfContact(
-    command,
+  await expectAbsent(
     session,
     ({ id }) => holders.includes(id),
     `the newest data of ${name} are probably intact`,
   );
 }
 
-async function consentToLoss(
-  command: Command,
-  session: Session,
-  given: string,
-  options: Options,
-): Promise<string> {
+async function consentToLoss(session: Session, given: string, options: Options): Promise<string> {
   const dataset = await fetchDataset(session, given);
   const { name, waiting } = dataset;
   if (waiting === null) {
@@ -141,7 +131,7 @@ async function consentToLoss(
     });
   }
 
-  await expectDataAbsent(command, session, dataset);
+  await expectDataAbsent(session, dataset);
   tell(`Warning: ${waiting.split(";")[0]}`);
   await requireConsent(`Start ${name} without its newest data`, options.yes, session.signal);
   await session.client.call("POST /v1/datasets/:name/accept-loss", { path: { name } });
@@ -236,7 +226,7 @@ async function forget(given: string, options: Options, command: Command): Promis
   const { name, directories } = dataset;
 
   if (dataset.state !== "orphaned") {
-    await expectDataAbsent(command, session, dataset);
+    await expectDataAbsent(session, dataset);
   }
 
   const question = `${name} may then start with an old directory, a snapshot or no data. Forget its dataset`;

@@ -11,11 +11,11 @@ import {
 } from "../../../cli/arguments/change-options.ts";
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { tellOnInterrupt, usageError } from "../../../cli/exit.ts";
-import { expectAbsentIfOutOfContact } from "../../../cli/machines/absence.ts";
 import { askForMachine, callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { knownUnits } from "../../../cli/units/selection.ts";
+import { expectAbsent } from "../../../core/absence/workstation.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { awaitInstances, findReplicaSet, type NamedSet } from "../../datasets/commands/replica-set.ts";
 import { isInSync } from "../../datasets/decisions/replica-set.ts";
@@ -80,11 +80,10 @@ async function settle(
 }
 
 /** An instance whose machine is only cut off from the cluster may have the commits that the others lack. */
-async function expectInstancesAbsent(command: Command, session: Session, set: NamedSet): Promise<void> {
+async function expectInstancesAbsent(session: Session, set: NamedSet): Promise<void> {
   const { datasets } = await session.client.call("GET /v1/datasets", { query: { name: set.template } });
   const holders = datasets.flatMap(({ directories }) => directories.map(({ machine }) => machine.id));
-  await expectAbsentIfOutOfContact(
-    command,
+  await expectAbsent(
     session,
     ({ id }) => holders.includes(id),
     `the newest commits of ${set.template} may be intact there`,
@@ -111,7 +110,7 @@ async function switchover(
   };
 
   if (options.acceptDataLoss && set.instances.some(({ replication }) => replication?.noPrimary)) {
-    await expectInstancesAbsent(command, session, set);
+    await expectInstancesAbsent(session, set);
   }
 
   // Some findings, such as a slot that the switchover loses, are gone afterwards.

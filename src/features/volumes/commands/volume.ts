@@ -7,6 +7,7 @@ import { usageError } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { askFor, print, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { expectAbsent } from "../../../core/absence/workstation.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { VolumeView } from "../routes/contract.ts";
 
@@ -36,6 +37,12 @@ async function release(name: string, options: ReleaseOptions, self: Command): Pr
   if (owner === undefined) throw noOwnerError(volume);
 
   await confirmRelease(volume, owner, options.confirm, session);
+  await expectAbsent(
+    session,
+    ({ id, address }) => [id, address].includes(owner),
+    `it may still write to ${name}`,
+  );
+
   const operator = `${process.env["SUDO_USER"] ?? userInfo().username}@${hostname()}`;
   await session.client.call("POST /v1/volumes/:name/release", { path: { name }, body: { owner, operator } });
   print(`Volume ${name} will be detached from ${owner} before it is next attached`);

@@ -7,6 +7,7 @@ import { revisionAnswer } from "../../../api/contract/unit.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { machineRefOf, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
+import { refuseIfReachedPublicly } from "../../../core/absence/members.ts";
 import type { ClusterState, MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { View } from "../../../core/schedule/view.ts";
@@ -165,8 +166,10 @@ const routes = [
     summary: "Manually confirm that the owner of a volume is dead",
     body: releaseVolumeRequest,
     answer: revisionAnswer,
-    handle: ({ leading, path, body: { owner, operator }, key }) =>
-      revisionAfter(leading, releaseVolume(leading.requests, path.name, owner, operator, key)),
+    handle: async ({ leading, path, body: { owner, operator }, key }) => {
+      await refuseIfReachedPublicly(leading.leader, machineNamed(leading.leader.view.state, owner) ?? owner);
+      return revisionAfter(leading, releaseVolume(leading.requests, path.name, owner, operator, key));
+    },
   }),
 ];
 

@@ -1,6 +1,6 @@
 import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
 
-const blindWorkstation = ["api/client/evidence.ts", "answering.length > 0", "false"] as const;
+const blindWorkstation = ["core/absence/workstation.ts", "answering.length > 0", "false"] as const;
 
 /** Against the commands that an operator gives during an outage. */
 export const misjudgedMutants: Readonly<Record<string, Mutant>> = {

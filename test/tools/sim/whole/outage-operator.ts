@@ -1,7 +1,7 @@
 // An operator who takes silent machines for dead ones. The commands make the client's real check from a simulated workstation,
 // and then send the real requests. A rescue and a restore follow the steps of bootstrap, whose own code needs real machines.
 
-import { refuseIfAnswering, type Workstation } from "../../../../src/api/client/evidence.ts";
+import { refuseIfAnswering, type Workstation } from "../../../../src/core/absence/workstation.ts";
 import { restoreState } from "../../../../src/core/cluster/restore.ts";
 import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
 import { sleep } from "../../../../src/util/clock.ts";

@@ -3,10 +3,18 @@
 // what was seen; lease.md lists the commands and their assumptions.
 
 import { FlotillaError } from "../../util/error.ts";
-import type { MachineView } from "../contract/machine.ts";
+import type { MachineRecord } from "../cluster/state.ts";
 
-export interface SoughtMachine extends Pick<MachineView, "id" | "address" | "port" | "user" | "hostKey"> {
+export interface SoughtMachine
+  extends Pick<MachineRecord, "id" | "address" | "publicAddress" | "port" | "user"> {
   readonly name?: string | null | undefined;
+  readonly hostKey?: string | undefined;
+}
+
+/** A machine as the API lists it. */
+interface ListedMachine extends SoughtMachine {
+  readonly status: string;
+  readonly takeoverInMs: number | null;
 }
 
 /** `at` is the address or SSH alias that was tried. */
@@ -66,8 +74,18 @@ export async function refuseIfAnswering(
   }
 }
 
+/** Looks for those of the concerned machines with which the cluster has lost contact. @throws FlotillaError `machine-alive` */
+export async function expectAbsent<Machine extends ListedMachine>(
+  session: { workstation: Workstation; client: { machines(): Promise<{ machines: readonly Machine[] }> } },
+  isConcerned: (machine: Machine) => boolean,
+  risk: string,
+): Promise<void> {
+  const { machines } = await session.client.machines();
+  await refuseIfAnswering(session.workstation, machines.filter(isConcerned).filter(isOutOfContact), risk);
+}
+
 /** Whether the cluster has lost contact with the machine. Only then can an operator take a running machine for a dead one. */
-export const isOutOfContact = ({ status, takeoverInMs }: MachineView): boolean =>
+export const isOutOfContact = ({ status, takeoverInMs }: ListedMachine): boolean =>
   status === "suspect" || status === "lost" || (status === "removing" && takeoverInMs !== null);
 
 const nameOf = ({ name, address }: SoughtMachine): string => name ?? address;
