@@ -183,6 +183,11 @@ export function* eventLog(state) {
     yield { kind: "replica-checked", unit, number, bootId: boot("c").bootId, damage: "a file is corrupt" };
   }
 
+  if (state.format >= 17) {
+    yield { kind: "copy-outdated", unit, number: state.newestData.get(unit).copy.number, endsAt: 1e6 };
+    yield { kind: "data-outdated", unit, machine: "b", expected: 1, stay: 1, directory: "/d", path: "/d" };
+  }
+
   if (state.format >= 14) {
     const snapshot = { id: "abcd", time: "2026-01-01T00:00:00.000Z", by, machines: ["c"] };
     yield { kind: "restore-points", datasets: [{ service: unit, snapshot, units: [], isKept: false }] };

@@ -1,13 +1,13 @@
 // Assembles the leader's work for datasets from the files of this directory, and passes changes of units and machines
 // on to them. The rules that they follow are in ../decisions.
 
-import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue } from "../../../core/leader/queue.ts";
 import { createRecoveryController, type RecoveryController } from "../../../core/leader/recovery.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
-import { decideDataReturn, decideReturnWait } from "../decisions/placement.ts";
+import { decideDataReturn, decideReturnWait, whyReplicaIsTooOld } from "../decisions/placement.ts";
 import { type Cleanup, decideCleanup, decideDataset, decideFirstRun } from "../decisions/replication.ts";
 import { machinesWithPins } from "../state/pins.ts";
 import { followBackups } from "./backups.ts";
@@ -21,20 +21,23 @@ import { noteOlderData } from "./older-data.ts";
 import { followPools } from "./pools.ts";
 import { type Grants, installGrants, rotateKeys } from "./replication-keys.ts";
 import { followSnapshotCosts } from "./snapshot-costs.ts";
-import { checkReplicas, followStandbys } from "./standbys.ts";
+import { awaitedReplica, checkReplicas, followStandbys } from "./standbys.ts";
 import { followWalArchives } from "./wal-archives.ts";
 
+type Datasets = Grants & { readonly undated: ReadonlySet<string> };
+
 /** Carries out the decisions about datasets. It is notified of units and of machines. */
-function createDatasets(context: LeaderContext): Grants {
+function createDatasets(context: Leader): Datasets {
   const { state, catalog } = context.view;
   const grants = installGrants(context);
   const deletions = followDeletions(context);
 
   /** Machines that were given keys. Any change of a unit may revoke these. */
   const standbys = new Set<string>();
+  const undated = new Set<string>();
   const queues = [
     rotateKeys(context),
-    checkReplicas(context),
+    checkReplicas(context, undated),
     followLostWrites(context),
     identifySnapshots(context),
     compareLostWrites(context, grants),
@@ -65,6 +68,7 @@ function createDatasets(context: LeaderContext): Grants {
   ];
 
   return {
+    undated,
     look: (changed) => {
       const names = [...changed];
       for (const { keys, copy } of state.newestData.values()) if (keys && copy) standbys.add(copy.machine);
@@ -97,7 +101,7 @@ declare module "../../../core/leader/leader.ts" {
   interface Leader {
     /** Moves units back to the machine that has their newest data. */
     readonly dataReturn: RecoveryController;
-    readonly datasets: Grants;
+    readonly datasets: Datasets;
   }
 }
 
@@ -116,5 +120,12 @@ export const hooks: ControllerHooks = {
     { name: "datasets", watches: ["units", "machines"], create: createDatasets },
     { label: "pools", watches: ["machines"], create: followPools },
   ],
+  awaitedDelivery: ({ view, datasets }, step, member, machine) => {
+    const needsReplica = (unit: string): boolean =>
+      view.state.newestData.get(unit)?.machine !== machine && view.catalog.group(unit).includes(member);
+
+    const mustWait = [...datasets.undated].some(needsReplica) || whyReplicaIsTooOld(view, member, machine);
+    return step === "start" && mustWait ? awaitedReplica : undefined;
+  },
   prepareMove: secureData,
 };

@@ -2,6 +2,8 @@
 // leader assigns standbys, and checks their replicas. The rules are in ../decisions.
 
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import type { Delivery } from "../../../core/leader/hooks.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import { sleep } from "../../../util/clock.ts";
@@ -45,8 +47,10 @@ export async function awaitFirstStandby(
   if (leftMs > 0) await sleep(clock, Math.min(leftMs, SETTLE_MS));
 }
 
-/** Checks replicas, and sets damaged ones aside. */
-export function checkReplicas(context: LeaderContext): LeaderComponent {
+export const awaitedReplica: Delivery = "its replica";
+
+/** Checks replicas, and sets damaged ones aside. A service is in `undated` while the age of its replica is being read. */
+export function checkReplicas(context: Leader, undated: Set<string>): LeaderComponent {
   return createQueue<ReplicaTask>(context, {
     backoffMs: [2_000, 600_000],
     decide: (unit) => decideReplicaCheck(context.situation(), unit),
@@ -61,9 +65,15 @@ export function checkReplicas(context: LeaderContext): LeaderComponent {
 
       // This comes first, because a failover may rely on the replica's age while its data are still being read.
       if (task.expectedUntil !== undefined) {
-        const endsAt = await link.findReplicaEnd(task.location);
-        if (endsAt !== undefined && endsAt < task.expectedUntil) {
-          resultOf(await context.propose({ kind: "copy-outdated", unit, number, endsAt }));
+        undated.add(unit);
+        try {
+          const endsAt = await link.findReplicaEnd(task.location);
+          if (endsAt !== undefined && endsAt < task.expectedUntil) {
+            resultOf(await context.propose({ kind: "copy-outdated", unit, number, endsAt }));
+          }
+        } finally {
+          undated.delete(unit);
+          context.startOrder.look([awaitedReplica]);
         }
       }
 

@@ -5,7 +5,7 @@ import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { decideFinalBackup, FINAL_BACKUP_MS_MAX } from "./final-backup.ts";
-import { dataRefusals, hasUnsavedDataOn, lossesOfMove } from "./placement.ts";
+import { dataRefusals, hasUnsavedDataOn, lossesOfMove, whyReplicaIsTooOld } from "./placement.ts";
 import { requiredRestoreUnitOf } from "./spec.ts";
 
 const DATA_DELAY_S = 30;
@@ -22,6 +22,7 @@ export const hooks: DecisionHooks = {
       ? Math.max(0, dataDelayS(flotilla) - delayReductionS)
       : undefined,
   checkPlacement: dataRefusals,
+  whyEvicted: whyReplicaIsTooOld,
   scoreMachines: preferData,
   dataMachine: ({ state }, unit) => state.newestData.get(unit)?.machine,
   hasUnsavedDataOn,

@@ -12,6 +12,7 @@ import { supports } from "../../../core/format.ts";
 import type { Recovery } from "../../../core/leader/decisions/recovery.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
+import { groupFilter } from "../../../core/schedule/catalog.ts";
 import { refusals } from "../../../core/schedule/constraint.ts";
 import { reasonToLeave } from "../../../core/schedule/eviction.ts";
 import type { Refusal } from "../../../core/schedule/refusal.ts";
@@ -46,6 +47,28 @@ export function dataRefusals(view: View, group: readonly string[], machine: stri
       ? [{ machine, constraint: "MaxDataLoss=", message: pin.reason }]
       : [];
   });
+}
+
+const restoreUnitsInGroup = groupFilter(({ flotilla }) => flotilla.restores !== undefined);
+
+/** Ends a failover that was allowed before its replica was found to have gone back in time. */
+export function whyReplicaIsTooOld(view: View, member: string, machine: string): string | undefined {
+  for (const restoreUnit of restoreUnitsInGroup(view.catalog, member)) {
+    const unit = view.catalog.get(restoreUnit)?.flotilla.restores ?? "";
+    const dataset = view.state.newestData.get(unit);
+    if (!dataset?.departure || dataset.machine === machine || isLossAccepted(dataset)) continue;
+
+    const { departure, copy } = dataset;
+    if (
+      departure.savedAt === copy?.endsAt &&
+      isWanted(view, unit) &&
+      unsavedMs(dataset, departure) > maxDataLossMs(view, unit)
+    ) {
+      return `the replica of ${unit} has gone back in time`;
+    }
+  }
+
+  return undefined;
 }
 
 /** Returns why a service cannot start until the machine with its data is available or a person accepts the loss. */

@@ -12,6 +12,7 @@ export type ReplicaCondition = "intact" | "empty" | { readonly damage: string };
 
 const CHECK_MS_MAX = 86_400_000;
 const FLUSH_MS_MAX = 600_000;
+const LIST_MS_MAX = 30_000;
 const FAILURE = "data-command-failed";
 
 async function run(
@@ -52,7 +53,7 @@ export async function findReplicaEnd(
   connection: Connection,
   { method, path }: ReplicaLocation,
 ): Promise<number | undefined> {
-  const output = await run(connection, ["replica_end", method, path], FLUSH_MS_MAX);
+  const output = await run(connection, ["replica_end", method, path], LIST_MS_MAX);
   return output === "" ? undefined : Math.round(1000 * Number(output));
 }
 

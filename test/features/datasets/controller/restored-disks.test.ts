@@ -33,7 +33,7 @@ test("the older data of a machine that the service has left are kept and reporte
 });
 
 /** Reboots the standby, whose replica then ends this long before the last backup. */
-async function withOlderReplica(ms: number) {
+async function withOlderReplica(ms: number, delayMs = 0) {
   const db = await database({ environment, options: "MaxDataLoss=1min" });
   await db.pass(100_000);
   await db.save();
@@ -41,7 +41,8 @@ async function withOlderReplica(ms: number) {
   const { machine, number } = db.state.newestData.get(unit).copy;
   const savedAt = db.state.backups.get(unit).at;
 
-  db.machines[machine].link.findReplicaEnd = async () => savedAt - ms;
+  db.machines[machine].link.findReplicaEnd = () =>
+    new Promise((resolve) => db.clock.after(delayMs, () => resolve(savedAt - ms)));
   await db.leader.propose({ kind: "replica-checked", unit, number, bootId: "earlier", damage: null });
   await db.pass(100);
   return { db, savedAt };
@@ -62,6 +63,25 @@ test("a failover judges a restored standby by what it has, and a small differenc
     const { db } = await withOlderReplica(ms);
     db.cutOff("m1");
     await db.pass(40_000);
+    assert.is(whyWaiting(db.leader.view, unit) !== undefined, ms > 2_000);
+    db.leader.end();
+  }
+});
+
+test("a failover waits for the age of a replica, and ends if that is too great", async () => {
+  for (const ms of [90_000, 2_000]) {
+    const { db } = await withOlderReplica(ms, 20_000);
+    for (const { link } of [db.machines.m2, db.machines.m3]) {
+      link.markData = async ({ ifRan }) => (ifRan ? "unmarked" : "restored");
+    }
+
+    db.cutOff("m1");
+    await db.pass(40_000);
+
+    const starts = [db.machines.m2, db.machines.m3]
+      .flatMap(({ done }) => done)
+      .filter((step) => step === `start ${unit}`);
+    assert.is(starts.length, ms > 2_000 ? 0 : 1);
     assert.is(whyWaiting(db.leader.view, unit) !== undefined, ms > 2_000);
     db.leader.end();
   }
