@@ -50,6 +50,7 @@ export function encodeOrder(
   volume: SyncVolume,
   order: Order,
   canGrow: boolean,
+  ticks: Readonly<Record<string, string | number>> = {},
 ): string {
   const { epoch, unit, number, bytes, secret, isEncrypted } = volume;
   const { role, mode, copy, isMounted } = order;
@@ -57,6 +58,7 @@ export function encodeOrder(
 
   const fields = {
     ...{ epoch, unit, number, bytes, secret, role, mode },
+    ...ticks,
     copy: copy.id,
     mount: isMounted ? "yes" : "no",
     address: machines.get(copy.machine)?.address,
@@ -88,7 +90,9 @@ export function parseReport(output: string): FullReport {
     );
   }
 
+  const [standing, own, ofPeer] = value("ticks")?.split(" ") ?? [];
   return {
+    ...(standing && { ticks: { isBehind: standing === "behind", own: Number(own), ofPeer: Number(ofPeer) } }),
     epoch: count("epoch"),
     disk,
     mount,

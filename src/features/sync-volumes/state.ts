@@ -91,6 +91,7 @@ function change(ctx: ApplyContext, { name, expected, volume, paths }: Change): A
   ctx.changes.units.add(unit);
 
   for (const [step, { machine }] of stepsBetween(before, volume)) {
+    if (step === "set-aside" && !supports(state, "restored-disks")) continue;
     ctx.tell({ kind: "sync-volume", unit, machine, step, bytes: volume.bytes });
   }
 
@@ -144,12 +145,14 @@ function acceptLoss(
   return done();
 }
 
-type Step = "degraded" | "rebuilding" | "mirrored" | "faulty" | "grown" | "full";
+type Step = "degraded" | "rebuilding" | "mirrored" | "faulty" | "grown" | "full" | "set-aside";
 
 function* stepsBetween(before: SyncVolume | undefined, after: SyncVolume): Iterable<[Step, Copy]> {
   if (!before || after.phase === "creating") return;
 
   const { phase, primary, secondary } = after;
+  const isDropped = !secondary && !before.isUnconfirmed && after.retired.length === before.retired.length;
+  if (isDropped && before.secondary) yield ["set-aside", before.secondary];
   if (before.phase === "mirrored" && phase === "alone") yield ["degraded", primary];
 
   if (secondary && phase === "alone" && secondary.id !== before.secondary?.id) {
@@ -175,6 +178,7 @@ const wording: Wording<"sync-volume"> = {
       rebuilding: `is being copied to machine ${machine}`,
       mirrored: `has a second good copy, on machine ${machine}`,
       faulty: `cannot be used on machine ${machine}, whose copy has failed`,
+      "set-aside": `continues without its copy on machine ${machine}, because a disk has gone back in time; flotillactl data list shows the set-aside image`,
       grown: `grows to ${formatSize(bytes)}`,
       full: `is nearly full at ${formatSize(bytes)}, and cannot grow`,
     };

@@ -3,14 +3,17 @@
 // dead machine delays no other.
 
 import type { ClusterState } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import { describeError } from "../../../util/error.ts";
+import { valuesOfKey } from "../../../util/key-lines.ts";
 import { linkTo } from "../../datasets/controller/link.ts";
 import type { FullReport, StoredCopy, Survey } from "../decisions/observations.ts";
+import { tickFields } from "../decisions/restored-copy.ts";
 import { canGrowAhead } from "../decisions/size.ts";
-import { deletableCopies, type Order, orderFor } from "../decisions/transitions.ts";
+import { currentReport, deletableCopies, type Order, orderFor } from "../decisions/transitions.ts";
 import { encodeOrder, engineFile, listeners, parseReport, parseSurvey, watcherFile } from "../scripts.ts";
 import type { SyncVolume } from "../state.ts";
 
@@ -186,10 +189,20 @@ async function sendOrder(
   session.turns.set(name, turn);
 
   try {
-    const canGrow = canGrowAhead(name, volume, leader.syncVolumes.observe(name));
-    const report = parseReport(
-      await run(leader, session, ["apply", name], encodeOrder(view.state, volume, order, canGrow)),
-    );
+    const seen = leader.syncVolumes.observe(name);
+    const canNotice = supports(view.state, "restored-disks");
+    const ticks = canNotice
+      ? tickFields(order.peer && currentReport(volume, order.peer, seen), turn.count > 1)
+      : {};
+    const input = encodeOrder(view.state, volume, order, canGrowAhead(name, volume, seen), ticks);
+    const output = await run(leader, session, ["apply", name], input);
+
+    // If the record is still the latest, the members have gone back in time. The machines' records then replace it.
+    if (canNotice && Number(valuesOfKey(output, "epoch")[0]) > epoch) {
+      await leader.syncVolumes.change(name, volume, { isUnconfirmed: true });
+    }
+
+    const report = parseReport(output);
     session.reports.set(name, report);
 
     const isSteady = report.peerDisk === "current" && order.isMounted === (report.mount === "yes");

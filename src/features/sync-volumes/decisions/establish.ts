@@ -37,7 +37,7 @@ export function establish(
   const { machines, syncVolumes, newestData } = view.state;
   const known = syncVolumes.get(name);
   const stored = [...machines.keys()].flatMap((id) => seen.surveyOf(id)?.copies ?? []);
-  const records = [known, ...stored.map((copy) => (copy.name === name ? copy.record : undefined))];
+  const records = [...stored.map((copy) => (copy.name === name ? copy.record : undefined)), known];
   const [latest] = records.flatMap((record) => record ?? []).sort((a, b) => b.epoch - a.epoch);
 
   // An unreachable machine may remember an earlier volume of this name. The clock outruns its epochs.

@@ -16,6 +16,8 @@ export interface FullReport extends Report {
   /** What a bulk load is expected to add soon. */
   readonly incomingBytes: number;
   readonly unsyncedBytes: number;
+  /** See restored-copy.ts. */
+  readonly ticks?: { readonly isBehind: boolean; readonly own: number; readonly ofPeer: number };
   readonly problem: string | undefined;
 }
 

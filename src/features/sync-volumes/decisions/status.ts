@@ -48,7 +48,12 @@ export const lastResort = (
   { primary, secondary, retired }: SyncVolume,
   seen: Observations,
 ): Copy | undefined =>
-  [primary, secondary ?? [], retired.toReversed()]
+  [
+    seen.reportOf(primary.machine)?.ticks?.isBehind ? [] : primary,
+    secondary ?? [],
+    primary,
+    retired.toReversed(),
+  ]
     .flat()
     .find((copy) => ["current", "unverified"].includes(findCopy(seen, name, copy)?.disk ?? ""));
 

@@ -16,6 +16,7 @@ import { homeOf, type SyncVolume } from "../state.ts";
 import { canStoreCopy, declaredBytes, declaredVolume, usesInGroup } from "./hooks.ts";
 import { findCopy, type Observations } from "./observations.ts";
 import { TUNNEL_PREFIX } from "./ports.ts";
+import { dropRestoredCopy } from "./restored-copy.ts";
 import { changeSize } from "./size.ts";
 import { recordDiskError } from "./survivor.ts";
 import {
@@ -35,7 +36,10 @@ export function decideVolume(
 ): Transition | undefined {
   const facts = factsOf(now, volume, seen);
   const transition =
-    recordDiskError(now.view, volume, seen) ?? changeContents(now, volume) ?? nextTransition(volume, facts);
+    recordDiskError(now.view, volume, seen) ??
+    dropRestoredCopy(volume, seen) ??
+    changeContents(now, volume) ??
+    nextTransition(volume, facts);
   if (transition || volume.access !== "mounted") return transition;
 
   const deleted = deletableCopies(volume).filter(

@@ -25,7 +25,7 @@ net_options=(--protocol=C --ping-int=1 --ping-timeout=5 --timeout=9 --ko-count=7
   --max-buffers=8000 --verify-alg=crc32c --cram-hmac-alg=sha256)
 declare -A order=([peer]='' [peer_copy]='' [tunnel]='')
 # Orders, tasks and event handlers run side by side, so each context has its own scratch files.
-context=order number=
+context=order number='' standing=checked tick=0 peer_tick=0
 
 # The files in $state, which last until the next boot:
 #   epoch       the highest epoch seen              up          COPY NUMBER UNIT of the copy that is up
@@ -34,6 +34,7 @@ context=order number=
 #   abandoned   see abandon                         retry       when a failed disk may be attached again
 #   task        PID and name of the detached task   outcome     the problems of the last task
 #   incoming    BYTES UNTIL, from watch.sh          full        the volume cannot grow ahead of a load
+#   ticks       COPY STANDING TICK PEER_COPY PEER_TICK, of which the last three are also the second line of the record
 select_volume() { name=$1 state=$run/volumes/$1 device=$run/volumes/$1/device mount_point=$mounts/$1; }
 
 die() {
@@ -173,6 +174,8 @@ report() {
   [ "$copy" = "${order[copy]}" ] || disk=Attaching peer_role=Unknown
   [ -n "$copy" ] || disk=Diskless
   [ "$disk" != Diskless ] || has_files "$directory" || disk=Missing
+  # A restored disk may be from a time when it was the only good one.
+  [[ $disk:$mounted:$standing:${order[mode]:-} != UpToDate:no:@(behind:*|unchecked:paired) ]] || disk=Consistent
   is_connected || peer_disk=DUnknown
   ! is_mirrored || unsynced_kib=0
   capacity=0
@@ -183,6 +186,7 @@ report() {
   clock
   ((now > until)) || echo "incoming $incoming"
   [ ! -s "$state/outcome" ] || echo "$(<"$state/outcome")"
+  echo "ticks $standing $tick $peer_tick"
   print_disk disk "$disk"
   print_disk peer_disk "$peer_disk"
   printf '%s %s\n' epoch "${order[epoch]}" role "${role,}" peer_role "${peer_role,}" mount $mounted \
@@ -370,6 +374,33 @@ store_record() {
   load "$state/stored" stored
   [ "$stored" != "${order[epoch]} ${order[copy]}" ] && [ -d "$directory" ] || return 0
   write_record "$directory" "${order[epoch]}" "${order[record]}" && echo "${order[epoch]} ${order[copy]}" >"$state/stored"
+}
+
+# Sets $standing to unchecked, checked or behind: see restored-copy.ts.
+compare_ticks() {
+  local id peer least=${order[least_tick]:-0}
+  load "$state/ticks" id standing tick peer peer_tick
+  if [ "$id" != "${order[copy]}" ]; then
+    standing=checked tick='' peer=''
+    [ ! -e "$directory/record" ] || { read -r _ && read -r tick peer peer_tick; } <"$directory/record"
+    [[ $tick:$peer_tick == +([0-9]):+([0-9]) ]] || tick=0 peer=none peer_tick=0
+    [ -n "$copy" ] || ! has_files "$directory" || standing=unchecked
+  fi
+
+  if [ "$least" = unknown ]; then :
+  elif [ "$standing" != checked ]; then
+    if ((tick < least)); then standing=behind; else standing=checked; fi
+  elif [ -n "${order[peer_tick]:-}" ] && is_connected; then
+    set -- $(((tick > least ? tick : least) + 1)) "${order[peer_copy]}" "${order[peer_tick]}"
+    # Only a synced tick is reported. A busy disk may skip one, and DRBD reports a failed disk.
+    limit=1 attempt tick dd of="$directory/record" bs=4K seek=1 conv=notrunc,fdatasync status=none <<<"$*" >/dev/null &&
+      tick=$1 peer=$2 peer_tick=$3
+    observe
+  fi
+
+  echo "${order[copy]} $standing $tick $peer $peer_tick" >"$state/ticks"
+  [ "$peer" = "${order[peer_copy]}" ] || peer_tick=0
+  [ "$standing" != behind ] || problem "its copy has gone back in time"
 }
 
 # A failed fallocate keeps what it has taken, and would leave the disk full.
@@ -580,6 +611,7 @@ may_connect() {
   # A copy that connects to a machine without a disk becomes UpToDate, however old it is.
   [[ -n ${order[peer]} && $disk != @(Diskless|Failed) && ! -e $state/abandoned ]] || return
   [ "${order[mode]}" != create ] || return 0
+  [ "$standing" = checked ] || return
   # If the peer has restarted, DRBD completes the suspended writes without it, and the peer still becomes UpToDate.
   ! is_suspended || return
   # DRBD would overwrite an inconsistent primary with the peer's data, whatever their age.
@@ -806,6 +838,7 @@ go_alone() {
 may_mount() { [ "$disk" = UpToDate ] && [ "$peer_role" != Primary ] && { may_write_alone || is_mirrored; }; }
 
 converge_primary() {
+  [ "$standing $role" != "behind Secondary" ] || return 0
   if [ "$role" = Primary ] && { [ -e "$state/abandoned" ] || { [ "$disk" = Diskless ] && ! is_mounted; }; }; then start_task release; fi
   ! may_write_alone || go_alone || return
   if [ "${order[mode]} $connection $disk $peer_disk" = "create Connected Inconsistent Inconsistent" ]; then
@@ -842,6 +875,7 @@ converge() {
   fi
   [ -z "$copy" ] || [ "$unit" = "${order[unit]}" ] || echo "$copy $number ${order[unit]}" >"$state/up"
   install_units
+  compare_ticks
   drop_unwanted_connection || return
   ensure_disk
   observe
