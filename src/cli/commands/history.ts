@@ -3,6 +3,7 @@
 
 import { type Command, Option } from "commander";
 import type { HistoryAnswer, HistoryEntryView } from "../../api/contract/unit.ts";
+import { isProjectService } from "../../features/containers/decisions/project-units.ts";
 import { type Comparison, comparisonIn, revisionIn } from "../../features/rollouts/commands/revision.ts";
 import { formatMachine, nameColumn } from "../machines/names.ts";
 import { chooseColumns } from "../output/listing.ts";
@@ -10,7 +11,7 @@ import { withoutRepeatedRows } from "../output/project-rows.ts";
 import { formatTable } from "../output/table.ts";
 import { printJson, printLines, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
-import { expandProjects, isProjectService, selectUnits } from "../units/selection.ts";
+import { expandProjects, selectUnits } from "../units/selection.ts";
 
 export interface HistoryOptions {
   readonly fields: string;

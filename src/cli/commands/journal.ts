@@ -4,6 +4,7 @@
 import type { Command } from "commander";
 import type { MachineRef } from "../../api/contract/common.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { isProjectService } from "../../features/containers/decisions/project-units.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { createLineSplitter, type JournalEntry, parseEntry, textOf } from "../../util/journal-entry.ts";
 import { atLeast } from "../arguments/change-options.ts";
@@ -12,7 +13,7 @@ import { readJournal } from "../follow.ts";
 import { callMachine } from "../machines/names.ts";
 import { print, show, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { expandProjects, isProjectService, selectUnits } from "../units/selection.ts";
+import { expandProjects, selectUnits } from "../units/selection.ts";
 
 /** The formats of journalctl(1) in which the entries of several machines can be shown together. */
 const mergedOutputs = ["short", "short-iso", "short-precise", "short-unix", "cat", "json"] as const;

@@ -3,6 +3,7 @@
 import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { isLaunched } from "../../api/contract/unit-status.ts";
+import { isProjectService, restartsWithProject } from "../../features/containers/decisions/project-units.ts";
 import { expectRollouts } from "../../features/rollouts/commands/earlier-members.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
@@ -11,7 +12,7 @@ import { callOnTerminal } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import type { Definitions } from "../units/request.ts";
-import { expandProjects, isProjectService, selectUnits } from "../units/selection.ts";
+import { expandProjects, selectUnits } from "../units/selection.ts";
 import { expectGoal } from "../units/wait.ts";
 
 /** Of a project: its containers, and whatever else of it is stopped. */
@@ -24,8 +25,7 @@ async function selectRestarted(
     // The restart of the project's own unit includes its group, so a rollout needs further steps only for replicas.
     isRolling
       ? isProjectService(unit) && unit.desired === "launched" && unit.name.includes("@")
-      : !unit.isTemplate &&
-        (unit.desired === "loaded" || (unit.desired === "launched" && isProjectService(unit)));
+      : restartsWithProject(unit);
 
   return selectUnits(client, await expandProjects(client, given, isWanted));
 }

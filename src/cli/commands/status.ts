@@ -4,6 +4,7 @@
 import type { Command } from "commander";
 import type { StatusAnswer, UnitView } from "../../api/contract/unit.ts";
 import { formatFailoverDelay } from "../../core/unit/values.ts";
+import { isProjectService } from "../../features/containers/decisions/project-units.ts";
 import { formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { systemClock } from "../../util/clock.ts";
 import { limitConcurrency } from "../../util/concurrency.ts";
@@ -12,7 +13,7 @@ import { callMachine } from "../machines/names.ts";
 import { print, show, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 import { describeReason } from "../units/failures.ts";
-import { expandProjects, isProjectService, namesProjectOf, selectUnits } from "../units/selection.ts";
+import { expandProjects, namesProjectOf, selectUnits } from "../units/selection.ts";
 
 /** Prints the output of systemctl from each machine. Returns its first exit status that is not 0. */
 function printStatus(unit: UnitView, { outputs }: StatusAnswer): number {

@@ -3,7 +3,8 @@
 
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import type { CheckAnswer, CheckFailure } from "../../features/diagnosis/routes/contract.ts";
+import { describeCheck } from "../../features/diagnosis/commands/service-state.ts";
+import type { CheckAnswer } from "../../features/diagnosis/routes/contract.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { tell } from "../output/terminal.ts";
 
@@ -24,11 +25,6 @@ export async function runCheck(client: Client, name: string): Promise<CheckAnswe
     return undefined;
   }
 }
-
-export const describeCheck = (heading: string, { command, reason, output }: CheckFailure): string[] => [
-  `${heading}: ${command}: ${reason}`,
-  ...output.map((line) => `    | ${line}`),
-];
 
 /** Most starts are over sooner, and their first checks are expected to fail. */
 const PATIENCE_MS = 7_000;

@@ -4,7 +4,8 @@
 import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { matchGlob } from "../../core/unit/glob.ts";
-import { isProject, otherMembersOf } from "../../features/containers/commands/compose-project.ts";
+import { otherMembersOf } from "../../features/containers/commands/compose-project.ts";
+import { isProject, isProjectService } from "../../features/containers/decisions/project-units.ts";
 import { membershipOf, projectOf } from "../../features/containers/options/compose.ts";
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -67,10 +68,6 @@ export const shortUnitName = (name: string): string => name.replace(/\.service$/
 /** Whether the argument is the name of the unit's Compose project. `shop.service` is only the project's own unit. */
 export const namesProjectOf = (given: string, unit: UnitView): boolean =>
   !unit.isDestroyed && projectOf(unit) === given;
-
-/** Whether the unit runs a container of a Compose project, unlike the project's own unit, its networks and its volumes. */
-export const isProjectService = (unit: UnitView): boolean =>
-  !unit.isTemplate && membershipOf(unit)?.service !== undefined;
 
 /** Puts behind each name of a Compose project the names of its other units, as far as they are wanted. */
 export async function expandProjects(

@@ -193,6 +193,41 @@ function judgeLaunched(unit: UnitView, on: Observed): Verdict {
   }
 }
 
+/** A state, and since when it has lasted without a break. */
+interface Since {
+  readonly what: string;
+  readonly sinceMs: number;
+}
+
+/** How long a unit has been in its state. */
+export interface Progress {
+  /** The machine where it runs, even before the verdict is good; otherwise the good verdict. */
+  readonly good: Since | undefined;
+  /** The bad verdict. It stays while the unit is active for short moments, because a failing unit keeps restarting. */
+  readonly bad: Since | undefined;
+  /** Time until the verdict counts. */
+  readonly leftMs: number;
+}
+
+export function trackProgress(
+  before: Progress | undefined,
+  unit: UnitView | undefined,
+  verdict: Verdict,
+  nowMs: number,
+): Progress {
+  const since = (last: Since | undefined, what: string): Since =>
+    last?.what === what ? last : { what, sinceMs: nowMs };
+
+  const isGood = verdict.kind === "reached" || verdict.kind === "undone";
+  const what = runsOn(unit) ?? (isGood ? verdict.kind : undefined);
+  const good = what === undefined ? undefined : since(before?.good, what);
+  if (verdict.kind === "waiting") return { good, bad: before?.bad, leftMs: Number.POSITIVE_INFINITY };
+
+  const bad = isGood ? before?.bad : since(before?.bad, `${verdict.kind} on ${unit?.machine?.id}`);
+  const sinceMs = (isGood ? good : bad)?.sinceMs ?? nowMs;
+  return { good, bad, leftMs: sinceMs + verdict.afterMs - nowMs };
+}
+
 /** Whether a unit runs although it is not launched, because systemd has started it. */
 export const isStartedBySystemd = ({ desired, observed }: UnitView): boolean =>
   desired !== "launched" && observed.some((on) => on.active !== "unknown" && !isDown(on));

@@ -12,7 +12,7 @@ import { awaitedUnitOf } from "./earlier-sentences.ts";
 import { throwOnFailures } from "./failures.ts";
 import { expectInForce, type UnitRequest } from "./request.ts";
 import { createSlowStartNotes } from "./slow-starts.ts";
-import { type Goal, judge, runsOn, type Verdict, waiting } from "./verdict.ts";
+import { type Goal, judge, type Progress, trackProgress, type Verdict, waiting } from "./verdict.ts";
 
 export interface Wait extends UnitRequest {
   readonly goal: Goal;
@@ -150,41 +150,6 @@ export async function failuresAmong(
   const names = units.filter(isSuspect).map(({ name }) => name);
   const wait = { names, goal: "launched", timeoutMs, isPatient: false } as const;
   return waitForUnits(session, { ...wait, revised: names });
-}
-
-/** A state, and since when it has lasted without a break. */
-interface Since {
-  readonly what: string;
-  readonly sinceMs: number;
-}
-
-/** How long a unit has been in its state. */
-interface Progress {
-  /** The machine where it runs, even before the verdict is good; otherwise the good verdict. */
-  readonly good: Since | undefined;
-  /** The bad verdict. It stays while the unit is active for short moments, because a failing unit keeps restarting. */
-  readonly bad: Since | undefined;
-  /** Time until the verdict counts. */
-  readonly leftMs: number;
-}
-
-function trackProgress(
-  before: Progress | undefined,
-  unit: UnitView | undefined,
-  verdict: Verdict,
-  nowMs: number,
-): Progress {
-  const since = (last: Since | undefined, what: string): Since =>
-    last?.what === what ? last : { what, sinceMs: nowMs };
-
-  const isGood = verdict.kind === "reached" || verdict.kind === "undone";
-  const what = runsOn(unit) ?? (isGood ? verdict.kind : undefined);
-  const good = what === undefined ? undefined : since(before?.good, what);
-  if (verdict.kind === "waiting") return { good, bad: before?.bad, leftMs: Number.POSITIVE_INFINITY };
-
-  const bad = isGood ? before?.bad : since(before?.bad, `${verdict.kind} on ${unit?.machine?.id}`);
-  const sinceMs = (isGood ? good : bad)?.sinceMs ?? nowMs;
-  return { good, bad, leftMs: sinceMs + verdict.afterMs - nowMs };
 }
 
 async function readyMachines({ client }: Session): Promise<string[]> {

@@ -1,10 +1,13 @@
-// Measures on a machine how much CPU and memory its services use, for `flotillactl ps`.
+// Measures on a machine how much CPU and memory its services use, for `flotillactl ps`, and reads how one has failed.
 
 import type { BindOperation } from "../../core/machine/link.ts";
 import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import type { Crash } from "../../core/machine/systemd/unit-state.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
 import { shellScript } from "../../util/shell-script.ts";
+
+const FAILURE_LIMIT_MS = 3_000;
 
 /** What a service uses at present. A value that the machine cannot tell is undefined. */
 export interface Usage {
@@ -56,7 +59,25 @@ export function parseUsage(output: string, units: readonly string[]): Map<string
   return new Map(units.map((unit) => [unit, usageOf(unit)]));
 }
 
-const operations = (bind: BindOperation) => ({ measureUsage: bind(measureUsage) });
+/** How a unit has failed. Undefined if it has not, or has been started again since. */
+async function readFailure(connection: Connection, unit: string): Promise<Crash | undefined> {
+  const text = 'systemctl show --property=Result,ExecMainStatus -- "$1"';
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text,
+    args: [unit],
+    limitMs: FAILURE_LIMIT_MS,
+  });
+
+  const result = /^Result=(.+)/m.exec(stdout)?.[1] ?? "success";
+  const status = Number(/^ExecMainStatus=(\d+)/m.exec(stdout)?.[1] ?? 0);
+  return result === "success" ? undefined : { result, status };
+}
+
+const operations = (bind: BindOperation) => ({
+  measureUsage: bind(measureUsage),
+  readFailure: bind(readFailure, 1),
+});
 
 declare module "../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}

@@ -122,7 +122,7 @@ interface HealthEvents {
   unhealthy: UnitOnMachine & WithReason;
 }
 
-function describeResult(result: string, status: number): string {
+export function describeResult(result: string, status: number): string {
   if (result === "oom-kill") return "oom-kill: killed for lack of memory";
   if (status !== 0 && result === "exit-code") return `exit status ${status}`;
   return status !== 0 && ["signal", "core-dump"].includes(result) ? `killed by signal ${status}` : result;

@@ -264,6 +264,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     tryPort: async () => undefined,
     maintainFirewall: async () => undefined,
     readPlatform: async () => "linux/amd64",
+    readFailure: async () => undefined,
     readVolumeDevice: async () => null,
     findFrozenDirectories: async () => [],
     inspectPool: async () => undefined,

@@ -1,32 +1,13 @@
-// A Compose project is several units, but a user starts and stops it by one name. This file finds the units that such a
-// command is meant for.
+// Asks the cluster for the units that a command for a Compose project is meant for; see ../decisions/project-units.ts.
 
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { otherUserOf, readDeployedStorage } from "../decisions/compose/deployed-storage.ts";
-import { projectOf } from "../options/compose.ts";
+import { datasetUserOf, isProject, otherMembersAmong } from "../decisions/project-units.ts";
 
-/** Whether this is the unit that holds a Compose project together. */
-export const isProject = (unit: UnitView | undefined): boolean =>
-  unit !== undefined && unit.name === `${projectOf(unit)}.service`;
-
-/**
- * The other units of the Compose projects whose own unit is among `units`. That unit runs as long as a container needs it, so a
- * command for it is meant for all of them.
- */
-export async function otherMembersOf(client: Client, units: readonly UnitView[]): Promise<UnitView[]> {
-  const projects = units.filter(isProject).map(projectOf);
-  if (projects.length === 0) return [];
-
-  return (await client.units()).units.filter(
-    (unit) =>
-      !unit.isDestroyed &&
-      projects.includes(projectOf(unit)) &&
-      !units.some(({ name }) => name === unit.name),
-  );
-}
+export const otherMembersOf = async (client: Client, units: readonly UnitView[]): Promise<UnitView[]> =>
+  units.some(isProject) ? otherMembersAmong((await client.units()).units, units) : [];
 
 /**
  * Leaves out the unit of a project whose dataset another running project mounts, so that `stop` affects only its containers.
@@ -46,9 +27,8 @@ export async function withoutSharedDatasets(
       !units.some((unit) => unit.name === name),
   );
 
-  const deployed = readDeployedStorage(new Map(others.map(({ name, text = "" }) => [name, text])));
   return units.filter((unit) => {
-    const user = isProject(unit) && otherUserOf(deployed, projectOf(unit) ?? "");
+    const user = datasetUserOf(unit, others);
     if (!user) return true;
 
     const message = `the project ${user} uses the dataset of ${unit.name}`;

@@ -1,8 +1,6 @@
 // A directory that a Compose service mounts can be replicated, shared between machines, or disposable. The choice is
 // recorded in the container's unit, and this file writes and reads that line.
 
-import { unescape as decode } from "node:querystring";
-
 /** The values of `x-flotilla.paths`. */
 export const policies = ["replicated", "shared", "disposable"] as const;
 
@@ -31,6 +29,10 @@ export const formatLocation = (location: Location): string =>
       return value === undefined ? [] : `${key}=${value}`;
     })
     .join(" ");
+
+/** Unlike decodeURIComponent, this accepts a malformed escape. The web UI loads this file, so Node's modules cannot serve. */
+const decode = (value: string): string =>
+  new URLSearchParams(`value=${value.replace(/[+&]/g, encodeURIComponent)}`).get("value") ?? "";
 
 export function parseLocation(text: string): Location | undefined {
   const fields = new Map(

@@ -1,5 +1,6 @@
 import type { Observed, UnitView } from "../../../api/contract/unit.ts";
 import { servingStatusOn } from "../../../api/contract/unit-status.ts";
+import type { CheckFailure } from "../routes/contract.ts";
 
 export type ServiceState =
   | "running"
@@ -38,3 +39,8 @@ export function serviceStateOn(unit: UnitView, on: Observed | undefined): Servic
 
   return on.sub === "exited" ? "exited" : "running";
 }
+
+export const describeCheck = (heading: string, { command, reason, output }: CheckFailure): string[] => [
+  `${heading}: ${command}: ${reason}`,
+  ...output.map((line) => `    | ${line}`),
+];

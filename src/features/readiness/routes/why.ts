@@ -5,13 +5,16 @@
 import { z } from "zod";
 import { machineRef, type Of, revision, unitName } from "../../../api/contract/common.ts";
 import { clusterEvent } from "../../../api/contract/member.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { historyEntryView, reason, unitView } from "../../../api/contract/unit.ts";
+import { processStatus } from "../../../api/contract/unit-status.ts";
 import { refer, revisionOf } from "../../../api/routes/leading.ts";
 import { viewEvents } from "../../../api/routes/member.ts";
 import { viewHistory } from "../../../api/routes/placement.ts";
 import { route } from "../../../api/server/route.ts";
 import { nameReason, viewUnit } from "../../../api/views/unit.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
 import { refusals } from "../../../core/schedule/constraint.ts";
 import { refuseGlobal } from "../../../core/schedule/fleet-rules.ts";
 import type { Refusal } from "../../../core/schedule/refusal.ts";
@@ -20,6 +23,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { transferView, viewTransfers } from "../../datasets/routes/transfers.ts";
+import { describeResult } from "../../health/state.ts";
 
 export const whyAnswer = z.strictObject({
   revision,
@@ -28,6 +32,10 @@ export const whyAnswer = z.strictObject({
     .string()
     .optional()
     .describe("why the unit's machine cannot be used although it responds"),
+  lastFailure: z
+    .string()
+    .optional()
+    .describe("the result or exit status of a unit that has failed or keeps crashing"),
   transfers: z
     .array(transferView)
     .optional()
@@ -56,6 +64,7 @@ export const whyRoutes = [
       const unit = viewUnit(leading.leader, name);
       if (!unit) throw new FlotillaError("unit-not-found", `no such unit: ${name}`);
 
+      const lastFailure = await lastFailureOf(leading.leader, unit);
       const transfers = await viewTransfers(leading.leader, name);
       const machines = [...view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
       const others = unit.isTemplate ? [] : machines.filter(({ id }) => !isOn(view, name, id));
@@ -66,6 +75,7 @@ export const whyRoutes = [
         ...revisionOf(leading),
         unit,
         ...(machineProblem ? { machineProblem } : {}),
+        ...(lastFailure && { lastFailure }),
         ...(transfers.length > 0 && { transfers }),
         group: [...view.catalog.group(name)],
         stays: viewHistory(view.state, name).slice(-PLACEMENTS),
@@ -80,6 +90,21 @@ export const whyRoutes = [
     },
   }),
 ];
+
+/** systemd forgets a failure when it restarts the unit. Then, or if the machine does not answer, only the events have it. */
+async function lastFailureOf({ controllers, view }: Leader, unit: UnitView): Promise<string | undefined> {
+  const on = unit.observed.find((one) => one.isCrashing || processStatus(one).state === "failed");
+  if (!on) return undefined;
+
+  const asked = controllers.get(on.machine.id)?.link?.readFailure(unit.name);
+  const read = await asked?.catch(() => undefined);
+  if (read) return describeResult(read.result, read.status);
+
+  const event = view.state.events.findLast((one) => one.kind === "crashed" && one.unit === unit.name);
+  return on.isCrashing && event?.kind === "crashed" && "result" in event
+    ? describeResult(event.result, event.status)
+    : undefined;
+}
 
 const isOn = ({ state, catalog }: View, name: string, machine: string): boolean =>
   !catalog.globals.has(name) && state.placements.get(name)?.machine === machine;

@@ -17,7 +17,8 @@ import { isRestartedByRelease, isStartedBySystemd } from "../../../cli/units/ver
 import { expectGoal } from "../../../cli/units/wait.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { isProject, otherMembersOf } from "../../containers/commands/compose-project.ts";
+import { otherMembersOf } from "../../containers/commands/compose-project.ts";
+import { isProject } from "../../containers/decisions/project-units.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/hooks.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 import { canRoll } from "./earlier-members.ts";

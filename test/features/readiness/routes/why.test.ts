@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { explain } from "../../../../src/features/readiness/commands/why.ts";
+import { explain } from "../../../../src/features/readiness/commands/explanation.ts";
 import { whyAnswer } from "../../../../src/features/readiness/routes/why.ts";
 import { type ServedCluster, served } from "../../../api/served.ts";
 

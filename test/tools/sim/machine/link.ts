@@ -151,6 +151,7 @@ export async function connectSimulated(
       tryPort: async () => undefined,
       maintainFirewall: async () => undefined,
       readPlatform: async () => "linux/amd64",
+      readFailure: async () => undefined,
       readVolumeDevice: async () => null,
       readMemory: async () => ({
         totalBytes: 2 ** 34,
