@@ -313,8 +313,8 @@ async function followLeader(
   }
 }
 
-/** Longest time between two heartbeats, in milliseconds. */
-const HEARTBEAT_MS = 10_000;
+/** Longest time between two heartbeats, in milliseconds. By them the web UI notices a dead member. */
+const HEARTBEAT_MS = 2_000;
 
 /** How long a new viewer waits for a leader, in milliseconds: longer than an election. */
 const LEADER_WAIT_MS = 3_000;

@@ -2,17 +2,24 @@
 // dialog.ts asks before it sends the request. A button appears only if the user's token has the role for it.
 
 import type { VNode } from "preact";
+import type { AnswerOf } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import { callMachine } from "../api/contract/problem.ts";
 import type { MoveAnswer, UnitView } from "../api/contract/unit.ts";
 import { isRunning } from "../api/contract/unit-status.ts";
 import { plural } from "../api/contract/words.ts";
 import { includes, type Role } from "../core/cluster/credentials.ts";
+import {
+  datasetUserOf,
+  isProject,
+  restartsWithProject,
+} from "../features/containers/decisions/project-units.ts";
 import type { Address } from "./address.ts";
 import { ask, fetched, type Question } from "./dialog.ts";
+import { untilDrained, untilReached } from "./outcome.ts";
 import { sortMachines } from "./overview.ts";
 import { type Children, h } from "./pieces.ts";
-import { change, type Live } from "./requests.ts";
+import { change, get, type Live } from "./requests.ts";
 
 export interface ViewContext {
   readonly live: Live;
@@ -25,7 +32,7 @@ export interface ViewContext {
 export const may = ({ live }: ViewContext, role: Role): boolean => includes(live.role, role);
 
 const buttons = (context: ViewContext, questions: readonly (Question | false)[]): VNode | null =>
-  may(context, "operate")
+  may(context, "operate") && context.live.isCurrent
     ? h(
         "div",
         { class: "actions", key: "actions" },
@@ -42,40 +49,69 @@ const buttons = (context: ViewContext, questions: readonly (Question | false)[])
       )
     : null;
 
-export function unitActions(context: ViewContext, unit: UnitView): VNode | null {
+const namesOf = (units: readonly UnitView[]): string[] => units.map(({ name }) => name);
+
+/** A project's own unit keeps running while another project mounts its dataset. */
+async function withoutSharedDataset(units: readonly UnitView[]): Promise<readonly UnitView[]> {
+  if (!units.some(isProject)) return units;
+
+  const all = await get<AnswerOf<"GET /v1/units">>("/v1/units?text=1");
+  const others = all.units.filter(
+    ({ name, desired }) => desired === "launched" && !namesOf(units).includes(name),
+  );
+  return units.filter((unit) => !datasetUserOf(unit, others));
+}
+
+/** `members` are the other units of a project. */
+export function unitActions(
+  context: ViewContext,
+  unit: UnitView,
+  members: readonly UnitView[],
+): VNode | null {
   const { name, machine, desired, isTemplate, isGlobal, isDestroyed } = unit;
   if (isTemplate || isDestroyed) return null;
 
   const where = machine ? `on ${callMachine(machine)}` : isGlobal ? "on every eligible machine" : "";
+  const subject = isProject(unit) ? "The project's containers" : "The unit";
+  const whole = [unit, ...members];
+  const stoppable = whole.filter(
+    (one) =>
+      one.desired === "launched" || (one.desired === "loaded" && !one.partOf && one.observed.some(isRunning)),
+  );
 
-  const desire = async (to: UnitView["desired"], words: string): Promise<string> => {
-    await change("/v1/desired", { names: [name], desired: to, stop: to === "loaded" });
-    return words;
+  const launch = async (path: string, units: readonly UnitView[], body = {}): Promise<string> => {
+    await change(path, { names: namesOf(units), ...body });
+    await untilReached(context.live, namesOf(units), "launched");
+    return `${name} has started.`;
   };
 
   return buttons(context, [
-    desired !== "launched" && {
+    whole.some((one) => one.desired !== "launched") && {
       title: `Start ${name}?`,
       what: () =>
-        `The unit and its dependencies will start ${where || "on a machine chosen by the scheduler"}.`,
+        `${subject} will start ${where || "on a machine chosen by the scheduler"}, with all dependencies.`,
       button: "Start",
-      run: () => desire("launched", `Starting ${name}.`),
+      run: () => launch("/v1/desired", whole, { desired: "launched" }),
     },
     desired === "launched" && {
       title: `Restart ${name}?`,
-      what: () => `The unit will restart ${where}, along with any units that systemd stops with it.`,
+      what: () => `${subject} will restart ${where}, along with any units that systemd then stops.`,
       button: "Restart",
-      run: async () => {
-        await change("/v1/restart", { names: [name] });
-        return `Restarting ${name}.`;
-      },
+      run: () => launch("/v1/restart", [unit, ...members.filter(restartsWithProject)]),
     },
     machine !== null && desired === "launched" && moveQuestion(context, unit, machine),
-    (desired === "launched" || (desired === "loaded" && !unit.partOf && unit.observed.some(isRunning))) && {
+    stoppable.length > 0 && {
       title: `Stop ${name}?`,
-      what: () => `The unit will stop ${where} and remain loaded. Only another unit can then start it.`,
+      what: () => `${subject} will stop ${where} and remain loaded.`,
       button: "Stop",
-      run: () => desire("loaded", `Stopping ${name}.`),
+      run: async () => {
+        const names = namesOf(await withoutSharedDataset(stoppable));
+        if (names.length === 0) throw new Error("Another project uses its dataset");
+
+        await change("/v1/desired", { names, desired: "loaded", stop: true });
+        await untilReached(context.live, names, "stopped");
+        return `${name} has stopped.`;
+      },
     },
   ]);
 }
@@ -117,7 +153,14 @@ function moveQuestion(
         name,
         ...(to === "" ? {} : { machine: to }),
       });
-      return `Moving ${units.join(", ") || name} to ${callMachine(machine)}.`;
+
+      const launched = units.filter((one) => context.live.cluster.units.get(one)?.desired === "launched");
+      const moved = await untilReached(context.live, [...new Set([name, ...launched])], "launched");
+      if (moved.some((unit) => unit.machine?.id !== machine.id)) {
+        throw new Error(`${name} does not run on ${callMachine(machine)}; its events say why`);
+      }
+
+      return `${name} has moved to ${callMachine(machine)}.`;
     },
   };
 }
@@ -141,6 +184,7 @@ export function machineActions(context: ViewContext, machine: MachineView): VNod
 
   const set = (isDrained: boolean, words: string) => async (): Promise<string> => {
     await change(`/v1/machines/${encodeURIComponent(machine.id)}/drain`, { isDrained });
+    if (isDrained) await untilDrained(machine.id);
     return words;
   };
 
@@ -151,7 +195,7 @@ export function machineActions(context: ViewContext, machine: MachineView): VNod
           what: () =>
             `${plural(machine.units, "unit")} will move to other machines, one group at a time, with brief downtime for each. No units will be scheduled on this machine until it is undrained.`,
           button: "Drain",
-          run: set(true, `${called} is being drained.`),
+          run: set(true, `${called} is drained.`),
         }
       : {
           title: `Undrain ${called}?`,

@@ -4,7 +4,7 @@
 import type { VNode } from "preact";
 import type { ViewContext } from "./actions.ts";
 import { type Children, h } from "./pieces.ts";
-import { Refused, send } from "./requests.ts";
+import { describeFailure, get } from "./requests.ts";
 
 /** The confirmation dialog for a change. */
 export interface Question {
@@ -12,7 +12,7 @@ export interface Question {
   /** Called on each redraw, because it may show data that is still being fetched. */
   readonly what: () => Children;
   readonly button: string;
-  /** Requests the change, and returns a message for the user. */
+  /** Requests the change, waits for its outcome, and returns a message for the user. */
   readonly run: () => Promise<string>;
 }
 
@@ -55,10 +55,9 @@ async function run(question: Question): Promise<void> {
   set({ question, isRunning: true, problem: "" });
   try {
     tellDone(await question.run());
-    set(undefined);
+    set(asked?.question === question ? undefined : asked);
   } catch (error) {
-    const hint = error instanceof Refused && error.hint ? ` ${error.hint}` : "";
-    set({ question, isRunning: false, problem: `${(error as Error).message}.${hint}` });
+    set({ question, isRunning: false, problem: describeFailure(error) });
   }
 }
 
@@ -84,7 +83,11 @@ export function dialog(): VNode | null {
       h(
         "div",
         { class: "buttons" },
-        h("button", { type: "button", onclick: () => set(undefined) }, "Cancel"),
+        h(
+          "button",
+          { type: "button", onclick: () => set(undefined) },
+          isRunning || problem ? "Close" : "Cancel",
+        ),
         h(
           "button",
           { type: "submit", class: "main", disabled: isRunning },
@@ -102,38 +105,56 @@ export type Fetched<T> = { readonly again: () => void } & (
   | { readonly kind: "failed"; readonly problem: string }
 );
 
-/** Few answers are cached, because a page shows few at once. */
-const ANSWERS_MAX = 8;
-const answers = new Map<string, { readonly stamp: string; readonly answer: Fetched<never> }>();
+interface Entry {
+  stamp: string | undefined;
+  answer: Fetched<unknown>;
+  isPending: boolean;
+  usedMs: number;
+}
+
+const entries = new Map<string, Entry>();
+
+/** An answer that has not been drawn for this long may be out of date. */
+const UNUSED_MS = 3_000;
+const POLL_MS = 10_000;
 
 /** Fetches a path once for each stamp. The previous answer is returned until the new one arrives. */
-export function fetched<T>(context: ViewContext, path: string, stamp: string): Fetched<T> {
-  const known = answers.get(path);
-  if (known?.stamp === stamp) return known.answer;
+export function fetched<T>({ redraw }: ViewContext, path: string, stamp: string): Fetched<T> {
+  const usedMs = performance.now();
+  for (const [key, other] of entries) if (usedMs - other.usedMs > UNUSED_MS) entries.delete(key);
 
-  const again = () => {
-    answers.delete(path);
-    context.redraw();
+  const again = (): void => {
+    entries.delete(path);
+    redraw();
   };
 
-  const keep = (answer: Fetched<unknown>): void => {
-    answers.set(path, { stamp, answer: answer as Fetched<never> });
-    for (const oldest of answers.keys()) if (answers.size > ANSWERS_MAX) answers.delete(oldest);
+  const entry: Entry = entries.get(path) ?? {
+    stamp: undefined,
+    answer: { kind: "waiting", again },
+    isPending: false,
+    usedMs,
   };
+  entries.set(path, Object.assign(entry, { usedMs }));
 
-  keep(known?.answer.kind === "here" ? known.answer : { kind: "waiting", again });
-  send(path)
-    .then((response) =>
-      response.headers.get("Content-Type")?.startsWith("application/json")
-        ? response.json()
-        : response.text(),
-    )
-    .then((value) => keep({ kind: "here", value, again }))
-    .catch((error: Error) => keep({ kind: "failed", problem: error.message, again }))
-    .finally(context.redraw);
+  if (entry.stamp !== stamp && !entry.isPending) {
+    const keep = (answer: Fetched<unknown>): void => {
+      Object.assign(entry, { answer, isPending: false });
+      redraw();
+    };
 
-  return answers.get(path)?.answer ?? { kind: "waiting", again };
+    Object.assign(entry, { stamp, isPending: true });
+    get(path).then(
+      (value) => keep({ kind: "here", value, again }),
+      (error) => keep({ kind: "failed", problem: describeFailure(error), again }),
+    );
+  }
+
+  return entry.answer as Fetched<T>;
 }
+
+/** Like `fetched`, but also asks again at intervals. */
+export const polled = <T>(context: ViewContext, path: string, stamp = ""): Fetched<T> =>
+  fetched(context, path, `${stamp} ${Math.floor(performance.now() / POLL_MS)}`);
 
 export const waitingWords = (answer: Fetched<unknown>): VNode =>
   answer.kind === "failed"

@@ -1,7 +1,13 @@
 // Two views of the web UI: the table of all machines, and the page of one machine.
 
 import type { VNode } from "preact";
-import { conditionOfMachine, machineWord, selectUnits, usersUnits } from "../api/client/conditions.ts";
+import {
+  conditionOfMachine,
+  machineWord,
+  selectUnits,
+  unitsOn,
+  usersUnits,
+} from "../api/client/conditions.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import { callMachine } from "../api/contract/problem.ts";
 import { plural } from "../api/contract/words.ts";
@@ -11,10 +17,12 @@ import { machineActions } from "./actions.ts";
 import { sortMachines } from "./overview.ts";
 import { type Children, facts, h, latestEvents, machineLink, rowsOf, section, state } from "./pieces.ts";
 import { unitTable } from "./units.ts";
+import { usageOf } from "./usage.ts";
 
 const EVENTS = 20;
 
-export function machinesView({ live: { cluster } }: ViewContext): readonly VNode[] {
+export function machinesView(context: ViewContext): readonly VNode[] {
+  const { cluster } = context.live;
   const columns = ["Machine", "State", "Units"];
 
   const row = (machine: MachineView): VNode =>
@@ -24,6 +32,7 @@ export function machinesView({ live: { cluster } }: ViewContext): readonly VNode
       h("th", { scope: "row" }, machineLink(machine), h("span", { class: "soft" }, addressOf(machine))),
       h("td", {}, state(conditionOfMachine(machine), machineWord(machine))),
       h("td", { class: "number" }, machine.units),
+      h("td", { class: "wide" }, usageOf(context, { machine: machine.id })),
       h("td", { class: "wide" }, reservation(machine)),
       h("td", { class: "wide" }, roleOf(machine)),
     );
@@ -40,7 +49,9 @@ export function machinesView({ live: { cluster } }: ViewContext): readonly VNode
           "tr",
           {},
           columns.map((column) => h("th", { scope: "col" }, column)),
-          ["Reserved", "Member"].map((column) => h("th", { scope: "col", class: "wide" }, column)),
+          ["CPU and memory of services", "Reserved", "Member"].map((column) =>
+            h("th", { scope: "col", class: "wide" }, column),
+          ),
         ),
       ),
       h("tbody", {}, sortMachines(cluster.machines.values()).map(row)),
@@ -76,7 +87,7 @@ export function machineView(context: ViewContext): readonly VNode[] {
     ];
   }
 
-  const here = usersUnits(live.cluster.units.values()).filter((unit) => unit.machine?.id === machine.id);
+  const here = unitsOn(usersUnits(live.cluster.units.values()), machine.id);
   const units = selectUnits(here, { text: "", order: "state" });
   const { rows, more } = rowsOf(`machine ${machine.id}`, units, redraw);
   const events = live.events.filter((event) => event.machine === machine.id);
@@ -93,11 +104,13 @@ export function machineView(context: ViewContext): readonly VNode[] {
     machineActions(context, machine),
     facts({
       Address: machine.address,
+      "Public address": machine.publicAddress,
       ID: h("span", { class: "name" }, machine.id),
       Member: machine.member && `${machine.member}${machine.role === "leader" ? " (leader)" : ""}`,
       Capacity:
         capacity &&
         `${plural(capacity.cpus, "CPU")}, ${(capacity.memoryBytes / GIB).toFixed(1)} GiB of memory`,
+      "CPU and memory of services": usageOf(context, { machine: machine.id }),
       Reserved: reservation(machine),
       Metadata: Object.entries(metadata)
         .map(([key, value]) => `${key}=${value}`)
@@ -106,7 +119,14 @@ export function machineView(context: ViewContext): readonly VNode[] {
       Draining:
         drain && `${plural(drain.left, "unit")} left${drain.moving ? `, moving ${drain.moving}` : ""}`,
     }),
-    section(plural(units.length, "unit"), null, units.length > 0 ? unitTable(rows) : null, more),
+    section(
+      plural(units.length, "unit"),
+      null,
+      units.length > 0
+        ? unitTable(rows, { usage: (unit) => usageOf(context, { unit, machine: machine.id }) })
+        : null,
+      more,
+    ),
     events.length > 0 ? section("Events", null, latestEvents(events, EVENTS, nowMs)) : null,
   ].filter((one) => one !== null);
 }

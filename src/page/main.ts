@@ -6,11 +6,14 @@ import type { ViewContext } from "./actions.ts";
 import { type Address, formatAddress, type Place, parseAddress } from "./address.ts";
 import { dialog, lastChange } from "./dialog.ts";
 import { eventsView } from "./events.ts";
+import { closeLog, settleLog } from "./logs.ts";
 import { machinesView, machineView } from "./machines.ts";
 import { overview, verdictOf } from "./overview.ts";
 import { draw, h, mark } from "./pieces.ts";
 import { connect, keepToken, knownToken, type Live, takeTokenFromAddress } from "./requests.ts";
-import { unitsView, unitView } from "./units.ts";
+import { describeSilence } from "./silence.ts";
+import { unitView } from "./unit.ts";
+import { unitsView } from "./units.ts";
 import { volumesView } from "./volumes.ts";
 
 /** The page is redrawn at this interval even without changes, to update ages and remaining times. */
@@ -42,7 +45,11 @@ let address: Address = parseAddress(location.hash);
 let isDue = false;
 let live: Live = connect(redraw);
 
+const currentContext = (): ViewContext => ({ live, address, nowMs: live.nowMs(), redraw });
+
 function redraw(): void {
+  // A hidden tab gets no frames, but its title is visible.
+  if (document.hidden) document.title = titleOf(currentContext());
   if (isDue) return;
 
   isDue = true;
@@ -53,7 +60,7 @@ function redraw(): void {
 }
 
 function drawPage(): void {
-  const context: ViewContext = { live, address, nowMs: live.nowMs(), redraw };
+  const context = currentContext();
   document.title = titleOf(context);
 
   draw(
@@ -64,26 +71,41 @@ function drawPage(): void {
     h(
       "p",
       { key: "said", class: "unseen", role: "status" },
-      live.state === "live" ? verdictOf(context).words : "",
+      live.state === "live" || live.state === "lost" ? verdictOf(context).words : "",
     ),
     h("p", { key: "done", class: "done", role: "status" }, lastChange()),
     dialog(),
   );
+
+  settleLog();
 
   const question = document.querySelector("dialog");
   if (question && !question.open) question.showModal();
 }
 
 function titleOf(context: ViewContext): string {
+  const silence = describeSilence(context);
+  if (silence) return `⚠ ${silence} · Flotilla`;
+
   const { place, name } = address;
   const page = name || menu.find(([one]) => one === place)?.[1] || "";
   const isWell = live.state === "live" && verdictOf(context).condition === "well";
   return `${isWell || live.state !== "live" ? "" : "⚠ "}${page} · Flotilla`;
 }
 
-function header({ live: { state, problem } }: ViewContext): VNode {
-  const words = { first: "connecting", live: "live", lost: "connection lost", refused: "signed out" }[state];
-  const condition = { first: "changing", live: "well", lost: "trouble", refused: "resting" } as const;
+function header({ live: { state, problem, isCurrent } }: ViewContext): VNode {
+  const words = {
+    first: "connecting",
+    live: isCurrent ? "live" : "no leader",
+    lost: "connection lost",
+    refused: "signed out",
+  }[state];
+  const condition = {
+    first: "changing",
+    live: isCurrent ? "well" : "trouble",
+    lost: "trouble",
+    refused: "resting",
+  } as const;
 
   const link = ([place, label, within]: (typeof menu)[number]): VNode => {
     const isHere = address.place === place || address.place === within;
@@ -117,8 +139,20 @@ function content(context: ViewContext): readonly (VNode | null)[] {
       return [h("p", { class: "soft" }, context.live.problem || "Connecting to the cluster…")];
     case "live":
     case "lost":
-      return views[address.place](context);
+      return [address.place === "overview" ? null : banner(context), ...views[address.place](context)];
   }
+}
+
+function banner(context: ViewContext): VNode | null {
+  const silence = describeSilence(context);
+  return silence
+    ? h(
+        "section",
+        { class: "outage", key: "silence" },
+        h("a", { href: formatAddress("overview") }, silence),
+        ". States are unknown.",
+      )
+    : null;
 }
 
 function signIn(problem: string): VNode {
@@ -179,5 +213,6 @@ addEventListener(
   { passive: true },
 );
 
+document.addEventListener("visibilitychange", () => (document.hidden ? closeLog() : redraw()));
 setInterval(() => document.hidden || redraw(), CLOCK_MS);
 redraw();

@@ -15,6 +15,7 @@ import {
   membersWords,
   type Notice,
   noticesIn,
+  unitsOn,
   usersUnits,
 } from "../api/client/conditions.ts";
 import { type AffectedUnit, type Outage, outagesIn } from "../api/client/outages.ts";
@@ -39,6 +40,7 @@ import {
 } from "./pieces.ts";
 import { projectsSection } from "./projects.ts";
 import type { Live } from "./requests.ts";
+import { describeSilence, silenceSection } from "./silence.ts";
 
 const UNITS_PER_CARD = 12;
 
@@ -205,6 +207,9 @@ function outagesOf({ live: { cluster, events }, nowMs }: ViewContext): readonly 
 
 /** The headline of the overview. Screen readers announce it whenever it changes. */
 export function verdictOf(context: ViewContext): { readonly condition: Condition; readonly words: string } {
+  const silence = describeSilence(context);
+  if (silence) return { condition: "trouble", words: silence };
+
   const { cluster } = context.live;
   if (movesIn(cluster.units)[0]?.isOutage) return { condition: "trouble", words: "Outage during a move" };
   if (outagesOf(context).some(isOngoing)) return { condition: "trouble", words: "Outage in progress" };
@@ -221,9 +226,9 @@ export function verdictOf(context: ViewContext): { readonly condition: Condition
 export function overview(context: ViewContext): readonly (VNode | null)[] {
   const { live, nowMs } = context;
   const { cluster, events } = live;
-  const notices = noticesOf(context);
-  const outages = outagesOf(context);
-  const moves = movesIn(cluster.units);
+  const notices = live.isCurrent ? noticesOf(context) : [];
+  const outages = live.isCurrent ? outagesOf(context) : [];
+  const moves = live.isCurrent ? movesIn(cluster.units) : [];
   const { condition, words } = verdictOf(context);
 
   return [
@@ -231,8 +236,9 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
       "div",
       { class: `verdict ${condition}`, key: "verdict" },
       mark(condition),
-      h("div", {}, h("h1", { tabindex: -1 }, words), h("p", {}, summary(context))),
+      h("div", {}, h("h1", { tabindex: -1 }, words), live.isCurrent && h("p", {}, summary(context))),
     ),
+    live.isCurrent ? null : silenceSection(context),
     ...(notices.length === 0
       ? []
       : [
@@ -321,12 +327,7 @@ function noticeLine({ nowMs }: ViewContext, { units, machine, affected, what, wh
 
 /** Every machine with its units, as a bar of their conditions. */
 function machinesSection({ live: { cluster } }: ViewContext): VNode {
-  const byMachine = new Map<string, UnitView[]>();
-  for (const unit of usersUnits(cluster.units.values())) {
-    const machine = unit.machine ?? unit.movingTo;
-    if (machine) byMachine.set(machine.id, [...(byMachine.get(machine.id) ?? []), unit]);
-  }
-
+  const units = usersUnits(cluster.units.values());
   const machines = sortMachines(cluster.machines.values());
   return section(
     "Machines",
@@ -334,7 +335,7 @@ function machinesSection({ live: { cluster } }: ViewContext): VNode {
     h(
       "ul",
       { class: "fleet" },
-      machines.map((machine) => tile(machine, byMachine.get(machine.id) ?? [])),
+      machines.map((machine) => tile(machine, unitsOn(units, machine.id))),
     ),
   );
 }

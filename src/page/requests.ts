@@ -2,7 +2,12 @@
 // and events. `connect` returns the `Live` object from which every page is drawn.
 
 import { createEventReader, type StreamMessage } from "../api/client/event-reader.ts";
-import { emptyCluster, takeMessage, type WatchedCluster } from "../api/client/watched-cluster.ts";
+import {
+  emptyCluster,
+  takeMessage,
+  type WatchedCluster,
+  withoutObservations,
+} from "../api/client/watched-cluster.ts";
 import type { ErrorAnswer } from "../api/contract/common.ts";
 import type { EventView } from "../api/contract/member.ts";
 import type { Role } from "../core/cluster/credentials.ts";
@@ -24,7 +29,7 @@ export const knownToken = (): string | undefined => sessionStorage.getItem(TOKEN
 export const keepToken = (token: string): void => sessionStorage.setItem(TOKEN_KEY, token);
 
 /** An error response from the member. */
-export class Refused extends Error {
+class Refused extends Error {
   readonly status: number;
   readonly hint: string | undefined;
 
@@ -36,7 +41,7 @@ export class Refused extends Error {
 }
 
 /** Sends the token in a header, which a page of another origin cannot do. */
-export async function send(path: string, options: RequestInit = {}): Promise<Response> {
+async function send(path: string, options: RequestInit = {}): Promise<Response> {
   const token = knownToken();
   const response = await fetch(path, {
     ...options,
@@ -50,6 +55,16 @@ export async function send(path: string, options: RequestInit = {}): Promise<Res
   throw new Refused(response.status, answer.error?.message ?? response.statusText, answer.error?.hint);
 }
 
+export const describeFailure = (error: unknown): string =>
+  `${(error as Error).message}.${error instanceof Refused && error.hint ? ` Hint: ${error.hint}` : ""}`;
+
+export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+const ANSWER_MS = 20_000;
+
+export const get = async <Answer>(path: string): Promise<Answer> =>
+  (await send(path, { signal: AbortSignal.timeout(ANSWER_MS) })).json();
+
 /** Asks for a change. It is applied once, even if the browser sends it again. */
 export async function change<Answer>(path: string, body: unknown): Promise<Answer> {
   const headers = { "Content-Type": "application/json", "Idempotency-Key": crypto.randomUUID() };
@@ -57,16 +72,17 @@ export async function change<Answer>(path: string, body: unknown): Promise<Answe
 }
 
 /** Passes the response to `take` as it arrives. Resolves at its end, and rejects after `silenceMs` without data. */
-async function readStream(
+export async function readStream(
   path: string,
-  { signal, silenceMs }: { readonly signal: AbortSignal; readonly silenceMs: number },
+  { signal, silenceMs }: { readonly signal: AbortSignal; readonly silenceMs?: number },
   take: (text: string, response: Response) => void,
 ): Promise<void> {
   const over = new AbortController();
   const stop = () => over.abort();
   signal.addEventListener("abort", stop);
 
-  let silence = setTimeout(stop, silenceMs);
+  const arm = () => silenceMs && setTimeout(stop, silenceMs);
+  let silence = arm();
   try {
     const response = await send(path, { signal: over.signal });
     const decoder = new TextDecoder();
@@ -74,7 +90,7 @@ async function readStream(
 
     for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) {
       clearTimeout(silence);
-      silence = setTimeout(stop, silenceMs);
+      silence = arm();
       take(decoder.decode(part.value, { stream: true }), response);
     }
   } finally {
@@ -83,8 +99,8 @@ async function readStream(
   }
 }
 
-/** Members send a heartbeat every ten seconds, so a connection that is silent for this long is dead. */
-const SILENCE_MS = 15_000;
+/** The stream of changes has a heartbeat every two seconds, and that of events every ten. */
+const SILENCE_MS = { changes: 7_000, events: 15_000 };
 const RETRY_MS = 1_000;
 
 /** How many events the page keeps: as many as the cluster. */
@@ -92,7 +108,13 @@ const EVENTS_MAX = 1_000;
 
 /** What the page knows, kept up to date by two streams of one member. */
 export interface Live {
+  /** Its states are unknown unless `isCurrent`. */
   readonly cluster: WatchedCluster;
+  /** Whether a member answers, and reaches a leader. */
+  readonly isCurrent: boolean;
+  /** When a member last answered, and when one last had a leader; 0: never. */
+  readonly heardMs: number;
+  readonly ledMs: number;
   /** Oldest first. */
   readonly events: readonly EventView[];
   /** When the lease of each unreachable machine has certainly ended, in milliseconds since the epoch on the member's clock. */
@@ -117,6 +139,7 @@ export function connect(onChange: () => void): Live {
 
   const live = {
     ...{ cluster, deadlines, events: [] as EventView[], state: "first" as Live["state"], problem: "" },
+    ...{ isCurrent: false, heardMs: 0, ledMs: 0 },
     role: "read" as Role,
     version: 0,
     nowMs: () => Date.now() + aheadMs,
@@ -125,6 +148,8 @@ export function connect(onChange: () => void): Live {
 
   const update = (change: Partial<typeof live> = {}): void => {
     Object.assign(live, change);
+    live.isCurrent = live.state === "live" && cluster.leader !== null;
+    live.cluster = live.isCurrent ? cluster : withoutObservations(cluster);
     live.version++;
     onChange();
   };
@@ -146,18 +171,23 @@ export function connect(onChange: () => void): Live {
   };
 
   const follow = async (
+    stream: keyof typeof SILENCE_MS,
     path: () => string,
     take: (message: StreamMessage) => void,
     onOpen: (response: Response) => void,
   ): Promise<void> => {
     while (!over.signal.aborted) {
       const reader = createEventReader();
-      let problem = "The connection was closed.";
+      let problem = "";
       try {
-        await readStream(path(), { signal: over.signal, silenceMs: SILENCE_MS }, (text, response) => {
+        await readStream(path(), { signal: over.signal, silenceMs: SILENCE_MS[stream] }, (text, response) => {
           const messages = reader.read(text);
           for (const message of messages) take(message);
           if (messages.length > 0) onOpen(response);
+          if (stream === "events") return;
+
+          live.heardMs = live.nowMs();
+          if (live.isCurrent) live.ledMs = live.heardMs;
         });
       } catch (error) {
         if (error instanceof Refused) problem = error.message;
@@ -167,8 +197,8 @@ export function connect(onChange: () => void): Live {
       }
 
       if (over.signal.aborted) return;
-      update({ state: live.state === "first" ? "first" : "lost", problem });
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      if (stream === "changes") update({ state: live.state === "first" ? "first" : "lost", problem });
+      await pause(RETRY_MS);
     }
   };
 
@@ -176,6 +206,7 @@ export function connect(onChange: () => void): Live {
     text === "operate" || text === "admin" || text === "read";
 
   void follow(
+    "changes",
     () => "/v1/watch",
     takeChange,
     ({ headers }) => {
@@ -186,6 +217,7 @@ export function connect(onChange: () => void): Live {
 
   const lastId = () => live.events.findLast(({ id }) => id !== undefined)?.id ?? "0.0";
   void follow(
+    "events",
     () => `/v1/events/stream?after=${lastId()}`,
     takeEvent,
     () => update(),

@@ -190,6 +190,65 @@ test("who may only read sees no way to change anything, and who may more is aske
   assert.is(cluster.replica.state.units.get("redis.service")?.desired, "loaded");
 });
 
+const confirm = async (button: string) => {
+  await browser.until(`!document.querySelector("dialog")`, 60_000);
+  await press(button);
+  await browser.until(`document.querySelector("dialog[open]") !== null`);
+  await press(button);
+};
+
+test("a project's buttons reach its containers, and report a failure", async () => {
+  const part = `${service}[Unit]\nX-ComposeProject=blog\n`;
+  await cluster.start({
+    "blog.service": part,
+    "blog-web.service": `${part}X-ComposeService=web\nRequires=blog.service\n`,
+  });
+  await browser.run(`location.hash = "#/unit/blog.service"`);
+  await browser.until(shows("1 running"));
+
+  await confirm("Stop");
+  await browser.until(shows("1 stopped"), 60_000);
+
+  const { link, become } = cluster.machines[cluster.home("blog.service")];
+  link.readFailure = async () => ({ result: "exit-code", status: 3 });
+  for (const verb of ["start", "restart"]) {
+    link[verb] = async (unit) => {
+      become(unit, unit === "blog-web.service" ? "failed" : "active");
+      return "done";
+    };
+  }
+
+  await confirm("Start");
+  assert.match(
+    await browser.until(`document.querySelector("dialog .problem")?.innerText`, 60_000),
+    "blog-web.service failed",
+  );
+  await press("Close");
+});
+
+test("a failed unit's page has the cause, and a log that follows from its end", async () => {
+  const entry = (time: number, MESSAGE: string) =>
+    Buffer.from(
+      `${JSON.stringify({ __REALTIME_TIMESTAMP: `${time}`, _SYSTEMD_UNIT: "blog-web.service", MESSAGE })}\n`,
+    );
+
+  cluster.machineRequests.logEntries = async function* (_, { follow, sinceUs }) {
+    if (follow && sinceUs <= 101) yield entry(101, "\x1b[31m<b>no database</b>\x1b[0m");
+    for (let time = 100; sinceUs === 0 && time > 0; time--) yield entry(time, `line ${time}`);
+  };
+
+  await browser.run(`location.hash = "#/unit/blog-web.service"`);
+  await browser.until(`${h1} === "blog-web.service" && ${shows("Last failure: exit status 3")}`);
+
+  const log = `document.querySelector(".log")`;
+  await browser.until(`/line 100\\n.* [|] <b>no database<.b>$/.test(${log}.textContent)`);
+  assert.ok(await browser.run(`${log}.scrollTop + ${log}.clientHeight > ${log}.scrollHeight - 2`));
+
+  await browser.run(`document.querySelector("input").focus()`);
+  await browser.send("Input.insertText", { text: "LINE 42" });
+  await browser.until(`/^.* line 42$/.test(${log}.textContent)`);
+});
+
 test("it fits a telephone, and everybody can read it", async () => {
   for (const isDark of [false, true]) {
     await browser.look({ width: 360, height: 700, isDark, isStill: true });
@@ -200,6 +259,7 @@ test("it fits a telephone, and everybody can read it", async () => {
       "volumes",
       "events",
       "unit/redis.service",
+      "unit/blog.service",
       "machine/w1",
     ]) {
       await browser.run(`location.hash = "#/${place}"`);
@@ -234,6 +294,23 @@ test("without the key of its address nobody gets anything", async () => {
 
   const headers = { "If-None-Match": page.headers.get("etag") ?? "" };
   assert.is((await fetch(`${origin}/`, { headers })).status, 304);
+});
+
+test("a global unit is on every tile, and nothing is green once the cluster is silent", async () => {
+  await cluster.start({ "agent.service": `${service}[X-Fleet]\nGlobal=true\n` });
+  await browser.until(
+    `[...document.querySelectorAll(".tile")].every((tile) => tile.innerText.includes("agent"))`,
+  );
+
+  cluster.disconnect();
+  await browser.until(`${h1}.startsWith("No answer from the cluster since")`);
+  assert.match(await browser.run("document.title"), "⚠ No answer");
+
+  for (const place of ["overview", "units", "machines", "volumes", "unit/shop.service", "machine/w1"]) {
+    await browser.run(`location.hash = "#/${place}"`);
+    await browser.run("new Promise(requestAnimationFrame)");
+    assert.is(await browser.run(`document.querySelectorAll(".mark.well, .actions").length`), 0, place);
+  }
 });
 
 /** Runs in the page: texts whose contrast with what is behind them is below 4.5, WCAG's AA. */

@@ -44,7 +44,7 @@ test("a unit is called what a person would call it", () => {
 
   assert.is(told({}), "well: running");
   assert.is(told({ observed: seen("failed", "failed") }), "trouble: failed");
-  assert.is(told({ observed: seen("activating", "auto-restart") }), "changing: activating");
+  assert.is(told({ observed: seen("activating", "auto-restart") }), "changing: crashing");
   assert.is(told({ observed: seen("unknown", "unknown") }), "unknown: unknown");
   assert.is(told({ desired: "loaded", observed: seen("inactive", "dead") }), "resting: dead");
   assert.is(told({ desired: "launched", machine: null, observed: [] }), "trouble: waiting");

@@ -10,6 +10,8 @@ import { machine } from "../core/cluster/state.ts";
 export interface ShownCluster extends ServedCluster {
   /** The page's address for somebody with this role. */
   addressFor(role: Role): Promise<string>;
+  /** Ends the servers of those addresses. */
+  disconnect(): void;
 }
 
 const TICK_MS = 50;
@@ -41,6 +43,8 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
     front: { clock: systemClock },
   });
 
+  cluster.machineRequests.logEntries = async function* () {};
+
   const beganMs = Date.now() - cluster.clock.now();
   Object.assign(cluster.clock, { wall: () => beganMs + cluster.clock.now() });
 
@@ -59,6 +63,10 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
   })();
 
   const servers: { end(): void }[] = [];
+  const disconnect = (): void => {
+    for (const server of servers) server.end();
+  };
+
   return {
     ...cluster,
     addressFor: async (role) => {
@@ -71,10 +79,11 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
       servers.push(server);
       return server.address;
     },
+    disconnect,
     end: async () => {
       isOver = true;
       await going;
-      for (const server of servers) server.end();
+      disconnect();
       await cluster.end();
     },
   };

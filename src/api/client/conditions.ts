@@ -9,7 +9,7 @@ import type { EventView } from "../contract/member.ts";
 import { callMachine, needsAttention, type Problem } from "../contract/problem.ts";
 import { runProblem } from "../contract/run-problem.ts";
 import type { UnitView } from "../contract/unit.ts";
-import { isRunning, statusOn } from "../contract/unit-status.ts";
+import { isRunning, processStatus, statusOn } from "../contract/unit-status.ts";
 import { compareNames, plural } from "../contract/words.ts";
 import type { WatchedCluster } from "./watched-cluster.ts";
 
@@ -27,6 +27,8 @@ export const conditionLabels: Readonly<Record<Condition, string>> = {
 
 export function conditionOfUnit(unit: UnitView): Condition {
   const { observed, pending, movingTo, trial } = unit;
+  if (unit.current === null) return "unknown";
+
   const found = runProblem(unit);
   if (found) return found.kind === "unit-restarting" ? "changing" : "trouble";
 
@@ -41,10 +43,12 @@ export function conditionOfUnit(unit: UnitView): Condition {
 /** The systemd state of a unit on one machine, or a count for a unit on several machines. */
 export function stateWords(unit: UnitView): string {
   const [first, ...others] = unit.observed;
+  if (unit.current === null) return "unknown";
   if (unit.movingTo) return "moving";
   if (!first) return unit.desired === "launched" && !unit.isTemplate ? "waiting" : unit.desired;
   if (unit.replication && isRunning(first)) return unit.replication.role;
   if (others.length === 0) {
+    if (processStatus(first).code === "restarting") return "crashing";
     return first.active === "active" || first.active === "inactive" ? first.sub : first.active;
   }
 
@@ -101,6 +105,16 @@ const textOf = (unit: UnitView): string =>
 /** Derived units are shown on the page of the unit that they belong to. */
 export const usersUnits = (units: Iterable<UnitView>): readonly UnitView[] =>
   [...units].filter(({ partOf }) => partOf === undefined);
+
+/** The units of one machine. A global unit has only the state that it has there. */
+export const unitsOn = (units: readonly UnitView[], id: string): UnitView[] =>
+  units.flatMap((unit) => {
+    if (!unit.isGlobal) return (unit.machine ?? unit.movingTo)?.id === id ? unit : [];
+
+    const observed = unit.observed.filter(({ machine }) => machine.id === id);
+    const reasons = unit.reasons.filter(({ machine }) => machine === id);
+    return observed.length > 0 ? { ...unit, observed, reasons } : [];
+  });
 
 /** A project's own unit, networks and volumes. The overview names only its services. */
 export const isProjectSupport = (unit: UnitView | undefined): boolean =>

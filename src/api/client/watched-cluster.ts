@@ -45,6 +45,33 @@ export const emptyCluster = (): WatchedCluster => ({
   volumes: new Map(),
 });
 
+/** The same units, machines and placements, in unknown states. */
+export function withoutObservations(cluster: WatchedCluster): WatchedCluster {
+  const amend = <Item>(items: Map<string, Item>, change: (item: Item) => Partial<Item>): Map<string, Item> =>
+    new Map([...items].map(([id, item]) => [id, { ...item, ...change(item) }]));
+
+  return {
+    ...cluster,
+    machines: amend(cluster.machines, () => ({
+      status: "unknown" as const,
+      statusReason: null,
+      role: null,
+      isRebooting: false,
+      drain: null,
+    })),
+    volumes: amend(cluster.volumes, () => ({ state: "unknown" as const, copies: null, problem: null })),
+    units: amend(cluster.units, ({ observed }) => ({
+      ...{ current: null, health: null, pending: null, reasons: [], replication: undefined },
+      observed: observed.map(({ machine }) => ({
+        machine,
+        load: "unknown",
+        active: "unknown",
+        sub: "unknown",
+      })),
+    })),
+  };
+}
+
 /** Returns a consumer for the chunks of the stream, which calls `show` after each change. */
 export function readCluster(show: (cluster: WatchedCluster) => void): (chunk: string) => void {
   const [reader, cluster] = [createEventReader(), emptyCluster()];

@@ -95,6 +95,10 @@ export const memberView = z.strictObject({
   returnedMembers,
 });
 
+export const peersAnswer = z.strictObject({
+  members: z.array(memberView.pick({ id: true, address: true }).extend({ isReachable: z.boolean() })),
+});
+
 export const membersAnswer = z.strictObject({
   members: z.array(memberView),
   revokedKeys: z

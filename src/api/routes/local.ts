@@ -2,8 +2,11 @@
 // keep working during an election: the version, the streams of events and changes, the metrics, and the reads with
 // `stale=1`.
 
+import { once } from "node:events";
+import { connect } from "node:net";
 import type { Replica } from "../../core/cluster/apply.ts";
 import { formats } from "../../core/format.ts";
+import { readAddress } from "../../core/raft/address.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import { createView } from "../../core/schedule/view.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
@@ -11,7 +14,7 @@ import type { Clock } from "../../util/clock.ts";
 import { version } from "../../util/version.ts";
 import type { Stale } from "../contract/common.ts";
 import { machinesAnswer, machinesQuery } from "../contract/machine.ts";
-import { eventsQuery, openApiAnswer, versionAnswer } from "../contract/member.ts";
+import { eventsQuery, openApiAnswer, peersAnswer, versionAnswer } from "../contract/member.ts";
 import { unitsAnswer, unitsQuery } from "../contract/unit.ts";
 import { watchMessage, watchQuery } from "../contract/watch.ts";
 import { docsPage, openApi } from "../openapi.ts";
@@ -40,7 +43,13 @@ export interface Local {
 
 /** The routes that every member answers by itself. Two of them describe `others` and these routes. */
 export function localRoutes(local: Local, others: readonly Route[]): readonly Route[] {
-  const own = [versionRoute(local), eventsRoute(local), watchRoute(local), metricsRoute(local)];
+  const own = [
+    versionRoute(local),
+    peersRoute(local),
+    eventsRoute(local),
+    watchRoute(local),
+    metricsRoute(local),
+  ];
   const routes = [...own, ...descriptions(() => all), ...pageRoutes(local.page)];
   const all: readonly Route[] = [...others, ...routes];
   return routes;
@@ -48,7 +57,9 @@ export function localRoutes(local: Local, others: readonly Route[]): readonly Ro
 
 declare module "../hooks.ts" {
   interface RouteLists {
-    readonly local: ReturnType<typeof versionRoute | typeof eventsRoute | typeof watchRoute>[];
+    readonly local: ReturnType<
+      typeof versionRoute | typeof peersRoute | typeof eventsRoute | typeof watchRoute
+    >[];
   }
 }
 
@@ -72,6 +83,37 @@ const versionRoute = ({ consensus, replica, cluster }: Local) =>
         certificateEnds: endsMs === null ? null : new Date(endsMs).toISOString(),
         ...(leader === undefined ? {} : { leader }),
       };
+    },
+  });
+
+const PEER_LIMIT_MS = 1_500;
+
+/** Tries the member's API, whose port follows that of Raft. */
+async function acceptsConnections(address: string): Promise<boolean> {
+  const at = readAddress(address);
+  if (!at) return false;
+
+  const socket = connect({ host: at.host, port: at.port + 1, signal: AbortSignal.timeout(PEER_LIMIT_MS) });
+  return once(socket, "connect")
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy());
+}
+
+const peersRoute = ({ consensus }: Local) =>
+  route("GET /v1/peers", "read", {
+    summary: "Check which members accept a connection from this one; this needs no leader",
+    isLocal: true,
+    answer: peersAnswer,
+    handle: async () => {
+      const members = consensus.members().map(async ({ id, address }) => ({
+        id,
+        address,
+        isReachable: id === consensus.id || (await acceptsConnections(address)),
+      }));
+      return { members: await Promise.all(members) };
     },
   });
 

@@ -23,6 +23,10 @@ import { createSecret } from "./token.ts";
 
 /** The static files of the web UI, which need no key. */
 const openPaths = ["/", "/page.css", "/page.js"];
+
+/** What the page reads without a leader. No token can be created then, so these use the operator's own credentials. */
+const leaderlessPaths = /^\/v1\/(watch|peers|members|events\/stream\?after=[\d.]+)$/;
+
 const passedHeaders = ["accept", "content-type", "idempotency-key", "if-none-match"];
 
 interface PageServer {
@@ -33,12 +37,13 @@ interface PageServer {
 
 /**
  * Serves the cluster's page and API on a port of 127.0.0.1, for this user alone. The browser only gets a key for this port. The
- * token that the cluster knows stays in this process.
+ * token that the cluster knows stays in this process. `role` is given if the token is a temporary one, and not the user's.
  */
 export async function servePage(
   connection: ClientOptions,
   port: number,
   token: () => Promise<string>,
+  role?: TokenView["role"],
 ): Promise<PageServer> {
   const key = randomBytes(24).toString("base64url");
   const forward = createForwarder(connection);
@@ -52,10 +57,12 @@ export async function servePage(
 
     const passed = passedHeaders.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]]));
 
+    const isOwnRead = role !== undefined && method === "GET" && leaderlessPaths.test(path);
+
     // Without a token the cluster's socket would take anybody for an admin.
     const headers = {
       ...Object.fromEntries(passed),
-      authorization: `Bearer ${isOpen ? "none" : await token()}`,
+      ...(!isOwnRead && { authorization: `Bearer ${isOpen ? "none" : await token()}` }),
     };
 
     const answer = await forward(
@@ -64,7 +71,10 @@ export async function servePage(
       response,
     );
 
-    response.writeHead(answer.statusCode ?? 502, answer.headers);
+    response.writeHead(answer.statusCode ?? 502, {
+      ...answer.headers,
+      ...(isOwnRead && { "flotilla-role": role }),
+    });
     answer.on("error", () => response.destroy());
     answer.pipe(response);
   };
@@ -208,9 +218,39 @@ async function createToken({ client, clock }: Session, role: TokenView["role"]):
   return { name, secret, endsMs };
 }
 
+/** Creates the page's token when it is first needed, and replaces it before it expires. */
+function keepToken(
+  session: Session,
+  role: TokenView["role"],
+): { secret(): Promise<string>; last(): PageToken | undefined } {
+  let known: PageToken | undefined;
+  let renewal: Promise<PageToken> | undefined;
+
+  const renew = async (): Promise<PageToken> => {
+    const former = known;
+    known = await createToken(session, role);
+
+    if (former && former.endsMs > session.clock.wall()) {
+      await session.client.call("DELETE /v1/tokens/:name", { path: { name: former.name } });
+    }
+
+    return known;
+  };
+
+  return {
+    last: () => known,
+    secret: async () => {
+      if (known && known.endsMs - session.clock.wall() > RENEW_MS) return known.secret;
+
+      renewal ??= renew().finally(() => (renewal = undefined));
+      return (await renewal).secret;
+    },
+  };
+}
+
 async function ui({ role, open, port = 0 }: Options, command: Command): Promise<void> {
   const session = await openSession(command);
-  const { connection, clock, signal } = session;
+  const { client, connection, signal } = session;
   const userToken = connection.token;
   if (userToken !== undefined && role !== undefined) {
     throw usageError(
@@ -219,37 +259,24 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
     );
   }
 
-  let token = userToken === undefined ? createToken(session, role ?? "read") : undefined;
-
-  const currentSecret = async (): Promise<string> => {
-    const known = await token;
-    if (known === undefined) return userToken ?? "";
-    if (known.endsMs - clock.wall() > RENEW_MS) return known.secret;
-
-    // Without a leader, the previous token remains usable until it expires.
-    const next = createToken(session, role ?? "read").catch(() => known);
-    token = next;
-
-    if ((await next) !== known) {
-      await session.client.call("DELETE /v1/tokens/:name", { path: { name: known.name } });
-    }
-
-    return (await next).secret;
-  };
+  const ownRole = userToken === undefined ? (role ?? "read") : undefined;
+  const token = keepToken(session, ownRole ?? "read");
 
   // A closing terminal may send the signal more than once.
   process.on("SIGHUP", session.end);
-  await token;
+
+  // An unreachable cluster or a refusal is reported here, and not in the browser.
+  if (ownRole) await client.call("GET /v1/version");
 
   try {
-    const server = await servePage(connection, port, currentSecret);
+    const server = await servePage(connection, port, async () => userToken ?? token.secret(), ownRole);
     print(server.address);
     tell("Serving the web UI. Press Ctrl-C to stop.");
     if (open) openBrowser(server.address);
     if (!signal.aborted) await once(signal, "abort");
     server.end();
   } finally {
-    const last = await token;
+    const last = token.last();
     if (last) await revoke(last, session, command);
   }
 }

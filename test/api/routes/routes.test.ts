@@ -113,6 +113,7 @@ read     GET    /fleet/v1/machines
 operate  PATCH  /fleet/v1/machines
 read     GET    /fleet/v1/discovery
 read     GET    /v1/version
+read     GET    /v1/peers
 read     GET    /v1/events/stream
 read     GET    /v1/watch
 read     GET    /metrics

@@ -26,6 +26,7 @@ const access = {
     "GET /v1/maintenance",
     "GET /v1/members",
     "GET /v1/openapi.json",
+    "GET /v1/peers",
     "GET /v1/placements",
     "GET /v1/memory-reserve",
     "GET /v1/pool-interval",

@@ -1,0 +1,272 @@
+// The web UI's page of one unit or Compose project. If something is wrong, it begins with the cause and the log.
+
+import type { VNode } from "preact";
+import {
+  conditionOfUnit,
+  conditions,
+  countConditions,
+  derivedUnits,
+  stateWords,
+} from "../api/client/conditions.ts";
+import { runProblem } from "../api/contract/run-problem.ts";
+import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
+import { spanWords } from "../api/contract/words.ts";
+import { inTermsOf } from "../features/containers/decisions/compose/hints.ts";
+import {
+  isProject,
+  isProjectService,
+  otherMembersAmong,
+} from "../features/containers/decisions/project-units.ts";
+import { countStates, explainCause, isFailing } from "../features/readiness/commands/explanation.ts";
+import { foldReasons } from "../features/readiness/commands/reasons.ts";
+import type { WhyAnswer } from "../features/readiness/routes/why.ts";
+import type { RevisionsAnswer } from "../features/rollouts/routes/hooks.ts";
+import { unitActions, type ViewContext } from "./actions.ts";
+import { fetched, polled, waitingWords } from "./dialog.ts";
+import { logSection } from "./logs.ts";
+import {
+  ago,
+  type Children,
+  facts,
+  h,
+  latestEvents,
+  machineLink,
+  section,
+  state,
+  time,
+  unitLink,
+} from "./pieces.ts";
+import { unitTable } from "./units.ts";
+import { usageOf } from "./usage.ts";
+
+const EVENTS = 20;
+
+/** Each cause costs a request. */
+const CAUSES = 3;
+
+export function unitView(context: ViewContext): readonly VNode[] {
+  const { live, address, nowMs } = context;
+  const unit = live.cluster.units.get(address.name);
+  if (!unit) {
+    return [
+      h("h1", { tabindex: -1 }, address.name),
+      h("p", {}, "This unit is not in the cluster. It may have been destroyed."),
+    ];
+  }
+
+  const events = live.events.filter((event) => event.unit === unit.name);
+  const derived = derivedUnits(live.cluster.units.values(), unit);
+  const members = otherMembersAmong([...live.cluster.units.values()], [unit]).filter(
+    ({ isTemplate }) => !isTemplate,
+  );
+  const containers = members.filter(isProjectService);
+  const whole = [...members, unit];
+
+  const troubled = whole.filter(hasCause).sort((a, b) => Number(isFailing(b)) - Number(isFailing(a)));
+  const log = logSection(context, unit.name.replace(/\.service$/, ""), whole);
+  const usage = (name: string): string => usageOf(context, { unit: name });
+
+  return [
+    h("h1", { tabindex: -1, key: "title", class: "name" }, unit.name),
+    h(
+      "p",
+      { class: "lead", key: "state" },
+      isProject(unit) ? projectState(containers) : state(conditionOfUnit(unit), stateWords(unit)),
+      unit.description && ` · ${unit.description}`,
+    ),
+    ...troubled.slice(0, CAUSES).map((one) => cause(context, one)),
+    unitActions(context, unit, members),
+    isProject(unit) ? section("Containers", null, unitTable(containers, { usage })) : null,
+    troubled.length > 0 ? log : null,
+    details(context, unit),
+    troubled.length > 0 ? null : log,
+    derived.length === 0 ? null : section("Derived units", null, unitTable(derived)),
+    ...(live.isCurrent ? [revisions(context, unit), placementHistory(context, unit)] : []),
+    events.length === 0 ? null : section("Events", null, latestEvents(events, EVENTS, nowMs)),
+    live.isCurrent ? unitFile(context, unit) : null,
+  ].filter((one) => one !== null);
+}
+
+/** A project's own unit stays active whatever its containers do. */
+function projectState(containers: readonly UnitView[]): VNode {
+  const counts = countConditions(containers);
+  return state(conditions.find((one) => counts.has(one)) ?? "resting", countStates(containers));
+}
+
+const hasCause = (unit: UnitView): boolean =>
+  unit.current !== null &&
+  Boolean(
+    isFailing(unit) ||
+      runProblem(unit) ||
+      unit.pending ||
+      unit.undone ||
+      unit.reasons[0] ||
+      conditionOfUnit(unit) === "unknown",
+  );
+
+/** The explanation of `flotillactl why`. */
+function cause(context: ViewContext, unit: UnitView): VNode {
+  const answer = polled<WhyAnswer>(
+    context,
+    `/v1/units/${encodeURIComponent(unit.name)}/why`,
+    stateWords(unit),
+  );
+  if (answer.kind !== "here") return waitingWords(answer);
+
+  const refusals = unit.machine
+    ? []
+    : unit.reasons.filter(({ machine, constraint }) => machine && constraint !== "machine");
+  const lines = [
+    ...explainCause({ ...answer.value, unit }, [], context.nowMs),
+    ...foldReasons(refusals).map((line) => inTermsOf(unit, line)),
+  ];
+
+  return h(
+    "ul",
+    { class: "why", key: `cause ${unit.name}` },
+    lines.map((line) =>
+      h("li", {}, /^ +flotillactl /.test(line) ? h("code", { class: "soft" }, line) : line),
+    ),
+  );
+}
+
+function revisions(context: ViewContext, { name, hash, trial, filesVersion }: UnitView): VNode | null {
+  const path = `/v1/units/${encodeURIComponent(name)}/revisions`;
+  const answer = fetched<RevisionsAnswer>(context, path, `${hash} ${filesVersion} ${Boolean(trial)}`);
+  if (answer.kind !== "here" || answer.value.revisions.length === 0) return null;
+
+  const lines = answer.value.revisions
+    .toReversed()
+    .map(({ number, since, status, reason }) =>
+      h(
+        "li",
+        { key: number },
+        since === null ? h("span") : time(Date.parse(since), context.nowMs),
+        h(
+          "div",
+          {},
+          `Revision ${number}, ${status === "trial" ? "being verified" : status.replace("-", " ")}`,
+          reason && `: ${reason}`,
+        ),
+      ),
+    );
+  return section("Revisions", null, h("ol", { class: "steps" }, lines));
+}
+
+function details(context: ViewContext, unit: UnitView): VNode {
+  const { nowMs } = context;
+  const { backup, health, replication } = unit;
+  const seen = unit.observed.map(({ machine, active, sub, since }) =>
+    h(
+      "span",
+      { class: "line", key: machine.id },
+      machineLink(machine),
+      isProject(unit) ? "" : ` ${active}${sub === "" || sub === active ? "" : ` (${sub})`}`,
+      since ? [" since ", time(Date.parse(since), nowMs)] : null,
+    ),
+  );
+
+  return facts({
+    "Part of": unit.partOf && unitLink(unit.partOf),
+    "Desired state": { inactive: "stopped and unloaded", loaded: "loaded, not running", launched: "running" }[
+      unit.desired
+    ],
+    Machine: seen.length > 0 ? seen : "not scheduled",
+    "CPU and memory": usageOf(context, { unit: unit.name }),
+    Project: unit.compose?.service && unitLink(`${unit.compose.project}.service`, unit.compose.project),
+    "Moving to": unit.movingTo && machineLink(unit.movingTo),
+    Scheduling: unit.isGlobal
+      ? "global: runs on every eligible machine"
+      : unit.isExclusive
+        ? "exclusive: never runs on two machines at once"
+        : null,
+    Replication:
+      replication &&
+      `${replication.role}${replication.lagBytes === undefined ? "" : `, ${replication.lagBytes.toLocaleString("en")} bytes behind`}`,
+    Health: health && [health.status, health.since ? [", ", ago(Date.parse(health.since), nowMs)] : null],
+    [backup?.copiedTo ? "Copy" : "Backup"]: backup && [
+      backup.at === null ? "none yet" : ago(Date.parse(backup.at), nowMs),
+      `, by ${backup.by}`,
+      backup.isLate ? " (overdue)" : "",
+    ],
+    "Last verified": backup?.verifiedAt && ago(Date.parse(backup.verifiedAt), nowMs),
+  });
+}
+
+function placementHistory(context: ViewContext, { name, machine }: UnitView): VNode | null {
+  const path = `/v1/units/${encodeURIComponent(name)}/history`;
+  const answer = fetched<HistoryAnswer>(context, path, machine?.id ?? "");
+  if (answer.kind !== "here" || answer.value.stays.length === 0) return null;
+
+  const entry = (one: HistoryEntryView): VNode =>
+    h(
+      "li",
+      { key: one.since },
+      time(Date.parse(one.since), context.nowMs),
+      h(
+        "div",
+        {},
+        machineLink(one.machine),
+        one.reason ? `: ${one.reason}` : "",
+        one.awayMs
+          ? h(
+              "span",
+              { class: "soft" },
+              ` (downtime ${one.isAwayLowerBound ? "at least " : ""}${spanWords(one.awayMs)}, plus startup time)`,
+            )
+          : null,
+        one.until === null
+          ? null
+          : h(
+              "p",
+              { class: "soft" },
+              `Left: ${one.why ?? "not recorded"}${one.proven ? `; proof: ${one.proven}` : ""}`,
+            ),
+      ),
+    );
+
+  return section(
+    "Placement history",
+    null,
+    h("ol", { class: "steps" }, [...answer.value.stays].reverse().map(entry)),
+  );
+}
+
+/** A section that is collapsed at first, because showing it costs a request. */
+const openable = (context: ViewContext, title: string, make: () => Children): VNode => {
+  const isOpen = opened.has(title);
+
+  const toggle = ({ target }: Event) => {
+    const { open } = target as HTMLDetailsElement;
+    if (open === opened.has(title)) return;
+
+    if (open) opened.add(title);
+    else opened.delete(title);
+
+    context.redraw();
+  };
+
+  return h(
+    "details",
+    { key: title, open: isOpen, ontoggle: toggle },
+    h("summary", {}, title),
+    isOpen ? make() : null,
+  );
+};
+
+const opened = new Set<string>();
+
+const unitFile = (context: ViewContext, { name, hash }: UnitView): VNode =>
+  openable(context, "Unit file", () => {
+    const path = `/v1/units?text=1&names=${encodeURIComponent(name)}`;
+    const answer = fetched<{ readonly units: readonly UnitView[] }>(context, path, hash);
+    if (answer.kind !== "here") return waitingWords(answer);
+
+    const [unit] = answer.value.units;
+    const files = unit?.files?.map((file) => [
+      h("h3", {}, file.name),
+      h("pre", { tabindex: 0 }, file.text ?? "(secret, not shown)"),
+    ]);
+
+    return [h("pre", { tabindex: 0 }, unit?.text ?? ""), files];
+  });
