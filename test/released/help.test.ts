@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import { wholeProgram } from "../../src/cli/command.ts";
 import { programArguments } from "../runner/compiled.ts";
 import { promisesOf } from "./help.ts";
-import { first, type Release, releases } from "./release.ts";
+import { latest, type Release, releasesWith } from "./release.ts";
 
 const helpOf = (command: Command): string[] => [
   command.helpInformation(),
@@ -25,14 +25,14 @@ const promised = (release: Release) =>
     .slice(1)
     .flatMap(promisesOf);
 
-const missingIn = (texts: readonly string[], before = promised(first)): string[] => {
+const missingIn = (texts: readonly string[], before = promised(latest)): string[] => {
   const now = new Set(texts.flatMap(promisesOf));
   return before.filter((promise) => !now.has(promise));
 };
 
 const today = [overview, ...helpOf(await wholeProgram())];
 
-for (const release of releases) {
+for (const release of releasesWith("help.txt")) {
   test(`every command, argument and flag of ${release.commit} is there, with its values and defaults`, () => {
     const before = promised(release);
     assert.ok(before.length > 400, String(before.length));
@@ -49,7 +49,7 @@ test("what is missing is named", () => {
   assert.equal(changed("move [options] <unit> [machine]", "move [options] <unit>"), [
     "flotillactl move with 2 arguments",
   ]);
-  assert.equal(changed("  --dry-run  ", "  --dry-run <how>  "), ["flotillactl rebalance --dry-run"]);
+  assert.equal(changed("  --example  ", "  --example <how>  "), ["flotillactl bootstrap --example"]);
   assert.equal(changed("machine,ip,name,", "machine,name,"), ["flotillactl list-machines --fields ip"]);
 });
 
