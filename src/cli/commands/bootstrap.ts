@@ -50,7 +50,7 @@ function defineBootstrap(command: Command): void {
     .addOption(
       new Option(
         "--rescue",
-        "continue from the surviving members after a permanent loss of quorum, and remove the machines that the file omits",
+        "continue from the surviving members when the majority is powered off, and remove the machines that the file omits",
       ).conflicts(["restore", "recover", "rotate"]),
     )
     .option(
@@ -168,6 +168,9 @@ network failure of 5 s, and grows if the measured round trip exceeds 200 ms.
 
 If the machines share no private network and all have WireGuard, cluster.toml
 gives them an encrypted mesh; see docs/guides/mesh.md.
+
+Bootstrap will install earlyoom, which may kill any program when memory runs
+out. To decline it, set earlyoom = false in cluster.toml.
 
 The first three machines become members. Of three or more, a single one that is
 too small for a pool becomes a witness, which votes but runs no units.
