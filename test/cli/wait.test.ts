@@ -63,7 +63,7 @@ async function play(
   }).then((shortfalls) => ({ end: shortfalls[0]?.verdict.kind ?? `runs on ${where}`, atMs: clock.now() }));
 
   await new Promise(setImmediate); // The first answer comes at once.
-  await clock.advance(60_000);
+  await clock.advance(62_000);
   return waiting;
 }
 
@@ -106,6 +106,15 @@ test("what systemd restarts again and again fails, though it is active most of t
   const { end, atMs } = await play(flapping.map((unit, i) => [i * 900, unit]));
   assert.is(end, "failed");
   assert.ok(atMs < 4_000, `${atMs} ms`);
+});
+
+test("a moment of activity at the timeout is no success", async () => {
+  const late = [
+    [0, on("m1", "activating", "start")],
+    [59_900, runs("m1")],
+  ] as const;
+  assert.is((await play([...late, [60_200, on("m1", "failed", "failed")]])).end, "failed");
+  assert.is((await play(late)).end, "runs on m1");
 });
 
 test("one restart is forgiven", async () => {

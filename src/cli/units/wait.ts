@@ -91,7 +91,9 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
       const now = trackProgress(progress.get(name), unit, counted, nowMs);
 
       progress.set(name, now);
-      if (now.leftMs > 0 && !isLate) {
+
+      // The timeout does not shorten the time for which a success must last.
+      if (now.leftMs > 0 && (!isLate || verdict.kind === "reached")) {
         pollMs = Math.min(pollMs, now.leftMs);
         continue;
       }
