@@ -5,14 +5,16 @@
 // users. When one of them has left and no other launched unit takes its place, the unit is stopped and the note is cleared.
 
 import { closureOf } from "../schedule/catalog.ts";
+import { isGlobalLoadedOn } from "../schedule/fleet-rules.ts";
 import { whyReserved } from "../schedule/hooks.ts";
+import { implicitInstances } from "../schedule/implicit-instances.ts";
 import { definitionOf, pulledInBy, usersOf } from "../schedule/pulled-in.ts";
 import type { View } from "../schedule/view.ts";
-import { stopsBefore } from "../schedule/wanted.ts";
+import { isWanted, stopsBefore } from "../schedule/wanted.ts";
 import { isSupervised } from "./activation.ts";
 import type { ObservedUnits } from "./observed-units.ts";
 import { isAlive, isRunning, type Step } from "./plan.ts";
-import { wantedOn } from "./wanted.ts";
+import { finalRuns } from "./wanted.ts";
 
 export interface MachineUnits {
   readonly view: View;
@@ -55,7 +57,8 @@ function planUnordered(here: MachineUnits, name: string): UsagePlan {
     return { watched: noted };
   }
 
-  const awaited = departed.find((user) => isRunning(here.observed.of(user))) ?? runningUser(here, name);
+  const awaited =
+    departed.find((user) => isRunning(here.observed.of(user))) ?? runningUser(here, name, departed);
 
   return awaited === undefined
     ? { step: { do: "stop-unused", reason: `it ran only for ${departed.join(", ")}` } }
@@ -92,13 +95,26 @@ function followsUsers(view: View, name: string): boolean {
   );
 }
 
-/** A copy that is only installed ahead of a failover does not count. */
-function staysOn({ view, machine }: MachineUnits, name: string): boolean {
-  const needsPlacement = view.state.units.has(name) && !view.catalog.globals.has(name);
+const awaitsFinalRun = ({ view, machine }: MachineUnits, name: string): boolean =>
+  finalRuns()?.pending(view, name, machine) !== undefined;
+
+/** `wantedOn` would be too slow for each member of a large target. Its other reasons to leave count from the release. */
+function staysOn(here: MachineUnits, name: string): boolean {
+  const { view, machine } = here;
+  const { units, machines, placements, moves } = view.state;
+
+  if (!units.has(name)) {
+    const { owners = [] } = implicitInstances(view.catalog).get(name) ?? {};
+    return owners.some((owner) => units.has(owner) && staysOn(here, owner));
+  }
+
+  const record = machines.get(machine);
+  if (view.catalog.globals.has(name)) return record !== undefined && isGlobalLoadedOn(view, name, record);
 
   return (
-    (!needsPlacement || view.state.placements.get(name)?.machine === machine) &&
-    wantedOn(view, machine, name).kind !== "absent"
+    placements.get(name)?.machine === machine &&
+    isWanted(view, name) &&
+    (!moves.has(name) || awaitsFinalRun(here, name))
   );
 }
 
@@ -115,7 +131,7 @@ function launchedUsers(here: MachineUnits, name: string): string[] | undefined {
       if (chains.has(user) || !staysOn(here, user)) continue;
 
       const longer = [user, ...chain].slice(0, USERS_MAX);
-      if (isLaunched(here.view, user)) return longer;
+      if (isLaunched(here.view, user) || awaitsFinalRun(here, user)) return longer;
 
       chains.set(user, longer);
     }
@@ -125,19 +141,24 @@ function launchedUsers(here: MachineUnits, name: string): string[] | undefined {
 }
 
 /** A unit that has to end before `name` stops, because it uses that unit or would stop with it. Jobs thus finish. */
-function runningUser({ view: { catalog }, observed }: MachineUnits, name: string): string | undefined {
-  const dependentsOf = (start: string): string[] =>
-    closureOf(start, (unit) =>
-      [...usersOf(catalog, unit), ...catalog.components(unit)].filter(
-        (other) => observed.of(other).text !== undefined,
-      ),
-    );
+function runningUser(
+  { view: { catalog }, observed }: MachineUnits,
+  name: string,
+  departed: readonly string[],
+): string | undefined {
+  const isHere = (unit: string): boolean => observed.of(unit).text !== undefined && !departed.includes(unit);
 
-  return dependentsOf(name).find((unit) => {
+  const reached = (next: (unit: string) => string[]): string[] =>
+    closureOf(name, (unit) => next(unit).filter(isHere));
+
+  const dependents = reached((unit) => [...usersOf(catalog, unit), ...catalog.components(unit)]);
+  const dependencies = new Set(reached((unit) => [...pulledInBy(catalog, unit), ...catalog.wholes(unit)]));
+
+  return dependents.find((unit) => {
     const seen = observed.of(unit);
     const isWorking = definitionOf(catalog, unit)?.isOneshot && seen.state?.sub === "start";
 
     // Units that depend on each other stop together.
-    return isRunning(seen) && (isWorking || !seen.users?.length || !dependentsOf(unit).includes(name));
+    return isRunning(seen) && (isWorking || !seen.users?.length || !dependencies.has(unit));
   });
 }

@@ -35,14 +35,13 @@ export function createUnusedUnits(
     return step;
   };
 
-  const isAnyStopping = (group: readonly string[]): boolean =>
+  const isAnyStopping = (group: ReadonlySet<string>): boolean =>
     [...observedUnits.units()].some(
       (unit) =>
-        observedUnits.of(unit).users?.some((user) => group.includes(user)) &&
-        stepFor(unit)?.do === "stop-unused",
+        observedUnits.of(unit).users?.some((user) => group.has(user)) && stepFor(unit)?.do === "stop-unused",
     );
 
-  const poll = async (group: readonly string[]): Promise<void> => {
+  const poll = async (group: ReadonlySet<string>): Promise<void> => {
     for (const endMs = clock.now() + WAIT_MS_MAX; clock.now() < endMs && isAnyStopping(group); ) {
       await sleep(clock, POLL_MS);
     }
@@ -57,7 +56,7 @@ export function createUnusedUnits(
       for (const unit of units) if (stepFor(unit)) onWake(unit);
     },
     untilStopped: (user) => {
-      const group = view.catalog.group(user);
+      const group = new Set(view.catalog.group(user));
       const isShuttingDown = view.state.machines.get(machineId)?.status === "draining";
 
       return !isShuttingDown && isAnyStopping(group) ? poll(group) : undefined;
