@@ -108,8 +108,12 @@ const FIRST_CONTACT_PER_TTL = 5 / 6;
 /** How long a machine that has accepted a new leader may take to become ready, in milliseconds. */
 export const READY_MS_MAX = 8_000;
 
+/** A setup reads the files and properties of every unit. This allows for a leader and a machine that are both overloaded. */
+export const readUnitsMsMax = (view: View, machine: string): number => 100 * view.placedOn(machine).size;
+
 /** A long lease indicates slow machines. */
-const readyLimitMs = ({ state }: View): number => Math.max(READY_MS_MAX, 2 * state.lease.ttlMs);
+const readyLimitMs = (view: View, machine: string): number =>
+  Math.max(READY_MS_MAX, 2 * view.state.lease.ttlMs, readUnitsMsMax(view, machine));
 
 export type TakeoverTask =
   | { readonly do: "suspect"; readonly reason: string }
@@ -126,13 +130,13 @@ export function decideTakeover(now: Situation, id: string): Verdict<TakeoverTask
   const machine = now.view.state.machines.get(id);
   const seen = now.machines.get(id);
   if (!machine || !seen || machine.status === "enrolled") return {};
-  if (isObeying(machine)) return decideSuspicion(now, seen);
+  if (isObeying(machine)) return decideSuspicion(now, id, seen);
   if (now.view.state.maintenance) return {};
 
   const bound = boundOf(now, machine);
 
   // A new leader may well reach a machine that was suspect for long.
-  const dueMs = seen.phase === "connecting" ? Math.max(bound.atMs, contactEndsMs(now, seen)) : bound.atMs;
+  const dueMs = seen.phase === "connecting" ? Math.max(bound.atMs, contactEndsMs(now, id, seen)) : bound.atMs;
   const atMs = afterStall(now, dueMs);
   if (now.nowMs < atMs) return { againMs: atMs - now.nowMs };
 
@@ -194,12 +198,16 @@ function freeAtMs(now: Situation, machine: MachineRecord, bound: Bound, unit: st
 }
 
 /** Until when a machine that this leader has never reached may become ready. */
-const contactEndsMs = ({ view }: Situation, { obeysSinceMs, keptSinceMs }: ObservedMachine): number =>
+const contactEndsMs = (
+  { view }: Situation,
+  id: string,
+  { obeysSinceMs, keptSinceMs }: ObservedMachine,
+): number =>
   obeysSinceMs === undefined
     ? keptSinceMs + view.state.lease.ttlMs * FIRST_CONTACT_PER_TTL
-    : obeysSinceMs + setupWaitMsMax(view.state.machines.size) + readyLimitMs(view);
+    : obeysSinceMs + setupWaitMsMax(view.state.machines.size) + readyLimitMs(view, id);
 
-function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<TakeoverTask> {
+function decideSuspicion(now: Situation, id: string, seen: ObservedMachine): Verdict<TakeoverTask> {
   const { nowMs } = now;
   const { phase, obeysSinceMs, toleratedUntilMs, problem } = seen;
 
@@ -216,8 +224,8 @@ function decideSuspicion(now: Situation, seen: ObservedMachine): Verdict<Takeove
   const isSilent = obeysSinceMs === undefined;
   const reason = isSilent
     ? "the leader has not been able to connect"
-    : `not ready after ${readyLimitMs(now.view) / 1000} s`;
-  return suspectAt(afterStall(now, contactEndsMs(now, seen)), reason);
+    : `not ready after ${readyLimitMs(now.view, id) / 1000} s`;
+  return suspectAt(afterStall(now, contactEndsMs(now, id, seen)), reason);
 }
 
 /**

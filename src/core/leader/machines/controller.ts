@@ -31,7 +31,7 @@ import { wantedOn } from "../../reconcile/wanted.ts";
 import { recordOn, type View } from "../../schedule/view.ts";
 import { templatesOn, unitsWithNextMachine } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
-import { placementsByBoot } from "../decisions/machine-loss.ts";
+import { placementsByBoot, readUnitsMsMax } from "../decisions/machine-loss.ts";
 import type { ObservedMachine } from "../decisions/situation.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
 import { createContact, silenceOf, withdrawEarly } from "./contact.ts";
@@ -286,7 +286,7 @@ function withSetupLimit<T>(
   at: string,
   { clock, view }: LeaderContext,
 ): Promise<T> {
-  const limitMs = setupLimitMs(view.state);
+  const limitMs = Math.max(setupLimitMs(view.state), 2 * readUnitsMsMax(view, at));
   const late = new FlotillaError("machine-slow", `the machine did not become ready within ${limitMs} ms`, {
     at,
   });

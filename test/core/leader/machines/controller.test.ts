@@ -104,6 +104,29 @@ test("a lease is renewed before the rest of the connection stands, and the machi
   controller.end();
 });
 
+test("the setup of a machine with hundreds of units may take longer, but not forever", async () => {
+  const { link } = fakeMachine("m1");
+  link.readFiles = () => link.closed.then((reason) => Promise.reject(reason));
+
+  const context = testContext(testCluster("m1"), {
+    connect: (_machine, _signal, onRegistered) => onRegistered(link.registration).then(() => link),
+  });
+  context.view.placedOn = () => new Set(Array.from({ length: 300 }, (_, n) => `app@${n}.service`));
+
+  const controller = createMachineController("m1", context, { onRenewable: () => {}, onAway: () => {} });
+  context.controllers.set("m1", controller);
+
+  const stateAt = async (ms: number) => {
+    await context.clock.advance(ms);
+    return [controller.phase, decideTakeover(context.situation(), "m1").task?.do];
+  };
+
+  assert.equal(await stateAt(29_000), ["connecting", undefined]);
+  assert.equal(await stateAt(31_000), ["connecting", "suspect"]);
+  assert.equal(await stateAt(61_000), ["away", "suspect"]);
+  controller.end();
+});
+
 test("a machine whose PID 1 executes itself anew is not away, unless it does not obey again in time", async () => {
   const cluster = testCluster("m1");
   const reexecuted = new FlotillaError("dbus-closed", "systemd's D-Bus was closed");
