@@ -2,6 +2,7 @@
 // so this file bounds their cost beforehand.
 
 import type { IncomingMessage } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { FlotillaError } from "../../util/error.ts";
 import { expectManyBuffers } from "../../util/heap.ts";
@@ -16,6 +17,7 @@ const FAULTS_MAX = 20;
 
 /** A body of this size needs no reservation, so commands such as `stop` never wait behind large requests. */
 const SMALL_BYTES = 16 * 1024;
+const LARGE_BYTES = 2 ** 20;
 
 const noBody = Buffer.alloc(0);
 
@@ -77,7 +79,15 @@ export function countValues(json: Buffer): number {
 }
 
 /** Throws "body-too-long", or "body-malformed" with the given message. */
-export function parseJson(body: Buffer, message = "the request body is not valid JSON"): unknown {
+export async function parseJson(
+  body: Buffer,
+  message = "the request body is not valid JSON",
+): Promise<unknown> {
+  // Together, the passes over a large body would delay the heartbeats long enough for an election.
+  const pause = async (): Promise<void> => {
+    if (body.length > LARGE_BYTES) await sleep(1);
+  };
+
   if (countValues(body) > VALUES_MAX) {
     throw new FlotillaError(
       "body-too-long",
@@ -89,8 +99,15 @@ export function parseJson(body: Buffer, message = "the request body is not valid
   }
 
   try {
+    await pause();
+
     // JSON accepts any line endings, and converting millions of them would take seconds.
-    return JSON.parse(decodeText(body, "the request").replace(/^\uFEFF/, ""));
+    const text = decodeText(body, "the request").replace(/^\uFEFF/, "");
+    await pause();
+
+    const value: unknown = JSON.parse(text);
+    await pause();
+    return value;
   } catch (cause) {
     throw new FlotillaError("body-malformed", message, { cause });
   }

@@ -178,7 +178,7 @@ export function createRequestHandler(
       leading: leading as Leading,
       path: captured,
       query: route.query.parse(Object.fromEntries(url.searchParams)),
-      body: route.body && validate(route.body, parseJson(raw)),
+      body: route.body && validate(route.body, await parseJson(raw)),
       request: {
         headers: request.headers,
         contentTypes: request.headersDistinct["content-type"] ?? [],
@@ -192,7 +192,7 @@ export function createRequestHandler(
     const recheck = () =>
       expectRole(callerOf(request, entrance, member.tokens(), member.clock.wall()), route.role);
 
-    if (!route.isOpen) openRequests.set(response, recheck);
+    if (!route.isOpen && !response.destroyed) openRequests.set(response, recheck);
     const given = { key: keyOf(route, request), method: route.method, url: request.url ?? "", body: raw };
     const run = (key: string): Promise<unknown> => handle(route, { ...call, key }, response);
 

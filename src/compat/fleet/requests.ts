@@ -27,7 +27,7 @@ export async function setUnit(
 ): Promise<SetResult> {
   const { leader, requests } = leading;
   expectJson(request.contentTypes);
-  const given = readRequest(request.body);
+  const given = await readRequest(request.body);
   if (given.name !== "" && given.name !== name) {
     throw new FlotillaError(
       "unit-name-differs",
@@ -120,8 +120,8 @@ function expectJson(given: readonly string[]): void {
   }
 }
 
-function readRequest(body: Buffer) {
-  const given = parseJson(body, "unable to decode body");
+async function readRequest(body: Buffer) {
+  const given = await parseJson(body, "unable to decode body");
   try {
     return validate(fleetUnitRequest, foldKeys(given));
   } catch (cause) {

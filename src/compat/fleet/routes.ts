@@ -185,7 +185,7 @@ const machineRoutes = (prefix: string): Route[] => [
     isKeyless: true,
     answer: "none",
     handle: async ({ leading, request, key }) => {
-      const changes = readPatch(parseJson(request.raw, "unable to decode body"));
+      const changes = readPatch(await parseJson(request.raw, "unable to decode body"));
       if (changes.length > 0) await leading.requests.setMetadata(changes, key);
       return new Reply(204, "", { "Content-Type": "application/json" });
     },
