@@ -92,6 +92,12 @@ conformance *ARGS: build
 oracle *ARGS: build
     @node --import tsx test/tools/oracle/main.ts "$@"
 
+# Compare the working tree with the latest release on three machines
+[no-exit-message]
+[positional-arguments]
+oracle-releases *ARGS: build
+    @node --import tsx test/tools/oracle/releases/main.ts "$@"
+
 # Convert the Compose project in each subdirectory, and check it with Docker Compose and Podman's generator
 compose *ARGS:
     @node --import tsx test/tools/compose/main.ts {{ARGS}}
