@@ -62,6 +62,19 @@ test("stop fails for a required unit, and reaches it afterwards even if it is on
   assert.match(await run(1, "stop db"), /db.service is still running[\s\S]*required by app.service/);
 });
 
+test("stop names the machine of an implicit instance that it leaves running", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({ "app.service": service("Wants=queue@1.service"), "queue@.service": service() });
+  await run(0, "submit queue@.service");
+  await run(0, "start app.service");
+  machineOf(cluster, "app.service").become("queue@1.service", "active");
+
+  assert.match(await run(0, "stop app"), /; on .*, run systemctl stop queue@1.service\n/);
+});
+
 test("apply loads a handler without running it, and warns if it can be elsewhere", async ({
   write,
   run,

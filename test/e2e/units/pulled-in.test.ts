@@ -63,7 +63,7 @@ test("a second start repeats neither a finished job nor its own failure", async 
     "",
     "ExecStartPre=/bin/sh -c 'echo cache >>/run/starts; test ! -e /run/broken'",
   );
-  await expect("load", job("seed", "echo seed >>/run/starts"), cache);
+  await expect("submit", job("seed", "echo seed >>/run/starts"), cache);
   await expect("start", daemon("app", needs("seed.service cache.service")));
   await expect("start", "app");
 
@@ -78,6 +78,18 @@ test("a second start repeats neither a finished job nor its own failure", async 
   await expect("start", "app");
   assert.is(await machine.exec("sort", "/run/starts"), "cache\ncache\ncache\nseed\n");
   assert.is(await startOf(machine, "app.service"), before);
+});
+
+test("a required job that has failed runs once for each start", async () => {
+  await expect("submit", job("once", "echo run >>/run/once; mkdir /run/seeded"));
+  await expect("start", daemon("blog", needs("once.service")));
+
+  const machine = await home("blog.service");
+  await machine.exec("sh", "-c", "! systemctl start once");
+
+  assert.match((await scene.refused("start", "blog")).stderr, "once.service did not start");
+  assert.equal((await scene.unit("blog.service"))?.reasons, []);
+  assert.is(await machine.exec("cat", "/run/once"), "run\n".repeat(3));
 });
 
 for (const [name, options] of Object.entries({
