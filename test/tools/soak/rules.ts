@@ -33,7 +33,7 @@ export interface Event {
 }
 
 const reportsLoss = ({ kind, message }: Event) =>
-  /^(data|backup)-/.test(kind) && /\b(lacks|missing|lost|without its data|old data)\b/.test(message);
+  /^(data|backup)-/.test(kind) && /\b(lacks|missing|lost|without its data|old(er)? data)\b/.test(message);
 
 /** Why the loss of these writes, oldest first, is a violation; undefined if it was both accepted and reported. */
 export function judgeLoss(missing: readonly Ack[], consent: Consent, events: readonly Event[]) {
