@@ -6,7 +6,10 @@ import { type Clock, sleep } from "../../util/clock.ts";
 /** How long a reload waits for writers that are still busy, in milliseconds. */
 const GATHER_MS_MAX = 100;
 
-/** With more concurrent writers, one reload is cheaper than asking systemd about each unit, and is worth a longer wait. */
+/**
+ * With more writers in a burst, one reload is cheaper than asking systemd about each unit, and is worth a longer wait. systemd
+ * lists its directories again for every unit that it loads after a write. A burst ends with a pause of `GATHER_MS_MAX`.
+ */
 const BULK_WRITERS = 25;
 const BULK_GATHER_MS_MAX = 3_000;
 
@@ -21,6 +24,9 @@ export interface Reloads {
  */
 export function createReloads(clock: Clock, reload: () => Promise<void>): Reloads {
   let writing = 0;
+  let burst = 0;
+  let lastWriteMs = 0;
+  let cancelPause = () => {};
   let next: ReturnType<typeof arrange> | undefined;
   let current: Promise<void> = Promise.resolve();
 
@@ -36,6 +42,7 @@ export function createReloads(clock: Clock, reload: () => Promise<void>): Reload
       .then((): Promise<void> => {
         cancel();
         next = undefined;
+        burst = writing;
         current = reload();
         return current;
       });
@@ -51,16 +58,31 @@ export function createReloads(clock: Clock, reload: () => Promise<void>): Reload
     return { isBulk, begin, wait };
   };
 
+  const enter = (): void => {
+    if (writing === 0 && clock.now() - lastWriteMs >= GATHER_MS_MAX) burst = 0;
+    burst++;
+    writing++;
+    cancelPause();
+  };
+
+  const leave = (): void => {
+    lastWriteMs = clock.now();
+    if (--writing > 0 || !next) return;
+
+    if (next.isBulk) cancelPause = clock.after(GATHER_MS_MAX, next.begin);
+    else next.begin();
+  };
+
   return {
     around: async (write, isLoaded) => {
-      writing++;
+      enter();
       let isDue = false;
       try {
         await write();
-        isDue = !isLoaded || writing > BULK_WRITERS || next?.isBulk || !(await isLoaded());
+        isDue = !isLoaded || burst > BULK_WRITERS || next?.isBulk || !(await isLoaded());
       } finally {
-        if (isDue) next ??= arrange(writing > BULK_WRITERS);
-        if (--writing === 0) next?.begin();
+        if (isDue) next ??= arrange(burst > BULK_WRITERS);
+        leave();
       }
 
       if (isDue) await next?.wait();
