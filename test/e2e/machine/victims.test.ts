@@ -14,7 +14,7 @@ import { openRig, rigAvailable } from "../../tools/rig/rig.ts";
 import { until } from "../../tools/story/telling.ts";
 import { postgresqlPackages } from "../fixtures/postgresql.ts";
 
-const LIMIT_MS = 180_000;
+const LIMIT_MS = 90_000;
 const LOADS = ["sorts", "save", "workers", "tmpfs"];
 
 skipFileIf(rigAvailable());
@@ -75,8 +75,8 @@ async function victimsOf(load: string) {
 
   try {
     await until(`the load ${load} ends`, async () => readFileSync(done).length > 0, LIMIT_MS);
-  } finally {
-    await sh("systemctl stop 'load.servic[e]'");
+  } catch (cause) {
+    throw new Error(await sh("journalctl -n 30; free; ps axo rss,args; systemctl stop load"), { cause });
   }
 
   return newVictims();
