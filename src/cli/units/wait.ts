@@ -37,7 +37,7 @@ export interface UnitFailure {
 const maxPollMs = 25_000;
 
 /** Pause between two polls. Without it, a thousand starting units would cause a thousand answers with a thousand units each. */
-const pauseMs = (units: number): number => Math.max(10, Math.min(250, units));
+const pauseMs = (units: number): number => Math.max(10, Math.min(500, units));
 
 /**
  * Waits until every unit has reached the goal or cannot reach it. Returns the latter. Shows progress on a terminal.

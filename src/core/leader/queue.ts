@@ -132,18 +132,20 @@ export function createQueue<Task>(
     if (isOver || entry.state !== "waiting") return;
 
     entry.cancel();
-    entries.set(key, entry);
 
     try {
       const { task, stableForMs, againMs } = decide(key);
+      if (task === undefined && againMs === undefined) return void entries.delete(key);
+
+      entries.set(key, entry);
       if (stableForMs === undefined) entry.asked = undefined;
 
       if (task !== undefined && stableForMs !== undefined) workWhenStable(key, entry, task, stableForMs);
       else if (task !== undefined) void work(key, entry, task);
       else if (againMs !== undefined) wake(key, entry, Math.min(againMs, DECISION_MS_MAX));
-      else entries.delete(key);
     } catch (error) {
       // This may run while Raft applies an entry, which an error here must not disturb.
+      entries.set(key, entry);
       backOff(key, entry, error);
     }
   };

@@ -133,7 +133,6 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
   const leaseTarget = namesOf(placement?.delayS).target;
 
   const present = {
-    ...pushed(view, record, exclusive, machineId, placement?.delayS),
     exclusive,
     generation: placement?.generation ?? record.generation,
     runsOnSince: placement && runsOnSince(view.state, placement),
@@ -141,6 +140,7 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     runsOnce: unit.runsOnce,
     where: exclusive ? unit.mount?.where : undefined,
     outside: exclusive ? outsideNote(unit.outsiders) : undefined,
+    ...pushed(view, record, exclusive, machineId, placement?.delayS),
   };
 
   if (last?.isDue) {
