@@ -5,7 +5,7 @@ import type { IncomingMessage } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { FlotillaError } from "../../util/error.ts";
-import { expectManyBuffers } from "../../util/heap.ts";
+import { collectGarbage, expectGarbage } from "../../util/heap.ts";
 import { decodeText } from "../../util/text-file.ts";
 
 /** Longest request body, in bytes: enough for a thousand ordinary unit files. */
@@ -17,7 +17,7 @@ const FAULTS_MAX = 20;
 
 /** A body of this size needs no reservation, so commands such as `stop` never wait behind large requests. */
 const SMALL_BYTES = 16 * 1024;
-const LARGE_BYTES = 2 ** 20;
+const LARGE_BYTES = 4 * 2 ** 20;
 
 const noBody = Buffer.alloc(0);
 
@@ -50,6 +50,8 @@ export async function readBody(
         start.copy(body);
       }
 
+      // V8 would keep the remains of several large bodies.
+      if (length <= LARGE_BYTES && length + chunk.length > LARGE_BYTES) collectGarbage();
       length += chunk.copy(body, length);
     }
   } finally {
@@ -57,7 +59,7 @@ export async function readBody(
     request.resume();
   }
 
-  if (headers["content-type"] === "application/octet-stream") expectManyBuffers();
+  if (headers["content-type"] === "application/octet-stream") expectGarbage();
   return body.subarray(0, length);
 }
 

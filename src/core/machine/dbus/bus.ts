@@ -5,6 +5,7 @@ import type { Duplex } from "node:stream";
 import type { Clock } from "../../../util/clock.ts";
 import { cutFrames } from "../../../util/cut-frames.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { countOperation } from "../../../util/heap.ts";
 import { type Lifetime, type Patience, scaleTimeout, withDeadline } from "../ssh/lifetime.ts";
 import { decodeMessage, encodeCall, type Message, type MethodCall, messageLength } from "./message.ts";
 import { malformed, type Value } from "./value.ts";
@@ -56,6 +57,7 @@ export async function openBus(stream: Duplex, options: BusOptions): Promise<Bus>
 
   /** Hundreds of units may be asked for in one turn of the event loop. Their calls leave in one SSH packet. */
   const send = (call: Buffer) => {
+    countOperation();
     if (calls.push(call) > 1) return;
 
     process.nextTick(() => {

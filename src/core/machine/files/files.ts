@@ -2,6 +2,7 @@
 // any other user goes through sudo, which is implemented here. Both ways share the checks of paths and sizes.
 
 import { FlotillaError } from "../../../util/error.ts";
+import { countOperation } from "../../../util/heap.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import type { MachineFile } from "../../lease/machine-files.ts";
 import { filesDirectory } from "../../lease/paths.ts";
@@ -33,6 +34,8 @@ export function guardedFiles(files: Files, { at, clock, life, patienceMs }: Conn
 
   const guard = <T>(work: () => Promise<T>): Promise<T> => {
     if (life.reason) throw life.reason;
+
+    countOperation();
     return withDeadline(life.during(work()), { clock, limitMs, what: "files", at });
   };
 

@@ -4,7 +4,7 @@
 // progress. They also reject with "login-failed", "channel-refused" or the connection's end. Any exit code is an answer.
 
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { expectManyBuffers } from "../../../util/heap.ts";
+import { expectGarbage } from "../../../util/heap.ts";
 import { closeCommand, loginFailure, openCommand, tailOf } from "./channel.ts";
 import type { CommandResult } from "./exec.ts";
 import { withDeadline } from "./lifetime.ts";
@@ -44,7 +44,7 @@ export async function feedCommand(
 
   try {
     for await (const chunk of input) {
-      expectManyBuffers();
+      expectGarbage();
 
       for (let at = 0; at < chunk.length && !isClosed; at += SLICE_BYTES) {
         await inTime(write(chunk.subarray(at, at + SLICE_BYTES)));
