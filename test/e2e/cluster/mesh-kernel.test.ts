@@ -50,6 +50,22 @@ test("the kernel encrypts what the worker sends", async () => {
   assert.not(packets.includes("secretsecret"));
 });
 
+test("the kernel's WireGuard does not follow a peer's key to another source", async () => {
+  const dropped = () => worker.exec("grep", "InPolBlock", "/proc/net/xfrm_stat");
+  const endpoints = () => worker.exec("wg", "show", "flmesh", "endpoints");
+  const before = { dropped: await dropped(), endpoints: await endpoints() };
+
+  await member.exec("wg", "set", "flmesh", "listen-port", "7399");
+  try {
+    await until("a packet is dropped", async () => (await dropped()) !== before.dropped, 30_000);
+    assert.is(await endpoints(), before.endpoints);
+  } finally {
+    await member.exec("wg", "set", "flmesh", "listen-port", "7400");
+  }
+
+  await until("the machines are ready", () => areAllReady(cluster), LIMIT_MS);
+});
+
 test("a rotation of the keys and a blackout of 5 s stop nothing", async () => {
   const file = `${rig.directory}/one.service`;
   writeFileSync(
