@@ -104,7 +104,14 @@ async function deploy(): Promise<void> {
   await Promise.all([expect("start", ...units), expect("apply", project)]);
   for (const { name } of [m1, m3]) await expect("machine", "undrain", name);
 
-  await expect("render", "postgresql@.service", "--set=name=db", "-o", directory);
+  await expect(
+    "render",
+    "postgresql@.service",
+    "--set=name=db",
+    `--set=clients=${rig.networks.privatePrefix}0/24`,
+    "-o",
+    directory,
+  );
   await expect("start", `${directory}/db@.service`);
 }
 

@@ -91,7 +91,9 @@ delete() { # PATH STAY
 find_older() { # TIME HOW. See Departed in storage.ts.
   local marker
   if [ "$2" = returned ]; then
-    for marker in "$directory".before-*.flotilla-stay; do (($(stat -c %.3Z "$marker" | tr -d .) < $1)) || echo "${marker%.*}"; done
+    for marker in "$directory".before-*.flotilla-stay; do
+      [ -z "$(find "$marker" -newerct "@${1%???}.${1: -3}")" ] || echo "${marker%.*}"
+    done
   elif [ -d "$directory" ] && BACKUP_DIRECTORY=$directory read_stamp; then
     # A final backup always raises the stamp.
     [ "$2" != moved ] || stamp_until=${stamp_time:?}

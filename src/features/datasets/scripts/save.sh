@@ -29,7 +29,7 @@ has_stamps() {
 may_freeze() { [ "${BACKUP_STOPPED:-}" != yes ] && { [ $# != 0 ] || [ "${BACKUP_KIND:-}" = freeze ]; } && has_stamps; }
 
 stamp_snapshot() {
-  if [ "${BACKUP_STOPPED:-}" = yes ] || ! is_stamped_until "$(date +%s%3N)"; then advance_stamp 0; fi
+  if [ "${BACKUP_STOPPED:-}" = yes ] || ! is_stamped_until "$(now_ms)"; then advance_stamp 0; fi
   tag=$tag${series:+,stamp-$series-${stamp_time:?}}
 }
 
@@ -53,7 +53,7 @@ after() {
     enter_hooks
     if [ $# != 0 ]; then /bin/sh -ec "$1"; else hook "$BACKUP_KIND" after; fi
   )
-  ! is_stamped_until "$(date +%s%3N)" || [ "${stamp_boot:?}" != "${boot:?}" ] || ! has_stamps || advance_stamp 0
+  ! is_stamped_until "$(now_ms)" || [ "${stamp_boot:?}" != "${boot:?}" ] || ! has_stamps || advance_stamp 0
 }
 
 claim_repository() {

@@ -7,6 +7,8 @@
 #
 # No successful backup has begun after UNTIL. The data are known to be current in BOOT. Times are in milliseconds.
 
+now_ms() { echo $(($(date +%s%N) / 1000000)); }
+
 # Fails if there is no stamp.
 read_stamp() {
   stamp_file=$BACKUP_DIRECTORY.flotilla-stamp
@@ -25,7 +27,7 @@ advance_stamp() {
   # A synchronous volume has a check of its own.
   case ${BACKUP_CLUSTER:-}:$stamp_file in :* | *:/var/lib/flotilla-sync/*) series='' && return ;; esac
 
-  stamp_now=$(date +%s%3N)
+  stamp_now=$(now_ms)
   stamp_time=$((stamp_now > stamp_time ? stamp_now : stamp_time + 1))
   # One write in place, which a power cut cannot tear.
   printf '%-99s\n' "$series $stamp_time $((stamp_time + $1)) $boot" |
