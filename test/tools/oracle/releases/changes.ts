@@ -1,7 +1,7 @@
 // The intended differences from an earlier release. Each needs a line in the changelog, and its rule is as narrow as that line.
 import { type Difference, type Exception, eventsOf } from "../compare.ts";
 import { namedBy, parseStep, reachedFrom, type Scenario, STARTS } from "../scenario.ts";
-import { isPulledIn, parsePlaced, type Trial } from "./judge.ts";
+import { isDeparture, isPulledIn, parsePlaced, type Trial } from "./judge.ts";
 
 const isJob = (scenario: Scenario, name: string): boolean =>
   namedBy(scenario, name, "Type").includes("oneshot") &&
@@ -25,17 +25,14 @@ function explainsLaunchedApplication({ scenario, reference, candidate }: Trial, 
 }
 
 function explainsDeparture(trial: Trial, unit: string): boolean {
-  const { step, reference, candidate, previous } = trial;
+  const { reference, candidate, previous } = trial;
   const isUnused = candidate.desired[parsePlaced(unit).name] !== "launched" && !isPulledIn(trial, unit);
 
-  // The reference has left it behind earlier, so only the candidate has to start it, and only the reference to stop it.
-  if (previous?.reference.running.has(unit) && !previous.candidate.running.has(unit)) {
-    return reference.running.has(unit) === candidate.running.has(unit);
-  }
-
   return (
-    ["move", "drain", "unload", "destroy"].includes(parseStep(step).verb) &&
+    isDeparture(trial) &&
     isUnused &&
+    previous?.candidate.running.has(unit) === true &&
+    reference.running.has(unit) &&
     !candidate.running.has(unit) &&
     eventsOf(candidate, unit).every((event) => event.endsWith(" SIGTERM"))
   );

@@ -1,7 +1,7 @@
 // Compares what two releases did with one deployment: the exit statuses, what runs where, and what started or ended there.
 import { type Difference, differingUnits, type Exception, eventsOf, judgeBy } from "../compare.ts";
 import type { JudgedStep, Report } from "../report.ts";
-import { namedBy, REQUIREMENTS, type Scenario, type Step } from "../scenario.ts";
+import { namedBy, parseStep, REQUIREMENTS, type Scenario, type Step } from "../scenario.ts";
 import type { Observation, Play } from "./recording.ts";
 
 interface Sides {
@@ -22,6 +22,9 @@ export function parsePlaced(placed: string): { machine: string; name: string } {
   return { machine, name };
 }
 
+const isGlobal = (scenario: Scenario, unit: string): boolean =>
+  namedBy(scenario, parsePlaced(unit).name, "Global").length > 0;
+
 /** Launched units start in separate transactions, so how often they pull in a job depends on timing. */
 const withoutRepetitions = (observation: Observation): Observation => ({
   ...observation,
@@ -39,14 +42,40 @@ export function isPulledIn({ scenario, candidate }: Trial, unit: string): boolea
   );
 }
 
-/** Whether the unit differs only as it did before the step, which has been judged. */
+/** Whether the unit differs only because it ran with one release before the step. That has been judged. */
 function isCarriedOver(trial: Trial, unit: string): boolean {
+  const { reference, candidate, previous } = trial;
+  if (previous?.reference.running.has(unit) === previous?.candidate.running.has(unit)) {
+    return false;
+  }
+
   const isUntouched = (side: keyof Sides): boolean =>
     eventsOf(trial[side], unit).length === 0 &&
-    trial[side].running.has(unit) === trial.previous?.[side].running.has(unit);
+    trial[side].running.has(unit) === previous?.[side].running.has(unit);
 
-  const isMissed = !trial.candidate.running.has(unit) && isPulledIn(trial, unit);
-  return isUntouched("reference") && isUntouched("candidate") && !isMissed;
+  const hasCaughtUp = reference.running.has(unit) === candidate.running.has(unit);
+  const isMissed = !candidate.running.has(unit) && isPulledIn(trial, unit);
+  return hasCaughtUp || (isUntouched("reference") && isUntouched("candidate") && !isMissed);
+}
+
+export const isDeparture = ({ step }: Trial): boolean =>
+  ["move", "drain", "unload", "destroy"].includes(parseStep(step).verb);
+
+/** The stop of a group triggers its OnSuccess= handlers while they are being removed, so they may or may not run. */
+function isRacingHandler(trial: Trial, unit: string): boolean {
+  const { scenario, reference, candidate } = trial;
+  const { machine, name } = parsePlaced(unit);
+
+  const hasTriggeredIt = (owner: string): boolean =>
+    namedBy(scenario, owner, "OnSuccess").includes(name) &&
+    candidate.events.includes(`${machine}/${owner} SIGTERM`);
+
+  return (
+    isDeparture(trial) &&
+    !isGlobal(scenario, unit) &&
+    reference.running.has(unit) === candidate.running.has(unit) &&
+    Object.keys(scenario.units).some(hasTriggeredIt)
+  );
 }
 
 function differencesOf(trial: Trial): Difference[] {
@@ -55,16 +84,16 @@ function differencesOf(trial: Trial): Difference[] {
 
   return [
     ...(reference.status === candidate.status ? [] : [{ kind: "status" } as const]),
-    ...units.filter((unit) => !isCarriedOver(trial, unit)).map((unit) => ({ kind: "unit", unit }) as const),
+    ...units
+      .filter((unit) => !isCarriedOver(trial, unit) && !isRacingHandler(trial, unit))
+      .map((unit) => ({ kind: "unit", unit }) as const),
   ];
 }
 
 /** Whether the same units ran before the step. Global units pull in nothing, so they may differ. */
 function isComparable({ scenario, previous }: Trial): boolean {
   const placedUnits = (observation: Observation | undefined): string =>
-    [...(observation?.running.keys() ?? [])]
-      .filter((unit) => namedBy(scenario, parsePlaced(unit).name, "Global").length === 0)
-      .join();
+    [...(observation?.running.keys() ?? [])].filter((unit) => !isGlobal(scenario, unit)).join();
 
   return placedUnits(previous?.reference) === placedUnits(previous?.candidate);
 }
