@@ -75,7 +75,7 @@ export const ciRigFiles = inFolder(
   `cluster/two-machines failover/outage storage/replica-set power/compose cluster/bootstrap
   backups/declared-backup storage/pool-scripts docs/readme
   cluster/upgrade-released docs/tutorial units/health cluster/monitoring machine/machine
-  cluster/restore cluster/reboots failover/address failover/endless cluster/security units/dns units/certificates
+  cluster/restore cluster/reboots failover/address failover/endless cluster/security units/dns
   storage/comparison-scripts machine/durable-copies failover/lease failover/leader-change power/sync`,
 );
 
