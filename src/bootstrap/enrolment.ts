@@ -106,7 +106,7 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
     report.changed("cluster", describeLease(lease));
   }
 
-  const { machines } = await client.machines();
+  const machines = await awaitFormerAddresses(run, client, sites);
   const isNamed = await knowsNames(client);
   const todo = planEnrolment(sites, machines);
 
@@ -169,6 +169,30 @@ export async function enrolMachines(run: Run, client: Client, sites: readonly Si
 
   const { members } = await client.call("GET /v1/members");
   warnOfMembership(run, { members, machines: (await client.machines()).machines }, sites);
+}
+
+/** A machine can change its address only when its lease at the former one has ended. Returns the cluster's machines. */
+async function awaitFormerAddresses(
+  run: Run,
+  client: Client,
+  sites: readonly Site[],
+): Promise<readonly MachineView[]> {
+  const giveUpAtMs = run.clock.now() + scaleTimeout(readyLimitMs, run);
+
+  for (;;) {
+    const { machines } = await client.machines();
+    const moved = machines.find(
+      ({ id, address, status, takeoverInMs }) =>
+        status !== "lost" &&
+        run.clock.now() + (takeoverInMs ?? 0) < giveUpAtMs &&
+        sites.some(({ machine, facts }) => facts.machineId === id && machine.address !== address),
+    );
+    if (!moved) return machines;
+
+    run.progress(`waiting for the lease of the former address ${moved.address} to end`);
+    run.signal.throwIfAborted();
+    await sleep(run.clock, pollMs);
+  }
 }
 
 export const describeDefault = (key: string, value: string): string => `set ${key} to ${value}`;

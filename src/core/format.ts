@@ -99,6 +99,7 @@ export const introducedIn = {
   "plain-enrolment": 17,
   "public-addresses": 17,
   "restored-disks": 17,
+  "changed-addresses": 17,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -84,7 +84,8 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
   }
 
   // Clones of one disk image share a machine-id. If they were treated as one machine, a live one could count as dead.
-  if (known && (known.address !== machine.address || known.port !== machine.port)) {
+  const hasMoved = known && (known.address !== machine.address || known.port !== machine.port);
+  if (hasMoved && !mayChangeAddress(ctx.state, known, machine)) {
     return refused(
       "machine-id-taken",
       `machine ${machine.id} is already enrolled at ${known.address}:${known.port}`,
@@ -120,6 +121,14 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
 
   return done({ id: machine.id });
 }
+
+/** The new address may be that of a copy, whose boot would prove nothing. So no exclusive unit may be left (lease.md, rule 33). */
+const mayChangeAddress = (state: ClusterState, known: MachineRecord, { id, hostKey }: Enrolment): boolean =>
+  supports(state, "changed-addresses") &&
+  known.hostKey === hostKey &&
+  !isObeying(known) &&
+  !isAwaited(state, id) &&
+  ![...state.placements.values()].some(({ machine, exclusive }) => machine === id && exclusive);
 
 export const newMachineRecord = ({ lease }: ClusterState, enrolment: Enrolment): MachineRecord => ({
   status: "enrolled",

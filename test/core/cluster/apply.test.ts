@@ -169,6 +169,29 @@ test("another machine at a known address is refused", () => {
   assert.is(clone.ok === false && clone.code, "machine-id-taken");
 });
 
+test("a silent machine changes its address only with its host key, and after its exclusive units were released", () => {
+  const cluster = testCluster("a");
+  const move = (more = {}): boolean =>
+    cluster.do({ kind: "enrol", machine: machine("a", { address: "198.51.100.7", ...more }) }).ok;
+
+  cluster.state.format = 17;
+  cluster.submit({ "x.service": service }, "launched");
+  cluster.do(place("x.service", "a", { exclusive: true }));
+  cluster.do({ kind: "suspect", machine: "a", reason: "silence" });
+  assert.not(move());
+
+  const { generation } = cluster.state.placements.get("x.service")!;
+  cluster.do({ kind: "lose", held: held("x.service", "a", generation), proof: bound("a") });
+  assert.not(move({ hostKey: "another" }));
+
+  cluster.state.format = 16;
+  assert.not(move());
+
+  cluster.state.format = 17;
+  assert.ok(move());
+  assert.is(cluster.state.machines.get("a")?.address, "198.51.100.7");
+});
+
 test("a larger lease stays in force on a machine until it has acknowledged the smaller one", () => {
   const cluster = testCluster("a");
   const { lease } = cluster.state;

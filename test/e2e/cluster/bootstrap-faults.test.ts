@@ -2,7 +2,7 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { restoreDisk, snapshotDisk } from "../../tools/rig/snapshots.ts";
+import { changeAddress, restoreDisk, snapshotDisk } from "../../tools/rig/snapshots.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 import { poolPackages } from "../fixtures/pool.ts";
 import { openRecordedStore } from "../fixtures/recorded-store.ts";
@@ -23,6 +23,18 @@ test("a single machine starts with what its restored disk has", async () => {
   await m1.boot();
   await client.verify([savedMs, restoredMs]);
   assert.not.match(await ctl("list-unit-files"), unit);
+});
+
+test("a single machine returns at another address once the former one is confirmed dead", async () => {
+  await m1.vanish();
+  await changeAddress(rig, m1, 60);
+  await m1.boot();
+  list([m1]);
+
+  await bootstrap({ status: "1", expect: "machine confirm-dead" });
+  await ctl("machine confirm-dead m1 --confirm m1");
+  await bootstrap();
+  await client.verify();
 });
 
 test("the restored one of two members catches up by itself", async () => {

@@ -92,10 +92,17 @@ const rows: Record<string, (machine: Machine) => Promise<LossWindow | undefined>
   },
 
   address: async (machine) => {
+    const copiedMs = await copyData();
     await changeAddress(rig, machine, 60);
+    const window = [copiedMs, Date.now()] as const;
+
     await machine.boot();
     list(rig.machines);
     await bootstrap();
+
+    // The data must also reach the new address.
+    if ((await client.server()) !== machine) await ctl(`move store.service ${machine.name}`);
+    return window;
   },
 
   "rescue-system": async (machine) => {
@@ -176,7 +183,7 @@ async function bootNewSystem(machine: Machine): Promise<string> {
 /** Explains a failure, and gives the next row a working cluster. */
 async function recover(error: unknown): Promise<void> {
   console.log(String(error));
-  for (const args of ["cluster status", "why store", "events --since 3m"]) {
+  for (const args of ["cluster status", "why store", "events --since 1m"]) {
     console.log(await ctl(`${args} || true`));
   }
 
