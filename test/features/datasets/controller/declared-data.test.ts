@@ -117,7 +117,14 @@ test("DataStandby=yes chooses btrfs only if every machine has it, and keeps its 
   const probeAs = (answers) => {
     for (const [index, { link }] of Object.values(machines).entries()) {
       link.lookAhead = async (_mounts, _units, questions) =>
-        answers[index] && { answers: new Map(questions.map((question) => [question, answers[index]])) };
+        answers[index] && {
+          answers: new Map(
+            questions.map((question) => [
+              question,
+              question.startsWith("contents ") ? "missing" : answers[index],
+            ]),
+          ),
+        };
     }
   };
 
