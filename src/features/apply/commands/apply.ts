@@ -19,6 +19,7 @@ import {
 import { openSession, type Session } from "../../../cli/session.ts";
 import { definitionsOf } from "../../../cli/units/request.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
+import { closureOf } from "../../../core/schedule/catalog.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
@@ -41,6 +42,7 @@ import {
   tellWarnings,
 } from "./review.ts";
 import { addReadOptions, type ReadOptions } from "./sources.ts";
+import { catalogOf } from "./succession.ts";
 import { type Survey, survey } from "./survey.ts";
 import { takeTurn } from "./turn.ts";
 import { reach } from "./unit-states.ts";
@@ -124,6 +126,7 @@ async function applySurvey(
   );
   tellPublicPorts(released.map(({ local }) => local.unit));
   for (const note of describeMissingBackups(released)) tell(note);
+  warnOfStoppedParts(found, plan);
   logProgress();
 
   await snapshotBeforeRelease(
@@ -147,6 +150,24 @@ async function applySurvey(
   await clearRollbacks(session, found);
   const applied = units.map(({ unit }) => unit);
   if (found.isProject) printLines(await describeEndpoints(session, applied, timeoutMs));
+}
+
+/** systemd passes a stop on through PartOf=, even to units that stay launched. */
+function warnOfStoppedParts({ units, known }: Survey, { changes }: Plan): void {
+  const stopped = changes.filter((one) => one.known?.desired === "launched" && one.desired !== "launched");
+  if (stopped.length === 0) return;
+
+  const catalog = catalogOf(units.map(({ unit }) => unit));
+  const desired = new Map([...known, ...changes].map((one) => [one.name, one.desired]));
+  const staysLaunched = (name: string): boolean => desired.get(name) === "launched";
+
+  for (const { name } of stopped) {
+    const parts = closureOf(name, catalog.components).filter(staysLaunched).join(" ");
+
+    if (parts !== "" && !closureOf(name, catalog.requirers).some(staysLaunched)) {
+      tell(`Warning: the stop of ${name} also stops ${parts}; to undo that, run flotillactl start ${parts}`);
+    }
+  }
 }
 
 /** An interrupted apply leaves units that count as unchanged, although their start can still fail. */
