@@ -62,6 +62,41 @@ test("stop fails for a required unit, and reaches it afterwards even if it is on
   assert.match(await run(1, "stop db"), /db.service is still running[\s\S]*required by app.service/);
 });
 
+test("unload names the target or socket for which a unit stays installed", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({
+    "all.target": "[Unit]\nWants=web.service\n",
+    "web.socket": "[Socket]\nListenStream=80\n",
+    "web.service": service(),
+  });
+
+  for (const user of ["all.target", "web.socket"]) {
+    await run(0, `load web.service ${user}`);
+    assert.match(await run(1, "unload web --timeout 20"), `web.service stays loaded for ${user}`);
+
+    machineOf(cluster, "web.service").become("web.service", "active");
+    await run(0, "stop web");
+
+    await run(0, "load web");
+    await run(0, `unload web ${user}`);
+  }
+});
+
+test("apply warns of launched parts of a unit that it stops", async ({ write, run }) => {
+  write({
+    "d/app.service": service(),
+    "d/agent.service": service("PartOf=app.service", "[X-Fleet]\nMachineOf=app.service\n"),
+  });
+  assert.not.match(await run(0, "apply d"), "also stops");
+
+  write({ "d/flotilla.toml": 'load = ["app.service"]\n' });
+  assert.match(await run(0, "apply d"), "Warning: the stop of app.service also stops agent.service");
+  assert.not.match(await run(0, "apply d"), "also stops");
+});
+
 test("stop names the machine of an implicit instance that it leaves running", async ({
   write,
   run,

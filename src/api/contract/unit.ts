@@ -408,6 +408,9 @@ export const unitView = z.strictObject({
     .optional()
     .describe("why a failover of the unit's group would fail; only one unit of a group has it"),
   portWarning: z.string().optional().describe("why other machines cannot reach a port of the running unit"),
+  loadedFor: unitName
+    .optional()
+    .describe("for an inactive unit: a unit that requires or activates it, and so keeps it on its machine"),
   runsOnce: z.literal(true).optional().describe("true for a job, which is inactive after it has succeeded"),
   failoverDelayMs: z
     .number()

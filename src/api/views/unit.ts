@@ -53,6 +53,7 @@ type Traits = Pick<
   | "backupOf"
   | "failoverDelayMs"
   | "knownFault"
+  | "loadedFor"
   | "missingCopy"
   | "partOf"
   | "portCollisions"
@@ -71,6 +72,7 @@ export function traitsOf(view: View, name: string): Traits {
     backupOf: unit.flotilla.backup?.of,
     failoverDelayMs: (!unit.fleet.isGlobal && failoverDelayMs(view, name)) || undefined,
     knownFault: faultOf(view, unit),
+    loadedFor: loadedFor(view, name),
     missingCopy: remedyForMissingCopy(view, name),
     partOf: ownerOf(view, name),
     ...viewCollisions(view, name),
@@ -481,6 +483,14 @@ function reasonsFor(
   }
 
   return reasons;
+}
+
+function loadedFor(view: View, name: string): string | undefined {
+  const isDesired = (unit: string): boolean =>
+    (view.state.units.get(unit)?.desired ?? "inactive") !== "inactive";
+  const isKept = !isDesired(name) && view.state.placements.has(name) && missingPeer(view, name) === undefined;
+
+  return isKept ? closureOf(name, view.catalog.wanters).find(isDesired) : undefined;
 }
 
 /** A unit that needs `name`, and whose desired state is higher than that of `name`. */

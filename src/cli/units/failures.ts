@@ -182,7 +182,9 @@ function describe(failure: UnitFailure, timeoutMs: number): string | [] {
       return `unit ${name} failed on ${callMachine(machine)}${detail}${reasonLines(unit)}`;
     }
     case "needed":
-      return `unit ${name} is still running${reasonLines(unit)}`;
+      return unit?.loadedFor && unit.reasons.length === 0
+        ? `unit ${name} stays loaded for ${unit.loadedFor}, until that is unloaded too`
+        : `unit ${name} is still running${reasonLines(unit)}`;
     case "unadopted":
       return `unit ${name} cannot be ${goal} until the machines of the restored cluster are adopted or confirmed dead${reasonLines(unit)}`;
     case "unplaced":

@@ -55,7 +55,8 @@ export function judge(unit: UnitView | undefined, goal: Goal, machines: readonly
   if (unit.movingTo !== null && ["loaded", "launched", "replaced"].includes(goal)) return waiting;
 
   const isLowered = goal === "stopped" || goal === "inactive";
-  if (isLowered && unit.reasons.some(({ constraint }) => constraint === "needed")) {
+  const isKept = goal === "inactive" && unit.loadedFor !== undefined;
+  if (isKept || (isLowered && unit.reasons.some(({ constraint }) => constraint === "needed"))) {
     return { kind: "needed", afterMs: statusStableMs.failed };
   }
 
