@@ -30,6 +30,9 @@ function project({ name, services, units }: ProjectUnits<UnitView>, hasData: boo
     units.filter((unit) => membershipOf(unit)?.service === service),
   );
 
+  // Only a leader reports addresses and backup units.
+  const isKnown = units.every(({ current }) => current !== null);
+
   const target = move && move.to.id !== machine?.id ? [" → ", machineLink(move.to)] : null;
   return h(
     "div",
@@ -37,10 +40,10 @@ function project({ name, services, units }: ProjectUnits<UnitView>, hasData: boo
     h("h3", {}, unitLink(`${name}.service`, name)),
     facts({
       Services: containers.map((unit) => serviceLine(name, unit)),
-      Address: endpoints.length > 0 ? endpoints.map(endpointLine) : "none",
+      Address: endpoints.length > 0 ? endpoints.map(endpointLine) : isKnown && "none",
       Machine: [machine ? machineLink(machine) : "none", target],
       Standby: !hasData
-        ? "not needed"
+        ? isKnown && "not needed"
         : backup?.copiedTo
           ? machineLink(backup.copiedTo)
           : state("changing", "none yet"),

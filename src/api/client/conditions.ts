@@ -8,7 +8,7 @@ import { isUnavailable } from "../contract/machine-problems.ts";
 import type { EventView } from "../contract/member.ts";
 import { callMachine, needsAttention, type Problem } from "../contract/problem.ts";
 import { runProblem } from "../contract/run-problem.ts";
-import type { UnitView } from "../contract/unit.ts";
+import type { Observed, UnitView } from "../contract/unit.ts";
 import { isRunning, processStatus, statusOn } from "../contract/unit-status.ts";
 import { compareNames, plural } from "../contract/words.ts";
 import type { WatchedCluster } from "./watched-cluster.ts";
@@ -25,6 +25,8 @@ export const conditionLabels: Readonly<Record<Condition, string>> = {
   resting: "Inactive",
 };
 
+const isBetweenCrashes = (on: Observed): boolean => on.isCrashing === true && isRunning(on);
+
 export function conditionOfUnit(unit: UnitView): Condition {
   const { observed, pending, movingTo, trial } = unit;
   if (unit.current === null) return "unknown";
@@ -35,7 +37,8 @@ export function conditionOfUnit(unit: UnitView): Condition {
   const states = observed.map((on) => statusOn(unit, on).state);
   if (states.includes("unknown")) return "unknown";
 
-  const isChanging = states.includes("pending") || states.includes("starting");
+  const isChanging =
+    states.includes("pending") || states.includes("starting") || observed.some(isBetweenCrashes);
   if (pending !== null || movingTo !== null || trial || isChanging) return "changing";
   return states.includes("ready") ? "well" : "resting";
 }
@@ -48,7 +51,7 @@ export function stateWords(unit: UnitView): string {
   if (!first) return unit.desired === "launched" && !unit.isTemplate ? "waiting" : unit.desired;
   if (unit.replication && isRunning(first)) return unit.replication.role;
   if (others.length === 0) {
-    if (processStatus(first).code === "restarting") return "crashing";
+    if (processStatus(first).code === "restarting" || isBetweenCrashes(first)) return "crashing";
     return first.active === "active" || first.active === "inactive" ? first.sub : first.active;
   }
 

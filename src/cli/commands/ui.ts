@@ -265,8 +265,12 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
   // A closing terminal may send the signal more than once.
   process.on("SIGHUP", session.end);
 
-  // An unreachable cluster or a refusal is reported here, and not in the browser.
-  if (ownRole) await client.call("GET /v1/version");
+  // A new token takes a moment to reach every member, so it is created now if that is possible.
+  if (ownRole && (await client.call("GET /v1/version")).leader !== undefined) {
+    await token
+      .secret()
+      .catch((error) => tell(`Warning: cannot create a token yet: ${describeError(error)}`));
+  }
 
   try {
     const server = await servePage(connection, port, async () => userToken ?? token.secret(), ownRole);
