@@ -74,6 +74,7 @@ export async function openMember(options: MemberOptions): Promise<Consensus> {
 
   const fail = (error: FlotillaError): void => {
     if (error.code === "log-stale") {
+      options.log("error", error.message);
       recordStaleLog(core, options.disk).then(() => onFatal(error), onFatal);
     } else {
       onFatal(error);
