@@ -87,6 +87,7 @@ export function planLease(file: ClusterFile, lease: LeaseAnswer): LeaseRequest |
 }
 
 const readyLimitMs = 60_000;
+const releaseLimitMs = 10_000;
 const pollMs = 250;
 
 export const describeEnrolment = (because: readonly string[]): string =>
@@ -177,7 +178,7 @@ async function awaitFormerAddresses(
   client: Client,
   sites: readonly Site[],
 ): Promise<readonly MachineView[]> {
-  const giveUpAtMs = run.clock.now() + scaleTimeout(readyLimitMs, run);
+  let giveUpAtMs = run.clock.now() + scaleTimeout(readyLimitMs, run);
 
   for (;;) {
     const { machines } = await client.machines();
@@ -188,6 +189,9 @@ async function awaitFormerAddresses(
         sites.some(({ machine, facts }) => facts.machineId === id && machine.address !== address),
     );
     if (!moved) return machines;
+
+    // Units with an endless hold or delay are not released at the bound.
+    if (moved.takeoverInMs === 0) giveUpAtMs = Math.min(giveUpAtMs, run.clock.now() + releaseLimitMs);
 
     run.progress(`waiting for the lease of the former address ${moved.address} to end`);
     run.signal.throwIfAborted();
