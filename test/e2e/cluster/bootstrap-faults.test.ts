@@ -73,10 +73,10 @@ test("a member that starts, but does not stay up, fails the run", async () => {
   await m3.exec(
     "sh",
     "-ec",
-    `systemctl stop flotillad; mkdir ${directory}; echo '${dropIn}' >${directory}/end.conf`,
+    `systemctl stop flotillad; mkdir -p ${directory}; echo '${dropIn}' >${directory}/end.conf`,
   );
   await bootstrap({ status: "1", expect: "m3 +Failed: the member is down" });
-  await m3.exec("rm", "-r", directory);
+  await m3.exec("rm", `${directory}/end.conf`);
   await bootstrap();
 });
 
