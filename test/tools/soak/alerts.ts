@@ -55,6 +55,7 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
   /** By ID, because a delivery may be repeated. */
   const received = new Map<string, Notification>();
   const faults: { fromMs: number; untilMs: number }[] = [];
+  const copies = new Set<string | undefined>();
   let abandoned = 0;
   let lossSinceMs: number | undefined;
 
@@ -63,6 +64,7 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
       (body) => {
         note(`# webhook: ${JSON.stringify(body)}`);
         for (const one of (body as { notifications: Notification[] }).notifications) {
+          if (one.kind === "no-quorum" && copies.has(request.socket.remoteAddress)) continue;
           received.set(one.id, one);
         }
 
@@ -90,6 +92,8 @@ export async function receiveAlerts(address: string, note: (line: string) => voi
     close: () => void server.close().closeAllConnections(),
     /** Something was really wrong during this time. */
     excuse: (fromMs: number, untilMs: number) => void faults.push({ fromMs, untilMs }),
+    /** The copy of a member in a mesh reports that it is cut off, and nothing resolves that alert. */
+    expectCopyAt: (copy: string) => void copies.add(copy),
     /** A failover after this time has lost writes. */
     expectLoss: (sinceMs: number) => {
       lossSinceMs = sinceMs;

@@ -16,12 +16,13 @@ export const providerSteps: readonly Step[] = [
     name: "boot-copy",
     fits,
     run: async (turn) => {
-      const { rig, operator, setup, leaseS, report } = turn.site;
+      const { rig, operator, setup, leaseS, report, alerts } = turn.site;
       const original = victim(turn);
       const hasNewHostKey = turn.choice.isTrue(0.3);
       const copy = await copyMachine(rig, await snapshotDisk(original), { hasNewHostKey });
 
       operator.note(`# boot a snapshot of ${original.name} at ${copy.address}`);
+      alerts.expectCopyAt(copy.address);
       await copy.boot();
 
       // The clients do not know this address.
