@@ -2,11 +2,8 @@
 // keep working during an election: the version, the streams of events and changes, the metrics, and the reads with
 // `stale=1`.
 
-import { once } from "node:events";
-import { connect } from "node:net";
 import type { Replica } from "../../core/cluster/apply.ts";
 import { formats } from "../../core/format.ts";
-import { readAddress } from "../../core/raft/address.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import { createView } from "../../core/schedule/view.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
@@ -37,6 +34,8 @@ export interface Local {
   leading(): Leading | undefined;
   readonly metrics: Pick<Metrics, "text" | "contentType">;
   readonly watchLeader: WatchOptions["watchLeader"];
+  /** Whether the member with this address accepts a connection. */
+  reaches(address: string): Promise<boolean>;
   /** Defaults to the bundled web UI. */
   readonly page?: PageFiles;
 }
@@ -86,23 +85,7 @@ const versionRoute = ({ consensus, replica, cluster }: Local) =>
     },
   });
 
-const PEER_LIMIT_MS = 1_500;
-
-/** Tries the member's API, whose port follows that of Raft. */
-async function acceptsConnections(address: string): Promise<boolean> {
-  const at = readAddress(address);
-  if (!at) return false;
-
-  const socket = connect({ host: at.host, port: at.port + 1, signal: AbortSignal.timeout(PEER_LIMIT_MS) });
-  return once(socket, "connect")
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.destroy());
-}
-
-const peersRoute = ({ consensus }: Local) =>
+const peersRoute = ({ consensus, reaches }: Local) =>
   route("GET /v1/peers", "read", {
     summary: "Check which members accept a connection from this one; this needs no leader",
     isLocal: true,
@@ -111,7 +94,7 @@ const peersRoute = ({ consensus }: Local) =>
       const members = consensus.members().map(async ({ id, address }) => ({
         id,
         address,
-        isReachable: id === consensus.id || (await acceptsConnections(address)),
+        isReachable: id === consensus.id || (await reaches(address)),
       }));
       return { members: await Promise.all(members) };
     },

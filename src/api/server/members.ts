@@ -1,8 +1,10 @@
 // Members call each other's API, above all to forward a client's request to the leader. This file makes those calls,
 // over connections that they share.
 
+import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as https from "node:https";
+import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import type { Credentials } from "../../core/raft/connection.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
@@ -14,6 +16,18 @@ export interface MemberCall {
   readonly to: { readonly host: string; readonly port: number };
   readonly credentials: Credentials;
   readonly agent: https.Agent;
+}
+
+const PROBE_LIMIT_MS = 1_500;
+
+export function acceptsConnections(address: string): Promise<boolean> {
+  const socket = connect({ ...apiOf(address), signal: AbortSignal.timeout(PROBE_LIMIT_MS) });
+  return once(socket, "connect")
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy());
 }
 
 /** The API of a member that the others reach at `host:port`. */

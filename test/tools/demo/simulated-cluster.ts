@@ -139,7 +139,7 @@ async function serveMembers(
     const { running } = members.find(isLeading) ?? members.find((each) => each.running?.leadership) ?? {};
     if (!running) return void response.destroy();
 
-    const handle = handlers.get(running) ?? handlerOf(running, socket, page);
+    const handle = handlers.get(running) ?? handlerOf(running, members, socket, page);
     handlers.set(running, handle);
     handle(request, response, entrance);
   });
@@ -154,7 +154,12 @@ const watchLeaderAt =
     for await (const chunk of response.setEncoding("utf8")) write(chunk);
   };
 
-function handlerOf(running: Running, socket: string, page: PageFiles): Handler {
+function handlerOf(
+  running: Running,
+  members: readonly SimulatedMember[],
+  socket: string,
+  page: PageFiles,
+): Handler {
   const { replica, consensus, leadership, clock } = running as Required<Running>;
   const { leading } = leadership;
   const metrics = createMetrics({ consensus, replica, leading });
@@ -162,6 +167,10 @@ function handlerOf(running: Running, socket: string, page: PageFiles): Handler {
   const local = {
     ...{ consensus, replica, leading, metrics, page, clock, cluster: clusterId },
     watchLeader: watchLeaderAt(socket),
+    reaches: async (address: string) => {
+      const peer = consensus.members().find((member) => member.address === address);
+      return members.some((member) => member.id === peer?.id && member.running);
+    },
   };
 
   return createRequestHandler(
