@@ -3,6 +3,7 @@
 
 import type { VNode } from "preact";
 import { conditionOfUnit, stateWords } from "../api/client/conditions.ts";
+import { isOutdated } from "../api/client/watched-cluster.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { membershipOf, type ProjectUnits, projectsAmong } from "../features/containers/options/compose.ts";
 import type { ViewContext } from "./actions.ts";
@@ -31,7 +32,7 @@ function project({ name, services, units }: ProjectUnits<UnitView>, hasData: boo
   );
 
   // Only a leader reports addresses and backup units.
-  const isKnown = units.every(({ current }) => current !== null);
+  const isKnown = !units.some(isOutdated);
 
   const target = move && move.to.id !== machine?.id ? [" → ", machineLink(move.to)] : null;
   return h(

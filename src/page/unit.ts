@@ -8,6 +8,7 @@ import {
   derivedUnits,
   stateWords,
 } from "../api/client/conditions.ts";
+import { isOutdated } from "../api/client/watched-cluster.ts";
 import { runProblem } from "../api/contract/run-problem.ts";
 import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
 import { spanWords } from "../api/contract/words.ts";
@@ -94,13 +95,13 @@ function projectState(containers: readonly UnitView[]): VNode {
 }
 
 const hasCause = (unit: UnitView): boolean =>
-  unit.current !== null &&
+  !isOutdated(unit) &&
   Boolean(
     isFailing(unit) ||
       runProblem(unit) ||
       unit.pending ||
       unit.undone ||
-      unit.reasons[0] ||
+      (!unit.isGlobal && unit.reasons[0]) ||
       conditionOfUnit(unit) === "unknown",
   );
 

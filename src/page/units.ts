@@ -15,6 +15,7 @@ import {
   stateWords,
   usersUnits,
 } from "../api/client/conditions.ts";
+import { isOutdated } from "../api/client/watched-cluster.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import type { ViewContext } from "./actions.ts";
 import { type Address, formatAddress } from "./address.ts";
@@ -178,9 +179,10 @@ function row(unit: UnitView, lastColumn: string): VNode {
 
 const whereIs = (unit: UnitView): Children => (unit.machine ? machineLink(unit.machine) : locationOf(unit));
 
-function backupWords({ backup, current }: UnitView): string {
+function backupWords(unit: UnitView): string {
+  const { backup } = unit;
   if (!backup) return "";
-  if (current === null) return "unknown";
+  if (isOutdated(unit)) return "unknown";
   if (backup.problem || backup.failingSince) return "failed";
   if (backup.isLate) return "overdue";
 

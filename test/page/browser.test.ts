@@ -299,7 +299,7 @@ test("without the key of its address nobody gets anything", async () => {
 test("a global unit is on every tile, and nothing is green once the cluster is silent", async () => {
   await cluster.start({ "agent.service": `${service}[X-Fleet]\nGlobal=true\n` });
   await browser.until(
-    `[...document.querySelectorAll(".tile")].every((tile) => tile.innerText.includes("agent"))`,
+    `[...document.querySelectorAll(".tile")].every((tile) => tile.querySelector('[title="agent.service"] .well'))`,
   );
 
   cluster.disconnect();

@@ -11,7 +11,7 @@ import { runProblem } from "../contract/run-problem.ts";
 import type { Observed, UnitView } from "../contract/unit.ts";
 import { isRunning, processStatus, statusOn } from "../contract/unit-status.ts";
 import { compareNames, plural } from "../contract/words.ts";
-import type { WatchedCluster } from "./watched-cluster.ts";
+import { isOutdated, type WatchedCluster } from "./watched-cluster.ts";
 
 /** The overall status of a unit or machine, most urgent first. The values also appear in URLs and as CSS classes. */
 export const conditions = ["trouble", "changing", "unknown", "well", "resting"] as const;
@@ -29,7 +29,7 @@ const isBetweenCrashes = (on: Observed): boolean => on.isCrashing === true && is
 
 export function conditionOfUnit(unit: UnitView): Condition {
   const { observed, pending, movingTo, trial } = unit;
-  if (unit.current === null) return "unknown";
+  if (isOutdated(unit)) return "unknown";
 
   const found = runProblem(unit);
   if (found) return found.kind === "unit-restarting" ? "changing" : "trouble";
@@ -46,7 +46,7 @@ export function conditionOfUnit(unit: UnitView): Condition {
 /** The systemd state of a unit on one machine, or a count for a unit on several machines. */
 export function stateWords(unit: UnitView): string {
   const [first, ...others] = unit.observed;
-  if (unit.current === null) return "unknown";
+  if (isOutdated(unit)) return "unknown";
   if (unit.movingTo) return "moving";
   if (!first) return unit.desired === "launched" && !unit.isTemplate ? "waiting" : unit.desired;
   if (unit.replication && isRunning(first)) return unit.replication.role;

@@ -45,6 +45,8 @@ export const emptyCluster = (): WatchedCluster => ({
   volumes: new Map(),
 });
 
+export const isOutdated = (unit: UnitView): boolean => "isOutdated" in unit;
+
 /** The same units, machines and placements, in unknown states. */
 export function withoutObservations(cluster: WatchedCluster): WatchedCluster {
   const amend = <Item>(items: Map<string, Item>, change: (item: Item) => Partial<Item>): Map<string, Item> =>
@@ -61,7 +63,7 @@ export function withoutObservations(cluster: WatchedCluster): WatchedCluster {
     })),
     volumes: amend(cluster.volumes, () => ({ state: "unknown" as const, copies: null, problem: null })),
     units: amend(cluster.units, ({ observed }) => ({
-      ...{ current: null, health: null, pending: null, reasons: [], replication: undefined },
+      ...{ isOutdated: true, health: null, pending: null, reasons: [], replication: undefined },
       observed: observed.map(({ machine }) => ({
         machine,
         load: "unknown",
