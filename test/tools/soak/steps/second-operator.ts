@@ -163,9 +163,15 @@ async function collide(subject: Subject): Promise<void> {
     `services: { app: { image: ${IMAGE}, command: ${REDIS_COMMAND}, network_mode: none } }`,
   );
 
-  const before = readLog(subject);
+  // A replaced unit does not log its end, because its ExecStopPost= is gone by then.
+  const readProcessIds = async (): Promise<string> => {
+    const ids = site.rig.machines.map((one) => one.exec("systemctl", "show", "--property=MainPID", file));
+    return (await Promise.all(ids)).join();
+  };
+
+  const before = await readProcessIds();
   const { code } = await operator.type(["apply", project]);
-  if (readLog(subject) !== before) {
+  if ((await readProcessIds()) !== before) {
     site.report(
       "false_reports",
       `apply ${project} exited with status ${code}, and ended the unrelated ${file}`,
