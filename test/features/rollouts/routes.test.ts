@@ -67,7 +67,8 @@ test("revisions are shown without secrets, but with whether these differ; a roll
   );
 
   const back = await cluster.ask("POST", "/v1/rollback", { body: { units: [{ name, to: 1 }] } });
-  assert.equal(rollbackAnswer.parse(back.json).units, [{ name, number: 5 }]);
+  const { filesVersion } = cluster.replica.state.units.get(name);
+  assert.equal(rollbackAnswer.parse(back.json).units, [{ name, number: 5, filesVersion }]);
 
   const { json, status } = await cluster.ask("POST", "/v1/rollback", { body: { units: [{ name, to: 1 }] } });
   assert.equal([status, json.error.code], [404, "revision-not-found"]);
