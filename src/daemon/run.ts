@@ -8,7 +8,7 @@ import { createMachineRequests } from "../api/routes/machine-requests.ts";
 import { createMetrics, type Metrics } from "../api/routes/metrics.ts";
 import { leaderRoutes } from "../api/routes/routes.ts";
 import { createRate } from "../api/server/caller.ts";
-import { acceptsConnections, createMemberFinder, forwardRequest } from "../api/server/members.ts";
+import { createMemberFinder, forwardRequest, reaches } from "../api/server/members.ts";
 import { type ApiMember, createRequestHandler } from "../api/server/server.ts";
 import type { Replica } from "../core/cluster/apply.ts";
 import { isRevoked } from "../core/cluster/credentials.ts";
@@ -116,16 +116,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const names = createNames({ consensus, replica, leading, findMember });
   const callLeader = createLeaderCall(consensus, leadership, findMember);
   const watchLeader = watchLeaderBy(callLeader);
-  const local = {
-    consensus,
-    replica,
-    cluster,
-    clock: systemClock,
-    leading,
-    metrics,
-    watchLeader,
-    reaches: acceptsConnections,
-  };
+  const local = { consensus, replica, cluster, clock: systemClock, leading, metrics, watchLeader, reaches };
   const all = [...leaderRoutes(), reachRoute, names.route, monitor.route];
 
   const handle = createRequestHandler(

@@ -20,7 +20,8 @@ export interface MemberCall {
 
 const PROBE_LIMIT_MS = 1_500;
 
-export function acceptsConnections(address: string): Promise<boolean> {
+/** Whether the API of the member with this address accepts a connection. */
+export function reaches(address: string): Promise<boolean> {
   const socket = connect({ ...apiOf(address), signal: AbortSignal.timeout(PROBE_LIMIT_MS) });
   return once(socket, "connect")
     .then(
