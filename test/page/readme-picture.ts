@@ -25,8 +25,11 @@ try {
   allowCopies(cluster);
   await cluster.start(project("shop", 8080));
   await cluster.start(project("wiki", 8081));
-  await cluster.start({ "app-redis.service": service, "mail.service": service });
-  await cluster.start({ "ingress.service": `${service}[X-Fleet]\nGlobal=true\n` });
+  await cluster.start({
+    "app-redis.service": service,
+    "mail.service": service,
+    "ingress.service": `${service}[X-Fleet]\nGlobal=true\n`,
+  });
   await browser.look({ width: 1000, height: 900, isStill: true });
   await browser.open(await cluster.addressFor("read"));
   await browser.until(`/Cluster is healthy.* ago.* ago/s.test(document.body?.innerText)`, 120_000);
