@@ -74,7 +74,7 @@ async function remove(given: string, options: WaitOptions, command: Command): Pr
   const global = command.optsWithGlobals<GlobalOptions>();
   if ((machine.mesh || global.hasMesh) && !machine.isReplaced) {
     tell(
-      "Warning: the machine is still in the mesh; delete it from cluster.toml, and run flotillactl bootstrap",
+      "Warning: the machine is still in the mesh; delete it from cluster.toml unless you have reinstalled it, and run flotillactl bootstrap",
     );
   }
 
