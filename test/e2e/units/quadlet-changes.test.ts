@@ -79,6 +79,18 @@ test("another container on the network makes a change fail, but not a restart", 
   assert.match(await address(), "10.99.3.");
 });
 
+test("nor a start on a machine where the unit stopped long ago", async () => {
+  await expect("stop", "web", "back-network");
+  await machine.exec(
+    "sh",
+    "-ec",
+    "cd /var/lib/flotilla-networks/back-network; echo 1 >systemd-back; touch -d yesterday *",
+  );
+
+  await expect("apply", directory);
+  assert.match(await address(), "10.99.3.");
+});
+
 test("a volume's device changes only once the volume is removed", async () => {
   writeVolume("/srv/b");
   const { code, stderr } = await ctl(["apply", directory]);

@@ -1,31 +1,42 @@
 # shellcheck shell=sh
-# changed-network.sh ACTION NOTE VERSION. The file NOTE is named after a network, and has the version of the settings with
-# which that was created. The actions:
-#   note     records VERSION for a network that has no note
-#   compare  also removes a network of another version, so that its unit creates it again
-#   renew    also removes a network that has no note, unless it is in use
+# changed-network.sh start|stop NOTE VERSION [changed]. The file NOTE is named after a network, and has the version of the
+# settings with which that was created. A start removes a network of another version, so that its unit creates it again.
+# Without a note, the network has VERSION, unless the unit is known to have been changed.
 set -eu
-action=$1 note=$2 version=$3
+action=$1 note=$2 version=$3 history=${4:-}
 network=${note##*/}
+
+# A full disk must not keep the unit from starting. The shell reports the error.
+record() { { mkdir -p "${note%/*}" && echo "$version" >"$note"; } || :; }
 
 remove() {
   podman network exists "$network" || return 0
 
   # A power cut leaves the containers of units behind. Without --force, Podman removes none that runs.
   podman ps --all --quiet --filter "network=$network" --filter label=PODMAN_SYSTEMD_UNIT | xargs -r podman rm
-  podman network rm "$network" && return
-
-  echo "the network $network keeps its former settings; remove the containers that use it: podman ps --all --filter network=$network" >&2
-  return 1
+  podman network rm "$network"
 }
 
-if [ -s "$note" ]; then
-  if [ "$action" = note ] || [ "$(cat "$note")" = "$version" ]; then exit 0; fi
-  remove || exit 1
-elif [ "$action" = renew ]; then
-  # The change may be old, and must not keep a unit from starting that has run since.
-  remove || exit 0
+[ -s "$note" ] || [ "$history" = changed ] || record
+
+if [ "$action" = stop ]; then
+  [ "${SERVICE_RESULT:-}" != success ] || touch -c "$note"
+  exit
 fi
 
-# A full disk must not keep it from starting either. The shell reports the error.
-{ mkdir -p "${note%/*}" && echo "$version" >"$note"; } || :
+if [ -s "$note" ]; then
+  [ "$(cat "$note")" != "$version" ] || exit 0
+else
+  [ "$history" = changed ] || exit 0
+fi
+
+if remove; then
+  record
+  exit
+fi
+
+echo "the network $network keeps its former settings; remove the containers that use it: podman ps --all --filter network=$network" >&2
+
+# Only a release fails, which has just stopped the unit. After a failover, former settings are better than an outage.
+[ -z "$(find "$note" -mmin -2 2>/dev/null)" ] || exit 1
+rm -f "$note"

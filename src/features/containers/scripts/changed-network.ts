@@ -18,14 +18,15 @@ export function changedNetworkRemoval({ state }: View, { name, text }: UnitRecor
       isRedefined(objectOf("Network", state.formerContents.get(contents)?.text), network),
     );
 
-  const args = `/var/lib/flotilla-networks/%N/${network.name} ${scriptVersion(network.settings.join("\n"))}`;
+  const version = scriptVersion(network.settings.join("\n"));
+  const args = `/var/lib/flotilla-networks/%N/${network.name} ${version}${wasChanged ? " changed" : ""}`;
 
   return {
     name: "changed-network",
     script: shellScript("features/containers/scripts/changed-network.sh"),
     lines: (path) => [
-      `ExecStartPre=/bin/sh ${path} ${wasChanged ? "renew" : "compare"} ${args}`,
-      ...(wasChanged ? [] : [`ExecStopPost=-/bin/sh ${path} note ${args}`]),
+      `ExecStartPre=/bin/sh ${path} start ${args}`,
+      `ExecStopPost=-/bin/sh ${path} stop ${args}`,
     ],
   };
 }
