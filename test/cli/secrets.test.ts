@@ -11,7 +11,8 @@ test.before.each(fakeGenerator);
 
 const filesWith = (secret: string) => ({
   "app/web.service": `[Service]
-ExecStart=/bin/web postgres://web:${secret}@db/web
+ExecStart=/bin/web postgres://web:${secret}@db/web -e A=${secret} "--env=B=b ${secret}" --env \\
+  C=${secret}
 Environment=PLAIN=${secret} "QUOTED=a ${secret}" \\
 # OLD=${secret}
   NEXT='${secret} \\

@@ -10,19 +10,24 @@ export const isSecretSetting = (key: string): boolean =>
 /** The key of a line. A setting that is commented out, or precedes the first section, still holds its secret. */
 export const keyIn = (line: string): string => /^[\s#;]*(\w+)\s*=/.exec(line)?.[1] ?? "";
 
-const word = /(?:"(?:[^"\\]|\\[\s\S])*"?|'[^']*'?|\\.|[^\s"'\\])+/g;
-const environmentFlag = new RegExp(`(--env[ =])(${word.source})`, "g");
+const word = /(?:"(?:[^"\\\n]|\\[\s\S])*"?|'(?:[^'\\\n]|\\[\s\S])*'?|\\.|[^\s"'\\])+/g;
+
+/** The flag may be inside the quotes of its value, or on the line before. */
+const environmentFlag = new RegExp(
+  String.raw`(?<![\w-])((?:--env|-e)(?:[ \t]|\\\r?\n)+|--env=|(?=["']--env=))(${word.source})`,
+  "g",
+);
 
 /** Keeps the `name` with which a value begins, and the number of its lines. */
 const mask = (value: string, name: RegExp): string =>
-  `${name.exec(value)?.[1] ?? ""}***${"\n".repeat(value.split("\n").length - 1)}`;
+  `${name.exec(value)?.[1] ?? ""}***${" \\\n".repeat(value.split("\n").length - 1)}`;
 
-const maskVariable = (assignment: string): string => mask(assignment, /^["']?(\w+=)/);
+const maskVariable = (assignment: string): string => mask(assignment, /^["']?((?:--env=)?\w+=)/);
 
 /** Podman's generator repeats the environment of a container in its command line. */
 export const maskEnvironmentFlags = (text: string): string =>
   text.replace(environmentFlag, (all, flag: string, value: string) =>
-    value.includes("=") ? flag + maskVariable(value) : all,
+    /^["']?(--env=)?[\w.]+=/.test(value) ? flag + maskVariable(value) : all,
   );
 
 function maskSetting(setting: string): string {
@@ -37,13 +42,13 @@ function maskSetting(setting: string): string {
 
 /** Masks the secrets in any text, which need not be a valid unit file. Every line keeps its number. */
 export function maskSecrets(text: string): string {
-  const lines = text.split("\n");
+  const lines = maskEnvironmentFlags(text).split("\n");
   const masked: string[] = [];
 
   for (let start = 0, end = 1; start < lines.length; start = end++) {
     const first = lines[start] ?? "";
     if (!isSecretSetting(keyIn(first))) {
-      masked.push(maskUrlCredentials(maskEnvironmentFlags(first)));
+      masked.push(maskUrlCredentials(first));
       continue;
     }
 
