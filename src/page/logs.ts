@@ -14,8 +14,7 @@ import { describeFailure, pause, readStream } from "./requests.ts";
 const FIRST_LINES = 200;
 const LINES_MAX = 2_000;
 
-/** A browser opens only six connections to a server, so further machines are polled. */
-const STREAMS_MAX = 2;
+/** All tabs share six connections to a server. Only the window in use therefore follows one machine, and the rest is polled. */
 const POLL_MS = 5_000;
 
 interface Log {
@@ -27,6 +26,10 @@ interface Log {
   filter: string;
   isAtEnd: boolean;
 }
+
+let focus = new AbortController();
+addEventListener("blur", () => focus.abort());
+addEventListener("focus", () => (focus = new AbortController()));
 
 let log: Log | undefined;
 
@@ -46,7 +49,7 @@ async function readMachine(
   const { signal } = target.over;
   let sinceUs = 0;
 
-  const read = (follow: string): Promise<void> => {
+  const read = (follow: string, signal: AbortSignal): Promise<void> => {
     const query = new URLSearchParams({ unit, machine: machine.id, follow, failures: "1" });
     const split = createLineSplitter();
 
@@ -64,9 +67,12 @@ async function readMachine(
   target.notes.set(machine.id, `Reading ${callMachine(machine)}…`);
   while (!signal.aborted) {
     try {
-      await read("0");
+      await read("0", signal);
       target.notes.delete(machine.id);
-      if (mayFollow) await read("1");
+
+      // The next poll reports an error.
+      if (mayFollow && !focus.signal.aborted)
+        await Promise.allSettled([read("1", AbortSignal.any([signal, focus.signal]))]);
     } catch (error) {
       target.notes.set(machine.id, `Cannot read ${callMachine(machine)}: ${describeFailure(error)}`);
     }
@@ -84,7 +90,7 @@ function openLog({ redraw }: ViewContext, names: string, machines: readonly Mach
   log = { key, filter, over: new AbortController(), notes: new Map(), lines: [], isAtEnd: true };
 
   for (const [index, machine] of machines.entries())
-    void readMachine(log, machine, names, index < STREAMS_MAX, redraw);
+    void readMachine(log, machine, names, index === 0, redraw);
   return log;
 }
 

@@ -67,6 +67,9 @@ export const get = async <Answer>(path: string): Promise<Answer> =>
 
 /** Asks for a change. It is applied once, even if the browser sends it again. */
 export async function change<Answer>(path: string, body: unknown): Promise<Answer> {
+  // If other tabs have taken all connections, the browser would send the change at some later time.
+  await get("/v1/version");
+
   const headers = { "Content-Type": "application/json", "Idempotency-Key": crypto.randomUUID() };
   return (await send(path, { method: "POST", headers, body: JSON.stringify(body) })).json();
 }
