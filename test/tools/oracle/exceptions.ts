@@ -149,6 +149,16 @@ function explainsRestartByStop(trial: Trial, difference: Difference): boolean {
     namedBy(scenario, name, "StopWhenUnneeded").includes("yes");
 
   const { verb, words } = commandOf(trial);
+
+  const refusesStart = (name: string): boolean =>
+    words.includes(name) &&
+    isExclusive(trial, name) &&
+    namedBy(scenario, name, "RefuseManualStart").includes("yes");
+
+  if (verb === "release" && difference.kind === "unit" && refusesStart(difference.unit)) {
+    return !flotilla.isSuccess && hasOnlyStopped(trial, difference.unit);
+  }
+
   const isOnlyStarted = (name: string): boolean => isExclusive(trial, name) && !before.has(name);
   if (["restart", "replace"].includes(verb) && words.some(isOnlyStarted)) {
     return (

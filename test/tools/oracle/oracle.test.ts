@@ -73,6 +73,19 @@ test("a stop without effect is accepted only if the unit is required and the com
   assert.not.ok(isAccepted("Wants", false));
 });
 
+test("a release may leave an exclusive unit down only if that refuses a manual start", () => {
+  const refused = { ...outcome(both), isSuccess: false };
+  const down = { ...outcome(["app.service"], "db.service SIGTERM"), isSuccess: false };
+  const release = trial("Wants", "release db.service", refused, down);
+  const units = new Map(release.units).set("db.service", { desired: "loaded", isExclusive: true });
+
+  const rowsFor = (name: string): readonly string[] =>
+    judge({ ...release, units, scenario: table.find((each) => each.name === name)! }).rows;
+
+  assert.equal(rowsFor("refuse-manual-start/exclusive-db"), ["Restart of an exclusive unit"]);
+  assert.equal(rowsFor("wants/exclusive-db"), []);
+});
+
 test("a name selects one scenario, and a seed one graph", () => {
   assert.is(new Set(table.map(({ name }) => name)).size, table.length);
   assert.equal(generateGraph(7), generateGraph(7));
