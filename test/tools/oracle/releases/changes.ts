@@ -54,6 +54,12 @@ function explainsSecondStart({ scenario, step, candidate, previous }: Trial, uni
   );
 }
 
+const explainsRefusedUnload = ({ step, reference, candidate }: Trial, { kind }: Difference): boolean =>
+  kind === "status" &&
+  parseStep(step).verb === "unload" &&
+  reference.output.includes("is not inactive after") &&
+  candidate.output.includes("stays loaded for");
+
 const ofUnit =
   (explains: (trial: Trial, unit: string) => boolean) =>
   (trial: Trial, difference: Difference): boolean =>
@@ -68,6 +74,7 @@ const changes: Readonly<Record<string, readonly Exception<Trial>[]>> = {
       row: "`apply` launches an application that a job starts",
       explains: ofUnit(explainsLaunchedApplication),
     },
+    { row: "`unload` of an activated unit fails instead of timing out", explains: explainsRefusedUnload },
   ],
 };
 
