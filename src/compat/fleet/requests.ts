@@ -101,7 +101,9 @@ async function setDesired(
 
   const stopped = endTransition(leader, name).filter(has("loaded"));
   if (desired === "launched") return requests.desire([name, ...stopped], desired, key);
-  if (!has("launched")(name)) return requests.desire([name], desired, key);
+
+  const isLowered = !has(desired)(name) && !has("inactive")(name);
+  if (!isLowered) return requests.desire([name], desired, key);
 
   const users = closureOf(name, (unit) => catalog.requirers(unit))
     .filter(has("launched"))

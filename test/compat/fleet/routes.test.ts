@@ -205,6 +205,15 @@ for (const state of ["loaded", "inactive"]) {
   );
 }
 
+test(
+  "so does the unload of a service that runs only for its sidekick",
+  withSidekick(async ({ cluster, request, running }) => {
+    await cluster.requests.desire([app], "loaded", "lowered");
+    await request("inactive");
+    assert.equal(await running(), []);
+  }),
+);
+
 for (const isDestroyed of [false, true]) {
   test(
     `a ${isDestroyed ? "created" : "replaced"} unit is reported as inactive, although its sidekick starts it`,
