@@ -87,6 +87,7 @@ function pinned(options: GlobalOptions, machine: MachineView, to: Destination, d
     UserKnownHostsFile: file,
     GlobalKnownHostsFile: "/dev/null",
     StrictHostKeyChecking: "yes",
+    NoHostAuthenticationForLocalhost: "no",
   };
   return Object.entries(settings).flatMap(([key, value]) => ["-o", `${key}=${value}`]);
 }
