@@ -48,12 +48,12 @@ export async function checkReplica(
   throw new FlotillaError(FAILURE, `unexpected output: ${output.slice(0, 200)}`, { at: connection.at });
 }
 
-/** The time after which a replica has received nothing; undefined if it has no snapshot. */
+/** The time after which a replica has received nothing; undefined if no snapshot tells. */
 export async function findReplicaEnd(
   connection: Connection,
-  { method, path }: ReplicaLocation,
+  { method, path, password }: ReplicaLocation,
 ): Promise<number | undefined> {
-  const output = await run(connection, ["replica_end", method, path], LIST_MS_MAX);
+  const output = await run(connection, ["replica_end", method, path], LIST_MS_MAX, password);
   return output === "" ? undefined : Math.round(1000 * Number(output));
 }
 
