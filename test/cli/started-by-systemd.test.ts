@@ -176,6 +176,35 @@ test("a second start skips a finished job, and reports a failed requirement once
   await run(0, "start app");
 });
 
+test("a second start that skips a job brings back the machine's own units", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({
+    "app.service": service("Wants=redis.service\nRequires=migrate.service db.service\nRequisite=vpn.service"),
+    "migrate.service": service("", "Type=oneshot\n"),
+  });
+  await run(0, "submit migrate.service");
+  await run(0, "start app.service");
+
+  const { become, done, results } = machineOf(cluster, "app.service");
+  const starts = () => done.splice(0).filter((line) => line.startsWith("start "));
+  become("db.service", "active");
+  starts();
+
+  await run(0, "start app");
+  assert.equal(starts(), ["start redis.service"]);
+
+  become("redis.service", "failed");
+  results.set("start redis.service", "failed");
+  await run(0, "start app");
+
+  become("db.service", "failed");
+  results.set("start db.service", "failed");
+  assert.match(await run(1, "start app"), "db.service did not start");
+});
+
 test("start and restart restore missing files, also those of a requirement", async ({
   write,
   run,

@@ -5,23 +5,42 @@ import { describeError } from "../../util/error.ts";
 import type { MachineLink } from "../machine/link.ts";
 import { type Catalog, closureOf } from "../schedule/catalog.ts";
 import { definitionOf, dependenciesOf } from "../schedule/pulled-in.ts";
+import { assignmentsIn, contextOf, wordsOf } from "../unit/parse-context.ts";
+import { isPart, type Unit } from "../unit/unit.ts";
 import type { ObservedUnits } from "./observed-units.ts";
 import { isRunning } from "./plan.ts";
 
-/** The installed dependencies of a running unit that are down: jobs that have not failed, and the others. */
+/**
+ * The installed dependencies of a running unit that are down: jobs that have not failed, and the others. `foreign` has the
+ * machine's own units, whose state is not observed, if a finished job keeps systemd from being asked to pull them in.
+ */
 export function idleDependencies(
   catalog: Catalog,
   observed: Pick<ObservedUnits, "of">,
   name: string,
-): Record<"finished" | "missing", string[]> {
+): Record<"finished" | "missing" | "foreign", string[]> {
   const isFinished = (unit: string): boolean =>
     definitionOf(catalog, unit)?.runsOnce === true && observed.of(unit).active !== "failed";
 
-  const idle = closureOf(name, (unit) => dependenciesOf(catalog, unit)).filter(
-    (unit) => observed.of(unit).text !== undefined && !isRunning(observed.of(unit)),
-  );
+  const all = closureOf(name, (unit) => dependenciesOf(catalog, unit));
+  const idle = all.filter((unit) => observed.of(unit).text !== undefined && !isRunning(observed.of(unit)));
+  const finished = idle.filter(isFinished);
 
-  return { finished: idle.filter(isFinished), missing: idle.filter((unit) => !isFinished(unit)) };
+  const foreign = (finished.length === 0 ? [] : all)
+    .flatMap((unit) => definitionOf(catalog, unit) ?? [])
+    .flatMap(startedWith)
+    .filter((unit) => !isPart(unit) && !definitionOf(catalog, unit) && observed.of(unit).text === undefined);
+
+  return { finished, missing: idle.filter((unit) => !isFinished(unit)), foreign: [...new Set(foreign)] };
+}
+
+/** Requisite= starts nothing. */
+function startedWith(unit: Unit): string[] {
+  const ctx = contextOf(unit);
+  const assignments = assignmentsIn(ctx, "Unit").filter(({ key }) => key === "Requisite");
+  const requisites = wordsOf(ctx, assignments, "keep").map(({ text }) => text);
+
+  return [...unit.wants, ...unit.requires.filter((other) => !requisites.includes(other))];
 }
 
 /** Starts the missing dependencies of a running unit. Resolves with the reason if a required one does not start. */
@@ -31,7 +50,10 @@ export async function startDependencies(
   observed: ObservedUnits,
   name: string,
 ): Promise<string | undefined> {
-  const { finished, missing } = idleDependencies(catalog, observed, name);
+  const { finished, missing, foreign } = idleDependencies(catalog, observed, name);
+  const states = foreign.length === 0 ? [] : await link.states(foreign);
+  const down = [...states.filter((state) => !isRunning(state)).map((state) => state.name), ...missing];
+
   const required = closureOf(name, (unit) => [
     ...catalog.requirements(unit),
     ...(definitionOf(catalog, unit)?.requires ?? []),
@@ -39,7 +61,7 @@ export async function startDependencies(
 
   // After= orders separate requests only if the earlier unit's arrives first.
   const successors = (unit: string): number => closureOf(unit, catalog.successors).length;
-  const units = finished.length === 0 ? [name] : missing.toSorted((a, b) => successors(b) - successors(a));
+  const units = finished.length === 0 ? [name] : down.toSorted((a, b) => successors(b) - successors(a));
 
   const start = async (unit: string): Promise<string | undefined> => {
     const result = await link.start(unit).catch(describeError);

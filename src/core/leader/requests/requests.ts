@@ -513,6 +513,8 @@ function needsStartRequest({ view, controllers }: Leader, name: string): boolean
   const observed = controllers.get(view.state.placements.get(name)?.machine ?? "")?.units;
   if (!observed) return false;
 
-  const { missing, finished } = idleDependencies(view.catalog, observed, name);
-  return missing.length > 0 || (finished.length > 0 && view.state.units.get(name)?.desired !== "launched");
+  const { missing, finished, foreign } = idleDependencies(view.catalog, observed, name);
+  if (missing.length > 0 || foreign.length > 0) return true;
+
+  return finished.length > 0 && view.state.units.get(name)?.desired !== "launched";
 }
