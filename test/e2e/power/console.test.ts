@@ -112,7 +112,7 @@ const rows: Record<string, (machine: Machine) => Promise<LossWindow | undefined>
     const window = [copiedMs, Date.now()] as const;
 
     await bootNewSystem(machine);
-    await client.server().finally(() => restoreDisk(disk));
+    await ctl("cluster status || true", { until: "is lost" }).finally(() => restoreDisk(disk));
     await machine.boot();
     return window;
   },
