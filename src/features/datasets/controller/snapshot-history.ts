@@ -81,7 +81,7 @@ export async function listHistory(
 
 /** btrfs-copy.sh describes the names. */
 const parseNames = (names: string): Snapshot[] =>
-  [...names.matchAll(/^\d+_\d+_\d+_([\dT:.-]+Z)_([\da-f]+)_(.*)$/gm)].map(
+  [...names.matchAll(/^\d+_\d+_\d+_([\dT:.-]+Z)_([\da-f]+)_([^_\n]*)/gm)].map(
     ([, time = "", id = "", host = ""]) => ({ id, time, host, bytes: null }),
   );
 
