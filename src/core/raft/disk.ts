@@ -24,7 +24,7 @@ export interface Disk {
    * contents are certainly there.
    */
   replace(name: string, content: Buffer): Promise<void>;
-  /** Opens a file that exists. */
+  /** Opens a file that exists, and syncs what it holds. */
   append(name: string): Promise<AppendFile>;
 }
 
@@ -52,7 +52,14 @@ export function openDisk(path: string): Disk {
         throw unwritable(join(path, name), cause, !isWritten);
       }
     },
-    append: async (name) => appendFile(await open(join(path, name), "a", 0o600), join(path, name)),
+    append: async (name) => {
+      const handle = await open(join(path, name), "a", 0o600);
+      const file = appendFile(handle, join(path, name));
+
+      // A killed process may have left entries only in the page cache, and this one will acknowledge them.
+      if ((await handle.stat()).size > 0) await file.sync();
+      return file;
+    },
   };
 }
 
