@@ -35,6 +35,7 @@ export const lastChange = (): string => done;
 
 export function ask(question: Question, redrawAll: () => void): void {
   redraw = redrawAll;
+  done = "";
   set({ question, isRunning: false, problem: "" });
 }
 

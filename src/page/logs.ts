@@ -14,6 +14,9 @@ import { describeFailure, pause, readStream } from "./requests.ts";
 const FIRST_LINES = 200;
 const LINES_MAX = 2_000;
 
+/** While the user has scrolled up, new lines must not displace those on the screen so soon. */
+const READING_LINES_MAX = 10_000;
+
 /** All tabs share six connections to a server. Only the window in use therefore follows one machine, and the rest is polled. */
 const POLL_MS = 5_000;
 
@@ -59,7 +62,9 @@ async function readMachine(
 
       // Lines that were written together have the same time. Without `follow`, the newest comes first.
       const all = follow === "1" ? [...target.lines, ...lines] : [...lines.reverse(), ...target.lines];
-      target.lines = all.sort((a, b) => a.timeUs - b.timeUs).slice(-LINES_MAX);
+      target.lines = all
+        .sort((a, b) => a.timeUs - b.timeUs)
+        .slice(target.isAtEnd ? -LINES_MAX : -READING_LINES_MAX);
       redraw();
     });
   };
@@ -129,7 +134,7 @@ export function logSection(context: ViewContext, argument: string, units: readon
 
   const format = ({ timeUs, unit, message }: LogLine): string => {
     const source = units.length > 1 ? ` ${unit.replace(/\.service$/, "")}` : "";
-    return `${clockTime(timeUs / 1000, context.nowMs)}${source} | ${message.replace(controls, "")}`;
+    return `${clockTime(timeUs / 1000, context.nowMs)}${source} | ${message.replace(/\r(?=.)/g, " ").replace(controls, "")}`;
   };
 
   const onValue =
@@ -168,7 +173,7 @@ export function logSection(context: ViewContext, argument: string, units: readon
     h(
       "pre",
       { class: "log", tabindex: 0, onscroll },
-      lines.join("\n") || (shown.notes.size > 0 ? "" : "No matching lines."),
+      lines.join("\n") || (shown.notes.size > 0 ? "" : "No lines."),
     ),
   );
 }

@@ -28,7 +28,7 @@ const readAfterRequest = <Answer>(path: string): Promise<Answer> =>
 function describeMiss(unit: UnitView, goal: Goal): string {
   const { summary = `is not ${goal}`, detail = unit.reasons.map(describeReason).join("; ") } =
     runProblem(unit) ?? {};
-  return `${unit.name} ${summary}${detail && `: ${detail}`}`;
+  return `${unit.name} ${summary}${detail && `: ${detail}`}. The request stays in force`;
 }
 
 /** Resolves with the units once all have reached the goal, and rejects with the reason if one cannot. */

@@ -42,7 +42,7 @@ import { usageOf } from "./usage.ts";
 
 const EVENTS = 20;
 
-/** Each cause costs a request. */
+/** Each cause costs a request. An unreachable machine is one cause for a whole project. */
 const CAUSES = 3;
 
 export function unitView(context: ViewContext): readonly VNode[] {
@@ -55,13 +55,13 @@ export function unitView(context: ViewContext): readonly VNode[] {
     ];
   }
 
-  const events = live.events.filter((event) => event.unit === unit.name);
   const derived = derivedUnits(live.cluster.units.values(), unit);
   const members = otherMembersAmong([...live.cluster.units.values()], [unit]).filter(
     ({ isTemplate }) => !isTemplate,
   );
   const containers = members.filter(isProjectService);
   const whole = [...members, unit];
+  const events = live.events.filter((event) => whole.some(({ name }) => name === event.unit));
 
   const troubled = whole.filter(hasCause).sort((a, b) => Number(isFailing(b)) - Number(isFailing(a)));
   const log = logSection(context, unit.name.replace(/\.service$/, ""), whole);
@@ -75,14 +75,16 @@ export function unitView(context: ViewContext): readonly VNode[] {
       isProject(unit) ? projectState(containers) : state(conditionOfUnit(unit), stateWords(unit)),
       unit.description && ` · ${unit.description}`,
     ),
-    ...troubled.slice(0, CAUSES).map((one) => cause(context, one)),
+    ...troubled.slice(0, conditionOfUnit(unit) === "unknown" ? 1 : CAUSES).map((one) => cause(context, one)),
     unitActions(context, unit, members),
     isProject(unit) ? section("Containers", null, unitTable(containers, { usage })) : null,
     troubled.length > 0 ? log : null,
     details(context, unit),
     troubled.length > 0 ? null : log,
     derived.length === 0 ? null : section("Derived units", null, unitTable(derived)),
-    ...(live.isCurrent ? [revisions(context, unit), placementHistory(context, unit)] : []),
+    ...(live.isCurrent
+      ? [isProject(unit) ? null : revisions(context, unit), placementHistory(context, unit)]
+      : []),
     events.length === 0 ? null : section("Events", null, latestEvents(events, EVENTS, nowMs)),
     live.isCurrent ? unitFile(context, unit) : null,
   ].filter((one) => one !== null);

@@ -164,7 +164,7 @@ test("a dead cluster, and its return through other members", async () => {
   await Promise.all([m1.boot(), m2.boot()]);
   await shows(/m3 is lost/, ".troubles");
   await click(".project a", "shop");
-  await shows(/flotillactl logs shop.*Revision 1/s);
+  await shows(/flotillactl logs shop.*Placement history/s);
 });
 
 test.run();
