@@ -46,16 +46,21 @@ function noteOlderData(ctx: ApplyContext, command: OlderData): Answer {
   const { unit, expected, machine, stay, directory, path } = command;
   return updateDataset(ctx, unit, (dataset) => {
     const { lostWrites = [], superseded } = dataset;
-    if (lostWrites.some((one) => one.isOlder && one.stay === stay)) return {};
+    const departure = dataset.stay === expected ? departureOf(ctx.state, unit, dataset) : undefined;
+    const known = lostWrites.find((one) => one.stay === expected && !one.isOlder);
 
-    const ms = dataset.stay === expected ? unsavedMs(dataset, departureOf(ctx.state, unit, dataset)) : 0;
-    const known = lostWrites.find((one) => one.stay === expected);
+    // A disk can go back to the same data again, and then loses those of another placement.
+    const isAwaited = known !== undefined || superseded?.some((one) => one.stay === expected);
+    const earlier = lostWrites.find((one) => one.isOlder && one.stay === stay);
+    if (earlier && !isAwaited && earlier.at >= (departure?.at ?? 0)) return {};
+
+    const ms = departure ? unsavedMs(dataset, departure) : 0;
     const { at, missingMs } = known ?? { at: ctx.at, missingMs: Number.isFinite(ms) ? ms : null };
     const older = { machine, stay, directory, path, at, missingMs, snapshot: null, isOlder: true } as const;
     ctx.tell({ kind: "data-outdated", unit, machine, path });
 
     return {
-      lostWrites: [...lostWrites.filter((one) => one !== known && one.stay !== stay), older],
+      lostWrites: [...lostWrites.filter((one) => one.stay !== expected && one.stay !== stay), older],
       superseded: superseded?.filter((one) => one.stay !== expected),
     };
   });

@@ -32,6 +32,63 @@ test("the older data of a machine that the service has left are kept and reporte
   db.leader.end();
 });
 
+/** The service has returned to m1, whose older data that start has renamed. */
+async function withOlderData() {
+  const db = await database({ environment: "BACKUP_STOPPED=no BACKUP_SCRIPT=%n/btrfs-copy.sh" });
+  const { stay } = db.state.newestData.get(unit);
+  const { link } = db.machines.m1;
+
+  link.findOlderData = async (path) => ({ stay, path });
+  await db.move("m2");
+  await db.save();
+  assert.is(db.told("data-outdated").length, 1);
+
+  link.locateData = async (path) => `${path}.before-1`;
+  await db.move("m1");
+  return { db, link, stay, notice: () => JSON.stringify(lostWritesProblems(viewUnit(db.leader, unit))) };
+}
+
+test("the notice has the new path as soon as the service runs on that machine", async () => {
+  const { db, notice } = await withOlderData();
+  assert.match(notice(), "older data are in /var/lib/db.before-1;");
+  db.leader.end();
+});
+
+test("the notice ends as soon as the service runs with the older data", async () => {
+  const { db, link, notice } = await withOlderData();
+  await db.outcome(db.requests.desire([unit], "loaded", db.key()));
+  link.locateData = async () => null;
+  await db.outcome(db.requests.desire([unit], "launched", db.key()));
+  assert.is(notice(), "[]");
+  db.leader.end();
+});
+
+test("a disk that goes back to the same data again has lost writes, which are reported once", async () => {
+  const { db, stay, notice } = await withOlderData();
+  await db.save();
+  const expected = db.state.newestData.get(unit).stay;
+  const older = {
+    unit,
+    machine: "m1",
+    expected,
+    stay,
+    directory: "/var/lib/db",
+    path: "/var/lib/db.before-1",
+  };
+
+  // Until the next placement is recorded, the leader may repeat its finding.
+  for (const machine of Object.values(db.machines)) machine.link.markData = async () => "unmarked";
+  db.cutOff("m1");
+  await db.pass(40_000);
+  await db.leader.propose({ kind: "data-outdated", ...older });
+  await db.leader.propose({ kind: "data-outdated", ...older });
+
+  assert.is(db.told("data-outdated").length, 2);
+  assert.match(notice(), /may have lost up to \d+ s of writes/);
+  assert.not.match(notice(), "kept its newest data");
+  db.leader.end();
+});
+
 /** Reboots the standby, whose replica then ends this long before the last backup. */
 async function withOlderReplica(ms: number, delayMs = 0) {
   const db = await database({ environment, options: "MaxDataLoss=1min" });
