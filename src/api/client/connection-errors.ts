@@ -30,11 +30,7 @@ export function unreachable(
     return new FlotillaError(
       "endpoint-untrusted",
       `TLS connection to ${place} failed: ${cause.reason ?? cause.message}`,
-      {
-        hint: code.endsWith("_EXPIRED")
-          ? "run flotillactl bootstrap cluster.toml to renew the certificates"
-          : "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it",
-      },
+      { hint: tlsHint(code) },
     );
   }
 
@@ -72,6 +68,14 @@ export function unreachable(
       hint: connectionHint(endpoint.kind, code, process.platform),
     },
   );
+}
+
+function tlsHint(code: string): string {
+  if (code.endsWith("_EXPIRED")) return "run flotillactl bootstrap cluster.toml to renew the certificates";
+
+  return code === "ERR_TLS_CERT_ALTNAME_INVALID"
+    ? "use an address that the certificate lists; if the member's address has changed, update cluster.toml and run flotillactl bootstrap"
+    : "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it";
 }
 
 const isStoppedMember = (endpoint: Endpoint, code: string): boolean =>

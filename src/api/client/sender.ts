@@ -210,6 +210,7 @@ export function createSender(options: ClientOptions) {
     let failingSinceMs: number | undefined;
     let delayMs = firstRetryDelayMs;
     let answered: unknown;
+    const untrusted = new Set<Endpoint>();
 
     for (let left = endpoints.length - 1; ; left--) {
       const endpoint = failover.current();
@@ -233,8 +234,18 @@ export function createSender(options: ClientOptions) {
         if (isSilent && left <= 0 && !answered) allowSlowConnections();
 
         // An answer, such as that there is no leader, says more than an endpoint that cannot be reached.
-        if (!isSilent) answered = error;
-        if (!isTransient(error, wasReached() || left > 0) || (isLate && left <= 0)) throw answered ?? error;
+        const isUntrusted = hasCode(error, "endpoint-untrusted");
+        if (isUntrusted) {
+          untrusted.add(endpoint);
+          answered ??= error;
+        } else if (!isSilent) {
+          answered = error;
+        }
+
+        const canRetry = isUntrusted
+          ? untrusted.size < endpoints.length
+          : isTransient(error, wasReached() || left > 0);
+        if (!canRetry || (isLate && left <= 0)) throw answered ?? error;
         failover.leave(endpoint);
       }
 

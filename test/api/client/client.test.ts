@@ -214,6 +214,15 @@ testUnless(missing("openssl"))(
       assert.is(await codeOf(connect({ cert, key }).call("GET /v1/members")), "endpoint-untrusted");
       assert.is(await codeOf(connect({ ca: cert }).call("GET /v1/members")), "endpoint-untrusted");
       assert.is(attempts, 2, "a refusal is not retried");
+
+      const good = { kind: "https", host: "127.0.0.1", port, tls } as const;
+      const bad = { ...good, tls: { cert, key } };
+      const ask = (next: typeof bad) =>
+        createClient({ endpoint: bad, others: [next], clock: systemClock }).call("GET /v1/members");
+
+      assert.is(await codeOf(ask({ ...bad })), "endpoint-untrusted");
+      assert.is(attempts, 4, "each member is tried once");
+      assert.equal(await ask(good), { members: [] });
     } finally {
       server.close();
       server.closeAllConnections();
