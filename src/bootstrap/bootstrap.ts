@@ -20,7 +20,7 @@ import type { ListedMachine } from "./cluster-file.ts";
 import { dryRunCluster } from "./dry-run.ts";
 import { prepareEarlyoom, suggestEarlyoom } from "./earlyoom.ts";
 import { awaitReady, enrolMachines } from "./enrolment.ts";
-import { refuseRemoved, retireMembers } from "./former-members.ts";
+import { originalOf, refuseRemoved, retireMembers } from "./former-members.ts";
 import { withFormerWorkers } from "./former-workers.ts";
 import { prepareGuestAgents } from "./guest-agent.ts";
 import { warnOfImplicitInstances } from "./implicit-instances.ts";
@@ -127,7 +127,9 @@ async function bringUp(
 ): Promise<readonly MachineView[] | undefined> {
   const release = findRelease();
   try {
-    const ours = sites.filter((site) => !refuseForeign(run, site) && !refuseRenamed(run, site));
+    const ours = sites.filter(
+      (site) => !refuseForeign(run, site) && !refuseRenamed(run, site) && !refuseCopy(run, site, sites),
+    );
     const blank = new Set(names(ours.filter(({ survey }) => isBlank(survey)).map(({ machine }) => machine)));
     const absent = listedMembers(run).filter((machine) => !sites.some((site) => site.machine === machine));
     const foreign = sites.filter((site) => site.machine.isMember && !ours.includes(site)).map(seen);
@@ -268,6 +270,18 @@ function refuseRenamed({ report }: Run, { machine, survey: { identity } }: Site)
   report.fail(machine.name, {
     message: `the machine is member ${name}, and members cannot be renamed`,
     hint: `set its name to ${name} in cluster.toml; only workers can be renamed`,
+  });
+  return true;
+}
+
+/** Refuses a copy of a member before it joins the mesh, where two daemons would have one identity. */
+function refuseCopy({ report }: Run, site: Site, sites: readonly Site[]): boolean {
+  const original = originalOf(site, sites);
+  if (!original) return false;
+
+  report.fail(site.machine.name, {
+    message: `the machine is a copy of ${original.machine.name}, and its flotillad runs as that member`,
+    hint: "reinstall the copy, which has the member's keys; or run as root on it: systemctl disable --now flotillad",
   });
   return true;
 }

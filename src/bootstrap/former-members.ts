@@ -25,6 +25,14 @@ export const formerMembers = <One extends Pick<Site, "machine" | "survey">>(
     return !machine.isMember && (isActive || isEnabled) && isOurs && !isMember;
   });
 
+/** The listed member as which a worker's flotillad runs, because the worker is a copy of its disk. */
+export function originalOf({ machine, survey }: Site, sites: readonly Site[]): Site | undefined {
+  const { identity, isActive, isEnabled } = survey;
+  if (machine.isMember || !identity || !(isActive || isEnabled)) return undefined;
+
+  return sites.find((other) => other.machine.isMember && other.survey.identity?.id === identity.id);
+}
+
 export const describeRetirement = "stop and disable flotillad (no longer a member)";
 
 /**

@@ -1,7 +1,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { MemberView } from "../../src/api/contract/member.ts";
-import { expectOneCluster, formerMembers, hasFormerIdentity } from "../../src/bootstrap/former-members.ts";
+import {
+  expectOneCluster,
+  formerMembers,
+  hasFormerIdentity,
+  originalOf,
+} from "../../src/bootstrap/former-members.ts";
 import type { Site } from "../../src/bootstrap/survey.ts";
 
 const cluster = "c1";
@@ -61,6 +66,19 @@ test("a member that leads alone while the others miss it is named, instead of th
     () => expectOneCluster([answer("up"), answer("down", "up", "up")]),
     /m1 has a disk from before/,
   );
+});
+
+test("a worker whose flotillad would run as a listed member is its copy", () => {
+  const identity = { cluster, id: "m3.3" };
+  const member = site(true, { identity, isActive: true });
+  const find = (one: Site) => originalOf(one, [one, member, site(true, {})]);
+
+  assert.is(find(site(false, { identity, isActive: true })), member);
+  assert.is(find(site(false, { identity, isEnabled: true })), member);
+  assert.not(find(site(false, { identity })));
+  assert.not(find(site(false, { isActive: true })));
+  assert.not(find(site(false, { identity: { cluster, id: "m3.2" }, isActive: true })));
+  assert.not(find(member));
 });
 
 test.run();

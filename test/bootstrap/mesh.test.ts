@@ -325,6 +325,22 @@ test("a machine is refused if joining would cut it or another off", () => {
   assert.match(judge(parseMeshSurvey("")), "no WireGuard");
 });
 
+test("a copy is not advised to take the address of its original", () => {
+  const hintFor = (id: string) =>
+    judgeCandidate(
+      file,
+      { machine: file.machines[0], machineId: "own", mesh: nodeOf(2, []).mesh, isForeign: false },
+      {
+        machines: [{ id, name: "m2", address: "10.77.0.2", status: "ready" }],
+        addresses: [],
+        leftBehind: [],
+      },
+    )?.hint;
+
+  assert.match(hintFor("other"), /^m2 has that address.*copy/);
+  assert.match(hintFor("own"), /^set address/);
+});
+
 test("an absent machine's address goes to no other machine while it is a peer", () => {
   const survivor = nodeOf(1, [peer(2)]);
   const other = { ...nodeOf(2, []), publicKey: "", endpoint: "192.0.2.9", facts: { machineId: "new" } };

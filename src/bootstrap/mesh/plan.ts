@@ -65,9 +65,15 @@ export function judgeCandidate(
 
   const present = mesh.config.address;
   if (present !== undefined && present !== machine.address) {
+    const original = enrolled?.machines.find(
+      ({ id, address, status }) => address === present && id !== machineId && status === "ready",
+    );
+
     return {
       message: `the machine has the mesh address ${present}, which cannot change to ${machine.address}`,
-      hint: `set address = "${present}" and public_address = "${machine.publicAddress}"; or, if no cluster uses that address, run as root on the machine:`,
+      hint: original
+        ? `${original.name ?? original.id} has that address; if this machine is a copy of it, run as root on the copy:`
+        : `set address = "${present}" and public_address = "${machine.publicAddress}"; or, if no cluster uses that address, run as root on the machine:`,
       commands: removalCommands,
     };
   }
