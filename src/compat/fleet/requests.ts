@@ -8,6 +8,7 @@ import { parseJson, validate } from "../../api/server/body.ts";
 import type { MetadataChange } from "../../core/cluster/machines.ts";
 import type { Desired } from "../../core/cluster/state.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
+import { isWanted } from "../../core/schedule/wanted.ts";
 import { parseUnitFile } from "../../core/unit/file.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isPart, unitHash } from "../../core/unit/unit.ts";
@@ -69,9 +70,12 @@ export async function setUnit(
       request.key,
     );
 
-    // A unit that requires it may start it at once.
+    // A unit that another one requires never becomes inactive.
     endTransition(leader, name);
-    if (desired === undefined || desired === "inactive") beginTransition(leader, name, "inactive");
+    if ((desired ?? "inactive") === "inactive" && isWanted(leader.view, name)) {
+      beginTransition(leader, name, "inactive");
+    }
+
     return "created";
   }
 
