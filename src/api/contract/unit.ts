@@ -290,6 +290,10 @@ export const unitView = z.strictObject({
     .nullable()
     .describe("the step that the unit is waiting for, such as `failover from m2: lease expires in 3.2 s`"),
   syncVolume: volumeStatus.optional(),
+  dependents: z
+    .array(unitName)
+    .optional()
+    .describe("the launched units, except jobs, that its release restarts"),
   startsAfter: unitName.optional().describe("the unit of `After=` that `pending` describes"),
   repair: z
     .enum(["running", "saving"])

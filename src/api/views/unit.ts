@@ -23,7 +23,7 @@ import { refuseGlobal } from "../../core/schedule/fleet-rules.ts";
 import { whyReserved } from "../../core/schedule/hooks.ts";
 import { refusalsOfRestore } from "../../core/schedule/schedule.ts";
 import type { View } from "../../core/schedule/view.ts";
-import { isWanted, missingPeer, movingTo, needsOf } from "../../core/schedule/wanted.ts";
+import { isWanted, missingPeer, movingTo, needsOf, withUsers } from "../../core/schedule/wanted.ts";
 import { matchGlob } from "../../core/unit/glob.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { isPart, ownedBy, type Unit } from "../../core/unit/unit.ts";
@@ -247,6 +247,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     reasons: reasonsFor(leader, name, isGlobal, outlooks).map((reason) => nameReason(state, reason)),
     health: healthOf(leader, name),
     pending: pending && inTermsOf(agreed, pending),
+    dependents: dependentsOf(leader.view, name),
     startsAfter: isOrdered ? step.after : undefined,
     move,
     endpoints: endpointsOf(leader.view, name),
@@ -273,6 +274,15 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
       ...(hasRestorePoint(leader.view.state, record) && { hasSnapshot: true as const }),
     },
   });
+}
+
+function dependentsOf(view: View, name: string): string[] | undefined {
+  if (isPart(name) || view.catalog.requirers(name).size === 0) return undefined;
+
+  const dependents = withUsers(view, [name]).filter(
+    (other) => other !== name && !isPart(other) && !view.catalog.get(other)?.runsOnce,
+  );
+  return dependents.length > 0 ? dependents : undefined;
 }
 
 /** Nobody can delete the data on a removed machine, which otherwise ends the notice. */

@@ -29,6 +29,7 @@ import { callOnTerminal } from "../machines/names.ts";
 import { differenceOf } from "../output/diff.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+import { awaitDependents } from "../units/dependents.ts";
 import { throwOnFailures } from "../units/failures.ts";
 import { describeSecrets, hasSecrets, readText } from "../units/local-unit.ts";
 import { type Definitions, definitionsOf, localUnitsOf } from "../units/request.ts";
@@ -121,9 +122,36 @@ export async function runStartVerb(
   } else {
     await tellOnInterrupt(
       `${asked} is still being processed`,
-      awaitResult(session, verb, concerned, definitionsOf(localUnitsOf(found), stored), options),
+      awaitResult(session, verb, concerned, definitionsOf(localUnitsOf(found), stored), options).then(() =>
+        expectDependents(session, found, stored, options),
+      ),
     );
   }
+}
+
+async function expectDependents(
+  session: Session,
+  found: readonly Candidate[],
+  stored: SubmitAnswer["units"],
+  options: StartVerbOptions,
+): Promise<void> {
+  if (!options.block) return;
+
+  const hasNewSecrets = (one: Candidate): boolean =>
+    mayDifferInSecrets(one) &&
+    stored.some(({ name, outcome }) => name === one.name && outcome === "replaced");
+
+  const released = found
+    .filter((one) => isDifferent(one) || hasNewSecrets(one))
+    .flatMap(({ known }) => known ?? []);
+  const timeoutMs = timeoutMsOf(options);
+  const failures = await awaitDependents(
+    session,
+    released,
+    released.map(({ name }) => name),
+    timeoutMs,
+  );
+  await throwOnFailures(session, failures, timeoutMs);
 }
 
 /** An instance of the cluster has its own copy of the template, so even a restart would run the former text. */

@@ -43,6 +43,23 @@ test("an application that a setup job starts still runs after a move", async () 
   assert.equal(await whereActive("page.service"), []);
 });
 
+test("apply fails if a changed migration keeps its application down, and the next one repairs it", async () => {
+  const blog = directory("blog");
+  daemon("blog/blog", needs("schema.service"));
+  job("blog/schema", "true");
+  await expect("apply", blog);
+
+  job("blog/schema", "sleep 1; exit 1");
+  const { stderr } = await scene.refused("apply", blog);
+  assert.match(stderr, /release of schema.service[\s\S]*unit blog.service failed/);
+
+  for (const script of ["sleep 3", "sleep 4"]) {
+    job("blog/schema", script);
+    await expect("apply", blog);
+    assert.is((await whereActive("blog.service")).length, 1);
+  }
+});
+
 test("stop names what it leaves, and an old client's stop and destroy leave nothing", async () => {
   await expect("load", daemon("server"));
   await expect("start", daemon("blue", needs("server.service")));

@@ -7,6 +7,7 @@ import { statusOn } from "../../../api/contract/unit-status.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { logProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
+import { awaitDependents } from "../../../cli/units/dependents.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { confirmInForce, type Definitions, definitionsOf, localUnitsOf } from "../../../cli/units/request.ts";
 import { describeWarning, submissionOf, type Warning, warningsIn } from "../../../cli/units/resolve.ts";
@@ -63,6 +64,12 @@ export async function execute(
       await confirmChanges(session, done.filter(isSound), answers.definitions);
       await replacement.narrow(plan.changes.filter(isSound));
     }
+
+    const released = done.flatMap(
+      ({ contents, isLive, known }) => (contents === "changed" && !isLive && known) || [],
+    );
+    const except = [...begun.filter(needsVerification), ...failures, ...plan.removed].map(nameOf);
+    failures.push(...(await awaitDependents(session, released, except, timeoutMs)));
 
     const rolled = stages.flat().flatMap((step) => step.rolled);
 

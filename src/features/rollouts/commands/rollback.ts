@@ -11,6 +11,8 @@ import { followRestart } from "../../../cli/commands/restart.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { print, printJson, printLines, reserveStdoutForJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { awaitDependents } from "../../../cli/units/dependents.ts";
+import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { definitionsOf } from "../../../cli/units/request.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
 import { isRestartedByRelease, isStartedBySystemd } from "../../../cli/units/verdict.ts";
@@ -184,6 +186,11 @@ async function performRollbacks(
   }
 
   if (running.length > 0) await followRestart(session, "rollback", running, options, definitions);
+
+  if (options.block) {
+    const failures = await awaitDependents(session, changed, running.map(nameOf), timeoutMs);
+    await throwOnFailures(session, failures, timeoutMs);
+  }
 }
 
 const nameOf = ({ name }: UnitView): string => name;
