@@ -294,7 +294,7 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
     ["least lease left after a change of leader", lowest("lease left")],
     ["healthy machines fenced", highest("healthy machines fenced")],
   ],
-  "bench start-1000 --runs 3": ({ spread }) => [
+  "bench start-1000 --runs 2": ({ spread }) => [
     HEADER,
     ["start of 1,000 units on three machines", spread("start-1000: all active")],
     ["the same with systemctl alone", spread("start-1000: systemd alone")],
