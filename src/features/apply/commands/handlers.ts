@@ -3,7 +3,7 @@
 
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
 import { readNamed } from "../../../core/unit/dependency.ts";
-import { contextOf } from "../../../core/unit/parse-context.ts";
+import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 
 /** A unit whose handler `name` is. Undefined if `name` is no handler, or is also wanted. */
@@ -22,7 +22,7 @@ export function handledUnit(catalog: Catalog, name: string): string | undefined 
     );
 
   const isJob = (one: Unit): boolean =>
-    one.isOneshot || hasTimer(catalog, one) || (hasIn(one, "OnSuccess", name) && runsWith(one, unit));
+    isOneshotJob(one) || hasTimer(catalog, one) || (hasIn(one, "OnSuccess", name) && runsWith(one, unit));
 
   // What follows the end of a long-running service is its fallback, even through a job.
   const isApplication =
@@ -32,6 +32,10 @@ export function handledUnit(catalog: Catalog, name: string): string | undefined 
 
   return isApplication ? undefined : causesOf(name)[0];
 }
+
+/** With RemainAfterExit= and ExecStop=, a oneshot unit stands for a long-running service, as with `docker compose up -d`. */
+const isOneshotJob = (unit: Unit): boolean =>
+  unit.runsOnce || (unit.isOneshot && listOf(contextOf(unit), "Service", "ExecStop").length === 0);
 
 /** Many alerts and reports lack Type=oneshot, so the type of `unit` does not suffice. */
 function servesApplication(catalog: Catalog, job: Unit, unit: Unit): boolean {

@@ -22,6 +22,7 @@ const applications = {
     x: daemon(),
   },
   "a setup job": { a: job("OnSuccess=x.service"), x: daemon("", beside("a")) },
+  "a setup job that stays active": { a: job("OnSuccess=x.service", "RemainAfterExit=yes\n"), x: daemon() },
   "a setup script": { a: daemon("OnSuccess=x.service", beside("x")), x: daemon() },
   "a job, if it has WantedBy=": { a: job("OnFailure=x.service"), x: daemon("", installed) },
   "its own handler": { a: job("OnSuccess=x.service"), x: daemon("OnFailure=a.service") },
@@ -32,6 +33,10 @@ const handlers = {
   "an alert without Type=": { ...timer, a: job("OnFailure=x.service"), x: daemon() },
   "a report without Type=": { ...timer, a: job("OnSuccess=x.service"), x: daemon("", beside("a")) },
   "a maintenance page": { a: daemon("OnFailure=x.service\nConflicts=x.service"), x: daemon("", installed) },
+  "the page of a service that a script starts and stops": {
+    a: job("OnFailure=x.service\nConflicts=x.service", "RemainAfterExit=yes\nExecStop=/bin/true\n"),
+    x: daemon("", installed),
+  },
   "a page that a handler prepares": {
     b: daemon("OnFailure=a.service"),
     a: job("OnSuccess=x.service"),
