@@ -85,12 +85,15 @@ export const sharingFiles = inFolder(
   "units/scheduling units/kinds units/cluster units/apply units/releases",
 );
 
-/** Nothing runs beside these: they time the fence, boot their own kernels, or inspect all rigs of the host. */
+/**
+ * Nothing runs beside these: they time the fence, boot their own kernels, or inspect all rigs of the host. storage/pool hides
+ * a pool's image, and mount then reuses any loop device of the host with that file name.
+ */
 export const solitaryFiles = inFolder(
   "test/e2e",
   `cluster/mesh-kernel cluster/sync-uninstall cluster/upgrade-sync docs/sync-guide failover/lease failover/leader-change
   machine/guest-agent machine/kernel machine/leaks machine/rig machine/victims power/sync power/sync-members power/sync-restored
-  storage/sync-engine storage/sync-sizes storage/sync-volume storage/sync-wireguard units/resolver`,
+  storage/pool storage/sync-engine storage/sync-sizes storage/sync-volume storage/sync-wireguard units/resolver`,
 );
 
 /** These import TypeScript by an absolute path or in a child process, so `npm test` runs them under tsx, uncompiled. */
