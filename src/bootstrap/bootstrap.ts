@@ -45,7 +45,7 @@ import {
 import { installPackages, prepareMachines, preparePools, retireSshKeys } from "./prepare.ts";
 import { askReady, reportLostProtection } from "./protection.ts";
 import { recoverState } from "./recovery.ts";
-import { findRelease } from "./release.ts";
+import type { Release } from "./release.ts";
 import { expectCurrentAuthority, renewExpired, warnOfOlderState } from "./renewal.ts";
 import { beginRescue, completeRescue, isRescue, resetReturned } from "./rescue.ts";
 import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.ts";
@@ -57,11 +57,15 @@ import { clockPpmOf, judgeClocks, judgeNames, type MachineProblem } from "./verd
 /**
  * Turns the machines of cluster.toml into a cluster with `bringUp`. To replace the CA, it does so several times.
  */
-export const bootstrap = (run: Run): Promise<readonly MachineView[] | undefined> =>
-  withLogins(run, (logins) => bringUpAndRotate(run, logins));
+export const bootstrap = (run: Run, release: Release): Promise<readonly MachineView[] | undefined> =>
+  withLogins(run, (logins) => bringUpAndRotate({ ...run, release }, logins));
+
+interface BootstrapRun extends Run {
+  readonly release: Release;
+}
 
 async function bringUpAndRotate(
-  run: Run,
+  run: BootstrapRun,
   logins: readonly Login[],
 ): Promise<readonly MachineView[] | undefined> {
   const inspect = (): Promise<readonly Site[]> => inspectMachines(run, logins);
@@ -91,7 +95,7 @@ async function bringUpAndRotate(
 }
 
 async function rescue(
-  run: Run,
+  run: BootstrapRun,
   sites: readonly Site[],
   logins: readonly Login[],
 ): Promise<readonly MachineView[] | undefined> {
@@ -100,7 +104,7 @@ async function rescue(
 }
 
 async function restoreOrBringUp(
-  run: Run,
+  run: BootstrapRun,
   sites: readonly Site[],
 ): Promise<readonly MachineView[] | undefined> {
   if (run.restore) {
@@ -121,11 +125,11 @@ const unfinished = (waiting: readonly string[]): MachineProblem => ({
  * cluster then sees them, or undefined if there is no cluster to ask.
  */
 async function bringUp(
-  run: Run,
+  run: BootstrapRun,
   sites: readonly Site[],
   isFirstPass: boolean,
 ): Promise<readonly MachineView[] | undefined> {
-  const release = findRelease();
+  const { release } = run;
   try {
     const ours = sites.filter(
       (site) => !refuseForeign(run, site) && !refuseRenamed(run, site) && !refuseCopy(run, site, sites),

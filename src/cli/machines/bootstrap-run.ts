@@ -13,6 +13,7 @@ import {
   readClusterFile,
   resolvePath,
 } from "../../bootstrap/cluster-file.ts";
+import { findRelease } from "../../bootstrap/release.ts";
 import { isRescue } from "../../bootstrap/rescue.ts";
 import type { Rotation, Run } from "../../bootstrap/run.ts";
 import { createReport, type Report } from "../../bootstrap/run.ts";
@@ -64,7 +65,7 @@ export const runBootstrap = (path: string, options: BootstrapOptions): Promise<B
     const { file, state, report, isDry } = run;
     const say = options.isQuiet ? () => {} : tell;
     const isSuccessor = isRescue(run);
-    const machines = await bootstrap(run);
+    const machines = await bootstrap(run, findRelease());
 
     summarize(report, isDry, say);
     if (machines && !isDry) say(remember(run, machines, identityFileOf(file, options.global), isSuccessor));

@@ -1,0 +1,121 @@
+// The part of the API that bootstrap uses, without Raft or a leader.
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { syncBuiltinESMExports } from "node:module";
+import { type AddressInfo, connect } from "node:net";
+import { type Duplex, PassThrough } from "node:stream";
+import { json } from "node:stream/consumers";
+import tls from "node:tls";
+import { formats } from "../../../src/core/format.ts";
+import { defaultLease } from "../../../src/core/lease/bound.ts";
+import { clockErrorPpm, ntpdSlewPpm } from "../../../src/core/lease/clock-error.ts";
+import { parseHostKey } from "../../../src/core/machine/ssh/host-key.ts";
+import { nameOf } from "../../../src/core/raft/identity.ts";
+import type { FakeMachine } from "./machine.ts";
+
+// Each request has its own connection, so the handshakes would take most of the tests' time.
+tls.connect = ({ socket }) => socket.once("connect", () => socket.emit("secureConnect"));
+syncBuiltinESMExports();
+
+export const FORMER_RELEASE = "0.1.0-000000000000";
+
+export type FakeCluster = ReturnType<typeof createCluster>;
+
+export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
+  /** Their Raft addresses by ID. */
+  const members = new Map<string, string>();
+  const enrolled = new Map<string, object>();
+  let leader: string | undefined;
+
+  /** By path. */
+  const settings: Record<string, object> = {
+    lease: { ...defaultLease, failoverDelayMs: 0 },
+    "pull-policy": { policy: "always" },
+    "default-storage": { storage: "snapshots" },
+    "pool-interval": { intervalMs: null },
+    "memory-reserve": { bytes: null },
+    "transfer-rate": { bytesPerSecond: null },
+  };
+
+  const releaseOf = (id: string): string => machines.get(nameOf(id))!.state.running;
+  const formatOf = (id: string): number => (releaseOf(id) === FORMER_RELEASE ? 10 : formats.max);
+
+  const findLeader = (): string | undefined => {
+    const up = [...members.keys()].filter(releaseOf);
+    return up.length > members.size / 2 ? (up.find((id) => id === leader) ?? up[0]) : undefined;
+  };
+
+  const amend = (id: string, fields: object) => void enrolled.set(id, { ...enrolled.get(id), ...fields });
+
+  const routes: Record<string, (body, id: string) => unknown> = {
+    "GET version": () => ({
+      leader: findLeader(),
+      formats: { ...formats, inForce: Math.min(...[...members.keys()].map(formatOf)) },
+    }),
+    "GET members": () => ({
+      members: [...members].map(([id, address]) => ({
+        id,
+        address,
+        isVoter: true,
+        role: id === findLeader() ? "leader" : "follower",
+        status: releaseOf(id) ? "up" : "down",
+        format: formats.max,
+      })),
+    }),
+    "POST members": ({ id, address }) => void members.set(id, address),
+    "POST members/:id/lead": (_, id) => void (leader = id),
+    "GET machines": () => ({ machines: [...enrolled.values()] }),
+    "POST machines": ({ hostKey, ...fields }) => {
+      const { id } = machines.get(fields.name)!;
+      const { fingerprint } = parseHostKey(hostKey);
+      const clockRatePpm = clockErrorPpm(undefined, ntpdSlewPpm);
+      amend(id, { ...fields, id, fingerprint, clockRatePpm, isExclusiveCapable: true, status: "ready" });
+    },
+    "POST machines/:id/network": (network, id) => amend(id, network),
+    "POST machines/:id/fence": ({ device }, id) => {
+      const isChange = JSON.stringify(enrolled.get(id)!["fence"]) !== JSON.stringify(device);
+      amend(id, { fence: device });
+      return { isChange };
+    },
+    "GET units": () => ({ units: [] }),
+    "GET events": () => ({ events: [] }),
+    "GET ready": () => ({ machines: [], waiting: [] }),
+  };
+
+  for (const path of Object.keys(settings)) {
+    routes[`GET ${path}`] = () => settings[path];
+    routes[`POST ${path}`] = (body) => void Object.assign(settings[path]!, body);
+  }
+
+  const server = createServer(async (request, response) => {
+    const [, , collection, id = "", action] = new URL(request.url!, "http://member").pathname.split("/");
+    const route = `${request.method} ${collection}${id && `/:id/${action}`}`;
+    const body = request.method === "POST" ? await json(request) : undefined;
+
+    response.statusCode = route in routes ? 200 : 404;
+    response.end(JSON.stringify(routes[route]?.(body, id) ?? {}));
+  });
+
+  const listening = once(server.listen(0, "127.0.0.1"), "listening");
+
+  /** A machine's addresses end with its number. */
+  async function dial({ kind, host }): Promise<Duplex> {
+    const { running } = machines.get(`m${host.split(".")[3]}`)!.state;
+
+    // The test of the API's port.
+    if (kind === "http") {
+      return new PassThrough();
+    }
+
+    if (!running) {
+      throw Object.assign(new Error("connection refused"), { code: "ECONNREFUSED" });
+    }
+
+    await listening;
+    return connect({ port: (server.address() as AddressInfo).port, host: "127.0.0.1", noDelay: true });
+  }
+
+  const end = (): void => server.close().closeAllConnections();
+
+  return { members, enrolled, settings, dial, end };
+}
