@@ -51,7 +51,17 @@ test("the core imports no feature, and the utilities import nothing else", () =>
 });
 
 /** A role imports values only from the roles before it, in any feature. */
-const roles = ["options", "state", "decisions", "scripts", "controller", "requests", "routes", "commands"];
+const roles = [
+  "options",
+  "state",
+  "decisions",
+  "scripts",
+  "controller",
+  "requests",
+  "routes",
+  "commands",
+  "setup",
+];
 const roleOf = (file: string): string => /^features\/[^/]+\/([a-z]+)/.exec(file)?.[1] ?? "";
 
 test("every feature is listed, and has the same file names", () => {
@@ -121,7 +131,8 @@ test("the order lists each controller once, and only options that exist", () => 
 
 test("the client loads no code of the API's server", () => {
   const isClient = (file: string): boolean =>
-    /^(api\/client|bootstrap|cli|compat\/commands)[/.]/.test(file) || roleOf(file) === "commands";
+    /^(api\/client|bootstrap|cli|compat\/commands)[/.]/.test(file) ||
+    ["commands", "setup"].includes(roleOf(file));
 
   const isServer = (file: string): boolean =>
     /^api\/(?!contract\/|client\/)/.test(file) || roleOf(file) === "controller";
@@ -132,21 +143,51 @@ test("the client loads no code of the API's server", () => {
   );
 });
 
-test("no cycle of imports exists, except of types", () => {
-  const graph = new Map(files.map((file) => [file, valuesOf(file)]));
+function findCycles(graph: ReadonlyMap<string, readonly string[]>): string[] {
   const done = new Set<string>();
   const cycles: string[] = [];
 
-  const visit = (file: string, path: readonly string[]): void => {
-    if (path.includes(file)) cycles.push([...path.slice(path.indexOf(file)), file].join(" > "));
-    if (done.has(file) || path.includes(file)) return;
+  const visit = (node: string, path: readonly string[]): void => {
+    if (path.includes(node)) cycles.push([...path.slice(path.indexOf(node)), node].join(" > "));
+    if (done.has(node) || path.includes(node)) return;
 
-    for (const target of graph.get(file) ?? []) visit(target, [...path, file]);
-    done.add(file);
+    for (const target of graph.get(node) ?? []) visit(target, [...path, node]);
+    done.add(node);
   };
 
-  for (const file of files) visit(file, []);
-  assert.equal(cycles, []);
+  for (const node of graph.keys()) visit(node, []);
+  return cycles;
+}
+
+test("no cycle of imports exists, except of types", () => {
+  assert.equal(findCycles(new Map(files.map((file) => [file, valuesOf(file)]))), []);
+});
+
+test("nor does one exist among the files and folders of bootstrap", () => {
+  const partOf = (file: string): string[] => /^bootstrap\/[^/]+/.exec(file) ?? [];
+  const graph = new Map<string, string[]>();
+
+  for (const file of files) {
+    for (const part of partOf(file)) {
+      const targets = valuesOf(file).flatMap(partOf);
+      graph.set(part, [...(graph.get(part) ?? []), ...targets.filter((target) => target !== part)]);
+    }
+  }
+
+  assert.equal(findCycles(graph), []);
+});
+
+test("no step of bootstrap knows whether the run is dry", () => {
+  const definesStep = (text: string): boolean => /: Step(<\w+>)? = \{|clusterSetting\(/.test(text);
+  const steps = files
+    .map((file) => [file, readFileSync(join(src, file), "utf8")])
+    .filter(([, text]) => definesStep(text));
+
+  assert.ok(steps.length > 10);
+  assert.equal(
+    steps.filter(([, text]) => text.includes("isDry")).map(([file]) => file),
+    [],
+  );
 });
 
 test("what decides reads no clock, no disk and no network", () => {

@@ -20,8 +20,8 @@ import { describeFault } from "../util/faults.ts";
 import { MIB } from "../util/sizes.ts";
 import { readSettings } from "../util/text-file.ts";
 import { contains } from "./firewall.ts";
-import { parseWithLease } from "./init/lease.ts";
-import { addressIn, deriveAddress, MESH_SUBNET_PATTERN } from "./mesh/subnet.ts";
+import { parseWithLease } from "./lease.ts";
+import { addressIn, deriveAddress, MESH_SUBNET_PATTERN } from "./subnet.ts";
 import { lineOfKey } from "./toml-lines.ts";
 import { webhookSettings } from "./webhook-settings.ts";
 

@@ -1,42 +1,63 @@
-// The last part of bootstrap, which uses the running cluster's API. It compares the machines and settings of
-// cluster.toml with those that the cluster reports, sends the differences, and waits until the leader has reached every
-// machine.
+// Enrols the machines of cluster.toml in the running cluster, with their fencing devices, and waits until the leader has
+// reached them.
 
 import { type Client, knowsNames } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
-import type { LeaseAnswer, LeaseRequest, MemberView } from "../api/contract/member.ts";
 import { nameOfAddress } from "../core/cluster/machine-names.ts";
-import { describeDevice, type FenceDevice } from "../core/lease/fence-device.ts";
+import { describeDevice } from "../core/lease/fence-device.ts";
 import { canFence } from "../core/machine/probes/check.ts";
 import { findClusterTraces } from "../core/machine/probes/probe.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
-import { readDefaultStorage } from "../features/containers/commands/default-storage.ts";
-import { readPullPolicy } from "../features/containers/commands/pull-policy.ts";
-import type { PullPolicy, StorageMethod } from "../features/containers/state.ts";
-import { readPoolInterval } from "../features/datasets/commands/pool-interval.ts";
-import { readTransferRate, writeTransferRate } from "../features/datasets/commands/transfer-rate.ts";
-import { readMemoryReserve, writeMemoryReserve } from "../features/memory/commands/reserve.ts";
 import { sleep } from "../util/clock.ts";
 import { FlotillaError } from "../util/error.ts";
-import { type ClusterFile, readDevice } from "./cluster-file.ts";
+import { isOtherFence, readDevice } from "./cluster-file.ts";
 import { reportRecords } from "./dns-records.ts";
-import { recordPublicAddresses } from "./public-addresses.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
+import { type ClusterPass, listMachines, planForMachines, type Step, task } from "./step.ts";
 import type { Site } from "./survey.ts";
-import { warnOfMembership } from "./unlisted.ts";
 import { clockPpmOf, type MachineProblem } from "./verdict.ts";
 
-/** The members, machines and lease settings that the running cluster reports. */
-export interface ClusterView {
-  readonly members: readonly MemberView[];
-  readonly machines: readonly MachineView[];
-  readonly lease: LeaseAnswer;
-  readonly storage?: StorageMethod | undefined;
-  readonly transferRate?: string | undefined;
-  readonly poolInterval?: string | undefined;
-  readonly memoryReserve?: string | undefined;
-  readonly pullPolicy?: PullPolicy | undefined;
+export const enrolment: Step<ClusterPass> = {
+  async *plan(pass, sites) {
+    const { client } = pass;
+    const known = await listMachines(pass);
+    const todo = planEnrolment(sites, known);
+    if (todo.length === 0) return;
+
+    const viewOf = ({ facts }: Site): MachineView | undefined =>
+      known.find(({ id }) => id === facts.machineId);
+    const { changes, apply } = await planForMachines(pass, todo, async (site) => [
+      task(`enroll the machine (${site.because.join(", ")})`, () => enrol(client, site, viewOf(site))),
+    ]);
+
+    yield {
+      changes,
+      async apply() {
+        await awaitFormerAddresses(pass, client, sites);
+        await apply();
+
+        const added = withoutFailed(pass, todo).flatMap((site) => (viewOf(site) ? [] : site.machine));
+        await reportRecords(pass, client, "add", added);
+      },
+    };
+  },
+};
+
+async function enrol(
+  client: Client,
+  { machine, hostKey }: Site,
+  view: MachineView | undefined,
+): Promise<void> {
+  const { address, port, user, metadata, clockPpm } = machine;
+
+  // Older members refuse these fields.
+  const name = (await knowsNames(client)) ? machine.name : undefined;
+  const isWitness = machine.isWitness ?? (view?.isWitness ? false : undefined);
+
+  await client.call("POST /v1/machines", {
+    body: { address, port, user, hostKey, metadata, clockPpm, name, isWitness },
+  });
 }
 
 /** Finds the machines that the cluster does not know, or knows with other properties, and tells the differences. */
@@ -79,105 +100,12 @@ const formatMetadata = (metadata: Readonly<Record<string, string>>): string =>
     .map((key) => `${key}=${metadata[key]}`)
     .join(",");
 
-/** The lease settings of cluster.toml that differ from the cluster's; undefined: none does. */
-export function planLease(file: ClusterFile, lease: LeaseAnswer): LeaseRequest | undefined {
-  const settings = ["ttlMs", "graceMs", "failoverDelayMs"] as const;
-  const changed = settings.filter((key) => (file.lease[key] ?? lease[key]) !== lease[key]);
-  return changed.length === 0 ? undefined : Object.fromEntries(changed.map((key) => [key, file.lease[key]]));
-}
-
 const readyLimitMs = 60_000;
 const releaseLimitMs = 10_000;
 const pollMs = 250;
 
-export const describeEnrolment = (because: readonly string[]): string =>
-  `enroll the machine (${because.join(", ")})`;
-
-export const describeLease = (lease: object): string =>
-  `update the lease settings: ${Object.entries(lease)
-    .map(([key, value]) => `${key} ${value}`)
-    .join(", ")}`;
-
-/** Applies the lease settings and the machines of cluster.toml to the cluster. */
-export async function enrolMachines(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
-  const { report } = run;
-  const lease = planLease(run.file, await client.call("GET /v1/lease"));
-  if (lease) {
-    await client.call("POST /v1/lease", { body: lease });
-    report.changed("cluster", describeLease(lease));
-  }
-
-  const machines = await awaitFormerAddresses(run, client, sites);
-  const isNamed = await knowsNames(client);
-  const todo = planEnrolment(sites, machines);
-
-  const enrolled = await forEachMachine(run, todo, async ({ machine, hostKey, facts, because }) => {
-    const { address, port, user, metadata, clockPpm, name } = machine;
-    const wasWitness = machines.some(({ id, isWitness }) => id === facts.machineId && isWitness);
-    await client.call("POST /v1/machines", {
-      body: {
-        address,
-        port,
-        user,
-        hostKey,
-        metadata,
-        clockPpm,
-        name: isNamed ? name : undefined,
-        // Older members refuse the field.
-        isWitness: machine.isWitness ?? (wasWitness ? false : undefined),
-      },
-    });
-
-    report.changed(name, describeEnrolment(because));
-    return { machine, id: facts.machineId };
-  });
-
-  const added = enrolled.filter(({ id }) => !machines.some((known) => known.id === id));
-  await reportRecords(
-    run,
-    client,
-    "add",
-    added.map(({ machine }) => machine),
-  );
-
-  await recordPublicAddresses(run, client);
-  await setFences(run, client, sites);
-  await setDefault(run, "pull_policy", run.file.pull_policy, {
-    read: () => readPullPolicy(client),
-    write: (policy) => client.call("POST /v1/pull-policy", { body: { policy } }),
-  });
-
-  await setDefault(run, "storage", run.file.storage, {
-    read: () => readDefaultStorage(client),
-    write: (storage) => client.call("POST /v1/default-storage", { body: { storage } }),
-  });
-
-  await setDefault(run, "pool_interval", run.file.pool_interval, {
-    read: () => readPoolInterval(client),
-    write: (seconds) =>
-      client.call("POST /v1/pool-interval", { body: { intervalMs: Number.parseInt(seconds, 10) * 1000 } }),
-  });
-
-  await setDefault(run, "memory_reserve", run.file.memory_reserve, {
-    read: () => readMemoryReserve(client),
-    write: (size) => writeMemoryReserve(client, size),
-  });
-
-  await setDefault(run, "transfer_rate", run.file.transfer_rate, {
-    read: () => readTransferRate(client),
-    write: (rate) => writeTransferRate(client, rate),
-  });
-
-  const { members } = await client.call("GET /v1/members");
-  warnOfMembership(run, { members, machines: (await client.machines()).machines }, sites);
-}
-
-/** A machine can change its address only when its lease at the former one has ended. Returns the cluster's machines. */
-async function awaitFormerAddresses(
-  run: Run,
-  client: Client,
-  sites: readonly Site[],
-): Promise<readonly MachineView[]> {
+/** A machine can change its address only when its lease at the former one has ended. */
+async function awaitFormerAddresses(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
   let giveUpAtMs = run.clock.now() + scaleTimeout(readyLimitMs, run);
 
   for (;;) {
@@ -188,7 +116,7 @@ async function awaitFormerAddresses(
         run.clock.now() + (takeoverInMs ?? 0) < giveUpAtMs &&
         sites.some(({ machine, facts }) => facts.machineId === id && machine.address !== address),
     );
-    if (!moved) return machines;
+    if (!moved) return;
 
     // Units with an endless hold or delay are not released at the bound.
     if (moved.takeoverInMs === 0) giveUpAtMs = Math.min(giveUpAtMs, run.clock.now() + releaseLimitMs);
@@ -199,55 +127,29 @@ async function awaitFormerAddresses(
   }
 }
 
-export const describeDefault = (key: string, value: string): string => `set ${key} to ${value}`;
+/** Sends all devices, because only the cluster can compare their secrets. */
+export const fencingDevices: Step<ClusterPass> = {
+  async *plan(pass, sites) {
+    const known = await listMachines(pass);
 
-async function setDefault<T extends string>(
-  { report, clock, signal }: Run,
-  key: string,
-  value: T | undefined,
-  { read, write }: { read(): Promise<T | undefined>; write(value: T): Promise<unknown> },
-): Promise<void> {
-  if (value === undefined) return;
+    yield planForMachines(pass, sites, async ({ machine: { fence }, facts: { machineId: id } }) => {
+      if (!fence) return [];
 
-  let present = await read();
+      const device = readDevice(fence, pass.file.directory);
+      const changes = [`set the fencing device to ${describeDevice(device)}`];
+      const apply = async (): Promise<string[]> => {
+        const answer = await pass.client.call("POST /v1/machines/:id/fence", {
+          path: { id },
+          body: { device },
+        });
+        return answer.isChange ? changes : [];
+      };
 
-  // The members raise the storage format shortly after the last one has started.
-  for (const endMs = clock.now() + readyLimitMs; present === undefined && clock.now() < endMs; ) {
-    signal.throwIfAborted();
-    await sleep(clock, pollMs);
-    present = await read();
-  }
-
-  if (present === value) return;
-  if (present === undefined) {
-    return report.warn("cluster", {
-      message: `${key} is not set yet`,
-      hint: "run bootstrap again when every member has been upgraded",
+      const present = known.find((view) => view.id === id)?.fence;
+      return [{ changes: isOtherFence(fence, present) ? changes : [], apply }];
     });
-  }
-
-  await write(value);
-  report.changed("cluster", describeDefault(key, value));
-}
-
-export const describeFence = (device: FenceDevice): string =>
-  `set the fencing device to ${describeDevice(device)}`;
-
-/** Sends all fencing devices. The cluster says which ones changed, because only it can compare the secrets. */
-async function setFences(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
-  const able = withoutFailed(run, sites);
-  await forEachMachine(run, able, async ({ machine, facts }) => {
-    if (!machine.fence) return;
-
-    const device = readDevice(machine.fence, run.file.directory);
-    const { isChange } = await client.call("POST /v1/machines/:id/fence", {
-      path: { id: facts.machineId },
-      body: { device },
-    });
-
-    if (isChange) run.report.changed(machine.name, describeFence(device));
-  });
-}
+  },
+};
 
 /** Waits until the leader has reached all machines, and reports the others. Returns the cluster's view of each machine. */
 export async function awaitReady(

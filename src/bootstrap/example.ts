@@ -1,5 +1,5 @@
 import { standardLease } from "../core/lease/tolerance.ts";
-import { leaseSettings } from "./init/lease.ts";
+import { leaseSettings } from "./lease.ts";
 
 /** A cluster.toml with every key, as `flotillactl bootstrap --example` prints it. */
 export const exampleClusterFile = `# Cluster file for \`flotillactl bootstrap cluster.toml\`. Commented-out keys show the default unless noted otherwise.

@@ -1,7 +1,7 @@
 // A machine may have been a member before. If cluster.toml now lists it only to run units, bootstrap stops its
 // flotillad. If it is still listed as a member although the cluster has removed it, bootstrap refuses it.
 
-import type { AnswerOf, Client } from "../api/client/client.ts";
+import type { AnswerOf } from "../api/client/client.ts";
 import type { MemberView } from "../api/contract/member.ts";
 import { hostOf } from "../core/raft/address.ts";
 import { nameOf } from "../core/raft/identity.ts";
@@ -9,8 +9,9 @@ import { FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
 import { removedMemberProblem } from "./membership.ts";
 import { sshKeysOf } from "./plan.ts";
-import { forEachMachine, type Run } from "./run.ts";
+import type { Run } from "./run.ts";
 import { controlService, forgetMemberKeys } from "./run-steps.ts";
+import { type ClusterPass, listMembers, planForMachines, type Step, task } from "./step.ts";
 import type { Site, Survey } from "./survey.ts";
 
 /** Machines that only run units now, but still have a flotillad that is no member of the cluster. */
@@ -33,21 +34,23 @@ export function originalOf({ machine, survey }: Site, sites: readonly Site[]): S
   return sites.find((other) => other.machine.isMember && other.survey.identity?.id === identity.id);
 }
 
-export const describeRetirement = "stop and disable flotillad (no longer a member)";
-
 /**
  * Stops flotillad on former members. Otherwise it would start at each boot, and the members would refuse it. Also removes its keys,
  * because they may be revoked, so that a later member gets new ones.
  */
-export async function retireMembers(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
-  const former = formerMembers(sites, run.state.cluster, (await client.call("GET /v1/members")).members);
-  await forEachMachine(run, former, async ({ connection, machine }) => {
-    await controlService(connection, "stop");
-    await controlService(connection, "disable");
-    await forgetMemberKeys(connection);
-    run.report.changed(machine.name, describeRetirement);
-  });
-}
+export const retirement: Step<ClusterPass> = {
+  async *plan(pass, sites) {
+    const former = formerMembers(sites, pass.state.cluster, await listMembers(pass));
+
+    yield planForMachines(pass, former, async ({ connection }) => [
+      task("stop and disable flotillad (no longer a member)", async () => {
+        await controlService(connection, "stop");
+        await controlService(connection, "disable");
+        await forgetMemberKeys(connection);
+      }),
+    ]);
+  },
+};
 
 type MembersAnswer = AnswerOf<"GET /v1/members">;
 

@@ -14,8 +14,8 @@ import { nameOf } from "../core/raft/identity.ts";
 import { sleep } from "../util/clock.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
-import { describeLease } from "./enrolment.ts";
 import { handOver, type RunningCluster, untilQuorum, untilReady } from "./handover.ts";
+import { describeLease } from "./lease.ts";
 import { isForRestart, type Preparation, type Quorum } from "./plan.ts";
 import { forEachMachine, problemOfError, type Run, waitFor, withoutFailed } from "./run.ts";
 import {
@@ -262,7 +262,7 @@ const isChanged = ({ machine, survey }: Site, { steps }: Assembling): boolean =>
 const raftAddress = ({ file }: Run, { machine }: Site): string =>
   formatAddress({ host: machine.address, port: file.memberPort });
 
-export const preparedMembers = (run: Run, assembling: Assembling): PreparedMember[] =>
+const preparedMembers = (run: Run, assembling: Assembling): PreparedMember[] =>
   assembling.members.map((site) => ({
     name: site.machine.name,
     survey: site.survey,
@@ -308,6 +308,50 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
   }
 
   return client;
+}
+
+/** Reports what `assembleMembers` would do. Returns the cluster's API, unless the members that run have no quorum. */
+export async function previewMembers(run: Run, assembling: Assembling): Promise<Client | undefined> {
+  const { report, restore } = run;
+  const { quorum } = assembling;
+  const prepared = preparedMembers(run, assembling);
+  for (const step of planStarts(quorum, prepared)) report.changed(step.on, step.what);
+  if (restore) report.changed("cluster", describeRestore(restore));
+
+  const answer = await askMembers(run, assembling);
+  if (!answer) {
+    const message =
+      "the cluster has no quorum, so its members and machines could not be compared with cluster.toml";
+    report.warn("cluster", { message });
+    return undefined;
+  }
+
+  for (const step of planMembers(quorum, prepared, answer.known)) {
+    if (step.kind === "expelled") report.fail(step.on, removedMemberProblem(step.id));
+    else report.changed(step.on, step.what);
+  }
+
+  return answer.client;
+}
+
+/** Asks the running members in turn. A new cluster knows no members. */
+async function askMembers(
+  run: Run,
+  { members, quorum, credentials }: Assembling,
+): Promise<{ readonly client: Client; readonly known: readonly MemberView[] } | undefined> {
+  for (const { machine, survey } of members) {
+    const client = clientOf(run, credentials, machine);
+    if (quorum.kind === "found") return { client, known: [] };
+    if (!survey.isActive) continue;
+
+    try {
+      return { client, known: (await client.call("GET /v1/members")).members };
+    } catch {
+      run.signal.throwIfAborted();
+    }
+  }
+
+  return undefined;
 }
 
 /** Reports the members that are down although none of their steps has failed. */
@@ -427,8 +471,7 @@ async function startMember(step: StartStep, site: Site, run: Run): Promise<void>
   state.setFounding("done");
 }
 
-export const describeRestore = ({ state: { cluster } }: Backup): string =>
-  `restore the state of cluster ${cluster}`;
+const describeRestore = ({ state: { cluster } }: Backup): string => `restore the state of cluster ${cluster}`;
 
 async function changeMember(
   run: Run,

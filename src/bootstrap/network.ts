@@ -1,6 +1,6 @@
 // A firewall between the machines would otherwise show only later, as a cluster that cannot elect a leader or fail
 // over. Bootstrap therefore tests each connection that the cluster needs, from the machine where it begins, and prints
-// the rules that would admit a blocked one. Start at `checkConnections`.
+// the rules that would admit a blocked one. Start at `connections`.
 
 import { connect } from "node:net";
 import type { Duplex } from "node:stream";
@@ -24,11 +24,18 @@ import {
   portsOf,
   type Traffic,
 } from "./firewall.ts";
-import { orWithoutMesh } from "./mesh/advice.ts";
+import { orWithoutMesh } from "./mesh-advice.ts";
 import { forEachMachine, type Run } from "./run.ts";
 import { runStep } from "./run-steps.ts";
+import type { Pass, Step } from "./step.ts";
 import type { Site } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
+
+export const connections: Step = {
+  async check(pass, sites) {
+    if (pass.isFirst) await checkConnections(pass, sites);
+  },
+};
 
 /** A connection that the cluster needs. */
 export interface Path {
@@ -308,13 +315,12 @@ const NO_ADDRESS = "Cannot assign requested address";
  * Tests the connections that the cluster needs, and reports the missing firewall rules. Rejects with "connections-missing" if a new
  * member is affected. Otherwise these are warnings, because bootstrap must be able to repair a running cluster.
  */
-export async function checkConnections(run: Run, sites: readonly Site[]): Promise<void> {
+async function checkConnections(run: Pass, sites: readonly Site[]): Promise<void> {
   run.progress("testing the connections between the machines");
   const machines = sites.map(({ machine }) => machine);
-  const pending = sites.filter(({ isMeshPending }) => isMeshPending).map(({ machine }) => machine);
 
   const paths = requiredPaths(run.file, machines).filter(
-    ({ from, to }) => from === undefined || !(pending.includes(from) || pending.includes(to)),
+    ({ from, to }) => from === undefined || !(run.unconnected.has(from) || run.unconnected.has(to)),
   );
 
   const opened: { machine: ListedMachine; listeners: Listeners }[] = [];
@@ -464,10 +470,10 @@ async function findBlocked(
 
 /** Finds what would keep flotillad from listening. */
 function judgePorts(
-  { file: { memberPort } }: Run,
-  { machine, survey, ports, isMeshPending }: Destination,
+  { file: { memberPort }, unconnected }: Pass,
+  { machine, survey, ports }: Destination,
 ): MachineProblem | undefined {
-  if (ports.get(memberPort) === NO_ADDRESS && !isMeshPending) {
+  if (ports.get(memberPort) === NO_ADDRESS && !unconnected.has(machine)) {
     return {
       message: `the member cannot listen on ${machine.address}, because none of its interfaces has that address`,
       hint: `in cluster.toml, set address to one that \`hostname -I\` lists on the machine, and add public_address = "${machine.publicAddress ?? machine.address}"`,

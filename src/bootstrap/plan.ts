@@ -1,5 +1,5 @@
 // Compares what each machine has with what it should have, and lists the steps between the two. It also decides whether
-// a new cluster may be founded. Nothing here has a side effect, so a dry run prints the same plan that prepare.ts would
+// a new cluster may be founded. Nothing here has a side effect, so a dry run prints the same plan that installation.ts would
 // perform.
 
 import type { MachineFile } from "../core/lease/machine-files.ts";

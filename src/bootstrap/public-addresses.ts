@@ -1,23 +1,41 @@
 // The cluster serves the machines' public addresses to operators who have no cluster file. Bootstrap stores them apart from the
 // enrolment, which needs a login to the machine and would cancel its removal.
 
-import type { Client } from "../api/client/client.ts";
 import { readFormat } from "../api/client/format.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { MachineNetwork } from "../core/cluster/state.ts";
 import { introducedIn, supports } from "../core/format.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import { type Run, waitFor } from "./run.ts";
+import { type ClusterPass, listMachines, type Step } from "./step.ts";
+
+export const publicAddresses: Step<ClusterPass> = {
+  async *plan(pass, sites) {
+    const machines = new Map<string, Enrolled>((await listMachines(pass)).map((view) => [view.id, view]));
+
+    // A dry run has not enrolled them.
+    for (const { machine, facts } of sites) {
+      const { name, address, port } = machine;
+      const id = facts.machineId;
+      machines.set(id, { ...machines.get(id), id, name, address, port });
+    }
+
+    const changes = planPublicAddresses(pass, [...machines.values()]);
+    if (changes.length > 0) yield { changes, apply: () => record(pass, changes) };
+  },
+};
+
+type Enrolled = Pick<MachineView, "id" | "name" | "address" | "port" | "publicAddress" | "mesh">;
 
 interface NetworkChange {
   readonly id: string;
-  readonly on: string;
+  readonly about: string;
   readonly what: string;
   readonly network: MachineNetwork;
 }
 
 /** Only a machine that bootstrap has reached gets another address, because a mistyped one would hide it from every operator. */
-export function planPublicAddresses(run: Run, machines: readonly MachineView[]): NetworkChange[] {
+export function planPublicAddresses(run: Run, machines: readonly Enrolled[]): NetworkChange[] {
   const { file, report } = run;
 
   return machines.flatMap(({ id, name, address, port, ...stored }) => {
@@ -33,7 +51,7 @@ export function planPublicAddresses(run: Run, machines: readonly MachineView[]):
     }
 
     const what = publicAddress ? `record the public address ${publicAddress}` : "forget the public address";
-    return [{ id, on: name ?? address, what, network: { publicAddress, mesh } }];
+    return [{ id, about: name ?? address, what, network: { publicAddress, mesh } }];
   });
 }
 
@@ -42,11 +60,8 @@ const notRecorded = {
   hint: "run bootstrap again when every member has been upgraded",
 };
 
-export async function recordPublicAddresses(run: Run, client: Client): Promise<void> {
-  const changes = planPublicAddresses(run, (await client.machines()).machines);
-  if (changes.length === 0) {
-    return;
-  }
+async function record(run: ClusterPass, changes: readonly NetworkChange[]): Promise<void> {
+  const { client } = run;
 
   // The members raise the storage format shortly after the last one has started.
   const isSupported = await waitFor(run, { ...notRecorded, ms: 60_000 }, async () => {
@@ -66,8 +81,8 @@ export async function recordPublicAddresses(run: Run, client: Client): Promise<v
     return run.report.warn("cluster", notRecorded);
   }
 
-  for (const { id, on, what, network } of changes) {
+  for (const { id, about, what, network } of changes) {
     await client.call("POST /v1/machines/:id/network", { path: { id }, body: network });
-    run.report.changed(on, what);
+    run.report.changed(about, what);
   }
 }

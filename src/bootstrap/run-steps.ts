@@ -1,6 +1,6 @@
 // The single steps that bootstrap runs on a machine, each a small shell script: unpacking a release, making an SSH key,
 // controlling flotillad. A running member gets its new files in a changeover, which keeps the former ones until it has
-// restarted successfully. prepare.ts and membership.ts order the steps.
+// restarted successfully. installation.ts and membership.ts order the steps.
 
 import type { MachineFile } from "../core/lease/machine-files.ts";
 import { sudoFiles } from "../core/machine/files/files.ts";

@@ -20,7 +20,7 @@ import {
   sshKeyFile,
   unitFile,
 } from "./member-files.ts";
-import { orWithoutMesh } from "./mesh/advice.ts";
+import { orWithoutMesh } from "./mesh-advice.ts";
 import { forEachMachine, type Run, retryOnTimeout } from "./run.ts";
 import { checkMemberLogins, loginFrom } from "./sshd-access.ts";
 import { isNodeEnough, judgeMachine, judgeTwins } from "./verdict.ts";
@@ -157,9 +157,16 @@ function parseIdentity(text: string | undefined, at: string): z.infer<typeof ide
 export interface Site extends Login {
   readonly facts: MachineFacts;
   readonly survey: Survey;
-  /** In a dry run: the machine does not have its address in the mesh yet. */
-  readonly isMeshPending?: boolean;
 }
+
+export const membersAmong = <One extends Site>(sites: readonly One[]): One[] =>
+  sites.filter(({ machine }) => machine.isMember);
+
+/** A machine as the decisions take it. */
+export const asSeen = ({ machine, survey }: Site): { readonly name: string; readonly survey: Survey } => ({
+  name: machine.name,
+  survey,
+});
 
 /** Looks again for a supported Node of the system, which a package may have brought. */
 export async function withCurrentNode(site: Site): Promise<Site> {

@@ -34,3 +34,13 @@ export function lineOfKey(text: string, path: readonly PropertyKey[]): number {
 }
 
 const partsOf = (key: string): string[] => key.split(".").map((part) => part.trim().replaceAll(/["']/g, ""));
+
+type Value = string | number | readonly string[];
+
+/** JSON's strings are valid in TOML. */
+const formatValue = (value: Value): string =>
+  typeof value === "object" ? `[${value.map(formatValue).join(", ")}]` : JSON.stringify(value);
+
+/** The line that sets a key, if there is a value. */
+export const formatSetting = (key: string, value: Value | undefined): string[] =>
+  value === undefined ? [] : [`${key} = ${formatValue(value)}`];

@@ -12,19 +12,25 @@ import { runScript } from "../core/machine/script.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
 import { isUnderWay } from "../features/rollouts/state/rollouts.ts";
 import { copiesDirectory } from "../features/sync-volumes/scripts.ts";
+import {
+  findImages,
+  type Image,
+  imagesOn,
+  reportImages,
+  stopPrimaries,
+} from "../features/sync-volumes/setup/images.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript, withDurableWrites } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";
-import { EARLYOOM_DROP_IN } from "./earlyoom.ts";
 import { withLogins } from "./login.ts";
 import { configuration, dataDirectory, releases, unitFile } from "./member-files.ts";
-import { reportKeptMesh } from "./mesh/mesh.ts";
 import { isForeign } from "./plan.ts";
 import { membersWithData, readNewestState } from "./rescue.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { runStep } from "./run-steps.ts";
+import { carryOut, type Plan } from "./step.ts";
+import { machineSteps, networkSteps } from "./steps.ts";
 import { inspectMachines, type Site } from "./survey.ts";
-import { findImages, type Image, imagesOn, reportImages, stopPrimaries } from "./uninstall-volumes.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;
@@ -93,7 +99,6 @@ const script = (): string =>
       DATA_DIRECTORY: dataDirectory,
     },
     ...{ FLEET_SOCKET: fleetSocket, LOCAL_SOCKET, COPIES_DIRECTORY: copiesDirectory },
-    EARLYOOM_DROP_IN,
   });
 
 /**
@@ -144,7 +149,8 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
     report.changed(site.machine.name, describe(site, kept[site.facts.machineId] ?? []));
   }
 
-  reportKeptMesh(run);
+  const undoSteps = await planUndoing(run, sites);
+  if (report.failures.length > 0) return false;
 
   const readImages = async (): Promise<Image[]> => {
     const saved = !client && state.read(imagesFile);
@@ -153,6 +159,7 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
 
   if (run.isDry) {
     reportImages(run, sites, await readImages());
+    await undoSteps();
     return false;
   }
 
@@ -190,18 +197,36 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
   run.progress("removing Flotilla");
   if (!(await step("remove"))) return false;
 
+  await undoSteps();
+  if (report.failures.length > 0) return false;
+
+  await removeKeys(run, sites);
+  return report.failures.length === 0;
+}
+
+/** Plans what the steps of bootstrap undo. Returns the function that carries these plans out. */
+async function planUndoing(run: Run, sites: readonly Site[]): Promise<() => Promise<void>> {
+  const plans: Plan[] = [];
+  for (const { remove } of [...networkSteps, ...machineSteps].reverse()) {
+    if (remove) plans.push(await remove(run, sites));
+  }
+
+  return async () => {
+    for (const plan of plans) await carryOut(run, plan);
+  };
+}
+
+async function removeKeys(run: Run, sites: readonly Site[]): Promise<void> {
   await forEachMachine(run, sites, async ({ connection }) => {
     const text = withDurableWrites(shellScript("bootstrap/scripts/remove-keys.sh"));
     const { exitCode, stderr } = await runScript(connection, {
       shell: "sh",
       text,
-      args: [file.name],
+      args: [run.file.name],
       asUser: true,
     });
     if (exitCode !== 0) throw new FlotillaError("step-failed", `cannot update authorized_keys: ${stderr}`);
   });
-
-  return report.failures.length === 0;
 }
 
 const refused = (why: string, hint?: string): FlotillaError =>

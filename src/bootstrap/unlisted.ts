@@ -5,8 +5,7 @@ import type { MachineView } from "../api/contract/machine.ts";
 import type { MemberView } from "../api/contract/member.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import type { ClusterFile } from "./cluster-file.ts";
-import type { Run } from "./run.ts";
-import type { Site } from "./survey.ts";
+import { type ClusterPass, listMachines, listMembers, type Step } from "./step.ts";
 import { judgeCount, type MachineProblem } from "./verdict.ts";
 
 interface Enrolled {
@@ -17,12 +16,16 @@ interface Enrolled {
 /** The machines of cluster.toml that have answered. */
 type Inspected = readonly { readonly id: string; readonly address: string }[];
 
-export function warnOfMembership(run: Run, cluster: Enrolled, sites: readonly Site[]): void {
-  const inspected = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
-  for (const problem of judgeMembership(run.file, cluster, inspected)) {
-    run.report.warn("cluster", problem);
-  }
-}
+export const unlisted: Step<ClusterPass> = {
+  async check(pass, sites) {
+    const cluster = { members: await listMembers(pass), machines: await listMachines(pass) };
+    const inspected = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
+
+    for (const problem of judgeMembership(pass.file, cluster, inspected)) {
+      pass.report.warn("cluster", problem);
+    }
+  },
+};
 
 /** Warns of unlisted machines and members, and of the number of members that really vote. */
 export function judgeMembership(
@@ -73,16 +76,16 @@ function describeMachine(file: ClusterFile, { id, address, name }: MachineView):
 }
 
 /** Machines go first, because their drain needs a quorum. Members that are down go next, or the rest could lose it. */
-function removalCommands(cluster: Enrolled, unlisted: Enrolled): string[] {
+function removalCommands(cluster: Enrolled, surplus: Enrolled): string[] {
   const argumentFor = ({ id, name }: MachineView): string =>
     name && cluster.machines.filter((each) => each.name === name).length === 1 ? name : id;
 
-  const members = unlisted.members.toSorted(
+  const members = surplus.members.toSorted(
     (a, b) => Number(b.status === "down") - Number(a.status === "down"),
   );
 
   return [
-    ...unlisted.machines.map((machine) => `flotillactl machine remove ${argumentFor(machine)}`),
+    ...surplus.machines.map((machine) => `flotillactl machine remove ${argumentFor(machine)}`),
     ...members.map(({ id }) => `flotillactl member remove ${nameOf(id)}`),
   ];
 }

@@ -12,7 +12,7 @@ import {
   readDevice,
 } from "../../src/bootstrap/cluster-file.ts";
 import { exampleClusterFile } from "../../src/bootstrap/example.ts";
-import { judgeLease, leaseSettings, parseWithLease } from "../../src/bootstrap/init/lease.ts";
+import { judgeLease, leaseSettings, parseWithLease } from "../../src/bootstrap/lease.ts";
 import { standardLease } from "../../src/core/lease/tolerance.ts";
 import { describeError } from "../../src/util/error.ts";
 

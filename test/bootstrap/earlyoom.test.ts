@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { EARLYOOM_DROP_IN, earlyoomObstacleScript } from "../../src/bootstrap/earlyoom.ts";
+import { EARLYOOM_DROP_IN, earlyoomObstacleScript } from "../../src/features/memory/setup/earlyoom.ts";
 
 const root = mkdtempSync(`${tmpdir()}/flotilla-earlyoom-`);
 test.after(() => rmSync(root, { recursive: true }));

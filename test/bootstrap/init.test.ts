@@ -23,7 +23,6 @@ import {
 } from "../../src/bootstrap/init/draft.ts";
 import { createFiles, excludeFromImages, findComposeFiles } from "../../src/bootstrap/init/files.ts";
 import { inspectForDraft } from "../../src/bootstrap/init/inspect.ts";
-import { choosePool } from "../../src/bootstrap/init/pool.ts";
 import {
   dnsRecords,
   explainRecords,
@@ -31,12 +30,13 @@ import {
   proxySettings,
   withUpdater,
 } from "../../src/bootstrap/init/proxy.ts";
-import { explainSync, syncObstacles, withSync } from "../../src/bootstrap/init/sync.ts";
 import { createReport, type Run } from "../../src/bootstrap/run.ts";
 import { openStateDirectory } from "../../src/bootstrap/state-dir.ts";
 import type { GlobalOptions } from "../../src/cli/arguments/global-options.ts";
 import { chooseApplication, runInit } from "../../src/cli/machines/init-run.ts";
 import { leaseForRoundTrip } from "../../src/core/lease/tolerance.ts";
+import { choosePool } from "../../src/features/datasets/setup/pool-size.ts";
+import { explainSync, syncObstacles, withSync } from "../../src/features/sync-volumes/setup/suggestion.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { systemClock } from "../../src/util/clock.ts";

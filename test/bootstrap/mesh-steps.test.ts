@@ -6,7 +6,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseClusterFile } from "../../src/bootstrap/cluster-file.ts";
 import { formatConfig } from "../../src/bootstrap/mesh/files.ts";
-import { prepareMesh } from "../../src/bootstrap/mesh/mesh.ts";
+import { takeSteps } from "../../src/bootstrap/step.ts";
+import { networkSteps } from "../../src/bootstrap/steps.ts";
 import { connectSsh } from "../../src/core/machine/ssh/ssh.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { sshServer } from "../cli/ssh-server.ts";
@@ -84,12 +85,8 @@ async function prepare(sites): Promise<string[]> {
   const state = { founding: () => "done", read: () => undefined, remove: () => {} };
   const { signal } = new AbortController();
 
-  await prepareMesh(
-    { file, report, state, signal, rotated: new Set(), progress: () => {} },
-    sites,
-    {},
-    false,
-  );
+  const pass = { file, report, state, signal, rotated: new Set(), progress: () => {} };
+  await takeSteps({ ...pass, isFirst: true, quorum: { kind: "exists" } }, sites, networkSteps);
 
   return [...failures.values()];
 }

@@ -6,11 +6,10 @@ import { parseFirewall } from "../../src/bootstrap/firewall.ts";
 import { parseDescription } from "../../src/bootstrap/init/description.ts";
 import { draftMachines, formatClusterFile } from "../../src/bootstrap/init/draft.ts";
 import { withMeshRejections } from "../../src/bootstrap/init/inspect.ts";
-import { chooseMesh, explainMesh, findOuterAddress, offerMesh } from "../../src/bootstrap/init/mesh.ts";
 import { adviseOnFirewalls } from "../../src/bootstrap/mesh/checks.ts";
 import { formatConfig, formatFiles, type Peer, parseConfig } from "../../src/bootstrap/mesh/files.ts";
 import { type MeshSurvey, parseMeshSurvey } from "../../src/bootstrap/mesh/machine.ts";
-import { rotateKeys } from "../../src/bootstrap/mesh/mesh.ts";
+import { planRotation } from "../../src/bootstrap/mesh/mesh.ts";
 import {
   describeChange,
   type Enrolled,
@@ -25,6 +24,7 @@ import {
   type MeshNode,
   peersOf,
 } from "../../src/bootstrap/mesh/plan.ts";
+import { chooseMesh, explainMesh, findOuterAddress, offerMesh } from "../../src/bootstrap/mesh/suggestion.ts";
 import { createReport } from "../../src/bootstrap/run.ts";
 import { loginCommand } from "../../src/core/machine/ssh/shell.ts";
 import { systemClock } from "../../src/util/clock.ts";
@@ -423,7 +423,13 @@ test("a rotation neither begins nor continues without all sessions", async () =>
     }));
 
     const run = runOf();
-    const result = await rotateKeys(run, sites, [], hasSessions).catch(({ code }) => code);
+    const plan = planRotation(run, sites, [], hasSessions);
+    const result =
+      plan !== undefined &&
+      (await plan.apply().then(
+        () => true,
+        ({ code }) => code,
+      ));
     return [result, keyed.join(), run.report.failures.length];
   };
 

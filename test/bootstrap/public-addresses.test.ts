@@ -1,8 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createClient } from "../../src/api/client/client.ts";
-import { planPublicAddresses, recordPublicAddresses } from "../../src/bootstrap/public-addresses.ts";
+import { planPublicAddresses, publicAddresses } from "../../src/bootstrap/public-addresses.ts";
 import { createReport } from "../../src/bootstrap/run.ts";
+import { takeSteps } from "../../src/bootstrap/step.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { served } from "../api/served.ts";
 
@@ -16,6 +17,9 @@ const runWith = (file, saved = undefined) => ({
   clock: systemClock,
   signal: new AbortController().signal,
 });
+
+const recordPublicAddresses = (run, client) =>
+  takeSteps({ ...run, client, isFounded: true }, [], [publicAddresses]);
 
 test("the cluster serves what the file says, and a second run changes nothing", async () => {
   const cluster = await served(["m1"]);

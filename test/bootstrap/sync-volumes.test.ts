@@ -1,9 +1,9 @@
 import "../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { judgeSurvey } from "../../src/bootstrap/sync-volumes.ts";
-import { judgeCopies } from "../../src/bootstrap/uninstall-volumes.ts";
 import type { StoredCopy } from "../../src/features/sync-volumes/decisions/observations.ts";
+import { judgeCopies } from "../../src/features/sync-volumes/setup/images.ts";
+import { judgeSurvey } from "../../src/features/sync-volumes/setup/step.ts";
 import type { SyncVolume } from "../../src/features/sync-volumes/state.ts";
 
 test("bootstrap names what a machine lacks, and is silent otherwise", () => {

@@ -4,10 +4,10 @@
 import { isIP } from "node:net";
 import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
+import { earlyoomObstacleScript } from "../../features/memory/setup/earlyoom.ts";
 import { valuesOfKey } from "../../util/key-lines.ts";
 import { shellScript } from "../../util/shell-script.ts";
-import { earlyoomObstacleScript } from "../earlyoom.ts";
-import { MESH_INTERFACE } from "../mesh/subnet.ts";
+import { MESH_INTERFACE } from "../subnet.ts";
 
 export interface InterfaceAddress {
   readonly address: string;

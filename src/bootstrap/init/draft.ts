@@ -3,18 +3,15 @@
 
 import { isIP } from "node:net";
 import type { LeaseParameters } from "../../core/lease/bound.ts";
-import { standardLease } from "../../core/lease/tolerance.ts";
-import { formatSize } from "../../core/unit/values.ts";
-import { STANDARD_RESERVE_BYTES } from "../../features/memory/decisions/room.ts";
+import { chooseWitness, type PoolChoice } from "../../features/datasets/setup/pool-size.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { isPublicAddress } from "../../util/networks.ts";
 import { contains } from "../firewall.ts";
 import type { Login } from "../login.ts";
+import { commonPackages } from "../packages.ts";
+import { explainingSteps, suggestingSteps } from "../steps.ts";
+import { formatSetting } from "../toml-lines.ts";
 import type { Description } from "./description.ts";
-import { earlyoomSettings } from "./earlyoom.ts";
-import { leaseSettings } from "./lease.ts";
-import { meshSettings } from "./mesh.ts";
-import { chooseWitness, type PoolChoice } from "./pool.ts";
 
 /** A machine as the operator named it and as it describes itself. */
 export interface FoundMachine extends Description, Pick<Login, "identity" | "keyFile"> {
@@ -46,8 +43,13 @@ export interface Draft {
   readonly pool: PoolChoice;
   readonly isSync: boolean;
   readonly lease?: LeaseParameters;
+  readonly roundTripMs?: number | null;
   /** The subnet of the mesh. */
   readonly mesh?: string | null;
+  /** Why the machines cannot have a mesh that they need. */
+  readonly meshObstacle?: string | null;
+  /** Networks that a mesh must not overlap. */
+  readonly avoided?: readonly string[];
   /** The packages that a machine needs for the application. */
   packagesOf(machine: Description): readonly string[];
 }
@@ -114,73 +116,26 @@ export function draftMachines(machines: readonly FoundMachine[]): DraftMachine[]
   }));
 }
 
-type Value = string | number | readonly string[];
-
-/** JSON's strings are valid in TOML. */
-const formatValue = (value: Value): string =>
-  typeof value === "object" ? `[${value.map(formatValue).join(", ")}]` : JSON.stringify(value);
-
-const setting = (key: string, value: Value | undefined): string[] =>
-  value === undefined ? [] : [`${key} = ${formatValue(value)}`];
-
-const poolSettings = (pool: PoolChoice): string[] => [
-  "# For a failover that loses no write (DataStandby=sync, or x-flotilla: { standby: sync } in a Compose file), add:",
-  '# "drbd-utils", "xfsprogs", "wireguard-tools"',
-  "",
-  "# A btrfs pool on every machine gives new services atomic snapshots, and a failover that copies no data.",
-  "# Databases commit more slowly in it. It can grow later, but not shrink. See docs/guides/local-disks.md.",
-  ...(pool.size === null
-    ? [`# It is not set, because ${pool.reason}.`, '# pool = { size = "20G" }']
-    : [`pool = { size = "${pool.size}" }`]),
-];
-
-const syncSettings = [
-  "",
-  "# New Compose projects get synchronous volumes. In a unit file, write DataStandby=sync. See docs/guides/sync-volumes.md.",
-  ...setting("storage", "sync"),
-];
-
-const copySettings = [
-  "",
-  "# Data in a pool are copied to a second machine this often, while they change. A failover loses the writes since the last copy.",
-  ...setting("pool_interval", "10s"),
-  "",
-  "# A service with such copies therefore waits for an unreachable machine beyond its lease, about 40 s in all, also after a real failure.",
-  "# With a shorter delay, a brief network failure also loses writes. Other units have no delay, but this key sets the default for all",
-  '# except running services with copies. "infinity" covers these too, and leaves every failover to you.',
-  '# lease.failover_delay = "22s"',
-];
-
 /** The text of cluster.toml. What all machines have in common is written once. */
-export function formatClusterFile({
-  name,
-  identity,
-  jump,
-  machines,
-  pool,
-  isSync,
-  lease = standardLease,
-  mesh,
-  packagesOf,
-}: Draft): string {
-  const lists = machines.map(packagesOf);
-  const packages = (lists[0] ?? []).filter((one) => lists.every((list) => list.includes(one)));
+export function formatClusterFile(draft: Draft): string {
+  const { name, identity, jump, machines, mesh, packagesOf } = draft;
+  const packages = commonPackages(draft);
   const { user, port } = machines[0] ?? {};
 
   const tableOf = (machine: DraftMachine): string[] => {
     const own = packagesOf(machine).filter((one) => !packages.includes(one));
     return [
       "[[machine]]",
-      ...setting("name", machine.name),
-      ...setting("address", machine.address),
-      ...setting("public_address", machine.host === machine.address ? undefined : machine.host),
-      ...setting("ssh_host", machine.sshHost),
-      ...setting("user", machine.user === user ? undefined : machine.user),
-      ...setting("port", machine.port === port ? undefined : machine.port),
-      ...setting("packages", own.length === 0 ? undefined : own),
+      ...formatSetting("name", machine.name),
+      ...formatSetting("address", machine.address),
+      ...formatSetting("public_address", machine.host === machine.address ? undefined : machine.host),
+      ...formatSetting("ssh_host", machine.sshHost),
+      ...formatSetting("user", machine.user === user ? undefined : machine.user),
+      ...formatSetting("port", machine.port === port ? undefined : machine.port),
+      ...formatSetting("packages", own.length === 0 ? undefined : own),
       `member = ${machine.isMember}`,
       ...(machine.isWitness ? ["witness = true"] : []),
-      ...setting("host_key", machine.hostKey),
+      ...formatSetting("host_key", machine.hostKey),
       "",
     ];
   };
@@ -188,28 +143,15 @@ export function formatClusterFile({
   return [
     "# Run `flotillactl bootstrap cluster.toml` after every change. `flotillactl bootstrap --example` explains all keys.",
     "# The name cannot change after the first bootstrap.",
-    ...setting("name", name),
-    ...meshSettings(mesh),
-    "",
-    "# Bootstrap installs these packages on every machine, and leaves their services disabled.",
-    ...setting("packages", packages),
-    ...(isSync ? syncSettings : [...poolSettings(pool), ...copySettings]),
-    ...leaseSettings(lease),
-    "",
-    "# Units with Memory= leave this much of each machine's memory to the system and Flotilla.",
-    ...setting("memory_reserve", formatSize(STANDARD_RESERVE_BYTES)),
-    "",
-    ...earlyoomSettings(machines),
-    "",
-    "# A container keeps its image until you change the name or run `flotillactl apply --pull`.",
-    ...setting("pull_policy", "missing"),
+    ...formatSetting("name", name),
+    ...suggestingSteps.flatMap((step) => step.suggest?.(draft).settings ?? []),
     "",
     "# The login to the machines. A user other than root needs passwordless sudo.",
     "[ssh]",
-    ...setting("user", user),
-    ...setting("port", port),
-    ...setting("identity", identity),
-    ...setting("jump", jump),
+    ...formatSetting("user", user),
+    ...formatSetting("port", port),
+    ...formatSetting("identity", identity),
+    ...formatSetting("jump", jump),
     "",
     "# The machines reach each other at address. This host connects to public_address, if there is one.",
     "# Members take the cluster's decisions. Automatic failover needs three or five.",
@@ -218,3 +160,6 @@ export function formatClusterFile({
     ...machines.flatMap(tableOf),
   ].join("\n");
 }
+
+export const explainDraft = (draft: Draft): string[] =>
+  explainingSteps.flatMap((step) => step.suggest?.(draft).notes ?? []);

@@ -3,6 +3,7 @@
 
 import { rejectionHint } from "../../core/machine/ssh/ssh.ts";
 import { type Login, withLogins } from "../login.ts";
+import { chooseMesh, findOuterAddress, isBehindNat } from "../mesh/suggestion.ts";
 import { createNodeInstaller } from "../node/installer.ts";
 import { forEachMachine, problemOfError, type Run, retryOnTimeout } from "../run.ts";
 import { checkMemberLogins } from "../sshd-access.ts";
@@ -11,7 +12,6 @@ import { type Application, warningsOn } from "./application.ts";
 import { describeMachine } from "./description.ts";
 import { type DraftMachine, draftMachines } from "./draft.ts";
 import { measureLinks } from "./links.ts";
-import { chooseMesh, findOuterAddress, isBehindNat } from "./mesh.ts";
 
 export interface Inspection {
   readonly machines: readonly DraftMachine[];

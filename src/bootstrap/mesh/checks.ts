@@ -5,14 +5,15 @@ import { runScript } from "../../core/machine/script.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { commandsToAllow, commandsToTrust, type Firewall, howToRun } from "../firewall.ts";
+import { orWithoutMesh } from "../mesh-advice.ts";
 import { type Blocked, IN_USE, judgeBlocked, listenOn, orWarn } from "../network.ts";
 import { forEachMachine, type Run } from "../run.ts";
 import { runStep } from "../run-steps.ts";
+import type { Step } from "../step.ts";
+import { MESH_INTERFACE } from "../subnet.ts";
 import type { Site } from "../survey.ts";
-import { orWithoutMesh } from "./advice.ts";
 import { runMeshScript } from "./machine.ts";
 import type { MeshNode } from "./plan.ts";
-import { MESH_INTERFACE } from "./subnet.ts";
 
 export interface MeshSite extends Site, MeshNode {
   readonly firewall: Firewall;
@@ -176,18 +177,21 @@ export async function checkSessions(run: Run, sites: readonly MeshSite[]): Promi
   return results.filter((paths) => paths?.length === 0).length === sites.length;
 }
 
+/** This test is a plan, because its container creates Podman's storage and firewall rules. */
+export const containerPackets: Step = {
+  async *plan(pass, sites) {
+    if (pass.isFirst && pass.file.mesh !== undefined && sites.length > 1) {
+      yield { changes: [], apply: () => checkContainers(pass, sites) };
+    }
+  },
+};
+
 /**
  * On each machine with Podman, sends full-sized packets from a container to the next machine. A bridge has a larger MTU than the
  * mesh, so they arrive only if the container hears ICMP from its machine. Every finding is a warning.
  */
-export async function checkContainers(run: Run, sites: readonly Site[]): Promise<void> {
-  const { report, file, isDry } = run;
-
-  // A container would create Podman's storage and firewall rules.
-  if (file.mesh === undefined || isDry || sites.length < 2) {
-    return;
-  }
-
+async function checkContainers(run: Run, sites: readonly Site[]): Promise<void> {
+  const { report, file } = run;
   const port = file.memberPort + 1;
   await forEachMachine(run, sites, async (from) => {
     const to = sites[(sites.indexOf(from) + 1) % sites.length] ?? from;

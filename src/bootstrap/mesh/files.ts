@@ -2,8 +2,8 @@
 
 import { formatAddress } from "../../core/raft/address.ts";
 import type { ClusterFile } from "../cluster-file.ts";
+import { MESH_INTERFACE } from "../subnet.ts";
 import { formatFilter, PACKET_MARK } from "./filter.ts";
-import { MESH_INTERFACE } from "./subnet.ts";
 
 /** AppArmor on Ubuntu lets wg read no other directory. */
 export const MESH_CONFIG_FILE = `/etc/wireguard/${MESH_INTERFACE}.conf`;

@@ -5,9 +5,9 @@ import { valuesOfKey } from "../../util/key-lines.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { configuration } from "../member-files.ts";
 import { runStep } from "../run-steps.ts";
+import { MESH_INTERFACE } from "../subnet.ts";
 import { type Config, MESH_CONFIG_FILE, MESH_UNIT, MESH_UNIT_FILE, parseConfig } from "./files.ts";
 import { BLOCK_PRIORITY, PEER_PRIORITY } from "./filter.ts";
-import { MESH_INTERFACE } from "./subnet.ts";
 
 /** What a machine has of the mesh. */
 export interface MeshSurvey {

@@ -1,5 +1,5 @@
 // With `mesh` in cluster.toml, the machines' addresses belong to a WireGuard network between all of them. Bootstrap builds it before
-// anything else, and wg-quick keeps it up without flotillad. This file has the steps. The decisions are in
+// anything else, and wg-quick keeps it up without flotillad. This file has its step. The decisions are in
 // plan.ts, and the tests of the network in checks.ts.
 
 import { lookup } from "node:dns/promises";
@@ -10,12 +10,13 @@ import { runCommand } from "../../core/machine/ssh/exec.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isLocalAddress, isPublicAddress } from "../../util/networks.ts";
-import { type ClusterCredentials, clientOf } from "../authority.ts";
+import { clientOf } from "../authority.ts";
 import { operatorAddress } from "../cluster-file.ts";
 import { parseFirewall } from "../firewall.ts";
 import { orWarn, readFirewall } from "../network.ts";
-import { installMissing } from "../prepare.ts";
+import { planPackages } from "../packages.ts";
 import { forEachMachine, type Run, withoutFailed } from "../run.ts";
+import { hasPendingChanges, type Pass, type Plan, planForMachines, type Step, type Task } from "../step.ts";
 import type { Site } from "../survey.ts";
 import { adviseOnFirewalls, checkPort, checkSessions, type MeshSite } from "./checks.ts";
 import { formatFiles, MESH_UNIT, type Peer, removalCommands } from "./files.ts";
@@ -35,9 +36,32 @@ import {
   judgeSnapshot,
   peersOf,
 } from "./plan.ts";
+import { suggestMesh } from "./suggestion.ts";
 
 /** In the state directory: the addresses of the machines that rescues have removed, one on each line. */
 const RESCUED_PEERS = "rescued-peers";
+
+export const meshStep: Step = {
+  suggest: suggestMesh,
+
+  async *plan(pass, sites) {
+    const subnet = pass.file.mesh;
+    if (subnet !== undefined && pass.isFirst) yield* planMesh(pass, sites, subnet);
+  },
+
+  // Services that are kept may depend on the mesh's addresses.
+  async remove({ file, report }) {
+    if (file.mesh !== undefined) {
+      report.warn("cluster", {
+        message: `the mesh ${file.mesh} stays, with its keys, and still starts at boot`,
+        hint: "when no service uses its addresses, run as root on every machine:",
+        commands: removalCommands,
+      });
+    }
+
+    return { changes: [], apply: async () => {} };
+  },
+};
 
 /** Runs before any change, because the members' certificates follow their addresses. Rejects with "mesh-refused". */
 export async function expectSameMesh(run: Run, sites: readonly Site[]): Promise<void> {
@@ -71,23 +95,13 @@ export function expectUnusedAddresses(run: Run, sites: readonly Site[], { state 
   }
 }
 
-/**
- * Makes the mesh follow cluster.toml. Returns the machines that are in it; the others are reported. With `isAllOrNothing`, no
- * machine is changed if one is unfit. Rejects with "connections-missing" or "mesh-failed".
- */
-export async function prepareMesh(
-  run: Run,
-  sites: readonly Site[],
-  credentials: ClusterCredentials,
-  isAllOrNothing: boolean,
-): Promise<readonly Site[]> {
-  const subnet = run.file.mesh;
-  if (subnet === undefined) {
-    return sites;
-  }
+/** A new cluster's machines are not changed if one is unfit. Rejects with "connections-missing" or "mesh-failed". */
+async function* planMesh(run: Pass, sites: readonly Site[], subnet: string): AsyncGenerator<Plan> {
+  const isBlocked = (): boolean =>
+    run.quorum.kind === "found" && withoutFailed(run, sites).length < sites.length;
 
   run.progress("checking the mesh");
-  const enrolled = await askCluster(run, sites, credentials);
+  const enrolled = await askCluster(run, sites);
   const removed = [...rescuedPeers(run), ...(enrolled?.leftBehind ?? [])];
 
   // Without a leader, nothing shows which addresses are free.
@@ -104,21 +118,20 @@ export async function prepareMesh(
     return refusal === undefined;
   });
 
-  const isBlocked = (left: readonly MeshSite[]): boolean => isAllOrNothing && left.length < sites.length;
-  if (isBlocked(surveyed)) {
-    return [];
-  }
+  if (isBlocked()) return;
 
   adviseOnFirewalls(run, surveyed);
   await checkPort(run, surveyed);
-  if (isBlocked(withoutFailed(run, surveyed))) {
-    return [];
-  }
+  if (isBlocked()) return;
 
-  const keyed = await forEachMachine(run, withoutFailed(run, surveyed), (site) => provideKey(run, site));
-  if (isBlocked(keyed)) {
-    return [];
-  }
+  const newKeys = new Map<MeshSite, string>();
+  yield planForMachines(run, surveyed, (site) => planKey(site, newKeys));
+  if (isBlocked()) return;
+
+  const keyed = withoutFailed(run, surveyed).map((site) => ({
+    ...site,
+    publicKey: site.mesh.publicKey ?? newKeys.get(site) ?? `new key of ${site.machine.name}`,
+  }));
 
   const needed = enrolled?.addresses ?? run.file.machines.map(({ address }) => address);
 
@@ -131,12 +144,19 @@ export async function prepareMesh(
     return what === undefined ? [] : [{ ...site, peers, what }];
   });
 
-  await applyChanges(run, changes);
+  yield planChanges(run, changes);
 
   const joined = withoutFailed(run, keyed);
-  const isUp = (site: MeshSite): boolean => !run.isDry || isConnected(site, joined);
-  const hasSessions = await checkSessions(run, joined.filter(isUp));
-  await addFilters(
+  const pending = hasPendingChanges(run) ? joined.filter((site) => !isConnected(site, joined)) : [];
+  for (const { machine } of pending) {
+    run.unconnected.add(machine);
+  }
+
+  const hasSessions = await checkSessions(
+    run,
+    joined.filter((site) => !pending.includes(site)),
+  );
+  yield planFilters(
     run,
     joined.filter((site) => !site.mesh.isFiltered && peersIn(site).length > 0),
   );
@@ -147,22 +167,18 @@ export async function prepareMesh(
 
   const former = absent.filter((address) => removed.includes(address) && !needed.includes(address));
   const missing = absent.filter((address) => !former.includes(address));
-  const isRotated = run.rotated.has("mesh-keys") && (await rotateKeys(run, joined, missing, hasSessions));
-  noteRescuedPeers(run, isRotated ? [] : rescuedPeers(run).filter((address) => absent.includes(address)));
-  warnOfFormerPeers(run, isRotated ? [] : former);
+  const rotation = run.rotated.has("mesh-keys") && planRotation(run, joined, missing, hasSessions);
+  if (rotation) yield rotation;
 
-  return joined.map((site) => ({ ...site, isMeshPending: !isUp(site) }));
+  noteRescuedPeers(run, rotation ? [] : rescuedPeers(run).filter((address) => absent.includes(address)));
+  warnOfFormerPeers(run, rotation ? [] : former);
 }
 
 /** Returns undefined if no member has a leader, or none answers. */
-async function askCluster(
-  run: Run,
-  sites: readonly Site[],
-  credentials: ClusterCredentials,
-): Promise<Enrolled | undefined> {
+async function askCluster(run: Pass, sites: readonly Site[]): Promise<Enrolled | undefined> {
   const errors = new Map<string, unknown>();
   for (const { machine } of sites.filter(({ machine, survey }) => machine.isMember && survey.isActive)) {
-    const client = clientOf(run, credentials, machine);
+    const client = clientOf(run, run.credentials, machine);
     try {
       // This answers at once without a leader. The other requests would wait for one.
       if ((await client.call("GET /v1/version")).leader === undefined) {
@@ -266,19 +282,20 @@ async function findEndpoint({ machine, connection }: Site): Promise<string> {
 const makeKey = async ({ connection }: Site): Promise<string> =>
   (await runMeshScript(connection, "make-key")).trim();
 
-/** Installs what the mesh needs, and generates the machine's key unless it has one. */
-async function provideKey(run: Run, site: MeshSite): Promise<MeshSite> {
-  const { mesh, machine } = site;
-  await installMissing(run, site, [
-    ...(mesh.hasTools ? [] : ["wireguard-tools"]),
-    ...(mesh.hasWireGuard || mesh.running ? [] : ["wireguard-go"]),
+/** Plans to install what the mesh needs, and to generate the machine's key unless it has one. */
+async function planKey(site: MeshSite, newKeys: Map<MeshSite, string>): Promise<Task[]> {
+  const { hasTools, hasWireGuard, running, publicKey } = site.mesh;
+  const installation = await planPackages(site, [
+    ...(hasTools ? [] : ["wireguard-tools"]),
+    ...(hasWireGuard || running ? [] : ["wireguard-go"]),
   ]);
 
-  if (mesh.publicKey !== undefined) {
-    return site;
-  }
+  const apply = async (): Promise<string[]> => {
+    newKeys.set(site, await makeKey(site));
+    return [];
+  };
 
-  return { ...site, publicKey: run.isDry ? `new key of ${machine.name}` : await makeKey(site) };
+  return publicKey === undefined ? [...installation, { changes: [], apply }] : installation;
 }
 
 interface Change extends MeshSite {
@@ -286,22 +303,16 @@ interface Change extends MeshSite {
   readonly what?: string;
 }
 
+const planChanges = (run: Run, changes: readonly Change[]): Plan => ({
+  changes: changes.flatMap(({ machine, what }) => (what ? { about: machine.name, what } : [])),
+  apply: () => applyChanges(run, changes),
+});
+
 /**
  * Saves the files first, so that the interfaces change in quick succession. Those with a new key go before the others, which then
  * begin the handshakes: two handshakes that cross would both fail, and be repeated only after 5 s.
  */
 async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing = false): Promise<void> {
-  const report = ({ machine, what }: Change): void => {
-    if (what !== undefined) {
-      run.report.changed(machine.name, what);
-    }
-  };
-
-  if (run.isDry) {
-    changes.forEach(report);
-    return;
-  }
-
   const saved = await forEachMachine(run, changes, async (change) => {
     const { connection, mesh, publicKey, peers } = change;
     const key = mesh.publicKey === publicKey ? "same" : "new";
@@ -321,7 +332,7 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
       });
     });
 
-    report(change);
+    if (change.what) run.report.changed(change.machine.name, change.what);
   };
 
   // Ctrl-C between the two steps would leave a machine cut off.
@@ -336,7 +347,7 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
 }
 
 /** Runs after the test of the sessions, which shows where the peers' packets really come from. */
-async function addFilters(run: Run, sites: readonly MeshSite[]): Promise<void> {
+async function planFilters(run: Run, sites: readonly MeshSite[]): Promise<Plan> {
   const changes = await forEachMachine(run, sites, async (site): Promise<Change[]> => {
     const mesh = await surveyMesh(site.connection);
     const obstacle = judgeFilter(run.file, { ...site, mesh });
@@ -349,22 +360,24 @@ async function addFilters(run: Run, sites: readonly MeshSite[]): Promise<void> {
     return [{ ...site, mesh: { ...mesh, isFiltered: true }, peers: mesh.config.peers, what }];
   });
 
-  await applyChanges(run, changes.flat());
+  return planChanges(run, changes.flat());
 }
 
-/** Replaces the keys one at a time, so that a failure cuts off at most one machine. Returns whether all were replaced. */
-export async function rotateKeys(
+const ROTATION = "replace the key of the mesh";
+
+/** Returns undefined if the rotation is refused. */
+export function planRotation(
   run: Run,
   joined: readonly MeshSite[],
   absent: readonly string[],
   hasSessions: boolean,
-): Promise<boolean> {
+): Plan | undefined {
   if (absent.length > 0) {
     run.report.fail("cluster", {
       message: `the mesh's keys were not rotated, because ${absent.join(", ")} would be cut off`,
       hint: "list every machine in cluster.toml and make it reachable, or remove it from the cluster; then repeat this command",
     });
-    return false;
+    return undefined;
   }
 
   // With one member cut off already, the change of another's key could end the quorum.
@@ -375,21 +388,20 @@ export async function rotateKeys(
       hint: "correct the warnings above, and repeat this command",
     });
 
-    return false;
+    return undefined;
   }
 
-  const what = "replace the key of the mesh";
-  if (run.isDry) {
-    for (const { machine } of joined) {
-      run.report.changed(machine.name, what);
-    }
+  return {
+    changes: joined.map(({ machine }) => ({ about: machine.name, what: ROTATION })),
+    apply: () => rotateKeys(run, joined),
+  };
+}
 
-    return true;
-  }
-
+/** Replaces the keys one at a time, so that a failure cuts off at most one machine. */
+async function rotateKeys(run: Run, joined: readonly MeshSite[]): Promise<void> {
   let sites = joined;
   for (const { machine } of joined) {
-    run.progress(`${machine.name}: ${what}`);
+    run.progress(`${machine.name}: ${ROTATION}`);
     sites = await forEachMachine(run, sites, async (site) => ({
       ...site,
       mesh: await surveyMesh(site.connection),
@@ -400,7 +412,7 @@ export async function rotateKeys(
       const changes = sites.map((site) => ({
         ...site,
         peers: peersOf(site, sites, [], true),
-        ...(site.machine === machine && { what }),
+        ...(site.machine === machine && { what: ROTATION }),
       }));
 
       await applyChanges(run, changes, true);
@@ -412,8 +424,6 @@ export async function rotateKeys(
       });
     }
   }
-
-  return true;
 }
 
 const rescuedPeers = ({ state }: Run): string[] =>
@@ -442,16 +452,5 @@ export function keepRescuedPeers(run: Run, lost: readonly { readonly address: st
     const addresses = lost.map(({ address }) => address);
     noteRescuedPeers(run, [...rescuedPeers(run), ...addresses]);
     warnOfFormerPeers(run, addresses);
-  }
-}
-
-/** Services that are kept may depend on the mesh's addresses. */
-export function reportKeptMesh({ file, report }: Run): void {
-  if (file.mesh !== undefined) {
-    report.warn("cluster", {
-      message: `the mesh ${file.mesh} stays, with its keys, and still starts at boot`,
-      hint: "when no service uses its addresses, run as root on every machine:",
-      commands: removalCommands,
-    });
   }
 }

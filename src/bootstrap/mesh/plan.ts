@@ -3,10 +3,10 @@
 import type { MachineView } from "../../api/contract/machine.ts";
 import type { ClusterFile, ListedMachine } from "../cluster-file.ts";
 import { contains } from "../firewall.ts";
+import { addressIn, overlaps, PODMAN_DEFAULT_NETWORK, subnetOf } from "../subnet.ts";
 import type { MachineProblem } from "../verdict.ts";
 import { formatFiles, MESH_UNIT, type Peer, removalCommands } from "./files.ts";
 import type { MeshSurvey } from "./machine.ts";
-import { addressIn, overlaps, PODMAN_DEFAULT_NETWORK, subnetOf } from "./subnet.ts";
 
 /** The running cluster's view. */
 export interface Enrolled {

@@ -9,6 +9,7 @@ import { shellScript } from "../../util/shell-script.ts";
 import { ownNodeIn } from "../member-files.ts";
 import { forEachMachine, problemOfError, type Run } from "../run.ts";
 import { runStep } from "../run-steps.ts";
+import { hasPendingChanges } from "../step.ts";
 import { type Site, withCurrentNode } from "../survey.ts";
 import { availableNodes, fetchNode, installNodeHint, readNode } from "./binary.ts";
 import { chooseNode, isPastEndOfLife, type NodeChoice, type NodeSource } from "./choice.ts";
@@ -106,7 +107,7 @@ export function createNodeInstaller(
       forEachMachine(run, sites, async (before) => {
         if (!mayGetPackage(before)) return { ...before, node: await obtain(before, true) };
         const site = await withCurrentNode(before);
-        return { ...site, node: await obtain(site, !run.isDry) };
+        return { ...site, node: await obtain(site, !hasPendingChanges(run, site.machine)) };
       }),
     install: async ({ connection, machine, survey }, { sources, replaces }) => {
       const script = shellScript("bootstrap/scripts/install-node.sh");

@@ -129,13 +129,6 @@ remove_units() {
   rm -rf $units/flotilla[-.]* $units/session-.scope.d/flotilla-shutdown.conf "$units"/*.d/00-flotilla-memory.conf
 }
 
-# An earlyoom without this drop-in is not Flotilla's.
-stop_earlyoom() {
-  [ -e @EARLYOOM_DROP_IN@ ] || return 0
-  ! systemctl -q is-enabled earlyoom.service || systemctl -q disable --now earlyoom.service
-  rm @EARLYOOM_DROP_IN@
-}
-
 install_kept() {
   local unit
   mkdir -p $etc/{multi-user,sysinit}.target.wants
@@ -188,7 +181,6 @@ remove() {
   remove_units
   ! is_staged || install_kept
   remove_program
-  stop_earlyoom
   # Without their unit files, the guards stop without fencing. Nothing exclusive runs any more.
   systemctl daemon-reload
   systemctl stop 'flotilla-guard@*' 'flotilla-lease*' 'flotilla-held*' 'flotilla-shutdown*' 'flotilla-names*' 'flotilla*.slice'

@@ -6,7 +6,7 @@ import { networkInterfaces } from "node:os";
 import { type Command, InvalidArgumentError } from "commander";
 import { knowsNames } from "../../api/client/client.ts";
 import type { MachineView, ProbeRequest } from "../../api/contract/machine.ts";
-import { MESH_INTERFACE, subnetOf } from "../../bootstrap/mesh/subnet.ts";
+import { MESH_INTERFACE, subnetOf } from "../../bootstrap/subnet.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { usageError } from "../exit.ts";

@@ -13,13 +13,15 @@ import {
   filesFor,
   packagesOn,
 } from "../../bootstrap/init/application.ts";
-import { clusterNameOf, type DraftMachine, formatClusterFile } from "../../bootstrap/init/draft.ts";
-import { explainEarlyoom } from "../../bootstrap/init/earlyoom.ts";
+import {
+  clusterNameOf,
+  type Draft,
+  type DraftMachine,
+  explainDraft,
+  formatClusterFile,
+} from "../../bootstrap/init/draft.ts";
 import { createFiles, excludeFromImages, findComposeFiles, isTaken } from "../../bootstrap/init/files.ts";
 import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
-import { explainLease } from "../../bootstrap/init/lease.ts";
-import { chooseMesh, explainMesh, offerMesh } from "../../bootstrap/init/mesh.ts";
-import { choosePool, explainPool } from "../../bootstrap/init/pool.ts";
 import {
   dnsRecords,
   explainRecords,
@@ -27,14 +29,16 @@ import {
   planProxy,
   withUpdater,
 } from "../../bootstrap/init/proxy.ts";
-import { explainSync, syncObstacles, withSync } from "../../bootstrap/init/sync.ts";
 import { answersDirectly, isFromKeyFile } from "../../bootstrap/login.ts";
+import { chooseMesh } from "../../bootstrap/mesh/suggestion.ts";
 import type { Run } from "../../bootstrap/run.ts";
 import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state-dir.ts";
 import { leaseForRoundTrip } from "../../core/lease/tolerance.ts";
 import { commandLine } from "../../core/machine/ssh/shell.ts";
 import { formatAddress } from "../../core/raft/address.ts";
 import type { StorageMethod } from "../../features/containers/state.ts";
+import { choosePool } from "../../features/datasets/setup/pool-size.ts";
+import { syncObstacles, withSync } from "../../features/sync-volumes/setup/suggestion.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
@@ -329,7 +333,7 @@ export async function runInit(
     keyFile !== undefined && machines.every((machine) => isFromKeyFile(machine, resolvePath(".", keyFile)));
 
   const pool = isSync ? { size: null, reason: "synchronous volumes need none" } : choosePool(withUnits);
-  const text = formatClusterFile({
+  const draft: Draft = {
     name: file.name,
     identity: identityOf(isKeyUsed ? keyFile : global.sshIdentityFile),
     jump: found.jump,
@@ -337,13 +341,16 @@ export async function runInit(
     pool,
     isSync,
     lease,
+    roundTripMs: found.roundTripMs,
     mesh: mesh.subnet,
+    meshObstacle: mesh.obstacle,
+    avoided,
     packagesOf: (machine) => packagesOn(application, machine),
-  });
+  };
 
   const extended = excludeFromBuilds(composeFiles, statePath);
   const applicationFiles = filesFor(application, machines).map((one) => withUpdater(one, proxy, withUnits));
-  const files = [{ path: clusterFileName, text }, ...applicationFiles];
+  const files = [{ path: clusterFileName, text: formatClusterFile(draft) }, ...applicationFiles];
   createFiles(".", files);
 
   const created = files.map(({ path }) => path);
@@ -368,11 +375,7 @@ export async function runInit(
     `Created ${created.join(", ")}`,
     ...extended.map((path) => `Added the cluster's files to ${path}`),
     ...describeProjects(composeFiles),
-    ...(mesh.subnet || mesh.obstacle ? explainMesh(mesh, machines.length) : offerMesh(machines, avoided)),
-    ...(machines.length > 1 ? [explainLease(lease, found.roundTripMs)] : []),
-    ...(isSync ? [] : explainPool(pool)),
-    explainSync(isSync, obstacles),
-    explainEarlyoom(machines),
+    ...explainDraft(draft),
     "No backup outside the cluster is configured; see docs/guides/backups.md",
     ...explainMembers(machines, isSync),
     ...proxy.notes,

@@ -10,7 +10,7 @@ const SSHD_MEGABYTES = 12;
 
 /**
  * The protected megabytes of each unit. The kernel counts protected cache as available, so that part of them must stay well below
- * the point at which earlyoom acts: see bootstrap/earlyoom.ts.
+ * the point at which earlyoom acts: see features/memory/setup/earlyoom.ts.
  */
 const protectedMegabytes = (isMember: boolean): Readonly<Record<string, number>> => ({
   // It is also charged with the libraries that all programs share, because it reads them first.

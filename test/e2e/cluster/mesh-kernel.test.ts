@@ -3,7 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formatLease } from "../../../src/bootstrap/init/lease.ts";
+import { formatLease } from "../../../src/bootstrap/lease.ts";
 import { captureBridge, tcpdump } from "../../tools/rig/capture.ts";
 import { areAllReady, bootstrapCluster, openCluster } from "../../tools/rig/cluster.ts";
 import { installPackages } from "../../tools/rig/install.ts";

@@ -3,7 +3,7 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formatLease } from "../../../src/bootstrap/init/lease.ts";
+import { formatLease } from "../../../src/bootstrap/lease.ts";
 import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formatLease } from "../../../src/bootstrap/init/lease.ts";
+import { formatLease } from "../../../src/bootstrap/lease.ts";
 import { skipFileIf } from "../../needs.ts";
 import { openReader, stepsOfPage } from "../../tools/docs/reader.ts";
 import { installPackages } from "../../tools/rig/install.ts";

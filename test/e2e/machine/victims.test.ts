@@ -5,7 +5,7 @@ import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { EARLYOOM_DROP_IN } from "../../../src/bootstrap/earlyoom.ts";
+import { EARLYOOM_DROP_IN } from "../../../src/features/memory/setup/earlyoom.ts";
 import { skipFileIf } from "../../needs.ts";
 import { installLeak, writeFile } from "../../tools/bench/leaks/leak.ts";
 import { bootstrapCluster } from "../../tools/rig/cluster.ts";

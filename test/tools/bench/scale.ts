@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { formatLease } from "../../../src/bootstrap/init/lease.ts";
+import { formatLease } from "../../../src/bootstrap/lease.ts";
 import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { standardLease } from "../../../src/core/lease/tolerance.ts";
 import { cpuMsOfMachine } from "../rig/cgroup.ts";

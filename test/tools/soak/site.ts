@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { formatLease } from "../../../src/bootstrap/init/lease.ts";
+import { formatLease } from "../../../src/bootstrap/lease.ts";
 import { standardLease } from "../../../src/core/lease/tolerance.ts";
 import { postgresqlPackages, postgresqlPrograms } from "../../e2e/fixtures/postgresql.ts";
 import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";

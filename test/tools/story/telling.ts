@@ -1,4 +1,4 @@
-import { formatLease } from "../../../src/bootstrap/init/lease.ts";
+import { formatLease } from "../../../src/bootstrap/lease.ts";
 import { bootstrapCluster, type Cluster } from "../rig/cluster.ts";
 import { waitUntil } from "../rig/process.ts";
 import type { Rig } from "../rig/rig.ts";

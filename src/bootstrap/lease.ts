@@ -1,27 +1,58 @@
-// The lease in a new cluster file. `flotillactl init` writes its keys and explains the choice, and bootstrap reads them
-// back, also if a script has added the same keys again.
+// The lease settings of cluster.toml. `init` writes them and explains the choice. Bootstrap reads them back, also if a
+// script has added the same keys again, and sends them to the cluster.
 
-import { defaultLease, type LeaseParameters } from "../../core/lease/bound.ts";
+import type { LeaseAnswer, LeaseRequest } from "../api/contract/member.ts";
+import { defaultLease, type LeaseParameters } from "../core/lease/bound.ts";
 import {
   addedWaitS,
   standardLease,
   TOLERATED_BLACKOUT_MS,
   TOLERATED_ROUND_TRIP_MS,
-} from "../../core/lease/tolerance.ts";
-import { parseToml } from "../../util/toml.ts";
-import type { MachineProblem } from "../verdict.ts";
+} from "../core/lease/tolerance.ts";
+import { parseToml } from "../util/toml.ts";
+import type { ClusterFile } from "./cluster-file.ts";
+import { type ClusterPass, planForCluster, type Step, task } from "./step.ts";
+import type { MachineProblem } from "./verdict.ts";
+
+export const lease: Step<ClusterPass> = {
+  suggest: ({ lease: chosen = standardLease, roundTripMs = null, machines }) => ({
+    settings: leaseSettings(chosen),
+    notes: machines.length > 1 ? [explainLease(chosen, roundTripMs)] : [],
+  }),
+
+  async *plan(pass) {
+    const { client, file, isFounded } = pass;
+    const body = planLease(file, isFounded ? await client.call("GET /v1/lease") : defaultLease);
+    if (!body) return;
+
+    const send = (): Promise<unknown> => client.call("POST /v1/lease", { body });
+    yield planForCluster(pass, task(describeLease(body), send));
+  },
+};
+
+/** The lease settings of cluster.toml that differ from the cluster's; undefined: none does. */
+export function planLease(file: ClusterFile, present: LeaseAnswer): LeaseRequest | undefined {
+  const settings = ["ttlMs", "graceMs", "failoverDelayMs"] as const;
+  const changed = settings.filter((key) => (file.lease[key] ?? present[key]) !== present[key]);
+  return changed.length === 0 ? undefined : Object.fromEntries(changed.map((key) => [key, file.lease[key]]));
+}
+
+export const describeLease = (settings: LeaseRequest): string =>
+  `update the lease settings: ${Object.entries(settings)
+    .map(([key, value]) => `${key} ${value}`)
+    .join(", ")}`;
 
 /** The lines of cluster.toml that set a lease. They belong before the first table. */
 export const formatLease = ({ ttlMs, graceMs }: LeaseParameters = standardLease): string =>
   `lease.ttl_ms = ${ttlMs}\nlease.grace_ms = ${graceMs}\n`;
 
-export const leaseSettings = (lease: LeaseParameters): string[] => [
+export const leaseSettings = (parameters: LeaseParameters): string[] => [
   "",
   "# A machine that is cut off keeps its stateful services for ttl_ms, and then has grace_ms to stop them. A failover waits for both.",
   "# With one or two members, their machines keep them for any time.",
-  `# These values ride out a network failure of ${TOLERATED_BLACKOUT_MS / 1000} s. On a quiet LAN, ${defaultLease.ttlMs} and ${defaultLease.graceMs} shorten that wait by about ${addedWaitS(lease)} s.`,
+  `# These values ride out a network failure of ${TOLERATED_BLACKOUT_MS / 1000} s. On a quiet LAN, ${defaultLease.ttlMs} and ${defaultLease.graceMs} shorten that wait by about ${addedWaitS(parameters)} s.`,
   "# The price: a failure of little more than a second then stops services, and can reboot a busy machine.",
-  formatLease(lease).trimEnd(),
+  formatLease(parameters).trimEnd(),
 ];
 
 /** The keys that `leaseSettings` writes, which follow its comment. */
@@ -43,9 +74,9 @@ export function parseWithLease(text: string): Record<string, unknown> {
   const removed = others.split("\n").map((line, index) => (line === lines[index] ? "" : lines[index]));
   const { lease: defaults } = parseToml(removed.join("\n"));
   const file = parseToml(others);
-  const { lease = {} } = file;
+  const { lease: own = {} } = file;
 
-  return defaults && typeof lease === "object" ? { ...file, lease: { ...defaults, ...lease } } : file;
+  return defaults && typeof own === "object" ? { ...file, lease: { ...defaults, ...own } } : file;
 }
 
 /** Warns of a new cluster that gets the short lease only because its file names none. */
@@ -58,7 +89,7 @@ export function judgeLease({ ttlMs }: { readonly ttlMs: number | undefined }): M
   };
 }
 
-export function explainLease({ ttlMs }: LeaseParameters, roundTripMs: number | null): string {
+function explainLease({ ttlMs }: LeaseParameters, roundTripMs: number | null): string {
   const distance =
     roundTripMs === null
       ? `could not be measured, and is assumed to be at most ${TOLERATED_ROUND_TRIP_MS} ms`

@@ -2,9 +2,10 @@
 
 import { lookup } from "node:dns/promises";
 import { isLocalAddress, isPublicAddress } from "../../util/networks.ts";
-import { addressIn, chooseSubnet, subnetOf } from "../mesh/subnet.ts";
-import type { Description } from "./description.ts";
-import type { DraftMachine } from "./draft.ts";
+import type { Description } from "../init/description.ts";
+import type { Draft, DraftMachine } from "../init/draft.ts";
+import type { Suggestion } from "../step.ts";
+import { addressIn, chooseSubnet, subnetOf } from "../subnet.ts";
 
 /** `subnet` is null without a mesh. `obstacle` then says why the machines cannot have one that they need. */
 export interface MeshChoice {
@@ -114,7 +115,20 @@ function withAddresses(machines: readonly DraftMachine[], subnet: string): Draft
   });
 }
 
-export function meshSettings(subnet: string | null | undefined): string[] {
+export function suggestMesh({
+  mesh: subnet = null,
+  meshObstacle: obstacle = null,
+  machines,
+  avoided = [],
+}: Draft): Suggestion {
+  return {
+    settings: meshSettings(subnet),
+    notes:
+      subnet || obstacle ? explainMesh({ subnet, obstacle }, machines.length) : offerMesh(machines, avoided),
+  };
+}
+
+function meshSettings(subnet: string | null): string[] {
   if (!subnet) {
     return [];
   }

@@ -1,7 +1,7 @@
 // The addresses of the mesh. Its subnet is a private IPv4 /16, so that a machine's address can be derived with few collisions.
 
 import { createHash } from "node:crypto";
-import { contains } from "../firewall.ts";
+import { contains } from "./firewall.ts";
 
 export const MESH_INTERFACE = "flmesh";
 

@@ -2,13 +2,14 @@
 // cluster.toml, every machine runs earlyoom, which kills that program while the others still work. It is an ordinary service of the
 // machine, so it also works while Flotilla does not. The comparison with the alternatives is in docs/reference/benchmarks.md.
 
-import { quoteExec } from "../template/filter.ts";
-import { describeError } from "../util/error.ts";
-import { shellScript } from "../util/shell-script.ts";
-import { installMissing } from "./prepare.ts";
-import { forEachMachine, type Run, withoutFailed } from "./run.ts";
-import { runStep } from "./run-steps.ts";
-import type { Site } from "./survey.ts";
+import { planPackages } from "../../../bootstrap/packages.ts";
+import type { Run } from "../../../bootstrap/run.ts";
+import { runStep } from "../../../bootstrap/run-steps.ts";
+import { planForMachines, type Step, type Task, task } from "../../../bootstrap/step.ts";
+import type { Site } from "../../../bootstrap/survey.ts";
+import { quoteExec } from "../../../template/filter.ts";
+import { describeError } from "../../../util/error.ts";
+import { shellScript } from "../../../util/shell-script.ts";
 
 export const EARLYOOM_DROP_IN = "/etc/systemd/system/earlyoom.service.d/flotilla.conf";
 
@@ -37,7 +38,7 @@ ExecStart=
 ExecStart=/usr/bin/earlyoom -r 0 -m ${limit(AVAILABLE_PERCENT)} -M ${limit(AVAILABLE_KILOBYTES)} -s ${limit(SWAP_PERCENT)} \\
   --avoid "^(${SPARED_PROGRAMS.join("|")})$$"
 # earlyoom converts -M to a percentage only when it starts.
-ExecStartPost=/bin/sh -c ${quoteExec(shellScript("bootstrap/scripts/earlyoom-resize.sh"))}
+ExecStartPost=/bin/sh -c ${quoteExec(shellScript("features/memory/setup/earlyoom-resize.sh"))}
 Restart=always
 AmbientCapabilities=${CAPABILITIES}
 CapabilityBoundingSet=${CAPABILITIES}
@@ -47,46 +48,71 @@ OOMScoreAdjust=-1000
 
 /** Prints why earlyoom does not suit a machine, as in `is a container`, or nothing. */
 export const earlyoomObstacleScript = (): string =>
-  shellScript("bootstrap/scripts/earlyoom-obstacle.sh", {
+  shellScript("features/memory/setup/earlyoom-obstacle.sh", {
     DROP_IN: EARLYOOM_DROP_IN,
     AVAILABLE_PERCENT,
     AVAILABLE_KILOBYTES,
     SWAP_PERCENT,
   });
 
-/** Starts or stops earlyoom as cluster.toml says. A machine on which that fails still joins the cluster. */
-export async function prepareEarlyoom(run: Run, sites: readonly Site[]): Promise<void> {
-  const isWanted = run.file.earlyoom === true;
-  const script = shellScript("bootstrap/scripts/earlyoom.sh", { DROP_IN: EARLYOOM_DROP_IN });
+/** A machine on which earlyoom cannot be started or stopped still joins the cluster. */
+export const earlyoom: Step = {
+  suggest({ machines }) {
+    const unfit = machines.find(({ earlyoomObstacle }) => earlyoomObstacle !== undefined);
+    const obstacle = unfit && `${unfit.name} ${unfit.earlyoomObstacle}`;
 
-  await forEachMachine(run, withoutFailed(run, sites), async (site) => {
-    const { name } = site.machine;
+    return {
+      settings: [
+        "",
+        "# When a machine's memory is nearly full, earlyoom kills its largest process, so that the others do not stall.",
+        ...(obstacle ? [`# It is off, because ${obstacle}.`] : []),
+        `earlyoom = ${obstacle === undefined}`,
+      ],
+      notes: [
+        obstacle
+          ? `Flotilla will not end memory leaks with earlyoom, because ${obstacle}`
+          : "When a machine's memory is nearly full, earlyoom will kill its largest process",
+      ],
+    };
+  },
 
-    try {
-      const obstacle = isWanted ? (await runStep(site.connection, earlyoomObstacleScript(), [])).trim() : "";
-      if (obstacle) {
-        run.report.warn(name, { message: `earlyoom is not started, because the machine ${obstacle}` });
-        return;
-      }
+  async *plan(pass, sites) {
+    const isWanted = pass.file.earlyoom === true;
 
-      await installMissing(run, site, isWanted ? ["earlyoom"] : []);
-
-      const args = [run.isDry ? "plan" : "apply", isWanted ? dropIn : ""];
-      if (/^changed$/m.test(await runStep(site.connection, script, args))) {
-        run.report.changed(name, isWanted ? "start earlyoom" : "stop earlyoom");
-      }
-    } catch (error) {
-      run.signal.throwIfAborted();
-      run.report.warn(name, {
+    yield planForMachines(
+      pass,
+      sites,
+      (site) => (isWanted ? planStart(pass, site) : planStop(site)),
+      (error) => ({
         message: `cannot ${isWanted ? "start" : "stop"} earlyoom: ${describeError(error)}`,
         hint: "check the machine's package sources (Enterprise Linux needs EPEL) and systemctl status earlyoom, then run bootstrap again",
-      });
-    }
-  });
+      }),
+    );
+  },
+
+  remove: (run, sites) => planForMachines(run, sites, planStop),
+};
+
+async function planStart({ report }: Run, site: Site): Promise<Task[]> {
+  const obstacle = (await runStep(site.connection, earlyoomObstacleScript(), [])).trim();
+  if (obstacle) {
+    report.warn(site.machine.name, { message: `earlyoom is not started, because the machine ${obstacle}` });
+    return [];
+  }
+
+  return [...(await planPackages(site, ["earlyoom"])), ...(await planDropIn(site, "start earlyoom", dropIn))];
+}
+
+const planStop = (site: Site): Promise<Task[]> => planDropIn(site, "stop earlyoom", "");
+
+async function planDropIn({ connection }: Site, what: string, text: string): Promise<Task[]> {
+  const script = shellScript("features/memory/setup/earlyoom.sh", { DROP_IN: EARLYOOM_DROP_IN });
+  const isChange = /^changed$/m.test(await runStep(connection, script, ["plan", text]));
+  return isChange ? [task(what, () => runStep(connection, script, ["apply", text]))] : [];
 }
 
 /** Tells a cluster that is being upgraded, and has not decided, how to get the protection. */
-export function suggestEarlyoom({ file, report }: Run): void {
+export function recommendEarlyoom({ file, report }: Run): void {
   if (file.earlyoom === undefined) {
     report.warn("cluster", {
       message: "a program that leaks memory can stall its machine, and cause a failover",

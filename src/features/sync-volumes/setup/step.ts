@@ -1,13 +1,8 @@
 // Prepares the machines for synchronous volumes. Only those with drbd-utils are checked, and every finding is a warning, because
 // that package has other uses.
 
-import { runAsRoot } from "../core/machine/ssh/exec.ts";
-import { formatSize } from "../core/unit/values.ts";
-import { DEFAULT_VOLUME_BYTES } from "../features/datasets/options/data.ts";
-import { FIRST_PORT, VOLUMES_MAX } from "../features/sync-volumes/decisions/ports.ts";
-import { copiesDirectory, engineFile, parseSurvey } from "../features/sync-volumes/scripts.ts";
-import { commandsToTrust, type Firewall, howToRun } from "./firewall.ts";
-import { configuration } from "./member-files.ts";
+import { commandsToTrust, type Firewall, howToRun } from "../../../bootstrap/firewall.ts";
+import { configuration } from "../../../bootstrap/member-files.ts";
 import {
   type Attempt,
   type Blocked,
@@ -17,11 +12,18 @@ import {
   orWarn,
   type Path,
   readFirewall,
-} from "./network.ts";
-import { forEachMachine, type Run, withoutFailed } from "./run.ts";
-import { runStep } from "./run-steps.ts";
-import type { Site } from "./survey.ts";
-import type { MachineProblem } from "./verdict.ts";
+} from "../../../bootstrap/network.ts";
+import { forEachMachine, type Run } from "../../../bootstrap/run.ts";
+import { runStep } from "../../../bootstrap/run-steps.ts";
+import { hasPendingChanges, planForMachines, type Step, type Task, task } from "../../../bootstrap/step.ts";
+import type { Site } from "../../../bootstrap/survey.ts";
+import type { MachineProblem } from "../../../bootstrap/verdict.ts";
+import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
+import { formatSize } from "../../../core/unit/values.ts";
+import { DEFAULT_VOLUME_BYTES } from "../../datasets/options/data.ts";
+import { FIRST_PORT, VOLUMES_MAX } from "../decisions/ports.ts";
+import { copiesDirectory, engineFile, parseSurvey } from "../scripts.ts";
+import { suggestSync } from "./suggestion.ts";
 
 const privateNetworkFile = `${configuration}/private-network`;
 
@@ -29,40 +31,41 @@ const privateNetworkFile = `${configuration}/private-network`;
 const ports = { firstPort: FIRST_PORT, port: FIRST_PORT + VOLUMES_MAX - 1 };
 const INTERFACE_PREFIX = "flsync";
 
-export async function prepareSyncVolumes(run: Run, sites: readonly Site[]): Promise<void> {
-  const able = withoutFailed(run, sites).filter(({ machine }) => !machine.isWitness);
-  await forEachMachine(run, able, (site) => declareNetwork(run, site));
+/** `uninstall` must stop the volumes between its own phases, so it calls images.ts itself. */
+export const syncVolumes: Step = {
+  suggest: suggestSync,
 
-  const found = await forEachMachine(run, able, (site) =>
-    orWarn(run, site, "cannot check what DataStandby=sync needs", checkMachine(run, site)),
-  );
+  async *plan(pass, sites) {
+    yield planForMachines(pass, withData(sites), async (site) => planMarker(pass, site));
+  },
 
-  // In a dry run, a machine may not have its address in the WireGuard mesh yet, so its ports cannot be tested.
-  await checkPorts(
-    run,
-    found.filter((site) => site !== undefined).filter(({ isMeshPending }) => !isMeshPending),
-  );
-}
+  async check(pass, sites) {
+    const found = await forEachMachine(pass, withData(sites), (site) =>
+      orWarn(pass, site, "cannot check what DataStandby=sync needs", checkMachine(pass, site)),
+    );
 
-/** Creates or removes the marker file of `private_network`. Where it exists, synchronous volumes do not encrypt their traffic. */
-async function declareNetwork(
-  { file, isDry, report }: Run,
-  { machine, connection, survey }: Site,
-): Promise<void> {
+    await checkPorts(
+      pass,
+      found.filter((site) => site !== undefined).filter(({ machine }) => !pass.unconnected.has(machine)),
+    );
+  },
+};
+
+const withData = (sites: readonly Site[]): Site[] => sites.filter(({ machine }) => !machine.isWitness);
+
+/** Plans to create or remove the marker file of `private_network`. Where it exists, synchronous volumes do not encrypt their traffic. */
+function planMarker({ file }: Run, { connection, survey }: Site): Task[] {
   const isPrivate = file.private_network === true;
-  if (survey.hashes.has(privateNetworkFile) === isPrivate) return;
+  if (survey.hashes.has(privateNetworkFile) === isPrivate) return [];
 
   const change = isPrivate ? 'mkdir -pm 755 "$1"; touch -d @0 "$2"' : 'rm "$2"';
 
   // Backdate the file and its directory, because the next bootstrap would restart a member whose configuration is newer than
   // its start.
   const script = `${change}; touch -d @0 "$1"; sync -d "$1"`;
-  if (!isDry) await runStep(connection, script, [configuration, privateNetworkFile]);
 
-  report.changed(
-    machine.name,
-    `${isPrivate ? "do not encrypt" : "encrypt"} the traffic of synchronous volumes`,
-  );
+  const what = `${isPrivate ? "do not encrypt" : "encrypt"} the traffic of synchronous volumes`;
+  return [task(what, () => runStep(connection, script, [configuration, privateNetworkFile]))];
 }
 
 /** Runs features/sync-volumes/scripts/engine.sh, which need not be installed on the machine, and returns its output. */
@@ -85,9 +88,7 @@ async function checkMachine(run: Run, site: Site): Promise<Candidate | undefined
   const isPrivate = run.file.private_network === true;
   const firewall = await readFirewall(connection);
 
-  // A dry run would report what its own changes are going to correct.
-  const isPending = run.isDry && run.report.changes.some(({ about }) => about === machine.name);
-  const lacking = isPending ? [] : judgeSurvey(await runVolumeScript(site, "survey"));
+  const lacking = hasPendingChanges(run, machine) ? [] : judgeSurvey(await runVolumeScript(site, "survey"));
   for (const problem of [...lacking, ...(isPrivate ? [] : judgeTunnels(firewall))]) {
     run.report.warn(machine.name, problem);
   }

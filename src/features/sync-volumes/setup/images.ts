@@ -1,11 +1,11 @@
-import { quote } from "../core/machine/ssh/shell.ts";
-import type { StoredCopy } from "../features/sync-volumes/decisions/observations.ts";
-import { copiesDirectory, parseSurvey } from "../features/sync-volumes/scripts.ts";
-import { FlotillaError } from "../util/error.ts";
-import { forEachMachine, type Run, waitFor } from "./run.ts";
-import { runStep } from "./run-steps.ts";
-import type { Site } from "./survey.ts";
-import { runVolumeScript } from "./sync-volumes.ts";
+import { forEachMachine, type Run, waitFor } from "../../../bootstrap/run.ts";
+import { runStep } from "../../../bootstrap/run-steps.ts";
+import type { Site } from "../../../bootstrap/survey.ts";
+import { quote } from "../../../core/machine/ssh/shell.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { StoredCopy } from "../decisions/observations.ts";
+import { copiesDirectory, parseSurvey } from "../scripts.ts";
+import { runVolumeScript } from "./step.ts";
 
 // What uninstall does with synchronous volumes. It reads the machines' records, because no member may be left to ask.
 

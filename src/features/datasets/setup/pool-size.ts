@@ -1,9 +1,10 @@
 // A pool is a btrfs file system for the data of services, which makes their snapshots cheap. This file decides for
 // `flotillactl init` whether the machines can have one, and of which size.
 
-import { formatSize } from "../../core/unit/values.ts";
-import { GIB, MIB } from "../../util/sizes.ts";
-import type { Storage } from "./description.ts";
+import type { Storage } from "../../../bootstrap/init/description.ts";
+import type { Suggestion } from "../../../bootstrap/step.ts";
+import { formatSize } from "../../../core/unit/values.ts";
+import { GIB, MIB } from "../../../util/sizes.ts";
 
 const SIZE_GIB_MIN = 2;
 
@@ -90,7 +91,34 @@ export function choosePool(machines: readonly { name: string; storage: Storage }
   return { size: `${Math.min(SIZE_GIB_MAX, ...sizes)}G`, reason: null };
 }
 
-export const explainPool = ({ size, reason }: PoolChoice): string[] =>
+export const suggestPool = (pool: PoolChoice): Suggestion => ({
+  settings: [...poolSettings(pool), ...copySettings],
+  notes: explainPool(pool),
+});
+
+const poolSettings = (pool: PoolChoice): string[] => [
+  "# For a failover that loses no write (DataStandby=sync, or x-flotilla: { standby: sync } in a Compose file), add:",
+  '# "drbd-utils", "xfsprogs", "wireguard-tools"',
+  "",
+  "# A btrfs pool on every machine gives new services atomic snapshots, and a failover that copies no data.",
+  "# Databases commit more slowly in it. It can grow later, but not shrink. See docs/guides/local-disks.md.",
+  ...(pool.size === null
+    ? [`# It is not set, because ${pool.reason}.`, '# pool = { size = "20G" }']
+    : [`pool = { size = "${pool.size}" }`]),
+];
+
+const copySettings = [
+  "",
+  "# Data in a pool are copied to a second machine this often, while they change. A failover loses the writes since the last copy.",
+  'pool_interval = "10s"',
+  "",
+  "# A service with such copies therefore waits for an unreachable machine beyond its lease, about 40 s in all, also after a real failure.",
+  "# With a shorter delay, a brief network failure also loses writes. Other units have no delay, but this key sets the default for all",
+  '# except running services with copies. "infinity" covers these too, and leaves every failover to you.',
+  '# lease.failover_delay = "22s"',
+];
+
+const explainPool = ({ size, reason }: PoolChoice): string[] =>
   size === null
     ? [
         `Bootstrap will create no pool, because ${reason}`,

@@ -1,4 +1,4 @@
-import type { Run } from "../run.ts";
+import type { Run } from "./run.ts";
 
 /** Extends the hint of an error that the mesh may have caused. Only a cluster that does not exist yet has the choice. */
 export function orWithoutMesh({ file, state, restore }: Run, hint: string): string {

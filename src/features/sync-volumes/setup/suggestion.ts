@@ -1,12 +1,13 @@
 // Synchronous volumes need DRBD on the machines. This file decides for `flotillactl init` whether the machines can have
 // them, and explains what is missing.
 
-import { formatSize } from "../../core/unit/values.ts";
-import { DEFAULT_VOLUME_BYTES } from "../../features/datasets/options/data.ts";
-import type { MachineProblem } from "../verdict.ts";
-import { type Application, extend } from "./application.ts";
-import type { Description } from "./description.ts";
-import type { DraftMachine } from "./draft.ts";
+import { type Application, extend } from "../../../bootstrap/init/application.ts";
+import type { Description } from "../../../bootstrap/init/description.ts";
+import type { Draft, DraftMachine } from "../../../bootstrap/init/draft.ts";
+import type { Suggestion } from "../../../bootstrap/step.ts";
+import type { MachineProblem } from "../../../bootstrap/verdict.ts";
+import { formatSize } from "../../../core/unit/values.ts";
+import { DEFAULT_VOLUME_BYTES } from "../../datasets/options/data.ts";
 
 const syncPackages = ["drbd-utils", "xfsprogs", "wireguard-tools"];
 
@@ -66,3 +67,14 @@ export function explainSync(isChosen: boolean, [obstacle]: readonly string[]): s
     ? `These machines could use init --storage sync: ${tradeOff}`
     : `With init --storage sync, ${tradeOff}; it is not possible here, because ${obstacle}`;
 }
+
+const settings = [
+  "",
+  "# New Compose projects get synchronous volumes. In a unit file, write DataStandby=sync. See docs/guides/sync-volumes.md.",
+  'storage = "sync"',
+];
+
+export const suggestSync = ({ isSync, machines }: Draft): Suggestion => ({
+  settings: isSync ? settings : [],
+  notes: [explainSync(isSync, syncObstacles(machines.filter(({ isWitness }) => !isWitness)))],
+});

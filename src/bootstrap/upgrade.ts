@@ -1,0 +1,30 @@
+// What bootstrap says before it upgrades the members. None of it refuses the upgrade, which may be the remedy.
+
+import type { Client } from "../api/client/client.ts";
+import { recommendEarlyoom } from "../features/memory/setup/earlyoom.ts";
+import { clientOf } from "./authority.ts";
+import { warnOfChainedCommands } from "./chained-commands.ts";
+import { warnOfImplicitInstances } from "./implicit-instances.ts";
+import { withoutFailed } from "./run.ts";
+import { warnIfUnstable } from "./stability.ts";
+import type { Pass } from "./step.ts";
+import { membersAmong, type Site } from "./survey.ts";
+
+/** A client of the members that run another release; undefined if there are none. */
+export function clientOfOutdated(pass: Pass, sites: readonly Site[]): Client | undefined {
+  const [first, ...others] = withoutFailed(pass, membersAmong(sites))
+    .filter(({ survey }) => survey.isActive && survey.release !== pass.release.name)
+    .map(({ machine }) => machine);
+
+  return first && clientOf(pass, pass.credentials, first, others);
+}
+
+export async function warnBeforeUpgrade(pass: Pass, sites: readonly Site[]): Promise<void> {
+  const client = pass.isFirst && clientOfOutdated(pass, sites);
+  if (!client) return;
+
+  await warnIfUnstable(pass, client);
+  await warnOfChainedCommands(pass, client);
+  await warnOfImplicitInstances(pass, client);
+  recommendEarlyoom(pass);
+}
