@@ -10,23 +10,24 @@ import { foreignClusterHint, isForeign, planQuorum, type Quorum } from "./plan.t
 import { expectCurrentAuthority, renewExpired, warnOfOlderState } from "./renewal.ts";
 import type { Run } from "./run.ts";
 import type { Pass } from "./step.ts";
-import { asSeen, isBlank, membersAmong, type Site } from "./survey.ts";
+import { asSeen, isBlank, membersAmong, type TargetMachine } from "./survey.ts";
 import { judgeClocks, judgeNames } from "./verdict.ts";
 
 interface Admission extends Pick<Pass, "credentials" | "quorum"> {
-  readonly admitted: readonly Site[];
+  readonly admitted: readonly TargetMachine[];
 }
 
 /** Reports the machines that it refuses. Rejects if there is no quorum, so that nothing is changed. */
-export async function admit(run: Run, sites: readonly Site[]): Promise<Admission> {
+export async function admit(run: Run, targets: readonly TargetMachine[]): Promise<Admission> {
   const { file, report, restore, state } = run;
-  const ours = sites.filter(
-    (site) => !refuseForeign(run, site) && !refuseRenamed(run, site) && !refuseCopy(run, site, sites),
+  const ours = targets.filter(
+    (target) =>
+      !refuseForeign(run, target) && !refuseRenamed(run, target) && !refuseCopy(run, target, targets),
   );
 
-  const refused = membersAmong(sites).filter((site) => !ours.includes(site));
+  const refused = membersAmong(targets).filter((target) => !ours.includes(target));
   const absent = file.machines
-    .filter((machine) => machine.isMember && !sites.some((site) => site.machine === machine))
+    .filter((machine) => machine.isMember && !targets.some((target) => target.machine === machine))
     .map(({ name }) => name);
 
   // A run that is refused anyway must not leave a new CA behind.
@@ -51,7 +52,11 @@ export async function admit(run: Run, sites: readonly Site[]): Promise<Admission
   return { admitted, credentials, quorum };
 }
 
-function expectQuorum({ state, restore }: Run, members: readonly Site[], absent: readonly string[]): Quorum {
+function expectQuorum(
+  { state, restore }: Run,
+  members: readonly TargetMachine[],
+  absent: readonly string[],
+): Quorum {
   const quorum = planQuorum(state.cluster, state.founding(), members.map(asSeen), absent);
   if (quorum.kind === "refused") throw new FlotillaError("no-quorum", quorum.message, { hint: quorum.hint });
 
@@ -65,18 +70,18 @@ function expectQuorum({ state, restore }: Run, members: readonly Site[], absent:
 }
 
 /** Refuses members of another cluster. A machine that only runs units may have been a member before. */
-function refuseForeign({ report, state }: Run, site: Site): boolean {
-  if (!site.machine.isMember || !isForeign(asSeen(site), state.cluster)) return false;
+function refuseForeign({ report, state }: Run, target: TargetMachine): boolean {
+  if (!target.machine.isMember || !isForeign(asSeen(target), state.cluster)) return false;
 
-  report.fail(site.machine.name, {
-    message: `the machine is a member of another cluster (${site.survey.identity?.cluster})`,
+  report.fail(target.machine.name, {
+    message: `the machine is a member of another cluster (${target.survey.identity?.cluster})`,
     hint: foreignClusterHint,
   });
   return true;
 }
 
 /** Refuses a new name for a member, because its id, its certificate and its data contain the old one. */
-function refuseRenamed({ report }: Run, { machine, survey: { identity } }: Site): boolean {
+function refuseRenamed({ report }: Run, { machine, survey: { identity } }: TargetMachine): boolean {
   const name = identity && nameOf(identity.id);
   if (!machine.isMember || name === undefined || name === machine.name) return false;
 
@@ -88,11 +93,11 @@ function refuseRenamed({ report }: Run, { machine, survey: { identity } }: Site)
 }
 
 /** Refuses a copy of a member before it joins the mesh, where two daemons would have one identity. */
-function refuseCopy({ report }: Run, site: Site, sites: readonly Site[]): boolean {
-  const original = originalOf(site, sites);
+function refuseCopy({ report }: Run, target: TargetMachine, targets: readonly TargetMachine[]): boolean {
+  const original = originalOf(target, targets);
   if (!original) return false;
 
-  report.fail(site.machine.name, {
+  report.fail(target.machine.name, {
     message: `the machine is a copy of ${original.machine.name}, and its flotillad runs as that member`,
     hint: "reinstall the copy, which has the member's keys; or run as root on it: systemctl disable --now flotillad",
   });

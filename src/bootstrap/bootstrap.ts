@@ -20,7 +20,7 @@ import { beginRescue, completeRescue, isRescue, resetReturned } from "./rescue.t
 import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.ts";
 import { listMachines, type Pass, takeSteps } from "./step.ts";
 import { clusterSteps, machineSteps, networkSteps } from "./steps.ts";
-import { asSeen, inspectMachines, membersAmong, type Site } from "./survey.ts";
+import { asSeen, inspectMachines, membersAmong, type TargetMachine } from "./survey.ts";
 import { clientOfOutdated, warnBeforeUpgrade } from "./upgrade.ts";
 
 /** The machines as the cluster sees them, or undefined if there is no cluster to ask. Failures are in the report. */
@@ -34,14 +34,14 @@ export const bootstrap = (run: Run, release: Release): Promise<Outcome> =>
 
 /** To replace the CA, it brings the cluster up several times. */
 async function bringUpAndRotate(run: BootstrapRun, logins: readonly Login[]): Promise<Outcome> {
-  const inspect = (): Promise<readonly Site[]> => inspectMachines(run, logins);
+  const inspect = (): Promise<readonly TargetMachine[]> => inspectMachines(run, logins);
   const inspected = await inspect();
   await expectSameMesh(run, inspected);
 
-  const sites = await resetReturned(run, inspected, inspect);
-  if (run.isRecovering) await recoverState(run, sites);
+  const targets = await resetReturned(run, inspected, inspect);
+  if (run.isRecovering) await recoverState(run, targets);
 
-  let machines = await (isRescue(run) ? rescue(run, sites, logins) : restoreOrBringUp(run, sites));
+  let machines = await (isRescue(run) ? rescue(run, targets, logins) : restoreOrBringUp(run, targets));
   while (!run.isDry && isCaRotating(run.state)) {
     const waiting = run.file.machines
       .filter(({ name, isMember }) => isMember && run.report.hasFailed(name))
@@ -65,23 +65,27 @@ async function bringUpAndRotate(run: BootstrapRun, logins: readonly Login[]): Pr
   return machines;
 }
 
-async function rescue(run: BootstrapRun, sites: readonly Site[], logins: readonly Login[]): Promise<Outcome> {
-  const restore = await beginRescue(run, sites);
+async function rescue(
+  run: BootstrapRun,
+  targets: readonly TargetMachine[],
+  logins: readonly Login[],
+): Promise<Outcome> {
+  const restore = await beginRescue(run, targets);
   return run.isDry ? undefined : restoreOrBringUp({ ...run, restore }, await inspectMachines(run, logins));
 }
 
-async function restoreOrBringUp(run: BootstrapRun, sites: readonly Site[]): Promise<Outcome> {
+async function restoreOrBringUp(run: BootstrapRun, targets: readonly TargetMachine[]): Promise<Outcome> {
   if (run.restore) {
-    expectUnusedAddresses(run, sites, run.restore);
+    expectUnusedAddresses(run, targets, run.restore);
   }
 
-  const restore = run.restore && (await withFormerWorkers(run, run.restore, sites));
-  return bringUp({ ...run, restore }, sites);
+  const restore = run.restore && (await withFormerWorkers(run, run.restore, targets));
+  return bringUp({ ...run, restore }, targets);
 }
 
-async function bringUp(run: BootstrapRun, sites: readonly Site[]): Promise<Outcome> {
+async function bringUp(run: BootstrapRun, targets: readonly TargetMachine[]): Promise<Outcome> {
   try {
-    const { admitted, credentials, quorum } = await admit(run, sites);
+    const { admitted, credentials, quorum } = await admit(run, targets);
     const pass: Pass = { ...run, credentials, quorum, unconnected: new Set() };
 
     // A new cluster is not begun unless all of its machines can join.
@@ -111,31 +115,39 @@ async function bringUp(run: BootstrapRun, sites: readonly Site[]): Promise<Outco
   }
 }
 
-async function startCluster(pass: Pass, sites: readonly Site[], assembling: Assembling): Promise<Outcome> {
-  const outdated = clientOfOutdated(pass, sites);
+async function startCluster(
+  pass: Pass,
+  targets: readonly TargetMachine[],
+  assembling: Assembling,
+): Promise<Outcome> {
+  const outdated = clientOfOutdated(pass, targets);
   const protection = outdated && (await askReady(pass, outdated));
 
   const client = await assembleMembers(pass, assembling);
   await completeRescue(pass, client);
-  await takeSteps({ ...pass, client, isFounded: true }, sites, clusterSteps);
+  await takeSteps({ ...pass, client, isFounded: true }, targets, clusterSteps);
 
-  const machines = await awaitReady(pass, client, sites);
+  const machines = await awaitReady(pass, client, targets);
   await expectMembersUp(pass, client, assembling);
-  await expectNames(pass, sites, machines);
-  await retireSshKeys(pass, client, sites, machines, assembling.steps);
+  await expectNames(pass, targets, machines);
+  await retireSshKeys(pass, client, targets, machines, assembling.steps);
   if (protection) await reportLostProtection(pass, client, protection);
 
   return machines;
 }
 
 /** A dry run has no result to wait for. */
-async function previewCluster(pass: Pass, sites: readonly Site[], assembling: Assembling): Promise<Outcome> {
-  await expectNames(pass, sites);
+async function previewCluster(
+  pass: Pass,
+  targets: readonly TargetMachine[],
+  assembling: Assembling,
+): Promise<Outcome> {
+  await expectNames(pass, targets);
 
   const client = await previewMembers(pass, assembling);
   if (!client) return undefined;
 
   const clusterPass = { ...pass, client, isFounded: pass.quorum.kind === "exists" };
-  await takeSteps(clusterPass, sites, clusterSteps);
+  await takeSteps(clusterPass, targets, clusterSteps);
   return listMachines(clusterPass);
 }

@@ -15,29 +15,29 @@ import { isOtherFence, readDevice } from "./cluster-file.ts";
 import { reportRecords } from "./dns-records.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import { type ClusterPass, listMachines, planForMachines, type Step, task } from "./step.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 import { clockPpmOf, type MachineProblem } from "./verdict.ts";
 
 export const enrolment: Step<ClusterPass> = {
-  async *plan(pass, sites) {
+  async *plan(pass, targets) {
     const { client } = pass;
     const known = await listMachines(pass);
-    const todo = planEnrolment(sites, known);
+    const todo = planEnrolment(targets, known);
     if (todo.length === 0) return;
 
-    const viewOf = ({ facts }: Site): MachineView | undefined =>
+    const viewOf = ({ facts }: TargetMachine): MachineView | undefined =>
       known.find(({ id }) => id === facts.machineId);
-    const { changes, apply } = await planForMachines(pass, todo, async (site) => [
-      task(`enroll the machine (${site.because.join(", ")})`, () => enrol(client, site, viewOf(site))),
+    const { changes, apply } = await planForMachines(pass, todo, async (target) => [
+      task(`enroll the machine (${target.because.join(", ")})`, () => enrol(client, target, viewOf(target))),
     ]);
 
     yield {
       changes,
       async apply() {
-        await awaitFormerAddresses(pass, client, sites);
+        await awaitFormerAddresses(pass, client, targets);
         await apply();
 
-        const added = withoutFailed(pass, todo).flatMap((site) => (viewOf(site) ? [] : site.machine));
+        const added = withoutFailed(pass, todo).flatMap((target) => (viewOf(target) ? [] : target.machine));
         await reportRecords(pass, client, "add", added);
       },
     };
@@ -46,7 +46,7 @@ export const enrolment: Step<ClusterPass> = {
 
 async function enrol(
   client: Client,
-  { machine, hostKey }: Site,
+  { machine, hostKey }: TargetMachine,
   view: MachineView | undefined,
 ): Promise<void> {
   const { address, port, user, metadata, clockPpm } = machine;
@@ -61,19 +61,19 @@ async function enrol(
 }
 
 /** Finds the machines that the cluster does not know, or knows with other properties, and tells the differences. */
-export const planEnrolment = <One extends Pick<Site, "machine" | "hostKey" | "facts">>(
-  sites: readonly One[],
+export const planEnrolment = <One extends Pick<TargetMachine, "machine" | "hostKey" | "facts">>(
+  targets: readonly One[],
   known: readonly MachineView[],
 ): (One & { readonly because: readonly string[] })[] =>
-  sites
-    .map((site) => {
-      const view = known.find(({ id }) => id === site.facts.machineId);
-      return { ...site, because: view ? differences(site, view) : ["new machine"] };
+  targets
+    .map((target) => {
+      const view = known.find(({ id }) => id === target.facts.machineId);
+      return { ...target, because: view ? differences(target, view) : ["new machine"] };
     })
     .filter(({ because }) => because.length > 0);
 
 function differences(
-  { machine, hostKey, facts }: Pick<Site, "machine" | "hostKey" | "facts">,
+  { machine, hostKey, facts }: Pick<TargetMachine, "machine" | "hostKey" | "facts">,
   view: MachineView,
 ): string[] {
   const differs = (what: string, is: string, wanted: string) =>
@@ -105,7 +105,11 @@ const releaseLimitMs = 10_000;
 const pollMs = 250;
 
 /** A machine can change its address only when its lease at the former one has ended. */
-async function awaitFormerAddresses(run: Run, client: Client, sites: readonly Site[]): Promise<void> {
+async function awaitFormerAddresses(
+  run: Run,
+  client: Client,
+  targets: readonly TargetMachine[],
+): Promise<void> {
   let giveUpAtMs = run.clock.now() + scaleTimeout(readyLimitMs, run);
 
   for (;;) {
@@ -114,7 +118,7 @@ async function awaitFormerAddresses(run: Run, client: Client, sites: readonly Si
       ({ id, address, status, takeoverInMs }) =>
         status !== "lost" &&
         run.clock.now() + (takeoverInMs ?? 0) < giveUpAtMs &&
-        sites.some(({ machine, facts }) => facts.machineId === id && machine.address !== address),
+        targets.some(({ machine, facts }) => facts.machineId === id && machine.address !== address),
     );
     if (!moved) return;
 
@@ -129,10 +133,10 @@ async function awaitFormerAddresses(run: Run, client: Client, sites: readonly Si
 
 /** Sends all devices, because only the cluster can compare their secrets. */
 export const fencingDevices: Step<ClusterPass> = {
-  async *plan(pass, sites) {
+  async *plan(pass, targets) {
     const known = await listMachines(pass);
 
-    yield planForMachines(pass, sites, async ({ machine: { fence }, facts: { machineId: id } }) => {
+    yield planForMachines(pass, targets, async ({ machine: { fence }, facts: { machineId: id } }) => {
       if (!fence) return [];
 
       const device = readDevice(fence, pass.file.directory);
@@ -155,18 +159,18 @@ export const fencingDevices: Step<ClusterPass> = {
 export async function awaitReady(
   run: Run,
   client: Client,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
 ): Promise<readonly MachineView[]> {
   const limitMs = scaleTimeout(readyLimitMs, run);
   const giveUpAtMs = run.clock.now() + limitMs;
 
   for (;;) {
     const { machines } = await client.machines();
-    const viewOf = ({ facts }: Site) => machines.find(({ id }) => id === facts.machineId);
-    const unready = withoutFailed(run, sites).filter(
-      (site) => !["ready", "waiting"].includes(viewOf(site)?.status ?? ""),
+    const viewOf = ({ facts }: TargetMachine) => machines.find(({ id }) => id === facts.machineId);
+    const unready = withoutFailed(run, targets).filter(
+      (target) => !["ready", "waiting"].includes(viewOf(target)?.status ?? ""),
     );
-    await forEachMachine(run, unready, (site) => expectNotForeign(client, site, viewOf(site)));
+    await forEachMachine(run, unready, (target) => expectNotForeign(client, target, viewOf(target)));
     const late = withoutFailed(run, unready);
 
     if (late.length === 0) {
@@ -177,7 +181,7 @@ export async function awaitReady(
 
     run.progress(`waiting for ${late.map(({ machine }) => machine.name).join(", ")} to be ready`);
     if (run.clock.now() >= giveUpAtMs) {
-      for (const site of late) run.report.fail(site.machine.name, notReady(viewOf(site), limitMs));
+      for (const target of late) run.report.fail(target.machine.name, notReady(viewOf(target), limitMs));
       return machines;
     }
 
@@ -189,7 +193,7 @@ export async function awaitReady(
 /** Waiting does not help a machine that obeys another cluster, unless this one was restored from that (lease.md, rule 29). */
 async function expectNotForeign(
   client: Client,
-  { machine, connection }: Site,
+  { machine, connection }: TargetMachine,
   view: MachineView | undefined,
 ): Promise<void> {
   const other = /belongs to another cluster \((.+?)\)/.exec(view?.statusReason ?? "")?.[1];

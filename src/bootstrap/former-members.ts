@@ -8,30 +8,33 @@ import { nameOf } from "../core/raft/identity.ts";
 import { FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
 import { removedMemberProblem } from "./membership.ts";
+import { controlService, forgetMemberKeys } from "./operations.ts";
 import { sshKeysOf } from "./plan.ts";
 import type { Run } from "./run.ts";
-import { controlService, forgetMemberKeys } from "./run-steps.ts";
 import { type ClusterPass, listMembers, planForMachines, type Step, task } from "./step.ts";
-import type { Site, Survey } from "./survey.ts";
+import type { Survey, TargetMachine } from "./survey.ts";
 
 /** Machines that only run units now, but still have a flotillad that is no member of the cluster. */
-export const formerMembers = <One extends Pick<Site, "machine" | "survey">>(
-  sites: readonly One[],
+export const formerMembers = <One extends Pick<TargetMachine, "machine" | "survey">>(
+  targets: readonly One[],
   cluster: string,
   members: readonly Pick<MemberView, "id">[],
 ): One[] =>
-  sites.filter(({ machine, survey: { identity, isActive, isEnabled } }) => {
+  targets.filter(({ machine, survey: { identity, isActive, isEnabled } }) => {
     const isOurs = identity === undefined || identity.cluster === cluster;
     const isMember = members.some(({ id }) => id === identity?.id);
     return !machine.isMember && (isActive || isEnabled) && isOurs && !isMember;
   });
 
 /** The listed member as which a worker's flotillad runs, because the worker is a copy of its disk. */
-export function originalOf({ machine, survey }: Site, sites: readonly Site[]): Site | undefined {
+export function originalOf(
+  { machine, survey }: TargetMachine,
+  targets: readonly TargetMachine[],
+): TargetMachine | undefined {
   const { identity, isActive, isEnabled } = survey;
   if (machine.isMember || !identity || !(isActive || isEnabled)) return undefined;
 
-  return sites.find((other) => other.machine.isMember && other.survey.identity?.id === identity.id);
+  return targets.find((other) => other.machine.isMember && other.survey.identity?.id === identity.id);
 }
 
 /**
@@ -39,8 +42,8 @@ export function originalOf({ machine, survey }: Site, sites: readonly Site[]): S
  * because they may be revoked, so that a later member gets new ones.
  */
 export const retirement: Step<ClusterPass> = {
-  async *plan(pass, sites) {
-    const former = formerMembers(sites, pass.state.cluster, await listMembers(pass));
+  async *plan(pass, targets) {
+    const former = formerMembers(targets, pass.state.cluster, await listMembers(pass));
 
     yield planForMachines(pass, former, async ({ connection }) => [
       task("stop and disable flotillad (no longer a member)", async () => {
@@ -60,26 +63,26 @@ type MembersAnswer = AnswerOf<"GET /v1/members">;
  */
 export async function refuseRemoved(
   run: Run,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   credentials: ClusterCredentials,
-): Promise<Site[]> {
-  const members = sites.filter(({ machine }) => machine.isMember);
+): Promise<TargetMachine[]> {
+  const members = targets.filter(({ machine }) => machine.isMember);
   const answers = await Promise.all(
     members.map(async (by) => ({ by, answer: await askMember(run, by, credentials) })),
   );
 
   expectOneCluster(answers.flatMap(({ answer }) => answer ?? []));
 
-  return sites.flatMap((site) => {
-    const { machine } = site;
+  return targets.flatMap((target) => {
+    const { machine } = target;
 
     // A removed member may be compromised, so its own answer does not count.
     const others = answers.flatMap(({ by, answer }) =>
-      machine.isMember && by !== site && answer ? [answer] : [],
+      machine.isMember && by !== target && answer ? [answer] : [],
     );
-    const isRestored = others.some((answer) => hasFormerIdentity(site, answer));
-    const survey = isRestored ? { ...site.survey, hasStaleLog: true } : site.survey;
-    if (!others.some((answer) => wasRemoved(survey, answer))) return [{ ...site, survey }];
+    const isRestored = others.some((answer) => hasFormerIdentity(target, answer));
+    const survey = isRestored ? { ...target.survey, hasStaleLog: true } : target.survey;
+    if (!others.some((answer) => wasRemoved(survey, answer))) return [{ ...target, survey }];
 
     run.report.fail(machine.name, removedMemberProblem(survey.identity?.id ?? machine.name));
     return [];
@@ -105,7 +108,7 @@ export function expectOneCluster(answers: readonly MembersAnswer[]): void {
 
 /** Whether the machine is a member under another ID than its disk has, because that was restored from before a rejoin. */
 export const hasFormerIdentity = (
-  { machine, survey: { identity, logBytes } }: Site,
+  { machine, survey: { identity, logBytes } }: TargetMachine,
   { members }: MembersAnswer,
 ): boolean =>
   logBytes > 0 &&
@@ -127,7 +130,7 @@ function wasRemoved(survey: Survey, { members, revokedKeys = [] }: MembersAnswer
 /** Undefined: it does not run, or there is no leader. */
 async function askMember(
   run: Run,
-  { machine, survey }: Site,
+  { machine, survey }: TargetMachine,
   credentials: ClusterCredentials,
 ): Promise<MembersAnswer | undefined> {
   if (!survey.isActive) return undefined;

@@ -7,22 +7,26 @@ import { canFence } from "../core/machine/probes/check.ts";
 import { findClusterTraces } from "../core/machine/probes/probe.ts";
 import { FlotillaError } from "../util/error.ts";
 import type { Run } from "./run.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 import { clockPpmOf } from "./verdict.ts";
 
 /**
  * They become part of the first state, so the wait does not depend on a later enrolment, which may fail.
  * @throws FlotillaError `restore-refused`
  */
-export async function withFormerWorkers(run: Run, backup: Backup, sites: readonly Site[]): Promise<Backup> {
+export async function withFormerWorkers(
+  run: Run,
+  backup: Backup,
+  targets: readonly TargetMachine[],
+): Promise<Backup> {
   const { state } = backup;
   const known = [...state.machines.values()];
 
-  const hasAddressOf = ({ address, port }: Site["machine"]): boolean =>
+  const hasAddressOf = ({ address, port }: TargetMachine["machine"]): boolean =>
     known.some((record) => record.address === address && record.port === port);
 
   const unseen = run.file.machines.filter(
-    (machine) => !hasAddressOf(machine) && !sites.some((site) => site.machine === machine),
+    (machine) => !hasAddressOf(machine) && !targets.some((target) => target.machine === machine),
   );
 
   if (unseen.length > 0) {
@@ -35,7 +39,7 @@ export async function withFormerWorkers(run: Run, backup: Backup, sites: readonl
   }
 
   const machines = new Map(state.machines);
-  for (const { machine, facts, hostKey, connection } of sites) {
+  for (const { machine, facts, hostKey, connection } of targets) {
     const { machineId: id } = facts;
     if (machines.has(id) || hasAddressOf(machine)) {
       continue;

@@ -1,5 +1,5 @@
 // Installs Flotilla on all machines at once: Node, the release, the members' files and their SSH keys. plan.ts decides
-// what a machine needs, and run-steps.ts has the single operations. Start at `installFlotilla`.
+// what a machine needs, and operations.ts has the single operations. Start at `installFlotilla`.
 
 import type { Client } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
@@ -9,8 +9,6 @@ import { FlotillaError } from "../util/error.ts";
 import { keyComment, memberFiles } from "./member-files.ts";
 import type { Assembling } from "./membership.ts";
 import type { NodeInstaller } from "./node/installer.ts";
-import { isForRestart, type Preparation, planMachines, sshKeysOf } from "./plan.ts";
-import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import {
   authorizeKeys,
   controlService,
@@ -19,26 +17,28 @@ import {
   switchRelease,
   takeSshKey,
   unpack,
-} from "./run-steps.ts";
+} from "./operations.ts";
+import { isForRestart, type Preparation, planMachines, sshKeysOf } from "./plan.ts";
+import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import { carryOut, type Pass } from "./step.ts";
-import { asSeen, membersAmong, type Site } from "./survey.ts";
+import { asSeen, membersAmong, type TargetMachine } from "./survey.ts";
 import { clockPpmOf } from "./verdict.ts";
 
 /** Returns the members that can be started, or undefined if a new cluster lacks a Node. */
 export async function installFlotilla(
   pass: Pass,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   nodes: NodeInstaller,
 ): Promise<Assembling | undefined> {
   const { file, report, release, quorum, credentials } = pass;
-  const supplied = await nodes.plan(sites);
-  if (quorum.kind === "found" && supplied.length < sites.length) return undefined;
+  const supplied = await nodes.plan(targets);
+  if (quorum.kind === "found" && supplied.length < targets.length) return undefined;
 
   const files = filesOf(pass, membersAmong(supplied));
 
   // A member on which a step has failed may still lead, so the other machines must accept its key.
   const planned = supplied
-    .map((site) => ({ ...asSeen(site), node: site.node, files: files.get(site.machine.name) }))
+    .map((target) => ({ ...asSeen(target), node: target.node, files: files.get(target.machine.name) }))
     .filter(({ name, survey }) => !report.hasFailed(name) || survey.sshKey !== undefined);
 
   const wanted = { release: release.name, isRotatingSshKeys: pass.rotated.has("ssh-keys") };
@@ -53,7 +53,7 @@ export async function installFlotilla(
 }
 
 /** The files that each member should have. For members that do not answer, their last known clock error counts. */
-function filesOf(run: Pass, members: readonly Site[]): Map<string, readonly MachineFile[]> {
+function filesOf(run: Pass, members: readonly TargetMachine[]): Map<string, readonly MachineFile[]> {
   for (const { machine, facts } of members) run.state.noteClock(machine.name, clockPpmOf(machine, facts));
 
   // Any member may lead, so the worst clock counts.
@@ -78,29 +78,29 @@ function filesOf(run: Pass, members: readonly Site[]): Map<string, readonly Mach
  */
 async function prepareMachines(
   run: Pass,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   { steps, files }: Pick<Assembling, "steps" | "files">,
   nodes: NodeInstaller,
 ): Promise<void> {
   const { file, report, release } = run;
-  const keys = new Map(sites.map(({ machine, survey }) => [machine.name, sshKeysOf(survey)]));
+  const keys = new Map(targets.map(({ machine, survey }) => [machine.name, sshKeysOf(survey)]));
 
-  const stepsOf = (site: Site, isWanted: (step: Preparation) => boolean): Preparation[] =>
-    steps.filter((step) => step.on === site.machine.name && isWanted(step));
+  const stepsOf = (target: TargetMachine, isWanted: (step: Preparation) => boolean): Preparation[] =>
+    steps.filter((step) => step.on === target.machine.name && isWanted(step));
 
   const doSteps = async (isWanted: (step: Preparation) => boolean): Promise<void> => {
-    const able = withoutFailed(run, sites);
-    await forEachMachine(run, able, async (site) => {
-      for (const step of stepsOf(site, isWanted)) {
+    const able = withoutFailed(run, targets);
+    await forEachMachine(run, able, async (target) => {
+      for (const step of stepsOf(target, isWanted)) {
         run.progress(`${step.on}: ${step.what}`);
-        await doStep(site, step);
-        if (!isForRestart(step, site.survey)) report.changed(step.on, step.what);
+        await doStep(target, step);
+        if (!isForRestart(step, target.survey)) report.changed(step.on, step.what);
       }
     });
   };
 
-  const doStep = async (site: Site, step: Preparation): Promise<void> => {
-    const { connection, machine, survey } = site;
+  const doStep = async (target: TargetMachine, step: Preparation): Promise<void> => {
+    const { connection, machine, survey } = target;
     switch (step.kind) {
       case "make-ssh-key":
         keys.get(step.on)?.push(await makeSshKey(connection, keyComment(file.name, step.on), step.isNext));
@@ -108,7 +108,7 @@ async function prepareMachines(
       case "take-ssh-key":
         return isForRestart(step, survey) ? undefined : takeSshKey(connection);
       case "install-node":
-        return nodes.install(site, step.node);
+        return nodes.install(target, step.node);
       case "install":
         await unpack(connection, release);
         return isForRestart(step, survey) ? undefined : switchRelease(connection, release.name);
@@ -142,19 +142,19 @@ async function prepareMachines(
 export async function retireSshKeys(
   run: Run,
   client: Client,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   machines: readonly MachineView[],
   steps: readonly Preparation[],
 ): Promise<void> {
   const { file, report } = run;
 
-  const took = ({ machine }: Site) =>
+  const took = ({ machine }: TargetMachine) =>
     steps.some(({ on, kind }) => on === machine.name && kind === "take-ssh-key");
 
-  const withFormerKey = sites.filter((site) => site.survey.formerSshKey !== undefined || took(site));
+  const withFormerKey = targets.filter((target) => target.survey.formerSshKey !== undefined || took(target));
   if (withFormerKey.length === 0) return;
 
-  const refusing = await machinesRefusing(client, sites, machines);
+  const refusing = await machinesRefusing(client, targets, machines);
   const failed = file.machines.map(({ name }) => name).filter((name) => report.hasFailed(name));
   const waiting = [...new Set([...failed, ...refusing])];
 
@@ -170,22 +170,22 @@ export async function retireSshKeys(
     key: await dropFormerSshKey(connection),
     comment: keyComment(file.name, machine.name),
   }));
-  await forEachMachine(run, sites, ({ connection }) => authorizeKeys(connection, keys));
+  await forEachMachine(run, targets, ({ connection }) => authorizeKeys(connection, keys));
   for (const { machine } of withFormerKey) report.changed(machine.name, "remove the old SSH key");
 }
 
 /** Machines that do not accept the leader's present key, or that this run has not visited. */
 async function machinesRefusing(
   client: Client,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   machines: readonly MachineView[],
 ): Promise<string[]> {
   const refusals = machines.map(async ({ id, address, port, user }) => {
-    const site = sites.find(({ facts }) => facts.machineId === id);
+    const target = targets.find(({ facts }) => facts.machineId === id);
     const answer = await client
       .call("POST /v1/machines/probe", { body: { address, port, user } })
       .catch(() => undefined);
-    return site && answer?.machineId === id ? [] : [site?.machine.name ?? address];
+    return target && answer?.machineId === id ? [] : [target?.machine.name ?? address];
   });
 
   return (await Promise.all(refusals)).flat();

@@ -16,8 +16,6 @@ import { describeError, FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
 import { handOver, type RunningCluster, untilQuorum, untilReady } from "./handover.ts";
 import { describeLease } from "./lease.ts";
-import { isForRestart, type Preparation, type Quorum } from "./plan.ts";
-import { forEachMachine, problemOfError, type Run, waitFor, withoutFailed } from "./run.ts";
 import {
   type Changeover,
   changeBack,
@@ -26,11 +24,13 @@ import {
   controlService,
   foundFrom,
   runFlotillad,
-  runStep,
+  runShell,
   setDataAside,
   settleChangeover,
-} from "./run-steps.ts";
-import { type Site, type Survey, staleLogTest } from "./survey.ts";
+} from "./operations.ts";
+import { isForRestart, type Preparation, type Quorum } from "./plan.ts";
+import { forEachMachine, problemOfError, type Run, waitFor, withoutFailed } from "./run.ts";
+import { type Survey, staleLogTest, type TargetMachine } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
 /** A listed member that is prepared. */
@@ -168,31 +168,32 @@ async function readyMachines(client: Client): Promise<ReadonlySet<string>> {
  */
 async function restartMember(
   run: Run,
-  site: Site,
+  target: TargetMachine,
   change: Changeover,
   restarts: MemberRestarts,
 ): Promise<void> {
-  const { connection } = site;
-  const others = await untilQuorum(run, restarts, site.survey.identity?.id);
-  if (site.survey.identity) await handOver(run, restarts, site.survey.identity.id, others);
+  const { connection } = target;
+  const others = await untilQuorum(run, restarts, target.survey.identity?.id);
+  if (target.survey.identity) await handOver(run, restarts, target.survey.identity.id, others);
   await changeOver(connection, change);
 
   try {
     await controlService(connection, "restart");
-    await untilBack(run, site, restarts);
+    await untilBack(run, target, restarts);
   } catch (cause) {
     run.signal.throwIfAborted();
-    if (!(await rejoinIfStale(run, restarts.client, site))) throw await rollBack(run, site, restarts, cause);
+    if (!(await rejoinIfStale(run, restarts.client, target)))
+      throw await rollBack(run, target, restarts, cause);
   }
 
   await settleChangeover(connection);
-  await untilReady(run, restarts, `after the restart of ${site.machine.name}`);
+  await untilReady(run, restarts, `after the restart of ${target.machine.name}`);
 }
 
 /** Waits until the member serves its API, knows a leader and has the leader's log. */
 async function untilBack(
   run: Run,
-  { machine, survey }: Site,
+  { machine, survey }: TargetMachine,
   { client, credentials }: MemberRestarts,
 ): Promise<void> {
   const hint = `check \`journalctl -u flotillad\` on ${machine.name}`;
@@ -216,20 +217,20 @@ async function untilBack(
 
 async function rollBack(
   run: Run,
-  site: Site,
+  target: TargetMachine,
   restarts: MemberRestarts,
   cause: unknown,
 ): Promise<FlotillaError> {
-  const { name } = site.machine;
+  const { name } = target.machine;
   const why = describeError(cause).trim().replace(/\.$/, "");
   const hint = `check \`journalctl -u flotillad\` on ${name}, fix the cause, then run bootstrap again`;
 
   try {
-    const before = await changeBack(site.connection);
+    const before = await changeBack(target.connection);
     if (before === undefined) return new FlotillaError("restart-failed", why, { hint });
 
-    await controlService(site.connection, "restart");
-    await untilBack(run, site, restarts);
+    await controlService(target.connection, "restart");
+    await untilBack(run, target, restarts);
     return new FlotillaError("restart-failed", `${why}. Rolled back to ${before}`, { hint });
   } catch (error) {
     const message = `${why}. The rollback to the previous release also failed: ${describeError(error)}`;
@@ -239,7 +240,7 @@ async function rollBack(
 
 export interface Assembling {
   /** The listed members that are prepared. */
-  readonly members: readonly Site[];
+  readonly members: readonly TargetMachine[];
   readonly quorum: Quorum;
   readonly credentials: ClusterCredentials;
   /** The steps that were planned for the machines. */
@@ -255,19 +256,19 @@ const settlePollMs = 500;
 const retryForMs = 30_000;
 
 /** Whether the member runs with an old file, release or key. */
-const isChanged = ({ machine, survey }: Site, { steps }: Assembling): boolean =>
+const isChanged = ({ machine, survey }: TargetMachine, { steps }: Assembling): boolean =>
   survey.isStale ||
   steps.some(({ on, kind }) => on === machine.name && kind !== "authorize" && kind !== "enable");
 
-const raftAddress = ({ file }: Run, { machine }: Site): string =>
+const raftAddress = ({ file }: Run, { machine }: TargetMachine): string =>
   formatAddress({ host: machine.address, port: file.memberPort });
 
 const preparedMembers = (run: Run, assembling: Assembling): PreparedMember[] =>
-  assembling.members.map((site) => ({
-    name: site.machine.name,
-    survey: site.survey,
-    isChanged: isChanged(site, assembling),
-    address: raftAddress(run, site),
+  assembling.members.map((target) => ({
+    name: target.machine.name,
+    survey: target.survey,
+    isChanged: isChanged(target, assembling),
+    address: raftAddress(run, target),
   }));
 
 /** Makes every prepared machine a running member. Returns the cluster's API. Rejects if there is no quorum. */
@@ -284,8 +285,8 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
 
   // Only its leader can tell a member that has just started that its log is stale.
   const rejoined = new Set<string>();
-  for (const site of withoutFailed(run, asked).filter(({ survey }) => !survey.isActive)) {
-    if ((await settleMember(run, client, site)) === "rejoined") rejoined.add(site.machine.name);
+  for (const target of withoutFailed(run, asked).filter(({ survey }) => !survey.isActive)) {
+    if ((await settleMember(run, client, target)) === "rejoined") rejoined.add(target.machine.name);
   }
 
   const remaining = prepared.filter(({ name }) => !rejoined.has(name));
@@ -301,7 +302,9 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
     if (step.kind === "restart" && failedMember !== undefined) {
       run.report.fail(step.on, notRestarted(failedMember));
     } else {
-      await attempt(run, step, assembling, (one, site) => changeMember(run, one, site, assembling, restarts));
+      await attempt(run, step, assembling, (one, target) =>
+        changeMember(run, one, target, assembling, restarts),
+      );
     }
 
     if (step.kind === "restart" && run.report.hasFailed(step.on)) failedMember ??= step.on;
@@ -356,10 +359,10 @@ async function askMembers(
 
 /** Reports the members that are down although none of their steps has failed. */
 export async function expectMembersUp(run: Run, client: Client, { members }: Assembling): Promise<void> {
-  for (const site of withoutFailed(run, members)) {
-    if ((await settleMember(run, client, site)) !== "down") continue;
+  for (const target of withoutFailed(run, members)) {
+    if ((await settleMember(run, client, target)) !== "down") continue;
 
-    run.report.fail(site.machine.name, {
+    run.report.fail(target.machine.name, {
       message: "the member is down: the leader does not hear it",
       hint: `check \`journalctl -u flotillad\` on the machine, and that the members reach each other on TCP port ${run.file.memberPort}`,
     });
@@ -370,11 +373,11 @@ export async function expectMembersUp(run: Run, client: Client, { members }: Ass
 async function settleMember(
   run: Run,
   client: Client,
-  site: Site,
+  target: TargetMachine,
 ): Promise<MemberView["status"] | "rejoined" | undefined> {
   const giveUpAtMs = run.clock.now() + scaleTimeout(backLimitMs, run);
-  const [outcome] = await forEachMachine(run, [site], async ({ machine }) => {
-    while (!(await rejoinIfStale(run, client, site))) {
+  const [outcome] = await forEachMachine(run, [target], async ({ machine }) => {
+    while (!(await rejoinIfStale(run, client, target))) {
       const { members } = await client.call("GET /v1/members");
       const status = members.find(({ id }) => nameOf(id) === machine.name)?.status ?? "down";
       if (status === "up" || run.clock.now() >= giveUpAtMs) return status;
@@ -390,16 +393,16 @@ async function settleMember(
   return outcome;
 }
 
-const isLogStale = async ({ connection }: Site): Promise<boolean> =>
-  (await runStep(connection, `! ${staleLogTest} || echo stale`)) !== "";
+const isLogStale = async ({ connection }: TargetMachine): Promise<boolean> =>
+  (await runShell(connection, `! ${staleLogTest} || echo stale`)) !== "";
 
 /** For a member that finds its log stale after the survey. Returns whether it has joined again. */
-async function rejoinIfStale(run: Run, client: Client, site: Site): Promise<boolean> {
-  if (!(await isLogStale(site))) return false;
+async function rejoinIfStale(run: Run, client: Client, target: TargetMachine): Promise<boolean> {
+  if (!(await isLogStale(target))) return false;
 
-  const survey = { ...site.survey, hasStaleLog: true };
-  const step = planJoin(site.machine.name, survey, (await client.call("GET /v1/members")).members);
-  await join(run, client, step.instead, { ...site, survey }, "start");
+  const survey = { ...target.survey, hasStaleLog: true };
+  const step = planJoin(target.machine.name, survey, (await client.call("GET /v1/members")).members);
+  await join(run, client, step.instead, { ...target, survey }, "start");
   run.report.changed(step.on, step.what);
 
   return true;
@@ -425,22 +428,22 @@ async function attempt<Step extends StartStep | MemberStep>(
   run: Run,
   step: Step,
   { members }: Assembling,
-  work: (step: Step, site: Site, run: Run) => Promise<void>,
+  work: (step: Step, target: TargetMachine, run: Run) => Promise<void>,
 ): Promise<void> {
   run.signal.throwIfAborted();
-  const site = members.find(({ machine }) => machine.name === step.on);
-  if (!site || run.report.hasFailed(step.on)) return;
+  const target = members.find(({ machine }) => machine.name === step.on);
+  if (!target || run.report.hasFailed(step.on)) return;
 
   run.progress(`${step.on}: ${step.what}`);
   try {
-    await work(step, site, run);
+    await work(step, target, run);
     run.report.changed(step.on, step.what);
   } catch (error) {
     run.signal.throwIfAborted();
 
     // The loss of another member may have cost the quorum.
-    const others = withoutFailed(run, members).filter((other) => other !== site);
-    await forEachMachine(run, others, ({ connection }) => runStep(connection, "true"));
+    const others = withoutFailed(run, members).filter((other) => other !== target);
+    await forEachMachine(run, others, ({ connection }) => runShell(connection, "true"));
 
     const lost = others.map(({ machine }) => machine.name).filter(run.report.hasFailed);
     const hint = `${lost.join(", ")} stopped answering meanwhile; correct that first, then run bootstrap again`;
@@ -449,12 +452,12 @@ async function attempt<Step extends StartStep | MemberStep>(
 }
 
 /** Saves "begun" before it founds, and "done" before any member starts. So a repeated run can neither skip the founding nor repeat it. */
-async function startMember(step: StartStep, site: Site, run: Run): Promise<void> {
-  const { connection, survey } = site;
+async function startMember(step: StartStep, target: TargetMachine, run: Run): Promise<void> {
+  const { connection, survey } = target;
   const { state, restore, report } = run;
   if (step.kind === "start") {
     return controlService(connection, "start").catch(async (error) => {
-      if (!(await isLogStale(site))) throw error;
+      if (!(await isLogStale(target))) throw error;
     });
   }
 
@@ -476,7 +479,7 @@ const describeRestore = ({ state: { cluster } }: Backup): string => `restore the
 async function changeMember(
   run: Run,
   step: MemberStep,
-  site: Site,
+  target: TargetMachine,
   assembling: Assembling,
   restarts: MemberRestarts,
 ): Promise<void> {
@@ -486,9 +489,9 @@ async function changeMember(
       await client.call("POST /v1/members", { body: { id: step.id, address: step.to } });
       return;
     case "restart":
-      return restart(run, site, assembling, restarts);
+      return restart(run, target, assembling, restarts);
     case "join":
-      return join(run, client, step.instead, site, isChanged(site, assembling) ? "restart" : "start");
+      return join(run, client, step.instead, target, isChanged(target, assembling) ? "restart" : "start");
     case "expelled":
       throw new FlotillaError("member-removed", step.what, removedMemberProblem(step.id));
     default:
@@ -499,13 +502,13 @@ async function changeMember(
 /** Restarts a member with the changes that wait for its restart. */
 async function restart(
   run: Run,
-  site: Site,
+  target: TargetMachine,
   { steps, files }: Assembling,
   restarts: MemberRestarts,
 ): Promise<void> {
-  const { name } = site.machine;
-  const waiting = steps.filter((step) => step.on === name && isForRestart(step, site.survey));
-  await restartMember(run, site, changeoverOf(waiting, files.get(name) ?? []), restarts);
+  const { name } = target.machine;
+  const waiting = steps.filter((step) => step.on === name && isForRestart(step, target.survey));
+  await restartMember(run, target, changeoverOf(waiting, files.get(name) ?? []), restarts);
   for (const step of waiting) run.report.changed(name, step.what);
 }
 
@@ -520,17 +523,17 @@ async function reachCluster(run: Run, { members, credentials }: Assembling): Pro
 
   let turn = 0;
   return waitFor(run, limit, async () => {
-    const site = members[turn++ % members.length];
-    if (!site) return undefined;
+    const target = members[turn++ % members.length];
+    if (!target) return undefined;
 
-    const client = clientOf(run, credentials, site.machine);
+    const client = clientOf(run, credentials, target.machine);
 
     // `version` answers at once without a leader. Other requests would wait for one.
     if ((await client.call("GET /v1/version")).leader === undefined) return undefined;
 
     await client.call("GET /v1/members");
-    const others = members.filter((other) => other !== site).map(({ machine }) => machine);
-    return clientOf(run, credentials, site.machine, others, { retryForMs });
+    const others = members.filter((other) => other !== target).map(({ machine }) => machine);
+    return clientOf(run, credentials, target.machine, others, { retryForMs });
   });
 }
 
@@ -539,7 +542,7 @@ async function expectReplacedAbsent(
   run: Run,
   client: Client,
   replaced: readonly string[],
-  { facts }: Site,
+  { facts }: TargetMachine,
 ): Promise<void> {
   if (replaced.length === 0) {
     return;
@@ -559,11 +562,11 @@ async function join(
   run: Run,
   client: Client,
   instead: readonly string[],
-  site: Site,
+  target: TargetMachine,
   verb: "start" | "restart",
 ): Promise<void> {
-  const { connection, survey, machine } = site;
-  await expectReplacedAbsent(run, client, instead, site);
+  const { connection, survey, machine } = target;
+  await expectReplacedAbsent(run, client, instead, target);
 
   if (survey.hasStaleLog) {
     const aside = await setDataAside(connection, `stale-${survey.identity?.id.slice(-8)}`);
@@ -576,7 +579,7 @@ async function join(
   }
 
   // This changes nothing if the member is already a learner from an interrupted run.
-  await client.call("POST /v1/members", { body: { id, address: raftAddress(run, site) } });
+  await client.call("POST /v1/members", { body: { id, address: raftAddress(run, target) } });
   await controlService(connection, verb);
 
   const limit = {

@@ -18,7 +18,7 @@ import {
 import { describeError, hasCode } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import type { Run } from "./run.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
 /** Repeats the lookup, because the leader configures systemd-resolved only once it has reached the machine. */
@@ -32,13 +32,13 @@ const singleLookup = `timeout 5 getent hosts "$1"`;
  */
 export async function expectNames(
   { file: { dns, machines: listed }, report, progress }: Run,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   machines?: readonly MachineView[],
 ): Promise<void> {
-  const isReady = ({ facts }: Site) =>
+  const isReady = ({ facts }: TargetMachine) =>
     machines?.some(({ id, status }) => id === facts.machineId && status === "ready") ?? true;
 
-  const ready = sites.filter(isReady);
+  const ready = targets.filter(isReady);
   const [named] = ready.filter(({ machine }) => isIP(machine.address) !== 0);
   if (!dns || !named) return;
 
@@ -53,7 +53,7 @@ export async function expectNames(
     plainServer(`${isIPv6(address) ? `[${address}]` : address}:${dns.port}`),
   );
 
-  const judge = async ({ connection }: Site): Promise<string | undefined> => {
+  const judge = async ({ connection }: TargetMachine): Promise<string | undefined> => {
     if (await succeeds(runScript(connection, lookup))) return undefined;
     const why = await reasonOn(connection, servers);
     return why ?? (machines ? lookupFailed : undefined);

@@ -25,15 +25,15 @@ import {
   type Traffic,
 } from "./firewall.ts";
 import { orWithoutMesh } from "./mesh-advice.ts";
+import { runShell } from "./operations.ts";
 import { forEachMachine, type Run } from "./run.ts";
-import { runStep } from "./run-steps.ts";
 import type { Pass, Step } from "./step.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
 export const connections: Step = {
-  async check(pass, sites) {
-    if (pass.isFirst) await checkConnections(pass, sites);
+  async check(pass, targets) {
+    if (pass.isFirst) await checkConnections(pass, targets);
   },
 };
 
@@ -185,7 +185,7 @@ export interface Attempt {
 }
 
 export const readFirewall = async (connection: Connection): Promise<Firewall> =>
-  parseFirewall(await runStep(connection, shellScript("bootstrap/scripts/firewall.sh")));
+  parseFirewall(await runShell(connection, shellScript("bootstrap/scripts/firewall.sh")));
 
 export interface Listeners {
   /** For each address: `listening`, or the error. */
@@ -302,7 +302,7 @@ async function connectFromOperator(
 }
 
 /** A machine as the destination of connections. */
-interface Destination extends Site {
+interface Destination extends TargetMachine {
   readonly firewall: Firewall;
   /** By port: `listening`, or the reason why the test could not listen there. */
   readonly ports: ReadonlyMap<number, string>;
@@ -315,9 +315,9 @@ const NO_ADDRESS = "Cannot assign requested address";
  * Tests the connections that the cluster needs, and reports the missing firewall rules. Rejects with "connections-missing" if a new
  * member is affected. Otherwise these are warnings, because bootstrap must be able to repair a running cluster.
  */
-async function checkConnections(run: Pass, sites: readonly Site[]): Promise<void> {
+async function checkConnections(run: Pass, targets: readonly TargetMachine[]): Promise<void> {
   run.progress("testing the connections between the machines");
-  const machines = sites.map(({ machine }) => machine);
+  const machines = targets.map(({ machine }) => machine);
 
   const paths = requiredPaths(run.file, machines).filter(
     ({ from, to }) => from === undefined || !(run.unconnected.has(from) || run.unconnected.has(to)),
@@ -328,10 +328,10 @@ async function checkConnections(run: Pass, sites: readonly Site[]): Promise<void
   let blocked: Blocked[];
 
   try {
-    destinations = await forEachMachine(run, sites, async (site) => {
-      const { machine, connection, facts } = site;
+    destinations = await forEachMachine(run, targets, async (target) => {
+      const { machine, connection, facts } = target;
       const firewall =
-        (await orWarn(run, site, "cannot read the firewall's rules", readFirewall(connection))) ??
+        (await orWarn(run, target, "cannot read the firewall's rules", readFirewall(connection))) ??
         parseFirewall("");
 
       const wanted =
@@ -341,7 +341,7 @@ async function checkConnections(run: Pass, sites: readonly Site[]): Promise<void
       if (listeners) opened.push({ machine, listeners });
 
       return {
-        ...site,
+        ...target,
         firewall,
         ports: new Map([...wanted.keys()].map((port, index) => [port, listeners?.states[index] ?? ""])),
       };
@@ -357,7 +357,7 @@ async function checkConnections(run: Pass, sites: readonly Site[]): Promise<void
   }
 
   const isNew = (machine: ListedMachine | undefined): boolean =>
-    sites.some((site) => site.machine === machine && machine.isMember && site.survey.logBytes === 0);
+    targets.some((target) => target.machine === machine && machine.isMember && target.survey.logBytes === 0);
 
   let isRefused = false;
   for (const destination of destinations) {
@@ -397,7 +397,7 @@ async function checkConnections(run: Pass, sites: readonly Site[]): Promise<void
 /** A test that cannot run is no reason to refuse a machine. */
 export const orWarn = <T>(
   run: Run,
-  { machine }: Pick<Site, "machine">,
+  { machine }: Pick<TargetMachine, "machine">,
   what: string,
   work: Promise<T>,
 ): Promise<T | undefined> =>
@@ -445,14 +445,14 @@ async function findBlocked(
   };
 
   const testable = paths.filter(isTestable);
-  const attempts = await forEachMachine(run, destinations, async (site): Promise<[Path, Attempt][]> => {
-    const outgoing = testable.filter(({ from }) => from === site.machine);
-    const api = testable.find(({ from, to }) => from === undefined && to === site.machine);
+  const attempts = await forEachMachine(run, destinations, async (target): Promise<[Path, Attempt][]> => {
+    const outgoing = testable.filter(({ from }) => from === target.machine);
+    const api = testable.find(({ from, to }) => from === undefined && to === target.machine);
     const [own, operator] = await Promise.all([
       outgoing.length > 0
-        ? orWarn(run, site, "its connections were not tested", connectFrom(site.connection, outgoing))
+        ? orWarn(run, target, "its connections were not tested", connectFrom(target.connection, outgoing))
         : [],
-      api && connectFromOperator(run, api, site.connection),
+      api && connectFromOperator(run, api, target.connection),
     ]);
 
     return api && operator ? [...(own ?? []), [api, operator]] : (own ?? []);

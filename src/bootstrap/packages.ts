@@ -4,12 +4,12 @@ import { runAsRoot } from "../core/machine/ssh/exec.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import type { Draft } from "./init/draft.ts";
+import { runShell } from "./operations.ts";
 import { judgePodman } from "./podman.ts";
 import { epelHint, judgeRestic } from "./restic.ts";
 import { forEachMachine, withoutFailed } from "./run.ts";
-import { runStep } from "./run-steps.ts";
 import { planForMachines, type Step, type Task } from "./step.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 import { formatSetting } from "./toml-lines.ts";
 import { readUserIds, type UserIds, warnOfDifferingUids } from "./user-ids.ts";
 
@@ -26,24 +26,24 @@ export const packages: Step = {
     ],
   }),
 
-  async *plan(pass, sites) {
-    const before = new Map<Site, UserIds>();
-    yield planForMachines(pass, sites, async (site) => {
-      before.set(site, await readUserIds(site.connection));
-      return planPackages(site, [...new Set([...pass.file.packages, ...site.machine.packages])]);
+  async *plan(pass, targets) {
+    const before = new Map<TargetMachine, UserIds>();
+    yield planForMachines(pass, targets, async (target) => {
+      before.set(target, await readUserIds(target.connection));
+      return planPackages(target, [...new Set([...pass.file.packages, ...target.machine.packages])]);
     });
 
-    const users = await forEachMachine(pass, withoutFailed(pass, sites), async (site) => ({
-      name: site.machine.name,
-      before: before.get(site) ?? new Map(),
-      after: await readUserIds(site.connection),
+    const users = await forEachMachine(pass, withoutFailed(pass, targets), async (target) => ({
+      name: target.machine.name,
+      before: before.get(target) ?? new Map(),
+      after: await readUserIds(target.connection),
     }));
 
     warnOfDifferingUids(pass.report, users);
   },
 
-  async check(pass, sites) {
-    await forEachMachine(pass, sites, async ({ machine, connection }) => {
+  async check(pass, targets) {
+    await forEachMachine(pass, targets, async ({ machine, connection }) => {
       for (const [command, judge] of Object.entries(versionChecks)) {
         const outdated = judge((await runAsRoot(connection, ["sh", "-c", command])).stdout);
         if (outdated) pass.report.warn(machine.name, outdated);
@@ -58,13 +58,13 @@ export function commonPackages({ machines, packagesOf }: Draft): string[] {
 }
 
 /** Plans to install those that the machine lacks. Both that and the task reject with "packages-failed". */
-export async function planPackages(site: Site, wanted: readonly string[]): Promise<Task[]> {
-  const missing = wanted.length === 0 ? [] : await runPackageScript(site, "missing", wanted);
+export async function planPackages(target: TargetMachine, wanted: readonly string[]): Promise<Task[]> {
+  const missing = wanted.length === 0 ? [] : await runPackageScript(target, "missing", wanted);
   if (missing.length === 0) return [];
 
   const what = `install the packages ${missing.join(", ")}`;
   const apply = async (): Promise<string[]> => {
-    const disabled = await runPackageScript(site, "install", missing);
+    const disabled = await runPackageScript(target, "install", missing);
     return [disabled.length > 0 ? `${what} (left disabled: ${disabled.join(", ")})` : what];
   };
 
@@ -72,7 +72,7 @@ export async function planPackages(site: Site, wanted: readonly string[]): Promi
 }
 
 async function runPackageScript(
-  { connection }: Site,
+  { connection }: TargetMachine,
   verb: "missing" | "install",
   names: readonly string[],
 ): Promise<string[]> {
@@ -82,7 +82,7 @@ async function runPackageScript(
     LOCK_WAIT_S: 300,
   });
 
-  const output = await runStep(connection, script, [verb, ...names], { limitMs: INSTALL_MS }).catch(
+  const output = await runShell(connection, script, [verb, ...names], { limitMs: INSTALL_MS }).catch(
     (cause) => {
       const hint = hintFor(describeError(cause));
       throw new FlotillaError("packages-failed", `cannot install ${names.join(", ")}`, { cause, hint });

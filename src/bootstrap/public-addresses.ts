@@ -10,11 +10,11 @@ import { type Run, waitFor } from "./run.ts";
 import { type ClusterPass, listMachines, type Step } from "./step.ts";
 
 export const publicAddresses: Step<ClusterPass> = {
-  async *plan(pass, sites) {
+  async *plan(pass, targets) {
     const machines = new Map<string, Enrolled>((await listMachines(pass)).map((view) => [view.id, view]));
 
     // A dry run has not enrolled them.
-    for (const { machine, facts } of sites) {
+    for (const { machine, facts } of targets) {
       const { name, address, port } = machine;
       const id = facts.machineId;
       machines.set(id, { ...machines.get(id), id, name, address, port });

@@ -9,12 +9,12 @@ import { describeError, FlotillaError } from "../util/error.ts";
 import { beginCaReplacement, clientOf, writeIssued } from "./authority.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import { configuration, keyComment } from "./member-files.ts";
+import { runShell } from "./operations.ts";
 import type { Run } from "./run.ts";
-import { runStep } from "./run-steps.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 
 /** A listed member, with what it holds of the cluster. */
-export interface SurveyedMember extends Pick<Site, "machine" | "survey"> {
+export interface SurveyedMember extends Pick<TargetMachine, "machine" | "survey"> {
   readonly credentials: Credentials;
   /** Its comment is the only record of the cluster's name. */
   readonly sshPublicKey: string;
@@ -25,11 +25,11 @@ export interface SurveyedMember extends Pick<Site, "machine" | "survey"> {
  * bootstrap then completes as usual. Until the members trust the new CA, the operator uses a member's certificate. Does nothing if the
  * directory has a cluster, so that an interrupted recovery can be repeated. Rejects with "recovery-refused".
  */
-export async function recoverState(run: Run, sites: readonly Site[]): Promise<void> {
+export async function recoverState(run: Run, targets: readonly TargetMachine[]): Promise<void> {
   const { state, file, report } = run;
   if (state.founding() !== "none") return;
 
-  const members = sites.filter(({ machine, survey }) => machine.isMember && survey.logBytes > 0);
+  const members = targets.filter(({ machine, survey }) => machine.isMember && survey.logBytes > 0);
   const surveyed = await Promise.all(members.map(readMember));
   const { cluster, lender } = identifyCluster(file, surveyed);
   const others = surveyed.filter((member) => member !== lender).map(({ machine }) => machine);
@@ -69,9 +69,9 @@ export async function recoverState(run: Run, sites: readonly Site[]): Promise<vo
   report.changed("cluster", `recover the state directory of ${what}, and replace its CA`);
 }
 
-async function readMember({ machine, survey, connection }: Site): Promise<SurveyedMember> {
+async function readMember({ machine, survey, connection }: TargetMachine): Promise<SurveyedMember> {
   const script = `cd ${configuration}; for f; do cat "$f"; printf '\\0'; done`;
-  const output = await runStep(connection, script, ["ca.crt", "member.crt", "member.key", "ssh_key.pub"]);
+  const output = await runShell(connection, script, ["ca.crt", "member.crt", "member.key", "ssh_key.pub"]);
   const [ca = "", cert = "", key = "", sshPublicKey = ""] = output.split("\0");
   return { machine, survey, credentials: { ca, cert, key }, sshPublicKey };
 }

@@ -9,28 +9,31 @@ import { sudoFiles } from "../core/machine/files/files.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, certificatesIn } from "./authority.ts";
 import { configuration, credentialFiles, hashOfText, memberCertificateFile } from "./member-files.ts";
+import { controlService, runShell } from "./operations.ts";
 import { forEachMachine, type Run, waitFor, withoutFailed } from "./run.ts";
-import { controlService, runStep } from "./run-steps.ts";
-import { inspectMachines, type Site } from "./survey.ts";
+import { inspectMachines, type TargetMachine } from "./survey.ts";
 
 /** A certificate with less time left could expire while the members restart one at a time. */
 const MARGIN_MS = 600_000;
 const LEADER_LIMIT_MS = 60_000;
 const trustedFile = `${configuration}/ca.crt`;
 
-const isRunningMember = ({ machine, survey }: Site): boolean =>
+const isRunningMember = ({ machine, survey }: TargetMachine): boolean =>
   machine.isMember && survey.isActive && survey.logBytes > 0;
 
 const parseCertificates = (pem: string): X509Certificate[] =>
   certificatesIn(pem).map((one) => new X509Certificate(one));
 
 /** Bootstrap replaces a missing file later. */
-const readCertificates = async ({ connection, survey }: Site, path: string): Promise<X509Certificate[]> =>
-  survey.hashes.has(path) ? parseCertificates(await runStep(connection, 'cat "$1"', [path])) : [];
+const readCertificates = async (
+  { connection, survey }: TargetMachine,
+  path: string,
+): Promise<X509Certificate[]> =>
+  survey.hashes.has(path) ? parseCertificates(await runShell(connection, 'cat "$1"', [path])) : [];
 
 /** Runs flotillactl on a member. Its socket needs no certificate. */
-const runLocally = ({ connection, survey }: Site, ...args: readonly string[]): Promise<string> =>
-  runStep(
+const runLocally = ({ connection, survey }: TargetMachine, ...args: readonly string[]): Promise<string> =>
+  runShell(
     connection,
     'exec "$@"',
     [`${survey.prefix}/bin/flotillactl`, `--endpoint=unix://${LOCAL_SOCKET}`, ...args],
@@ -41,24 +44,27 @@ const runLocally = ({ connection, survey }: Site, ...args: readonly string[]): P
 
 /** Undefined if the member does not answer, or needs a quorum that it lacks. */
 const askLocally = <T>(
-  site: Site,
+  target: TargetMachine,
   schema: z.ZodType<T>,
   ...args: readonly string[]
 ): Promise<T | undefined> =>
-  runLocally(site, ...args, "--json").then(
+  runLocally(target, ...args, "--json").then(
     (output) => schema.parse(JSON.parse(output)),
     () => undefined,
   );
 
 /** @throws FlotillaError `state-outdated` if the members have replaced the CA of this state directory */
-export async function expectCurrentAuthority({ state }: Run, sites: readonly Site[]): Promise<void> {
-  const [pem, members] = [state.read("ca.crt"), sites.filter(isRunningMember)];
+export async function expectCurrentAuthority(
+  { state }: Run,
+  targets: readonly TargetMachine[],
+): Promise<void> {
+  const [pem, members] = [state.read("ca.crt"), targets.filter(isRunningMember)];
   if (pem === undefined || members.some(({ survey }) => survey.hashes.get(trustedFile) === hashOfText(pem))) {
     return;
   }
 
   const own = parseCertificates(pem);
-  const trusted = (await Promise.all(members.map((site) => readCertificates(site, trustedFile)))).flat();
+  const trusted = (await Promise.all(members.map((target) => readCertificates(target, trustedFile)))).flat();
   if (
     trusted.length === 0 ||
     trusted.some((one) => own.some(({ publicKey }) => publicKey.equals(one.publicKey)))
@@ -76,17 +82,20 @@ export async function expectCurrentAuthority({ state }: Run, sites: readonly Sit
 }
 
 /** Members get the certificates of the state directory, even if another copy of it has issued later ones. */
-export async function warnOfOlderState({ state, report }: Run, sites: readonly Site[]): Promise<void> {
-  for (const site of sites.filter(isRunningMember)) {
-    const pem = state.read(`member-${site.machine.name}.crt`) ?? "";
-    if (site.survey.hashes.get(memberCertificateFile) === hashOfText(pem)) {
+export async function warnOfOlderState(
+  { state, report }: Run,
+  targets: readonly TargetMachine[],
+): Promise<void> {
+  for (const target of targets.filter(isRunningMember)) {
+    const pem = state.read(`member-${target.machine.name}.crt`) ?? "";
+    if (target.survey.hashes.get(memberCertificateFile) === hashOfText(pem)) {
       continue;
     }
 
     const [saved] = parseCertificates(pem);
-    const [installed] = await readCertificates(site, memberCertificateFile);
+    const [installed] = await readCertificates(target, memberCertificateFile);
     if (installed && (!saved || Date.parse(saved.validFrom) < Date.parse(installed.validFrom))) {
-      report.warn(site.machine.name, {
+      report.warn(target.machine.name, {
         message:
           "its certificate is newer than this copy of the state directory, so bootstrap replaces it and restarts flotillad",
         hint: "to avoid that, get the current directory from whoever ran bootstrap last",
@@ -95,8 +104,12 @@ export async function warnOfOlderState({ state, report }: Run, sites: readonly S
   }
 }
 
-async function hasExpired({ clock }: Run, site: Site, credentials: ClusterCredentials): Promise<boolean> {
-  const { machine, survey } = site;
+async function hasExpired(
+  { clock }: Run,
+  target: TargetMachine,
+  credentials: ClusterCredentials,
+): Promise<boolean> {
+  const { machine, survey } = target;
   const isCurrent = filesOf(machine.name, credentials).every(
     ({ path, text }) => survey.hashes.get(path) === hashOfText(text),
   );
@@ -104,13 +117,13 @@ async function hasExpired({ clock }: Run, site: Site, credentials: ClusterCreden
 
   const isOver = (end: string): boolean => Date.parse(end) < clock.wall() + MARGIN_MS;
   for (const path of [memberCertificateFile, trustedFile]) {
-    const certificates = await readCertificates(site, path);
+    const certificates = await readCertificates(target, path);
     if (certificates.length > 0 && certificates.every(({ validTo }) => isOver(validTo))) return true;
   }
 
   // An interrupted run may have written the files without restarting the member.
   const running =
-    survey.isStale && (await askLocally(site, z.object({ certificateEnds: z.string() }), "version"));
+    survey.isStale && (await askLocally(target, z.object({ certificateEnds: z.string() }), "version"));
   return running ? isOver(running.certificateEnds) : false;
 }
 
@@ -118,32 +131,32 @@ const filesOf = (name: string, { members }: ClusterCredentials) =>
   [members.get(name) ?? []].flat().flatMap(credentialFiles);
 
 /**
- * Gives new certificates to the running members whose own have expired, and returns the sites as they are then. Such members keep
+ * Gives new certificates to the running members whose own have expired, and returns the machines as they are then. Such members keep
  * their connections but cannot make new ones, so they have to restart together.
  */
 export async function renewExpired(
   run: Run,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   credentials: ClusterCredentials,
-): Promise<readonly Site[]> {
-  const members = sites.filter(isRunningMember);
-  const verdicts = await Promise.all(members.map((site) => hasExpired(run, site, credentials)));
-  if (!verdicts.includes(true)) return sites;
+): Promise<readonly TargetMachine[]> {
+  const members = targets.filter(isRunningMember);
+  const verdicts = await Promise.all(members.map((target) => hasExpired(run, target, credentials)));
+  if (!verdicts.includes(true)) return targets;
 
   const listing = z.array(z.object({ member: z.string() }));
-  const lists = await Promise.all(members.map((site) => askLocally(site, listing, "member", "list")));
+  const lists = await Promise.all(members.map((target) => askLocally(target, listing, "member", "list")));
 
   // A removed member must not get a valid certificate again.
-  const isRemoved = ({ survey }: Site): boolean =>
+  const isRemoved = ({ survey }: TargetMachine): boolean =>
     lists.some((list) => list?.every(({ member }) => member !== survey.identity?.id));
 
-  const expired = members.filter((site, index) => verdicts[index] && !isRemoved(site));
-  if (expired.length === 0) return sites;
+  const expired = members.filter((target, index) => verdicts[index] && !isRemoved(target));
+  if (expired.length === 0) return targets;
 
   const what = "renew the expired certificate, and restart flotillad";
   if (run.isDry) {
     for (const { machine } of expired) run.report.changed(machine.name, what);
-    return sites;
+    return targets;
   }
 
   run.progress("renewing the certificates");
@@ -158,14 +171,19 @@ export async function renewExpired(
   // Without a quorum, no lease is left to protect.
   const withQuorum = members.find((_, index) => lists[index]);
   await (withQuorum ? inMaintenance(run, withQuorum, renew) : renew());
-  return inspectMachines(run, withoutFailed(run, sites));
+  return inspectMachines(run, withoutFailed(run, targets));
 }
 
 /** Keeps exclusive units running while the cluster has no leader. After an interruption, the maintenance ends by itself. */
-async function inMaintenance(run: Run, site: Site, work: () => Promise<unknown>): Promise<unknown> {
-  if ((await askLocally(site, z.object({ isOn: z.boolean() }), "maintenance", "status"))?.isOn) return work();
+async function inMaintenance(
+  run: Run,
+  target: TargetMachine,
+  work: () => Promise<unknown>,
+): Promise<unknown> {
+  if ((await askLocally(target, z.object({ isOn: z.boolean() }), "maintenance", "status"))?.isOn)
+    return work();
 
-  await runLocally(site, "maintenance", "on", "--for=10min").catch((error) =>
+  await runLocally(target, "maintenance", "on", "--for=10min").catch((error) =>
     run.report.warn("cluster", {
       message: `exclusive units may restart, because not every machine has confirmed maintenance mode: ${describeError(error)}`,
     }),
@@ -179,5 +197,5 @@ async function inMaintenance(run: Run, site: Site, work: () => Promise<unknown>)
     hint: "check `journalctl -u flotillad` on the members, then run bootstrap again; maintenance mode ends within 10 minutes",
   };
 
-  return waitFor(run, limit, () => runLocally(site, "maintenance", "off"));
+  return waitFor(run, limit, () => runLocally(target, "maintenance", "off"));
 }

@@ -14,10 +14,10 @@ import { clientOf, ensureCredentials } from "./authority.ts";
 import { reportRecords } from "./dns-records.ts";
 import { dataDirectory, releases } from "./member-files.ts";
 import { expectUnusedAddresses, keepRescuedPeers } from "./mesh/mesh.ts";
+import { controlService, forgetMemberKeys, setDataAside } from "./operations.ts";
 import { sshKeysOf } from "./plan.ts";
 import { forEachMachine, type Run, waitFor, withoutFailed } from "./run.ts";
-import { controlService, forgetMemberKeys, setDataAside } from "./run-steps.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 
 /** In the state directory, from the operator's consent to the end of the rescue. Any run of bootstrap continues from it. */
 const RECORD = "rescue.json";
@@ -41,9 +41,9 @@ function readRecord({ state }: Run): z.infer<typeof recordSchema> | undefined {
 export const isRescue = (run: Run): boolean => run.isRescuing || run.state.read(RECORD) !== undefined;
 
 /** Retires the old cluster's members. Returns the state for the new cluster, unless that is founded already or the run is dry. */
-export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Backup | undefined> {
+export async function beginRescue(run: Run, targets: readonly TargetMachine[]): Promise<Backup | undefined> {
   const { state, report, file } = run;
-  const absent = file.machines.filter((machine) => !sites.some((site) => site.machine === machine));
+  const absent = file.machines.filter((machine) => !targets.some((target) => target.machine === machine));
   if (absent.length > 0) {
     throw refused(
       `${listNames(absent)} could not be inspected`,
@@ -56,7 +56,7 @@ export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Bac
     // The lost machines may have returned since.
     const { machines } = decodeBackup(interrupted.snapshot, RECORD).state;
     const lost = interrupted.isConfirmed ? [] : interrupted.lost.flatMap((id) => machines.get(id) ?? []);
-    await expectSilence(run, sites, lost).catch((error: unknown) => {
+    await expectSilence(run, targets, lost).catch((error: unknown) => {
       if (!hasCode(error, "rescue-refused")) {
         throw error;
       }
@@ -68,7 +68,7 @@ export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Bac
 
     report.changed("cluster", "continue the interrupted rescue");
   } else {
-    await recordRescue(run, sites);
+    await recordRescue(run, targets);
   }
 
   const record = readRecord(run);
@@ -78,33 +78,37 @@ export async function beginRescue(run: Run, sites: readonly Site[]): Promise<Bac
   const former = backup.state.cluster;
   if (state.cluster === former) state.renewClusterId();
 
-  for (const site of sites) {
-    if (site.survey.identity?.cluster === former) await setLogAside(run, site, former);
+  for (const target of targets) {
+    if (target.survey.identity?.cluster === former) await setLogAside(run, target, former);
   }
 
-  return membersWithData(run, sites).length > 0 ? undefined : backup;
+  return membersWithData(run, targets).length > 0 ? undefined : backup;
 }
 
-async function setLogAside({ report }: Run, { connection, machine }: Site, former: string): Promise<void> {
+async function setLogAside(
+  { report }: Run,
+  { connection, machine }: TargetMachine,
+  former: string,
+): Promise<void> {
   const aside = await setDataAside(connection, `rescued-${former.slice(0, 8)}`);
   report.changed(machine.name, `move the old cluster's log to ${aside}`);
 }
 
-/** Prepares the listed machines whose members a rescue has removed, so that they can join as new ones. Returns the sites to go on with. */
+/** Prepares the listed machines whose members a rescue has removed, so that they can join as new ones. Returns the machines to go on with. */
 export async function resetReturned(
   run: Run,
-  sites: readonly Site[],
-  inspect: () => Promise<readonly Site[]>,
-): Promise<readonly Site[]> {
+  targets: readonly TargetMachine[],
+  inspect: () => Promise<readonly TargetMachine[]>,
+): Promise<readonly TargetMachine[]> {
   const formerClusters = run.state.read(FORMER_CLUSTERS)?.split("\n") ?? [];
-  const returned = sites.flatMap((site) => {
-    const former = site.survey.identity?.cluster;
-    return former && formerClusters.includes(former) ? [{ ...site, former }] : [];
+  const returned = targets.flatMap((target) => {
+    const former = target.survey.identity?.cluster;
+    return former && formerClusters.includes(former) ? [{ ...target, former }] : [];
   });
-  if (returned.length === 0) return sites;
+  if (returned.length === 0) return targets;
 
-  await forEachMachine(run, returned, async (site) => {
-    const { connection, machine, former } = site;
+  await forEachMachine(run, returned, async (target) => {
+    const { connection, machine, former } = target;
     if (!run.isDry) {
       await runScript(connection, {
         shell: "bash",
@@ -115,7 +119,7 @@ export async function resetReturned(
       });
 
       await forgetMemberKeys(connection);
-      await setLogAside(run, site, former);
+      await setLogAside(run, target, former);
     }
 
     run.report.changed(
@@ -124,16 +128,17 @@ export async function resetReturned(
     );
   });
 
-  if (run.isDry) return sites.filter(({ machine }) => !returned.some((site) => site.machine === machine));
+  if (run.isDry)
+    return targets.filter(({ machine }) => !returned.some((target) => target.machine === machine));
   return withoutFailed(run, await inspect());
 }
 
-export const membersWithData = ({ state }: Run, sites: readonly Site[]): Site[] =>
-  sites.filter(({ survey }) => survey.identity?.cluster === state.cluster && survey.logBytes > 0);
+export const membersWithData = ({ state }: Run, targets: readonly TargetMachine[]): TargetMachine[] =>
+  targets.filter(({ survey }) => survey.identity?.cluster === state.cluster && survey.logBytes > 0);
 
 /** Checks that a rescue is needed and safe. Nothing is changed before the operator has agreed. */
-async function recordRescue(run: Run, sites: readonly Site[]): Promise<void> {
-  const survivors = membersWithData(run, sites);
+async function recordRescue(run: Run, targets: readonly TargetMachine[]): Promise<void> {
+  const survivors = membersWithData(run, targets);
   if (survivors.length === 0) {
     throw refused(
       "no listed machine has the log of this cluster",
@@ -143,11 +148,13 @@ async function recordRescue(run: Run, sites: readonly Site[]): Promise<void> {
 
   await expectNoLeader(run, survivors);
   const newest = await readNewestState(survivors);
-  expectUnusedAddresses(run, sites, newest);
+  expectUnusedAddresses(run, targets, newest);
 
   const { machines } = newest.state;
-  const lost = [...machines.values()].filter(({ id }) => !sites.some(({ facts }) => facts.machineId === id));
-  await expectSilence(run, sites, lost);
+  const lost = [...machines.values()].filter(
+    ({ id }) => !targets.some(({ facts }) => facts.machineId === id),
+  );
+  await expectSilence(run, targets, lost);
 
   const plan = `rescue the cluster from ${listNames(survivors.map(({ machine }) => machine))}; lost for good: ${listNames(lost) || "no machine"}`;
   if (!run.isDry) {
@@ -169,14 +176,14 @@ async function recordRescue(run: Run, sites: readonly Site[]): Promise<void> {
     await expectNoLeader(run, survivors);
 
     if (run.clock.now() - askedAtMs > EVIDENCE_LASTS_MS) {
-      await expectSilence(run, sites, lost);
+      await expectSilence(run, targets, lost);
     }
 
     for (const { connection } of survivors) await controlService(connection, "stop");
 
     const backup = revokeLostKeys(
       await readNewestState(survivors),
-      sites.flatMap(({ survey }) => sshKeysOf(survey)),
+      targets.flatMap(({ survey }) => sshKeysOf(survey)),
     );
 
     run.state.write(
@@ -188,7 +195,7 @@ async function recordRescue(run: Run, sites: readonly Site[]): Promise<void> {
   run.report.changed("cluster", plan);
 }
 
-async function expectNoLeader(run: Run, survivors: readonly Site[]): Promise<void> {
+async function expectNoLeader(run: Run, survivors: readonly TargetMachine[]): Promise<void> {
   const credentials = await ensureCredentials(
     run.state,
     run.file,
@@ -213,8 +220,8 @@ async function expectNoLeader(run: Run, survivors: readonly Site[]): Promise<voi
 }
 
 /** The state of the member whose log Raft would prefer. */
-export async function readNewestState(survivors: readonly Site[]): Promise<Backup> {
-  const read = async ({ connection, survey, machine }: Site): Promise<Backup> => {
+export async function readNewestState(survivors: readonly TargetMachine[]): Promise<Backup> {
+  const read = async ({ connection, survey, machine }: TargetMachine): Promise<Backup> => {
     const { stdout } = await runScript(connection, {
       shell: "sh",
       text: shellScript("bootstrap/scripts/rescue.sh", { DATA_DIRECTORY: dataDirectory, RELEASES: releases }),
@@ -237,7 +244,7 @@ export async function readNewestState(survivors: readonly Site[]): Promise<Backu
 /** Asks this host and every listed machine. The new leader asks its members too, but only after the old cluster has been given up. */
 async function expectSilence(
   run: Run,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   lost: readonly SoughtMachine[],
 ): Promise<void> {
   if (lost.length === 0) {
@@ -247,7 +254,7 @@ async function expectSilence(
   run.progress(`looking for ${listNames(lost)}`);
 
   const [answers] = await Promise.all([
-    Promise.all(sites.map((site) => findAnswering(site, lost))),
+    Promise.all(targets.map((target) => findAnswering(target, lost))),
     refuseIfAnswering(
       run.workstation,
       lost,
@@ -267,7 +274,10 @@ async function expectSilence(
 }
 
 /** A listed machine is on the cluster's network, so any answer to it counts, even a refusal. */
-async function findAnswering({ connection }: Site, lost: readonly SoughtMachine[]): Promise<SoughtMachine[]> {
+async function findAnswering(
+  { connection }: TargetMachine,
+  lost: readonly SoughtMachine[],
+): Promise<SoughtMachine[]> {
   const targetOf = ({ address, port }: SoughtMachine): string => `tcp/${address}/${port}`;
   const { stdout } = await runScript(connection, {
     shell: "bash",

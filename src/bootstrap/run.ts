@@ -12,7 +12,7 @@ import { describeError, FlotillaError, hasCode } from "../util/error.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { KnownHosts, Login, NamedKeys, SystemLogin } from "./login.ts";
 import type { StateDirectory } from "./state-dir.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
 /** The subject of a line: the name of a machine in cluster.toml, or "cluster". */
@@ -123,8 +123,8 @@ export interface Run {
 }
 
 /** The machines for which no failure has been reported so far. */
-export const withoutFailed = <One extends Site>({ report }: Run, sites: readonly One[]): One[] =>
-  sites.filter(({ machine }) => !report.hasFailed(machine.name));
+export const withoutFailed = <One extends TargetMachine>({ report }: Run, targets: readonly One[]): One[] =>
+  targets.filter(({ machine }) => !report.hasFailed(machine.name));
 
 /** How many machines are worked on at once. */
 const AT_ONCE_MAX = 16;

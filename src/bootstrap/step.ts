@@ -10,18 +10,18 @@ import type { Draft } from "./init/draft.ts";
 import type { Quorum } from "./plan.ts";
 import type { Release } from "./release.ts";
 import { forEachMachine, type Report, type Run, withoutFailed } from "./run.ts";
-import type { Site } from "./survey.ts";
+import type { TargetMachine } from "./survey.ts";
 import type { MachineProblem } from "./verdict.ts";
 
 export interface Step<Context extends Pass = Pass> {
   /** What `init` proposes for a new cluster. */
   suggest?(draft: Draft): Suggestion;
   /** Compares cluster.toml with what exists. Each plan is carried out before the next one is made. */
-  plan?(pass: Context, sites: readonly Site[]): AsyncIterable<Plan>;
+  plan?(pass: Context, targets: readonly TargetMachine[]): AsyncIterable<Plan>;
   /** Tests the result, and leaves nothing behind. */
-  check?(pass: Context, sites: readonly Site[]): Promise<void>;
+  check?(pass: Context, targets: readonly TargetMachine[]): Promise<void>;
   /** What `uninstall` does after it has removed the units. Without this, the step's changes stay. */
-  remove?(run: Run, sites: readonly Site[]): Promise<Plan>;
+  remove?(run: Run, targets: readonly TargetMachine[]): Promise<Plan>;
 }
 
 export interface Suggestion {
@@ -63,15 +63,15 @@ export const listMachines = async ({ client, isFounded }: ClusterPass): Promise<
 /** Takes the steps in order. A machine on which one fails is left out of the later ones. */
 export async function takeSteps<Context extends Pass>(
   pass: Context,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   steps: readonly Step<Context>[],
 ): Promise<void> {
   for (const step of steps) {
-    for await (const plan of step.plan?.(pass, withoutFailed(pass, sites)) ?? []) {
+    for await (const plan of step.plan?.(pass, withoutFailed(pass, targets)) ?? []) {
       await carryOut(pass, plan);
     }
 
-    await step.check?.(pass, withoutFailed(pass, sites));
+    await step.check?.(pass, withoutFailed(pass, targets));
   }
 }
 
@@ -112,10 +112,10 @@ export const planForCluster = (run: Run, one: Task): Plan => ({
  * Plans for all machines at once; the tasks of one machine are applied in order. With `asWarning`, a machine on which
  * either fails still takes part.
  */
-export async function planForMachines<One extends Site>(
+export async function planForMachines<One extends TargetMachine>(
   run: Run,
-  sites: readonly One[],
-  tasksOf: (site: One) => Promise<readonly Task[]>,
+  targets: readonly One[],
+  tasksOf: (target: One) => Promise<readonly Task[]>,
   asWarning?: (error: unknown) => MachineProblem,
 ): Promise<Plan> {
   const tolerate = <Result>({ name }: ListedMachine, work: Promise<Result>): Promise<Result | undefined> =>
@@ -127,9 +127,9 @@ export async function planForMachines<One extends Site>(
       return undefined;
     });
 
-  const planned = await forEachMachine(run, withoutFailed(run, sites), async (site) => ({
-    machine: site.machine,
-    tasks: (await tolerate(site.machine, tasksOf(site))) ?? [],
+  const planned = await forEachMachine(run, withoutFailed(run, targets), async (target) => ({
+    machine: target.machine,
+    tasks: (await tolerate(target.machine, tasksOf(target))) ?? [],
   }));
 
   return {

@@ -1,5 +1,5 @@
 // Bootstrap changes only what differs, so it first examines each machine. A survey is what earlier runs left there; a
-// `Site` is a machine that can take part, with its login, its facts and its survey. Start at `inspectMachines`.
+// `TargetMachine` is a machine that can take part, with its login, its facts and its survey. Start at `inspectMachines`.
 
 import { z } from "zod";
 import { LOCAL_SOCKET } from "../api/client/endpoint.ts";
@@ -154,25 +154,28 @@ function parseIdentity(text: string | undefined, at: string): z.infer<typeof ide
 }
 
 /** A machine of cluster.toml that can take part, with the connection for all steps on it. */
-export interface Site extends Login {
+export interface TargetMachine extends Login {
   readonly facts: MachineFacts;
   readonly survey: Survey;
 }
 
-export const membersAmong = <One extends Site>(sites: readonly One[]): One[] =>
-  sites.filter(({ machine }) => machine.isMember);
+export const membersAmong = <One extends TargetMachine>(targets: readonly One[]): One[] =>
+  targets.filter(({ machine }) => machine.isMember);
 
 /** A machine as the decisions take it. */
-export const asSeen = ({ machine, survey }: Site): { readonly name: string; readonly survey: Survey } => ({
+export const asSeen = ({
+  machine,
+  survey,
+}: TargetMachine): { readonly name: string; readonly survey: Survey } => ({
   name: machine.name,
   survey,
 });
 
 /** Looks again for a supported Node of the system, which a package may have brought. */
-export async function withCurrentNode(site: Site): Promise<Site> {
-  if (!isNodeEnough((await checkMachine(site.connection)).node)) return site;
-  const { node } = await surveyMachine(site.connection);
-  return { ...site, survey: { ...site.survey, node } };
+export async function withCurrentNode(target: TargetMachine): Promise<TargetMachine> {
+  if (!isNodeEnough((await checkMachine(target.connection)).node)) return target;
+  const { node } = await surveyMachine(target.connection);
+  return { ...target, survey: { ...target.survey, node } };
 }
 
 /** A member's login to the machine, as `sshd -C` describes it. Its settings count, and may differ from the operator's. */
@@ -182,10 +185,10 @@ function memberLogin({ file }: Run, machine: ListedMachine): string {
 }
 
 /** Checks the machines. Those that cannot take part are reported and left out. */
-export async function inspectMachines(run: Run, logins: readonly Login[]): Promise<Site[]> {
+export async function inspectMachines(run: Run, logins: readonly Login[]): Promise<TargetMachine[]> {
   const { report } = run;
   const members = run.file.machines.filter(({ isMember }) => isMember);
-  const sites = await forEachMachine(run, logins, async (login): Promise<Site> => {
+  const targets = await forEachMachine(run, logins, async (login): Promise<TargetMachine> => {
     const { machine, connection } = login;
     const facts = await retryOnTimeout(run, () => checkMachine(connection, memberLogin(run, machine)));
 
@@ -209,7 +212,7 @@ export async function inspectMachines(run: Run, logins: readonly Login[]): Promi
     return { ...login, facts, survey: { ...survey, node } };
   });
 
-  const twins = judgeTwins(sites.map(({ machine, facts }) => ({ name: machine.name, ...facts })));
+  const twins = judgeTwins(targets.map(({ machine, facts }) => ({ name: machine.name, ...facts })));
   for (const [name, problem] of twins) report.fail(name, problem);
-  return sites.filter(({ machine }) => !twins.has(machine.name));
+  return targets.filter(({ machine }) => !twins.has(machine.name));
 }

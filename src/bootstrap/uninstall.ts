@@ -24,13 +24,13 @@ import { shellScript, withDurableWrites } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";
 import { withLogins } from "./login.ts";
 import { configuration, dataDirectory, releases, unitFile } from "./member-files.ts";
+import { runShell } from "./operations.ts";
 import { isForeign } from "./plan.ts";
 import { membersWithData, readNewestState } from "./rescue.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
-import { runStep } from "./run-steps.ts";
 import { carryOut, type Plan } from "./step.ts";
 import { machineSteps, networkSteps } from "./steps.ts";
-import { inspectMachines, type Site } from "./survey.ts";
+import { inspectMachines, type TargetMachine } from "./survey.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
 export type KeptUnit = `${"loaded" | "launched" | "primary"}:${string}`;
@@ -117,21 +117,33 @@ export async function uninstall(run: Run, isKeeping: boolean): Promise<boolean> 
   return withLogins(run, async (logins) => uninstallFrom(run, await inspectMachines(run, logins), isKeeping));
 }
 
-async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolean): Promise<boolean> {
+async function uninstallFrom(
+  run: Run,
+  targets: readonly TargetMachine[],
+  isKeeping: boolean,
+): Promise<boolean> {
   const { state, report, file } = run;
 
   const step = async (
     verb: string,
-    argumentsOf: (site: Site) => readonly string[] = () => [],
+    argumentsOf: (target: TargetMachine) => readonly string[] = () => [],
   ): Promise<boolean> => {
-    await forEachMachine(run, sites, (site) => {
-      const words = ["bash", "-c", script(), "flotilla-uninstall", verb, state.cluster, ...argumentsOf(site)];
-      return runStep(site.connection, 'exec "$@"', words, { limitMs: MAINTENANCE_MS });
+    await forEachMachine(run, targets, (target) => {
+      const words = [
+        "bash",
+        "-c",
+        script(),
+        "flotilla-uninstall",
+        verb,
+        state.cluster,
+        ...argumentsOf(target),
+      ];
+      return runShell(target.connection, 'exec "$@"', words, { limitMs: MAINTENANCE_MS });
     });
     return report.failures.length === 0;
   };
 
-  for (const { machine, survey } of sites) {
+  for (const { machine, survey } of targets) {
     if (isForeign({ name: machine.name, survey }, state.cluster)) {
       report.fail(machine.name, { message: "the machine is a member of another cluster" });
     }
@@ -139,26 +151,26 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
 
   if (!(await step("check"))) throw refused("every machine must be reachable, and belong to this cluster");
 
-  const client = await findCluster(run, sites);
+  const client = await findCluster(run, targets);
   if (!client) {
-    await expectUnlistedAbsent(run, sites);
+    await expectUnlistedAbsent(run, targets);
   }
 
   const kept = await planKept(run, client, isKeeping);
-  for (const site of sites) {
-    report.changed(site.machine.name, describe(site, kept[site.facts.machineId] ?? []));
+  for (const target of targets) {
+    report.changed(target.machine.name, describe(target, kept[target.facts.machineId] ?? []));
   }
 
-  const undoSteps = await planUndoing(run, sites);
+  const undoSteps = await planUndoing(run, targets);
   if (report.failures.length > 0) return false;
 
   const readImages = async (): Promise<Image[]> => {
     const saved = !client && state.read(imagesFile);
-    return saved ? JSON.parse(saved) : findImages(run, sites);
+    return saved ? JSON.parse(saved) : findImages(run, targets);
   };
 
   if (run.isDry) {
-    reportImages(run, sites, await readImages());
+    reportImages(run, targets, await readImages());
     await undoSteps();
     return false;
   }
@@ -182,16 +194,18 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
   if (report.failures.length > 0) return false;
 
   state.write(imagesFile, JSON.stringify(images));
-  reportImages(run, sites, images);
+  reportImages(run, targets, images);
 
-  const stagedOn = (site: Site): string[] => [
-    ...imagesOn(site, images).flatMap(({ name, id, isCurrent }) => (isCurrent ? `image:${name}.${id}` : [])),
-    ...(kept[site.facts.machineId] ?? []),
+  const stagedOn = (target: TargetMachine): string[] => [
+    ...imagesOn(target, images).flatMap(({ name, id, isCurrent }) =>
+      isCurrent ? `image:${name}.${id}` : [],
+    ),
+    ...(kept[target.facts.machineId] ?? []),
   ];
 
   if (Object.keys(kept).length > 0 && !(await step("stage", stagedOn))) return false;
 
-  if (images.length > 0 && (await step("stop-units"))) await stopPrimaries(run, sites, images);
+  if (images.length > 0 && (await step("stop-units"))) await stopPrimaries(run, targets, images);
   if (report.failures.length > 0) return false;
 
   run.progress("removing Flotilla");
@@ -200,15 +214,15 @@ async function uninstallFrom(run: Run, sites: readonly Site[], isKeeping: boolea
   await undoSteps();
   if (report.failures.length > 0) return false;
 
-  await removeKeys(run, sites);
+  await removeKeys(run, targets);
   return report.failures.length === 0;
 }
 
 /** Plans what the steps of bootstrap undo. Returns the function that carries these plans out. */
-async function planUndoing(run: Run, sites: readonly Site[]): Promise<() => Promise<void>> {
+async function planUndoing(run: Run, targets: readonly TargetMachine[]): Promise<() => Promise<void>> {
   const plans: Plan[] = [];
   for (const { remove } of [...networkSteps, ...machineSteps].reverse()) {
-    if (remove) plans.push(await remove(run, sites));
+    if (remove) plans.push(await remove(run, targets));
   }
 
   return async () => {
@@ -216,8 +230,8 @@ async function planUndoing(run: Run, sites: readonly Site[]): Promise<() => Prom
   };
 }
 
-async function removeKeys(run: Run, sites: readonly Site[]): Promise<void> {
-  await forEachMachine(run, sites, async ({ connection }) => {
+async function removeKeys(run: Run, targets: readonly TargetMachine[]): Promise<void> {
+  await forEachMachine(run, targets, async ({ connection }) => {
     const text = withDurableWrites(shellScript("bootstrap/scripts/remove-keys.sh"));
     const { exitCode, stderr } = await runScript(connection, {
       shell: "sh",
@@ -233,8 +247,8 @@ const refused = (why: string, hint?: string): FlotillaError =>
   new FlotillaError("uninstall-refused", `nothing was changed: ${why}`, { hint });
 
 /** Undefined: no member answers. */
-async function findCluster(run: Run, sites: readonly Site[]): Promise<Client | undefined> {
-  const [first, ...others] = sites.filter(({ survey }) => survey.isActive).map(({ machine }) => machine);
+async function findCluster(run: Run, targets: readonly TargetMachine[]): Promise<Client | undefined> {
+  const [first, ...others] = targets.filter(({ survey }) => survey.isActive).map(({ machine }) => machine);
   if (!first) return undefined;
 
   const credentials = await ensureCredentials(
@@ -251,7 +265,7 @@ async function findCluster(run: Run, sites: readonly Site[]): Promise<Client | u
   });
   if (!machines) return undefined;
 
-  const unlisted = machines.machines.filter(({ id }) => !sites.some(({ facts }) => facts.machineId === id));
+  const unlisted = machines.machines.filter(({ id }) => !targets.some(({ facts }) => facts.machineId === id));
   if (unlisted.length === 0) return client;
 
   throw refused(
@@ -261,8 +275,8 @@ async function findCluster(run: Run, sites: readonly Site[]): Promise<Client | u
 }
 
 /** Without a quorum, only the members' logs know the machines that the file omits. Their services may run without end. */
-async function expectUnlistedAbsent(run: Run, sites: readonly Site[]): Promise<void> {
-  const members = membersWithData(run, sites);
+async function expectUnlistedAbsent(run: Run, targets: readonly TargetMachine[]): Promise<void> {
+  const members = membersWithData(run, targets);
 
   // An earlier run has passed this check, and may have removed the program that reads the log.
   if (members.length === 0 || run.state.read(keptFile) !== undefined) {
@@ -276,7 +290,7 @@ async function expectUnlistedAbsent(run: Run, sites: readonly Site[]): Promise<v
   });
 
   const unlisted = [...(backup?.state.machines.values() ?? [])].filter(
-    ({ id }) => !sites.some(({ facts }) => facts.machineId === id),
+    ({ id }) => !targets.some(({ facts }) => facts.machineId === id),
   );
 
   const risk = "it would keep running the cluster's services unless the cluster file lists it";
@@ -346,7 +360,7 @@ async function planKept(
   return keptUnits(units);
 }
 
-function describe({ survey }: Site, kept: readonly KeptUnit[]): string {
+function describe({ survey }: TargetMachine, kept: readonly KeptUnit[]): string {
   const enabled = kept.filter((unit) => !unit.startsWith("loaded:")).map((unit) => unit.replace(/^\w+:/, ""));
   const member = survey.identity ? `, flotillad (its state stays in ${dataDirectory}.uninstalled-*)` : "";
   return `${enabled.length > 0 ? `enable ${enabled.join(", ")}` : "stop all units"}; remove the guards${member} and the members' keys`;

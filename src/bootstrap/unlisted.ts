@@ -17,9 +17,12 @@ interface Enrolled {
 type Inspected = readonly { readonly id: string; readonly address: string }[];
 
 export const unlisted: Step<ClusterPass> = {
-  async check(pass, sites) {
+  async check(pass, targets) {
     const cluster = { members: await listMembers(pass), machines: await listMachines(pass) };
-    const inspected = sites.map(({ machine, facts }) => ({ id: facts.machineId, address: machine.address }));
+    const inspected = targets.map(({ machine, facts }) => ({
+      id: facts.machineId,
+      address: machine.address,
+    }));
 
     for (const problem of judgeMembership(pass.file, cluster, inspected)) {
       pass.report.warn("cluster", problem);

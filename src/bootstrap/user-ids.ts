@@ -2,8 +2,8 @@
 // installs give the same user different IDs on the machines.
 
 import type { Connection } from "../core/machine/ssh/ssh.ts";
+import { runShell } from "./operations.ts";
 import type { Run } from "./run.ts";
-import { runStep } from "./run-steps.ts";
 
 export type UserIds = ReadonlyMap<string, string>;
 
@@ -15,7 +15,7 @@ interface MachineUsers {
 }
 
 export async function readUserIds(connection: Connection): Promise<UserIds> {
-  const text = await runStep(connection, "cut -d: -f1,3 /etc/passwd");
+  const text = await runShell(connection, "cut -d: -f1,3 /etc/passwd");
   return new Map([...text.matchAll(/^(.+):(\d+)$/gm)].map(([, user = "", uid = ""]) => [user, uid]));
 }
 

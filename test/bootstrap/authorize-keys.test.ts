@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { authorizeKeys } from "../../src/bootstrap/run-steps.ts";
+import { authorizeKeys } from "../../src/bootstrap/operations.ts";
 import { localConnection } from "./local-connection.ts";
 
 const home = mkdtempSync(join(tmpdir(), "flotilla-"));

@@ -7,14 +7,14 @@ import {
   hasFormerIdentity,
   originalOf,
 } from "../../src/bootstrap/former-members.ts";
-import type { Site } from "../../src/bootstrap/survey.ts";
+import type { TargetMachine } from "../../src/bootstrap/survey.ts";
 
 const cluster = "c1";
 
-const site = (isMember: boolean, survey: Partial<Site["survey"]>): Site =>
-  ({ machine: { isMember }, survey: { isActive: false, isEnabled: false, ...survey } }) as Site;
+const site = (isMember: boolean, survey: Partial<TargetMachine["survey"]>): TargetMachine =>
+  ({ machine: { isMember }, survey: { isActive: false, isEnabled: false, ...survey } }) as TargetMachine;
 
-const isRetired = (one: Site) => formerMembers([one], cluster, [{ id: "w1.1" }]).length === 1;
+const isRetired = (one: TargetMachine) => formerMembers([one], cluster, [{ id: "w1.1" }]).length === 1;
 
 test("a flotillad that is no member any more is retired where only units are to run", () => {
   const identity = { cluster, id: "w2.2" };
@@ -37,7 +37,7 @@ test("a disk from before a rejoin is told from that of a member that was removed
   const restored = {
     machine: { name: "m1", address: "192.0.2.11" },
     survey: { identity: { cluster, id: "m1.1" }, logBytes: 9 },
-  } as Site;
+  } as TargetMachine;
 
   const isFormer = (more: Partial<MemberView>): boolean =>
     hasFormerIdentity(restored, {
@@ -71,7 +71,7 @@ test("a member that leads alone while the others miss it is named, instead of th
 test("a worker whose flotillad would run as a listed member is its copy", () => {
   const identity = { cluster, id: "m3.3" };
   const member = site(true, { identity, isActive: true });
-  const find = (one: Site) => originalOf(one, [one, member, site(true, {})]);
+  const find = (one: TargetMachine) => originalOf(one, [one, member, site(true, {})]);
 
   assert.is(find(site(false, { identity, isActive: true })), member);
   assert.is(find(site(false, { identity, isEnabled: true })), member);

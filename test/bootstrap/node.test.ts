@@ -11,7 +11,7 @@ import { ownNodeIn } from "../../src/bootstrap/member-files.ts";
 import { chooseNode, type NodeSource, pinnedNodes } from "../../src/bootstrap/node/choice.ts";
 import { createNodeInstaller } from "../../src/bootstrap/node/installer.ts";
 import { createReport, type Run } from "../../src/bootstrap/run.ts";
-import type { Site, Survey } from "../../src/bootstrap/survey.ts";
+import type { Survey, TargetMachine } from "../../src/bootstrap/survey.ts";
 import { testUnless } from "../needs.ts";
 import { localConnection } from "./local-connection.ts";
 
@@ -43,7 +43,7 @@ const member = (more?: Partial<Survey>) =>
     machine: { name: "m1", packages: [] },
     survey: surveyWith(more),
     connection: localConnection("root", ["env"]),
-  }) as Site;
+  }) as TargetMachine;
 
 function publish(name: string, body = "true"): NodeSource {
   mkdirSync(`${prefix}/package/bin`, { recursive: true });

@@ -7,7 +7,7 @@ import { chooseMesh, findOuterAddress, isBehindNat } from "../mesh/suggestion.ts
 import { createNodeInstaller } from "../node/installer.ts";
 import { forEachMachine, problemOfError, type Run, retryOnTimeout } from "../run.ts";
 import { checkMemberLogins } from "../sshd-access.ts";
-import { inspectMachines, type Site } from "../survey.ts";
+import { inspectMachines, type TargetMachine } from "../survey.ts";
 import { type Application, warningsOn } from "./application.ts";
 import { describeMachine } from "./description.ts";
 import { type DraftMachine, draftMachines } from "./draft.ts";
@@ -75,9 +75,9 @@ export function inspectForDraft(
     // Whether sshd admits the members depends on their addresses.
     const planned = asDrafted(logins, drafted);
     const machines = planned.map(({ machine }) => machine);
-    const sites = await inspectMachines({ ...run, file: { ...run.file, machines } }, planned);
+    const targets = await inspectMachines({ ...run, file: { ...run.file, machines } }, planned);
 
-    for (const { machine, survey } of sites) {
+    for (const { machine, survey } of targets) {
       if (survey.identity && machine.isMember) {
         report.warn(machine.name, {
           message: `the machine is already a member of a cluster (${survey.identity.cluster})`,
@@ -87,17 +87,17 @@ export function inspectForDraft(
     }
 
     const nodes = createNodeInstaller(run);
-    await forEachMachine(run, sites, (site) =>
-      nodes.check(site).catch((error) => {
+    await forEachMachine(run, targets, (target) =>
+      nodes.check(target).catch((error) => {
         run.signal.throwIfAborted();
-        report.warn(site.machine.name, problemOfError(error));
+        report.warn(target.machine.name, problemOfError(error));
       }),
     );
 
-    const { roundTripMs, isIsolated } = await measureNetwork(run, sites, drafted);
+    const { roundTripMs, isIsolated } = await measureNetwork(run, targets, drafted);
     const inCluster = drafted
       .filter(({ address }) =>
-        sites.some(({ machine, survey }) => machine.address === address && survey.identity),
+        targets.some(({ machine, survey }) => machine.address === address && survey.identity),
       )
       .map(({ name }) => name);
 
@@ -114,17 +114,17 @@ export function inspectForDraft(
 /** If the machines need a mesh between their outer addresses, the lease must suit that path. */
 async function measureNetwork(
   run: Run,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   drafted: readonly DraftMachine[],
 ): Promise<{ readonly roundTripMs: number | null; readonly isIsolated: boolean }> {
-  const links = await measureLinks(run, sites);
+  const links = await measureLinks(run, targets);
   if (!links.hasFailures || !isBehindNat(drafted)) {
     return { ...links, isIsolated: false };
   }
 
-  const outer = sites.flatMap((site) => {
-    const address = drafted.find((one) => one.address === site.machine.address)?.outerAddress;
-    return address ? { ...site, machine: { ...site.machine, address } } : [];
+  const outer = targets.flatMap((target) => {
+    const address = drafted.find((one) => one.address === target.machine.address)?.outerAddress;
+    return address ? { ...target, machine: { ...target.machine, address } } : [];
   });
 
   return { ...(await measureLinks(run, outer)), isIsolated: true };

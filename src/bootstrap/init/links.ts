@@ -1,6 +1,6 @@
 import { connectFrom, isRisky, orWarn, readFirewall, requiredPaths, warnOfLostPackets } from "../network.ts";
 import { forEachMachine, type Run } from "../run.ts";
-import type { Site } from "../survey.ts";
+import type { TargetMachine } from "../survey.ts";
 
 interface Links {
   /** The longest one; null if none could be measured. */
@@ -9,32 +9,36 @@ interface Links {
 }
 
 /** Sends full-sized packets from each member to the sshd of each other machine. Bootstrap reports the connections that are blocked. */
-export async function measureLinks(run: Run, sites: readonly Site[]): Promise<Links> {
+export async function measureLinks(run: Run, targets: readonly TargetMachine[]): Promise<Links> {
   run.progress("measuring the network between the machines");
 
   const logins = requiredPaths(
     run.file,
-    sites.map(({ machine }) => machine),
+    targets.map(({ machine }) => machine),
   ).filter(({ service, from, to }) => service === "SSH" && from !== to);
 
-  const safe = await forEachMachine(run, sites, async (site) => {
+  const safe = await forEachMachine(run, targets, async (target) => {
     const firewall = await orWarn(
       run,
-      site,
+      target,
       "cannot read the firewall's rules",
-      readFirewall(site.connection),
+      readFirewall(target.connection),
     );
 
-    return logins.filter((path) => path.to === site.machine && firewall && !isRisky(path, firewall));
+    return logins.filter((path) => path.to === target.machine && firewall && !isRisky(path, firewall));
   });
 
-  const attempts = await forEachMachine(run, sites, async (site) => {
-    const outgoing = safe.flat().filter(({ from }) => from === site.machine);
+  const attempts = await forEachMachine(run, targets, async (target) => {
+    const outgoing = safe.flat().filter(({ from }) => from === target.machine);
     if (outgoing.length === 0) return [];
 
     return (
-      (await orWarn(run, site, "its connections were not tested", connectFrom(site.connection, outgoing))) ??
-      []
+      (await orWarn(
+        run,
+        target,
+        "its connections were not tested",
+        connectFrom(target.connection, outgoing),
+      )) ?? []
     );
   });
 

@@ -7,15 +7,15 @@ import { shellScript } from "../../util/shell-script.ts";
 import { commandsToAllow, commandsToTrust, type Firewall, howToRun } from "../firewall.ts";
 import { orWithoutMesh } from "../mesh-advice.ts";
 import { type Blocked, IN_USE, judgeBlocked, listenOn, orWarn } from "../network.ts";
+import { runShell } from "../operations.ts";
 import { forEachMachine, type Run } from "../run.ts";
-import { runStep } from "../run-steps.ts";
 import type { Step } from "../step.ts";
 import { MESH_INTERFACE } from "../subnet.ts";
-import type { Site } from "../survey.ts";
+import type { TargetMachine } from "../survey.ts";
 import { runMeshScript } from "./machine.ts";
 import type { MeshNode } from "./plan.ts";
 
-export interface MeshSite extends Site, MeshNode {
+export interface MeshTarget extends TargetMachine, MeshNode {
   readonly firewall: Firewall;
 }
 
@@ -27,7 +27,7 @@ const SMALL_DATAGRAM = "<small>";
 /** With its headers, it fills a packet of 1500 bytes. */
 const FULL_DATAGRAM = "x".repeat(1472);
 
-const blockedPath = ({ file }: Run, from: MeshSite, to: MeshSite, error: string): Blocked => ({
+const blockedPath = ({ file }: Run, from: MeshTarget, to: MeshTarget, error: string): Blocked => ({
   from: from.machine,
   to: to.machine,
   service: "WireGuard",
@@ -39,17 +39,17 @@ const blockedPath = ({ file }: Run, from: MeshSite, to: MeshSite, error: string)
   error,
 });
 
-const isNew = ({ mesh, machine, survey }: MeshSite): boolean =>
+const isNew = ({ mesh, machine, survey }: MeshTarget): boolean =>
   mesh.configText === "" || (machine.isMember && survey.logBytes === 0);
 
 /** Prints the firewall's commands. Throws "connections-missing" if a path is fatal. */
 function reportBlocked(
   run: Run,
-  sites: readonly MeshSite[],
+  targets: readonly MeshTarget[],
   blocked: readonly Blocked[],
   isFatal: (path: Blocked) => boolean,
 ): void {
-  for (const { machine, firewall } of sites) {
+  for (const { machine, firewall } of targets) {
     const incoming = blocked.filter(({ to }) => to === machine);
     if (incoming.length > 0) {
       run.report[incoming.some(isFatal) ? "fail" : "warn"](machine.name, judgeBlocked(incoming, firewall));
@@ -67,10 +67,12 @@ function reportBlocked(
 }
 
 /** No test finds these rules missing: the services' ports are unknown, and a session outlives the start of a firewall. */
-export function adviseOnFirewalls(run: Run, sites: readonly MeshSite[]): void {
-  for (const to of sites.filter(({ firewall }) => firewall.kind !== undefined && !firewall.hasMeshRule)) {
+export function adviseOnFirewalls(run: Run, targets: readonly MeshTarget[]): void {
+  for (const to of targets.filter(({ firewall }) => firewall.kind !== undefined && !firewall.hasMeshRule)) {
     const { machine, firewall } = to;
-    const tunnels = sites.filter((from) => from !== to).map((from) => blockedPath(run, from, to, "no rule"));
+    const tunnels = targets
+      .filter((from) => from !== to)
+      .map((from) => blockedPath(run, from, to, "no rule"));
 
     run.report.warn(machine.name, {
       message: `${firewall.kind} has no rule for the mesh's interface ${MESH_INTERFACE}`,
@@ -84,35 +86,37 @@ export function adviseOnFirewalls(run: Run, sites: readonly MeshSite[]): void {
  * Sends datagrams to the machines on which the mesh does not hold the port yet, and changes nothing. WireGuard needs only one
  * direction to be open, so the other draws a warning. Rejects with "connections-missing".
  */
-export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<void> {
+export async function checkPort(run: Run, targets: readonly MeshTarget[]): Promise<void> {
   const port = run.file.memberPort;
   const untested = `UDP port ${port} was not tested`;
-  const free = sites.filter(({ mesh }) => mesh.running?.port !== port && !mesh.filter?.isBlocking);
+  const free = targets.filter(({ mesh }) => mesh.running?.port !== port && !mesh.filter?.isBlocking);
   if (free.length === 0) {
     return;
   }
 
   run.progress("testing the UDP port of the mesh");
 
-  const opened = await forEachMachine(run, free, async (site) => {
-    const listeners = await orWarn(run, site, untested, listenOn(site.connection, [`udp:${port}`]));
-    return listeners ? [{ ...site, listeners, state: listeners.states[0] }] : [];
+  const opened = await forEachMachine(run, free, async (target) => {
+    const listeners = await orWarn(run, target, untested, listenOn(target.connection, [`udp:${port}`]));
+    return listeners ? [{ ...target, listeners, state: listeners.states[0] }] : [];
   });
 
-  const targets = opened.flat().filter(({ state }) => state === "listening");
+  const receivers = opened.flat().filter(({ state }) => state === "listening");
 
-  const senders = await forEachMachine(run, sites, async (site) => {
-    const hosts = targets.filter(({ machine }) => machine !== site.machine).map(({ endpoint }) => endpoint);
-    const sending = runScript(site.connection, {
+  const senders = await forEachMachine(run, targets, async (target) => {
+    const hosts = receivers
+      .filter(({ machine }) => machine !== target.machine)
+      .map(({ endpoint }) => endpoint);
+    const sending = runScript(target.connection, {
       shell: "bash",
       text: shellScript("bootstrap/scripts/send-datagrams.sh"),
-      args: [`<${site.address}>`, `${port}`, ...hosts],
+      args: [`<${target.address}>`, `${port}`, ...hosts],
       asUser: true,
       failure: { code: "step-failed" },
     });
 
-    const result = await orWarn(run, site, untested, sending);
-    return result ? [{ site, errors: result.stdout.split("\n") }] : [];
+    const result = await orWarn(run, target, untested, sending);
+    return result ? [{ target, errors: result.stdout.split("\n") }] : [];
   });
 
   const results = await forEachMachine(run, opened.flat(), async (to): Promise<Blocked[]> => {
@@ -130,11 +134,13 @@ export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<v
 
     const unheard = senders
       .flat()
-      .filter(({ site }) => site.machine !== to.machine && received?.includes(`<${site.address}>`) === false);
+      .filter(
+        ({ target }) => target.machine !== to.machine && received?.includes(`<${target.address}>`) === false,
+      );
 
-    return unheard.map(({ site, errors }) => {
+    return unheard.map(({ target, errors }) => {
       const error = errors.find((line) => line.startsWith(`${to.endpoint} `))?.slice(to.endpoint.length + 1);
-      return blockedPath(run, site, to, error ?? "no datagram arrived");
+      return blockedPath(run, target, to, error ?? "no datagram arrived");
     });
   });
 
@@ -142,20 +148,20 @@ export async function checkPort(run: Run, sites: readonly MeshSite[]): Promise<v
 
   const isFatal = ({ from, to }: Blocked): boolean =>
     blocked.some((back) => back.from === to && back.to === from) &&
-    sites.some((site) => (site.machine === from || site.machine === to) && isNew(site));
+    targets.some((target) => (target.machine === from || target.machine === to) && isNew(target));
 
-  reportBlocked(run, sites, blocked, isFatal);
+  reportBlocked(run, targets, blocked, isFatal);
 }
 
 /**
  * Waits until every machine has a session with every other, and returns whether all sessions were seen. Rejects with
  * "connections-missing" if a new machine has none.
  */
-export async function checkSessions(run: Run, sites: readonly MeshSite[]): Promise<boolean> {
+export async function checkSessions(run: Run, targets: readonly MeshTarget[]): Promise<boolean> {
   run.progress("waiting for the sessions of the mesh");
 
-  const results = await forEachMachine(run, sites, async (to) => {
-    const others = sites.filter((site) => site !== to);
+  const results = await forEachMachine(run, targets, async (to) => {
+    const others = targets.filter((target) => target !== to);
     const keys = others.map(({ publicKey }) => publicKey);
     const waiting = runMeshScript(to.connection, "await", `${SESSION_LIMIT_S}`, ...keys);
     const silent = await orWarn(run, to, "the mesh's sessions were not tested", waiting);
@@ -169,19 +175,19 @@ export async function checkSessions(run: Run, sites: readonly MeshSite[]): Promi
   });
 
   const isFatal = ({ from, to }: Blocked): boolean =>
-    sites.some((site) => (site.machine === from || site.machine === to) && isNew(site));
+    targets.some((target) => (target.machine === from || target.machine === to) && isNew(target));
 
   const blocked = results.flatMap((paths) => paths ?? []);
-  reportBlocked(run, sites, blocked, isFatal);
+  reportBlocked(run, targets, blocked, isFatal);
 
-  return results.filter((paths) => paths?.length === 0).length === sites.length;
+  return results.filter((paths) => paths?.length === 0).length === targets.length;
 }
 
 /** This test is a plan, because its container creates Podman's storage and firewall rules. */
 export const containerPackets: Step = {
-  async *plan(pass, sites) {
-    if (pass.isFirst && pass.file.mesh !== undefined && sites.length > 1) {
-      yield { changes: [], apply: () => checkContainers(pass, sites) };
+  async *plan(pass, targets) {
+    if (pass.isFirst && pass.file.mesh !== undefined && targets.length > 1) {
+      yield { changes: [], apply: () => checkContainers(pass, targets) };
     }
   },
 };
@@ -190,11 +196,11 @@ export const containerPackets: Step = {
  * On each machine with Podman, sends full-sized packets from a container to the next machine. A bridge has a larger MTU than the
  * mesh, so they arrive only if the container hears ICMP from its machine. Every finding is a warning.
  */
-async function checkContainers(run: Run, sites: readonly Site[]): Promise<void> {
+async function checkContainers(run: Run, targets: readonly TargetMachine[]): Promise<void> {
   const { report, file } = run;
   const port = file.memberPort + 1;
-  await forEachMachine(run, sites, async (from) => {
-    const to = sites[(sites.indexOf(from) + 1) % sites.length] ?? from;
+  await forEachMachine(run, targets, async (from) => {
+    const to = targets[(targets.indexOf(from) + 1) % targets.length] ?? from;
     const untested = "the containers' packets through the mesh were not tested";
     const received = await orWarn(run, from, untested, sendFromContainer(from, to, port));
     if (received === undefined || received.includes(FULL_DATAGRAM)) {
@@ -221,8 +227,12 @@ async function checkContainers(run: Run, sites: readonly Site[]): Promise<void> 
  * Returns what has arrived, or undefined if the machine runs no containers. TCP would prove nothing, because a machine announces
  * the mesh's MTU to its peer, whereas a container behind it does not.
  */
-async function sendFromContainer(from: Site, to: Site, port: number): Promise<string | undefined> {
-  if (from.machine.isWitness || (await runStep(from.connection, "command -v podman || true")) === "") {
+async function sendFromContainer(
+  from: TargetMachine,
+  to: TargetMachine,
+  port: number,
+): Promise<string | undefined> {
+  if (from.machine.isWitness || (await runShell(from.connection, "command -v podman || true")) === "") {
     return undefined;
   }
 
@@ -236,7 +246,7 @@ async function sendFromContainer(from: Site, to: Site, port: number): Promise<st
 
     const sender = shellScript("bootstrap/scripts/send-datagrams.sh");
     const args = [sender, `${SMALL_DATAGRAM} ${FULL_DATAGRAM}`, `${port}`, address];
-    await runStep(from.connection, shellScript("bootstrap/scripts/in-container.sh"), args);
+    await runShell(from.connection, shellScript("bootstrap/scripts/in-container.sh"), args);
   } catch (error) {
     await listeners.close();
     throw error;

@@ -4,7 +4,7 @@ import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import { valuesOfKey } from "../../util/key-lines.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { configuration } from "../member-files.ts";
-import { runStep } from "../run-steps.ts";
+import { runShell } from "../operations.ts";
 import { MESH_INTERFACE } from "../subnet.ts";
 import { type Config, MESH_CONFIG_FILE, MESH_UNIT, MESH_UNIT_FILE, parseConfig } from "./files.ts";
 import { BLOCK_PRIORITY, PEER_PRIORITY } from "./filter.ts";
@@ -85,7 +85,7 @@ export async function runMeshScript(connection: Connection, verb: Verb, ...args:
   });
 
   const text = shellScript("bootstrap/scripts/mesh-facts.sh") + script;
-  return runStep(connection, text, [verb, ...args], { limitMs: LIMIT_MS });
+  return runShell(connection, text, [verb, ...args], { limitMs: LIMIT_MS });
 }
 
 export const surveyMesh = async (connection: Connection): Promise<MeshSurvey> =>

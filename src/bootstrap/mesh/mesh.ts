@@ -17,8 +17,8 @@ import { orWarn, readFirewall } from "../network.ts";
 import { planPackages } from "../packages.ts";
 import { forEachMachine, type Run, withoutFailed } from "../run.ts";
 import { hasPendingChanges, type Pass, type Plan, planForMachines, type Step, type Task } from "../step.ts";
-import type { Site } from "../survey.ts";
-import { adviseOnFirewalls, checkPort, checkSessions, type MeshSite } from "./checks.ts";
+import type { TargetMachine } from "../survey.ts";
+import { adviseOnFirewalls, checkPort, checkSessions, type MeshTarget } from "./checks.ts";
 import { formatFiles, MESH_UNIT, type Peer, removalCommands } from "./files.ts";
 import { runMeshScript, surveyMesh } from "./machine.ts";
 import {
@@ -44,9 +44,9 @@ const RESCUED_PEERS = "rescued-peers";
 export const meshStep: Step = {
   suggest: suggestMesh,
 
-  async *plan(pass, sites) {
+  async *plan(pass, targets) {
     const subnet = pass.file.mesh;
-    if (subnet !== undefined && pass.isFirst) yield* planMesh(pass, sites, subnet);
+    if (subnet !== undefined && pass.isFirst) yield* planMesh(pass, targets, subnet);
   },
 
   // Services that are kept may depend on the mesh's addresses.
@@ -64,14 +64,19 @@ export const meshStep: Step = {
 };
 
 /** Runs before any change, because the members' certificates follow their addresses. Rejects with "mesh-refused". */
-export async function expectSameMesh(run: Run, sites: readonly Site[]): Promise<void> {
-  const members = sites.filter(
+export async function expectSameMesh(run: Run, targets: readonly TargetMachine[]): Promise<void> {
+  const members = targets.filter(
     ({ survey }) =>
       survey.logBytes > 0 && (run.isRecovering || survey.identity?.cluster === run.state.cluster),
   );
 
-  const problems = await forEachMachine(run, members, async (site) => {
-    const mesh = await orWarn(run, site, "cannot check whether it has a mesh", surveyMesh(site.connection));
+  const problems = await forEachMachine(run, members, async (target) => {
+    const mesh = await orWarn(
+      run,
+      target,
+      "cannot check whether it has a mesh",
+      surveyMesh(target.connection),
+    );
     return mesh && judgeSetting(run.file.mesh, mesh);
   });
 
@@ -88,31 +93,31 @@ export async function expectSameMesh(run: Run, sites: readonly Site[]): Promise<
 }
 
 /** Runs before a restore or a rescue builds the mesh, because a machine's address cannot change afterwards. Throws "mesh-refused". */
-export function expectUnusedAddresses(run: Run, sites: readonly Site[], { state }: Backup): void {
-  const problem = judgeSnapshot(run.file, sites, [...state.machines.values()]);
+export function expectUnusedAddresses(run: Run, targets: readonly TargetMachine[], { state }: Backup): void {
+  const problem = judgeSnapshot(run.file, targets, [...state.machines.values()]);
   if (problem) {
     throw new FlotillaError("mesh-refused", problem.message, { hint: problem.hint });
   }
 }
 
 /** A new cluster's machines are not changed if one is unfit. Rejects with "connections-missing" or "mesh-failed". */
-async function* planMesh(run: Pass, sites: readonly Site[], subnet: string): AsyncGenerator<Plan> {
+async function* planMesh(run: Pass, targets: readonly TargetMachine[], subnet: string): AsyncGenerator<Plan> {
   const isBlocked = (): boolean =>
-    run.quorum.kind === "found" && withoutFailed(run, sites).length < sites.length;
+    run.quorum.kind === "found" && withoutFailed(run, targets).length < targets.length;
 
   run.progress("checking the mesh");
-  const enrolled = await askCluster(run, sites);
+  const enrolled = await askCluster(run, targets);
   const removed = [...rescuedPeers(run), ...(enrolled?.leftBehind ?? [])];
 
   // Without a leader, nothing shows which addresses are free.
   const isUnknown = enrolled === undefined && run.state.founding() === "done";
   const reserved = isUnknown ? run.file.machines.map(({ address }) => address) : removed;
 
-  const fit = (await forEachMachine(run, sites, (site) => admit(run, site, subnet, enrolled))).flat();
-  const surveyed = fit.filter((site) => {
-    const refusal = judgeReuse(site, fit, reserved, enrolled) ?? judgeCopy(site, fit, enrolled);
+  const fit = (await forEachMachine(run, targets, (target) => admit(run, target, subnet, enrolled))).flat();
+  const surveyed = fit.filter((target) => {
+    const refusal = judgeReuse(target, fit, reserved, enrolled) ?? judgeCopy(target, fit, enrolled);
     if (refusal) {
-      run.report.fail(site.machine.name, refusal);
+      run.report.fail(target.machine.name, refusal);
     }
 
     return refusal === undefined;
@@ -124,45 +129,45 @@ async function* planMesh(run: Pass, sites: readonly Site[], subnet: string): Asy
   await checkPort(run, surveyed);
   if (isBlocked()) return;
 
-  const newKeys = new Map<MeshSite, string>();
-  yield planForMachines(run, surveyed, (site) => planKey(site, newKeys));
+  const newKeys = new Map<MeshTarget, string>();
+  yield planForMachines(run, surveyed, (target) => planKey(target, newKeys));
   if (isBlocked()) return;
 
-  const keyed = withoutFailed(run, surveyed).map((site) => ({
-    ...site,
-    publicKey: site.mesh.publicKey ?? newKeys.get(site) ?? `new key of ${site.machine.name}`,
+  const keyed = withoutFailed(run, surveyed).map((target) => ({
+    ...target,
+    publicKey: target.mesh.publicKey ?? newKeys.get(target) ?? `new key of ${target.machine.name}`,
   }));
 
   const needed = enrolled?.addresses ?? run.file.machines.map(({ address }) => address);
 
-  const peersIn = (site: MeshSite): Peer[] =>
-    peersOf(site, keyed, [...needed, ...removed], enrolled !== undefined);
+  const peersIn = (target: MeshTarget): Peer[] =>
+    peersOf(target, keyed, [...needed, ...removed], enrolled !== undefined);
 
-  const changes = keyed.flatMap((site) => {
-    const peers = peersIn(site);
-    const what = describeChange(run.file, site, peers);
-    return what === undefined ? [] : [{ ...site, peers, what }];
+  const changes = keyed.flatMap((target) => {
+    const peers = peersIn(target);
+    const what = describeChange(run.file, target, peers);
+    return what === undefined ? [] : [{ ...target, peers, what }];
   });
 
   yield planChanges(run, changes);
 
   const joined = withoutFailed(run, keyed);
-  const pending = hasPendingChanges(run) ? joined.filter((site) => !isConnected(site, joined)) : [];
+  const pending = hasPendingChanges(run) ? joined.filter((target) => !isConnected(target, joined)) : [];
   for (const { machine } of pending) {
     run.unconnected.add(machine);
   }
 
   const hasSessions = await checkSessions(
     run,
-    joined.filter((site) => !pending.includes(site)),
+    joined.filter((target) => !pending.includes(target)),
   );
   yield planFilters(
     run,
-    joined.filter((site) => !site.mesh.isFiltered && peersIn(site).length > 0),
+    joined.filter((target) => !target.mesh.isFiltered && peersIn(target).length > 0),
   );
 
   const absent = [...new Set(joined.flatMap(peersIn).map(({ address }) => address))].filter(
-    (address) => !joined.some((site) => site.address === address),
+    (address) => !joined.some((target) => target.address === address),
   );
 
   const former = absent.filter((address) => removed.includes(address) && !needed.includes(address));
@@ -175,9 +180,9 @@ async function* planMesh(run: Pass, sites: readonly Site[], subnet: string): Asy
 }
 
 /** Returns undefined if no member has a leader, or none answers. */
-async function askCluster(run: Pass, sites: readonly Site[]): Promise<Enrolled | undefined> {
+async function askCluster(run: Pass, targets: readonly TargetMachine[]): Promise<Enrolled | undefined> {
   const errors = new Map<string, unknown>();
-  for (const { machine } of sites.filter(({ machine, survey }) => machine.isMember && survey.isActive)) {
+  for (const { machine } of targets.filter(({ machine, survey }) => machine.isMember && survey.isActive)) {
     const client = clientOf(run, run.credentials, machine);
     try {
       // This answers at once without a leader. The other requests would wait for one.
@@ -215,11 +220,11 @@ async function askCluster(run: Pass, sites: readonly Site[]): Promise<Enrolled |
 /** Surveys a machine. The result is empty if it is unfit; the report then says why. */
 async function admit(
   run: Run,
-  site: Site,
+  target: TargetMachine,
   subnet: string,
   enrolled: Enrolled | undefined,
-): Promise<MeshSite[]> {
-  const { machine, connection, facts } = site;
+): Promise<MeshTarget[]> {
+  const { machine, connection, facts } = target;
   const mesh = await surveyMesh(connection);
 
   const hasOtherName = mesh.config.cluster !== undefined && mesh.config.cluster !== run.file.name;
@@ -238,13 +243,13 @@ async function admit(
     run.report.warn(machine.name, overlap);
   }
 
-  const firewall = await orWarn(run, site, "cannot read the firewall's rules", readFirewall(connection));
-  const admitted: MeshSite = {
-    ...site,
+  const firewall = await orWarn(run, target, "cannot read the firewall's rules", readFirewall(connection));
+  const admitted: MeshTarget = {
+    ...target,
     mesh,
     firewall: firewall ?? parseFirewall(""),
     address: machine.address,
-    endpoint: await findEndpoint(site),
+    endpoint: await findEndpoint(target),
     publicKey: mesh.publicKey ?? "",
   };
 
@@ -252,7 +257,7 @@ async function admit(
 }
 
 /** The IP address at which the other machines reach this one. Behind NAT, the machine itself does not know it. */
-async function findEndpoint({ machine, connection }: Site): Promise<string> {
+async function findEndpoint({ machine, connection }: TargetMachine): Promise<string> {
   const host = operatorAddress(machine);
   if (isIP(host) !== 0 && !isLocalAddress(host)) {
     return host;
@@ -279,26 +284,26 @@ async function findEndpoint({ machine, connection }: Site): Promise<string> {
   return endpoint;
 }
 
-const makeKey = async ({ connection }: Site): Promise<string> =>
+const makeKey = async ({ connection }: TargetMachine): Promise<string> =>
   (await runMeshScript(connection, "make-key")).trim();
 
 /** Plans to install what the mesh needs, and to generate the machine's key unless it has one. */
-async function planKey(site: MeshSite, newKeys: Map<MeshSite, string>): Promise<Task[]> {
-  const { hasTools, hasWireGuard, running, publicKey } = site.mesh;
-  const installation = await planPackages(site, [
+async function planKey(target: MeshTarget, newKeys: Map<MeshTarget, string>): Promise<Task[]> {
+  const { hasTools, hasWireGuard, running, publicKey } = target.mesh;
+  const installation = await planPackages(target, [
     ...(hasTools ? [] : ["wireguard-tools"]),
     ...(hasWireGuard || running ? [] : ["wireguard-go"]),
   ]);
 
   const apply = async (): Promise<string[]> => {
-    newKeys.set(site, await makeKey(site));
+    newKeys.set(target, await makeKey(target));
     return [];
   };
 
   return publicKey === undefined ? [...installation, { changes: [], apply }] : installation;
 }
 
-interface Change extends MeshSite {
+interface Change extends MeshTarget {
   readonly peers: readonly Peer[];
   readonly what?: string;
 }
@@ -347,17 +352,17 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
 }
 
 /** Runs after the test of the sessions, which shows where the peers' packets really come from. */
-async function planFilters(run: Run, sites: readonly MeshSite[]): Promise<Plan> {
-  const changes = await forEachMachine(run, sites, async (site): Promise<Change[]> => {
-    const mesh = await surveyMesh(site.connection);
-    const obstacle = judgeFilter(run.file, { ...site, mesh });
+async function planFilters(run: Run, targets: readonly MeshTarget[]): Promise<Plan> {
+  const changes = await forEachMachine(run, targets, async (target): Promise<Change[]> => {
+    const mesh = await surveyMesh(target.connection);
+    const obstacle = judgeFilter(run.file, { ...target, mesh });
     if (obstacle) {
-      run.report.warn(site.machine.name, obstacle);
+      run.report.warn(target.machine.name, obstacle);
       return [];
     }
 
     const what = "admit the mesh's peers only from their public addresses";
-    return [{ ...site, mesh: { ...mesh, isFiltered: true }, peers: mesh.config.peers, what }];
+    return [{ ...target, mesh: { ...mesh, isFiltered: true }, peers: mesh.config.peers, what }];
   });
 
   return planChanges(run, changes.flat());
@@ -368,7 +373,7 @@ const ROTATION = "replace the key of the mesh";
 /** Returns undefined if the rotation is refused. */
 export function planRotation(
   run: Run,
-  joined: readonly MeshSite[],
+  joined: readonly MeshTarget[],
   absent: readonly string[],
   hasSessions: boolean,
 ): Plan | undefined {
@@ -398,27 +403,27 @@ export function planRotation(
 }
 
 /** Replaces the keys one at a time, so that a failure cuts off at most one machine. */
-async function rotateKeys(run: Run, joined: readonly MeshSite[]): Promise<void> {
-  let sites = joined;
+async function rotateKeys(run: Run, joined: readonly MeshTarget[]): Promise<void> {
+  let targets = joined;
   for (const { machine } of joined) {
     run.progress(`${machine.name}: ${ROTATION}`);
-    sites = await forEachMachine(run, sites, async (site) => ({
-      ...site,
-      mesh: await surveyMesh(site.connection),
-      publicKey: site.machine === machine ? await makeKey(site) : site.publicKey,
+    targets = await forEachMachine(run, targets, async (target) => ({
+      ...target,
+      mesh: await surveyMesh(target.connection),
+      publicKey: target.machine === machine ? await makeKey(target) : target.publicKey,
     }));
 
-    if (sites.length === joined.length) {
-      const changes = sites.map((site) => ({
-        ...site,
-        peers: peersOf(site, sites, [], true),
-        ...(site.machine === machine && { what: ROTATION }),
+    if (targets.length === joined.length) {
+      const changes = targets.map((target) => ({
+        ...target,
+        peers: peersOf(target, targets, [], true),
+        ...(target.machine === machine && { what: ROTATION }),
       }));
 
       await applyChanges(run, changes, true);
     }
 
-    if (withoutFailed(run, joined).length < joined.length || !(await checkSessions(run, sites))) {
+    if (withoutFailed(run, joined).length < joined.length || !(await checkSessions(run, targets))) {
       throw new FlotillaError("mesh-failed", `the rotation of the mesh's keys stopped at ${machine.name}`, {
         hint: "that machine may be cut off until bootstrap reaches all machines; repeat this command",
       });

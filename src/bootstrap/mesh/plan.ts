@@ -163,10 +163,10 @@ export function judgeCopy(
 /** A restored or rescued cluster begins with the machines of its snapshot, so a new machine cannot enrol at one of their addresses. */
 export function judgeSnapshot(
   { mesh: subnet, machines }: ClusterFile,
-  sites: readonly { readonly machine: ListedMachine; readonly facts: { readonly machineId: string } }[],
+  targets: readonly { readonly machine: ListedMachine; readonly facts: { readonly machineId: string } }[],
   known: readonly { readonly id: string; readonly address: string }[],
 ): MachineProblem | undefined {
-  const colliding = sites
+  const colliding = targets
     .filter(({ machine, facts }) =>
       known.some(({ id, address }) => address === machine.address && id !== facts.machineId),
     )

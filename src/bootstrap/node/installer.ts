@@ -7,10 +7,10 @@ import { gzip } from "node:zlib";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { ownNodeIn } from "../member-files.ts";
+import { runShell } from "../operations.ts";
 import { forEachMachine, problemOfError, type Run } from "../run.ts";
-import { runStep } from "../run-steps.ts";
 import { hasPendingChanges } from "../step.ts";
-import { type Site, withCurrentNode } from "../survey.ts";
+import { type TargetMachine, withCurrentNode } from "../survey.ts";
 import { availableNodes, fetchNode, installNodeHint, readNode } from "./binary.ts";
 import { chooseNode, isPastEndOfLife, type NodeChoice, type NodeSource } from "./choice.ts";
 
@@ -20,11 +20,13 @@ const UPLOAD_LIMIT_MS = 600_000;
 /** Supplies Node to the members that lack it. */
 export interface NodeInstaller {
   /** Makes sure that this host has the Node that a machine needs, and changes no machine. Rejects with "node-unavailable". */
-  check(site: Site): Promise<void>;
+  check(target: TargetMachine): Promise<void>;
   /** Decides once the packages are installed. A member that can get no Node is reported and left out. */
-  plan(sites: readonly Site[]): Promise<(Site & { readonly node: NodeChoice | undefined })[]>;
+  plan(
+    targets: readonly TargetMachine[],
+  ): Promise<(TargetMachine & { readonly node: NodeChoice | undefined })[]>;
   /** Rejects with "node-unfit" or "node-unavailable". */
-  install(site: Site, choice: NodeChoice): Promise<void>;
+  install(target: TargetMachine, choice: NodeChoice): Promise<void>;
 }
 
 const describeVersion = (version: string): string =>
@@ -50,14 +52,17 @@ export function createNodeInstaller(
     return { sha256, stdin: await promisify(gzip)(program, { level: 1 }) };
   });
 
-  const mayGetPackage = ({ machine, survey }: Site): boolean =>
+  const mayGetPackage = ({ machine, survey }: TargetMachine): boolean =>
     survey.node === ownNodeIn(survey.prefix) &&
     [...run.file.packages, ...machine.packages].some((name) => /^(nodejs|npm)/.test(name));
 
   const warned = new Set<string>();
 
   /** `isFinal`: no package will bring a Node any more. */
-  const obtain = async ({ machine, survey }: Site, isFinal: boolean): Promise<NodeChoice | undefined> => {
+  const obtain = async (
+    { machine, survey }: TargetMachine,
+    isFinal: boolean,
+  ): Promise<NodeChoice | undefined> => {
     const choice = chooseNode(available, survey, Date.now());
     if (!choice) return undefined;
 
@@ -100,21 +105,21 @@ export function createNodeInstaller(
   };
 
   return {
-    check: async (site) => {
-      if (!mayGetPackage(site)) await obtain(site, true);
+    check: async (target) => {
+      if (!mayGetPackage(target)) await obtain(target, true);
     },
-    plan: (sites) =>
-      forEachMachine(run, sites, async (before) => {
+    plan: (targets) =>
+      forEachMachine(run, targets, async (before) => {
         if (!mayGetPackage(before)) return { ...before, node: await obtain(before, true) };
-        const site = await withCurrentNode(before);
-        return { ...site, node: await obtain(site, !hasPendingChanges(run, site.machine)) };
+        const target = await withCurrentNode(before);
+        return { ...target, node: await obtain(target, !hasPendingChanges(run, target.machine)) };
       }),
     install: async ({ connection, machine, survey }, { sources, replaces }) => {
       const script = shellScript("bootstrap/scripts/install-node.sh");
       for (const [index, source] of sources.entries()) {
         const { sha256, stdin } = await pack(source);
         try {
-          await runStep(connection, script, [ownNodeIn(survey.prefix), sha256], {
+          await runShell(connection, script, [ownNodeIn(survey.prefix), sha256], {
             stdin,
             limitMs: UPLOAD_LIMIT_MS,
           });

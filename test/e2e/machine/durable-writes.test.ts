@@ -5,7 +5,7 @@ import { existsSync, readFileSync, readlinkSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createFiles } from "../../../src/bootstrap/init/files.ts";
-import * as steps from "../../../src/bootstrap/run-steps.ts";
+import * as steps from "../../../src/bootstrap/operations.ts";
 import { openStateDirectory } from "../../../src/bootstrap/state-dir.ts";
 import { readContexts, writeContexts } from "../../../src/cli/connection/contexts.ts";
 import { sudoFiles } from "../../../src/core/machine/files/files.ts";
@@ -107,10 +107,10 @@ const keyChanges = {
     () => steps.authorizeKeys(connection, [{ key: "ssh-ed25519 NEW", comment: "flotilla h m2" }]),
     /OLD.*NEW/s,
   ],
-  "authorized for replication": [() => steps.runStep(connection, replicationScript, ["NEW"]), /OLD.*NEW/s],
-  revoked: [() => steps.runStep(connection, dropKeysScript, ["root", "OLD"]), /^own\n$/],
+  "authorized for replication": [() => steps.runShell(connection, replicationScript, ["NEW"]), /OLD.*NEW/s],
+  revoked: [() => steps.runShell(connection, dropKeysScript, ["root", "OLD"]), /^own\n$/],
   uninstalled: [
-    () => steps.runStep(connection, shellScript("bootstrap/scripts/remove-keys.sh"), ["h"]),
+    () => steps.runShell(connection, shellScript("bootstrap/scripts/remove-keys.sh"), ["h"]),
     /^own\n$/,
   ],
 } as const;
@@ -176,7 +176,7 @@ test("durable_write keeps the mode, and changes nothing if its command fails", a
 
   const script =
     "durable_write /file echo new; durable_write /file sh -c 'echo half; false' || stat -c %a /file*";
-  assert.is(await steps.runStep(connection, script), "640\n");
+  assert.is(await steps.runShell(connection, script), "640\n");
 
   cutPower();
   assert.is(read("file"), "new\n");

@@ -1,9 +1,9 @@
 // Keeps a hypervisor's backup from hanging the machines that have a pool in a file or synchronous volumes.
 
+import { runShell } from "../../../bootstrap/operations.ts";
 import type { Run } from "../../../bootstrap/run.ts";
-import { runStep } from "../../../bootstrap/run-steps.ts";
 import { planForMachines, type Step, type Task, task } from "../../../bootstrap/step.ts";
-import type { Site } from "../../../bootstrap/survey.ts";
+import type { TargetMachine } from "../../../bootstrap/survey.ts";
 import { describeError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { poolDirectory } from "../options/data.ts";
@@ -11,22 +11,22 @@ import { poolDirectory } from "../options/data.ts";
 const CHANGE = "add a freeze hook to qemu-guest-agent";
 
 export const guestAgent: Step = {
-  async *plan(pass, sites) {
+  async *plan(pass, targets) {
     yield planForMachines(
       pass,
-      sites,
-      (site) => planHook(pass, site),
+      targets,
+      (target) => planHook(pass, target),
       (error) => ({ message: `cannot ${CHANGE}: ${describeError(error)}` }),
     );
   },
 };
 
-async function planHook({ file, report }: Run, { machine, connection }: Site): Promise<Task[]> {
+async function planHook({ file, report }: Run, { machine, connection }: TargetMachine): Promise<Task[]> {
   const directories = { POOL_DIRECTORY: poolDirectory };
   const script = shellScript("features/datasets/setup/guest-agent.sh", directories);
   const hook = shellScript("features/datasets/setup/fsfreeze-hook.sh", directories);
   const args = [(machine.pool ?? file.pool)?.kind ?? "", hook];
-  const output = await runStep(connection, script, ["plan", ...args]);
+  const output = await runShell(connection, script, ["plan", ...args]);
 
   const [, foreign, own] = /^foreign (.+) (\S+)$/m.exec(output) ?? [];
   if (foreign) {
@@ -38,6 +38,6 @@ async function planHook({ file, report }: Run, { machine, connection }: Site): P
   }
 
   return /^changed$/m.test(output)
-    ? [task(CHANGE, () => runStep(connection, script, ["apply", ...args]))]
+    ? [task(CHANGE, () => runShell(connection, script, ["apply", ...args]))]
     : [];
 }

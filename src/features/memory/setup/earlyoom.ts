@@ -2,11 +2,11 @@
 // cluster.toml, every machine runs earlyoom, which kills that program while the others still work. It is an ordinary service of the
 // machine, so it also works while Flotilla does not. The comparison with the alternatives is in docs/reference/benchmarks.md.
 
+import { runShell } from "../../../bootstrap/operations.ts";
 import { planPackages } from "../../../bootstrap/packages.ts";
 import type { Run } from "../../../bootstrap/run.ts";
-import { runStep } from "../../../bootstrap/run-steps.ts";
 import { planForMachines, type Step, type Task, task } from "../../../bootstrap/step.ts";
-import type { Site } from "../../../bootstrap/survey.ts";
+import type { TargetMachine } from "../../../bootstrap/survey.ts";
 import { quoteExec } from "../../../template/filter.ts";
 import { describeError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
@@ -76,13 +76,13 @@ export const earlyoom: Step = {
     };
   },
 
-  async *plan(pass, sites) {
+  async *plan(pass, targets) {
     const isWanted = pass.file.earlyoom === true;
 
     yield planForMachines(
       pass,
-      sites,
-      (site) => (isWanted ? planStart(pass, site) : planStop(site)),
+      targets,
+      (target) => (isWanted ? planStart(pass, target) : planStop(target)),
       (error) => ({
         message: `cannot ${isWanted ? "start" : "stop"} earlyoom: ${describeError(error)}`,
         hint: "check the machine's package sources (Enterprise Linux needs EPEL) and systemctl status earlyoom, then run bootstrap again",
@@ -90,25 +90,28 @@ export const earlyoom: Step = {
     );
   },
 
-  remove: (run, sites) => planForMachines(run, sites, planStop),
+  remove: (run, targets) => planForMachines(run, targets, planStop),
 };
 
-async function planStart({ report }: Run, site: Site): Promise<Task[]> {
-  const obstacle = (await runStep(site.connection, earlyoomObstacleScript(), [])).trim();
+async function planStart({ report }: Run, target: TargetMachine): Promise<Task[]> {
+  const obstacle = (await runShell(target.connection, earlyoomObstacleScript(), [])).trim();
   if (obstacle) {
-    report.warn(site.machine.name, { message: `earlyoom is not started, because the machine ${obstacle}` });
+    report.warn(target.machine.name, { message: `earlyoom is not started, because the machine ${obstacle}` });
     return [];
   }
 
-  return [...(await planPackages(site, ["earlyoom"])), ...(await planDropIn(site, "start earlyoom", dropIn))];
+  return [
+    ...(await planPackages(target, ["earlyoom"])),
+    ...(await planDropIn(target, "start earlyoom", dropIn)),
+  ];
 }
 
-const planStop = (site: Site): Promise<Task[]> => planDropIn(site, "stop earlyoom", "");
+const planStop = (target: TargetMachine): Promise<Task[]> => planDropIn(target, "stop earlyoom", "");
 
-async function planDropIn({ connection }: Site, what: string, text: string): Promise<Task[]> {
+async function planDropIn({ connection }: TargetMachine, what: string, text: string): Promise<Task[]> {
   const script = shellScript("features/memory/setup/earlyoom.sh", { DROP_IN: EARLYOOM_DROP_IN });
-  const isChange = /^changed$/m.test(await runStep(connection, script, ["plan", text]));
-  return isChange ? [task(what, () => runStep(connection, script, ["apply", text]))] : [];
+  const isChange = /^changed$/m.test(await runShell(connection, script, ["plan", text]));
+  return isChange ? [task(what, () => runShell(connection, script, ["apply", text]))] : [];
 }
 
 /** Tells a cluster that is being upgraded, and has not decided, how to get the protection. */

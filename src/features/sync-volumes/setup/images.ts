@@ -1,6 +1,6 @@
+import { runShell } from "../../../bootstrap/operations.ts";
 import { forEachMachine, type Run, waitFor } from "../../../bootstrap/run.ts";
-import { runStep } from "../../../bootstrap/run-steps.ts";
-import type { Site } from "../../../bootstrap/survey.ts";
+import type { TargetMachine } from "../../../bootstrap/survey.ts";
 import { quote } from "../../../core/machine/ssh/shell.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { StoredCopy } from "../decisions/observations.ts";
@@ -40,20 +40,24 @@ export function judgeCopies(copies: readonly StoredCopy[]): Image[] {
   });
 }
 
-export async function findImages(run: Run, sites: readonly Site[]): Promise<Image[]> {
-  const copies = await forEachMachine(run, sites, async (site) => {
-    const isUsed = (await runStep(site.connection, '[ ! -d "$1" ] || ls "$1"', [copiesDirectory])) !== "";
-    return isUsed ? parseSurvey(site.facts.machineId, await runVolumeScript(site, "survey")).copies : [];
+export async function findImages(run: Run, targets: readonly TargetMachine[]): Promise<Image[]> {
+  const copies = await forEachMachine(run, targets, async (target) => {
+    const isUsed = (await runShell(target.connection, '[ ! -d "$1" ] || ls "$1"', [copiesDirectory])) !== "";
+    return isUsed ? parseSurvey(target.facts.machineId, await runVolumeScript(target, "survey")).copies : [];
   });
   return judgeCopies(copies.flat());
 }
 
-export const imagesOn = ({ facts }: Site, images: readonly Image[]): Image[] =>
+export const imagesOn = ({ facts }: TargetMachine, images: readonly Image[]): Image[] =>
   images.filter(({ machine }) => machine === facts.machineId);
 
-export function reportImages({ report, state }: Run, sites: readonly Site[], images: readonly Image[]): void {
-  for (const site of sites) {
-    for (const { name, id, isCurrent } of imagesOn(site, images)) {
+export function reportImages(
+  { report, state }: Run,
+  targets: readonly TargetMachine[],
+  images: readonly Image[],
+): void {
+  for (const target of targets) {
+    for (const { name, id, isCurrent } of imagesOn(target, images)) {
       const path = quote(
         `${copiesDirectory}/uninstalled-${state.cluster.slice(0, 8)}/${name}.${id}/data.img`,
       );
@@ -61,7 +65,7 @@ export function reportImages({ report, state }: Run, sites: readonly Site[], ima
       const what = isCurrent
         ? `keep the current data of ${name}; \`mount ${path} /mnt\` shows them below /mnt/data`
         : `keep a copy of ${name} that may be out of date: ${path}`;
-      report.changed(site.machine.name, what);
+      report.changed(target.machine.name, what);
     }
   }
 }
@@ -69,21 +73,21 @@ export function reportImages({ report, state }: Run, sites: readonly Site[], ima
 /** A primary can unmount cleanly only while its secondary is up. */
 export async function stopPrimaries(
   run: Run,
-  sites: readonly Site[],
+  targets: readonly TargetMachine[],
   images: readonly Image[],
 ): Promise<void> {
-  await forEachMachine(run, sites, async (site) => {
-    for (const { name } of imagesOn(site, images).filter(({ isPrimary }) => isPrimary)) {
+  await forEachMachine(run, targets, async (target) => {
+    for (const { name } of imagesOn(target, images).filter(({ isPrimary }) => isPrimary)) {
       const limit = {
         ms: 600_000,
         message: `cannot take the volume ${name} down`,
         hint: "see the kernel's log on the machine",
       };
 
-      run.progress(`${site.machine.name}: unmounting the volume ${name}`);
+      run.progress(`${target.machine.name}: unmounting the volume ${name}`);
       await waitFor(run, limit, async () => {
         const problem = /^problem (.*)/m.exec(
-          await runVolumeScript(site, "down", name, `${LAST_EPOCH}`),
+          await runVolumeScript(target, "down", name, `${LAST_EPOCH}`),
         )?.[1];
         if (problem) throw new FlotillaError("step-failed", problem);
         return true;

@@ -13,10 +13,10 @@ import {
   type Path,
   readFirewall,
 } from "../../../bootstrap/network.ts";
+import { runShell } from "../../../bootstrap/operations.ts";
 import { forEachMachine, type Run } from "../../../bootstrap/run.ts";
-import { runStep } from "../../../bootstrap/run-steps.ts";
 import { hasPendingChanges, planForMachines, type Step, type Task, task } from "../../../bootstrap/step.ts";
-import type { Site } from "../../../bootstrap/survey.ts";
+import type { TargetMachine } from "../../../bootstrap/survey.ts";
 import type { MachineProblem } from "../../../bootstrap/verdict.ts";
 import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
 import { formatSize } from "../../../core/unit/values.ts";
@@ -35,26 +35,27 @@ const INTERFACE_PREFIX = "flsync";
 export const syncVolumes: Step = {
   suggest: suggestSync,
 
-  async *plan(pass, sites) {
-    yield planForMachines(pass, withData(sites), async (site) => planMarker(pass, site));
+  async *plan(pass, targets) {
+    yield planForMachines(pass, withData(targets), async (target) => planMarker(pass, target));
   },
 
-  async check(pass, sites) {
-    const found = await forEachMachine(pass, withData(sites), (site) =>
-      orWarn(pass, site, "cannot check what DataStandby=sync needs", checkMachine(pass, site)),
+  async check(pass, targets) {
+    const found = await forEachMachine(pass, withData(targets), (target) =>
+      orWarn(pass, target, "cannot check what DataStandby=sync needs", checkMachine(pass, target)),
     );
 
     await checkPorts(
       pass,
-      found.filter((site) => site !== undefined).filter(({ machine }) => !pass.unconnected.has(machine)),
+      found.filter((target) => target !== undefined).filter(({ machine }) => !pass.unconnected.has(machine)),
     );
   },
 };
 
-const withData = (sites: readonly Site[]): Site[] => sites.filter(({ machine }) => !machine.isWitness);
+const withData = (targets: readonly TargetMachine[]): TargetMachine[] =>
+  targets.filter(({ machine }) => !machine.isWitness);
 
 /** Plans to create or remove the marker file of `private_network`. Where it exists, synchronous volumes do not encrypt their traffic. */
-function planMarker({ file }: Run, { connection, survey }: Site): Task[] {
+function planMarker({ file }: Run, { connection, survey }: TargetMachine): Task[] {
   const isPrivate = file.private_network === true;
   if (survey.hashes.has(privateNetworkFile) === isPrivate) return [];
 
@@ -65,17 +66,17 @@ function planMarker({ file }: Run, { connection, survey }: Site): Task[] {
   const script = `${change}; touch -d @0 "$1"; sync -d "$1"`;
 
   const what = `${isPrivate ? "do not encrypt" : "encrypt"} the traffic of synchronous volumes`;
-  return [task(what, () => runStep(connection, script, [configuration, privateNetworkFile]))];
+  return [task(what, () => runShell(connection, script, [configuration, privateNetworkFile]))];
 }
 
 /** Runs features/sync-volumes/scripts/engine.sh, which need not be installed on the machine, and returns its output. */
-export const runVolumeScript = ({ connection }: Site, ...words: string[]): Promise<string> =>
-  runStep(connection, 'exec "$@"', ["bash", "-c", engineFile().text, engineFile().path, ...words]);
+export const runVolumeScript = ({ connection }: TargetMachine, ...words: string[]): Promise<string> =>
+  runShell(connection, 'exec "$@"', ["bash", "-c", engineFile().text, engineFile().path, ...words]);
 
-type Candidate = Site & { readonly firewall: Firewall };
+type Candidate = TargetMachine & { readonly firewall: Firewall };
 
-async function checkMachine(run: Run, site: Site): Promise<Candidate | undefined> {
-  const { machine, connection } = site;
+async function checkMachine(run: Run, target: TargetMachine): Promise<Candidate | undefined> {
+  const { machine, connection } = target;
   const lookup = await runAsRoot(connection, [
     "sh",
     "-c",
@@ -88,12 +89,12 @@ async function checkMachine(run: Run, site: Site): Promise<Candidate | undefined
   const isPrivate = run.file.private_network === true;
   const firewall = await readFirewall(connection);
 
-  const lacking = hasPendingChanges(run, machine) ? [] : judgeSurvey(await runVolumeScript(site, "survey"));
+  const lacking = hasPendingChanges(run, machine) ? [] : judgeSurvey(await runVolumeScript(target, "survey"));
   for (const problem of [...lacking, ...(isPrivate ? [] : judgeTunnels(firewall))]) {
     run.report.warn(machine.name, problem);
   }
 
-  return { ...site, firewall };
+  return { ...target, firewall };
 }
 
 export function judgeSurvey(output: string): MachineProblem[] {
@@ -123,25 +124,25 @@ function judgeTunnels(firewall: Firewall): MachineProblem[] {
   ];
 }
 
-async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> {
-  if (sites.length < 2) return;
+async function checkPorts(run: Run, targets: readonly Candidate[]): Promise<void> {
+  if (targets.length < 2) return;
 
   run.progress("testing the ports of synchronous volumes");
   const protocol = run.file.private_network ? "tcp" : "udp";
   const untested = "the ports of synchronous volumes were not tested";
 
   // UDP needs no listener: `connectFrom` takes the refusal of a datagram as proof that it has arrived.
-  const listeners = await forEachMachine(run, protocol === "tcp" ? sites : [], async (site) => ({
-    ...site,
-    listener: await orWarn(run, site, untested, listenOn(site.connection, [`${ports.port}`])),
+  const listeners = await forEachMachine(run, protocol === "tcp" ? targets : [], async (target) => ({
+    ...target,
+    listener: await orWarn(run, target, untested, listenOn(target.connection, [`${ports.port}`])),
   }));
 
-  const attempts = await forEachMachine(run, sites, async (site) => {
-    const paths = sites
-      .filter((other) => other !== site)
+  const attempts = await forEachMachine(run, targets, async (target) => {
+    const paths = targets
+      .filter((other) => other !== target)
       .map(
         ({ machine: to }): Path => ({
-          from: site.machine,
+          from: target.machine,
           to,
           service: "DataStandby=sync",
           protocol,
@@ -150,17 +151,17 @@ async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> 
         }),
       );
 
-    return (await orWarn(run, site, untested, connectFrom(site.connection, paths))) ?? [];
+    return (await orWarn(run, target, untested, connectFrom(target.connection, paths))) ?? [];
   });
 
   await forEachMachine(
     run,
     listeners,
-    async (site) =>
-      site.listener && orWarn(run, site, "cannot end the test of its ports", site.listener.close()),
+    async (target) =>
+      target.listener && orWarn(run, target, "cannot end the test of its ports", target.listener.close()),
   );
 
-  for (const { machine, firewall } of sites) {
+  for (const { machine, firewall } of targets) {
     const blocked = blockedPathsTo(machine, attempts.flat());
     if (blocked.length > 0) {
       run.report.warn(machine.name, judgeBlocked(blocked, firewall));
@@ -168,7 +169,7 @@ async function checkPorts(run: Run, sites: readonly Candidate[]): Promise<void> 
   }
 }
 
-function blockedPathsTo(machine: Site["machine"], attempts: readonly [Path, Attempt][]): Blocked[] {
+function blockedPathsTo(machine: TargetMachine["machine"], attempts: readonly [Path, Attempt][]): Blocked[] {
   return attempts.flatMap(([path, attempt]) => {
     if (path.to !== machine || attempt.error === undefined) {
       return [];

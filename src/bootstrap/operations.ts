@@ -1,6 +1,6 @@
-// The single steps that bootstrap runs on a machine, each a small shell script: unpacking a release, making an SSH key,
+// The single operations that bootstrap runs on a machine, each a small shell script: unpacking a release, making an SSH key,
 // controlling flotillad. A running member gets its new files in a changeover, which keeps the former ones until it has
-// restarted successfully. installation.ts and membership.ts order the steps.
+// restarted successfully. installation.ts and membership.ts order them.
 
 import type { MachineFile } from "../core/lease/machine-files.ts";
 import { sudoFiles } from "../core/machine/files/files.ts";
@@ -29,7 +29,7 @@ const serviceLimitMs = 100_000;
 const keysBytesMax = 2 ** 21;
 
 /** Runs a shell script as root, with arguments and the functions of durable.sh; rejects with "step-failed" and its error output. */
-export async function runStep(
+export async function runShell(
   connection: Connection,
   text: string,
   args: readonly string[] = [],
@@ -51,7 +51,7 @@ export async function runStep(
 /** Unpacks the release beside the running one, and removes all others. */
 export async function unpack(connection: Connection, release: Release): Promise<void> {
   const script = shellScript("bootstrap/scripts/unpack.sh", { RELEASES: releases }).trimEnd();
-  await runStep(connection, script, [release.name], {
+  await runShell(connection, script, [release.name], {
     stdin: await release.pack(),
     limitMs: installLimitMs,
   });
@@ -60,14 +60,14 @@ export async function unpack(connection: Connection, release: Release): Promise<
 /** Creates the member's SSH key on the member, so that the private key never leaves it. Returns the public key. */
 export async function makeSshKey(connection: Connection, comment: string, isNext: boolean): Promise<string> {
   const script = shellScript("bootstrap/scripts/make-ssh-key.sh");
-  return (await runStep(connection, script, [comment, `${sshKeyFile}${isNext ? ".next" : ""}`])).trim();
+  return (await runShell(connection, script, [comment, `${sshKeyFile}${isNext ? ".next" : ""}`])).trim();
 }
 
 /** Makes the next SSH key the member's key. The former key stays, for machines that do not accept the new one yet. */
 export async function takeSshKey(connection: Connection): Promise<void> {
   const script = `[ -e "$1.next" ] || exit 0; umask 077; durable_write "$1.before" cat "$1"
 [ ! -e "$1.next.pub" ] || durable_rename "$1.next.pub" "$1.pub"; durable_rename "$1.next" "$1"`;
-  await runStep(connection, script, [sshKeyFile]);
+  await runShell(connection, script, [sshKeyFile]);
 }
 
 /**
@@ -77,7 +77,7 @@ export async function takeSshKey(connection: Connection): Promise<void> {
 export async function dropFormerSshKey(connection: Connection): Promise<string> {
   const script = `m=$(stat -c @%Y ${configuration}); rm -f ${sshKeyFile}.before; touch -d "$m" ${configuration}
 sync -d ${configuration}; key=$(ssh-keygen -y -f ${sshKeyFile}); echo "$key" | cut -d' ' -f1,2`;
-  return (await runStep(connection, script)).trim();
+  return (await runShell(connection, script)).trim();
 }
 
 /** Adds the keys to the user's own authorized_keys, on its newest content. */
@@ -109,7 +109,7 @@ export async function authorizeKeys(connection: Connection, keys: readonly Autho
 /** Removes the keys with which a machine proved that it was a member. */
 export async function forgetMemberKeys(connection: Connection): Promise<void> {
   const files = [`${configuration}/member.crt`, `${configuration}/member.key`, `${sshKeyFile}*`];
-  await runStep(
+  await runShell(
     connection,
     `rm -f ${files.join(" ")}; [ ! -d ${configuration} ] || sync -d ${configuration}`,
   );
@@ -122,7 +122,7 @@ export async function controlService(connection: Connection, verb: ServiceVerb):
   // flotillad's own last error says more than systemctl's message.
   const script = shellScript("bootstrap/scripts/control-service.sh", { VERB: verb }).trimEnd();
   try {
-    await runStep(connection, script, [], { limitMs: serviceLimitMs });
+    await runShell(connection, script, [], { limitMs: serviceLimitMs });
   } catch (cause) {
     throw new FlotillaError("service-failed", `failed to ${verb} flotillad`, {
       hint: "check `journalctl -u flotillad` on the machine",
@@ -137,7 +137,7 @@ export async function setDataAside(connection: Connection, suffix: string): Prom
   const script = shellScript("bootstrap/scripts/set-data-aside.sh", { DATA_DIRECTORY: dataDirectory });
 
   await controlService(connection, "stop");
-  await runStep(connection, script, [target]);
+  await runShell(connection, script, [target]);
   return target;
 }
 
@@ -148,7 +148,7 @@ export async function runFlotillad(
   ...command: readonly string[]
 ): Promise<string> {
   const script = `node=$1; shift; "$node" ${releases}/current/dist/flotillad.js "$@"`;
-  return (await runStep(connection, script, [node ?? "node", ...command])).trim();
+  return (await runShell(connection, script, [node ?? "node", ...command])).trim();
 }
 
 /** Founds a cluster with the state in a snapshot, and removes the snapshot from the member. */
@@ -163,7 +163,7 @@ export async function foundFrom(
   try {
     await runFlotillad(connection, node, "found", "--restore", path);
   } finally {
-    await runStep(connection, `rm -f ${path}; sync -d ${configuration}`);
+    await runShell(connection, `rm -f ${path}; sync -d ${configuration}`);
   }
 }
 
@@ -193,7 +193,7 @@ export async function changeOver(
 ): Promise<void> {
   const keep = `umask 077; rm -rf ${aside} ${aside}.new; mkdir -p ${aside}.new; readlink ${releases}/current >${aside}.new/release || :
 cd /; for f; do [ ! -e "$f" ] || cp -p --parents ".$f" ${aside}.new; done; durable_rename ${aside}.new ${aside}`;
-  await runStep(connection, keep, [sshKeyFile, ...files.map(({ path }) => path)]);
+  await runShell(connection, keep, [sshKeyFile, ...files.map(({ path }) => path)]);
   await sudoFiles(connection).write(files);
   if (takesSshKey) await takeSshKey(connection);
   if (release !== "") await switchRelease(connection, release);
@@ -207,7 +207,7 @@ export async function switchRelease(connection: Connection, release: string): Pr
     OWN_NODE: ownNodeIn("$prefix"),
   }).trimEnd();
 
-  await runStep(connection, script, [release]);
+  await runShell(connection, script, [release]);
 }
 
 /** Restores what `changeOver` replaced. Returns the former release, or undefined if there is none. */
@@ -216,10 +216,10 @@ export async function changeBack(connection: Connection): Promise<string | undef
     ASIDE: aside,
     RELEASES: releases,
   }).trimEnd();
-  return (await runStep(connection, script)).trim() || undefined;
+  return (await runShell(connection, script)).trim() || undefined;
 }
 
 /** Removes the former files once the member runs again. */
 export async function settleChangeover(connection: Connection): Promise<void> {
-  await runStep(connection, `rm -rf ${aside}; sync -d ${releases}`);
+  await runShell(connection, `rm -rf ${aside}; sync -d ${releases}`);
 }
