@@ -10,11 +10,12 @@ export const isSecretSetting = (key: string): boolean =>
 /** The key of a line. A setting that is commented out, or precedes the first section, still holds its secret. */
 export const keyIn = (line: string): string => /^[\s#;]*(\w+)\s*=/.exec(line)?.[1] ?? "";
 
-const word = /(?:"(?:[^"\\\n]|\\[\s\S])*"?|'(?:[^'\\\n]|\\[\s\S])*'?|\\.|[^\s"'\\])+/g;
+/** Within a quoted command for a shell, the quotes of a word are escaped. */
+const word = /(?:\\"[^"\n]*\\"|"(?:[^"\\\n]|\\[\s\S])*"?|'(?:[^'\\\n]|\\[\s\S])*'?|\\.|[^\s"'\\])+/g;
 
 /** The flag may be inside the quotes of its value, or on the line before. */
 const environmentFlag = new RegExp(
-  String.raw`(?<![\w-])((?:--env|-e)(?:[ \t]|\\\r?\n)+|--env=|(?=["']--env=))(${word.source})`,
+  String.raw`(?<![\w-])((?:--env|-e)(?:[ \t]|\\\r?\n)+|--env=|-e=|(?=["']--env=))(${word.source})`,
   "g",
 );
 
@@ -22,12 +23,15 @@ const environmentFlag = new RegExp(
 const mask = (value: string, name: RegExp): string =>
   `${name.exec(value)?.[1] ?? ""}***${" \\\n".repeat(value.split("\n").length - 1)}`;
 
-const maskVariable = (assignment: string): string => mask(assignment, /^["']?((?:--env=)?\w+=)/);
+/** Unlike systemd, a container accepts dots and hyphens in the name of a variable. */
+const variable = /^\\?["']?((?:--env=)?[\w.%-]+=)/;
+
+const maskVariable = (assignment: string): string => mask(assignment, variable);
 
 /** Podman's generator repeats the environment of a container in its command line. */
 export const maskEnvironmentFlags = (text: string): string =>
   text.replace(environmentFlag, (all, flag: string, value: string) =>
-    /^["']?(--env=)?[\w.]+=/.test(value) ? flag + maskVariable(value) : all,
+    variable.test(value) ? flag + maskVariable(value) : all,
   );
 
 function maskSetting(setting: string): string {

@@ -10,6 +10,15 @@ test("variables on a command line are masked in every spelling", () => {
   );
 });
 
+test("so are names that only a container accepts, and the spellings of a shell's command", () => {
+  assert.is(
+    maskSecrets(
+      `run --env db.root-password=x --env "KEY_%i=x x" -e="A=x x" -e \\"B=x x\\" -e C=\\"x x\\" image`,
+    ),
+    "run --env db.root-password=*** --env KEY_%i=*** -e=A=*** -e B=*** -e C=*** image",
+  );
+});
+
 test("other flags stay", () => {
   const line = "sh -e script; sed -e 's/a=b/c/'; run --env HOME --env-file=a=b --re-e a=b";
   assert.is(maskSecrets(line), line);
