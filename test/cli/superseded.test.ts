@@ -132,6 +132,22 @@ test("scale fails if instances are added meanwhile", async ({ cluster, write, ru
   assert.match(output, "has added app@2.service");
 });
 
+test("a repeated scale waits for the instances that the first has destroyed", async ({
+  cluster,
+  write,
+  run,
+}) => {
+  write({ "app@.service": text("1") });
+  await run(0, "scale app@ 2");
+
+  const held = holdJob(cluster, "app@2.service");
+  await run(0, "scale --no-block app@ 1");
+  assert.match(await run(6, "scale app@ 1 --timeout=1"), "app@2.service");
+
+  (await held)();
+  await run(0, "scale app@ 1");
+});
+
 for (const line of ["rollout cancel app", "rollback app@1"]) {
   test(`${line} fails if its reversal is cancelled`, async (context) => {
     const { cluster } = context;

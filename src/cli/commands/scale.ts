@@ -8,7 +8,7 @@ import { parseUnitName } from "../../core/unit/name.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
 import { isQuadlet, serviceOf } from "../../features/containers/options.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { addWaitOptions, type WaitOptions } from "../arguments/change-options.ts";
+import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument, type UnitArgument } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
@@ -17,6 +17,7 @@ import { openSession, type Session } from "../session.ts";
 import { confirmInForce, superseded } from "../units/request.ts";
 import { resolveUnits } from "../units/resolve.ts";
 import { type BackupUnit, lossOf, planScale, type ScalePlan } from "../units/scale-plan.ts";
+import { expectGoal } from "../units/wait.ts";
 import { runStartVerb } from "./start.ts";
 import { runStopVerb } from "./stop.ts";
 
@@ -45,6 +46,8 @@ async function scale(given: string, digits: string, options: Options, command: C
 
   const removed = plan.surplus.map(({ name }) => name);
   if (options.block) {
+    const timeoutMs = timeoutMsOf(options);
+    await expectGoal(session, { names: plan.stopping, goal: "gone", timeoutMs, isPatient: true });
     await confirmInForce(session.client, { names: plan.wanted, goal: "launched" });
 
     const [added] = planScale(template.name, count, (await session.client.units()).units).surplus;

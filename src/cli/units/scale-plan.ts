@@ -10,6 +10,8 @@ export interface ScalePlan {
   readonly wanted: readonly string[];
   /** The instances to destroy, the highest number first. */
   readonly surplus: readonly UnitView[];
+  /** The higher instances that an earlier command has destroyed, and that still run. */
+  readonly stopping: readonly string[];
 }
 
 /** Plans for numbered instances only. Others stay, and do not count. */
@@ -17,15 +19,19 @@ export function planScale(template: string, count: number, units: readonly UnitV
   const { prefix, type } = parseUnitName(template);
   const wanted = Array.from({ length: count }, (_, index) => `${prefix}@${index + 1}.${type}`);
 
-  const surplus = units
+  const higher = units
     .flatMap((unit) => {
       const number = numberOf(template, unit.name);
-      return number !== undefined && number > count && !unit.isDestroyed ? [{ unit, number }] : [];
+      return number !== undefined && number > count ? [{ unit, number }] : [];
     })
     .sort((a, b) => b.number - a.number)
     .map(({ unit }) => unit);
 
-  return { wanted, surplus };
+  return {
+    wanted,
+    surplus: higher.filter(({ isDestroyed }) => !isDestroyed),
+    stopping: higher.filter(({ isDestroyed }) => isDestroyed).map(({ name }) => name),
+  };
 }
 
 /** The number of an instance. `app@07` has none, because `app@7` is another unit. */
