@@ -86,7 +86,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     name: "destroy",
     group: "units",
     summary: "stop units and remove them from the cluster",
-    success: "the units have stopped and are removed",
+    success: "the units are removed, and have stopped on all reachable machines",
     examples: ["web.service", "'web@*' web@.service"],
     load: () => import("./stop.ts"),
   },
