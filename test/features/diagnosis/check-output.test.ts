@@ -43,6 +43,10 @@ test("the output and the time of a check are limited", async () => {
   assert.is((await run("sleep 600", { limitMs: 1000 })).reason, "no result within 1 s");
 });
 
+test("the variables that a check passes to a container are masked, as in a diff", async () => {
+  assert.is((await run("false exec -e PGPASSWORD=hunter2 db")).command, "false exec -e PGPASSWORD=*** db");
+});
+
 test("a container's own command runs, and its secret arguments are not shown", async ({ write, place }) => {
   write({ podman: '#!/bin/sh\ncase $* in *inspect*) echo "$TEST" ;; *) shift 4 && "$@" ;; esac\n' });
   chmodSync(place("podman"), 0o755);

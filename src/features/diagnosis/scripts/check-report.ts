@@ -4,6 +4,7 @@ import { runScript } from "../../../core/machine/script.ts";
 import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
 import { quote } from "../../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
+import { maskSecrets } from "../../../core/unit/secrets.ts";
 import { FlotillaError, maskUrlCredentials } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { CLEANUP_MS, checkedContainer } from "../../health/scripts.ts";
@@ -77,7 +78,7 @@ export async function reportCheck(
   if (status === 0) return null;
 
   return {
-    command: maskUrlCredentials(shown),
+    command: maskSecrets(shown),
     reason: status === undefined || status === 137 ? `no result within ${limitS} s` : `exit status ${status}`,
     output: lines.filter((line) => line.trim() !== "").slice(-OUTPUT_LINES),
   };
