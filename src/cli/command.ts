@@ -3,7 +3,7 @@
 // commands/list.ts has those of the core.
 
 import { Command } from "commander";
-import { enabledFeatures, loadRoles, type Role } from "../core/feature.ts";
+import { enabledFeatures, type FeatureRole, loadRoles } from "../core/feature.ts";
 import { addGlobalOptions } from "./arguments/global-options.ts";
 import { coreCommands } from "./commands/list.ts";
 import { addExamples } from "./help.ts";
@@ -34,7 +34,7 @@ interface Declaration {
   /** What exit status 0 promises, for a command that changes something; or the same by subcommand. */
   readonly success?: string | Readonly<Record<string, string>>;
   /** The roles whose hooks it calls. For example, the parser of unit files needs `options`. A test checks this. */
-  readonly roles?: readonly Role[];
+  readonly roles?: readonly FeatureRole[];
   /** Only the module of the command that runs is loaded. A module of several commands maps their names to definitions. */
   load(): Promise<{ readonly define: Define | Readonly<Record<string, Define>> }>;
 }

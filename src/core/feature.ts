@@ -19,9 +19,9 @@ export interface Hooks {
   readonly requests: RequestHooks;
 }
 
-export type Role = keyof Hooks;
+export type FeatureRole = keyof Hooks;
 
-type Loaders = { readonly [R in Role]?: () => Promise<{ readonly hooks: Hooks[R] }> };
+type Loaders = { readonly [R in FeatureRole]?: () => Promise<{ readonly hooks: Hooks[R] }> };
 
 /** The roles of a feature are loaded on demand, so that the client loads nothing that only a member needs. */
 export interface Feature extends Loaders {
@@ -38,7 +38,7 @@ export interface Order {
 
 let order: Order | undefined;
 let enabled: readonly Feature[] | undefined;
-const loaded = new Map<Role, readonly unknown[]>();
+const loaded = new Map<FeatureRole, readonly unknown[]>();
 
 /** A program calls this before it uses the core. With an empty list, the core is a plain scheduler. */
 export function enableFeatures(features: readonly Feature[], ordered: Order): void {
@@ -58,8 +58,8 @@ export function enabledFeatures(): readonly Feature[] {
   return enabled;
 }
 
-export async function loadRoles(...roles: readonly Role[]): Promise<void> {
-  const load = async (role: Role): Promise<void> => {
+export async function loadRoles(...roles: readonly FeatureRole[]): Promise<void> {
+  const load = async (role: FeatureRole): Promise<void> => {
     const modules = await Promise.all(enabledFeatures().map((feature: Loaders) => feature[role]?.()));
     if (!loaded.has(role)) {
       loaded.set(
@@ -73,7 +73,7 @@ export async function loadRoles(...roles: readonly Role[]): Promise<void> {
 }
 
 /** The hooks of all features for a role. A role that is not loaded is an error, because its rules would silently not apply. */
-export function hooksOf<R extends Role>(role: R): readonly Hooks[R][] {
+export function hooksOf<R extends FeatureRole>(role: R): readonly Hooks[R][] {
   const hooks = loaded.get(role);
   if (!hooks) throw new Error(`loadRoles("${role}") has not been called`);
   return hooks as readonly Hooks[R][];

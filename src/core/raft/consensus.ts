@@ -12,10 +12,10 @@ export interface StateMachine {
   restore(snapshot: string): void;
 }
 
-export type Role = "leader" | "follower" | "candidate";
+export type RaftRole = "leader" | "follower" | "candidate";
 
 export interface RoleChange {
-  readonly role: Role;
+  readonly role: RaftRole;
   readonly term: number;
   /** The Raft id of the leader, when one is known. */
   readonly leader: string | undefined;

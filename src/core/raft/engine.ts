@@ -10,7 +10,7 @@ import { RawNode } from "@coaty/consensus.raft/ported/rawnode.js";
 import type { Storage } from "@coaty/consensus.raft/ported/storage.js";
 import { FlotillaError } from "../../util/error.ts";
 import { type Log, silentLog } from "../../util/log.ts";
-import type { Role } from "./consensus.ts";
+import type { RaftRole } from "./consensus.ts";
 
 export { type Ready, SnapshotStatus } from "@coaty/consensus.raft/ported/node.js";
 export {
@@ -165,7 +165,7 @@ export function postponeHeartbeat({ raft }: RawNode): void {
   }
 }
 
-export function roleOf(node: RawNode): Role {
+export function roleOf(node: RawNode): RaftRole {
   switch (node.raft.state) {
     case StateType.StateLeader:
       return "leader";

@@ -89,14 +89,14 @@ export function parseCheck(text: string): HealthCheck | undefined {
 }
 
 /** A role that only some instances of a service have at a time, and how to check it. */
-export interface Role {
+export interface UnitRole {
   /** It is a label in a DNS name: `master`. */
   readonly name: string;
   readonly check: HealthCheck;
 }
 
 /** Role=, each name once. @throws FlotillaError `flotilla-option-invalid` */
-const readRoles = (ctx: OptionContext): Role[] =>
+const readRoles = (ctx: OptionContext): UnitRole[] =>
   readEach(ctx, "Role", valuesOf(ctx, "X-Flotilla", "Role"), {
     parse: parseRole,
     nameOf: ({ name }) => name,
@@ -104,7 +104,7 @@ const readRoles = (ctx: OptionContext): Role[] =>
   });
 
 /** `master redis:6379`, `leader http:8008/primary`, `active exec:COMMAND`. An open port says nothing about a role. */
-export function parseRole(text: string): Role | undefined {
+export function parseRole(text: string): UnitRole | undefined {
   const [, name = "", how = ""] = /^([a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?)\s+(\S.*)$/s.exec(text) ?? [];
   const check = parseCheck(how);
   if (!check || check.kind === "tcp") return undefined;
@@ -118,7 +118,7 @@ declare module "../../core/unit/flotilla.ts" {
     /** Undefined if the unit has no HealthCheck=. */
     readonly health: HealthOptions | undefined;
     /** Roles that only some instances of a template have at a time, for DNS. */
-    readonly roles: readonly Role[];
+    readonly roles: readonly UnitRole[];
   }
 }
 

@@ -6,7 +6,7 @@ import type { Placement } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import { isKnownDown, runningPlacement } from "../decisions/health.ts";
-import type { Role } from "../options.ts";
+import type { UnitRole } from "../options.ts";
 
 /** Asks units with Role= which of their roles they have now. The units decide that among themselves, so it is not recorded. */
 export interface Roles extends LeaderComponent {
@@ -29,7 +29,7 @@ const SILENCE_MS_MAX = 2_000;
 /** What one start of a unit has answered. */
 interface Answers {
   readonly generation: number;
-  readonly roles: readonly Role[];
+  readonly roles: readonly UnitRole[];
   /** The last answer about each role. Without `sinceMs` the unit did not have it. */
   readonly byRole: Map<string, { readonly sinceMs: number | undefined; readonly atMs: number }>;
   askedMs: number;
@@ -45,7 +45,7 @@ export function createRoles(context: LeaderContext): Roles {
     return known?.generation === generation && known.roles === rolesOf(unit) ? known : undefined;
   };
 
-  const ask = async (machine: string, { byRole }: Answers, { name, check }: Role): Promise<boolean> => {
+  const ask = async (machine: string, { byRole }: Answers, { name, check }: UnitRole): Promise<boolean> => {
     const result = await controllers.get(machine)?.link?.checkHealth(check, TIMEOUT_MS);
     const before = byRole.get(name);
 
