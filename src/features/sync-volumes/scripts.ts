@@ -14,7 +14,7 @@ import { valuesOfKey } from "../../util/key-lines.ts";
 import { shellScript } from "../../util/shell-script.ts";
 import { datasetInVolume, volumeNameIn } from "../datasets/options/data.ts";
 import { declaredVolume, useOf } from "./decisions/hooks.ts";
-import type { FullReport, StoredCopy, Survey } from "./decisions/observations.ts";
+import type { FullReport, StoredCopy, VolumeSurvey } from "./decisions/observations.ts";
 import { type DiskState, diskStates, type Order } from "./decisions/transitions.ts";
 import type { SyncVolume } from "./state.ts";
 
@@ -108,7 +108,7 @@ export function parseReport(output: string): FullReport {
   };
 }
 
-export const parseSurvey = (machine: string, output: string): Survey => ({
+export const parseSurvey = (machine: string, output: string): VolumeSurvey => ({
   missing: valuesOfKey(output, "missing").map((line) => {
     const [what = "", remedy = ""] = line.split(": ");
     return { what, remedy };

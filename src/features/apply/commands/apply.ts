@@ -43,7 +43,7 @@ import {
 } from "./review.ts";
 import { addReadOptions, type ReadOptions } from "./sources.ts";
 import { catalogOf } from "./succession.ts";
-import { type Survey, survey } from "./survey.ts";
+import { type DirectorySurvey, survey } from "./survey.ts";
 import { takeTurn } from "./turn.ts";
 import { reach } from "./unit-states.ts";
 
@@ -88,7 +88,7 @@ const explainRole =
 
 async function applySurvey(
   session: Session,
-  found: Survey,
+  found: DirectorySurvey,
   directory: string,
   options: Options,
 ): Promise<void> {
@@ -153,7 +153,7 @@ async function applySurvey(
 }
 
 /** systemd passes a stop on through PartOf=, even to units that stay launched. */
-function warnOfStoppedParts({ units, known }: Survey, { changes }: Plan): void {
+function warnOfStoppedParts({ units, known }: DirectorySurvey, { changes }: Plan): void {
   const stopped = changes.filter((one) => one.known?.desired === "launched" && one.desired !== "launched");
   if (stopped.length === 0) return;
 
@@ -173,7 +173,7 @@ function warnOfStoppedParts({ units, known }: Survey, { changes }: Plan): void {
 /** An interrupted apply leaves units that count as unchanged, although their start can still fail. */
 function awaitEarlierStarts(
   session: Session,
-  { units, known }: Survey,
+  { units, known }: DirectorySurvey,
   plan: Plan,
   timeoutMs: number,
 ): Promise<void> {
@@ -195,7 +195,7 @@ function awaitEarlierStarts(
 }
 
 /** A rollback is no longer a problem once the directory has the revision that runs. A request for the same state ends it. */
-async function clearRollbacks({ client }: Session, { units, known }: Survey): Promise<void> {
+async function clearRollbacks({ client }: Session, { units, known }: DirectorySurvey): Promise<void> {
   const hashes = new Map(units.map(({ unit }) => [unit.name, unit.hash]));
 
   const isReverted = ({ name, hash, undone }: UnitView): boolean =>

@@ -25,7 +25,7 @@ import type { Plan } from "./plan.ts";
 import { requestsOf } from "./planned-requests.ts";
 import { type Drifts, describeDrift, maskDrift } from "./repair.ts";
 import { type Stage, stagesOf } from "./stages.ts";
-import type { Survey } from "./survey.ts";
+import type { DirectorySurvey } from "./survey.ts";
 
 const flags = {
   pruneAll: "--prune-all",
@@ -112,7 +112,7 @@ export function refuseBlocked(blocked: readonly BlockedRemoval[]): void {
 // Everything that `apply` can warn of or refuse before it acts belongs here or in the survey, because the real run, the dry run
 // and `diff` share both.
 
-interface Review extends Survey {
+interface Review extends DirectorySurvey {
   readonly stages: readonly Stage[];
   readonly blocked: readonly BlockedRemoval[];
   /** Why the plan cannot be executed. */
@@ -122,7 +122,7 @@ interface Review extends Survey {
 /** Checks the plan of a survey. Changes nothing. */
 export async function review(
   session: Session,
-  found: Survey,
+  found: DirectorySurvey,
   options: PruneConsent & { readonly dryRun?: boolean },
 ): Promise<Review> {
   const { client } = session;

@@ -19,7 +19,7 @@ import { isOwned, type Plan, planApply, toCheck } from "./plan.ts";
 import { type ReadOptions, readSources, type Sources } from "./sources.ts";
 import { inherits } from "./succession.ts";
 
-export interface Survey {
+export interface DirectorySurvey {
   readonly plan: Plan;
   readonly units: readonly SourceUnit[];
   readonly tree: Tree;
@@ -36,7 +36,7 @@ export async function survey(
   directory: string,
   how: { readonly isPruning: boolean; readonly isRetrying: boolean },
   options: ReadOptions & { readonly dryRun?: boolean } = {},
-): Promise<Survey> {
+): Promise<DirectorySurvey> {
   const sources = await readSources(session, { ...options, directory, isPruning: how.isPruning });
   const { known, tree, compose } = sources;
   const owns = compose?.ownsOf(sources.settings, sources.units) ?? sources.settings.owns;

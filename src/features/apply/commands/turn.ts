@@ -9,19 +9,19 @@ import { supports } from "../../../core/format.ts";
 import { followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
 import { claimedName } from "../state.ts";
 import { type Admission, type AdmissionRequest, whileAdmitted, withoutAdmission } from "./admission.ts";
-import type { Survey } from "./survey.ts";
+import type { DirectorySurvey } from "./survey.ts";
 
 type TurnOptions = Omit<AdmissionRequest, "units">;
 
-const namesIn = ({ units, plan }: Survey): string[] =>
+const namesIn = ({ units, plan }: DirectorySurvey): string[] =>
   [...units.map(({ unit }) => unit), ...plan.removed].map(({ name }) => name);
 
 /** Waits for other applies of the same units and for what they have begun. Then runs `work` with a survey that is up to date. */
 export async function takeTurn(
   session: Session,
   options: TurnOptions,
-  takeSurvey: () => Promise<Survey>,
-  work: (session: Session, found: Survey) => Promise<void>,
+  takeSurvey: () => Promise<DirectorySurvey>,
+  work: (session: Session, found: DirectorySurvey) => Promise<void>,
 ): Promise<void> {
   let found = await takeSurvey();
   const cluster = await readFormat(session.client);
@@ -52,7 +52,7 @@ export async function takeTurn(
 /** Another apply can begin and end while this one reads its directory. */
 async function isOutdated(
   { client }: Session,
-  { known }: Survey,
+  { known }: DirectorySurvey,
   claimed: ReadonlySet<string>,
 ): Promise<boolean> {
   const summarize = (units: readonly UnitView[]): string =>
@@ -68,7 +68,7 @@ async function isOutdated(
 /** Waits for the rollouts that an earlier command began, because they still change the units. Returns whether there were any. */
 async function awaitRollouts(
   session: Session,
-  { units }: Survey,
+  { units }: DirectorySurvey,
   { isTakingOver, timeoutMs }: TurnOptions,
 ): Promise<boolean> {
   const names = units.map(({ unit }) => unit.name);

@@ -124,10 +124,13 @@ const withKnownSecrets =
 /** Each login costs the leader some 30 ms of CPU. */
 const MACHINES_AT_ONCE = 4;
 
-type Survey = (machine: MachineRecord, units: readonly SurveyedUnit[]) => Promise<UnitSurvey>;
+type SurveyUnits = (machine: MachineRecord, units: readonly SurveyedUnit[]) => Promise<UnitSurvey>;
 
 /** Checks every machine for drift. */
-async function driftIn(leader: Leader, survey: Survey): Promise<Pick<DriftAnswer, "drifts" | "unreached">> {
+async function driftIn(
+  leader: Leader,
+  survey: SurveyUnits,
+): Promise<Pick<DriftAnswer, "drifts" | "unreached">> {
   const inTurn = limitConcurrency(MACHINES_AT_ONCE);
   const machines = [...leader.view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const found = await Promise.all(
@@ -156,7 +159,7 @@ async function driftIn(leader: Leader, survey: Survey): Promise<Pick<DriftAnswer
 async function driftOn(
   leader: Leader,
   machine: MachineRecord,
-  survey: Survey,
+  survey: SurveyUnits,
 ): Promise<DriftAnswer["drifts"]> {
   const before = settledOn(leader, machine.id);
   if (before.size === 0) return [];

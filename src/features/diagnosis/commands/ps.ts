@@ -39,7 +39,7 @@ interface Row {
   readonly outOfMemoryAt: string | null;
 }
 
-interface Survey {
+interface Listing {
   readonly units: readonly UnitView[];
   /** Undefined if the leader is too old to measure it, or there is none. */
   readonly usage?: UsageAnswer | undefined;
@@ -50,7 +50,7 @@ interface Survey {
 const LEADER_WAIT_MS = 1_300;
 const LEADER_SILENCE_MS = 1_000;
 
-async function askLeader(client: Client): Promise<Survey> {
+async function askLeader(client: Client): Promise<Listing> {
   const measuring = client.call("GET /v1/usage").catch((error) => {
     if (isLeaderTooOld(error)) return undefined;
     throw error;
@@ -61,7 +61,7 @@ async function askLeader(client: Client): Promise<Survey> {
 }
 
 /** The placements that a member knows by itself. Rejects if it has a leader, whose answer is worth waiting for. */
-async function askWithoutLeader({ connection, signal }: Session): Promise<Survey> {
+async function askWithoutLeader({ connection, signal }: Session): Promise<Listing> {
   await pause(LEADER_WAIT_MS, undefined, { signal });
 
   const { units, stale } = await firstAnswer(connection, (client) =>
@@ -72,7 +72,7 @@ async function askWithoutLeader({ connection, signal }: Session): Promise<Survey
   throw new FlotillaError("timed-out", "the leader has not answered yet");
 }
 
-async function survey(session: Session): Promise<Survey> {
+async function fetchListing(session: Session): Promise<Listing> {
   const fresh = firstAnswer(session.connection, askLeader);
   try {
     return await Promise.race([fresh, askWithoutLeader(session).catch(() => fresh)]);
@@ -92,7 +92,7 @@ function isApplication(unit: UnitView): boolean {
 const failedAtMs = (state: ServiceState, on: Observed | undefined): number | undefined =>
   state === "failed" && on?.since ? Date.parse(on.since) : undefined;
 
-function rowsOf(units: readonly UnitView[], { usage, isStale }: Survey, nowMs: number): Row[] {
+function rowsOf(units: readonly UnitView[], { usage, isStale }: Listing, nowMs: number): Row[] {
   const measured = new Map(usage?.services.map((one) => [`${one.unit} ${one.machine.id}`, one]));
 
   const rowOf = (unit: UnitView, on: Observed | undefined): Row => {
@@ -168,7 +168,7 @@ async function ps(
   command: Command,
 ): Promise<void> {
   const session = await openSession(command);
-  const found = await survey(session);
+  const found = await fetchListing(session);
   const { units, usage, isStale } = found;
   expectNamed(units, given);
 

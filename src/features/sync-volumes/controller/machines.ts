@@ -10,7 +10,7 @@ import type { MachineLink } from "../../../core/machine/link.ts";
 import { describeError } from "../../../util/error.ts";
 import { valuesOfKey } from "../../../util/key-lines.ts";
 import { linkTo } from "../../datasets/controller/link.ts";
-import type { FullReport, StoredCopy, Survey } from "../decisions/observations.ts";
+import type { FullReport, StoredCopy, VolumeSurvey } from "../decisions/observations.ts";
 import { tickFields } from "../decisions/restored-copy.ts";
 import { canGrowAhead } from "../decisions/size.ts";
 import { currentReport, deletableCopies, type Order, orderFor } from "../decisions/transitions.ts";
@@ -30,7 +30,7 @@ interface Session {
   /** By volume: the epoch and size of the last order, how often it was sent, and when it is due again. */
   readonly turns: Map<string, { epoch: number; bytes: number; count: number; dueMs: number }>;
   installed?: Promise<unknown> | undefined;
-  survey?: Survey | undefined;
+  survey?: VolumeSurvey | undefined;
   surveyDueMs: number;
 }
 
@@ -38,7 +38,7 @@ export interface Machines extends LeaderComponent {
   reportOf(name: string, machine: string): FullReport | undefined;
   /** Why the last order for a volume did not reach the machine. */
   problemOf(name: string, machine: string): string | undefined;
-  surveyOf(machine: string): Survey | undefined;
+  surveyOf(machine: string): VolumeSurvey | undefined;
   /** Surveys all connected machines now. One that fails has no survey afterwards. */
   surveyAll(): Promise<void>;
   deleteCopy(copy: StoredCopy): Promise<void>;

@@ -8,7 +8,7 @@ import { formatSize } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { declaredBytes, declaredVolume, roomOf } from "./hooks.ts";
-import { describeMissing, findCopy, type Observations, type Survey } from "./observations.ts";
+import { describeMissing, findCopy, type Observations, type VolumeSurvey } from "./observations.ts";
 import { VOLUMES_MAX } from "./ports.ts";
 import { roundSize } from "./size.ts";
 import { newCopy } from "./transitions.ts";
@@ -102,7 +102,11 @@ function freeNumber({ state }: View, name: string, preferred = 0): number {
 }
 
 /** Why a machine cannot take a copy of this size. */
-export function whyUnable(machine: string, survey: Survey | undefined, bytes: number): string | undefined {
+export function whyUnable(
+  machine: string,
+  survey: VolumeSurvey | undefined,
+  bytes: number,
+): string | undefined {
   if (!survey) return `machine ${machine} does not respond`;
   if (survey.missing.length > 0) return describeMissing(machine, survey.missing);
   if (roomOf(survey) >= bytes) return undefined;

@@ -9,13 +9,13 @@ import { derivedLayoutOf } from "../../datasets/decisions/spec.ts";
 import { volumeNameIn } from "../../datasets/options/data.ts";
 import { isLossAccepted } from "../../datasets/state/dataset.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
-import type { Survey } from "./observations.ts";
+import type { VolumeSurvey } from "./observations.ts";
 import { usableMachines } from "./transitions.ts";
 
 declare module "../../../core/schedule/view.ts" {
   interface View {
     /** This leader's last survey of a machine. */
-    volumeSurveyOf?: (machine: string) => Survey | undefined;
+    volumeSurveyOf?: (machine: string) => VolumeSurvey | undefined;
   }
 }
 
@@ -57,12 +57,12 @@ export const usesInGroup = (view: View, member: string): Use[] =>
 /** Other programs need some of the disk too. */
 const RESERVE_BYTES = 256 * 2 ** 20;
 
-export const roomOf = ({ freeBytes }: Survey): number => freeBytes - RESERVE_BYTES;
+export const roomOf = ({ freeBytes }: VolumeSurvey): number => freeBytes - RESERVE_BYTES;
 
 export const declaredBytes = ({ catalog }: View, unit: string): number =>
   catalog.get(unit)?.flotilla.data?.volumeBytes ?? 0;
 
-export const canStoreCopy = (survey: Survey | undefined, bytes: number): boolean =>
+export const canStoreCopy = (survey: VolumeSurvey | undefined, bytes: number): boolean =>
   survey !== undefined && survey.missing.length === 0 && roomOf(survey) >= bytes;
 
 function whyNotOn(view: View, { unit, volume }: Use, machine: string): string | undefined {

@@ -31,7 +31,7 @@ export interface StoredCopy extends Copy {
 }
 
 /** What a machine has of all volumes, and whether it can take another. */
-export interface Survey {
+export interface VolumeSurvey {
   readonly missing: readonly { readonly what: string; readonly remedy: string }[];
   /** About the running kernel and the next one. */
   readonly warnings: readonly string[];
@@ -49,11 +49,11 @@ export interface Observations {
   /** The machine that is about to shut down for a planned reboot. */
   readonly departing?: string | undefined;
   reportOf(machine: string): FullReport | undefined;
-  surveyOf(machine: string): Survey | undefined;
+  surveyOf(machine: string): VolumeSurvey | undefined;
 }
 
 /** One sentence about everything that a machine lacks. */
-export function describeMissing(machine: string, missing: Survey["missing"] = []): string | undefined {
+export function describeMissing(machine: string, missing: VolumeSurvey["missing"] = []): string | undefined {
   if (missing.length === 0) return undefined;
 
   const things = missing.map(({ what }) => what).join(", and ");
