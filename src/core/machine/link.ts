@@ -12,7 +12,7 @@ import { sftpFiles } from "./files/sftp.ts";
 import { type PreparedConnection, prepareSession } from "./prepared-session.ts";
 import { findMountUsers } from "./probes/probe.ts";
 import { waitForPort } from "./probes/ssh-port.ts";
-import { type RegistrationOptions, register, registerOverStandby } from "./registration.ts";
+import { type RegistrationOptions, register, registerOverPrepared } from "./registration.ts";
 import type { Registration, Session } from "./session.ts";
 import { openBusChannel, openSftp } from "./ssh/channel.ts";
 import { dropKeys } from "./ssh/keys.ts";
@@ -95,7 +95,7 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   try {
     const { connection: registered, session } =
       login && !login.life.reason
-        ? await registerOverStandby(
+        ? await registerOverPrepared(
             use({ ...login, patienceMs }, attempt.signal),
             logIn,
             options,

@@ -1,5 +1,5 @@
 // A machine obeys one leader at a time. A new leader first registers there, which ends the connections of all earlier
-// ones (docs/internals/lease.md). To save time, it uses the standby login that it opened while it was still a follower.
+// ones (docs/internals/lease.md). To save time, it uses the session that it prepared while it was still a follower.
 
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -35,15 +35,15 @@ export async function register(
   return { connection, session: await openSession(connection.channel, connection) };
 }
 
-/** How long a standby login is tried alone. More logins would only burden a new leader that is merely busy. */
+/** How long a prepared session is tried alone. More logins would only burden a new leader that is merely busy. */
 const headStartMs = ({ patienceMs = 0 }: RegistrationOptions): number => Math.max(1_200, patienceMs / 6);
 
 /**
- * Registers over a standby login. That may be dead after a power cut, or be waiting for TCP to retransmit, so a new login competes
+ * Registers over a prepared session. That may be dead after a power cut, or be waiting for TCP to retransmit, so a new login competes
  * with it if it is late. After a failure the caller aborts `attempt`, which closes both.
  */
-export async function registerOverStandby(
-  standby: PreparedConnection,
+export async function registerOverPrepared(
+  prepared: PreparedConnection,
   logIn: (signal: AbortSignal) => Promise<PreparedConnection>,
   options: RegistrationOptions,
   attempt: AbortSignal,
@@ -56,7 +56,7 @@ export async function registerOverStandby(
     cancel = options.clock.after(headStartMs(options), () => resolve(undefined));
   });
 
-  const first = register(standby, options).catch((error) => {
+  const first = register(prepared, options).catch((error) => {
     if (error instanceof FlotillaError && error.code.startsWith("machine-")) return undefined;
     throw error;
   });
@@ -75,6 +75,6 @@ export async function registerOverStandby(
     return winner;
   }
 
-  standby.life.end(closedByUs(standby.at));
+  prepared.life.end(closedByUs(prepared.at));
   return register(winner, options);
 }

@@ -1,7 +1,7 @@
 import { Duplex } from "node:stream";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { registerOverStandby } from "../../../src/core/machine/registration.ts";
+import { registerOverPrepared } from "../../../src/core/machine/registration.ts";
 import { createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
 import { sleep } from "../../../src/util/clock.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
@@ -9,8 +9,8 @@ import { createVirtualClock } from "../../tools/sim/clock.ts";
 
 const inventory = `hello 100 ${"a".repeat(36)} ${"b".repeat(32)}\nend\n`;
 
-/** The standby login answers after `standbyMs`. A new login takes a second. */
-async function compete(standbyMs, { failsLogin = false, answer = inventory } = {}) {
+/** The prepared session answers after `preparedMs`. A new login takes a second. */
+async function compete(preparedMs, { failsLogin = false, answer = inventory } = {}) {
   const clock = createVirtualClock();
   const sent = [];
 
@@ -38,10 +38,10 @@ async function compete(standbyMs, { failsLogin = false, answer = inventory } = {
   };
 
   let seq = 0;
-  const standby = connection("standby", standbyMs);
+  const prepared = connection("prepared", preparedMs);
   const options = { cluster: "c", epoch: 7, nextSeq: () => ++seq, clock };
 
-  const winner = registerOverStandby(standby, logIn, options, new AbortController().signal).then(
+  const winner = registerOverPrepared(prepared, logIn, options, new AbortController().signal).then(
     ({ connection }) => connection.at,
     ({ code }) => code,
   );
@@ -51,28 +51,28 @@ async function compete(standbyMs, { failsLogin = false, answer = inventory } = {
     await clock.advance(ms);
   }
 
-  return { winner: await winner, sent, logins: logins.map(({ aborted }) => aborted), standby };
+  return { winner: await winner, sent, logins: logins.map(({ aborted }) => aborted), prepared };
 }
 
-test("a punctual standby login causes no other login, even if it is refused", async () => {
+test("a punctual prepared session causes no other login, even if it is refused", async () => {
   const accepted = await compete(300);
-  assert.equal([accepted.winner, accepted.logins], ["standby", []]);
+  assert.equal([accepted.winner, accepted.logins], ["prepared", []]);
 
   const refused = await compete(300, { answer: "refused epoch 8 1\n" });
   assert.equal([refused.winner, refused.logins], ["session-epoch", []]);
 });
 
 test("a new login that replaces a silent one registers with a higher number", async () => {
-  const { winner, sent, standby } = await compete(8_000);
+  const { winner, sent, prepared } = await compete(8_000);
   assert.is(winner, "new");
-  assert.equal(sent, ["standby: c 7 1", "new: c 7 2"]);
-  assert.ok(standby.life.reason);
+  assert.equal(sent, ["prepared: c 7 1", "new: c 7 2"]);
+  assert.ok(prepared.life.reason);
 });
 
-test("a late standby login still wins if the new login is later or fails", async () => {
+test("a late prepared session still wins if the new login is later or fails", async () => {
   for (const { winner, sent, logins } of [await compete(1_800), await compete(8_000, { failsLogin: true })]) {
-    assert.is(winner, "standby");
-    assert.equal(sent, ["standby: c 7 1"]);
+    assert.is(winner, "prepared");
+    assert.equal(sent, ["prepared: c 7 1"]);
     assert.equal(logins, [true]);
   }
 });

@@ -6,7 +6,7 @@ import type { Bed } from "./bench.ts";
 import { untilRenewed, watchFencing } from "./lease-watch.ts";
 import { allReady, until } from "./site.ts";
 
-/** Members reopen their standby logins one at a time. Without this pause for each, a run would also measure the run before it. */
+/** Members reopen their prepared sessions one at a time. Without this pause for each, a run would also measure the run before it. */
 const LOGIN_MS = 400;
 
 /** How the leader is lost, and whether its machine stays healthy. */

@@ -41,7 +41,7 @@ export async function takeCensus(machines: readonly Machine[]): Promise<Census> 
   return census;
 }
 
-/** Waits until each machine has the leader's connection and a standby connection of every member. */
+/** Waits until each machine has the leader's connection and a prepared session of every member. */
 export async function takeBaseline(machines: readonly Machine[], members: number): Promise<Census> {
   for (let attempt = 1; ; attempt++) {
     const census = await takeCensus(machines);

@@ -134,7 +134,7 @@ test("earlier failures delay neither a new leader nor a leader that has just los
     assert.match(await budget.attempt(to, async () => "in", epoch).catch(String), "slowed down");
   };
 
-  // Standby logins before a takeover, then during that epoch; then the attempts of an earlier epoch.
+  // Prepared sessions before a takeover, then during that epoch; then the attempts of an earlier epoch.
   for (const [failed, leading] of [
     [undefined, 1],
     [undefined, 1],

@@ -15,7 +15,7 @@ export interface Caller {
   readonly clock: Clock;
   /** What its kernel closes when it dies. */
   readonly connections: Set<SimulatedConnection>;
-  /** When it last used its standby login on each machine, on the world's clock. */
+  /** When it last used its prepared session on each machine, on the world's clock. */
   readonly loginsUsedAtMs?: Map<string, number>;
 }
 

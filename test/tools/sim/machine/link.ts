@@ -33,7 +33,7 @@ const loginRoundTrips = 8;
 /** The D-Bus channel and its authentication, SFTP, and opening and closing the files of the units. */
 const setupRoundTrips = 8;
 
-/** A standby login that was used is replaced within this time. */
+/** A prepared session that was used is replaced within this time. */
 const replaceLoginMs = 5_000;
 
 export interface Registering {
@@ -245,7 +245,7 @@ function fallible<Calls extends Record<string, (...args: never[]) => Promise<unk
   return Object.fromEntries(wrapped);
 }
 
-/** Waits until the session script runs. A standby login saves the round trips, unless it is used while the path is cut. */
+/** Waits until the session script runs. A prepared session saves the round trips, unless it is used while the path is cut. */
 function reach(
   machine: SimulatedMachine,
   caller: Caller,
