@@ -6,7 +6,7 @@ import { createObservedUnits, type ObservedUnits } from "../../src/core/reconcil
 import { isGuarded, isRunning, plan, type Seen, type Step } from "../../src/core/reconcile/plan.ts";
 import { wantedOn } from "../../src/core/reconcile/wanted.ts";
 import { planMove } from "../../src/core/schedule/move.ts";
-import { schedule, updateStandby } from "../../src/core/schedule/schedule.ts";
+import { schedule, updateFailoverTargets } from "../../src/core/schedule/schedule.ts";
 import { createView, type View } from "../../src/core/schedule/view.ts";
 import { templatesOn, unitsWithNextMachine } from "../../src/core/schedule/wanted.ts";
 import { parseUnit } from "../../src/core/unit/unit.ts";
@@ -97,7 +97,7 @@ export function createSession(): Session {
     },
     silence: ([name = ""]) => {
       cluster.do({ kind: "suspect", machine: name, reason: "silence" });
-      updateStandby(view, cluster.state.machines.get(name)!);
+      updateFailoverTargets(view, cluster.state.machines.get(name)!);
       return [];
     },
     bound: ([name = ""]) => {

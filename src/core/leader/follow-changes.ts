@@ -11,7 +11,7 @@ import { closureOf, groupFilter } from "../schedule/catalog.ts";
 import { collisionsOf } from "../schedule/collisions.ts";
 import { implicitInstances, implicitInstancesOf } from "../schedule/implicit-instances.ts";
 import { pulledInBy } from "../schedule/pulled-in.ts";
-import { updateStandby } from "../schedule/schedule.ts";
+import { updateFailoverTargets } from "../schedule/schedule.ts";
 import type { View } from "../schedule/view.ts";
 import { spawnedBy, spawnerOn } from "../schedule/wanted.ts";
 import { createBacklog } from "./backlog.ts";
@@ -23,7 +23,7 @@ import { followShutdowns } from "./shutdowns.ts";
 import type { Watchers } from "./watchers.ts";
 
 /** How long a machine is suspect before others prepare for its units, in milliseconds. Most suspicions end sooner. */
-const STAND_BY_MS = 1_000;
+const PREPARE_AFTER_MS = 1_000;
 
 interface ChangeOptions {
   readonly context: Leader;
@@ -85,13 +85,13 @@ export function followChanges({ context, placer, watchers, syncMachines }: Chang
 
   const prepareFailoverTargets = (id: string): void => {
     const machine = view.state.machines.get(id);
-    const units = machine ? updateStandby(view, machine) : [];
+    const units = machine ? updateFailoverTargets(view, machine) : [];
     for (const unit of units) for (const controller of controllers.values()) controller.settle(unit);
   };
 
-  const standBy = (id: string): void => {
+  const followSuspicion = (id: string): void => {
     if (view.state.machines.get(id)?.status === "suspect") {
-      context.clock.after(STAND_BY_MS, () => prepareFailoverTargets(id));
+      context.clock.after(PREPARE_AFTER_MS, () => prepareFailoverTargets(id));
     } else {
       prepareFailoverTargets(id);
     }
@@ -120,7 +120,7 @@ export function followChanges({ context, placer, watchers, syncMachines }: Chang
         settle([...view.placedOn(id), ...view.catalog.globals, ...implicitInstances(view.catalog).keys()]);
         for (const unit of view.state.loose.get(id) ?? []) controllers.get(id)?.settle(unit);
         controllers.get(id)?.checkSuspicion();
-        standBy(id);
+        followSuspicion(id);
       }
 
       for (const unit of changes.units) {

@@ -30,7 +30,11 @@ export function* draftOf({ state, catalog, placedOn, ...view }: View): InPieces<
   const copy = copyOf({ ...state, units: new Map([...inOrder, ...state.units]) });
   const own = createCatalog();
   const units = [...copy.state.units.keys()].flatMap((name) => catalog.get(name) ?? []);
-  const next = { standby: [...view.standby], preparing: [...view.preparing], arriving: [...view.arriving] };
+  const next = {
+    failoverTargets: [...view.failoverTargets],
+    preparing: [...view.preparing],
+    arriving: [...view.arriving],
+  };
 
   for (const unit of units) {
     own.set(unit);
@@ -48,7 +52,7 @@ export function* draftOf({ state, catalog, placedOn, ...view }: View): InPieces<
   for (const [machine, bytes] of view.memory.systems) draft.memory.systems.set(machine, bytes);
 
   const begin = (): void => {
-    for (const key of ["standby", "preparing", "arriving"] as const) {
+    for (const key of ["failoverTargets", "preparing", "arriving"] as const) {
       draft[key].clear();
       for (const [unit, machine] of next[key]) draft[key].set(unit, machine);
     }

@@ -183,22 +183,22 @@ export function choosePlacement(view: View, unit: string): Choice {
  * Chooses failover targets for the exclusive groups of a suspect machine. Their files are pushed there early, but without a
  * gate, so that nothing starts before the failover is proven safe. Returns the units whose target has changed.
  */
-export function updateStandby(view: View, machine: MachineRecord): string[] {
+export function updateFailoverTargets(view: View, machine: MachineRecord): string[] {
   const placed = [...view.placedOn(machine.id)].filter((unit) => view.state.placements.get(unit)?.exclusive);
   if (machine.status !== "suspect") {
     if (machine.status === "lost") return [];
-    return placed.filter((unit) => view.standby.delete(unit));
+    return placed.filter((unit) => view.failoverTargets.delete(unit));
   }
 
   const changed: string[] = [];
   for (const name of placed) {
     const group = view.catalog.group(name).filter((unit) => isWanted(view, unit));
-    if (group.length === 0 || group.some((unit) => view.standby.has(unit))) continue;
+    if (group.length === 0 || group.some((unit) => view.failoverTargets.has(unit))) continue;
 
     const target = failoverTargetOf(view, group, machine);
     if (!target) continue;
 
-    for (const unit of group) view.standby.set(unit, target.id);
+    for (const unit of group) view.failoverTargets.set(unit, target.id);
     changed.push(...group);
   }
 
@@ -227,7 +227,7 @@ interface Ranking {
  * data of a rival, and lowest load. The id breaks ties, so that every member would make the same choice.
  */
 export function rank(view: View, units: readonly string[]): Ranking {
-  const [homes, standby, spread] = [homesOf(view, units), standbyLoads(view), spreadCounter(view, units)];
+  const [homes, failovers, spread] = [homesOf(view, units), failoverLoads(view), spreadCounter(view, units)];
   const siblingsOn = siblings(view, units);
   const [scores, contested] = [scoresOf(view, units), machinesOfRivals(view, units)];
   const obstructed = obstructedMachines(view, units);
@@ -244,7 +244,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
     siblings: siblingsOn(machine.id),
     isContested: Number(contested.has(machine.id)),
     // How many units are there, or will be if a suspect machine is lost.
-    load: view.placedOn(machine.id).size + (standby.get(machine.id) ?? 0),
+    load: view.placedOn(machine.id).size + (failovers.get(machine.id) ?? 0),
   }));
 
   ranked.sort(
@@ -315,7 +315,7 @@ function siblings(view: View, units: readonly string[]): (machine: string) => nu
   const templates = [...new Set(instances.flatMap((unit) => templateOf(unit) ?? []))];
   if (templates.length === 0) return () => 0;
 
-  const targets = [...view.standby].flatMap(([unit, target]) =>
+  const targets = [...view.failoverTargets].flatMap(([unit, target]) =>
     templates.includes(templateOf(unit) ?? "") && !instances.includes(unit) ? target : [],
   );
 
@@ -349,9 +349,9 @@ function homesOf(view: View, units: readonly string[]): ReadonlySet<string | und
   return new Set(units.filter(returns).map((unit) => state.homes.get(unit)));
 }
 
-function standbyLoads(view: View): ReadonlyMap<string, number> {
+function failoverLoads(view: View): ReadonlyMap<string, number> {
   const load = new Map<string, number>();
-  for (const target of view.standby.values()) load.set(target, (load.get(target) ?? 0) + 1);
+  for (const target of view.failoverTargets.values()) load.set(target, (load.get(target) ?? 0) + 1);
   return load;
 }
 

@@ -30,7 +30,7 @@ export interface View {
   /** Whether a machine that is not up may still respond to a member. Only the leader's own view has it, and no draft. */
   mayRespond?: (machine: string) => boolean;
   /** The failover target of each unit of a suspect machine. */
-  readonly standby: Map<string, string>;
+  readonly failoverTargets: Map<string, string>;
   /** The target of each unit whose planned move is being prepared. */
   readonly preparing: Map<string, string>;
   /** The machine to which a planned move has brought each unit, until the unit is verified there. */
@@ -51,7 +51,7 @@ export function createView(
 ): View {
   const byMachine = new Map<string, Set<string>>();
   const machineOf = new Map<string, string>();
-  const standby = new Map<string, string>();
+  const failoverTargets = new Map<string, string>();
   const tally = createTally();
   const expected = new Map<string, string>();
   const claims = new Map<string, readonly Claim[]>();
@@ -97,7 +97,7 @@ export function createView(
       locate(name);
 
       // Not before the placement is committed, or the failover target would remove the files again.
-      if (placement && state.machines.get(placement.machine)?.status === "up") standby.delete(name);
+      if (placement && state.machines.get(placement.machine)?.status === "up") failoverTargets.delete(name);
     }
   };
 
@@ -116,7 +116,7 @@ export function createView(
   return {
     state,
     catalog,
-    standby,
+    failoverTargets,
     preparing,
     arriving,
     placedOn,

@@ -79,8 +79,8 @@ export function stopsBefore(view: View, name: string, machine: string): string[]
 
 /** The machine on which a unit is installed ahead of its placement: the target of its move or of its possible failover. */
 export function nextMachineOf(view: View, unit: string): string | undefined {
-  const { preparing, standby } = view;
-  return destinationOf(view, unit) ?? preparing.get(unit) ?? standby.get(unit);
+  const { preparing, failoverTargets } = view;
+  return destinationOf(view, unit) ?? preparing.get(unit) ?? failoverTargets.get(unit);
 }
 
 /** The target of a committed move, unless the unit is no longer wanted. */
@@ -94,8 +94,8 @@ export const movingTo = (view: View, unit: string): string | undefined =>
   destinationOf(view, unit) ?? view.arriving.get(unit);
 
 /** The units for which `nextMachineOf` names a machine. */
-export const unitsWithNextMachine = ({ state, preparing, standby }: View): string[] => [
-  ...new Set([...state.moves.keys(), ...preparing.keys(), ...standby.keys()]),
+export const unitsWithNextMachine = ({ state, preparing, failoverTargets }: View): string[] => [
+  ...new Set([...state.moves.keys(), ...preparing.keys(), ...failoverTargets.keys()]),
 ];
 
 /**

@@ -17,7 +17,7 @@ test("a unit that is installed ahead of its failover requires a gate, even if it
   cluster.submit({ "x.service": text("no") });
 
   const view = createView(cluster.state, parseUnit);
-  view.standby.set("x.service", "m2");
+  view.failoverTargets.set("x.service", "m2");
 
   const wanted = wantedOn(view, "m2", "x.service");
   assert.is(wanted.kind, "loaded");
@@ -38,7 +38,7 @@ test("only a service with a restore unit notes its start, in the same words on e
   const view = createView(cluster.state, parseUnit);
   const noting = ["app.service", "restore.service", "other.service"].filter((name) => {
     const dropIns = ["m1", "m2"].map((machine) => {
-      view.standby.set(name, machine);
+      view.failoverTargets.set(name, machine);
       const wanted = wantedOn(view, machine, name);
       return wanted.kind === "absent" ? assert.unreachable() : wanted.dropIn;
     });

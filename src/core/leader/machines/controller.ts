@@ -600,7 +600,7 @@ async function decide({ propose }: LeaderContext, decision: Decision, at: string
   resultOf(await propose(decision), at);
 }
 
-/** Whether a unit on the machine may run there. A unit that is only loaded there, for example to stand by, must not. */
+/** Whether a unit on the machine may run there. A unit that is only loaded there, for example for a failover, must not. */
 function mayRunOn(view: View, machine: string, unit: string): boolean {
   const wanted = wantedOn(view, machine, unit);
   const isLeaving = view.state.machines.get(machine)?.status === "draining";

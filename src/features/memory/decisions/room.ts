@@ -56,7 +56,7 @@ function overloadOf(
     return undefined;
   }
 
-  const expected = [...view.standby].flatMap(([unit, target]) => (target === id ? unit : []));
+  const expected = [...view.failoverTargets].flatMap(([unit, target]) => (target === id ? unit : []));
   const services = totalDemand(view, new Set([...view.placedOn(id), ...expected, ...units]));
   const measured = view.memory.systems.get(id);
 

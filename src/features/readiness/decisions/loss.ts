@@ -10,7 +10,7 @@ import { refusals } from "../../../core/schedule/constraint.ts";
 import type { Draft, InPieces } from "../../../core/schedule/draft.ts";
 import { isGlobalLoadedOn, refuseGlobal } from "../../../core/schedule/fleet-rules.ts";
 import type { Refusal } from "../../../core/schedule/refusal.ts";
-import { choosePlacement, updateStandby } from "../../../core/schedule/schedule.ts";
+import { choosePlacement, updateFailoverTargets } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { whyOverloaded } from "../../memory/decisions/room.ts";
 
@@ -48,7 +48,7 @@ export function* simulateLoss(now: Situation, draft: Draft, id: string, hasLeade
   draft.do({ kind: "suspect", machine: id, reason: "simulated failure" }, now.wallMs);
 
   const machine = view.state.machines.get(id);
-  if (machine) updateStandby(view, machine);
+  if (machine) updateFailoverTargets(view, machine);
 
   const after = afterLoss(now, view, id, hasLeader);
   const waitMs = (unit?: string) => after.nowMs - now.nowMs + (takeoverInMs(after, id, unit) ?? 0);

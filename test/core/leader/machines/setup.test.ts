@@ -157,11 +157,11 @@ test("a new leader renews the lease of a machine that shuts down while its servi
   assert.ok(machine.done.includes("held"));
 });
 
-test("an intruder is stopped where it stands by for a suspect machine, too", async () => {
+test("an intruder is stopped on the failover target of a suspect machine, too", async () => {
   const { context, machine, link } = intruded();
   const unit = { unit: "x.service", exclusive: true, resources: [] };
   await context.propose({ kind: "place", machine: "m2", bootId: "boot-of-m2", units: [unit], reason: "" });
-  context.view.standby.set("x.service", "m1");
+  context.view.failoverTargets.set("x.service", "m1");
 
   const { error } = await settled(
     setUpMachine(context, "m1", link, [], () => {}),

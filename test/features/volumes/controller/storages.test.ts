@@ -161,7 +161,7 @@ test("who asks again for what waits for its storage is told of what is there now
   assert.ok(cluster.home(redis));
 });
 
-test("who stands by for a suspect machine is looked at before the takeover", async () => {
+test("the failover target of a suspect machine is looked at before the takeover", async () => {
   const cluster = await sharing("m1", "m2", "m3");
   await cluster.start(cluster.units);
 
@@ -169,7 +169,7 @@ test("who stands by for a suspect machine is looked at before the takeover", asy
   await cluster.leader.propose({ kind: "suspect", machine: home, reason: "a test" });
   await cluster.pass(1_100);
 
-  const heir = cluster.leader.view.standby.get(redis) ?? "";
+  const heir = cluster.leader.view.failoverTargets.get(redis) ?? "";
   assert.ok(cluster.looks(heir) > 2);
 });
 

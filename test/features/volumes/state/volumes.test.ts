@@ -38,7 +38,7 @@ test("a machine may take the volume from those whose release is proven, and from
   place("m1");
   assert.equal(owners("m1"), []);
 
-  // As it lies where it stands by, without a gate: the holder is proven to have let go before anything starts there.
+  // As it lies on its failover target, without a gate: the holder is proven to have let go before anything starts there.
   assert.equal(owners("m2"), ["m1"]);
   release("m1");
   place("m2");

@@ -41,7 +41,7 @@ export const sharing: Theme = {
       [
         4,
         () => {
-          // After whoever stands by was looked at, and before it takes over.
+          // After the failover target was looked at, and before it takes over.
           world.clock.after(1_500 + random() * 4_000, () => void loseNas());
           return powerCut(machine(), random() * 8_000, world);
         },
