@@ -24,7 +24,6 @@ import { openSystemd, type Systemd } from "./systemd/systemd.ts";
 import { advanceStamp } from "./systemd/timer-stamp.ts";
 import { findPackagedUnits, verifyUnits } from "./systemd/verify.ts";
 
-export type { ClockReading } from "../lease/bound.ts";
 export type { Inventory } from "./probes/inventory.ts";
 export type { Registration } from "./session.ts";
 export type { JobResult } from "./systemd/systemd.ts";
@@ -51,7 +50,7 @@ interface MachineOptions extends RegistrationOptions {
   readonly identity: Identity;
   readonly log: Log;
   readonly signal?: AbortSignal;
-  /** An existing login; undefined: it logs in first. */
+  /** A prepared session. Without one that is still open, it logs in first. */
   readonly login?: PreparedConnection | undefined;
   /** Called as soon as the machine has accepted the registration, before the other channels open. */
   readonly onRegistered?: (registration: Registration) => Promise<void>;
@@ -71,22 +70,10 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   const attempt = new AbortController();
   const abort = (): void => attempt.abort();
 
-  const use = <T extends Connection>(connection: T, until: AbortSignal): T => {
-    const { at, life } = connection;
-
-    const end = (): void =>
-      life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
-
-    connection.limitSilence(Math.max(SILENCE_MS, patienceMs * SILENCE_PER_PATIENCE));
-    if (until.aborted) end();
-    until.addEventListener("abort", end);
-    return connection;
-  };
-
   const logIn = async (until: AbortSignal): Promise<PreparedConnection> => {
     if (login && !login.life.reason) await waitForPort(target, limitMs, until);
     const connection = await connectSsh({ ...options, limitMs, signal: until }, pinnedHostKey(target));
-    return prepareSession(use(connection, until));
+    return prepareSession(endOnSilenceOrAbort(connection, patienceMs, until));
   };
 
   signal?.addEventListener("abort", abort);
@@ -96,23 +83,24 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
     const { connection: registered, session } =
       login && !login.life.reason
         ? await registerOverPrepared(
-            use({ ...login, patienceMs }, attempt.signal),
+            endOnSilenceOrAbort({ ...login, patienceMs }, patienceMs, attempt.signal),
             logIn,
             options,
             attempt.signal,
           )
         : await register(await logIn(attempt.signal), options);
 
-    const connection = { ...registered, life: session.commands };
-    const { at, life } = connection;
-    const isNoisy = connection.channel.login.isNoisy();
-    await life.during(options.onRegistered?.(session) ?? Promise.resolve());
+    // The commands have their own lifetime, because the lease may be renewed after they have ended.
+    const { commands } = session;
+    const connection = { ...registered, life: commands };
+    const { at } = connection;
+    const hasLoginOutput = connection.channel.login.isNoisy();
+    await commands.during(options.onRegistered?.(session) ?? Promise.resolve());
 
     const bus = openBusChannel(connection);
     const [files, systemd, shutdown] = await Promise.all([
-      // SFTP cannot skip a login's output, and beside the bridge it would hold one session more than `sessionsMin` allows.
-      bus.then((channel) => openFiles(connection, !isNoisy && !("login" in channel))),
-      bus.then(async (channel) => openSystemd(await openBus(channel, connection), life)),
+      bus.then((channel) => openFiles(connection, !hasLoginOutput && !usesSession(channel))),
+      bus.then(async (channel) => openSystemd(await openBus(channel, connection), commands)),
       delayShutdown(connection),
     ]);
 
@@ -130,8 +118,8 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
       writeFiles: files.write,
       removeFiles: files.remove,
       readFiles: files.read,
-      close: (reason = closedByUs(at)) => life.end(reason),
-      closed: life.ended,
+      close: (reason = closedByUs(at)) => commands.end(reason),
+      closed: commands.ended,
     };
   } catch (error) {
     abort();
@@ -141,7 +129,28 @@ export async function connectMachine(options: MachineOptions): Promise<MachineLi
   }
 }
 
-/** SFTP has only its user's rights, so other users than root write through sudo. Without SFTP, commands write as well. */
+function endOnSilenceOrAbort<T extends Connection>(
+  connection: T,
+  patienceMs: number,
+  signal: AbortSignal,
+): T {
+  const { at, life } = connection;
+  const end = (): void =>
+    life.end(new FlotillaError("aborted", "the connection attempt was aborted", { at }));
+
+  connection.limitSilence(Math.max(SILENCE_MS, patienceMs * SILENCE_PER_PATIENCE));
+  if (signal.aborted) end();
+  signal.addEventListener("abort", end);
+  return connection;
+}
+
+/** Where sshd does not forward systemd's socket, D-Bus runs through a command, which takes an SSH session. */
+const usesSession = (busChannel: object): boolean => "login" in busChannel;
+
+/**
+ * SFTP cannot skip the output of a login shell, needs one of the `sessionsMin` sessions, and has only its user's rights. Without
+ * it, shell commands write the files.
+ */
 async function openFiles(connection: Connection, maySftp: boolean): Promise<Files> {
   const sftp =
     maySftp && connection.user === "root" ? await openSftp(connection).catch(unlessRefused) : undefined;
