@@ -2,11 +2,15 @@
 // read a value or a list, and give every option the same kind of error. flotilla.ts collects the declarations.
 
 import { FlotillaError } from "../../util/error.ts";
+import { firstFormat, introducedIn } from "../format.ts";
 import { fileMode } from "./attachment.ts";
 import type { Assignment } from "./file.ts";
 import type { FlotillaOptions, WantedFile } from "./flotilla.ts";
-import { assignmentsIn, type Item, lastOf, type ParseContext, placeOf } from "./parse-context.ts";
-import { splitWords } from "./values.ts";
+import { expandSpecifiers } from "./name.ts";
+import { assignmentsIn, type Item, lastOf, listOf, type ParseContext, placeOf } from "./parse-context.ts";
+import { parseEarlierSpan, splitWords } from "./values.ts";
+
+export const section = "X-Flotilla";
 
 /** An option of a unit file, for the parser and for flotilla.unit(5). */
 export interface DocumentedOption {
@@ -56,7 +60,7 @@ export interface OptionContext extends ParseContext {
 
 /** Whether an option of `[X-Flotilla]` has a value. Unlike `lastOf`, it leaves the warnings to the option's own parser. */
 export const hasOption = (ctx: ParseContext, key: string): boolean =>
-  lastOf({ ...ctx, warnings: [] }, "X-Flotilla", key) !== undefined;
+  lastOf({ ...ctx, warnings: [] }, section, key) !== undefined;
 
 /** Reads one option of `[X-Flotilla]`. An empty value resets it. @throws FlotillaError `flotilla-option-invalid` */
 export function readOption<T>(
@@ -64,7 +68,7 @@ export function readOption<T>(
   key: string,
   parse: (text: string) => T | undefined,
 ): T | undefined {
-  const item = lastOf(ctx, "X-Flotilla", key);
+  const item = lastOf(ctx, section, key);
   if (!item) return undefined;
 
   const value = parse(item.text);
@@ -107,7 +111,7 @@ export const invalidOption = (
   message: string,
   hint: string,
 ): FlotillaError => {
-  const assignment = assignmentsIn(ctx, "X-Flotilla").find((one) => one.line === line);
+  const assignment = assignmentsIn(ctx, section).find((one) => one.line === line);
   const hasComment = assignment !== undefined && commentIn(ctx, assignment) !== undefined;
 
   // Options that take a list remove the quotes, and their errors show the item without them.
@@ -151,6 +155,29 @@ export const namesBefore =
 
 export const takesTimeSpan = (option: FlotillaOption | undefined): boolean =>
   /\bTIME\b/.test(option?.value ?? "");
+
+/**
+ * The format that an option needs. A member that does not know the option, or the spelling of its value, could not parse
+ * the unit.
+ */
+export function formatOf(ctx: ParseContext, option: FlotillaOption): number {
+  const values = listOf(ctx, section, option.name).flatMap(
+    ({ value }) => expandSpecifiers(value, ctx.name) ?? [],
+  );
+
+  const last = values.at(-1);
+  const isNewSpan =
+    last !== undefined &&
+    takesTimeSpan(option) &&
+    last !== "infinity" &&
+    parseEarlierSpan(last) === undefined;
+
+  const isNewSpelling = isNewSpan || option.hasNewSpelling?.(values);
+  return Math.max(
+    option.format ?? firstFormat,
+    isNewSpelling ? introducedIn["systemd-spellings"] : firstFormat,
+  );
+}
 
 /** A file that an option implies, for `files`. */
 export const impliedFile = (name: string | undefined, kind: "file" | "secret"): WantedFile[] =>

@@ -26,9 +26,9 @@ import {
   flotillaOptions,
   readFlotillaOptions,
   refusePlacingOfGlobal,
-  warnOfMisreadValues,
 } from "./flotilla.ts";
 import type { OptionHooks } from "./hooks.ts";
+import { warnOfMisreadValues } from "./misread-values.ts";
 import { type Mount, readMount, readMountsFor, readSwap } from "./mount.ts";
 import { expandSpecifiers, parseUnitName, type UnitType } from "./name.ts";
 import type { OptionContext } from "./option.ts";

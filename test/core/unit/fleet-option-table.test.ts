@@ -2,8 +2,9 @@ import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { hooksOf } from "../../../src/core/feature.ts";
+import { coreOptions } from "../../../src/core/unit/core-options.ts";
 import { fleetOptionTable, namesOf } from "../../../src/core/unit/fleet.ts";
-import { coreOptions, flotillaOptions } from "../../../src/core/unit/flotilla.ts";
+import { flotillaOptions } from "../../../src/core/unit/flotilla.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 
 test("the parser knows every option of [X-Fleet] that is documented, older names too", () => {
