@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { readRelease } from "../../src/compat/released-templates.ts";
-import { issuanceError } from "../../src/features/proxy/decisions/sites.ts";
+import { issuanceError } from "../../src/features/proxy/decisions/caddy-text.ts";
 import { parseTemplate } from "../../src/template/template.ts";
 import { shellScript } from "../../src/util/shell-script.ts";
 import { missing, skipFileIf } from "../needs.ts";

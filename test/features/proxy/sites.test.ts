@@ -6,7 +6,7 @@ import { type Client, createClient } from "../../../src/api/client/client.ts";
 import { askForStatus } from "../../../src/cli/commands/cluster.ts";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { adviseOnRecords } from "../../../src/features/proxy/commands/dns-advice.ts";
-import { listeningAddress } from "../../../src/features/proxy/decisions/sites.ts";
+import { listeningAddress } from "../../../src/features/proxy/decisions/caddy-text.ts";
 import { tryHandshake } from "../../../src/features/proxy/scripts/sites.ts";
 import { describeReady } from "../../../src/features/readiness/commands/ready.ts";
 import { findTemplate } from "../../../src/template/find.ts";

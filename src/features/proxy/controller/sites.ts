@@ -11,21 +11,13 @@ import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts
 import type { MachineLink } from "../../../core/machine/link.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { describeError } from "../../../util/error.ts";
+import { issuanceError, listeningAddress } from "../decisions/caddy-text.ts";
 import { isExpiring } from "../decisions/expiry.ts";
-import {
-  describeVisitors,
-  type Handshake,
-  issuanceError,
-  launchedUnits,
-  listeningAddress,
-  machinesOf,
-  serves,
-  sitesOf,
-  sitesServedBy,
-  updaterOf,
-} from "../decisions/sites.ts";
+import { launchedUnits, machinesOf, serves, sitesOf, sitesServedBy, updaterOf } from "../decisions/sites.ts";
+import { describeVisitors } from "../decisions/visitors.ts";
 import { isProxy, originOf, type Site } from "../options.ts";
 import type { SiteFault } from "../routes/contract.ts";
+import type { Handshake } from "../scripts/sites.ts";
 
 declare module "../../../core/leader/leader.ts" {
   interface Leader {

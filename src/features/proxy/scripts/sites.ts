@@ -8,8 +8,12 @@ import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import { isPublicAddress } from "../../../util/networks.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import type { Handshake } from "../decisions/sites.ts";
 import type { Site } from "../options.ts";
+
+/** The validity of the certificate that a proxy has presented for a name, or why it has presented none. */
+export type Handshake =
+  | { readonly validFromMs: number; readonly validToMs: number }
+  | { readonly error: string; readonly isConnected: boolean };
 
 const HANDSHAKE_MS = 10_000;
 let secureContext: SecureContext | undefined;
