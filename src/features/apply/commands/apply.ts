@@ -31,16 +31,10 @@ import { describeEndpoints, tellPublicPorts } from "./endpoints.ts";
 import { execute } from "./execute.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
 import type { Plan } from "./plan.ts";
+import { type PruneConsent, refuseBlocked } from "./prune-guards.ts";
 import { driftOf, repair } from "./repair.ts";
-import {
-  describeReview,
-  type PruneConsent,
-  printAsJson,
-  refuseBlocked,
-  refuseSurvey,
-  review,
-  tellWarnings,
-} from "./review.ts";
+import { review } from "./review.ts";
+import { describeReview, printAsJson, refuseSurvey, tellWarnings } from "./review-output.ts";
 import { addReadOptions, type ReadOptions } from "./sources.ts";
 import { catalogOf } from "./succession.ts";
 import { type DirectorySurvey, survey } from "./survey.ts";

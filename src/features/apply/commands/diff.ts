@@ -6,7 +6,8 @@ import { printWithDifferences } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { isDifferent } from "./describe.ts";
 import { driftOf } from "./repair.ts";
-import { describeReview, printAsJson, refuseSurvey, review, tellWarnings } from "./review.ts";
+import { review } from "./review.ts";
+import { describeReview, printAsJson, refuseSurvey, tellWarnings } from "./review-output.ts";
 import { addReadOptions, type ReadOptions } from "./sources.ts";
 import { survey } from "./survey.ts";
 

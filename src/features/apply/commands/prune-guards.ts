@@ -1,0 +1,92 @@
+// In an incomplete checkout, units seem to have been deleted. `--prune` therefore needs a further flag for a removal that
+// would lose data, a secret or every unit.
+
+import { basename } from "node:path";
+import type { Client } from "../../../api/client/client.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { Tree } from "./directory.ts";
+import { requestCheck } from "./dry-run.ts";
+import type { Plan } from "./plan.ts";
+
+const flags = {
+  pruneAll: "--prune-all",
+  pruneData: "--prune-data",
+  pruneSecrets: "--prune-secrets",
+} as const;
+
+export type PruneConsent = { readonly [Option in keyof typeof flags]?: boolean };
+
+export interface BlockedRemoval {
+  readonly flag: string;
+  readonly reason: string;
+}
+
+/** The removals of a plan that need a flag that the user has not given. */
+export async function blockedRemovals(
+  client: Client,
+  { plan, tree, known }: { readonly plan: Plan; readonly tree: Tree; readonly known: readonly UnitView[] },
+  consent: PruneConsent,
+): Promise<BlockedRemoval[]> {
+  const blocked: BlockedRemoval[] = [];
+
+  const block = (option: keyof typeof flags, reason: string): void => {
+    if (!consent[option]) blocked.push({ flag: flags[option], reason });
+  };
+
+  if (removesEverything(plan)) block("pruneAll", "pruning would remove all units that the directory owns");
+  const removed = new Set(plan.removed.map(({ name }) => name));
+  const remaining = new Map(known.filter(({ name }) => !removed.has(name)).map((unit) => [unit.name, unit]));
+
+  for (const unit of plan.removed) {
+    if (unit.backup) block("pruneData", `${unit.name} has data that ${unit.backup.by} backs up`);
+    else if (unit.isExclusive) block("pruneData", `${unit.name} is exclusive and may have data`);
+
+    const template = remaining.get(parseUnitName(unit.name).template ?? "");
+    for (const secret of consent.pruneSecrets ? [] : secretsOf(unit)) {
+      if (!secretsOf(template).includes(secret) && !(await hasSecret(client, tree, unit, secret))) {
+        block("pruneSecrets", `${unit.name} has the secret ${secret}, which is missing from the directory`);
+      }
+    }
+  }
+
+  return blocked;
+}
+
+/** A stuck unit stays, with its old definition. If every unit is renamed, the plan adds as many units as it removes. */
+const removesEverything = ({ changes, removed, stuck, unchanged }: Plan): boolean =>
+  unchanged + stuck.length === 0 &&
+  changes.every(({ contents }) => contents === "new") &&
+  removed.length > changes.length;
+
+const secretsOf = (unit: UnitView | undefined): string[] =>
+  (unit?.files ?? []).filter(({ isSecret }) => isSecret).map(({ name }) => name);
+
+/** A file of the same name may be the secret of another unit, so the cluster compares the contents. */
+async function hasSecret(client: Client, tree: Tree, unit: UnitView, secret: string): Promise<boolean> {
+  const others = (unit.files ?? [])
+    .filter(({ isSecret }) => !isSecret)
+    .map(({ kind, name, text = "" }) => ({ kind, name, text }));
+
+  for (const path of tree.paths.filter((one) => basename(one) === secret)) {
+    const files = [...others, { kind: "file" as const, name: secret, text: (await tree.read(path)) ?? "" }];
+    const { units } = await requestCheck(client, {
+      units: [{ name: unit.name, text: unit.text ?? "", files, secretsOf: unit.name }],
+    });
+    if (units[0]?.outcome === "unchanged") return true;
+  }
+
+  return false;
+}
+
+/** @throws FlotillaError `prune-refused` */
+export function refuseBlocked(blocked: readonly BlockedRemoval[]): void {
+  if (blocked.length === 0) return;
+
+  const needed = [...new Set(blocked.map(({ flag }) => flag))].join(" ");
+  const lines = ["refusing to prune; nothing was changed", ...blocked.map(({ reason }) => `  ${reason}`)];
+  throw new FlotillaError("prune-refused", lines.join("\n"), {
+    hint: `check that the checkout is complete, including submodules, and that owns in flotilla.toml excludes the units of other directories; if the removal is intended, add ${needed}`,
+  });
+}
