@@ -23,7 +23,7 @@ import { readBytes } from "../../../util/text-file.ts";
 import { type Conversion, convertProject } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
 import type { Entry, ProjectFiles } from "../decisions/compose/load.ts";
-import type { Archive } from "../decisions/compose/storage.ts";
+import type { Archive } from "../decisions/compose/release-files.ts";
 import { summarizeWarnings } from "../decisions/compose/warnings.ts";
 import { composeScript, placeholderScript } from "../scripts/compose.ts";
 import { isStateDirectory } from "./cluster-keys.ts";

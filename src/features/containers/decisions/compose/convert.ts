@@ -9,6 +9,7 @@ import type { PullPolicy } from "../../state.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
 import { otherUserOf, readDeployedStorage } from "./deployed-storage.ts";
+import { convertVolume } from "./driver-volumes.ts";
 import { createFindings, type Finding } from "./findings.ts";
 import { type Build, buildOf, ownPullPolicy } from "./images.ts";
 import { type Layout, planLayout } from "./layout.ts";
@@ -23,9 +24,10 @@ import {
 import { requiredMachineOf } from "./machine.ts";
 import { readMounts } from "./mounts.ts";
 import { convertNetwork, isMacvlan } from "./networks.ts";
+import type { Archive } from "./release-files.ts";
 import { warnOfNeedlessDataset, writersAmong } from "./shared-files.ts";
 import { groupingNetworks, isAnyShared } from "./shared-networks.ts";
-import { type Archive, convertVolume, type DataMount } from "./storage.ts";
+import type { DataMount } from "./storage.ts";
 import { type OutputFile, scriptOf, UnitWriter } from "./unit.ts";
 import { forms } from "./values.ts";
 

@@ -1,11 +1,10 @@
 // A Compose file mounts volumes, files of the project and paths of the host, but its containers run on a machine that
 // has none of them. This file converts each mount of one container into lines of its unit: a bind mount, and the steps
-// that prepare its source before the start. The source is in the project's dataset, travels with the release, or is a
-// path of the machine, as layout.ts has decided. Start at `StorageWriter.mount`.
+// that prepare its source before the start. The source is in the project's dataset, travels with the release
+// (release-files.ts), or is a path of the machine, as layout.ts has decided. Start at `StorageWriter.mount`.
 //
 // `unit.generation` is the version of the conversion: see generation.ts.
 
-import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import { pauseLockOf } from "../../../datasets/options/data.ts";
 import {
@@ -15,42 +14,17 @@ import {
   machinePathOf,
 } from "../../../datasets/options/location.ts";
 import { dataDirectoryOf } from "../../options/compose.ts";
-import { quadletDirectory } from "../../options.ts";
-import { readDeployedStorage } from "./deployed-storage.ts";
+import { readDriverVolume } from "./driver-volumes.ts";
 import { datasetPathOf, type Layout, volumeNameOf } from "./layout.ts";
 import { attempt, type Project } from "./load.ts";
-import {
-  containerPath,
-  isFile,
-  isWithin,
-  type Mount,
-  mayBeFile,
-  normalizePath,
-  targetsOf,
-} from "./mounts.ts";
+import { type containerPath, isFile, type Mount, mayBeFile, normalizePath, targetsOf } from "./mounts.ts";
 import { ownerArguments, staysPrivate } from "./private-files.ts";
 import { literal, quote } from "./quoting.ts";
-import { namesResolver, resolverAdvice } from "./resolver.ts";
+import { type Archive, ATTACHED_BYTES_MAX, ReleaseFiles, runtime } from "./release-files.ts";
 import { modeOf } from "./scalars.ts";
 import { isBehindLink, shareMounts, writerOf } from "./shared-files.ts";
-import { type OutputFile, UnitWriter } from "./unit.ts";
+import type { MountStep, UnitWriter } from "./unit.ts";
 import { forms, type Value } from "./values.ts";
-
-/** Files and directories of the project that travel as a container's artifact. */
-export interface Archive {
-  readonly name: string;
-  readonly members: {
-    readonly name: string;
-    readonly path: string;
-    readonly at: string;
-    /** Files below `path` that ship as secrets. */
-    readonly secrets: readonly string[];
-    /** It is mounted, so it has empty files to mount the secrets on. */
-    readonly isMounted: boolean;
-    /** Paths below `path` that are added if they are missing. The empty name is `path` itself. */
-    readonly mountPoints: readonly { readonly name: string; readonly isFile: boolean }[];
-  }[];
-}
 
 /** A mount of a directory or file of a dataset. */
 export interface DataMount {
@@ -87,16 +61,6 @@ export interface StorageContext {
   readonly allMounts: Layout["mounts"];
 }
 
-/** A unit's attachments are limited to 256 KiB together, which includes its environment and the script. */
-const ATTACHED_BYTES_MAX = 128 * 1024;
-const PRIVATE_FILES_MAX = 16;
-
-/** Ends the name of an empty directory that stands in for a missing one. */
-const MISSING_SUFFIX = ".missing";
-
-/** Only root can enter it, so its files can have any mode. */
-const runtime = "%t/flotilla-compose/%N";
-
 export function writeStorage(context: StorageContext, given: readonly Mount[]): Storage {
   const mounts = shareMounts(context, given);
   context.unit.add("Service", "RuntimeDirectory", "flotilla-compose/%N");
@@ -116,44 +80,42 @@ export function writeStorage(context: StorageContext, given: readonly Mount[]): 
 class StorageWriter {
   readonly storage: Storage;
   readonly #context: StorageContext;
-  readonly #mounts: readonly Mount[];
   readonly #targets: readonly string[];
-  readonly #names = new Set<string>();
-  #room = ATTACHED_BYTES_MAX;
+  readonly #release: ReleaseFiles;
 
   constructor(context: StorageContext, mounts: readonly Mount[]) {
-    this.#mounts = mounts;
     this.#targets = targetsOf(context.service, mounts);
     this.#context = context;
+    this.#release = new ReleaseFiles(context, mounts, (file) => this.#mountFromRelease(file));
 
-    const archive = { name: `${context.unit.stem}.files.tar`, members: [] };
+    const { archive } = this.#release;
     this.storage = { archive, volumes: [], dataMounts: [], data: undefined, writesOutside: false };
   }
 
   mount(mount: Mount): void {
     const { unit, writers } = this.#context;
     const { kind, source, target, options, location } = mount;
-    if (location) this.#prepare(location);
+    if (location) this.#checkLocation(location);
 
     if (kind === "tmpfs") {
       const all = [...(mount.isReadOnly ? ["ro"] : []), ...options].join(",");
       unit.option("Tmpfs", "tmpfs", `${target}${all && `:${all}`}`);
     } else if (kind === "anonymous") {
-      this.#data(mount, undefined, mount.isCopied);
+      this.#mountDatasetDirectory(mount, undefined, mount.isCopied);
     } else if (kind === "volume") {
-      this.#volume(mount);
+      this.#mountVolume(mount);
     } else if (location?.kind === "replicated" && isFile(mount)) {
-      this.#file(mount, location.source);
+      this.#mountDatasetFile(mount, location.source);
     } else if (location?.kind === "replicated") {
-      this.#data(mount, source, false);
+      this.#mountDatasetDirectory(mount, source, false);
     } else if (kind === "machine") {
-      this.#machinePath(mount);
+      this.#mountMachinePath(mount);
     } else if (!isFile(mount) && writerOf(writers, mount)) {
-      this.#directory(mount);
+      this.#mountMergedDirectory(mount);
     } else if (mount.writer) {
-      this.#file(mount, `./${source}`);
+      this.#mountDatasetFile(mount, `./${source}`);
     } else {
-      this.#shipped(mount);
+      this.#mountFromRelease(mount);
     }
   }
 
@@ -162,7 +124,7 @@ class StorageWriter {
     const { project, unit, name, image, isReplicated } = this.#context;
     const directory = isReplicated ? "-" : `${dataDirectoryOf(project.name)}/anonymous/${name}`;
     const targets = this.#targets.map(literal);
-    unit.run("ExecStartPre", "other_volumes", `--image=${image}`, directory, ...targets);
+    unit.prepare("other_volumes", `--image=${image}`, directory, ...targets);
     unit.add("Service", "EnvironmentFile", `-${runtime}/@volumes`);
     unit.add("Container", "PodmanArgs", "$OTHER_VOLUMES");
   }
@@ -185,20 +147,20 @@ class StorageWriter {
   }
 
   /** Records a location, and makes the start fail if the data are not there. */
-  #prepare(location: Location): void {
+  #checkLocation(location: Location): void {
     const { project, unit } = this.#context;
     const { source, kind, project: owner = project.name } = location;
     const [copy, path] = [literal(datasetPathOf(project.name, source)), literal(machinePathOf(location))];
     unit.add("Unit", LOCATION_KEY, formatLocation(location));
-    if (kind === "shared" || kind === "undeclared") unit.run("ExecStartPre", "expect_contents", path);
-    if (kind === "undeclared") unit.run("ExecStartPre", "kept_elsewhere", copy, path);
+    if (kind === "shared" || kind === "undeclared") unit.prepare("expect_contents", path);
+    if (kind === "undeclared") unit.prepare("kept_elsewhere", copy, path);
 
     if (owner !== project.name) {
       for (const key of ["Requires", "After"]) unit.add("Unit", key, `${owner}.service`);
-      unit.run("ExecStartPre", "kept_elsewhere", copy, literal(datasetPathOf(owner, source)));
+      unit.prepare("kept_elsewhere", copy, literal(datasetPathOf(owner, source)));
       unit.add("Service", "ExecStop", `-flock --shared --wait 60 ${pauseLockOf(`${owner}.service`)} true`);
     } else if (kind === "replicated" && path.startsWith("/")) {
-      unit.run("ExecStartPre", "expect_imported", copy, path);
+      unit.prepare("expect_imported", copy, path);
     }
   }
 
@@ -227,16 +189,16 @@ class StorageWriter {
   }
 
   /** A file in the dataset. The project's file, if there is one, provides its first contents. */
-  #file(mount: Mount, source: string): void {
+  #mountDatasetFile(mount: Mount, source: string): void {
     const { entry, value, writer } = mount;
     const path = this.#bindData(mount, source);
     if (writer && isBehindLink(mount, writer)) {
       const directory = this.#copyOf(writer);
-      this.#runFor(mount, "shared_directory", directory);
-      this.#merge({ ...writer, writer }, directory);
-      this.#runFor(mount, "expect_shared", path);
+      this.#prepareFor(mount, "shared_directory", directory);
+      this.#mergeIntoDataset({ ...writer, writer }, directory);
+      this.#prepareFor(mount, "expect_shared", path);
     } else {
-      this.#deliver(mount, path);
+      this.#updateDatasetFile(mount, path);
     }
 
     // Docker keeps a container's own files when it restarts, but Quadlet removes the container.
@@ -253,7 +215,7 @@ class StorageWriter {
   }
 
   /** Creates or updates a file in the dataset. */
-  #deliver(mount: Mount, path: string): void {
+  #updateDatasetFile(mount: Mount, path: string): void {
     const { unit, image, service } = this.#context;
     const { entry, writer } = mount;
 
@@ -261,22 +223,32 @@ class StorageWriter {
     const isBlank = entry?.isPrivate && entry.bytes === 0 && !entry.isExecutable;
     const isPrivate = isBlank ? unit.generation >= 3 : staysPrivate(this.#context, mount, true);
     const [open, closed] = entry?.isExecutable ? ["0755", "0700"] : ["0644", "0600"];
-    const shipped = entry ? this.#ship(mount) : "/dev/null";
-    const settings = [isPrivate || isBlank ? closed : open, ...service.get("user").texts().map(literal)];
+    const shipped = entry ? this.#release.add(mount) : "/dev/null";
+    const mode = isPrivate || isBlank ? closed : open;
+    const user = service.get("user").texts().map(literal);
 
-    this.#runFor(mount, writer ? "shared_file" : "data_file", path, `--image=${image}`, shipped, ...settings);
-    if (isPrivate) unit.run("ExecStartPre", "make_private", path, ...ownerArguments(this.#context));
+    this.#prepareFor(
+      mount,
+      writer ? "shared_file" : "data_file",
+      path,
+      `--image=${image}`,
+      shipped,
+      mode,
+      ...user,
+    );
+    if (isPrivate) unit.prepare("make_private", path, ...ownerArguments(this.#context));
   }
 
   #copyOf({ source }: Mount): string {
     return literal(datasetPathOf(this.#context.project.name, `./${source}`));
   }
 
-  #runFor({ writer }: Mount, ...words: string[]): void {
-    this.#context.unit.run("ExecStartPre", ...(writer ? ["as_reader", this.#copyOf(writer)] : []), ...words);
+  #prepareFor({ writer }: Mount, ...step: MountStep): void {
+    const asReader = writer ? ["as_reader", this.#copyOf(writer)] : [];
+    this.#context.unit.run("ExecStartPre", ...asReader, ...step);
   }
 
-  #data(mount: Mount, source: string | undefined, isCopied: boolean): string {
+  #mountDatasetDirectory(mount: Mount, source: string | undefined, isCopied: boolean): string {
     const { unit, image, service } = this.#context;
     const directory = this.#bindData(mount, source);
     const isBind = mount.kind === "project" || mount.kind === "machine";
@@ -284,22 +256,15 @@ class StorageWriter {
     const how = isCopied ? "volume" : "empty_volume";
 
     if (mount.writer && !isCopied) {
-      this.#runFor(mount, "shared_directory", directory);
+      this.#prepareFor(mount, "shared_directory", directory);
     } else {
-      unit.run(
-        "ExecStartPre",
-        how,
-        directory,
-        `--image=${image}`,
-        literal(mount.target),
-        ...(owner ? [owner] : []),
-      );
+      unit.prepare(how, directory, `--image=${image}`, literal(mount.target), ...(owner ? [owner] : []));
     }
 
     return directory;
   }
 
-  #volume(mount: Mount): undefined {
+  #mountVolume(mount: Mount): undefined {
     const { project, unit, isReplicated } = this.#context;
     const { source, value } = mount;
     const volumes = project.root.get("volumes");
@@ -329,7 +294,11 @@ class StorageWriter {
       ]);
 
     if (!volume.get("driver_opts").isSet || mount.location?.kind === "replicated") {
-      return void this.#data(mount, mount.location?.source ?? nameOf(source), mount.isCopied);
+      return void this.#mountDatasetDirectory(
+        mount,
+        mount.location?.source ?? nameOf(source),
+        mount.isCopied,
+      );
     }
 
     if (mount.subpath !== undefined) value.refuse("cannot have a subpath with driver_opts; add it to device");
@@ -348,7 +317,7 @@ class StorageWriter {
     this.#bind(name, mount);
   }
 
-  #machinePath(mount: Mount): undefined {
+  #mountMachinePath(mount: Mount): undefined {
     const { unit } = this.#context;
     const { value, location } = mount;
     const source = machinePathOf(location ?? mount);
@@ -362,7 +331,7 @@ class StorageWriter {
     if (source === "/etc/timezone") return unit.add("Container", "Timezone", "local");
 
     this.storage.writesOutside ||= !mount.isReadOnly;
-    if (this.#isCreated(mount)) unit.run("ExecStartPre", "directory", literal(source));
+    if (this.#isCreated(mount)) unit.prepare("directory", literal(source));
     this.#bind(literal(source), mount);
   }
 
@@ -376,14 +345,15 @@ class StorageWriter {
     const { project, unit, isReplicated } = this.#context;
     const text = project.files.deployed?.get(`${unit.stem}${isReplicated ? "@" : ""}.service`) ?? "";
     const source = quote(literal(mount.source));
-    return !text.includes(`=${source.replace(/^"|"$/g, "")}:`) || text.includes(` directory ${source}\n`);
+    const isDeployed = text.includes(`=${source.replace(/^"|"$/g, "")}:`);
+    return !isDeployed || text.includes(` directory ${source}\n`);
   }
 
   /** A relative directory in the dataset. The project's files in it are merged into the data. */
-  #directory(mount: Mount): void {
+  #mountMergedDirectory(mount: Mount): void {
     const { project } = this.#context;
     const { source, entry, value } = mount;
-    const directory = this.#data(
+    const directory = this.#mountDatasetDirectory(
       mount,
       `./${source}`,
       mount.isBoundVolume === true && mount.isCopied && (entry?.isEmpty ?? true),
@@ -391,7 +361,7 @@ class StorageWriter {
 
     if (!entry || entry.isEmpty) return;
 
-    this.#merge(mount, directory);
+    this.#mergeIntoDataset(mount, directory);
     if (!mount.isReadOnly) {
       value.warn(
         `makes ${project.files.label(source)} part of the project's data: a release copies the files that have changed there, and fails if a container has changed them too, and removes none; if the container only reads them, add :ro`,
@@ -400,21 +370,23 @@ class StorageWriter {
     }
   }
 
-  #merge(mount: Mount, directory: string): void {
+  #mergeIntoDataset(mount: Mount, directory: string): void {
     const { project, unit } = this.#context;
     const path = mount.source.replace(/(?<=^|\/)\.\.(?=\/|$)/g, "_parent");
     const record = literal(`${dataDirectoryOf(project.name)}/shipped/${flatten(path)}.sha256`);
 
     const secrets =
-      unit.generation < 3 ? [] : this.#privateFiles(mount, (file) => this.#deliver(file, this.#copyOf(file)));
-    unit.run("ExecStartPre", "merge", this.#archived(mount, secrets, false), directory, record);
+      unit.generation < 3
+        ? []
+        : this.#release.shipPrivateFiles(mount, (file) => this.#updateDatasetFile(file, this.#copyOf(file)));
+    unit.prepare("merge", this.#release.addToArchive(mount, secrets, false), directory, record);
   }
 
   /** A relative file, or a directory that no container writes to. */
-  #shipped(mount: Mount): void {
+  #mountFromRelease(mount: Mount): void {
     const { files } = this.#context.project;
     const { source, entry, value } = mount;
-    if (this.#isEmptyDirectory(mount)) {
+    if (this.#release.isEmptyDirectory(mount)) {
       value.warn(`names ${files.label(source)}, which does not exist, so an empty directory is mounted`);
     } else if (!entry) {
       value.miss(`names ${files.label(source)}, which does not exist; create the file or directory`);
@@ -426,70 +398,8 @@ class StorageWriter {
 
     // /run is usually mounted with noexec.
     const options = [...mount.options, ...(entry?.isExecutable ? ["exec"] : [])];
-    const path = this.#ship(mount, staysPrivate(this.#context, mount, false));
+    const path = this.#release.add(mount, staysPrivate(this.#context, mount, false));
     this.#bind(path, { ...mount, isReadOnly: true, options });
-  }
-
-  /** Git keeps no empty directories. But one that has been deployed is more likely the output of a forgotten build. */
-  #isEmptyDirectory(mount: Mount): boolean {
-    if (mount.entry || !mount.isCreated || isFile(mount)) return false;
-
-    const { project, unit } = this.#context;
-    return !readDeployedStorage(project.files.deployed)
-      .filter((one) => one.unit.replace("@", "") === `${unit.stem}.service`)
-      .flatMap(({ binds }) => binds)
-      .some(
-        ({ path, target }) =>
-          target === mount.target && path.startsWith(runtime) && !path.endsWith(MISSING_SUFFIX),
-      );
-  }
-
-  /** Adds a source to the release, and returns its path on the machine. */
-  #ship(mount: Mount, isPrivate = false): string {
-    const { files, findings } = this.#context.project;
-    const { source, entry, value } = mount;
-    const isAttached = isFile(mount) && (entry?.bytes ?? 0) <= this.#room;
-    const read = () => entry && attempt(findings, value, () => files.read(source, ATTACHED_BYTES_MAX));
-
-    if (!isAttached) {
-      const secrets =
-        entry?.kind === "directory" ? this.#privateFiles(mount, (file) => this.#shipped(file)) : [];
-      return this.#archived(mount, secrets, true);
-    }
-
-    const [open, closed] = entry?.isExecutable ? ["0555", "0500"] : ["0444", "0400"];
-    const path = this.#attached(posix.basename(source), read(), isPrivate ? closed : open);
-    if (isPrivate) this.#own(path);
-    return path;
-  }
-
-  #own(path: string): void {
-    this.#context.unit.run("ExecStartPre", "own_file", path, ...ownerArguments(this.#context));
-  }
-
-  /** Ships the private files of a directory one by one, as far as they fit, and returns their names. */
-  #privateFiles(mount: Mount, shipFile: (file: Mount) => void): string[] {
-    const { files, findings, sources, root } = this.#context.project;
-    const configs = root
-      .get("configs")
-      .entries()
-      .flatMap(([, one]) => one.get("file").texts());
-
-    const covered = this.#targets.filter((one) => one !== mount.target && isWithin(one, mount.target));
-
-    const ship = (name: string): boolean => {
-      const [source, target] = [posix.join(mount.source, name), posix.join(mount.target, name)];
-      if (covered.some((one) => isWithin(target, one))) return true;
-
-      const entry = files.inspect(source);
-      if (!entry || entry.bytes > this.#room || !containerPath[0].test(target)) return false;
-
-      shipFile({ ...mount, source, target, entry });
-      return true;
-    };
-
-    const list = () => files.privateFiles(mount.source, [...sources, ...configs.map(files.locate)]);
-    return attempt(findings, mount.value, () => list().slice(0, PRIVATE_FILES_MAX).filter(ship)) ?? [];
   }
 
   secret(kind: "secrets" | "configs", item: Value): void {
@@ -540,102 +450,17 @@ class StorageWriter {
 
     const mode = (isShort ? undefined : modeOf(item.get("mode"))) ?? (isPrivate ? "0400" : "0444");
     const [uid, gid] = [setting("uid", forms.count), setting("gid", forms.count)];
-    const path = this.#attached(name, bytes, mode, ...((uid ?? gid) ? [`${uid ?? 0}:${gid ?? 0}`] : []));
-    if (unit.generation >= 3 && mode.endsWith("0") && uid === undefined) this.#own(path);
-    this.#bind(path, { target, isReadOnly: true, options: /[1357]/.test(mode.slice(-3)) ? ["exec"] : [] });
-  }
-
-  #uniqueName(given: string): string {
-    const base = given
-      .replace(/[^\w.-]/g, "_")
-      .replace(/^\.+$/, "project")
-      .slice(-60);
-
-    let name = base;
-    for (let count = 2; this.#names.has(name); count++) name = `${base}-${count}`;
-    this.#names.add(name);
-    return name;
-  }
-
-  /** Ships a file as a secret, because configuration often contains passwords. Without `bytes`, the user has to supply it. */
-  #attached(given: string, bytes: Uint8Array | undefined, ...permissions: string[]): string {
-    const { unit } = this.#context;
-    const name = this.#uniqueName(given);
-    const buffer = Buffer.from(bytes ?? []);
-    const isText = !buffer.includes(0) && Buffer.from(buffer.toString()).equals(buffer);
-    const text = buffer.toString(isText ? "utf8" : "base64");
-
-    this.#room -= Buffer.byteLength(text);
-    if (namesResolver(text)) this.#context.service.warn(`mounts ${given}, which ${resolverAdvice}`);
-
-    const path = unit.attach(`${name}.${isText ? "secret" : "base64"}`, bytes && text);
-    unit.run("ExecStartPre", "install_file", path, `${runtime}/${name}`, ...permissions);
-    return `${runtime}/${name}`;
-  }
-
-  #archived(mount: Mount, secrets: readonly string[], isMounted: boolean): string {
-    const { project, unit } = this.#context;
-    const { archive } = this.storage;
-    const { source, target, value } = mount;
-    const isEmpty = this.#isEmptyDirectory(mount);
-    const name = this.#uniqueName(posix.basename(source)) + (isEmpty ? MISSING_SUFFIX : "");
-
-    const mountPoints = (isEmpty || (isMounted && unit.generation >= 3) ? this.#mounts : [])
-      .filter((one) => one.kind === "project" && isWithin(one.target, target))
-      .map((one) => ({ name: posix.relative(target, one.target), isFile: isFile(one) }));
-
-    archive.members.push({
+    const path = this.#release.attach(
       name,
-      path: project.files.locate(source),
-      at: value.at,
-      secrets,
-      isMounted,
-      mountPoints,
-    });
-
-    unit.add("X-Flotilla", "Artifact", archive.name);
-    unit.run("ExecStartPre", "unpack", `${quadletDirectory}/${archive.name}`, `${runtime}/@files`);
-    return `${runtime}/@files/${name}`;
+      bytes,
+      mode,
+      ...((uid ?? gid) ? [`${uid ?? 0}:${gid ?? 0}`] : []),
+    );
+    if (unit.generation >= 3 && mode.endsWith("0") && uid === undefined) this.#release.giveToUser(path);
+    this.#bind(path, { target, isReadOnly: true, options: /[1357]/.test(mode.slice(-3)) ? ["exec"] : [] });
   }
 }
 
 /** A path as one file name. Different paths get different names. */
 const flatten = (path: string): string =>
   path.replace(/^\//, "").replace(/[+,]/g, ",$&").replaceAll("/", "+");
-
-interface DriverVolume {
-  /** Its name in Podman. */
-  readonly name: string;
-  readonly options: Readonly<Record<"type" | "device" | "o", string | undefined>>;
-}
-
-function readDriverVolume({ name: project, root }: Project, key: string): DriverVolume {
-  const volume = root.get("volumes").get(key);
-  const options = volume.get("driver_opts").check("volume.driver_opts");
-  const [type, flags] = [options.get("type").text(forms.word) ?? "none", options.get("o").text(forms.word)];
-  const device = options.get("device").required(forms.word);
-
-  if (/(^|,)pass(word)?=/.test(flags ?? "")) {
-    options.get("o").refuse("has a password, which every user of a machine could read; use credentials=FILE");
-  }
-
-  // Podman keeps a volume that exists, so other options need another name, or machines would mount different devices.
-  const version = createHash("sha256").update(`${type} ${device} ${flags}`).digest("hex").slice(0, 8);
-  const name = `${volume.get("name").text(forms.name) ?? `${project}-${key}`}-${version}`;
-  return { name, options: { type, device, o: flags } };
-}
-
-/** A volume with driver options, such as an NFS export. It is not part of the dataset. */
-export function convertVolume(project: Project, key: string): OutputFile[] {
-  const { name, options } = readDriverVolume(project, key);
-  const unit = new UnitWriter(project, `${project.name}-${key}`, "-volume");
-  unit.identify("Volume", key);
-
-  const settings = { VolumeName: name, Type: options.type, Device: options.device, Options: options.o };
-  for (const [setting, value] of Object.entries(settings)) {
-    unit.add("Volume", setting, value && literal(value));
-  }
-
-  unit.add("X-Fleet", "MachineOf", `${project.name}.service`);
-  return unit.finish(`${unit.stem}.volume`);
-}

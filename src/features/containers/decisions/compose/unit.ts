@@ -32,6 +32,25 @@ type Section = (typeof sections)[number];
 /** The name of the script that prepares a project's containers. */
 export const scriptOf = (project: string): string => `${project}.prepare.sh`;
 
+/** A call of a function of the project's script that prepares a mount. `copy` is a path in the dataset. */
+export type MountStep =
+  | [name: "directory" | "shared_directory" | "expect_contents" | "expect_shared", path: string]
+  | [name: "kept_elsewhere" | "expect_imported", copy: string, path: string]
+  | [name: "volume" | "empty_volume", copy: string, image: string, target: string, ...owner: string[]]
+  | [name: "other_volumes", image: string, directory: string, ...mounted: string[]]
+  | [
+      name: "data_file" | "shared_file",
+      copy: string,
+      image: string,
+      shipped: string,
+      mode: string,
+      ...user: string[],
+    ]
+  | [name: "merge", source: string, copy: string, record: string]
+  | [name: "own_file" | "make_private", path: string, ...owner: string[]]
+  | [name: "install_file", source: string, target: string, mode: string, ...owner: string[]]
+  | [name: "unpack", archive: string, directory: string];
+
 /** A unit or Quadlet file under construction, with the files that are attached to it. */
 export class UnitWriter {
   /** The file's name without its type and without the `@` of a template. */
@@ -93,6 +112,10 @@ export class UnitWriter {
     const script = scriptOf(this.#project);
     this.add("Service", key, ["/bin/sh", `${quadletDirectory}/${script}`, ...words].map(quote).join(" "));
     this.add("X-Flotilla", "File", script);
+  }
+
+  prepare(...step: MountStep): void {
+    this.run("ExecStartPre", ...step);
   }
 
   /** A reference to a value that stays out of the unit's text, which every user of a machine can read. */
