@@ -184,6 +184,23 @@ test("a rotation replaces the mesh's keys on both sides", async () => {
   assert.match(fleet.machine("m4").state.mesh.runningConfig, "PublicKey = m1-key2");
 });
 
+test("uninstall stops earlyoom, keeps the pool and the mesh, and says so first", async () => {
+  const fleet = openFleet();
+  await fleet.run(fullFile(1, 4));
+  const before = fleet.snapshot();
+
+  const dry = await fleet.run(fullFile(1, 4), { isUninstalling: true, isDry: true });
+  assert.equal(fleet.snapshot(), before);
+  assert.match(dry.warnings[0].message, "the mesh 10.77.0.0/16 stays");
+
+  const real = await fleet.run(fullFile(1, 4), { isUninstalling: true });
+  assert.equal([real.failures, changesOf(real).sort()], [[], changesOf(dry).sort()]);
+  assert.equal(
+    fleet.snapshot().machines,
+    before.machines.map((state) => ({ ...state, running: "", release: "", earlyoom: "" })),
+  );
+});
+
 /** The commands of each step, and what their failure must cause. */
 const outcomes = {
   failures: [

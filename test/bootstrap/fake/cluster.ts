@@ -77,6 +77,8 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
       amend(id, { fence: device });
       return { isChange };
     },
+    "POST maintenance": () => ({}),
+    "GET maintenance": () => ({ machines: [] }),
     "GET units": () => ({ units: [] }),
     "GET events": () => ({ events: [] }),
     "GET ready": () => ({ machines: [], waiting: [] }),

@@ -7,6 +7,7 @@ import { bootstrap } from "../../../src/bootstrap/bootstrap.ts";
 import { parseClusterFile } from "../../../src/bootstrap/cluster-file.ts";
 import { createReport, type Report, type Run } from "../../../src/bootstrap/run.ts";
 import { openStateDirectory } from "../../../src/bootstrap/state-dir.ts";
+import { uninstall } from "../../../src/bootstrap/uninstall.ts";
 import { type Clock, systemClock } from "../../../src/util/clock.ts";
 import { createCluster } from "./cluster.ts";
 import { fakeConnection } from "./connection.ts";
@@ -57,7 +58,10 @@ export function createFleet() {
     connection: fakeConnection(target.name, machines.get(target.name)!.answer),
   });
 
-  async function runBootstrap(written: object, { isDry = false, rotate = [] } = {}): Promise<Report> {
+  async function runBootstrap(
+    written: object,
+    { isDry = false, rotate = [], isUninstalling = false } = {},
+  ): Promise<Report> {
     const state = openStateDirectory(statePath, "shop", isDry);
     const report = createReport(() => {}, 0);
 
@@ -82,10 +86,10 @@ export function createFleet() {
         isRescuing: false,
         rotated: new Set(rotate),
         progress() {},
-        confirm: () => assert.unreachable("nothing needs a confirmation"),
+        confirm: async () => isUninstalling,
       };
 
-      await bootstrap(run, release);
+      await (isUninstalling ? uninstall(run, false) : bootstrap(run, release));
     } finally {
       state.unlock();
     }

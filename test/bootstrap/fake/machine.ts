@@ -38,6 +38,7 @@ const inlineCommands = Object.entries({
   "stale-log": "echo stale",
   "keep-files": "cp -p --parents",
   "drop-files": "rm -rf /opt/flotilla/before;",
+  "list-volumes": '|| ls "$1"',
   "read-file": 'cat "$1"',
 }).map(([name, part]) => ({ name, parts: [part] }));
 
@@ -218,20 +219,21 @@ export function createMachine(number: number, cluster: FakeCluster) {
     "control-service enable": () => void (state.isEnabled = true),
     "control-service start": () => void (state.running || start()),
     "control-service restart": start,
+    "uninstall stop-member": () => void (state.running = ""),
+    "uninstall remove": () => void (state.release = ""),
   };
 
-  /** These succeed without output or effect. */
+  /** These, and the other verbs of `mesh` and `uninstall`, succeed without output or effect. */
   const silent =
     `true ssh-connection sshd-access firewall send-datagrams users restic-version podman-version find-podman
-    earlyoom-obstacle keep-keys stale-log drop-files`.split(/\s+/);
+    earlyoom-obstacle keep-keys stale-log drop-files mesh uninstall list-volumes remove-keys`.split(/\s+/);
 
   function answer(argv: string[]): Answer {
     const { name: script, text, args } = identify(argv);
     const verbs = [args[0], args[1], /systemctl (\w+) flotillad/.exec(text)?.[1]];
     const command = verbs.map((verb) => `${script} ${verb}`).find((one) => one in commands) ?? script;
-    machine.log.push(command);
 
-    if (!(command in commands) && ![...silent, "mesh"].includes(command)) {
+    if (!(command in commands) && !silent.includes(command)) {
       machine.unknown.push(`${command} ${args}`);
     }
 
@@ -258,8 +260,6 @@ export function createMachine(number: number, cluster: FakeCluster) {
     id,
     state,
     answer,
-    /** The names of the commands that it has run. */
-    log: [] as string[],
     unknown: [] as string[],
     /** The name of a command that fails. */
     failing: undefined as string | undefined,
