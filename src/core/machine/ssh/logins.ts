@@ -137,7 +137,9 @@ export function createLogins(
       };
 
       const level = count === FAILURES_REPORTED ? "warning" : "debug";
-      log(level, `cannot open a standby SSH connection: ${describeError(error)}`, { machine: target.id });
+      log(level, `cannot open the SSH connection for a prepared session: ${describeError(error)}`, {
+        machine: target.id,
+      });
     }
   };
 
@@ -192,7 +194,7 @@ const park = ({ connection, machine }: Entry): void => connection?.park?.(machin
 
 const leave = (connection: Connection | undefined): void =>
   connection?.life.end(
-    new FlotillaError("closed", "the standby SSH connection is no longer needed", { at: connection.at }),
+    new FlotillaError("closed", "the prepared session is no longer needed", { at: connection.at }),
   );
 
 const keyOf = ({ address, port, user, hostKey }: Target): string => [address, port, user, hostKey].join(" ");
