@@ -304,7 +304,10 @@ async function followLeader(
 
       for (const name of again) due.add(name);
       const members = viewMembers(leading).map(({ lag: _, ...member }) => member);
-      if (!isFirst || !isEarly) shared.take({ leader: consensus.id, members, ...observation }, isFirst);
+
+      // The list of members is complete, so any other is gone.
+      const gone = { ...observation.gone, members: [...shared.ids("members")] };
+      if (!isFirst || !isEarly) shared.take({ leader: consensus.id, members, ...observation, gone }, isFirst);
       await wake.next(clock, CLOCK_MS);
       await sleep(clock, BATCH_MS);
     }

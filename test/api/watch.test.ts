@@ -230,4 +230,21 @@ test("a change of leaders tells only who leads, and what is different then", asy
   after.leader.end();
 });
 
+test("a removed member leaves the view", async () => {
+  const member = await leading("m1");
+  const [here] = member.consensus.members();
+  member.consensus.members = () => [here, { ...here, id: "other" }];
+
+  const viewer = view(createWatch(options(member)));
+  await member.pass(TOLD_MS);
+  assert.equal([...viewer.cluster.members.keys()], ["here", "other"]);
+
+  member.consensus.members = () => [here];
+  await member.pass(TOLD_MS);
+  assert.equal([...viewer.cluster.members.keys()], ["here"]);
+
+  viewer.leave();
+  member.leader.end();
+});
+
 test.run();
