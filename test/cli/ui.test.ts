@@ -1,8 +1,11 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { servePage } from "../../src/cli/commands/ui.ts";
+import { systemClock } from "../../src/util/clock.ts";
 import { served } from "../api/served.ts";
 import { programArguments } from "../runner/compiled.ts";
 
@@ -58,5 +61,31 @@ for (const signal of ["SIGINT", "SIGHUP"]) {
     await cluster.end();
   });
 }
+
+test("the operator's own credentials replace a revoked token only while there is no leader", async () => {
+  let leader: string | undefined = "m1";
+  const member = createServer(({ headers }, response) =>
+    response.writeHead(headers.authorization ? 401 : 200).end(JSON.stringify({ leader })),
+  );
+  await once(member.listen(0, "127.0.0.1"), "listening");
+
+  const endpoint = { kind: "http", host: "127.0.0.1", port: member.address().port };
+  const temporary = { role: "read", current: () => "revoked" };
+  const page = await servePage({ endpoint, clock: systemClock }, 0, async () => "revoked", temporary);
+  const { origin, hash } = new URL(page.address);
+
+  const watch = async (): Promise<number> =>
+    (await fetch(`${origin}/v1/watch`, { headers: { Authorization: hash.replace("#token=", "Bearer ") } }))
+      .status;
+
+  try {
+    assert.is(await watch(), 401);
+    leader = undefined;
+    assert.is(await watch(), 200);
+  } finally {
+    page.end();
+    member.close().closeAllConnections();
+  }
+});
 
 test.run();

@@ -9,7 +9,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type RequestOptions, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { endianness } from "node:os";
-import { buffer } from "node:stream/consumers";
+import { buffer, json } from "node:stream/consumers";
 import { type Command, Option } from "commander";
 import { createClient } from "../../api/client/client.ts";
 import { type ClientOptions, createSender, openRequest } from "../../api/client/sender.ts";
@@ -24,7 +24,7 @@ import { createSecret } from "./token.ts";
 /** The static files of the web UI, which need no key. */
 const openPaths = ["/", "/page.css", "/page.js"];
 
-/** What the page reads without a leader. No token can be created then, so these use the operator's own credentials. */
+/** What the page reads without a leader. No token can be created then, so these can use the operator's own credentials. */
 const leaderlessPaths = /^\/v1\/(watch|peers|members|events\/stream\?after=[\d.]+)$/;
 
 const passedHeaders = ["accept", "content-type", "idempotency-key", "if-none-match"];
@@ -35,18 +35,31 @@ interface PageServer {
   end(): void;
 }
 
+interface TemporaryToken {
+  readonly role: TokenView["role"];
+  /** Its secret, unless it is yet to be created or has expired. */
+  current(): string | undefined;
+}
+
 /**
  * Serves the cluster's page and API on a port of 127.0.0.1, for this user alone. The browser only gets a key for this port. The
- * token that the cluster knows stays in this process. `role` is given if the token is a temporary one, and not the user's.
+ * token that the cluster knows stays in this process. `temporary` is given if the token is not the user's.
  */
 export async function servePage(
   connection: ClientOptions,
   port: number,
   token: () => Promise<string>,
-  role?: TokenView["role"],
+  temporary?: TemporaryToken,
 ): Promise<PageServer> {
   const key = randomBytes(24).toString("base64url");
   const forward = createForwarder(connection);
+
+  /** While there is a leader, even these reads use the token, so that its revocation ends them. */
+  const secretForRead = async (response: ServerResponse): Promise<string | undefined> => {
+    const version = await forward({ method: "GET", path: "/v1/version" }, undefined, response);
+    const { leader } = (await json(version)) as { readonly leader?: string };
+    return leader === undefined ? undefined : temporary?.current();
+  };
 
   const pass = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { method, url: path = "/", headers: given } = request;
@@ -57,12 +70,13 @@ export async function servePage(
 
     const passed = passedHeaders.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]]));
 
-    const isOwnRead = role !== undefined && method === "GET" && leaderlessPaths.test(path);
+    const isLeaderless = temporary !== undefined && method === "GET" && leaderlessPaths.test(path);
 
     // Without a token the cluster's socket would take anybody for an admin.
+    const secret = isOpen ? "none" : await (isLeaderless ? secretForRead(response) : token());
     const headers = {
       ...Object.fromEntries(passed),
-      ...(!isOwnRead && { authorization: `Bearer ${isOpen ? "none" : await token()}` }),
+      ...(secret !== undefined && { authorization: `Bearer ${secret}` }),
     };
 
     const answer = await forward(
@@ -73,7 +87,7 @@ export async function servePage(
 
     response.writeHead(answer.statusCode ?? 502, {
       ...answer.headers,
-      ...(isOwnRead && { "flotilla-role": role }),
+      ...(isLeaderless && { "flotilla-role": temporary.role }),
     });
     answer.on("error", () => response.destroy());
     answer.pipe(response);
@@ -222,7 +236,7 @@ async function createToken({ client, clock }: Session, role: TokenView["role"]):
 function keepToken(
   session: Session,
   role: TokenView["role"],
-): { secret(): Promise<string>; last(): PageToken | undefined } {
+): Pick<TemporaryToken, "current"> & { secret(): Promise<string>; last(): PageToken | undefined } {
   let known: PageToken | undefined;
   let renewal: Promise<PageToken> | undefined;
 
@@ -239,6 +253,7 @@ function keepToken(
 
   return {
     last: () => known,
+    current: () => (known && known.endsMs > session.clock.wall() ? known.secret : undefined),
     secret: async () => {
       if (known && known.endsMs - session.clock.wall() > RENEW_MS) return known.secret;
 
@@ -273,7 +288,8 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
   }
 
   try {
-    const server = await servePage(connection, port, async () => userToken ?? token.secret(), ownRole);
+    const temporary = ownRole && { role: ownRole, current: token.current };
+    const server = await servePage(connection, port, async () => userToken ?? token.secret(), temporary);
     print(server.address);
     tell("Serving the web UI. Press Ctrl-C to stop.");
     if (open) openBrowser(server.address);
