@@ -46,6 +46,25 @@ for (const kind of ["", "[X-Fleet]\nGlobal=true\n"]) {
   });
 }
 
+test("apply and why say how to start a launched service that has ended", async ({ cluster, write, run }) => {
+  write({ "d/side.service": service, "d/job.service": `${service}Type=oneshot\n` });
+  await run(0, "apply d");
+  assert.not.match(await run(0, "apply d"), "Warning");
+
+  for (const { active, become } of Object.values(cluster.machines)) {
+    for (const unit of ["side.service", "job.service"].filter((name) => active.has(name))) {
+      become(unit, "inactive");
+    }
+  }
+
+  await cluster.pass(1_000);
+  assert.match(await run(0, "apply d"), "Warning: launched, but not running: side.service;");
+  assert.match(await run(0, "why side"), "flotillactl start side.service");
+
+  await run(0, "start side");
+  assert.not.match(await run(0, "apply d"), "Warning");
+});
+
 test("scale takes a Quadlet template", async ({ cluster, write, run, units }) => {
   cluster.machineRequests.quadlet = async () => ({
     units: [{ name: "qt@.service", source: "qt@.container", text: service }],

@@ -4,7 +4,7 @@
 import { type Command, Option } from "commander";
 import { isHealthy } from "../../../api/contract/run-problem.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
-import { isLaunched } from "../../../api/contract/unit-status.ts";
+import { isLaunched, statusOn } from "../../../api/contract/unit-status.ts";
 import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt } from "../../../cli/exit.ts";
 import {
@@ -121,6 +121,7 @@ async function applySurvey(
   tellPublicPorts(released.map(({ local }) => local.unit));
   for (const note of describeMissingBackups(released)) tell(note);
   warnOfStoppedParts(found, plan);
+  warnOfEndedServices(found, plan);
   logProgress();
 
   await snapshotBeforeRelease(
@@ -144,6 +145,22 @@ async function applySurvey(
   await clearRollbacks(session, found);
   const applied = units.map(({ unit }) => unit);
   if (found.isProject) printLines(await describeEndpoints(session, applied, timeoutMs));
+}
+
+/** A service may end successfully, so this is no failure. It may also have been stopped through BindsTo=. */
+function warnOfEndedServices({ units, known }: DirectorySurvey, { changes }: Plan): void {
+  // A change may start it again.
+  if (changes.length > 0) return;
+
+  const own = new Set(units.map(({ unit }) => unit.name));
+  const ended = known
+    .filter((unit) => own.has(unit.name) && unit.type === "service" && isLaunched(unit) && !unit.runsOnce)
+    .filter((unit) => unit.observed.some((on) => statusOn(unit, on).code === "exited"))
+    .map(({ name }) => name);
+
+  if (ended.length > 0) {
+    tell(`Warning: launched, but not running: ${ended.join(", ")}; apply --repair starts such services`);
+  }
 }
 
 /** systemd passes a stop on through PartOf=, even to units that stay launched. */

@@ -153,6 +153,15 @@ export function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: 
     return [`${name} is loaded on ${on}${there}, and is not running.`, suggest(`start ${name}`)];
   }
 
+  if (active === "inactive" && !unit.runsOnce && unit.pending === null) {
+    return [
+      `${name} is inactive on ${on}${there} (${active}, ${sub}).`,
+      "It has ended by itself, or systemd has stopped it, as it does when a unit in BindsTo= ends.",
+      suggest(`status ${name}`),
+      suggest(`start ${name}`),
+    ];
+  }
+
   const origin =
     desired === "launched" || active === "failed"
       ? []
