@@ -69,14 +69,14 @@ const faultOfComment = (comment: string): string | undefined =>
 
 function faultOfName(name: string): string {
   if (name.startsWith("\uFEFF")) {
-    return "systemd ignores the line, because it begins with a byte-order mark; save the file as UTF-8 without BOM";
+    return "systemd ignores the line and writes it to the journal, because it begins with a byte-order mark; save the file as UTF-8 without BOM";
   }
 
   if (/^export[ \t]/.test(name)) {
-    return 'systemd ignores the line, because it begins with "export"; remove that word';
+    return 'systemd ignores the line and writes it to the journal, because it begins with "export"; remove that word';
   }
 
-  return "systemd ignores the line; write NAME=VALUE, with only letters, digits and _ in the name";
+  return "systemd ignores the line, and may write it to the journal; write NAME=VALUE, with only letters, digits and _ in the name";
 }
 
 function faultOfValue(quoted: string, rest: string): string | undefined {
