@@ -127,6 +127,7 @@ remove_units() {
   local own
   for own in "$units"/*.d/zz-flotilla.conf; do rm -rf "${own%.d/*}" "${own%/*}"; done
   rm -rf $units/flotilla[-.]* $units/session-.scope.d/flotilla-shutdown.conf "$units"/*.d/00-flotilla-memory.conf
+  [ ! -d $units/flotillad.service.d ] || rmdir --ignore-fail-on-non-empty $units/flotillad.service.d
 }
 
 install_kept() {
