@@ -1,5 +1,5 @@
 // `flotillactl uninstall` removes Flotilla from all machines, and can leave their services running under plain systemd.
-// No service may end up running twice, so each step ends on every machine before the next begins. An interrupted run
+// No service may end up running twice, so each phase ends on every machine before the next begins. An interrupted run
 // can be repeated. Start at `uninstall`.
 
 import type { Client } from "../api/client/client.ts";
@@ -102,7 +102,7 @@ const script = (): string =>
   });
 
 /**
- * Removes Flotilla from the machines of cluster.toml. Every step ends on all machines before the next begins, so that no service is
+ * Removes Flotilla from the machines of cluster.toml. Every phase ends on all machines before the next begins, so that no service is
  * enabled anywhere while a member could still start it elsewhere. Returns whether it is complete; failures are in the report.
  */
 export async function uninstall(run: Run, isKeeping: boolean): Promise<boolean> {
@@ -124,7 +124,7 @@ async function uninstallFrom(
 ): Promise<boolean> {
   const { state, report, file } = run;
 
-  const step = async (
+  const runPhase = async (
     verb: string,
     argumentsOf: (target: TargetMachine) => readonly string[] = () => [],
   ): Promise<boolean> => {
@@ -149,7 +149,8 @@ async function uninstallFrom(
     }
   }
 
-  if (!(await step("check"))) throw refused("every machine must be reachable, and belong to this cluster");
+  if (!(await runPhase("check")))
+    throw refused("every machine must be reachable, and belong to this cluster");
 
   const client = await findCluster(run, targets);
   if (!client) {
@@ -188,7 +189,7 @@ async function uninstallFrom(
   }
 
   run.progress("stopping the members");
-  if (!(await step("stop-member"))) return false;
+  if (!(await runPhase("stop-member"))) return false;
 
   const images = await readImages();
   if (report.failures.length > 0) return false;
@@ -203,13 +204,13 @@ async function uninstallFrom(
     ...(kept[target.facts.machineId] ?? []),
   ];
 
-  if (Object.keys(kept).length > 0 && !(await step("stage", stagedOn))) return false;
+  if (Object.keys(kept).length > 0 && !(await runPhase("stage", stagedOn))) return false;
 
-  if (images.length > 0 && (await step("stop-units"))) await stopPrimaries(run, targets, images);
+  if (images.length > 0 && (await runPhase("stop-units"))) await stopPrimaries(run, targets, images);
   if (report.failures.length > 0) return false;
 
   run.progress("removing Flotilla");
-  if (!(await step("remove"))) return false;
+  if (!(await runPhase("remove"))) return false;
 
   await undoSteps();
   if (report.failures.length > 0) return false;
