@@ -39,7 +39,8 @@ export const costlyFiles = inFolder(
   features/health/controller/checks features/containers/delivery features/containers/scripts/link-races
   features/repairs/controller features/addresses/hooks core/leader/placement/ports features/repairs/commands/cp
   api/watch api/contract/health cli/contexts features/datasets/routes/missing-copy
-  features/datasets/controller/declared-data features/datasets/scripts/stamps features/containers/objects`,
+  features/datasets/controller/declared-data features/datasets/scripts/stamps features/containers/objects
+  tools/demo/demo`,
 );
 
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */
@@ -49,7 +50,7 @@ export const longFiles = inFolder("test", "tools/sim/cluster tools/fuzz/fuzz cor
 export const slowFiles = inFolder(
   "test",
   `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
-  template/jinja-reference tools/demo/demo tools/help
+  template/jinja-reference tools/help
   cli/secrets features/diagnosis/check-output released/commands released/inputs`,
 );
 
