@@ -1,13 +1,11 @@
 // The cluster serves the machines' public addresses to operators who have no cluster file. Bootstrap stores them apart from the
 // enrolment, which needs a login to the machine and would cancel its removal.
 
-import { readFormat } from "../api/client/format.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { MachineNetwork } from "../core/cluster/state.ts";
-import { introducedIn, supports } from "../core/format.ts";
-import { nameOf } from "../core/raft/identity.ts";
-import { type Run, waitFor } from "./run.ts";
+import type { Run } from "./run.ts";
 import { type ClusterPass, listMachines, type Step } from "./step.ts";
+import { awaitFormat } from "./storage-format.ts";
 
 export const publicAddresses: Step<ClusterPass> = {
   async *plan(pass, targets) {
@@ -55,34 +53,12 @@ export function planPublicAddresses(run: Run, machines: readonly Enrolled[]): Ne
   });
 }
 
-const notRecorded = {
-  message: "the machines' public addresses are not recorded yet",
-  hint: "run bootstrap again when every member has been upgraded",
-};
-
-async function record(run: ClusterPass, changes: readonly NetworkChange[]): Promise<void> {
-  const { client } = run;
-
-  // The members raise the storage format shortly after the last one has started.
-  const isSupported = await waitFor(run, { ...notRecorded, ms: 60_000 }, async () => {
-    if (supports(await readFormat(client), "public-addresses")) {
-      return true;
-    }
-
-    const { members } = await client.call("GET /v1/members");
-    const behind = members.filter(({ format }) => (format ?? 0) < introducedIn["public-addresses"]);
-    const isUpgraded = (name: string): boolean =>
-      run.file.machines.some((listed) => listed.name === name) && !run.report.hasFailed(name);
-
-    return behind.every(({ id }) => isUpgraded(nameOf(id))) ? undefined : false;
-  });
-
-  if (!isSupported) {
-    return run.report.warn("cluster", notRecorded);
-  }
+async function record(pass: ClusterPass, changes: readonly NetworkChange[]): Promise<void> {
+  const notRecorded = "the machines' public addresses are not recorded yet";
+  if (!(await awaitFormat(pass, "public-addresses", notRecorded))) return;
 
   for (const { id, about, what, network } of changes) {
-    await client.call("POST /v1/machines/:id/network", { path: { id }, body: network });
-    run.report.changed(about, what);
+    await pass.client.call("POST /v1/machines/:id/network", { path: { id }, body: network });
+    pass.report.changed(about, what);
   }
 }

@@ -1,0 +1,47 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { createReport } from "../../src/bootstrap/run.ts";
+import { awaitFormat } from "../../src/bootstrap/storage-format.ts";
+
+/** Waits for format 17, where m1 is listed and the member's release has format 16. Each poll takes 5 s. */
+async function waitWith(formatAt, member = "m1.1") {
+  let nowMs = 0;
+  const after = (_ms, run) => {
+    nowMs += 5_000;
+    run();
+  };
+
+  const call = async (route) =>
+    route === "GET /v1/version"
+      ? { formats: { inForce: formatAt(nowMs) } }
+      : { members: [{ id: member, format: 16 }] };
+
+  const pass = {
+    client: { call },
+    isFounded: true,
+    file: { machines: [{ name: "m1" }] },
+    report: createReport(() => {}, 0),
+    clock: { now: () => nowMs, after },
+    signal: new AbortController().signal,
+    patienceMs: 0,
+  };
+
+  const isRaised = await awaitFormat(pass, "public-addresses", "not yet");
+  return [isRaised, nowMs, pass.report.warnings.map(({ message }) => message)];
+}
+
+test("it waits until the members have raised the format", async () => {
+  assert.equal(await waitWith((ms) => (ms < 10_000 ? 16 : 17)), [true, 10_000, []]);
+});
+
+test("a format that stays causes a warning, at once if a member was left out", async () => {
+  assert.equal(await waitWith(() => 16), [false, 60_000, ["not yet"]]);
+  assert.equal(await waitWith(() => 16, "m2.1"), [false, 0, ["not yet"]]);
+});
+
+test("a cluster that does not answer is a failure", async () => {
+  const error = await waitWith(() => assert.unreachable("no answer")).catch((error) => error);
+  assert.is(error.code, "timed-out");
+});
+
+test.run();
