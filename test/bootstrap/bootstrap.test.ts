@@ -265,6 +265,17 @@ test("a new cluster is not founded without all of its members", async () => {
   }
 });
 
+test("a member that is lost during another's join is named", async () => {
+  const fleet = openFleet();
+  await fleet.run(plainFile(1));
+  fleet.machine("m2").failing = "true";
+  fleet.machine("m3").failing = "flotillad identify";
+
+  const { failures } = await fleet.run(plainFile(1, 2, 3));
+  assert.equal(problemsOf(failures), [`m2: ${INJECTED}`, `m3: ${INJECTED}`]);
+  assert.match(failures[1].hint, "m2 stopped answering meanwhile");
+});
+
 test("a package that no machine can install does not make the cluster look lost", async () => {
   const fleet = openFleet();
   await fleet.run(plainFile(1, 2, 3));

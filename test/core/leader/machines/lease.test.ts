@@ -61,4 +61,25 @@ test("a machine that does not answer is sent nothing more, and its bound stands 
   assert.is(lease.sentUntilMs(), untilMs);
 });
 
+test("a renewal that was late because the public address has changed is not reported", async () => {
+  const reportsAfterGap = async (publicAddress) => {
+    const { context, lease, answer } = situation();
+    const { machines } = context.view.state;
+
+    const renewAt = async (ms) => {
+      await context.clock.advance(ms);
+      void lease.prepare()?.();
+      await answer();
+    };
+
+    await renewAt(100);
+    machines.set("m1", { ...machines.get("m1"), publicAddress });
+    await renewAt(0.8 * defaultLease.ttlMs);
+    return lease.lateRenewal() !== undefined;
+  };
+
+  assert.is(await reportsAfterGap(undefined), true);
+  assert.is(await reportsAfterGap("192.0.2.60"), false);
+});
+
 test.run();
