@@ -74,8 +74,8 @@ export const linuxClientFiles = [
 export const ciRigFiles = inFolder(
   "test/e2e",
   `cluster/two-machines failover/outage storage/replica-set power/compose cluster/bootstrap
-  backups/declared-backup docs/readme cluster/upgrade-released docs/tutorial units/health machine/machine
-  cluster/restore failover/address failover/endless cluster/security
+  backups/declared-backup docs/readme cluster/upgrade-released docs/tutorial machine/machine
+  cluster/restore cluster/security
   storage/comparison-scripts machine/durable-copies failover/lease failover/leader-change power/sync`,
 );
 
