@@ -120,7 +120,7 @@ for f in $D/started/*; do { read -r g <"$f"; } 2>/dev/null && echo "started ${f#
 for f in $D/requests/*; do { read -r g <"$f"; } 2>/dev/null && echo "request ${f##*/} $g"; done
 for f in $D/stops/*; do { read -r g <"$f"; } 2>/dev/null && echo "stop ${f##*/} $g"; done
 key= mem= cpus=0
-{ read -r key mem _ </proc/meminfo; while read -r key _; do [[ $key == cpu[0-9]* ]] && ((++cpus)); [ "$key" = intr ] && break; done </proc/stat; } 2>/dev/null
+{ read -r key mem _ </proc/meminfo; mapfile -t lines </proc/stat; for key in "${lines[@]}"; do [[ $key == cpu[0-9]* ]] && ((++cpus)); done; } 2>/dev/null
 [[ $mem =~ ^[0-9]{1,15}$ ]] && ((cpus)) && echo "has $mem $cpus"
 echo end
 

@@ -33,7 +33,7 @@ measure_memory() {
     bytes=$value
     while read -r key value; do
       if [ "$key" = inactive_file ] && ((value < bytes)); then bytes=$((bytes - value)); fi
-    done <"$2/memory.stat"
+    done <<<"$(<"$2/memory.stat")"
   else
     # Without the memory controller, the processes' shares of resident memory are added up.
     for list in "$2"/**/cgroup.procs; do

@@ -17,7 +17,7 @@ measure_unit() {
   if [ -e "$2/memory.stat" ]; then
     while read -r key value; do
       if [[ $key == anon || $key == shmem ]]; then bytes=$((bytes + value)); fi
-    done <"$2/memory.stat"
+    done <<<"$(<"$2/memory.stat")"
   else
     # Without the memory controller, the processes' shares are added up.
     for list in "$2"/**/cgroup.procs; do
@@ -34,16 +34,19 @@ while read -r key value _; do
   if [[ $key == MemTotal: || $key == MemAvailable: ]]; then echo "${key%:} $((value * 1024))"; fi
 done <"$proc/meminfo" || exit
 
+# add_kills FILE KEY. The file is read at once, because bash seeks back after each line, and its counters change meanwhile.
+add_kills() {
+  local counters=''
+  read -r -d '' counters 2>/dev/null <"$1"
+  if [[ $counters =~ $2\ ([0-9]+) ]]; then kills=$((kills + BASH_REMATCH[1])); fi
+}
+
 kills=0
-while read -r key value; do
-  if [ "$key" = oom_kill ]; then kills=$value; fi
-done <"$proc/vmstat"
+add_kills "$proc/vmstat" oom_kill
 
 # earlyoom keeps no count, but it writes only when it kills, and the kernel counts its writes.
 if read -r pid 2>/dev/null <"$root/system.slice/@EARLYOOM_UNIT@/cgroup.procs"; then
-  while read -r key value; do
-    if [ "$key" = syscw: ]; then kills=$((kills + value)); fi
-  done 2>/dev/null <"$proc/$pid/io"
+  add_kills "$proc/$pid/io" syscw:
 fi
 echo "kills $kills"
 

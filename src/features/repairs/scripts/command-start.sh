@@ -8,6 +8,7 @@ print() { printf '%s\0' "$@"; }
 enter() {
   local PATH=/usr/sbin:/usr/bin:/sbin:/bin pid=$1 ids=$2 key value uid='' gid groups options=() space
   shift 2
+  # The file is read at once. bash would seek back after each line, and the kernel would then generate different text.
   while read -r key value; do
     case $key in
       Uid:) read -r _ uid _ <<<"$value" ;;
@@ -15,8 +16,8 @@ enter() {
       Groups:) groups=$value ;;
       NoNewPrivs:) [ "$value" = 0 ] || options+=(--no-new-privs) ;;
     esac
-  done <"/proc/$pid/status"
-  [ "$uid" ] || return
+  done <<<"$(<"/proc/$pid/status")"
+  [ "$uid" ] || { echo "Error: the main process of the service has ended" >&2 && return 1; }
   [ -z "$ids" ] || read -r uid gid groups <<<"$ids"
   options+=("--regid=$gid")
   if [ "$groups" ]; then options+=("--groups=${groups// /,}"); else options+=(--clear-groups); fi

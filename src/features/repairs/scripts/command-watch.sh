@@ -34,7 +34,7 @@ signal_container() {
     [ "$(<"/proc/$pid/comm")" = conmon ] || continue
     read -ra children <"/proc/$pid/task/$pid/children"
     for child in "${children[@]}"; do groups+=("-$child"); done
-  done <"/sys/fs/cgroup$cgroup/cgroup.procs"
+  done <<<"$(<"/sys/fs/cgroup$cgroup/cgroup.procs")"
   [ ${#groups[@]} = 0 ] || kill "-$1" -- "${groups[@]}"
 } 2>/dev/null # Any of these processes may have ended.
 

@@ -82,6 +82,17 @@ test("run changes no owner under a running container", () => {
   );
 });
 
+test("exec reads the IDs of a process whose status keeps changing", () => {
+  const rename = "while :; do printf a >/proc/self/comm; printf abcdefghijklmn >/proc/self/comm; done";
+  const [functions] = shellScript("features/repairs/scripts/command-start.sh").split("# In a subshell");
+  const repeat = `(${rename}) & trap "kill $!" EXIT; for _ in {1..100}; do enter $! '' id; echo; done`;
+
+  const { stdout } = spawnSync("bash", ["--norc", "-c", functions + repeat], { encoding: "utf8" });
+  const lines = new Set(stdout.slice(0, -1).split("\n"));
+  assert.is(lines.size, 1);
+  assert.match(stdout, `--setuid=${process.getuid()}`);
+});
+
 test("a command waits for the end of a snapshot's pause", () => {
   const lock = `${directory}/pause`;
   const args = starter("exec", "--pipe", "run --name web image", "42", `${directory}/none ${lock}`);
