@@ -13,7 +13,7 @@ import type { Answer, ClusterState, Granted, MachineRecord, RestoreStatus } from
  * The gap between the generations of the old and the new cluster. The old one may keep running, and must never assign a
  * generation that the new one uses.
  */
-const GENERATIONS_APART = 2 ** 32;
+export const GENERATIONS_APART = 2 ** 32;
 
 /** The longest lease that the leader of another cluster may have granted. */
 export const foreignLease: Granted = { termMs: pauseMaxMs, epoch: 0, isForeign: true };

@@ -91,6 +91,29 @@ const rows: Record<string, (machine: Machine) => Promise<LossWindow | undefined>
     return window;
   },
 
+  // The two that are restored forget a move. A later move must not continue with the data that it has left there.
+  "restore-majority": async (machine) => {
+    const [second, intact] = othersThan(machine);
+    const copiedMs = await copyData();
+    const snapshots = [await snapshotDisk(machine), await snapshotDisk(second)];
+    await ctl(`move store.service ${intact.name}`);
+    await copyData();
+
+    await vanishTogether(rig.machines);
+    for (const snapshot of snapshots) await restoreDisk(snapshot);
+    const window = [copiedMs, Date.now()] as const;
+
+    await Promise.all([machine.boot(), second.boot()]);
+    await client.server();
+    await intact.boot();
+    await bootstrap();
+    await untilReady(3);
+
+    await copyData();
+    await ctl(`move store.service ${intact.name}`);
+    return window;
+  },
+
   address: async (machine) => {
     const copiedMs = await copyData();
     await changeAddress(rig, machine, 60);

@@ -2,6 +2,7 @@
 // runs in a new placement, this part of the leader marks the data on the machine, and then records that in the state.
 
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
+import { hasNumberFromBeforeOutage } from "../../../core/cluster/returns.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
@@ -42,6 +43,17 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
       ?.link?.markData({ by, placementNumber: placementNumberOf(placement), newest, aheadMax });
   };
 
+  /** Another machine may have a higher marker, which the members have forgotten. */
+  const isNumberOutdated = (placement: Placement): boolean =>
+    supports(view.state, "restored-disks") &&
+    markedBy.get(placement.unit) !== undefined &&
+    hasNumberFromBeforeOutage(view.state, placement);
+
+  const renumberAbove = async (placement: Placement, marker: number): Promise<void> => {
+    const { unit } = placement;
+    resultOf(await propose({ kind: "renumber-placement", unit, stay: placementNumberOf(placement), marker }));
+  };
+
   const queue = createQueue<Placement>(context, {
     backoffMs: [500, MARK_INTERVAL_MS],
     /** The placement of a running service, if it is not recorded yet. */
@@ -55,17 +67,15 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
       const known = newestData.get(unit);
       const isKnown =
         known?.stay === placementNumberOf(placement) && (known.isMarked || markedBy.get(unit) === undefined);
-      return isKnown ? {} : { task: placement };
+      return isKnown && !isNumberOutdated(placement) ? {} : { task: placement };
     },
     perform: async (unit, placement) => {
+      if (isNumberOutdated(placement)) return renumberAbove(placement, placement.generation);
+
       const origin = await findOrigin(unit, placement);
       const { machine } = placement;
       const [placementNumber, isMarked] = [placementNumberOf(placement), markedBy.get(unit) !== undefined];
-      if (isAhead(origin)) {
-        const marker = Number(origin.split(" ")[1]);
-        resultOf(await propose({ kind: "renumber-placement", unit, stay: placementNumber, marker }));
-        return;
-      }
+      if (isAhead(origin)) return renumberAbove(placement, Number(origin.split(" ")[1]));
 
       const isNews = origin !== "stale" || newestData.get(unit)?.staleStay !== placementNumber;
 

@@ -155,4 +155,33 @@ test("a placement is numbered above the marker that an earlier cluster has left"
   db.leader.end();
 });
 
+/** The placement number of a database that the members take up from the same state, some days later. */
+async function numberAfterReturn(days, resume) {
+  const db = await database();
+  db.clock.wall = () => Date.UTC(2027, 0, days) + db.clock.now();
+
+  await db.leader.propose({ kind: "cluster-returned", renewedUntil: null });
+  await resume(db);
+  await db.pass(10_000);
+
+  db.leader.end();
+  return { stay: db.state.newestData.get(unit).stay, highest: db.state.generation };
+}
+
+for (const [how, resume] of Object.entries({
+  "placed again": (db) => db.save().then(() => db.move("m2")),
+  "restarted in its placement": (db) => db.requests.restart([unit], db.key()),
+})) {
+  test(`a service that is ${how} outdates every directory that restored members have forgotten`, async () => {
+    const forgotten = await numberAfterReturn(1, (db) => db.save().then(() => db.move("m3")));
+    const present = await numberAfterReturn(2, resume);
+    assert.ok(present.stay > forgotten.highest, `${present.stay} is not above ${forgotten.highest}`);
+  });
+}
+
+test("a service that has run throughout the members' outage keeps its number", async () => {
+  const { stay } = await numberAfterReturn(1, () => {});
+  assert.ok(stay < 100);
+});
+
 test.run();
