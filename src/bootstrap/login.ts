@@ -400,7 +400,7 @@ function withHint(
     : `check ${file.mesh ? "public_address, which may have changed," : "address"} and port in cluster.toml; if this host reaches the machine only at another address or through a jump host, set public_address, or jump under [ssh]; after many connections, a rate limit or fail2ban may block this host for a while`;
 
   const hints: Readonly<Record<string, string>> = {
-    "host-key-changed": `if the machine was reinstalled, set host_key in cluster.toml to the key that \`ssh-keyscan -p ${port} ${address}\` prints; otherwise another host may be impersonating it`,
+    "host-key-changed": `if the machine was reinstalled, set host_key in cluster.toml to the key that \`ssh-keyscan -p ${port} ${address}\` prints; otherwise another host has its address, or is impersonating it`,
     "machine-unreachable": unreachable,
     "machine-silent": `${unreachable}; if the machine is slow, raise --ssh-timeout`,
   };

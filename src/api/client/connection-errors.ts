@@ -73,6 +73,10 @@ export function unreachable(
 function tlsHint(code: string): string {
   if (code.endsWith("_EXPIRED")) return "run flotillactl bootstrap cluster.toml to renew the certificates";
 
+  if (/^(UNABLE_TO|SELF_SIGNED|DEPTH_ZERO)/.test(code)) {
+    return "set --ca-file to the cluster's CA; if it was set, this is another cluster, or its CA has been replaced";
+  }
+
   return code === "ERR_TLS_CERT_ALTNAME_INVALID"
     ? "use an address that the certificate lists; if the member's address has changed, update cluster.toml and run flotillactl bootstrap"
     : "set --ca-file to the cluster's CA, and --cert-file and --key-file to a client certificate signed by it";
