@@ -7,13 +7,8 @@ import { formats, supports } from "../format.ts";
 import { pauseMaxMs } from "../lease/bound.ts";
 import { type ApplyContext, decision, done, refused } from "./command.ts";
 import { record } from "./events.ts";
+import { GENERATIONS_APART } from "./generations.ts";
 import type { Answer, ClusterState, Granted, MachineRecord, RestoreStatus } from "./state.ts";
-
-/**
- * The gap between the generations of the old and the new cluster. The old one may keep running, and must never assign a
- * generation that the new one uses.
- */
-export const GENERATIONS_APART = 2 ** 32;
 
 /** The longest lease that the leader of another cluster may have granted. */
 export const foreignLease: Granted = { termMs: pauseMaxMs, epoch: 0, isForeign: true };

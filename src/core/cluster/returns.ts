@@ -4,8 +4,7 @@
 
 import { supports } from "../format.ts";
 import { type ApplyContext, done } from "./command.ts";
-import { placementNumberOf } from "./placement-history.ts";
-import { GENERATIONS_APART } from "./restore.ts";
+import { generationAfterOutage } from "./generations.ts";
 import {
   type Answer,
   type ClusterState,
@@ -54,29 +53,10 @@ export function noteClusterReturn(
   }
 
   if (supports(state, "restored-disks")) {
-    state.generation = Math.max(state.generation, generationAt(state, at));
+    state.generation = Math.max(state.generation, generationAfterOutage(state, at));
   }
 
   return done();
-}
-
-const GENERATIONS_SINCE = Date.UTC(2026, 0);
-
-/**
- * The members may have returned with restored disks, and have then forgotten generations that other machines have stored beside their
- * data. So the count skips to the time in seconds, which grows faster. It stays in the range of this cluster, whatever the clock says.
- */
-function generationAt({ generation }: ClusterState, at: number): number {
-  const seconds = Math.floor((at - GENERATIONS_SINCE) / 1000);
-  const first = generation - (generation % GENERATIONS_APART);
-  return seconds > 0 && seconds < GENERATIONS_APART / 2 ? first + seconds : 0;
-}
-
-/** Whether the unit has started again since the last outage, but still has a placement number from before it. */
-export function hasNumberFromBeforeOutage(state: ClusterState, placement: Placement): boolean {
-  const returnedAt = state.machines.get(placement.machine)?.clusterReturnedAt ?? 0;
-  const skippedTo = generationAt(state, returnedAt);
-  return placementNumberOf(placement) < skippedTo && skippedTo < placement.generation;
 }
 
 /** A new leader dates a silence from its election, a little before it records the return. */

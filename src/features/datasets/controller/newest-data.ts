@@ -1,8 +1,8 @@
 // Several machines may have a copy of a service's data, and the cluster must know which is the newest. When the service
 // runs in a new placement, this part of the leader marks the data on the machine, and then records that in the state.
 
+import { generationAfterOutage } from "../../../core/cluster/generations.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
-import { hasNumberFromBeforeOutage } from "../../../core/cluster/returns.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
 import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
@@ -43,11 +43,17 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
       ?.link?.markData({ by, placementNumber: placementNumberOf(placement), newest, aheadMax });
   };
 
-  /** Another machine may have a higher marker, which the members have forgotten. */
-  const isNumberOutdated = (placement: Placement): boolean =>
-    supports(view.state, "restored-disks") &&
-    markedBy.get(placement.unit) !== undefined &&
-    hasNumberFromBeforeOutage(view.state, placement);
+  /**
+   * Whether the service has started again since an outage, with a number from before it. Another machine may have a higher marker,
+   * which the members have forgotten.
+   */
+  const isNumberOutdated = (placement: Placement): boolean => {
+    if (!supports(view.state, "restored-disks") || markedBy.get(placement.unit) === undefined) return false;
+
+    const returnedAt = view.state.machines.get(placement.machine)?.clusterReturnedAt ?? 0;
+    const skippedTo = generationAfterOutage(view.state, returnedAt);
+    return placementNumberOf(placement) < skippedTo && skippedTo < placement.generation;
+  };
 
   const renumberAbove = async (placement: Placement, marker: number): Promise<void> => {
     const { unit } = placement;
