@@ -159,8 +159,9 @@ step("a restored standby is noticed, and gets the data again", async () => {
   await m3.boot();
   await expectOutput(["events"], /replica of restic.service .* has gone back in time/);
 
+  // sshd may block m2 for a while, because the restored machine had outdated keys at first. A move then stops nothing.
   const moved = ["btrfs", "restic"];
-  await Promise.all(moved.map((name) => expect("move", name, "m3")));
+  await Promise.all(moved.map((name) => eventually(`${name} moves`, () => expect("move", name, "m3"))));
   await expectValue("uncopied", moved, m3);
   assert.is(await sql("TABLE value"), "copied");
 });
