@@ -32,11 +32,15 @@ const hostOf = (options: GlobalOptions, machine: MachineView): string =>
 export const aliasHint = (options: GlobalOptions, machine: MachineView): string =>
   `if ~/.ssh/config has an alias for the machine, add ${hostOf(options, machine)} to its Host line`;
 
-const OWN_LOGIN = "this command needs your own SSH key, also on a member, and --ssh-identity-file names one";
-
 /** The hint for a command that needs root and did not start. */
-export const loginHint = (options: GlobalOptions, machine: MachineView, status: number | null): string =>
-  `${status === SSH_FAILED ? `${OWN_LOGIN}; ${aliasHint(options, machine)}` : "this command needs a login as root or with sudo"}; try flotillactl ssh ${machine.address}`;
+export function loginHint(options: GlobalOptions, machine: MachineView, status: number | null): string {
+  const need =
+    status === SSH_FAILED
+      ? `your own SSH key, also on a member, and --ssh-identity-file names one; ${aliasHint(options, machine)}`
+      : "a login as root or with sudo";
+
+  return `this command needs ${need}; try flotillactl ssh ${machine.address}`;
+}
 
 const defaultsOf = ({ user, port }: MachineView): Defaults => ({ User: user, Port: String(port) });
 
