@@ -21,7 +21,7 @@ measure_unit() {
   else
     # Without the memory controller, the processes' shares are added up.
     for list in "$2"/**/cgroup.procs; do
-      while read -r pid; do files+=("/proc/$pid/smaps_rollup"); done <"$list"
+      for pid in $(<"$list"); do files+=("/proc/$pid/smaps_rollup"); done
     done
     while read -r _ value _; do
       bytes=$((bytes + value * 1024))
