@@ -3,26 +3,22 @@ import * as assert from "uvu/assert";
 import { expectMembersUp } from "../../src/bootstrap/membership.ts";
 import { createReport } from "../../src/bootstrap/run.ts";
 import { localConnection } from "./local-connection.ts";
+import { pollingClock } from "./polling-clock.ts";
 
 /** The failures of a member whose status depends on the virtual time. Its shell cannot enter a data directory, and so finds no stale log. */
 async function failuresOf(statusAt: (ms: number) => string): Promise<string[]> {
-  let nowMs = 0;
-  const after = (_ms: number, run: () => void): void => {
-    nowMs += 5_000;
-    run();
-  };
-
+  const clock = pollingClock();
   const report = createReport(() => {}, 0);
   const { signal } = new AbortController();
   const run = {
-    clock: { now: () => nowMs, after },
+    clock,
     patienceMs: 0,
     file: { memberPort: 7400 },
     progress() {},
     report,
     signal,
   };
-  const client = { call: async () => ({ members: [{ id: "m1.1", status: statusAt(nowMs) }] }) };
+  const client = { call: async () => ({ members: [{ id: "m1.1", status: statusAt(clock.now()) }] }) };
   const members = [
     {
       machine: { name: "m1" },

@@ -2,18 +2,14 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createReport } from "../../src/bootstrap/run.ts";
 import { awaitFormat } from "../../src/bootstrap/storage-format.ts";
+import { pollingClock } from "./polling-clock.ts";
 
 /** Waits for format 17, where m1 is listed and the member's release has format 16. Each poll takes 5 s. */
 async function waitWith(formatAt, member = "m1.1") {
-  let nowMs = 0;
-  const after = (_ms, run) => {
-    nowMs += 5_000;
-    run();
-  };
-
+  const clock = pollingClock();
   const call = async (route) =>
     route === "GET /v1/version"
-      ? { formats: { inForce: formatAt(nowMs) } }
+      ? { formats: { inForce: formatAt(clock.now()) } }
       : { members: [{ id: member, format: 16 }] };
 
   const pass = {
@@ -21,13 +17,13 @@ async function waitWith(formatAt, member = "m1.1") {
     isFounded: true,
     file: { machines: [{ name: "m1" }] },
     report: createReport(() => {}, 0),
-    clock: { now: () => nowMs, after },
+    clock,
     signal: new AbortController().signal,
     patienceMs: 0,
   };
 
   const isRaised = await awaitFormat(pass, "public-addresses", "not yet");
-  return [isRaised, nowMs, pass.report.warnings.map(({ message }) => message)];
+  return [isRaised, clock.now(), pass.report.warnings.map(({ message }) => message)];
 }
 
 test("it waits until the members have raised the format", async () => {
