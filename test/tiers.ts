@@ -49,10 +49,12 @@ export const longFiles = inFolder("test", "tools/sim/cluster tools/fuzz/fuzz cor
 /** These need no machines, but are slow. Only `just ci` runs them, at a priority so low that they can stall for seconds. */
 export const slowFiles = inFolder(
   "test",
-  `cli/transcript core/leader/requests/large-submissions daemon/alone install page/browser template/parameters-stay-text
-  template/jinja-reference tools/help
-  cli/secrets features/diagnosis/check-output released/commands released/inputs`,
+  `cli/transcript core/leader/requests/large-submissions daemon/alone install template/parameters-stay-text
+  template/jinja-reference tools/help cli/secrets released/commands released/inputs`,
 );
+
+/** These are slow too, but have time limits that such a stall would exceed. `just ci` runs them before the rigs. */
+export const timedFiles = inFolder("test", "page/browser features/diagnosis/check-output");
 
 /** The beginnings of the paths of the client's tests, which also run on macOS. */
 export const clientPaths = [
@@ -73,7 +75,7 @@ export const linuxClientFiles = [
 /** The rig tests of `just ci`. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `cluster/two-machines failover/outage storage/replica-set power/compose cluster/bootstrap
+  `failover/outage storage/replica-set power/compose cluster/bootstrap
   backups/declared-backup docs/readme cluster/upgrade-released docs/tutorial machine/machine
   cluster/restore cluster/security
   storage/comparison-scripts machine/durable-copies failover/lease failover/leader-change power/sync`,

@@ -112,7 +112,7 @@ function format(command: string, { stdout, stderr, exitCode }: Ran): string {
           .map((line) => `${name}| ${line}`.trimEnd());
 
   // Progress is reported after some seconds, so it depends on the host's speed.
-  const messages = stderr.replace(/^waiting for .* \(\d+ s\)\n/gm, "");
+  const messages = stderr.replace(/^.* \(\d+ s\)\n/gm, "");
   return [command, ...lines(stdout, "stdout"), ...lines(messages, "stderr"), `rc=${exitCode}`].join("\n");
 }
 

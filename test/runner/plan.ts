@@ -9,6 +9,7 @@ import {
   sharingFiles,
   slowFiles,
   solitaryFiles,
+  timedFiles,
   uncompiledFiles,
 } from "../tiers.ts";
 import { filesBelow } from "./compile.ts";
@@ -43,7 +44,7 @@ const LATE_OPTIMIZER = process.version.startsWith("v20.") ? ["--interrupt-budget
 
 const isRigFile = (file: string): boolean => file.startsWith("test/e2e/");
 const testFiles = filesBelow("test", ".test.ts");
-const ciFiles = [...longFiles, ...costlyFiles, ...slowFiles, ...ciRigFiles, ...sharingFiles];
+const ciFiles = [...longFiles, ...costlyFiles, ...slowFiles, ...timedFiles, ...ciRigFiles, ...sharingFiles];
 const otherFiles = testFiles.filter((file) => !ciFiles.includes(file));
 
 export const filesOf = {
@@ -153,7 +154,10 @@ export const tiers: Readonly<Record<string, Tier>> = {
     budgetMinutes: 45,
     setup,
     stages: () => [
-      compiledStage(costlyFiles),
+      compiledStage(
+        costlyFiles,
+        timedFiles.map((file) => fileJob(file)),
+      ),
       // Beside another rig, the oracle's own systemctl can time out.
       inTurn(onMachines("test/tools/demo/demo.ts"), onMachines("test/tools/oracle/main.ts --sample")),
       ...fileStages(
