@@ -19,7 +19,7 @@ import type { Release } from "./release.ts";
 import { beginRescue, completeRescue, isRescue, resetReturned } from "./rescue.ts";
 import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.ts";
 import { listMachines, type Pass, takeSteps } from "./step.ts";
-import { clusterSteps, machineSteps, networkSteps } from "./steps.ts";
+import { clusterSteps, machineSteps, networkSteps, softwareSteps } from "./steps.ts";
 import { asSeen, inspectMachines, membersAmong, type TargetMachine } from "./survey.ts";
 import { clientOfOutdated, warnBeforeUpgrade } from "./upgrade.ts";
 
@@ -89,23 +89,26 @@ async function bringUp(run: BootstrapRun, targets: readonly TargetMachine[]): Pr
     const pass: Pass = { ...run, credentials, quorum, unconnected: new Set() };
 
     // A new cluster is not begun unless all of its machines can join.
-    const isBlocked = (): boolean =>
-      quorum.kind === "found" && withoutFailed(run, admitted).length < admitted.length;
+    const isBlocked = (left: readonly TargetMachine[]): boolean =>
+      quorum.kind === "found" && left.length < admitted.length;
 
     const nodes = createNodeInstaller(run);
     await forEachMachine(run, admitted, nodes.check);
-    if (isBlocked()) return undefined;
+    if (isBlocked(withoutFailed(run, admitted))) return undefined;
 
     await warnBeforeUpgrade(pass, admitted);
     await takeSteps(pass, admitted, networkSteps);
-    if (isBlocked()) return undefined;
-
     const connected = withoutFailed(run, admitted);
-    await takeSteps(pass, connected, machineSteps);
+    if (isBlocked(connected)) return undefined;
 
-    const assembling = await installFlotilla(pass, connected, nodes);
+    await takeSteps(pass, connected, softwareSteps);
+    const supplied = await nodes.plan(connected);
+    if (isBlocked(supplied)) return undefined;
+
+    await takeSteps(pass, connected, machineSteps);
+    const assembling = await installFlotilla(pass, supplied, nodes);
     const failed = membersAmong(admitted).filter(({ machine }) => run.report.hasFailed(machine.name));
-    if (!assembling || !canAssemble(quorum, failed.map(asSeen))) return undefined;
+    if (!canAssemble(quorum, failed.map(asSeen))) return undefined;
 
     return await (run.isDry ? previewCluster : startCluster)(pass, connected, assembling);
   } catch (error) {

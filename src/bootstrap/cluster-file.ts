@@ -317,6 +317,10 @@ export type ListedMachine = Readonly<ClusterFile["machines"][number]>;
 export const operatorAddress = ({ address, publicAddress }: ListedMachine): string =>
   publicAddress ?? address;
 
+export const listedPackages = (file: ClusterFile, machine: ListedMachine): string[] => [
+  ...new Set([...file.packages, ...machine.packages]),
+];
+
 /** Reads cluster.toml. Throws "cluster-file-unreadable" or "cluster-file-invalid", which name the file and the key. */
 export function readClusterFile(path: string): ClusterFile {
   if (!existsSync(path)) {

@@ -8,7 +8,7 @@ import { sudoFiles } from "../core/machine/files/files.ts";
 import { FlotillaError } from "../util/error.ts";
 import { keyComment, memberFiles } from "./member-files.ts";
 import type { Assembling } from "./membership.ts";
-import type { NodeInstaller } from "./node/installer.ts";
+import type { NodeInstaller, SuppliedMachine } from "./node/installer.ts";
 import {
   authorizeKeys,
   controlService,
@@ -24,16 +24,13 @@ import { carryOut, type Pass } from "./step.ts";
 import { asSeen, membersAmong, type TargetMachine } from "./survey.ts";
 import { clockPpmOf } from "./verdict.ts";
 
-/** Returns the members that can be started, or undefined if a new cluster lacks a Node. */
+/** Returns the members that can be started. */
 export async function installFlotilla(
   pass: Pass,
-  targets: readonly TargetMachine[],
+  supplied: readonly SuppliedMachine[],
   nodes: NodeInstaller,
-): Promise<Assembling | undefined> {
+): Promise<Assembling> {
   const { file, report, release, quorum, credentials } = pass;
-  const supplied = await nodes.plan(targets);
-  if (quorum.kind === "found" && supplied.length < targets.length) return undefined;
-
   const files = filesOf(pass, membersAmong(supplied));
 
   // A member on which a step has failed may still lead, so the other machines must accept its key.

@@ -21,8 +21,9 @@ export const lease: Step<ClusterPass> = {
   }),
 
   async *plan(pass) {
-    const { client, file, isFounded } = pass;
-    const body = planLease(file, isFounded ? await client.call("GET /v1/lease") : defaultLease);
+    const { client, file, isFounded, restore } = pass;
+    const initial = restore?.state.lease ?? defaultLease;
+    const body = planLease(file, isFounded ? await client.call("GET /v1/lease") : initial);
     if (!body) return;
 
     const send = (): Promise<unknown> => client.call("POST /v1/lease", { body });

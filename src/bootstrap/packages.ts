@@ -3,6 +3,7 @@
 import { runAsRoot } from "../core/machine/ssh/exec.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
+import { listedPackages } from "./cluster-file.ts";
 import type { Draft } from "./init/draft.ts";
 import { runShell } from "./operations.ts";
 import { judgePodman } from "./podman.ts";
@@ -30,7 +31,7 @@ export const packages: Step = {
     const before = new Map<TargetMachine, UserIds>();
     yield planForMachines(pass, targets, async (target) => {
       before.set(target, await readUserIds(target.connection));
-      return planPackages(target, [...new Set([...pass.file.packages, ...target.machine.packages])]);
+      return planPackages(target, listedPackages(pass.file, target.machine));
     });
 
     const users = await forEachMachine(pass, withoutFailed(pass, targets), async (target) => ({

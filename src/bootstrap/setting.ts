@@ -31,7 +31,9 @@ export const clusterSetting = <Key extends keyof ClusterFile>({
     const wanted = file[key];
     if (wanted === undefined) return;
 
-    const present = (await canStore(pass, since)) ? await read(client) : initial;
+    // The dry run of a restore has no cluster to ask, and the snapshot may have any value.
+    const assumed = pass.restore && !pass.isFounded ? undefined : initial;
+    const present = (await canStore(pass, since)) ? await read(client) : assumed;
     if (present === wanted) return;
 
     const changes = [`set ${key} to ${wanted}`];

@@ -90,6 +90,9 @@ export async function carryOut({ isDry, report }: Run, plan: Plan): Promise<void
 export const hasPendingChanges = ({ isDry, report }: Run, machine?: ListedMachine): boolean =>
   isDry && report.changes.some(({ about }) => machine === undefined || about === machine.name);
 
+/** Whether a test may load kernel modules, which stay loaded. */
+export const mayLoadModules = ({ isDry }: Run): boolean => !isDry;
+
 /** The part of a plan for one machine, or for the cluster. */
 export interface Task {
   readonly changes: readonly string[];

@@ -21,16 +21,11 @@ import { unlisted } from "./unlisted.ts";
 /** These give the machines their addresses. A machine that they refuse gets nothing else. */
 export const networkSteps: readonly Step[] = [mesh];
 
+/** After these it is known whether each member gets a Node, which a package may bring. */
+export const softwareSteps: readonly Step[] = [connections, packages, containerPackets];
+
 /** These run before Flotilla is installed. */
-export const machineSteps: readonly Step[] = [
-  connections,
-  packages,
-  containerPackets,
-  pool,
-  syncVolumes,
-  guestAgent,
-  earlyoom,
-];
+export const machineSteps: readonly Step[] = [pool, syncVolumes, guestAgent, earlyoom];
 
 /** These need the running members. */
 export const clusterSteps: readonly Step<ClusterPass>[] = [

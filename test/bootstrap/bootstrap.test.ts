@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Report } from "../../src/bootstrap/run.ts";
+import { emptyState } from "../../src/core/cluster/state.ts";
 import { FORMER_RELEASE } from "./fake/cluster.ts";
 import { createFleet, type Fleet, listed } from "./fake/fleet.ts";
 import { INJECTED } from "./fake/machine.ts";
@@ -184,6 +185,41 @@ test("a rotation replaces the mesh's keys on both sides", async () => {
   assert.match(fleet.machine("m4").state.mesh.runningConfig, "PublicKey = m1-key2");
 });
 
+test("the freeze hook follows the pool and synchronous volumes, of which a witness has neither", async () => {
+  const withPool = openFleet();
+  const machine = [listed(1), listed(2), listed(3, { witness: true })];
+  await converge(withPool, { ...plainFile(), pool: { size: "2G" }, machine });
+  assert.equal(
+    machine.map(({ name }) => withPool.machine(name).state.hook !== ""),
+    [true, true, false],
+  );
+
+  const changes = await converge(openFleet(), { ...plainFile(1), packages: ["drbd-utils"] });
+  assert.ok(changes.includes("m1: add a freeze hook to qemu-guest-agent"));
+});
+
+test("only a real run loads the kernel modules of synchronous volumes", async () => {
+  const fleet = openFleet();
+  await fleet.run(fullFile(1));
+  fleet.machine("m1").state.hasModules = false;
+
+  assert.equal(await converge(fleet, fullFile(1)), []);
+  assert.ok(fleet.machine("m1").state.hasModules);
+});
+
+test("the dry run of a restore does not assume the settings of a new cluster", async () => {
+  const state = emptyState({ ttlMs: 30_000, graceMs: 2000 });
+  const restore = { cluster: "former", index: 1, term: 1, savedAt: new Date().toISOString(), state };
+  const file = { ...plainFile(1), transfer_rate: "unlimited" };
+
+  const report = await openFleet().run(file, { isDry: true, restore });
+  assert.equal(report.failures, []);
+  assert.equal(
+    changesOf(report).filter((change) => /Ms |transfer_rate/.test(change)),
+    ["ttlMs 9000", "cluster: set transfer_rate to unlimited"],
+  );
+});
+
 test("uninstall stops earlyoom, keeps the pool and the mesh, and says so first", async () => {
   const fleet = openFleet();
   await fleet.run(fullFile(1, 4));
@@ -263,6 +299,26 @@ test("a new cluster is not founded without all of its members", async () => {
     assert.equal((await fleet.run(fullFile(1, 2))).failures, []);
     assert.is(fleet.cluster.members.size, 2);
   }
+});
+
+test("a new cluster whose package of Node is too old is refused before it gets pools", async () => {
+  const fleet = openFleet();
+  fleet.machine("m2").node = "v18.0.0";
+
+  const { failures } = await fleet.run({ ...fullFile(1, 2), packages: ["nodejs"] });
+  assert.match(problemsOf(failures).join(), /^m2: bootstrap has no Node[^,]*$/);
+  assert.equal(
+    fleet.snapshot().machines.flatMap(({ pool, hook, earlyoom }) => pool + hook + earlyoom || []),
+    [],
+  );
+});
+
+test("a member whose packages have failed is not also blamed for its Node", async () => {
+  const fleet = openFleet();
+  Object.assign(fleet.machine("m1"), { node: "v18.0.0", failing: "packages install" });
+
+  const { failures } = await fleet.run({ ...plainFile(1), packages: ["nodejs", "nosuch"] });
+  assert.equal(problemsOf(failures), [`m1: ${INJECTED}`]);
 });
 
 test("a member that is lost during another's join is named", async () => {

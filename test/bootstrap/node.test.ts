@@ -38,9 +38,9 @@ const platform = "Linux x86_64";
 const surveyWith = (more: Partial<Survey> = {}) =>
   ({ prefix, platform, node: ownNodeIn(prefix), ...more }) as Survey;
 
-const member = (more?: Partial<Survey>) =>
+const member = (more?: Partial<Survey>, name = "m1") =>
   ({
-    machine: { name: "m1", packages: [] },
+    machine: { name, packages: [] },
     survey: surveyWith(more),
     connection: localConnection("root", ["env"]),
   }) as TargetMachine;
@@ -121,14 +121,17 @@ test("a Node past its end of life is used, with one warning, if the download fai
 test("a wrong checksum or an unknown processor fails only a member that has no Node", async () => {
   const { plan, report } = installerOf(publish("changed"));
   publish("changed", "echo other");
-  assert.equal([...(await plan([member()])), ...(await plan([member({ platform: "Linux riscv64" })]))], []);
+  assert.equal(
+    [...(await plan([member()])), ...(await plan([member({ platform: "Linux riscv64" }, "m2")]))],
+    [],
+  );
   assert.match(
     JSON.stringify(report.failures),
     /has the checksum.*npm pack changed@24.0.0.*riscv64.*install Node/,
   );
   assert.equal(readdirSync(`${prefix}/flotilla`), []);
   assert.equal(
-    (await plan([member({ ownNode: "v20.20.0" })])).map(({ node }) => node),
+    (await plan([member({ ownNode: "v20.20.0" }, "m3")])).map(({ node }) => node),
     [undefined],
   );
   assert.match(JSON.stringify(report.warnings), "keeps Node v20.20.0");

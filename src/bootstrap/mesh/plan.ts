@@ -1,7 +1,7 @@
 // Decides, without side effects, which machines may join the mesh, which peers each one gets, and what must change on it.
 
 import type { MachineView } from "../../api/contract/machine.ts";
-import type { ClusterFile, ListedMachine } from "../cluster-file.ts";
+import { type ClusterFile, type ListedMachine, listedPackages } from "../cluster-file.ts";
 import { contains } from "../firewall.ts";
 import { addressIn, overlaps, PODMAN_DEFAULT_NETWORK, subnetOf } from "../subnet.ts";
 import type { MachineProblem } from "../verdict.ts";
@@ -88,11 +88,7 @@ export function judgeCandidate(
     };
   }
 
-  if (
-    !mesh.hasWireGuard &&
-    !mesh.running &&
-    ![...file.packages, ...machine.packages].includes("wireguard-go")
-  ) {
+  if (!mesh.hasWireGuard && !mesh.running && !listedPackages(file, machine).includes("wireguard-go")) {
     return {
       message: "the kernel has no WireGuard, which the mesh needs",
       hint: 'install another kernel, or add "wireguard-go" to packages in cluster.toml',

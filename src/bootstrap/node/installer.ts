@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { shellScript } from "../../util/shell-script.ts";
+import { listedPackages } from "../cluster-file.ts";
 import { ownNodeIn } from "../member-files.ts";
 import { runShell } from "../operations.ts";
 import { forEachMachine, problemOfError, type Run } from "../run.ts";
@@ -17,14 +18,15 @@ import { chooseNode, isPastEndOfLife, type NodeChoice, type NodeSource } from ".
 /** Enough for some 40 MB over a slow connection. */
 const UPLOAD_LIMIT_MS = 600_000;
 
+/** `node` is the one to install there, if any. */
+export type SuppliedMachine = TargetMachine & { readonly node: NodeChoice | undefined };
+
 /** Supplies Node to the members that lack it. */
 export interface NodeInstaller {
   /** Makes sure that this host has the Node that a machine needs, and changes no machine. Rejects with "node-unavailable". */
   check(target: TargetMachine): Promise<void>;
   /** Decides once the packages are installed. A member that can get no Node is reported and left out. */
-  plan(
-    targets: readonly TargetMachine[],
-  ): Promise<(TargetMachine & { readonly node: NodeChoice | undefined })[]>;
+  plan(targets: readonly TargetMachine[]): Promise<SuppliedMachine[]>;
   /** Rejects with "node-unfit" or "node-unavailable". */
   install(target: TargetMachine, choice: NodeChoice): Promise<void>;
 }
@@ -54,7 +56,7 @@ export function createNodeInstaller(
 
   const mayGetPackage = ({ machine, survey }: TargetMachine): boolean =>
     survey.node === ownNodeIn(survey.prefix) &&
-    [...run.file.packages, ...machine.packages].some((name) => /^(nodejs|npm)/.test(name));
+    listedPackages(run.file, machine).some((name) => /^(nodejs|npm)/.test(name));
 
   const warned = new Set<string>();
 
@@ -110,7 +112,9 @@ export function createNodeInstaller(
     },
     plan: (targets) =>
       forEachMachine(run, targets, async (before) => {
+        if (run.report.hasFailed(before.machine.name)) return { ...before, node: undefined };
         if (!mayGetPackage(before)) return { ...before, node: await obtain(before, true) };
+
         const target = await withCurrentNode(before);
         return { ...target, node: await obtain(target, !hasPendingChanges(run, target.machine)) };
       }),

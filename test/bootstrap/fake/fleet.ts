@@ -60,7 +60,7 @@ export function createFleet() {
 
   async function runBootstrap(
     written: object,
-    { isDry = false, rotate = [], isUninstalling = false } = {},
+    { isDry = false, rotate = [], isUninstalling = false, restore = undefined } = {},
   ): Promise<Report> {
     const state = openStateDirectory(statePath, "shop", isDry);
     const report = createReport(() => {}, 0);
@@ -81,7 +81,7 @@ export function createFleet() {
         patienceMs: 0,
         signal: new AbortController().signal,
         isDry,
-        restore: undefined,
+        restore,
         isRecovering: false,
         isRescuing: false,
         rotated: new Set(rotate),

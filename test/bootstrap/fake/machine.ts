@@ -39,6 +39,7 @@ const inlineCommands = Object.entries({
   "keep-files": "cp -p --parents",
   "drop-files": "rm -rf /opt/flotilla/before;",
   "list-volumes": '|| ls "$1"',
+  "cluster-traces": 'echo "obeys $cluster"',
   "read-file": 'cat "$1"',
 }).map(([name, part]) => ({ name, parts: [part] }));
 
@@ -93,6 +94,7 @@ export function createMachine(number: number, cluster: FakeCluster) {
     pool: "",
     hook: "",
     earlyoom: "",
+    hasModules: false,
     mesh: { key: "", nextKey: "", keys: 0, config: "", unit: "", runningKey: "", runningConfig: "" },
   };
 
@@ -145,8 +147,8 @@ export function createMachine(number: number, cluster: FakeCluster) {
       bytes && !has("btrfs-progs") && "lacks btrfs-progs",
     );
 
-  const guestAgent = ([verb, kind, hook]: string[]): string =>
-    lines(kind === "file" && converge("hook", verb, hook) && "changed");
+  const guestAgent = ([verb, planned, hook]: string[]): string =>
+    lines((planned || has("drbd-utils")) && converge("hook", verb, hook) && "changed");
 
   const earlyoom = ([verb, dropIn]: string[]): string =>
     lines(converge("earlyoom", verb, dropIn) && "changed");
@@ -175,14 +177,17 @@ export function createMachine(number: number, cluster: FakeCluster) {
     check: () =>
       lines(
         [`machine-id ${id}`, `boot-id ${id}`, "init systemd", "kernel 6.1", "systemd 252", "uid 0"],
-        ["bash yes", "flock yes", "cgroup-kill yes", "node v24.0.0", "time ntpd"],
+        ["bash yes", "flock yes", "cgroup-kill yes", `node ${machine.node}`, "time ntpd"],
       ),
     survey,
     "lasting-keys": () => state.authorizedKeys,
     connect: (paths) => lines(paths.map((path) => `${path} - open`)),
     listen: () => lines(Array.from({ length: 9 }, (_, index) => `<10.77.0.${index}>`)),
     "find-drbd": () => lines(has("drbd-utils") && "/usr/sbin/drbdsetup"),
-    "engine survey": () => `free ${2 ** 40}\n`,
+    "engine survey": (args) => {
+      state.hasModules ||= !args.includes("--no-load");
+      return `free ${2 ** 40}\n`;
+    },
     "read-file": ([path]) => state.files[path],
     "read-keys": () => Buffer.from(state.authorizedKeys).toString("base64"),
 
@@ -226,7 +231,9 @@ export function createMachine(number: number, cluster: FakeCluster) {
   /** These, and the other verbs of `mesh` and `uninstall`, succeed without output or effect. */
   const silent =
     `true ssh-connection sshd-access firewall send-datagrams users restic-version podman-version find-podman
-    earlyoom-obstacle keep-keys stale-log drop-files mesh uninstall list-volumes remove-keys`.split(/\s+/);
+    earlyoom-obstacle keep-keys stale-log drop-files mesh uninstall list-volumes remove-keys cluster-traces`.split(
+      /\s+/,
+    );
 
   function answer(argv: string[]): Answer {
     const { name: script, text, args } = identify(argv);
@@ -261,6 +268,8 @@ export function createMachine(number: number, cluster: FakeCluster) {
     state,
     answer,
     unknown: [] as string[],
+    /** The version of the distribution's Node. Bootstrap has no other for this platform. */
+    node: "v24.0.0",
     /** The name of a command that fails. */
     failing: undefined as string | undefined,
   };

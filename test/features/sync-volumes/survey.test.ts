@@ -22,11 +22,11 @@ const kernel = (release, modules = "drbd loop xfs wireguard", version = "8.4.11"
 const healthy = { ...kernel(RUNNING), "proc/drbd": "version: 8.4.11 (api:1/proto:86-101)" };
 
 /** Runs the survey on an Ubuntu machine that has these files. */
-function survey(files, release = RUNNING, build = "9") {
+function survey(files, release = RUNNING, build = "9", ...options) {
   const root = mkdtempSync(`${tmpdir()}/flotilla-survey-`);
   const programs = [
     `uname() { echo '#${build}-Ubuntu SMP'; }; drbdsetup() { :; }; mkfs.xfs() { :; }; ip() { :; }; wg() { :; }`,
-    `modprobe() { [ -e "/lib/modules/${release}/kernel/$2" ]; }; modinfo() { cat "/lib/modules/$2/kernel/\${*: -1}"; }`,
+    `modprobe() { [ -e "/lib/modules/${release}/kernel/$2" ] && [[ $1 == -qn || ! -e /sys/module/refused ]]; }; modinfo() { cat "/lib/modules/$2/kernel/\${*: -1}"; }`,
   ];
 
   const paths = /\/(proc\/(drbd|sys)|sys\/module|lib\/modules|(etc|run|var\/lib)\/flotilla)/g;
@@ -44,7 +44,10 @@ function survey(files, release = RUNNING, build = "9") {
       `${root}/engine.sh`,
       [...programs, engineFile().text].join("\n").replace(paths, `${root}$&`),
     );
-    return parseSurvey("b", execFileSync("bash", [`${root}/engine.sh`, "survey"], { encoding: "utf8" }));
+    return parseSurvey(
+      "b",
+      execFileSync("bash", [`${root}/engine.sh`, "survey", ...options], { encoding: "utf8" }),
+    );
   } finally {
     rmSync(root, { recursive: true });
   }
@@ -78,6 +81,12 @@ test("one sentence lists the missing modules, and names a package that follows k
   );
   assert.match(warnings({}, "6.8.0-1020-gcp"), "linux-modules-extra-gcp,");
   assert.match(whyUnable("b", survey({}, RUNNING, "9~24.04.1"), 0), "linux-generic-hwe-24.04,");
+});
+
+test("with --no-load, a module is looked for, but not loaded", () => {
+  const files = { ...kernel(RUNNING, "loop xfs wireguard"), "sys/module/refused": "" };
+  assert.match(survey(files).missing[0].what, "modules drbd, loop, xfs and wireguard");
+  assert.match(survey(files, RUNNING, "9", "--no-load").missing[0].what, /module drbd$/);
 });
 
 test("a volume without a second copy names the machine that lacks the module", () => {

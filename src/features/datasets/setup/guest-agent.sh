@@ -1,13 +1,14 @@
 #!/bin/sh
-# guest-agent.sh plan|apply POOL_KIND HOOK_TEXT: makes a qemu-guest-agent before 10.0 run fsfreeze-hook.sh. `plan` changes nothing.
+# guest-agent.sh plan|apply EXPECTED HOOK_TEXT: makes a qemu-guest-agent before 10.0 run fsfreeze-hook.sh. `plan` changes nothing.
+# EXPECTED is not empty if cluster.toml gives the machine a pool in a file, or DRBD.
 # It prints "changed", or "foreign ITS_HOOK OUR_HOOK" if the agent has a hook that does not run ours, or nothing.
 PATH=$PATH:/usr/sbin:/sbin
 umask 022
-verb=$1 pool_kind=$2 text=$3
+verb=$1 expected=$2 text=$3
 configuration=/etc/qemu/qemu-ga.conf unit=qemu-guest-agent.service
 
 command -v qemu-ga >/dev/null && qemu-ga --version | grep -qE 'Agent [0-9]\.' || exit 0
-[ "$pool_kind" = file ] || [ -e @POOL_DIRECTORY@.img ] || command -v drbdsetup >/dev/null || exit 0
+[ -n "$expected" ] || [ -e @POOL_DIRECTORY@.img ] || command -v drbdsetup >/dev/null || exit 0
 
 # The distribution's hook runs the files of a directory in order. Others may have to write first, so ours is the last.
 dispatcher=/etc/qemu/fsfreeze-hook

@@ -1,5 +1,6 @@
 // Keeps a hypervisor's backup from hanging the machines that have a pool in a file or synchronous volumes.
 
+import { listedPackages } from "../../../bootstrap/cluster-file.ts";
 import { runShell } from "../../../bootstrap/operations.ts";
 import type { Run } from "../../../bootstrap/run.ts";
 import { planForMachines, type Step, type Task, task } from "../../../bootstrap/step.ts";
@@ -25,7 +26,11 @@ async function planHook({ file, report }: Run, { machine, connection }: TargetMa
   const directories = { POOL_DIRECTORY: poolDirectory };
   const script = shellScript("features/datasets/setup/guest-agent.sh", directories);
   const hook = shellScript("features/datasets/setup/fsfreeze-hook.sh", directories);
-  const args = [(machine.pool ?? file.pool)?.kind ?? "", hook];
+
+  // A dry run has not created the pool or installed the package.
+  const getsPoolFile = !machine.isWitness && (machine.pool ?? file.pool)?.kind === "file";
+  const isExpected = getsPoolFile || listedPackages(file, machine).includes("drbd-utils");
+  const args = [isExpected ? "yes" : "", hook];
   const output = await runShell(connection, script, ["plan", ...args]);
 
   const [, foreign, own] = /^foreign (.+) (\S+)$/m.exec(output) ?? [];

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs this machine's copies of synchronous volumes: XFS on DRBD 8.4 on two loop files, connected through WireGuard.
-#   survey             lists the copies, and what the machine lacks
+#   survey             lists the copies, and what the machine lacks; with --no-load, it loads no kernel module
 #   apply NAME         converges on the leader's order, given on standard input, and reports the resulting state
 #   down NAME EPOCH    takes a volume down, and keeps its files
 #   delete NAME COPY   removes a copy that is down
@@ -284,7 +284,7 @@ module_remedy() { # RELEASE
 
 check_running_kernel() { # RELEASE MODULE...
   local module absent=() version
-  for module in "${@:2}"; do [ -d "/sys/module/$module" ] || modprobe -q "$module" 2>/dev/null || absent+=("$module"); done
+  for module in "${@:2}"; do [ -d "/sys/module/$module" ] || modprobe "${modprobe_options:--q}" "$module" 2>/dev/null || absent+=("$module"); done
   ((${#absent[@]} == 0)) || echo "missing $(enumerate "kernel module" "${absent[@]}"): $(module_remedy "$1")"
   load /proc/drbd _ version _ || return 0
   [[ $version == 8.4.* ]] || { echo "missing DRBD 8.4: use a kernel that includes it, without the module of version $version" && return; }
@@ -993,6 +993,7 @@ if [ "${1:-}" != survey ]; then
 fi
 case ${1:-}:$# in
   survey:1) survey ;;
+  survey:2) [ "$2" = --no-load ] || die "unknown option $2"; modprobe_options=-qn survey ;;
   apply:2) select_volume "$2" && apply ;;
   down:3) select_volume "$2" && down "$3" ;;
   delete:3) select_volume "$2" && delete "$3" ;;
@@ -1000,5 +1001,5 @@ case ${1:-}:$# in
   # A package upgrade may restart flotilla-sync.service.
   shutdown:1) [ "$(systemctl is-system-running)" != stopping ] || { : >$run/shutdown && stop; } ;;
   event:3) handle_event "$2" "$3" ;;
-  *) die "usage: $0 survey | apply NAME | down NAME EPOCH | delete NAME COPY | stop" ;;
+  *) die "usage: $0 survey [--no-load] | apply NAME | down NAME EPOCH | delete NAME COPY | stop" ;;
 esac

@@ -5,7 +5,7 @@ import { quote } from "../../../core/machine/ssh/shell.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { StoredCopy } from "../decisions/observations.ts";
 import { copiesDirectory, parseSurvey } from "../scripts.ts";
-import { runVolumeScript } from "./step.ts";
+import { runVolumeScript, surveyVolumes } from "./step.ts";
 
 // What uninstall does with synchronous volumes. It reads the machines' records, because no member may be left to ask.
 
@@ -43,7 +43,7 @@ export function judgeCopies(copies: readonly StoredCopy[]): Image[] {
 export async function findImages(run: Run, targets: readonly TargetMachine[]): Promise<Image[]> {
   const copies = await forEachMachine(run, targets, async (target) => {
     const isUsed = (await runShell(target.connection, '[ ! -d "$1" ] || ls "$1"', [copiesDirectory])) !== "";
-    return isUsed ? parseSurvey(target.facts.machineId, await runVolumeScript(target, "survey")).copies : [];
+    return isUsed ? parseSurvey(target.facts.machineId, await surveyVolumes(run, target)).copies : [];
   });
   return judgeCopies(copies.flat());
 }

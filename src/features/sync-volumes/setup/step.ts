@@ -1,6 +1,7 @@
 // Prepares the machines for synchronous volumes. Only those with drbd-utils are checked, and every finding is a warning, because
 // that package has other uses.
 
+import { listedPackages } from "../../../bootstrap/cluster-file.ts";
 import { commandsToTrust, type Firewall, howToRun } from "../../../bootstrap/firewall.ts";
 import { configuration } from "../../../bootstrap/member-files.ts";
 import {
@@ -15,7 +16,14 @@ import {
 } from "../../../bootstrap/network.ts";
 import { runShell } from "../../../bootstrap/operations.ts";
 import { forEachMachine, type Run } from "../../../bootstrap/run.ts";
-import { hasPendingChanges, planForMachines, type Step, type Task, task } from "../../../bootstrap/step.ts";
+import {
+  hasPendingChanges,
+  mayLoadModules,
+  planForMachines,
+  type Step,
+  type Task,
+  task,
+} from "../../../bootstrap/step.ts";
 import type { TargetMachine } from "../../../bootstrap/survey.ts";
 import type { MachineProblem } from "../../../bootstrap/verdict.ts";
 import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
@@ -73,6 +81,9 @@ function planMarker({ file }: Run, { connection, survey }: TargetMachine): Task[
 export const runVolumeScript = ({ connection }: TargetMachine, ...words: string[]): Promise<string> =>
   runShell(connection, 'exec "$@"', ["bash", "-c", engineFile().text, engineFile().path, ...words]);
 
+export const surveyVolumes = (run: Run, target: TargetMachine): Promise<string> =>
+  runVolumeScript(target, "survey", ...(mayLoadModules(run) ? [] : ["--no-load"]));
+
 type Candidate = TargetMachine & { readonly firewall: Firewall };
 
 async function checkMachine(run: Run, target: TargetMachine): Promise<Candidate | undefined> {
@@ -82,14 +93,14 @@ async function checkMachine(run: Run, target: TargetMachine): Promise<Candidate 
     "-c",
     "PATH=$PATH:/usr/sbin:/sbin; command -v drbdsetup",
   ]);
-  if (lookup.exitCode !== 0 && ![...run.file.packages, ...machine.packages].includes("drbd-utils")) {
+  if (lookup.exitCode !== 0 && !listedPackages(run.file, machine).includes("drbd-utils")) {
     return undefined;
   }
 
   const isPrivate = run.file.private_network === true;
   const firewall = await readFirewall(connection);
 
-  const lacking = hasPendingChanges(run, machine) ? [] : judgeSurvey(await runVolumeScript(target, "survey"));
+  const lacking = hasPendingChanges(run, machine) ? [] : judgeSurvey(await surveyVolumes(run, target));
   for (const problem of [...lacking, ...(isPrivate ? [] : judgeTunnels(firewall))]) {
     run.report.warn(machine.name, problem);
   }
