@@ -62,6 +62,31 @@ for (const signal of ["SIGINT", "SIGHUP"]) {
   });
 }
 
+test("a request is repeated if the member has closed the idle connection, but not if it refuses a new one", async () => {
+  const used = new Set();
+  let isRefusing = false;
+  const member = createServer(({ socket }, response) => {
+    if (isRefusing || used.has(socket)) return socket.destroy();
+
+    used.add(socket);
+    response.end("{}");
+  });
+  await once(member.listen(0, "127.0.0.1"), "listening");
+
+  const endpoint = { kind: "http", host: "127.0.0.1", port: member.address().port };
+  const page = await servePage({ endpoint, clock: systemClock }, 0, async () => "secret");
+  const status = async () => (await fetch(new URL("/page.js", page.address))).status;
+
+  try {
+    assert.equal([await status(), await status()], [200, 200]);
+    isRefusing = true;
+    assert.is(await status(), 502);
+  } finally {
+    page.end();
+    member.close();
+  }
+});
+
 test("the operator's own credentials replace a revoked token only while there is no leader", async () => {
   let leader: string | undefined = "m1";
   const member = createServer(({ headers }, response) =>

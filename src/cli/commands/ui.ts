@@ -128,21 +128,30 @@ function createForwarder(connection: ClientOptions) {
     body: Buffer | undefined,
     response: ServerResponse,
   ): Promise<IncomingMessage> => {
-    for (let left = connection.others?.length ?? 0; ; left--) {
+    for (let left = connection.others?.length ?? 0; ; ) {
       const endpoint = failover.current();
+      let isReused = false;
       try {
         const onward = await openRequest(endpoint, head, connection);
-        const stop = failover.monitor(endpoint, () => onward.destroy());
+        const stop = failover.monitor(endpoint, () =>
+          onward.destroy(new Error("the member is not responding, or has lost quorum")),
+        );
         onward.on("close", stop);
         response.on("close", () => onward.destroy());
+        isReused = onward.reusedSocket;
 
         return await new Promise((resolve, reject) =>
           onward.on("response", resolve).on("error", reject).end(body),
         );
       } catch (error) {
         if (response.destroyed) throw error;
+
+        // A member may close an idle connection just as it is used again.
+        if (isReused && ["ECONNRESET", "EPIPE"].includes((error as NodeJS.ErrnoException).code ?? ""))
+          continue;
+
         failover.leave(endpoint);
-        if (left === 0) throw error;
+        if (left-- === 0) throw error;
       }
     }
   };
