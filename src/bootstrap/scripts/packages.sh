@@ -93,7 +93,8 @@ if [ $manager = apt ]; then
   elif run_apt --simulate --no-install-recommends install "$@"; then
     durable_write "$pending" sed -n 's/^Inst \([^ :]*\)[^ ]* (.*/\1/p' "$log"
   fi
-  run_apt -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout="$wait_s" install "$@" && exit
+  # After an interruption, the arguments include packages that were installed before, and whose programs may be running.
+  run_apt -y --no-install-recommends --no-remove --no-upgrade -o DPkg::Lock::Timeout="$wait_s" install "$@" && exit
 else dnf -y install "$@" >"$log" 2>&1 </dev/null && exit
 fi
 [ -z "$update_errors" ] || echo "$update_errors" >&2

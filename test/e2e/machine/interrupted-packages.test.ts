@@ -16,6 +16,8 @@ const files = {
   "packages.sh": withDurableWrites(shellScript("bootstrap/scripts/packages.sh", settings)),
   "app/DEBIAN/control":
     "Package: app\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: server\n",
+  "other/DEBIAN/control":
+    "Package: other\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: server\n",
   "app/DEBIAN/postinst":
     "#!/bin/sh\nsystemctl enable app; sync /etc\n! rm /run/hang || sleep infinity\necho made >/etc/app.conf\n",
   "app/usr/lib/systemd/system/app.service":
@@ -27,8 +29,12 @@ for (const [name, text] of Object.entries(files)) {
   writeFileSync(`${rig.storage.directory}/${name}`, text, { mode: 0o755 });
 }
 
-await sh(`cd /srv/nas; dpkg-deb --build app
-{ cat app/DEBIAN/control; stat --printf 'Filename: ./%n\\nSize: %s\\nSHA256: ' app.deb; sha256sum app.deb | cut -c-64; } >Packages
+// The package `other` is installed, and the source has a newer version of it.
+await sh(`cd /srv/nas; dpkg-deb --build other; dpkg -i other.deb; sed -i 's/^Version: 1/Version: 2/' other/DEBIAN/control
+for p in app other; do
+  dpkg-deb --build $p >&2
+  cat $p/DEBIAN/control; stat --printf 'Filename: ./%n\\nSize: %s\\nSHA256: ' $p.deb; sha256sum $p.deb | cut -c-64; echo
+done >Packages
 rm -f /etc/apt/sources.list.d/*; echo 'deb [trusted=yes] file:/srv/nas ./' >/etc/apt/sources.list`);
 
 await machine.sync();
@@ -44,7 +50,8 @@ test("an installation that a power cut has interrupted is completed, lasts, and 
   await machine.kill();
   await machine.boot();
   assert.is(await sh("sh /srv/nas/packages.sh missing app"), "app\n");
-  assert.is(await sh("sh /srv/nas/packages.sh install app"), "app.service\n");
+  assert.is(await sh("sh /srv/nas/packages.sh install app other"), "app.service\n");
+  assert.is(await sh("dpkg-query -W other"), "other\t1\n", "an installed package was upgraded");
 
   await machine.kill();
   await machine.boot();
