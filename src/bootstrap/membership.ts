@@ -14,6 +14,7 @@ import { nameOf } from "../core/raft/identity.ts";
 import { sleep } from "../util/clock.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { type ClusterCredentials, clientOf } from "./authority.ts";
+import { operatorAddress } from "./cluster-file.ts";
 import { handOver, type RunningCluster, untilQuorum, untilReady } from "./handover.ts";
 import { describeLease } from "./lease.ts";
 import {
@@ -316,7 +317,7 @@ export async function assembleMembers(run: Run, assembling: Assembling): Promise
 /** Reports what `assembleMembers` would do. Returns the cluster's API, unless the members that run have no quorum. */
 export async function previewMembers(run: Run, assembling: Assembling): Promise<Client | undefined> {
   const { report, restore } = run;
-  const { quorum } = assembling;
+  const { quorum, members } = assembling;
   const prepared = preparedMembers(run, assembling);
   for (const step of planStarts(quorum, prepared)) report.changed(step.on, step.what);
   if (restore) report.changed("cluster", describeRestore(restore));
@@ -331,7 +332,14 @@ export async function previewMembers(run: Run, assembling: Assembling): Promise<
 
   for (const step of planMembers(quorum, prepared, answer.known)) {
     if (step.kind === "expelled") report.fail(step.on, removedMemberProblem(step.id));
-    else report.changed(step.on, step.what);
+    if (step.kind === "join") {
+      const joining = members.filter(({ machine }) => machine.name === step.on);
+      await forEachMachine(run, joining, (target) =>
+        expectReplacedAbsent(run, answer.client, step.instead, target),
+      );
+    }
+
+    if (!report.hasFailed(step.on)) report.changed(step.on, step.what);
   }
 
   return answer.client;
@@ -542,7 +550,7 @@ async function expectReplacedAbsent(
   run: Run,
   client: Client,
   replaced: readonly string[],
-  { facts }: TargetMachine,
+  { facts, machine: listed }: TargetMachine,
 ): Promise<void> {
   if (replaced.length === 0) {
     return;
@@ -554,7 +562,20 @@ async function expectReplacedAbsent(
       replaced.includes(machine.member ?? "") && machine.id !== facts.machineId && isOutOfContact(machine),
   );
 
-  await refuseIfAnswering(run.workstation, missing, "its member may only be cut off, and is not replaced");
+  // A machine that was reinstalled with its host key answers for its predecessor, so powering it off would not help.
+  const former = missing.find(
+    ({ address, publicAddress }) => (publicAddress ?? address) === operatorAddress(listed),
+  );
+  const hint =
+    former &&
+    `it has a new machine ID; if it was reinstalled, run \`flotillactl machine remove ${former.id}\`, and then bootstrap again`;
+
+  await refuseIfAnswering(
+    run.workstation,
+    missing,
+    "its member may only be cut off, and is not replaced",
+    hint,
+  );
 }
 
 /** Joins an empty member as a learner, and waits until it has its vote. */

@@ -321,6 +321,25 @@ test("a member whose packages have failed is not also blamed for its Node", asyn
   assert.equal(problemsOf(failures), [`m1: ${INJECTED}`]);
 });
 
+test("a member that was reinstalled with its host key is refused with the way out, also by a dry run", async () => {
+  const fleet = openFleet();
+  await fleet.run(plainFile(1, 2, 3));
+
+  const { id, state } = fleet.machine("m2");
+  const { enrolled } = fleet.cluster;
+  const former = "f".repeat(32);
+  enrolled.set(former, { ...enrolled.get(id), id: former, member: state.member.id, status: "lost" });
+  enrolled.delete(id);
+  Object.assign(state, { member: undefined, logBytes: 0, running: "" });
+
+  const lookFor = async ({ address }) => [{ kind: "machine", at: address }];
+  for (const isDry of [true, false]) {
+    const { failures } = await fleet.run(plainFile(1, 2, 3), { isDry, lookFor });
+    assert.match(problemsOf(failures).join("\n"), /^m2: m2 answers this host.*$/);
+    assert.match(failures[0].hint, `flotillactl machine remove ${former}`);
+  }
+});
+
 test("a member that is lost during another's join is named", async () => {
   const fleet = openFleet();
   await fleet.run(plainFile(1));

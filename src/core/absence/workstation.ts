@@ -35,13 +35,14 @@ export interface Workstation {
  * Only the host key is evidence. The workstation's own network may use the same private addresses, and no option overrides a
  * refusal, so an unrelated host must not cause one.
  *
- * `risk` completes "..., so" with what the command would do to a running machine.
+ * `risk` completes "..., so" with what the command would do to a running machine. `hint` replaces the advice to power it off.
  * @throws FlotillaError `machine-alive`
  */
 export async function refuseIfAnswering(
   workstation: Workstation,
   machines: readonly SoughtMachine[],
   risk: string,
+  hint?: string,
 ): Promise<void> {
   const results = await Promise.all(
     machines.map(async (machine) => ({ machine, sightings: await workstation.lookFor(machine) })),
@@ -59,7 +60,9 @@ export async function refuseIfAnswering(
     );
 
     throw new FlotillaError("machine-alive", `${findings.join(", and ")}, so ${risk}`, {
-      hint: `if only the network has failed, repair it; otherwise power off with ${commands.join(" and ")}, and repeat this command`,
+      hint:
+        hint ??
+        `if only the network has failed, repair it; otherwise power off with ${commands.join(" and ")}, and repeat this command`,
     });
   }
 

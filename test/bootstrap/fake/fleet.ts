@@ -60,7 +60,13 @@ export function createFleet() {
 
   async function runBootstrap(
     written: object,
-    { isDry = false, rotate = [], isUninstalling = false, restore = undefined } = {},
+    {
+      isDry = false,
+      rotate = [],
+      isUninstalling = false,
+      restore = undefined,
+      lookFor = () => assert.unreachable("no machine is lost"),
+    } = {},
   ): Promise<Report> {
     const state = openStateDirectory(statePath, "shop", isDry);
     const report = createReport(() => {}, 0);
@@ -72,7 +78,7 @@ export function createFleet() {
         keys: { given: undefined, listed: undefined },
         logInWithSsh,
         configuredKnownHosts: () => assert.unreachable("cluster.toml has every host key"),
-        workstation: { lookFor: () => assert.unreachable("no machine is lost"), warn: assert.unreachable },
+        workstation: { lookFor, warn: assert.unreachable },
         savedPublicAddress: () => undefined,
         knownHostsFile: undefined,
         jump: { dial: cluster.dial, proxyCommand: "" },
