@@ -44,6 +44,12 @@ const isOf = (line: string, comment: string): boolean =>
   !line.startsWith("#") && line.trimEnd().endsWith(` ${comment}`);
 
 export const releases = "/opt/flotilla";
+
+const releasePattern = `[0-9]*.*-${"[0-9a-f]".repeat(12)}`;
+
+/** Shell patterns for what bootstrap creates in that directory, besides `current`. Anything else there belongs to the user. */
+export const releaseEntries = `${releasePattern} ${releasePattern}.new before before.new current.new`;
+
 export const configuration = "/etc/flotilla";
 export const sshKeyFile = `${configuration}/ssh_key`;
 export const memberCertificateFile = `${configuration}/member.crt`;

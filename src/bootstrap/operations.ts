@@ -15,6 +15,7 @@ import {
   dataDirectory,
   findPrefix,
   ownNodeIn,
+  releaseEntries,
   releases,
   sshKeyFile,
 } from "./member-files.ts";
@@ -48,9 +49,12 @@ export async function runShell(
   ).stdout;
 }
 
-/** Unpacks the release beside the running one, and removes all others. */
+/** Unpacks the release beside the running one, and removes all other releases. */
 export async function unpack(connection: Connection, release: Release): Promise<void> {
-  const script = shellScript("bootstrap/scripts/unpack.sh", { RELEASES: releases }).trimEnd();
+  const script = shellScript("bootstrap/scripts/unpack.sh", {
+    RELEASES: releases,
+    RELEASE_ENTRIES: releaseEntries,
+  }).trimEnd();
   await runShell(connection, script, [release.name], {
     stdin: await release.pack(),
     limitMs: installLimitMs,

@@ -23,7 +23,7 @@ import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript, withDurableWrites } from "../util/shell-script.ts";
 import { clientOf, ensureCredentials } from "./authority.ts";
 import { withLogins } from "./login.ts";
-import { configuration, dataDirectory, releases, unitFile } from "./member-files.ts";
+import { configuration, dataDirectory, releaseEntries, releases, unitFile } from "./member-files.ts";
 import { runShell } from "./operations.ts";
 import { isForeign } from "./plan.ts";
 import { membersWithData, readNewestState } from "./rescue.ts";
@@ -95,6 +95,7 @@ const script = (): string =>
     ...{
       UNIT_FILE: unitFile,
       RELEASES: releases,
+      RELEASE_ENTRIES: releaseEntries,
       CONFIGURATION: configuration,
       DATA_DIRECTORY: dataDirectory,
     },

@@ -153,6 +153,28 @@ EOF
   sync -f $etc
 }
 
+# The user may have made a directory a mount point, or a link to another disk.
+remove_if_empty() {
+  local path
+  for path; do
+    [ ! -d "$path" ] || [ -L "$path" ] || mountpoint -q "$path" || rmdir --ignore-fail-on-non-empty "$path"
+  done
+}
+
+set_state_aside() {
+  local aside
+  aside=@DATA_DIRECTORY@.uninstalled-$(date +%Y%m%d%H%M%S)
+  if ! mountpoint -q @DATA_DIRECTORY@; then
+    [ ! -e @DATA_DIRECTORY@ ] || mv -T @DATA_DIRECTORY@ "$aside"
+  elif [ -n "$(ls -A @DATA_DIRECTORY@)" ]; then
+    # A mount point cannot be renamed. The copy must be on its disk before the original is deleted.
+    cp -aT @DATA_DIRECTORY@/ "$aside"
+    sync -f "$aside"
+    find @DATA_DIRECTORY@/ -xdev -mindepth 1 -delete
+    sync -f @DATA_DIRECTORY@/
+  fi
+}
+
 remove_program() {
   local prefix program
   for prefix in /usr/local /opt; do
@@ -163,9 +185,10 @@ remove_program() {
     [ ! -e $prefix/libexec/flotilla ] || rm -r $prefix/libexec/flotilla
   done
   [ "$(readlink @FLEET_SOCKET@)" != @LOCAL_SOCKET@ ] || rm @FLEET_SOCKET@
-  rm -rf @RELEASES@ @UNIT_FILE@ @CONFIGURATION@/{flotillad.toml,ca.crt,member.*,ssh_key*,given-up,private-network} /etc/needrestart/conf.d/flotilla.conf /var/lib/flotilla-reboot-note /var/lib/flotilla-networks
-  [ ! -d @CONFIGURATION@ ] || rmdir --ignore-fail-on-non-empty @CONFIGURATION@
-  [ ! -e @DATA_DIRECTORY@ ] || mv -T @DATA_DIRECTORY@ "@DATA_DIRECTORY@.uninstalled-$(date +%Y%m%d%H%M%S)"
+  [ ! -d @RELEASES@ ] || (cd @RELEASES@ && rm -rf current @RELEASE_ENTRIES@)
+  rm -rf @UNIT_FILE@ @CONFIGURATION@/{flotillad.toml,ca.crt,member.*,ssh_key*,given-up,private-network} /etc/needrestart/conf.d/flotilla.conf /var/lib/flotilla-reboot-note /var/lib/flotilla-networks
+  remove_if_empty @RELEASES@ @CONFIGURATION@
+  set_state_aside
 }
 
 restore_resolver() {
@@ -196,7 +219,7 @@ remove() {
     [ ! -e "$path/@image" ] || sh "$path/@image/podman.sh" unload || echo "Podman keeps the image ${path##*/}" >&2
     rm -rf "$path"
   done
-  for path in $files @ARTIFACT_DIRECTORY@; do [ ! -d "$path" ] || rmdir --ignore-fail-on-non-empty "$path"; done
+  remove_if_empty $files @ARTIFACT_DIRECTORY@
   is_staged || return 0
   mkdir -p $files
   # With cp -n, uutils would skip the whole directory because it exists.

@@ -101,6 +101,11 @@ test("with --keep-services, each service continues on its machine alone, also af
 });
 
 test("the machines can form a new cluster, whose uninstallation stops its units and keeps their data", async () => {
+  const [m1] = rig.machines;
+  const shell = (script) => m1.exec("sh", "-ec", script);
+  await shell(`mkdir -p /srv/state /srv/backups /var/lib/flotilla /opt/flotilla/backups; echo mine >/srv/backups/file
+    mount --bind /srv/state /var/lib/flotilla; mount --bind /srv/backups /opt/flotilla/backups`);
+
   const cluster = await bootstrapCluster(rig);
   const unit = write(
     "diary.service",
@@ -114,6 +119,10 @@ test("the machines can form a new cluster, whose uninstallation stops its units 
   await cluster.expect("start", unit);
   const home = await cluster.home("diary.service");
   await cluster.expect("uninstall", clusterFile, "--yes");
+  assert.is(await shell("cat /opt/flotilla/backups/file; ls -A /var/lib/flotilla"), "mine\n");
+  assert.is(await shell("ls /var/lib/flotilla.uninstalled-*/identity.json | wc -l"), "2\n");
+
+  await shell("umount /opt/flotilla/backups; rmdir /opt/flotilla/backups /opt/flotilla");
   assert.equal([await whereActive("diary.service"), await traces()], [[], ""]);
   assert.is(await home.exec("cat", "/var/lib/diary/log"), "dear\n");
   assert.is((await whereActive("app.service")).length, 1, "the services of the first cluster are left alone");

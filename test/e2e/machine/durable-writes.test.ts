@@ -1,7 +1,7 @@
 import "../../features.ts";
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, readFileSync, readlinkSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createFiles } from "../../../src/bootstrap/init/files.ts";
@@ -128,6 +128,29 @@ test("a written file lasts", async () => {
   await sudoFiles(connection).write([{ path: "/etc/new/file", text: "text" }]);
   cutPower();
   assert.is(read("etc/new/file"), "text");
+});
+
+test("a release lasts, and replaces earlier ones, but none of the user's files", async () => {
+  const [former, name] = ["0.1.0-0123456789ab", "0.2.0-0123456789ab"];
+  prepare(`cd opt/flotilla; mkdir ${former} ${former}.new harbour.flotilla; touch cluster.toml`);
+
+  const cut = await steps
+    .unpack(connection, { name, pack: async () => Buffer.alloc(10_240, "x") })
+    .catch((error) => error);
+  assert.match(cut.message, /^cannot unpack the release in \/opt\/flotilla: tar: .*$/);
+  assert.not(existsSync(`${root}/opt/flotilla/${name}.new`));
+
+  await steps.unpack(connection, { name, pack: async () => execFileSync("tar", ["-c", "LICENSE"]) });
+  assert.equal(readdirSync(`${root}/opt/flotilla`).sort(), [
+    name,
+    "1",
+    "2",
+    "cluster.toml",
+    "harbour.flotilla",
+  ]);
+
+  cutPower();
+  assert.is(read(`opt/flotilla/${name}/LICENSE`), readFileSync("LICENSE", "utf8"));
 });
 
 test("an upgrade lasts, and so does its reversal", async () => {
