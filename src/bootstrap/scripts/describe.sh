@@ -42,10 +42,10 @@ done
 grep -qw btrfs /proc/filesystems || modprobe -qn btrfs 2>/dev/null || echo 'pool-lacks a kernel with btrfs'
 [ -c /dev/loop-control ] || echo 'pool-lacks loop devices'
 command -v bash >/dev/null || echo 'pool-lacks bash'
-command -v btrfs >/dev/null || can_install btrfs-progs || echo 'pool-lacks a package source with btrfs-progs'
+command -v btrfs >/dev/null || can_install btrfs-progs || echo 'pool-lacks btrfs-progs in its package lists, which may need an update'
 
 sh -c "${1:-}" | sed 's/^/earlyoom-obstacle /'
-command -v earlyoom >/dev/null || can_install earlyoom || echo 'earlyoom-obstacle has no package source with it'
+command -v earlyoom >/dev/null || can_install earlyoom || echo 'earlyoom-obstacle lacks it in its package lists, which may need an update'
 
 for module in drbd loop xfs wireguard; do
   [ -d /sys/module/$module ] || modprobe -qn $module 2>/dev/null || echo "absent-module $module"
