@@ -42,4 +42,24 @@ test("after an uninstall with a witness, a new cluster replicates the old data, 
   assert.is(await m1.exec("cat", "/var/lib/notes/file"), "abc");
 });
 
+test("a service that uninstall has kept returns to a later cluster with its data", async () => {
+  await run("flotillactl uninstall second/cluster.toml --keep-services --yes");
+  await append(m1, "d");
+
+  await run(`mkdir third; cd third; ${init}`);
+  await run("flotillactl bootstrap third/cluster.toml --yes; flotillactl cluster use third");
+  await m1.exec(
+    "sh",
+    "-ec",
+    "systemctl disable --now notes; rm -r /etc/systemd/system/notes.service*; systemctl daemon-reload",
+  );
+
+  await startOnFirst("m2 m3");
+  await append(m1, "e");
+  await save();
+
+  await run("flotillactl move notes m2");
+  assert.is(await m2.exec("cat", "/var/lib/notes/file"), "abcde");
+});
+
 test.run();
