@@ -29,7 +29,7 @@ import { isForeign } from "./plan.ts";
 import { membersWithData, readNewestState } from "./rescue.ts";
 import { forEachMachine, type Run, waitFor } from "./run.ts";
 import { carryOut, type Plan } from "./step.ts";
-import { machineSteps, networkSteps } from "./steps.ts";
+import { machineSteps, networkSteps, softwareSteps } from "./steps.ts";
 import { inspectMachines, type TargetMachine } from "./survey.ts";
 
 /** `launched` units are enabled. A `primary` is also enabled, and runs without its standbys. */
@@ -223,7 +223,7 @@ async function uninstallFrom(
 /** Plans what the steps of bootstrap undo. Returns the function that carries these plans out. */
 async function planUndoing(run: Run, targets: readonly TargetMachine[]): Promise<() => Promise<void>> {
   const plans: Plan[] = [];
-  for (const { remove } of [...networkSteps, ...machineSteps].reverse()) {
+  for (const { remove } of [...networkSteps, ...softwareSteps, ...machineSteps].reverse()) {
     if (remove) plans.push(await remove(run, targets));
   }
 

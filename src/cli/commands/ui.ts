@@ -147,8 +147,8 @@ function createForwarder(connection: ClientOptions) {
         if (response.destroyed) throw error;
 
         // A member may close an idle connection just as it is used again.
-        if (isReused && ["ECONNRESET", "EPIPE"].includes((error as NodeJS.ErrnoException).code ?? ""))
-          continue;
+        const { code } = error as NodeJS.ErrnoException;
+        if (isReused && (code === "ECONNRESET" || code === "EPIPE")) continue;
 
         failover.leave(endpoint);
         if (left-- === 0) throw error;
