@@ -1,7 +1,7 @@
 // A machine may have been a member before. If cluster.toml now lists it only to run units, bootstrap stops its
 // flotillad. If it is still listed as a member although the cluster has removed it, bootstrap refuses it.
 
-import type { AnswerOf } from "../api/client/client.ts";
+import { type AnswerOf, hasLeader } from "../api/client/client.ts";
 import type { MemberView } from "../api/contract/member.ts";
 import { hostOf } from "../core/raft/address.ts";
 import { nameOf } from "../core/raft/identity.ts";
@@ -137,9 +137,7 @@ async function askMember(
 
   const client = clientOf(run, credentials, machine);
   try {
-    // This answers at once without a leader. The other request would wait for one.
-    if ((await client.call("GET /v1/version")).leader === undefined) return undefined;
-    return await client.call("GET /v1/members");
+    return (await hasLeader(client)) ? await client.call("GET /v1/members") : undefined;
   } catch {
     run.signal.throwIfAborted();
     return undefined;

@@ -3,7 +3,7 @@
 // founds a new cluster, restarts changed members, and joins new ones. A member that does not come back gets its former
 // files again. Start at `assembleMembers`.
 
-import type { Client } from "../api/client/client.ts";
+import { type Client, hasLeader } from "../api/client/client.ts";
 import type { MemberView } from "../api/contract/member.ts";
 import { isOutOfContact, refuseIfAnswering } from "../core/absence/workstation.ts";
 import { type Backup, encodeBackup } from "../core/cluster/snapshot-file.ts";
@@ -535,9 +535,7 @@ async function reachCluster(run: Run, { members, credentials }: Assembling): Pro
     if (!target) return undefined;
 
     const client = clientOf(run, credentials, target.machine);
-
-    // `version` answers at once without a leader. Other requests would wait for one.
-    if ((await client.call("GET /v1/version")).leader === undefined) return undefined;
+    if (!(await hasLeader(client))) return undefined;
 
     await client.call("GET /v1/members");
     const others = members.filter((other) => other !== target).map(({ machine }) => machine);

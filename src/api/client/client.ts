@@ -244,3 +244,7 @@ const FORMAT_WITH_NAMES = 5;
 
 export const knowsNames = async (client: Pick<Client, "call">): Promise<boolean> =>
   (await client.call("GET /v1/version")).formats.max >= FORMAT_WITH_NAMES;
+
+/** Answers at once. Without a leader, most other requests would wait for one. */
+export const hasLeader = async (client: Pick<Client, "call">): Promise<boolean> =>
+  (await client.call("GET /v1/version")).leader !== undefined;

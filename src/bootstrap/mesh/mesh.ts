@@ -4,6 +4,7 @@
 
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
+import { hasLeader } from "../../api/client/client.ts";
 import type { Backup } from "../../core/cluster/snapshot-file.ts";
 import { findClusterTraces } from "../../core/machine/probes/probe.ts";
 import { runCommand } from "../../core/machine/ssh/exec.ts";
@@ -185,10 +186,7 @@ async function askCluster(run: Pass, targets: readonly TargetMachine[]): Promise
   for (const { machine } of targets.filter(({ machine, survey }) => machine.isMember && survey.isActive)) {
     const client = clientOf(run, run.credentials, machine);
     try {
-      // This answers at once without a leader. The other requests would wait for one.
-      if ((await client.call("GET /v1/version")).leader === undefined) {
-        continue;
-      }
+      if (!(await hasLeader(client))) continue;
 
       const { members } = await client.call("GET /v1/members");
       const { machines, leftBehind = [], stale } = await client.machines();

@@ -11,7 +11,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { endianness } from "node:os";
 import { buffer, json } from "node:stream/consumers";
 import { type Command, Option } from "commander";
-import { createClient } from "../../api/client/client.ts";
+import { createClient, hasLeader } from "../../api/client/client.ts";
 import { type ClientOptions, createSender, openRequest } from "../../api/client/sender.ts";
 import type { TokenView } from "../../api/contract/token.ts";
 import { describeError } from "../../util/error.ts";
@@ -290,7 +290,7 @@ async function ui({ role, open, port = 0 }: Options, command: Command): Promise<
   process.on("SIGHUP", session.end);
 
   // A new token takes a moment to reach every member, so it is created now if that is possible.
-  if (ownRole && (await client.call("GET /v1/version")).leader !== undefined) {
+  if (ownRole && (await hasLeader(client))) {
     await token
       .secret()
       .catch((error) => tell(`Warning: cannot create a token yet: ${describeError(error)}`));
