@@ -2,6 +2,7 @@
 // judges that by the same rules as the commands.
 
 import type { AnswerOf } from "../api/client/client.ts";
+import { isPresumedReachable } from "../api/contract/machine-problems.ts";
 import { describeReason, runProblem } from "../api/contract/run-problem.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { expectInForce } from "../cli/units/request.ts";
@@ -42,11 +43,9 @@ export function untilReached(live: Live, names: readonly string[], goal: Goal): 
     );
     expectInForce({ names, goal }, units);
 
-    const ready = [...live.cluster.machines.values()].flatMap(({ id, status }) =>
-      status === "ready" ? id : [],
-    );
+    const reachable = [...live.cluster.machines.values()].filter(isPresumedReachable).map(({ id }) => id);
     for (const unit of units) {
-      const verdict = judge({ ...unit, undone: undefined }, goal, ready);
+      const verdict = judge({ ...unit, undone: undefined }, goal, reachable);
       const now = trackProgress(progress.get(unit.name), unit, verdict, performance.now());
       if (now.leftMs <= 0 && verdict.kind !== "reached") throw new Error(describeMiss(unit, goal));
 

@@ -68,6 +68,10 @@ export const isUnavailable = ({ status, statusReason, isRebooting }: MachineView
   !isRebooting &&
   (["suspect", "lost", "waiting"].includes(status) || (status === "connecting" && statusReason !== null));
 
+/** Whether commands wait for the machine. After an election, no machine is ready until the new leader has connected to it. */
+export const isPresumedReachable = ({ status, statusReason }: MachineView): boolean =>
+  status === "ready" || (status === "connecting" && statusReason === null);
+
 export function* machineProblems(view: MachineView): Generator<Problem> {
   const { id, address, name, status, statusReason, drain, isRebooting } = view;
   const machine = { id, address, name };

@@ -65,9 +65,15 @@ export const machineRefOf = (
 export function remainingCopies({ view: { state }, controllers }: Leader, unit: string): MachineRecord[] {
   if (state.units.has(unit)) return [];
 
+  // A new leader has not yet read the units of a machine to which it is connecting.
+  const mayHaveUnit = ({ id, status }: MachineRecord): boolean => {
+    const controller = controllers.get(id);
+    return controller?.units?.has(unit) ?? (controller?.phase === "connecting" && status === "up");
+  };
+
   const home = state.placements.get(unit)?.machine;
   return [...state.machines.values()].filter(
-    ({ id }) => id !== home && state.loose.get(id)?.includes(unit) && controllers.get(id)?.units?.has(unit),
+    (machine) => machine.id !== home && state.loose.get(machine.id)?.includes(unit) && mayHaveUnit(machine),
   );
 }
 

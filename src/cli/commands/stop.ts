@@ -2,6 +2,7 @@
 // `runStopVerb` selects the units, sends the request, and waits until they have reached that state.
 
 import type { Command } from "commander";
+import { isPresumedReachable } from "../../api/contract/machine-problems.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { isCalledFleetctl, withoutUnknownUnits } from "../../compat/commands/unknown-units.ts";
 import { otherMembersOf, withoutSharedDatasets } from "../../features/containers/commands/compose-project.ts";
@@ -148,7 +149,7 @@ async function nameUnreached({ client }: Session, units: readonly UnitView[]): P
   if (globals.length === 0) return;
 
   for (const machine of (await client.machines()).machines) {
-    if (machine.status !== "ready") {
+    if (!isPresumedReachable(machine)) {
       tell(
         `Warning: ${callMachine(machine)} is unreachable; ${globals.join(", ")} will be stopped there when it reconnects`,
       );

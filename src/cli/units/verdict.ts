@@ -41,7 +41,7 @@ const failed = (afterMs: number, on?: Observed): Verdict => ({ kind: "failed", a
 
 const isDown = ({ active }: Observed): boolean => active === "inactive" || active === "failed";
 
-/** Judges one unit. `machines` are the ids of the machines that are ready, for global units. */
+/** Judges one unit. `machines` are the ids of the machines that are presumed reachable, for global units. */
 export function judge(unit: UnitView | undefined, goal: Goal, machines: readonly string[]): Verdict {
   if (goal === "gone") return unit === undefined || !unit.isDestroyed ? reached() : waiting;
   if (unit === undefined || unit.isDestroyed) return failed(0);
@@ -85,7 +85,7 @@ function judgeUndone({ undone: _, ...unit }: UnitView, machines: readonly string
   return former.kind === "reached" ? { ...former, kind: "undone" } : former;
 }
 
-/** Judges a global unit on every ready machine that may run it. The first failure decides, then the slowest machine. */
+/** Judges a global unit on each of these machines that may run it. The first failure decides, then the slowest machine. */
 function judgeGlobal(unit: UnitView, goal: Goal, machines: readonly string[]): Verdict {
   const refused = new Set(unit.reasons.filter((reason) => !isProblem(reason)).map(({ machine }) => machine));
   if (machines.length > 0 && machines.every((id) => refused.has(id))) return { kind: "unplaced", afterMs: 0 };

@@ -3,6 +3,7 @@
 // so a verdict counts only once it has lasted. verdict.ts gives the verdicts, and failures.ts explains those that are
 // bad.
 
+import { isPresumedReachable } from "../../api/contract/machine-problems.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
@@ -72,7 +73,7 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
     expectInForce(wait, answer.units);
 
     const byName = new Map(answer.units.map((unit) => [unit.name, withoutOldRollback(unit)]));
-    const machines = answer.units.some((unit) => unit.isGlobal) ? await readyMachines(session) : [];
+    const machines = answer.units.some((unit) => unit.isGlobal) ? await reachableMachines(session) : [];
     const nowMs = clock.now();
 
     after = answer.revision;
@@ -154,9 +155,9 @@ export async function failuresAmong(
   return waitForUnits(session, { ...wait, revised: names });
 }
 
-async function readyMachines({ client }: Session): Promise<string[]> {
+async function reachableMachines({ client }: Session): Promise<string[]> {
   const { machines } = await client.machines();
-  return machines.filter((machine) => machine.status === "ready").map((machine) => machine.id);
+  return machines.filter(isPresumedReachable).map((machine) => machine.id);
 }
 
 function describeProgress(units: readonly (UnitView | undefined)[]): string | undefined {

@@ -96,7 +96,9 @@ const readyObservation = (link: MachineLink, units: ObservedUnits): Partial<Obse
 
 /** The units whose status changes when the machine goes away. */
 const affectedUnits = (view: View, { machine, phase, units }: MachineController): string[] =>
-  phase === "connecting" ? [...view.placedOn(machine), ...view.catalog.globals] : [...(units?.units() ?? [])];
+  phase === "connecting"
+    ? [...view.placedOn(machine), ...view.catalog.globals, ...(view.state.loose.get(machine) ?? [])]
+    : [...(units?.units() ?? [])];
 
 /**
  * Throws "machine-waits" for a machine of the old cluster that has not been adopted since a restore. Such a machine may accept
