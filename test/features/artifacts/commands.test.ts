@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -89,6 +89,17 @@ const cases = [
     "accepted",
   ]),
 ];
+
+// This comes first, because the parser is loaded only once. Few of the attempts meet the race.
+test("an archive whose damage shows before the parser has loaded is refused", async () => {
+  const path = join(directory, "truncated.tgz");
+  const bytes = gzipSync(Buffer.alloc(10_240)).subarray(0, -9);
+  writeFileSync(path, bytes);
+
+  const unit = parseUnit("a.service", `[X-Flotilla]\nArtifact=truncated.tgz sha256:${hashOf(bytes)}\n`);
+  const attempts = Array.from({ length: 200 }, () => outcomeOf(expectRunnable([], artifactOf(unit), path)));
+  for (const outcome of await Promise.all(attempts)) assert.match(outcome, "not a complete tar archive");
+});
 
 test("the client and the machines refuse the same artifacts, with the cause", async () => {
   const outcomes = await Promise.all(cases.map((one) => judge(...one)));

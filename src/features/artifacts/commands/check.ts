@@ -7,8 +7,9 @@ import { once } from "node:events";
 import { createReadStream, existsSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, join, posix } from "node:path";
-import { PassThrough, pipeline } from "node:stream";
+import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
+import type { Parser } from "tar/parse";
 import type { ReadEntry } from "tar/read-entry";
 import type { Candidate } from "../../../cli/units/resolve.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
@@ -33,14 +34,13 @@ const normalize = (path: string): string => posix.join("/", path, ".").slice(1);
  * Lists an uncompressed tar archive. Undefined: it uses a rare extension, such as sparse files, so only a machine can judge it.
  * Rejects if the archive is damaged.
  */
-async function listTar(stream: AsyncIterable<Buffer>): Promise<Listing | undefined> {
-  const { Parser } = await import("tar/parse");
+async function listTar(parser: Parser, stream: AsyncIterable<Buffer>): Promise<Listing | undefined> {
   const listing = new Map<string, Entry>([["", { kind: "directory" }]]);
 
   /** The first event that ends the listing. */
   let outcome: "complete" | "unsupported" | Error | undefined;
   const truncated = new Error("unexpected end of file");
-  const parser = new Parser({ zstd: false })
+  parser
     .on("entry", (entry: ReadEntry) => {
       if (!outcome && !addEntry(listing, entry)) outcome = "unsupported";
       entry.resume();
@@ -189,8 +189,12 @@ async function readHead(path: string): Promise<Buffer> {
 }
 
 async function list(path: string, head: string): Promise<Listing | undefined> {
+  // The parser is loaded before a stream is opened. Output or an error that comes before the first read would be lost.
+  const tar = await import("tar/parse");
+  const parser = new tar.Parser({ zstd: false });
+
   const program = Object.entries(decompressors).find(([start]) => head.startsWith(start))?.[1];
-  if (program) return listWith(program, path);
+  if (program) return listWith(parser, program, path);
 
   const file = createReadStream(path, { highWaterMark: 2 ** 20 });
 
@@ -198,18 +202,17 @@ async function list(path: string, head: string): Promise<Listing | undefined> {
   const stream = head.startsWith("\x1f\x8b")
     ? pipeline(file, createGunzip({ chunkSize: 2 ** 20 }), () => {})
     : file;
-  return listTar(stream).finally(() => stream.destroy());
+  return listTar(parser, stream).finally(() => stream.destroy());
 }
 
 /** Undefined if this host cannot run the decompressor. The machines then check the archive. */
-async function listWith(program: string, path: string): Promise<Listing | undefined> {
+async function listWith(parser: Parser, program: string, path: string): Promise<Listing | undefined> {
   const child = spawn(program, ["-dcf", "--", path], { stdio: ["ignore", "pipe", "ignore"] });
   if (child.pid === undefined) return once(child, "error").then(() => undefined);
 
   const exit = once(child, "exit");
   try {
-    // Node.js discards the output of a program that exits before anything reads it, and listTar first loads its parser.
-    const listing = await listTar(pipeline(child.stdout, new PassThrough(), () => {}));
+    const listing = await listTar(parser, child.stdout);
     if (listing && (await exit)[0] !== 0) throw new Error(`${program} cannot decompress it`);
     return listing;
   } finally {
