@@ -30,7 +30,7 @@ function replay(format: number) {
 const recorded = (release: Release, format: number) =>
   release.text(`events-format-${format}.jsonl`).trim().split("\n");
 
-for (const format of [7, 10, 11, 12, 13, 14, 15, 16]) {
+for (const format of [7, 10, 11, 12, 13, 14, 15, 16, 17]) {
   for (const release of releasesWith(`events-format-${format}.jsonl`)) {
     test(`under format ${format}, the log stores the same events as ${release.version}`, () => {
       assert.equal(

@@ -106,13 +106,14 @@ const seenByLeader = ["state", "reasons", "pending", "status", "reason", "member
 const withoutSeen = (rows: readonly object[]) =>
   rows.map((row) => Object.fromEntries(Object.entries(row).filter(([name]) => !seenByLeader.includes(name))));
 
-/** These logs continue after the snapshot, with suspected machines, handovers and backups. */
+/** These logs continue after the snapshot, with suspected machines, handovers, backups and a resolved incident. */
 const changedLater = {
   ece27a8: /^\/(machines\/\d\/(status|suspected|granted)|backups\/5\/1\/isLate)/,
   "91beda8": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|isLate)):/,
   ed57340: /^\/(machines\/\d\/granted|backups\/\d\/1\/at):/,
   "1bcc66e": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt)):/,
   b14e1eca: /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt)):/,
+  "1eddae50": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt)|incidents\/0):/,
 };
 
 async function expectWhole({ commit, listed, text, state }: Release, member: Member): Promise<void> {
@@ -224,7 +225,7 @@ for (const release of releases) {
     };
 
     // Some clusters kept running while their members were copied in turn, so only the last one has every committed entry.
-    const [middle, last] = release.commit === "b14e1eca" ? ["m3", "m2"] : ["m2", "m3"];
+    const [middle, last] = ["b14e1eca", "1eddae50"].includes(release.commit) ? ["m3", "m2"] : ["m2", "m3"];
     const members = [await start("m1"), await start(last)];
     await until("a leader", () => leader !== undefined);
     members.push(await start(middle));

@@ -20,7 +20,8 @@ export const release070 = recorded("ece27a8", "0.7.0", "593c2414-5c00-4e41-a941-
 const release080 = recorded("91beda8", "0.8.0", "8ce01e4f-3b5c-4973-be49-25445335aac7", 484, 21);
 export const release090 = recorded("ed57340", "0.9.0", "39888ad8-d303-4a68-84a5-7bf748ece676", 522, 6);
 const release0100 = recorded("1bcc66e", "0.10.0", "8fb55f91-b857-4d17-9465-8dc9c91b7958", 207, 4);
-export const latest = recorded("b14e1eca", "0.11.0", "8861a29c-5d3e-410f-86e4-607d4059a094", 312, 6);
+const release0110 = recorded("b14e1eca", "0.11.0", "8861a29c-5d3e-410f-86e4-607d4059a094", 312, 6);
+export const latest = recorded("1eddae50", "0.12.0", "d078e035-e6cb-40d5-a0d0-de806bf93171", 295, 4);
 
 export const releases = [
   first,
@@ -31,6 +32,7 @@ export const releases = [
   release080,
   release090,
   release0100,
+  release0110,
   latest,
 ];
 
@@ -51,6 +53,7 @@ export const scripted = [
   recorded("ed57340-scripted", "0.9.0", "26bdb4b4-65d0-4d5b-b040-a3d4e72fcf01", 24, 2),
   recorded("1bcc66e-scripted", "0.10.0", "b8217c34-db2c-4fb7-9369-333b0fe9c739", 18, 2),
   recorded("b14e1eca-scripted", "0.11.0", "442a975f-c79a-4baa-aac2-16d745c37eee", 40, 2),
+  recorded("1eddae50-scripted", "0.12.0", "23e15376-3c11-4cef-88da-5ed7fa84ac42", 46, 2),
 ];
 
 /** The releases of which this file was recorded. */

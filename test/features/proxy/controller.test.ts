@@ -258,7 +258,7 @@ test("a proxy of release 0.5.0 gets the file that it knows", async () => {
   const text = (await (await renderArgument("caddy.service", ["routes=a.test=a.service"])).earlier()).at(-1);
   await submit({ name: "ingress.service", text }, service("a.service", 8000, "b.test"));
   assert.match(files.at(-1), /^UPSTREAM_1="\S+:8000"\n$/);
-  assert.is((await (await renderArgument("caddy.service", [])).earlier()).length, 6, "0.5.0 requires routes");
+  assert.is((await (await renderArgument("caddy.service", [])).earlier()).length, 7, "0.5.0 requires routes");
 });
 
 test("an instance that is down is not listed, although no other runs", async () => {
