@@ -18,7 +18,7 @@ export interface Formats {
  * - 6: earlier revisions of units, backup verification, reboot turns, and standby machines.
  * - 7 and later: see `introducedIn`.
  */
-export const formats: Formats = { min: 1, max: 17 };
+export const formats: Formats = { min: 1, max: 18 };
 
 /** The format that introduced each feature of the replicated state. A released format never gains a feature. */
 export const introducedIn = {
