@@ -10,6 +10,7 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import type { Warning } from "../../containers/decisions/compose/warnings.ts";
+import { refusePartialReplacement } from "../../containers/decisions/names.ts";
 import { ordersOnEachMachine, serviceOf } from "../../proxy/options.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { Tree } from "./directory.ts";
@@ -47,6 +48,9 @@ export async function survey(
 
   const names = new Set(units.map(({ unit }) => unit.name));
   const pruned = known.filter(({ name }) => how.isPruning && !names.has(name) && isOwned(name, owns));
+  const definitions = units.map(({ unit }) => unit);
+  refusePartialReplacement(definitions, known, pruned);
+
   const checked = await checkUnits(session, units, known, pruned);
 
   return {

@@ -86,3 +86,40 @@ export function checkReplacedOrigin(unit: Definition, known: Definition | undefi
     hint: hintFor(known, "rename the file or the project"),
   });
 }
+
+/**
+ * A directory may replace a generated unit together with all that belong to it, as when a project is rewritten as plain units. The
+ * `pruned` units count as replaced. A project's own directory may also exchange a single one.
+ * @throws FlotillaError `unit-name-taken` if one of its `units` would replace a part of something that stays
+ */
+export function refusePartialReplacement(
+  units: readonly Definition[],
+  known: readonly Definition[],
+  pruned: readonly Definition[],
+): void {
+  const present = new Map(known.filter(({ isDestroyed }) => !isDestroyed).map((unit) => [unit.name, unit]));
+  const affected = new Set([...units, ...pruned].map(({ name }) => name));
+  const others = [...present.values()].filter(({ name }) => !affected.has(name));
+  const ownProjects = new Set(units.map(ownerOf));
+
+  for (const unit of units) {
+    const former = present.get(unit.name);
+    if (!former || originOf(former) === undefined || originOf(former) === originOf(unit)) continue;
+
+    const project = ownerOf(former);
+    const isPartial =
+      project === undefined
+        ? others.some(({ text = "" }) => text.split(/[\s=]/).includes(unit.name))
+        : !ownProjects.has(project) && others.some((other) => ownerOf(other) === project);
+
+    if (isPartial) {
+      throw new FlotillaError(
+        "unit-name-taken",
+        `${describeTaken(former)}, and this directory would replace it`,
+        {
+          hint: hintFor(former, "rename the file"),
+        },
+      );
+    }
+  }
+}

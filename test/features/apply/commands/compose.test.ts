@@ -172,12 +172,35 @@ for (const name of ["shop.service", "shop-web.service", "shop-default-network.se
 
     await run(0, `destroy ${name}`);
     await run(0, "apply shop");
-    assert.match(
-      await run(7, "apply plain --dry-run"),
-      `Warning: ${name} belongs to the Compose project shop`,
-    );
+    const before = structuredClone([...units.values()]);
+
+    for (const command of ["apply plain", "apply plain --dry-run", "diff plain"]) {
+      assert.match(await run(1, command), `${name} belongs to the Compose project shop`);
+    }
+
+    write({ "plain/flotilla.toml": `owns = ["${name}"]` });
+    assert.match(await run(1, "apply plain --prune --yes"), `first run flotillactl destroy ${name}`);
+    assert.equal([...units.values()], before);
+
+    await run(0, `destroy ${name}`);
+    await run(0, "apply plain");
+    assert.is(units.get(name).text, service);
   });
 }
+
+test("a project's unit is replaced on purpose, with a warning", async ({ write, run }) => {
+  const warning = "Warning: shop-web.service belongs to the Compose project shop, and is replaced";
+  write({ "plain/shop-web.service": service, "shop/compose.yaml": project() });
+  await run(0, "apply shop");
+  assert.match(await run(7, "apply plain --prune --dry-run"), warning);
+
+  write({
+    "own/compose.yaml": "name: shop\nx-flotilla: {}\nservices: { other: { image: other } }",
+    "own/shop-web.service": service,
+  });
+  assert.match(await run(7, "apply own --dry-run"), warning);
+  assert.match(await run(0, "start --replace plain/shop-web.service"), warning);
+});
 
 test("render writes what apply uses, with replicas, and secrets only for their owner", async ({
   write,
