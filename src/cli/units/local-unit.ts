@@ -1,11 +1,13 @@
 // A unit is more than its file: it has drop-ins, attached files, secrets and perhaps an artifact's checksum. This file
 // reads all of them from this host's disk, in the form in which they are submitted.
 
+import { existsSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { attachmentBytesMax, dropInMode } from "../../core/unit/attachment.ts";
 import { warningsOfEnvironment } from "../../core/unit/environment-file.ts";
+import { unitTypes, unplaceableTypes } from "../../core/unit/name.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../core/unit/unit.ts";
 import { checksumFile } from "../../features/artifacts/options.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -137,6 +139,21 @@ export async function readDropIns(directory: string, read = readText): Promise<G
       const text = (await read(join(directory, name))) ?? "";
       return { kind: "drop-in", name, text };
     }),
+  );
+}
+
+/**
+ * systemd and Quadlet apply `service.d/` or `container.d/` to every unit of the type, but a unit is submitted only with its own
+ * drop-ins. Returns a warning for each such directory within one of `parents`.
+ */
+export function warningsOfTypeDropIns(parents: readonly string[]): { at: string; message: string }[] {
+  return [...new Set(parents)].flatMap((parent) =>
+    [...unitTypes, ...unplaceableTypes]
+      .map((type) => ({
+        at: join(parent, `${type}.d`),
+        message: `drop-ins for all units of a type are not applied; copy or link them into NAME.${type}.d for each unit`,
+      }))
+      .filter(({ at }) => existsSync(at)),
   );
 }
 

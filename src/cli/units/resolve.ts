@@ -2,15 +2,17 @@
 // template in either. This file finds each one, in the order that fleetctl used. The result, a `Candidate`, has both
 // versions, so that a command can compare them.
 
+import { dirname } from "node:path";
 import type { Client } from "../../api/client/client.ts";
 import type { SubmitAnswer, SubmitRequest, UnitView } from "../../api/contract/unit.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { checkReplacedOrigin } from "../../features/containers/decisions/names.ts";
+import { checkSwitchedVolumes } from "../../features/containers/decisions/switched-volumes.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
 import { newerRenderingNote, readAsEarlier, withKeptStamp } from "./earlier-rendering.ts";
-import { instanceOf, type LocalUnit, readLocalUnit, readText } from "./local-unit.ts";
+import { instanceOf, type LocalUnit, readLocalUnit, readText, warningsOfTypeDropIns } from "./local-unit.ts";
 import { hintFor } from "./selection.ts";
 
 /** A unit of the cluster with its file. */
@@ -50,6 +52,15 @@ export async function resolveUnits(
   }
 
   if (missing.length > 0) throw await missingError(client, missing);
+
+  const sent = candidates.flatMap((one) => (one.local && (isReplacing || !one.known) ? one.local : []));
+  const definitions = sent.map(({ unit }) => unit);
+  const warnings = [
+    ...warningsOfTypeDropIns(sent.map(({ source }) => dirname(source))),
+    ...checkSwitchedVolumes(definitions, known).map((message) => ({ at: null, message })),
+  ];
+  for (const warning of warnings) tell(describeWarning(warning));
+
   return candidates;
 }
 

@@ -15,13 +15,19 @@ import {
   withEarlierMembership,
   withStamp,
 } from "../../../cli/units/earlier-rendering.ts";
-import { type LocalUnit, readDropIns, readLocalUnit } from "../../../cli/units/local-unit.ts";
-import type { Warning } from "../../../cli/units/resolve.ts";
+import {
+  type LocalUnit,
+  readDropIns,
+  readLocalUnit,
+  warningsOfTypeDropIns,
+} from "../../../cli/units/local-unit.ts";
+import type { KnownUnit, Warning } from "../../../cli/units/resolve.ts";
 import { isGlob } from "../../../cli/units/selection.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { checkReplacedOrigin, refuseSharedNames } from "../../containers/decisions/names.ts";
+import { checkReplacedOrigin } from "../../containers/decisions/names.ts";
+import { checkSwitchedVolumes } from "../../containers/decisions/switched-volumes.ts";
 import { isQuadlet } from "../../containers/options.ts";
 import { instancesOf } from "../../datasets/options/replica-set.ts";
 import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
@@ -44,14 +50,15 @@ export async function readUnits(
   client: Client,
   tree: Tree,
   settings: DirectorySettings,
-  known: readonly UnitView[],
+  known: readonly KnownUnit[],
   isRerendering: boolean,
 ): Promise<{
   readonly units: readonly SourceUnit[];
   readonly outdated: readonly string[];
   readonly warnings: readonly Warning[];
 }> {
-  const warnings: Warning[] = [...settings.warnings];
+  const parents = tree.paths.filter((path) => path.endsWith(".conf")).map((path) => dirname(dirname(path)));
+  const warnings: Warning[] = [...settings.warnings, ...warningsOfTypeDropIns([tree.directory, ...parents])];
   const files = tree.units.map(parseUnitArgument);
   const [renderings, generated] = await Promise.all([
     renderAll(tree, settings.rendered, warnings),
@@ -115,10 +122,12 @@ export async function readUnits(
   };
 
   const applied = withoutNeedlessFallback(all, known, warnings);
-  for (const { unit } of applied) {
-    const message = checkReplacedOrigin(unit, units.get(unit.name));
-    if (message) warnings.push({ at: null, message });
-  }
+  const definitions = applied.map(({ unit }) => unit);
+  const messages = [
+    ...definitions.flatMap((unit) => checkReplacedOrigin(unit, units.get(unit.name)) ?? []),
+    ...checkSwitchedVolumes(definitions, units),
+  ];
+  warnings.push(...messages.map((message) => ({ at: null, message })));
 
   return { units: isRerendering ? applied : applied.map(keep), outdated, warnings };
 }
@@ -223,9 +232,6 @@ const placedAt = (error: FlotillaError, at: string): FlotillaError =>
     ...(error.hint === undefined ? {} : { hint: error.hint }),
   });
 
-/** Quadlet files per request. The limit is 64, including the files that they refer to. */
-const QUADLETS_MAX = 16;
-
 async function generate(
   client: Client,
   tree: Tree,
@@ -234,24 +240,12 @@ async function generate(
 ): Promise<UnitArgument[]> {
   if (quadlets.length === 0) return [];
 
-  refuseSharedNames(quadlets.map(({ name }) => name));
-
   // Refuses drop-ins from outside the directory before the generator receives them.
   for (const { path } of quadlets) await readDropIns(`${path}.d`, tree.read);
   const { generateQuadletArguments } = await import("../../containers/commands/quadlet.ts");
-  const services = new Map<string, UnitArgument>();
+  const places = new Map(quadlets.map(({ name, path }) => [name, path]));
 
-  for (let start = 0; start < quadlets.length; start += QUADLETS_MAX) {
-    for (const service of await generateQuadletArguments(
-      client,
-      quadlets.slice(start, start + QUADLETS_MAX),
-      (one) => warnings.push(one),
-    )) {
-      services.set(service.name, service);
-    }
-  }
-
-  return [...services.values()];
+  return generateQuadletArguments(client, quadlets, (one) => warnings.push(one), places);
 }
 
 /** Instances that flotilla.toml names, and that have no file of their own. */

@@ -7,6 +7,7 @@ import type { UnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import { readDropIns, readText } from "../../../cli/units/local-unit.ts";
 import { describeWarning, type Warning } from "../../../cli/units/resolve.ts";
+import { attachmentsMax } from "../../../core/unit/attachment.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { plainText } from "../../../util/text-file.ts";
 import { refuseSharedNames } from "../decisions/names.ts";
@@ -14,44 +15,80 @@ import { isQuadlet, type QuadletFile, quadletsNamedIn } from "../options.ts";
 
 /**
  * Replaces Quadlet files by the services that podman's generator makes of them on a machine of the cluster. Other arguments are
- * unchanged. Files that a Quadlet names are sent along, because a container cannot start without its volume.
+ * unchanged. Files that a Quadlet names are sent along, because a container cannot start without its volume. They are looked for
+ * beside it, unless `places` has a path for their name.
  */
 export async function generateQuadletArguments(
   client: Client,
   units: readonly UnitArgument[],
   warn: (warning: Warning) => void = (warning) => tell(describeWarning(warning)),
+  places: ReadonlyMap<string, string> = new Map(),
 ): Promise<UnitArgument[]> {
   const given = units.filter(({ name }) => isQuadlet(name));
   if (given.length === 0) return [...units];
 
-  const found = new Map<string, string>();
-  const files: QuadletFile[] = [];
+  const groups: Sources[] = [];
   for (const { name, path } of given) {
-    await collect(path, found, files);
-    if (!found.has(name)) throw missing(name, path);
+    const group = await collect(path, places);
+    if (!group.has(name)) throw missing(name, path);
+    groups.push(group);
   }
 
-  refuseSharedNames([...found.keys()]);
+  const sources = merge(groups);
+  const files = filesOf(sources);
+  refuseSharedNames([...sources.keys()]);
   refuseUnsupported(files);
+
   for (const { name, text } of files) {
     if (/%h\b/.test(text.replaceAll("%%", ""))) {
       warn({ at: name, message: "%h expands to /root on the machines, not to your home directory" });
     }
   }
 
-  const { units: made, messages } = await client.call("POST /v1/quadlet", { body: { files } });
-  for (const message of messages) warn({ at: null, message });
+  const services = new Map<string, UnitArgument>();
+  for (const batch of batchesOf(groups)) {
+    const answer = await client.call("POST /v1/quadlet", { body: { files: filesOf(batch) } });
+    for (const message of answer.messages) warn({ at: null, message });
 
-  const services = made.map(({ name, source, text }): UnitArgument => {
-    // The path is beside the source, where the service's drop-ins and files are looked for.
-    return { name, path: join(dirname(found.get(source) ?? ""), name), template: undefined, rendered: text };
-  });
-  return [...units.filter(({ name }) => !isQuadlet(name)), ...services];
+    for (const { name, source, text } of answer.units) {
+      // The path is beside the source, where the service's drop-ins and files are looked for.
+      const path = join(dirname(sources.get(source)?.path ?? ""), name);
+      services.set(name, { name, path, template: undefined, rendered: text });
+    }
+  }
+
+  return [...units.filter(({ name }) => !isQuadlet(name)), ...services.values()];
 }
+
+/** Quadlet files by name. `files` are the file itself and its drop-ins. */
+type Sources = Map<string, { readonly path: string; readonly files: readonly QuadletFile[] }>;
+
+const filesOf = (sources: Sources): QuadletFile[] => [...sources.values()].flatMap(({ files }) => files);
+
+/** Of two files with the same name, the first one counts. */
+function merge(groups: readonly Sources[]): Sources {
+  const all: Sources = new Map();
+  for (const [name, source] of groups.flatMap((group) => [...group])) all.set(name, all.get(name) ?? source);
+  return all;
+}
+
+/** Fills requests with whole groups, because the service of a container depends on the files that it names. */
+function batchesOf(groups: readonly Sources[]): Sources[] {
+  const batches: Sources[] = [];
+  for (const group of groups) {
+    const joined = merge([...batches.slice(-1), group]);
+    if (batches.length > 0 && filesOf(joined).length <= attachmentsMax) batches.splice(-1, 1, joined);
+    else batches.push(group);
+  }
+
+  return batches;
+}
+
+const templateOf = (name: string): string => name.replace(/@.+(\.\w+)$/, "@$1");
 
 /** The error for a missing file. Only systemd can make an instance of a template's file, so the hint names the template. */
 function missing(name: string, path: string): FlotillaError {
-  const template = name.replace(/@.+(\.\w+)$/, "@$1");
+  const template = templateOf(name);
   const hint =
     template === name ? {} : { hint: `submit ${template}, then start the instance of its service` };
   return new FlotillaError("file-missing", `file ${path} does not exist`, hint);
@@ -82,26 +119,33 @@ function refuseUnsupported(files: readonly QuadletFile[]): void {
 
 /**
  * Collects a file, its drop-ins and the files that it names, without byte-order marks and carriage returns, which podman's generator
- * refuses. `found` maps the name of each file to its path.
+ * refuses.
  */
-async function collect(path: string, found: Map<string, string>, files: QuadletFile[]): Promise<void> {
+async function collect(
+  path: string,
+  places: ReadonlyMap<string, string>,
+  found: Sources = new Map(),
+): Promise<Sources> {
   const name = basename(path);
-  if (found.has(name)) return;
+  const text = found.has(name) ? undefined : await readText(path);
+  if (text === undefined) return found;
 
-  const text = await readText(path);
-  if (text === undefined) return;
-
-  found.set(name, path);
   const dropIns = await readDropIns(`${path}.d`);
   const own = [
     { name, text },
     ...dropIns.map((file) => ({ name: `${name}.d/${file.name}`, text: file.text })),
   ];
 
-  const plain = own.map((file) => ({ ...file, text: plainText(file.text) }));
-  files.push(...plain);
+  const files = own.map((file) => ({ ...file, text: plainText(file.text) }));
+  found.set(name, { path, files });
 
-  for (const file of plain) {
-    for (const other of quadletsNamedIn(file.text)) await collect(join(dirname(path), other), found, files);
+  // The generator gives an instance the drop-ins of its template.
+  const template = places.get(templateOf(name));
+  if (template !== undefined) await collect(template, places, found);
+
+  for (const other of files.flatMap((file) => quadletsNamedIn(file.text))) {
+    await collect(places.get(other) ?? join(dirname(path), other), places, found);
   }
+
+  return found;
 }
