@@ -1,4 +1,4 @@
-// Runs the sections of the maintenance guide that shrink a cluster and move it to another server, and reads the data back.
+// Runs the sections of the guide to machines that shrink a cluster and move it to another server, and reads the data back.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
@@ -14,7 +14,7 @@ const [m1, m2, m3, m4] = rig.machines;
 const reader = await openReader(rig);
 const clusterFile = `${reader.home}/cluster.toml`;
 
-const [shrink, addTable, grow, moveAway] = stepsOfPage("guides/maintenance.md")
+const [shrink, addTable, grow, moveAway] = stepsOfPage("guides/machines.md")
   .filter(({ skip }) => skip?.includes("shrinking"))
   .map(({ text }) => text.trim());
 
