@@ -72,9 +72,14 @@ export async function listHistory(
   // Times cannot decide this: clocks differ, and another machine may have the leftovers of a forgotten dataset.
   const isReplicated = view.state.backups.get(roles.unit)?.at != null;
   const latest = ((isReplicated && listed.at(-1)) || own.at(-1)?.snapshot || listed.at(-1))?.id;
-  const snapshots = [...listed, ...[...unlisted.values()].map(({ snapshot }) => snapshot)].sort(
-    (a, b) => Number(a.id === latest) - Number(b.id === latest) || a.time.localeCompare(b.time),
-  );
+
+  // The standby's order stands. Dates only place the snapshots of other machines in it.
+  const snapshots = [...listed];
+  for (const { snapshot } of unlisted.values()) {
+    snapshots.splice(snapshots.findLastIndex(({ time }) => time <= snapshot.time) + 1, 0, snapshot);
+  }
+
+  snapshots.sort((a, b) => Number(a.id === latest) - Number(b.id === latest));
 
   return { snapshots, holders: new Map([...unlisted].map(([id, { machine }]) => [id, machine])), problems };
 }

@@ -76,4 +76,21 @@ test("the snapshots of every connected machine are listed, and read where they a
   await cluster.end();
 });
 
+test("the standby's snapshots are listed in its order, whatever their dates", async () => {
+  const ids = ["1111", "9999", "2222", "3333"];
+  const rows = JSON.stringify(ids.map((id) => ({ short_id: id, time: timeOf(id) })));
+  const backup = async () => [rows, ...ids.map((id) => `${id} own`)].join("\n");
+  const cluster = await served(["m1", "m2"], { backup });
+  await cluster.start({
+    [unit]: "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nData=/srv/app\nDataStandby=btrfs\n",
+  });
+
+  const { json } = await cluster.ask("POST", "/v1/backups", { body: { unit, do: "list" } });
+  await cluster.end();
+  assert.equal(
+    json.snapshots.map(({ id }) => id),
+    ids,
+  );
+});
+
 test.run();
