@@ -165,7 +165,7 @@ test("an empty directory gets the latest snapshot, whole or not at all", async (
   assert.not.ok(existsSync(`${data}.restoring`));
 
   // Each call of restic takes half a second of CPU for its key, and the service is away meanwhile.
-  assert.match(asked, /^restore latest [^\n]+\n$/);
+  assert.match(asked, /^snapshots [^\n]+\nrestore \w+ [^\n]+\n$/);
 });
 
 test("a snapshot that was asked for takes the place of the data, which are kept", async ({ directory }) => {
@@ -296,7 +296,7 @@ test("on another machine the repository is made when it is missing, and looked a
 test("of copies only those that were made after the last choice are restored", async ({ directory }) => {
   const env = { BACKUP_COPY: "9", FLOTILLA_NEWEST: "14" };
   const { asked } = await run(directory, "restore.service", "ExecStart", withSnapshot(directory), env);
-  assert.match(asked, "--tag=app-redis,copy-9,stay-14 ");
+  assert.match(asked, /^snapshots .*--tag=app-redis,copy-9$/m);
 });
 
 test("a repository that has snapshots of another service is left alone", async ({ directory }) => {
@@ -448,8 +448,7 @@ test("an unreadable snapshot is skipped, unless it may be the only one of the la
     ["a4", 9],
   ].map(([short_id, stay]) => ({ tags: ["app-redis", `stay-${stay}`], short_id }));
 
-  const restic = `[ $2 != latest ] || exit 1
-[ $1 != snapshots ] || { echo 'Ignoring "ff": invalid data' >&2; echo '${JSON.stringify(listing)}'; exit; }
+  const restic = `[ $1 != snapshots ] || { echo 'Ignoring "ff": invalid data' >&2; echo '${JSON.stringify(listing)}'; exit; }
 ${withSnapshot(directory)}`;
 
   const restore = (FLOTILLA_NEWEST) =>

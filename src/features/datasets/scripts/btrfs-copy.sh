@@ -20,7 +20,7 @@ keep=${BACKUP_KEEP:-}
 problem=${RESTORE_PROBLEM:-} # the cluster reads the reason for a failed restore from this file
 
 @UNCHANGED@
-if [ "${1:-}" = save ] && is_unchanged; then ! is_standby_trusted || exit 0; else current=; fi
+if [ "${1:-}" = save ] && is_unchanged; then ! is_standby_trusted || end_unchanged; else current=; fi
 
 fail() { # CODE MESSAGE
   echo "$1: $2" >&2
@@ -331,6 +331,7 @@ save() {
   transfer push "$name" "$theirs"
   at_keeper finish "$name" "$pins"
   trap - EXIT
+  settle_stamp 0
   if [ "${BACKUP_STOPPED:-}" = yes ]; then
     # The local snapshot only makes a later transfer shorter.
     mv -T "$copies/.$name" "$copies/$name"
@@ -428,7 +429,7 @@ serve() {
 case ${1:-} in
   serve | trim) "$@" ;;
   save | restore)
-    if [ -n "$current" ] && confirm_current; then exit 0; fi
+    if [ -n "$current" ] && confirm_current; then end_unchanged; fi
     [ "$1" != restore ] || prepare_restore
     # Such a restore changes nothing, and the service must not wait for a transfer.
     if [[ $1 = restore && ! -s $RESTORE_REQUEST ]] && holds_data "$directory"; then

@@ -26,7 +26,12 @@ is_unchanged() {
   marker=$(btrfs subvolume find-new "$directory" 9223372036854775807) || return
   [ "${marker##* }" -le "$generation" ] && read_fingerprint && [ "$fingerprint" = "$recorded" ] || return
   # This run counts as a backup, but an idle dataset must not cause a write every few seconds.
-  is_stamped_until $((${EPOCHREALTIME/./} / 1000)) || advance_stamp 60000
+  read_stamp && ((stamp_until >= ${EPOCHREALTIME/./} / 1000)) || advance_stamp 60000
+}
+
+end_unchanged() {
+  settle_stamp 60000
+  exit 0
 }
 
 # A reboot of the standby ends the login.

@@ -96,7 +96,7 @@ find_older() { # TIME HOW. See Departed in storage.ts.
     done
   elif [ -d "$directory" ] && BACKUP_DIRECTORY=$directory read_stamp; then
     # A final backup always raises the stamp.
-    [ "$2" != moved ] || stamp_until=${stamp_time:?}
+    [ "$2" != moved ] || stamp_until=$((${stamp_time:?} < stamp_until ? stamp_time : stamp_until))
     ((stamp_until >= $1)) || echo "$directory"
   fi
 }

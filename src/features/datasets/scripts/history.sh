@@ -6,7 +6,8 @@
 # The number of a timeline exceeds all earlier ones, and the times of all earlier snapshots in seconds. That places it among the
 # snapshots without such a tag, which are from earlier releases or from units outside a cluster.
 
-# Turns restic's JSON listing into lines "TIMELINE STAY TIME ID CLUSTER HOST". Without the tags, TIMELINE is the time and CLUSTER "-".
+# Turns restic's JSON listing into lines "TIMELINE STAY TIME ID CLUSTER HOST STAMP". Without their tags, TIMELINE is the time, and
+# CLUSTER and STAMP are "-".
 parse_snapshots() {
   sed 's/"short_id":"[0-9a-f]*"/&\n/g' | LC_ALL=C awk '
     function after(prefix, absent) {
@@ -21,8 +22,17 @@ parse_snapshots() {
     }
     /"short_id":"/ {
       time = sprintf("%.6f", seconds(after("\"time\":\"")))
-      print after(",\"timeline-", time), after(",\"stay-", 0), time, after("\"short_id\":\""), after(",\"cluster-", "-"), after("\"hostname\":\"")
+      print after(",\"timeline-", time), after(",\"stay-", 0), time, after("\"short_id\":\""), after(",\"cluster-", "-"), after("\"hostname\":\"", "-"), after(",\"stamp-", "-")
     }'
+}
+
+# After a clock was set back, release 0.12.0 stayed in its timeline, and repeated the last stamp. Such snapshots are dated just after
+# the one that first had the stamp.
+redate_repeated_stamps() {
+  LC_ALL=C sort -k3,3nr | LC_ALL=C awk '
+    $7 in issued && 1000 * $3 < substr($7, index($7, "-") + 1) + 0 { $3 = sprintf("%.6f", issued[$7] + 0.1 - ++count / 1e6) }
+    $7 != "-" && !($7 in issued) { issued[$7] = $3 }
+    { print }'
 }
 
 # Without the tag, a timeline begins where the placement number falls. The exception is a machine whose clock was slightly ahead of
@@ -42,12 +52,21 @@ infer_timelines() {
     }'
 }
 
-# Turns restic's JSON listing into lines "TIMELINE STAY TIME ID CLUSTER ORIGIN", oldest first. ORIGIN is "foreign" if another
+# Turns restic's JSON listing into lines "TIMELINE STAY TIME ID CLUSTER ORIGIN STAMP", oldest first. ORIGIN is "foreign" if another
 # cluster took the snapshot after this one had begun to use the repository, and otherwise "own".
 order_snapshots() {
-  parse_snapshots | infer_timelines | LC_ALL=C sort -k1,1n -k2,2n -k3,3n | awk -v cluster="${BACKUP_CLUSTER:-}" '
+  parse_snapshots | redate_repeated_stamps | infer_timelines | LC_ALL=C sort -k1,1n -k2,2n -k3,3n | awk -v cluster="${BACKUP_CLUSTER:-}" '
     $5 == cluster { has_begun = 1 }
-    { print $1, $2, $3, $4, $5, (has_begun && $5 != cluster && $5 != "-" ? "foreign" : "own") }'
+    { print $1, $2, $3, $4, $5, (has_begun && $5 != cluster && $5 != "-" ? "foreign" : "own"), $7 }'
+}
+
+# Reads that order, and prints the last snapshot of the placement with the newest data, or else the last of all. A service that has run
+# in this cluster never continues with the data of another live cluster.
+last_of_placement() {
+  awk -v stay="${FLOTILLA_NEWEST:-}" -v cluster="${BACKUP_CLUSTER:-}" -v standby="${BACKUP_COPY:-}" '
+    stay == "" || $6 == "own" { last = $0 }
+    $2 == stay && (standby != "" || $5 "" == cluster) { placed = $0 }
+    END { print placed ? placed : last }'
 }
 
 # next_timeline STAY NOW reads that order, and prints "TIMELINE SCOPE OTHER_CLUSTER" for a new snapshot. restic expires snapshots by
@@ -77,11 +96,8 @@ latest_restic_stamp() {
     printf '%s\n' "$listing" >&2
     return 1
   fi
-  id=$(printf '%s\n' "$listing" | order_snapshots | grep ' own$' | tail -n 1 | cut -d' ' -f4)
 
-  printf '%s\n' "$listing" | sed 's/"short_id":"[0-9a-f]*"/&\n/g' | sed -nE 's/.*,"stamp-([0-9]+)-([0-9]+)".*"short_id":"(.*)"$/\1 \2 \3/p' |
-    awk -v id="$id" -v standby="${BACKUP_COPY:-}" -v saved="${FLOTILLA_SAVED:-0}" '
-      $3 "" == id { stamp = $1 "-" $2 }
-      $2 > saved { recent++ }
-      END { if (standby != "" || recent <= 2) print stamp }'
+  printf '%s\n' "$listing" | order_snapshots | LC_ALL=C awk -v standby="${BACKUP_COPY:-}" -v saved="${FLOTILLA_SAVED:-0}" '
+    $6 == "own" { stamp = $7; recent = 1000 * $3 > saved ? recent + 1 : 0 }
+    END { if (stamp != "-" && (standby != "" || recent <= 2)) print stamp }'
 }

@@ -80,13 +80,13 @@ expect_own_repository() {
 }
 
 # find_latest TAGS sets $id to the newest readable snapshot, or to nothing if there never was a snapshot.
-# A service that has run in this cluster never continues with the data of another live cluster.
+# restic's own "latest" goes by the time alone, which a corrected clock makes wrong even within one placement.
 find_latest() {
   listing=$(query snapshots --no-lock --json --tag="$1" 2>&1) || { printf '%s\n' "$listing" >&2; exit 1; }
   # restic only warns about a snapshot or a directory that it cannot read, and exits with 0.
   damage=$(printf '%s\n' "$listing" | grep -iE '^(could not load|ignoring|error)' | tail -n 1)
   read -r _ newest _ id _ <<END
-$(printf '%s\n' "$listing" | order_snapshots | grep "${FLOTILLA_NEWEST:+ own}\$" | tail -n 1)
+$(printf '%s\n' "$listing" | order_snapshots | last_of_placement)
 END
   if [ -n "$damage" ]; then
     if [ -z "$id" ] || [ "$newest" -lt "${FLOTILLA_NEWEST:-0}" ]; then

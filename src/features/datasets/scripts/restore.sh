@@ -94,14 +94,6 @@ download() {
     restore_snapshot "$1" --no-lock --tag="$2" --path="$(first_path)" --target="$staging"
 }
 
-# restic chooses by time, which is reliable only within one placement of one cluster.
-download_last_placement() {
-  [ -n "${FLOTILLA_NEWEST:-}" ] || return
-  if [ -n "${BACKUP_COPY:-}" ]; then download latest "$tags,stay-$FLOTILLA_NEWEST"
-  else download latest "$tags,stay-$FLOTILLA_NEWEST${BACKUP_CLUSTER:+,cluster-$BACKUP_CLUSTER}"
-  fi
-}
-
 # A marker file becomes part of the request: it holds for the retries of this request, and for no later request.
 read_request() {
   use_requested_standby
@@ -125,8 +117,7 @@ replace_directory() {
   # If the cluster knows of earlier data, a missing repository is an error.
   [ -z "${BACKUP_INIT:-}" ] || [ -n "$id${FLOTILLA_NEWEST:-}" ] || create_repository
   if [ -n "$id" ]; then download "$id" "$BACKUP_TAG"
-  # The listing is only a fallback, because each call of restic adds half a second of downtime.
-  elif ! download_last_placement; then
+  else
     find_latest "$tags"
     if [ -z "$id" ]; then echo "$BACKUP_TAG has no snapshot yet: starting with no data"; return; fi
     download "$id" "$tags"

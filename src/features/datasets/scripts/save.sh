@@ -25,11 +25,11 @@ has_stamps() {
   [ "${placement:?}" != 0 ] && { [ -n "${BACKUP_COPY:-}" ] || [ -z "${BACKUP_TURN:-}" ]; }
 }
 
-# may_freeze [COMMAND]. No stamp can be written between such hooks, so the first one covers a whole day.
+# may_freeze [COMMAND]
 may_freeze() { [ "${BACKUP_STOPPED:-}" != yes ] && { [ $# != 0 ] || [ "${BACKUP_KIND:-}" = freeze ]; } && has_stamps; }
 
 stamp_snapshot() {
-  if [ "${BACKUP_STOPPED:-}" = yes ] || ! is_stamped_until "$(now_ms)"; then advance_stamp 0; fi
+  if [ "${BACKUP_STOPPED:-}" = yes ] || ! covers_hooks; then advance_stamp 0; fi
   tag=$tag${series:+,stamp-$series-${stamp_time:?}}
 }
 
@@ -53,7 +53,9 @@ after() {
     enter_hooks
     if [ $# != 0 ]; then /bin/sh -ec "$1"; else hook "$BACKUP_KIND" after; fi
   )
-  ! is_stamped_until "$(now_ms)" || [ "${stamp_boot:?}" != "${boot:?}" ] || ! has_stamps || advance_stamp 0
+  covers_hooks && [ "${stamp_boot:?}" = "${boot:?}" ] && has_stamps || return 0
+  advance_stamp 0
+  [ "${SERVICE_RESULT:-}" != success ] || settle_stamp 0
 }
 
 claim_repository() {
@@ -152,19 +154,23 @@ expect_related_data() {
 choose_timeline() {
   rm -f "$BACKUP_LOCK.expiring"
   [ -n "${BACKUP_CLUSTER:-}" ] || return 0
+  # restic must use this reading, because the clock may be set before it takes its own.
+  [ -s "$BACKUP_LOCK.time" ] || date -u '+%F %T.%N' >"$BACKUP_LOCK.time"
+  now=$(date -u -d "$(cat "$BACKUP_LOCK.time")" +%s.%N)
   scope='' writer=$BACKUP_CLUSTER/$stay
   # No other cluster writes to a standby, and the last run of a move must be short. Both reuse the result of the previous run.
   if [ -n "${BACKUP_COPY:-}" ] || [ "${BACKUP_STOPPED:-}" = yes ]; then
-    [ ! -s "$BACKUP_LOCK.timeline" ] || read -r previous_writer timeline scope other <"$BACKUP_LOCK.timeline"
+    [ ! -s "$BACKUP_LOCK.timeline" ] || read -r previous_time previous_writer timeline scope other <"$BACKUP_LOCK.timeline"
   fi
-  if [ "$scope" != all ] || [ "$previous_writer" != "$writer" ]; then
+  if [ "$scope" != all ] || [ "$previous_writer" != "$writer" ] || [ "$previous_time" -ge "${now%.*}" ]; then
     listing=$(query snapshots --no-lock --json --tag="$BACKUP_TAG")
     expect_related_data
-    now=$(date -u -d "$(grep -s . "$BACKUP_LOCK.time" || echo now)" +%s.%N)
     next=$(printf '%s\n' "$listing" | order_snapshots | next_timeline "${stay:-0}" "$now")
-    echo "$writer $next" >"$BACKUP_LOCK.timeline"
-    read -r _ timeline scope other <"$BACKUP_LOCK.timeline"
+    read -r timeline scope other <<END
+$next
+END
   fi
+  echo "${now%.*} $writer $timeline $scope $other" >"$BACKUP_LOCK.timeline"
   tag=$tag,cluster-$BACKUP_CLUSTER,timeline-$timeline
   case $scope in
     placement) echo "$tag" >"$BACKUP_LOCK.expiring" ;;
@@ -244,7 +250,7 @@ expire() {
   exec 9>>"$BACKUP_LOCK"
   flock -x -n 9 || return 0
   prune=''
-  [ -n "$(find "$BACKUP_LOCK.pruned" -mmin "-$1" 2>/dev/null)" ] || prune=--prune
+  [ -n "$(find "$BACKUP_LOCK.pruned" -mmin "-$1" ! -newermt '1 minute' 2>/dev/null)" ] || prune=--prune
   shift
   if [ -n "${BACKUP_PINNED:-}" ]; then
     ids=$(unpinned "$@")
@@ -266,4 +272,5 @@ expire() {
 
 finish() {
   cat "$BACKUP_LOCK.begun" >"$BACKUP_LOCK.clean"
+  ! has_stamps || settle_stamp 0
 }

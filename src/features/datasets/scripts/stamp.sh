@@ -5,7 +5,8 @@
 # which carries the stamp SERIES-TIME. Only this file issues stamps of its random series, so a snapshot with a later one proves that
 # the disk has lost synced writes. Neither a power cut nor a wrong clock can cause that.
 #
-# No successful backup has begun after UNTIL. The data are known to be current in BOOT. Times are in milliseconds.
+# TIME is a counter that keeps up with the clock, in milliseconds. The last successful backup did not begin after UNTIL. The data are
+# known to be current in BOOT.
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 
@@ -21,25 +22,38 @@ read_stamp() {
   return 1
 }
 
+# No stamp can be written between hooks that freeze the file system, so the one before them covers a whole day.
+covers_hooks() { read_stamp && [ $((stamp_until - stamp_time)) = 86400000 ]; }
+
 # advance_stamp MILLISECONDS, for which it also covers later runs.
 advance_stamp() {
-  read_stamp || series=$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')
+  ! covers_hooks || stamp_until=$stamp_time
+  [ -n "$series" ] || series=$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')
   # A synchronous volume has a check of its own.
   case ${BACKUP_CLUSTER:-}:$stamp_file in :* | *:/var/lib/flotilla-sync/*) series='' && return ;; esac
 
   stamp_now=$(now_ms)
-  stamp_time=$((stamp_now > stamp_time ? stamp_now : stamp_time + 1))
-  # One write in place, which a power cut cannot tear.
-  printf '%-99s\n' "$series $stamp_time $((stamp_time + $1)) $boot" |
+  # A late clock must not take back a backup that the cluster remembers.
+  stamp_time=$((stamp_now > stamp_time ? stamp_now : (stamp_until > stamp_time ? stamp_until : stamp_time) + 1))
+  [ "$stamp_time" -ge "${FLOTILLA_SAVED:-0}" ] || stamp_time=$FLOTILLA_SAVED
+  write_stamp $((stamp_time + $1))
+}
+
+# settle_stamp MILLISECONDS ends a successful backup. An UNTIL from a clock that was ahead would hide a restored disk until that date.
+settle_stamp() {
+  ! covers_hooks && [ "$stamp_boot" = "$boot" ] && [ "$stamp_until" -gt $(($(now_ms) + $1 + 1000)) ] || return 0
+  write_stamp $(($(now_ms) + $1))
+}
+
+# write_stamp UNTIL. It is one write in place, which a power cut cannot tear.
+write_stamp() {
+  printf '%-99s\n' "$series $stamp_time $1 $boot" |
     dd of="$stamp_file" oflag=nofollow,nonblock conv=notrunc,fsync status=none && return
 
   # The data on a full disk must still be saved.
   series=''
   rm -f "$stamp_file" || echo "warning: $stamp_file is out of date" >&2
 }
-
-# is_stamped_until TIME
-is_stamped_until() { read_stamp && [ "$stamp_until" -ge "$1" ]; }
 
 # Whether the cluster remembers a backup that this disk does not. That depends on the clock, and so proves nothing.
 is_stamp_doubtful() { [ "$stamp_until" -lt "${FLOTILLA_SAVED:-0}" ]; }
@@ -79,6 +93,8 @@ expect_not_older() {
 accept_data() {
   if read_stamp && [ "$stamp_boot" = "$boot" ]; then return; fi
   [ -w "${stamp_file%/*}/" ] || return 0
+  # The new series covers the backups of the former one, however late the clock is.
+  is_stamp_doubtful || FLOTILLA_SAVED=$stamp_until
   rm -f "$stamp_file"
   advance_stamp 0
 }

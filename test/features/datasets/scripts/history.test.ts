@@ -63,15 +63,18 @@ const order = (): string =>
 const expiring = (cluster: string): string =>
   /--tag=(\S+)/.exec(run(cluster, "save", ["expire", "1", "--keep-last=1"]).calls)![1]!;
 
-/** Returns the warnings. */
-function save(cluster: string, stay: number): string {
+/** Returns the warnings. The machine's clock is `minutes` ahead. */
+function save(cluster: string, stay: number, minutes = 0, variables = {}): string {
+  const date = `case "$*" in *"-d now"*) shift 3 ;; esac; exec /bin/date -u -d "${minutes} minutes" "$@"`;
+  writeFileSync(`${root}/date`, `#!/bin/sh\n${date}\n`, { mode: 0o755 });
   mkdirSync(`${root}/data/files`, { recursive: true });
   writeFileSync(`${root}/data.flotilla-stay`, `${stay}\n`);
 
-  const { status, stderr, calls } = run(cluster, "save", ["save"]);
+  const { status, stderr, calls } = run(cluster, "save", ["save"], variables);
+  writeFileSync(`${root}/lock.clean`, variables.BACKUP_COPY ?? "none");
   assert.is(status, 0, stderr);
 
-  add(0, /^backup .*--tag=app,(\S+)/m.exec(calls)![1]!);
+  add(minutes, /^backup .*--tag=app,(\S+)/m.exec(calls)![1]!);
   return stderr;
 }
 
@@ -131,7 +134,43 @@ test("two live clusters notice each other, and keep to their own snapshots", () 
 
   rmSync(`${root}/data`, { recursive: true });
   const { calls } = run("a", "restore", ["restore"], { FLOTILLA_NEWEST: "4" });
-  assert.match(calls, /^restore latest .*stay-4,cluster-a .*^restore 2 /ms);
+  assert.match(calls, /^restore 2 /m);
+});
+
+const standby = { BACKUP_COPY: "1" };
+
+function restored(): string | undefined {
+  rmSync(`${root}/data`, { recursive: true, force: true });
+  const { calls } = run("c", "restore", ["restore"], { ...standby, FLOTILLA_NEWEST: "3" });
+  return /^restore (\w+) /m.exec(calls)?.[1];
+}
+
+for (const minutes of [60, -60, 365 * DAY, -365 * DAY]) {
+  test(`a replica keeps its order through a clock that is wrong by ${minutes} minutes`, () => {
+    for (const offset of [0, 0, minutes, minutes, 0, 0]) save("c", 3, offset, standby);
+    assert.is(order(), "012345");
+    assert.is(restored(), "5");
+
+    // A stamp that repeats would hide a restored disk.
+    assert.is(new Set(rows.map(({ tags }) => tags.at(-1))).size, 6);
+
+    // restic would keep the snapshots from the future in place of the newest.
+    if (minutes > 0) assert.is(expiring("c"), rows[5].tags.slice(0, -1).join());
+  });
+}
+
+test("release 0.12.0: the snapshots after a corrected clock follow the one from the future", () => {
+  const tags = (minutes) => `stay-3,copy-1,cluster-c,timeline-1,stamp-7-${now + 60_000 * minutes}`;
+  const now = Date.now() - 500;
+  add(-30, tags(-30));
+  for (const minutes of [60, -20, -10]) add(minutes, tags(60));
+  assert.is(order(), "0123");
+  assert.is(restored(), "3");
+
+  writeFileSync(`${root}/lock.timeline`, "c/3 1 all\n");
+  writeFileSync(`${root}/lock.clean`, "1");
+  save("c", 3, 0, standby);
+  assert.is(order(), "01234");
 });
 
 test("files on a new machine supersede another cluster's snapshots only with consent", () => {

@@ -13,6 +13,7 @@ import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { snapshotsIn } from "../../../../src/features/datasets/scripts/backup-commands.ts";
 import { btrfsScript, programText } from "../../../../src/features/datasets/scripts/program.ts";
 import { directoriesScript } from "../../../../src/features/datasets/scripts/storage.ts";
 import { missing, testUnless } from "../../../needs.ts";
@@ -22,9 +23,9 @@ import { missing, testUnless } from "../../../needs.ts";
 let root = "";
 let home = "";
 
-function run(verb: string, settings = {}) {
+function run(verb: string, settings = {}, command = ["bash", `${root}/sender.sh`]) {
   const env = {
-    ...{ PATH: process.env.PATH, SHLVL: "2", ROOT: root },
+    ...{ PATH: `${root}:${process.env.PATH}`, SHLVL: "2", ROOT: root },
     BASH_ENV: fileURLToPath(new URL("standin-btrfs.sh", import.meta.url)),
     ...{ BACKUP_DIRECTORY: home, BACKUP_LOCK: `${root}/lock`, BACKUP_RESTRICTED: "yes", BACKUP_CLUSTER: "c" },
     ...{ BACKUP_COPY: "1", BACKUP_KEY: "key", BACKUP_HOST: "root@standby", BACKUP_HOST_KEY: "key" },
@@ -32,8 +33,17 @@ function run(verb: string, settings = {}) {
     ...settings,
   };
 
-  execFileSync("bash", [`${root}/sender.sh`, verb], { env, stdio: "pipe" });
+  return execFileSync(command[0], [...command.slice(1), verb], { env, stdio: "pipe", encoding: "utf8" });
 }
+
+/** Makes `date` wrong by so many seconds, and returns its time in milliseconds. */
+function setClock(seconds: number): string {
+  const date = `case "$*" in *-d*) exec /bin/date "$@" ;; esac; exec /bin/date -d "${seconds} seconds" "$@"`;
+  writeFileSync(`${root}/date`, `#!/bin/sh\n${date}\n`, { mode: 0o755 });
+  return String(Date.now() + 1000 * seconds);
+}
+
+const YEAR_S = 365 * 86_400;
 
 const write = (text: string) => writeFileSync(`${home}/file`, text);
 const read = (directory = home) => readFileSync(`${directory}/file`, "utf8");
@@ -140,6 +150,66 @@ test("a stamp that cannot be written does not prevent a backup", () => {
   execFileSync("ln", ["-sf", `${root}/target`, `${home}.flotilla-stamp`]);
   run("save");
   assert.not.ok(existsSync(`${root}/target`));
+});
+
+test("a snapshot from a clock that was ahead does not stay the latest", () => {
+  setClock(3600);
+  run("save");
+  setClock(0);
+  run("save");
+
+  const store = ["sh", "-ec", programText("store"), "backup"];
+  const listed = snapshotsIn(run("list", { BACKUP_SCRIPT: `${root}/sender.sh` }, store));
+  assert.equal(
+    listed.map(({ time }) => Date.parse(time) > Date.now()),
+    [false, true, false],
+  );
+});
+
+test("a boot with a late clock does not lock a healthy disk out", () => {
+  setStandby(false);
+  for (const seconds of [-600, 0, -YEAR_S, 0]) {
+    setClock(seconds);
+    reboot();
+    run("restore", { FLOTILLA_SAVED: savedAt });
+    assert.is(findOlder("failed"), "");
+  }
+
+  assert.is(read(), "latest");
+});
+
+test("backups that fail after a clock was set back do not lock a healthy disk out", () => {
+  const FLOTILLA_SAVED = setClock(3600);
+  run("save");
+  setClock(0);
+  writeFileSync(`${root}/receiver.sh`, btrfsScript().replace("finish() {", "finish() { exit 1;"));
+  assert.throws(() => run("save"), /Command failed/);
+
+  setStandby(false);
+  reboot();
+  run("restore", { FLOTILLA_SAVED });
+  assert.is(read(), "latest");
+});
+
+test("a restored disk is recognized after its clock was a year ahead", () => {
+  setClock(YEAR_S);
+  run("save");
+  setClock(0);
+  run("save");
+  rmSync(`${root}/backup`, { recursive: true });
+  execFileSync("cp", ["-a", `${root}/disk`, `${root}/backup`]);
+  write("newer");
+  savedAt = String(Date.now());
+  run("save");
+
+  goBack();
+  assert.is(findOlder("moved"), `found\t1\t${home}\n`);
+  setStandby(false);
+  assert.throws(() => run("restore", { FLOTILLA_SAVED: savedAt }), /backup-unreachable/);
+
+  setStandby(true);
+  run("restore", { FLOTILLA_SAVED: savedAt });
+  assert.is(read(), "newer");
 });
 
 testUnless(missing("restic"))("a repository's snapshot wins only if the cluster remembers it", () => {

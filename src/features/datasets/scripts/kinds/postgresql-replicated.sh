@@ -40,7 +40,7 @@ postgresql_replicated_before() {
 # shellcheck disable=SC2154
 postgresql_replicated_restore() {
   if [ -n "$2" ] && [ -d bridge ] && [ "$(date -d "$2" +%s%N)" -le "$(date -r copy/backup_manifest +%s%N)" ]; then
-    previous=$(restic snapshots --no-lock --json --tag="$BACKUP_TAG" | order_snapshots | grep ' own$' | cut -d' ' -f4 |
+    previous=$(restic snapshots --no-lock --json --tag="$BACKUP_TAG" | order_snapshots | grep ' own ' | cut -d' ' -f4 |
       grep -B1 -xF "$id" | grep -vxF "$id") || fail restore-time "the oldest base backup is newer than $2"
     restic restore "$previous" --quiet --no-lock --target="$1/previous"
     rm -rf previous
