@@ -26,7 +26,7 @@ is_unchanged() {
   marker=$(btrfs subvolume find-new "$directory" 9223372036854775807) || return
   [ "${marker##* }" -le "$generation" ] && read_fingerprint && [ "$fingerprint" = "$recorded" ] || return
   # This run counts as a backup, but an idle dataset must not cause a write every few seconds.
-  read_stamp && ((stamp_until >= ${EPOCHREALTIME/./} / 1000)) || advance_stamp 60000
+  if ! read_stamp || ((stamp_until < ${EPOCHREALTIME/./} / 1000)); then advance_stamp 60000; fi
 }
 
 end_unchanged() {
