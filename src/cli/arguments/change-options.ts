@@ -65,7 +65,7 @@ export function addSourceOptions(command: Command): Command {
     .option("--set <name=value>", "set a template parameter; may be repeated", addSetting)
     .option(
       "--values <file>",
-      "read template parameters from a TOML or JSON file; may be repeated",
+      "read template parameters from a TOML, JSON or YAML file; may be repeated",
       addSetting,
     )
     .addOption(new Option("--sign", "accepted for compatibility with fleetctl").hideHelp());

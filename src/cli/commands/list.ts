@@ -26,7 +26,9 @@ export const coreCommands: readonly CommandDeclaration[] = [
     name: "stop",
     group: "units",
     summary: "stop units and keep them loaded on their machines",
-    success: "the units have stopped, except global ones and unnamed ones that are still required",
+    success:
+      "the units have stopped. The command does not wait for global units. A loaded unit that only your pattern " +
+      "or project selects may keep running, if another unit requires it",
     examples: ["web.service", "'web@*'"],
     load: () => import("./stop.ts"),
   },
@@ -78,7 +80,8 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "units",
     summary: "stop and unschedule units, and keep their definitions",
     success:
-      "the units have stopped and left their machines, except global ones and inactive ones that are still required",
+      "the units have stopped and left their machines. The command does not wait for global units. A unit that " +
+      "was already inactive stays on its machine, if another unit requires it",
     examples: ["web.service"],
     load: () => import("./stop.ts"),
   },

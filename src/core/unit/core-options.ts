@@ -46,9 +46,9 @@ export const coreOptions: readonly FlotillaOption[] = [
     value: "yes|no",
     meaning:
       "Whether the unit must never run twice in the cluster. An exclusive unit is bound to its machine's " +
-      "lease, and starts elsewhere only after a proof that it has stopped. Default: yes if the unit's " +
-      "group has its own mount, if the unit requires a mount unit of the cluster, or if an exclusive unit " +
-      "requires it; otherwise no.",
+      "lease, and starts elsewhere only after a proof that it has stopped. Default: yes if the unit has " +
+      "Data= or Address=, if its group has its own mount, if it requires a mount unit of the cluster, or " +
+      "if an exclusive unit requires it; otherwise no.",
     read: (ctx) => ({ exclusive: readExclusive(ctx) }),
   },
   {
