@@ -30,7 +30,7 @@ const MEMORY_FAULTS = [
   "leak without earlyoom on two machines",
 ];
 
-const FOOTPRINT_ROLES = ["leader", "leader of 1bcc66e", "follower", "follower of 1bcc66e"];
+const FOOTPRINT_ROLES = ["leader", "follower"];
 
 const FOOTPRINT_FIGURES = [
   "unreclaimable memory",
@@ -153,13 +153,6 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       `${field("story redis-backup", "lost_s")} s`,
     ],
   ],
-  "story miniflux-releases": ({ field }) => [
-    HEADER,
-    ["requests that failed in releases", field("story miniflux-releases", "failed_in_releases")],
-    ["downtime in reboots", `${field("story miniflux-releases", "reboots")} s`],
-    ["downtime in power cuts", `${field("story miniflux-releases", "power_cuts")} s`],
-    ["lost writes", field("story miniflux-releases", "lost_writes")],
-  ],
   "story wordpress-compose": ({ field }) => [
     HEADER,
     ["downtime in a release", `${field("story wordpress-compose", "release")} s`],
@@ -185,13 +178,6 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
     ["visits that failed in a release and a move", field("story public-site-mesh", "failed_in_planned")],
     ["disturbance with DNS", `${field("story public-site-mesh", "with_dns")} s`],
     ["disturbance with a floating IP address", `${field("story public-site-mesh", "with_floating_ip")} s`],
-  ],
-  "bench compose --runs 3": ({ median }) => [
-    ["Measure", "Docker Compose", "Flotilla", "Ratio"],
-    ...["first answer", "start command", "stop command"].map((name) => [
-      name,
-      ...["Docker Compose", "Flotilla", "ratio"].map((column) => median(`${name}: ${column}`)),
-    ]),
   ],
   "bench postgresql --runs 3": ({ median, spread }) => [
     ["Manager", "Switchover", "Power cut", "Lost commits"],
@@ -277,30 +263,13 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       line(` ${count} mounts, two busy loops`),
     ]),
   ],
-  "bench pressure --runs 2": ({ highest }) => [
-    HEADER,
-    ...["longest delay of a renewal", "elections", "exclusive units interrupted"].map((name) => [
-      name,
-      highest(name),
-    ]),
-  ],
-  "bench scale --ttl 9 --runs 5": ({ median, lowest, highest }) => [
-    HEADER,
-    ["bootstrap", median("bootstrap, until all machines are ready")],
-    ...["idle CPU of the leader", "idle CPU of a worker", "memory of the leader's flotillad"].map((name) => [
-      name,
-      median(name),
-    ]),
-    ["least lease left after a change of leader", lowest("lease left")],
-    ["healthy machines fenced", highest("healthy machines fenced")],
-  ],
   "bench start-1000 --runs 2": ({ spread }) => [
     HEADER,
     ["start of 1,000 units on three machines", spread("start-1000: all active")],
     ["the same with systemctl alone", spread("start-1000: systemd alone")],
   ],
   "bench footprint --release 1bcc66e --runs 2": ({ median }) => [
-    ["Measure", "Leader", "Leader, 0.10.0", "Follower", "Follower, 0.10.0"],
+    ["Measure", "Leader", "Follower"],
     ...FOOTPRINT_FIGURES.map((name) => [name, ...FOOTPRINT_ROLES.map((role) => median(`${role}: ${name}`))]),
   ],
 };
