@@ -25,4 +25,7 @@ test("no script runs `cp -n`, with which uutils skips an existing directory with
 test("no command relies on timeout to send SIGKILL first, which uutils may not: use killedAfter", () =>
   assert.equal(filesWith(/^[^#*\n]*\btimeout[", ]+(-s[", ]*|--signal=)KILL/m), []));
 
+test("no script gives tee more than one echo, because that of uutils 0.8 ends after a short read: use sed -u", () =>
+  assert.equal(filesWith(/^[^#\n]*(?<!\becho "[^"\n]*" \|) tee /m), []));
+
 test.run();

@@ -130,7 +130,7 @@ detach_postgresql() {
   settings=$(for file in "$former/postgresql.conf" "$former"/conf.d/*.conf "$former/postgresql.auto.conf"; do
     [ ! -e "$file" ] || confined postgres sed -nE "/$own/Ip" "$file" || exit
   done)
-  printf '\n%s\n' "$settings" 'max_logical_replication_workers = 0' | confined postgres tee -a pgdata/postgresql.auto.conf >/dev/null
+  printf '\n%s\n' "$settings" 'max_logical_replication_workers = 0' | confined postgres sh -c 'cat >>pgdata/postgresql.auto.conf'
 }
 
 # rebuild KIND HOOK TIME turns the snapshot into the service's data. HOOK is no if the snapshot holds the database itself.

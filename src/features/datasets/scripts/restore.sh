@@ -27,9 +27,9 @@ fill_directory() {
   watch_progress restic
   mkdir -p "${request%/*}"
   (umask 077; : >"$request.log")
-  # sh has no pipefail, and `||` would turn -e off inside the function.
+  # sh has no pipefail, and `||` would turn -e off inside the function. The tee of uutils 0.8 would end at the first pause.
   exec 3>&1
-  status=$({ { set +e; (set -e; replace_directory) 2>&1 4>&-; echo $? >&4; } | tee "$request.log" >&3; } 4>&1)
+  status=$({ { set +e; (set -e; replace_directory) 2>&1 4>&-; echo $? >&4; } | sed -u "w $request.log" >&3; } 4>&1)
   rm -rf "$staging"
   if [ "$status" != 0 ]; then report_problem
   elif is_in_volume "$directory"; then vacate_volume || echo "warning: the former data stay in the volume" >&2

@@ -39,10 +39,8 @@ preserve_unlogged() {
     printf -v database %b "$(sed 's/../\\x&/g' <<<"$database")"
     preserve_unlogged_in "$database"
   done
-  {
-    [ -z "$converted" ] || echo "unlogged tables were made logged to keep their rows: $converted"
-    [ -z "$remaining" ] || echo "unlogged tables are emptied at every restart and failover: $remaining"
-  } | tee -a "$run/warnings"
+  [ -z "$converted" ] || echo "unlogged tables were made logged to keep their rows: $converted" | tee -a "$run/warnings"
+  [ -z "$remaining" ] || echo "unlogged tables are emptied at every restart and failover: $remaining" | tee -a "$run/warnings"
 }
 
 # preserve_unlogged_in DATABASE adds the names of its tables to $converted and $remaining.
