@@ -33,7 +33,7 @@ import {
 import { createReport, type Run } from "../../src/bootstrap/run.ts";
 import { openStateDirectory } from "../../src/bootstrap/state-dir.ts";
 import type { GlobalOptions } from "../../src/cli/arguments/global-options.ts";
-import { chooseApplication, runInit } from "../../src/cli/machines/init-run.ts";
+import { chooseApplication, describeProjects, runInit } from "../../src/cli/machines/init-run.ts";
 import { leaseForRoundTrip } from "../../src/core/lease/tolerance.ts";
 import { choosePool } from "../../src/features/datasets/setup/pool-size.ts";
 import { explainSync, syncObstacles, withSync } from "../../src/features/sync-volumes/setup/suggestion.ts";
@@ -384,6 +384,13 @@ function choiceFor(files: Readonly<Record<string, string>>) {
 }
 
 const plainProject = "services:\n  web:\n    image: nginx\n";
+
+test("the example is explained if it is written beside a project", () => {
+  const linesFor = (path) => describeProjects([path], choiceFor({ [path]: plainProject }).created).join("\n");
+
+  assert.match(linesFor("shop/compose.yaml"), "app/ is only an example");
+  assert.not.match(linesFor("compose.yaml"), "app/");
+});
 
 test("a project with routes gets a proxy, unless there is one", () => {
   const project = {

@@ -176,8 +176,17 @@ const table = (machines: readonly DraftMachine[]): string[] =>
     ]),
   ]);
 
-const describeProjects = (paths: readonly string[]): string[] =>
-  paths.length === 0 ? [] : [`The application is the Compose project in ${paths.join(", and that in ")}`];
+export function describeProjects(paths: readonly string[], created: readonly string[]): string[] {
+  if (paths.length === 0) return [];
+
+  const example =
+    "app/ is only an example; if you do not want it, delete it, and remove Redis or Valkey from packages in cluster.toml";
+
+  return [
+    `The application is the Compose project in ${paths.join(", and that in ")}`,
+    ...(created.includes("app/store.service") ? [example] : []),
+  ];
+}
 
 function explainMembers(machines: readonly DraftMachine[], isSync: boolean): string[] {
   if (machines.length === 1) {
@@ -374,7 +383,7 @@ export async function runInit(
     "",
     `Created ${created.join(", ")}`,
     ...extended.map((path) => `Added the cluster's files to ${path}`),
-    ...describeProjects(composeFiles),
+    ...describeProjects(composeFiles, created),
     ...explainDraft(draft),
     "No backup outside the cluster is configured; see docs/guides/backups.md",
     ...explainMembers(machines, isSync),

@@ -21,7 +21,7 @@ export function describeMissingBackups(changes: readonly Pick<Change, "local" | 
 
     const project = projectOf(unit);
     const name = project ?? parseUnitName(unit.name).template ?? unit.name;
-    return `Note: ${name} has no backup: the copy on its standby has little or no history and is lost with the cluster; set ${project ? "x-flotilla.backup" : "DataBackup="}`;
+    return `Note: ${name} has no backup: its data have little or no history and are lost with the machines that hold them; set ${project ? "x-flotilla.backup" : "DataBackup="}`;
   });
 
   return [...new Set(notes)];

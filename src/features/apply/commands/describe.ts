@@ -11,6 +11,7 @@ import { withOtherImage } from "../../containers/decisions/pin.ts";
 import { projectsAmong, servicesAmong } from "../../containers/options/compose.ts";
 import { isQuadlet } from "../../containers/options.ts";
 import type { Change, Plan } from "./plan.ts";
+import { isContainerWithoutData } from "./prune-guards.ts";
 import { needsVerification, replacesProcess } from "./stages.ts";
 import { abandonedData, inheritedBy, type MissedRename } from "./succession.ts";
 
@@ -27,9 +28,10 @@ export function describePlan(plan: Plan, call: Call): string[] {
   const heirs = inheritedBy(plan);
   const removed = plan.removed.map((unit) => {
     const abandoned = heirs.has(unit) ? abandonedData(plan, unit) : [];
+    const loss = isContainerWithoutData(unit) ? undefined : lossOf(unit, []);
     const told = [
       unit.machine ? `will be stopped on ${call(unit.machine)}` : [],
-      heirs.has(unit) ? `is removed first, because ${heirs.get(unit)} takes over` : (lossOf(unit, []) ?? []),
+      heirs.has(unit) ? `is removed first, because ${heirs.get(unit)} takes over` : (loss ?? []),
       abandoned.length > 0 ? `no unit gets its data in ${abandoned.join(", ")}` : [],
     ].flat();
 
@@ -140,7 +142,9 @@ function differenceFor({ name, contents, local, known }: Change, shown: Map<stri
 function shortDifferenceOf(local: Change["local"], known: Change["known"]): string[] {
   const to = local.unit.flotilla.image;
   const from = to && known && parseKnown(known).flotilla.image;
-  if (!from || (from.id === to.id && from.reference === to.reference)) return differenceOf(local, known);
+  if (!from || (from.id === to.id && from.reference === to.reference)) {
+    return differenceOfSources(local, known);
+  }
 
   const files = (known.files ?? []).map((file) =>
     file.text && isQuadlet(file.name) ? { ...file, text: withOtherImage(file.text, from, to) } : file,
@@ -148,7 +152,17 @@ function shortDifferenceOf(local: Change["local"], known: Change["known"]): stri
 
   const text = inKnownOrder({ ...known, text: withOtherImage(known.text, from, to) }, local.unit);
   const images = [from, to].map(({ reference, id }) => `${reference} (${id.slice(0, 12)})`);
-  return [`image: ${images.join(" -> ")}`, ...differenceOf(local, { ...known, text, files })];
+  return [`image: ${images.join(" -> ")}`, ...differenceOfSources(local, { ...known, text, files })];
+}
+
+/** The service of a project's container repeats a change of its Quadlet file twice, and its user has written neither. */
+function differenceOfSources(local: Change["local"], known: Change["known"]): string[] {
+  const { compose, text, attachments } = local.unit;
+  const source = attachments.find(({ name }) => isQuadlet(name));
+  const former = known?.files?.find(({ name }) => name === source?.name);
+  const isGenerated = compose && known && former && former.text !== source?.text;
+
+  return differenceOf(local, isGenerated ? { ...known, text } : known);
 }
 
 function summarize(plan: Plan): string {

@@ -3,9 +3,11 @@
 
 import { basename } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
+import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import type { Tree } from "./directory.ts";
 import { requestCheck } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
@@ -15,6 +17,8 @@ const flags = {
   pruneData: "--prune-data",
   pruneSecrets: "--prune-secrets",
 } as const;
+
+const NO_DATA = ", although it mounts no data";
 
 export type PruneConsent = { readonly [Option in keyof typeof flags]?: boolean };
 
@@ -41,7 +45,10 @@ export async function blockedRemovals(
 
   for (const unit of plan.removed) {
     if (unit.backup) block("pruneData", `${unit.name} has data that ${unit.backup.by} backs up`);
-    else if (unit.isExclusive) block("pruneData", `${unit.name} is exclusive and may have data`);
+    else if (unit.isExclusive) {
+      const data = isContainerWithoutData(unit) ? NO_DATA : " and may have data";
+      block("pruneData", `${unit.name} is exclusive${data}`);
+    }
 
     const template = remaining.get(parseUnitName(unit.name).template ?? "");
     for (const secret of consent.pruneSecrets ? [] : secretsOf(unit)) {
@@ -53,6 +60,10 @@ export async function blockedRemovals(
 
   return blocked;
 }
+
+/** Every container of a project with volumes is exclusive, also one that uses none of them. */
+export const isContainerWithoutData = (unit: UnitView): boolean =>
+  unit.compose?.service !== undefined && dataOf(unit).length + parseKnown(unit).ownState.length === 0;
 
 /** A stuck unit stays, with its old definition. If every unit is renamed, the plan adds as many units as it removes. */
 const removesEverything = ({ changes, removed, stuck, unchanged }: Plan): boolean =>
@@ -86,7 +97,11 @@ export function refuseBlocked(blocked: readonly BlockedRemoval[]): void {
 
   const needed = [...new Set(blocked.map(({ flag }) => flag))].join(" ");
   const lines = ["refusing to prune; nothing was changed", ...blocked.map(({ reason }) => `  ${reason}`)];
+  const check = blocked.every(({ reason }) => reason.endsWith(NO_DATA))
+    ? ""
+    : "check that the checkout is complete, including submodules, and that owns in flotilla.toml excludes the units of other directories; ";
+
   throw new FlotillaError("prune-refused", lines.join("\n"), {
-    hint: `check that the checkout is complete, including submodules, and that owns in flotilla.toml excludes the units of other directories; if the removal is intended, add ${needed}`,
+    hint: `${check}if the removal is intended, add ${needed}`,
   });
 }

@@ -30,7 +30,13 @@ async function runCommand(
   command: Command,
 ): Promise<void> {
   const options = command.optsWithGlobals<Options>();
-  if (words.length === 0 && !options.entrypoint) throw usageError("no command given");
+  if (words.length === 0 && !options.entrypoint) {
+    // The default of Compose would start a second server on the data of the first.
+    throw usageError(
+      "no command given",
+      `name the program and its arguments; flotillactl cat ${given} shows the service's own command, which is not the default`,
+    );
+  }
 
   // The entry point of a container may take options, but no program is named like one.
   if (mode === "exec" && words[0]?.startsWith("-")) {
@@ -98,7 +104,7 @@ const defineAs =
       .argument("<unit>", "service, instance of a template, or PROJECT-SERVICE of a Compose project")
       .argument(
         mode === "run" ? "[command...]" : "<command...>",
-        "program and its arguments, which no shell interprets",
+        `program and its arguments, which no shell interprets${mode === "run" ? "; required without --entrypoint" : ""}`,
       )
       .option("--machine <machine>", "for a global unit: the machine on which to run the command")
       .option(

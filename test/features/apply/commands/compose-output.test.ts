@@ -57,6 +57,35 @@ test("ready, cluster status and diff name the project and its services", async (
   );
 });
 
+test("a changed setting of a service is shown once, and in full as JSON", async ({ write, run }) => {
+  write(shop("command: serve"));
+  await run(0, "apply shop");
+  write(shop("command: work"));
+
+  assert.is((await run(7, "apply shop --dry-run")).match(/^ +\+Exec=.*work/gm).length, 1);
+  assert.match(await run(7, "apply shop --dry-run --json"), '--- cluster/shop-web.service"');
+});
+
+test("the removal of a container says whether it has data", async ({ write, run, cluster }) => {
+  findEverything(cluster);
+  const volumes = "volumes: { data: {} }";
+  write(shop('volumes: ["data:/data"]', `  other: { image: other, volumes: ["data:/data"] }\n${volumes}`));
+  await run(0, "apply shop");
+
+  write(shop('volumes: ["data:/data"]', volumes));
+  assert.match(
+    await run(1, "apply shop --prune --yes"),
+    /other.service is exclusive and may have data.*checkout/s,
+  );
+
+  write({ "shop/compose.yaml": `services:\n  web: { image: web, volumes: ["data:/data"] }\n${volumes}` });
+  await run(0, "destroy shop-other");
+  const output = await run(1, "apply shop --prune --yes");
+  assert.match(output, "shop-db.service is exclusive, although it mounts no data");
+  assert.not.match(output, /may have data|checkout/);
+  await run(0, "apply shop --prune --yes --prune-data");
+});
+
 test("apply says once that data have no backup", async ({ write, run, cluster }) => {
   findEverything(cluster);
 

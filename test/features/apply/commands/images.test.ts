@@ -60,7 +60,7 @@ test("a changed image takes one line, beside any other change", async ({ write, 
   write(shop("image: example.test/web:2, user: www"));
   const plan = await run(7, "apply shop --dry-run");
   assert.match(plan, "-> example.test/web:2 (");
-  assert.equal(plan.match(/(?<=^ {4})[-+][^-+].*/gm), ["+User=www", "+User=www"]);
+  assert.equal(plan.match(/(?<=^ {4})[-+][^-+].*/gm), ["+User=www"]);
 });
 
 test("a broken engine leaves the exit status, and --json lists the image", async ({ write, run, place }) => {

@@ -67,7 +67,7 @@ test("an entry point needs no command", async () => {
 });
 
 for (const [line, message] of Object.entries({
-  "run blog-db": "no command given",
+  "run blog-db": /no command given.*flotillactl cat blog-db/s,
   "run -w x blog-db ls": "an absolute path",
   "run -u a:b:c blog-db ls": "USER or USER:GROUP",
   "run -e =x blog-db ls": "NAME=VALUE",
