@@ -314,6 +314,14 @@ async function sendRequest(
     if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);
   }
 
+  // A submission leaves a running target alone. A job that it has just started must not run a second time.
+  const targets = candidates.filter(
+    (one) => one.name.endsWith(".target") && one.known?.current === "launched" && !isDifferent(one),
+  );
+  if (desired === "launched" && targets.length > 0 && !candidates.some(({ local }) => local?.unit.runsOnce)) {
+    await client.desire({ names: targets.map(nameOf), desired });
+  }
+
   return answer.units;
 }
 

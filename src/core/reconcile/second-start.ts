@@ -1,5 +1,6 @@
 // The start of a unit that runs already brings back its dependencies that are down. systemd would also run its finished
-// jobs again, such as a migration, and a script that repeats `start` does not expect that.
+// jobs again, such as a migration, and a script that repeats `start` does not expect that. A target is the exception:
+// it has no process, so a nightly `start` of it can only be meant to run its jobs.
 
 import { describeError } from "../../util/error.ts";
 import type { MachineLink } from "../machine/link.ts";
@@ -34,6 +35,19 @@ export function idleDependencies(
   return { finished, missing: idle.filter((unit) => !isFinished(unit)), foreign: [...new Set(foreign)] };
 }
 
+const isTarget = (catalog: Catalog, name: string): boolean => catalog.get(name)?.type === "target";
+
+/** Whether the start of a running unit has jobs to run. It has none if the same request starts them all, as `along`. */
+export function repeatsJobs(catalog: Catalog, name: string, along: readonly string[]): boolean {
+  if (!isTarget(catalog, name)) return false;
+
+  const all = closureOf(name, (unit) => dependenciesOf(catalog, unit));
+  const jobs = all.filter((unit) => definitionOf(catalog, unit)?.runsOnce);
+
+  // The machine's own units may be jobs too.
+  return jobs.length === 0 || jobs.some((job) => !along.includes(job));
+}
+
 /** Requisite= starts nothing. */
 function startedWith(unit: Unit): string[] {
   const ctx = contextOf(unit);
@@ -61,12 +75,14 @@ export async function startDependencies(
 
   // After= orders separate requests only if the earlier unit's arrives first.
   const successors = (unit: string): number => closureOf(unit, catalog.successors).length;
-  const units = finished.length === 0 ? [name] : down.toSorted((a, b) => successors(b) - successors(a));
+  const ordered = down.toSorted((a, b) => successors(b) - successors(a));
+  const units = finished.length === 0 ? [name] : [...ordered, ...(isTarget(catalog, name) ? [name] : [])];
 
   const start = async (unit: string): Promise<string | undefined> => {
     const result = await link.start(unit).catch(describeError);
     const isHarmless = result === "done" || result === "skipped" || !required.includes(unit);
-    const suspects = unit === name ? missing.filter((other) => required.includes(other)) : [unit];
+    const suspects =
+      unit === name ? [...missing, ...finished].filter((other) => required.includes(other)) : [unit];
 
     return isHarmless ? undefined : `${suspects.join(" or ") || "a dependency"} did not start (${result})`;
   };

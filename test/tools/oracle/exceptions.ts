@@ -218,7 +218,7 @@ function explainsSecondStart(trial: Trial, difference: Difference): boolean {
   const { verb, words } = commandOf(trial);
 
   const skipped = words
-    .filter((name) => verb === "start" && before.has(name))
+    .filter((name) => verb === "start" && before.has(name) && !name.endsWith(".target"))
     .flatMap((name) => [...reachedFrom(scenario, name, STARTS)])
     .filter((name) => namedBy(scenario, name, "Type").includes("oneshot"))
     .filter((name) => !namedBy(scenario, name, "RemainAfterExit").includes("yes"))

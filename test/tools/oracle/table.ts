@@ -401,6 +401,11 @@ const cases: Scenario[] = [
   short("interrupted-stop", "wants", "start app.service", "leader stop db.service"),
   short("interrupted-release", "wants", "start app.service", "leader replace db.service"),
   {
+    name: "case-nightly-target",
+    units: { "all.target": unit("Wants=job.service", "After=job.service"), "job.service": job() },
+    steps: ["start all.target", "start all.target", "leader", "start all.target"],
+  },
+  {
     name: "case-stopped-timer",
     units: { "slow.timer": timer, "slow.service": slowJob() },
     steps: ["start slow.timer", "stop slow.timer", "leader", "finish slow.service"],

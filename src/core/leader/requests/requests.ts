@@ -15,7 +15,7 @@ import { supports } from "../../format.ts";
 import { isEndless, type LeaseParameters, leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
 import { isRunning } from "../../reconcile/plan.ts";
-import { idleDependencies } from "../../reconcile/second-start.ts";
+import { idleDependencies, repeatsJobs } from "../../reconcile/second-start.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { pulledInBy } from "../../schedule/pulled-in.ts";
 import { removalObstacle } from "../../schedule/removal.ts";
@@ -479,7 +479,7 @@ export function desireCommand(
 
   const isDown = (name: string): boolean => !isUp(leader, name);
   const again = withUsers(view, all.filter(isDown)).filter(isDown);
-  const incomplete = names.filter((name) => !isDown(name) && needsStartRequest(leader, name));
+  const incomplete = names.filter((name) => !isDown(name) && needsStartRequest(leader, name, names));
   return { ...command, again, ...requestField(view, "start", incomplete) };
 }
 
@@ -503,7 +503,9 @@ function stopRequest(
 }
 
 /** For a running unit. If it is not launched yet, the request replaces the ordinary start, which would repeat its jobs. */
-function needsStartRequest({ view, controllers }: Leader, name: string): boolean {
+function needsStartRequest({ view, controllers }: Leader, name: string, along: readonly string[]): boolean {
+  if (repeatsJobs(view.catalog, name, along)) return true;
+
   // A global unit counts as running, because a new generation would restart it on every machine.
   if (view.catalog.globals.has(name)) {
     const instances = [...controllers.values()].flatMap(({ units }) => units?.of(name) ?? []);
