@@ -100,6 +100,7 @@ export const introducedIn = {
   "public-addresses": 17,
   "restored-disks": 17,
   "changed-addresses": 17,
+  "other-stops": 18,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -313,4 +313,8 @@ export function* eventLog(state) {
       yield { kind: "sync-volume", name: volume.unit, expected: { epoch, home: null }, volume };
     }
   }
+
+  if (state.format >= 18) {
+    yield { kind: "also-stopped", unit: "vpn.service", machine: "a", reason: "it ran only for app.service" };
+  }
 }

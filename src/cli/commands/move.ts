@@ -22,6 +22,7 @@ import { askForMachine, callMachine } from "../machines/names.ts";
 import { logProgress, print, printJson, showProgress, tell } from "../output/terminal.ts";
 import { openSession, type Session, uninterruptible } from "../session.ts";
 import { journalTailOf } from "../units/failures.ts";
+import { tellingOtherStops } from "../units/other-stops.ts";
 import { superseded } from "../units/request.ts";
 import { knownUnits, selectUnit } from "../units/selection.ts";
 import { expectGoal } from "../units/wait.ts";
@@ -41,17 +42,22 @@ async function move(
   const { name } = await selectUnit(client, argument);
   const target = machine === undefined ? undefined : await askForMachine(client, machine);
   const body = { name, machine: target?.id, acceptDataLoss: options.acceptDataLoss };
-  const answer = await requestMove(session, body, options);
+
+  const answer = await tellingOtherStops(client, async () => {
+    const begun = await requestMove(session, body, options);
+
+    tellLeftBehind(begun.leftBehind);
+    if (options.block && begun.units.length > 0) {
+      await tellIfUnfinished(
+        `the move of ${name} continues in the background`,
+        arrive(session, begun, timeoutMsOf(options)),
+      );
+    }
+
+    return begun;
+  });
+
   const { units, leftBehind } = answer;
-
-  tellLeftBehind(leftBehind);
-  if (options.block && units.length > 0) {
-    await tellIfUnfinished(
-      `the move of ${name} continues in the background`,
-      arrive(session, answer, timeoutMsOf(options)),
-    );
-  }
-
   if (options.json) return printJson({ machine: answer.machine, units, leftBehind });
 
   const where = callMachine(answer.machine);

@@ -14,6 +14,7 @@ import { usageError } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
 import { printJson, requireConsent, reserveStdoutForJson, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
+import { tellingOtherStops } from "../units/other-stops.ts";
 import { confirmInForce, superseded } from "../units/request.ts";
 import { resolveUnits } from "../units/resolve.ts";
 import { type BackupUnit, lossOf, planScale, type ScalePlan } from "../units/scale-plan.ts";
@@ -42,7 +43,9 @@ async function scale(given: string, digits: string, options: Options, command: C
   // Also wait for instances that were started earlier, because they may still be starting.
   const asked = options.block ? plan.wanted : starting;
   if (asked.length > 0) await runStartVerb("start", asked.map(pathBeside(template)), options, session);
-  for (const { name } of plan.surplus) await runStopVerb("destroy", [name], options, session);
+  for (const { name } of plan.surplus) {
+    await tellingOtherStops(session.client, () => runStopVerb("destroy", [name], options, session));
+  }
 
   const removed = plan.surplus.map(({ name }) => name);
   if (options.block) {

@@ -7,6 +7,7 @@ import type { Leading } from "../../api/routes/leading.ts";
 import { parseJson, validate } from "../../api/server/body.ts";
 import type { MetadataChange } from "../../core/cluster/machines.ts";
 import type { Desired } from "../../core/cluster/state.ts";
+import { supports } from "../../core/format.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { isWanted } from "../../core/schedule/wanted.ts";
 import { parseUnitFile } from "../../core/unit/file.ts";
@@ -89,7 +90,7 @@ export async function setUnit(
 
 /**
  * A unit keeps running while a launched one requires it, which fleet's client has no way to report. As in fleet and systemd,
- * a stop therefore includes those units, and so does a restart.
+ * a stop therefore includes those units. The request has not named them, so they return when the unit is launched again.
  */
 async function setDesired(
   { leader, requests }: Leading,
@@ -103,16 +104,35 @@ async function setDesired(
     (unit: string): boolean =>
       state.units.get(unit)?.desired === wanted;
 
+  const requirers = closureOf(name, catalog.requirers).filter((unit) => unit !== name && !isPart(unit));
+  const causesOf = (unit: string): readonly string[] => state.units.get(unit)?.stoppedWith ?? [];
+  const isBack = (unit: string): boolean => has("launched")(unit) || !state.units.has(unit);
+
   const stopped = endTransition(leader, name).filter(has("loaded"));
-  if (desired === "launched") return requests.desire([name, ...stopped], desired, key);
+  if (desired === "launched") {
+    const returning = (isBack(name) ? [] : requirers).filter(
+      (unit) => causesOf(unit).includes(name) && causesOf(unit).every((one) => one === name || isBack(one)),
+    );
+
+    return requests.desire([...new Set([name, ...stopped, ...returning])], desired, key);
+  }
 
   const isLowered = !has(desired)(name) && !has("inactive")(name);
   if (!isLowered) return requests.desire([name], desired, key);
 
-  const users = closureOf(name, (unit) => catalog.requirers(unit))
-    .filter(has("launched"))
-    .filter((unit) => unit !== name && !isPart(unit));
-  if (users.length > 0) await requests.desire(users, "loaded", `${key}/users`);
+  const users = requirers.filter(has("launched"));
+
+  // A completed job would run again. A unit whose requirements have returned by other means was left down on purpose.
+  const isToReturn = (unit: string): boolean =>
+    supports(state, "other-stops") &&
+    (users.includes(unit) ? state.rests.get(unit)?.kind !== "done" : !causesOf(unit).every(isBack));
+
+  const reached = requirers.filter((unit) => users.includes(unit) || causesOf(unit).length > 0);
+  const returning = reached.filter(isToReturn);
+  const others = reached.filter((unit) => !isToReturn(unit));
+
+  if (returning.length > 0) await requests.desire(returning, "loaded", `${key}/returning`, undefined, name);
+  if (others.length > 0) await requests.desire(others, "loaded", `${key}/users`);
 
   await requests.desire([name], desired, key);
   if (desired === "loaded") beginTransition(leader, name, "launched", users);

@@ -105,6 +105,8 @@ interface CoreEvents {
   done: UnitOnMachine;
   failed: UnitOnMachine;
   "given-up": UnitOnMachine & WithReason;
+  /** Format 18: a unit that no request has named stops because another one leaves. */
+  "also-stopped": UnitOnMachine & WithReason;
 }
 
 type EventKind = keyof EventFields;
@@ -181,6 +183,7 @@ export const coreWording: Wording<keyof CoreEvents> = {
   done: ({ unit }) => `${unit} completed successfully`,
   failed: ({ unit, machine }) => `${unit} failed on machine ${machine}`,
   "given-up": ({ unit, reason }) => `stopped retrying ${unit}: ${reason}`,
+  "also-stopped": ({ unit, machine, reason }) => `also stopped ${unit} on machine ${machine}: ${reason}`,
 };
 
 /** Adds the message to an event. One that was stored with a message keeps it. */

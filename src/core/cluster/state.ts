@@ -33,6 +33,8 @@ export interface UnitRecord {
   readonly generation: number;
   /** Format 16: the last stop, restart and start that an operator has asked for. */
   readonly requests?: UnitRequests;
+  /** Format 18: the requirements whose stop through fleet's API has stopped this unit. It returns with them. */
+  readonly stoppedWith?: readonly string[];
   /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
   readonly completedUntil?: number;
 }

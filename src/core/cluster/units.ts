@@ -5,6 +5,7 @@ import { hooksOf } from "../feature.ts";
 import { supports } from "../format.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import { type ApplyContext, decision, done, refused, request } from "./command.ts";
+import type { UnitOnMachine, WithReason } from "./events.ts";
 import { forgetFailures } from "./failures.ts";
 import { noteUnfencedCopy, startAgain } from "./placements.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
@@ -16,11 +17,18 @@ export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 export const unitCommands = {
   submit: request(submit, { format: (command) => "lossy" in command && 7 }),
   "set-desired": request(setDesired, {
-    format: ({ requested }) => requested && (requested.kind === "stop-pulled-in" ? 17 : 16),
+    format: ({ requested, stoppedWith }) =>
+      stoppedWith === undefined ? requested && (requested.kind === "stop-pulled-in" ? 17 : 16) : 18,
   }),
   destroy: request(destroy),
   "timer-stamp": decision(noteStamp, { format: 8 }),
+  "also-stopped": decision(noteOtherStop, { format: 18 }),
 };
+
+function noteOtherStop(ctx: ApplyContext, { unit, machine, reason }: UnitOnMachine & WithReason): Answer {
+  ctx.tell({ kind: "also-stopped", unit, machine, reason });
+  return done();
+}
 
 /** Whether only systemd starts the unit, so that its desired state is always `inactive`. */
 export const isOnDemand = (unit: string): boolean =>
@@ -154,6 +162,8 @@ export interface SetDesired {
   readonly again: readonly string[];
   /** A request for some of these units that their desired state does not imply. */
   readonly requested?: { readonly kind: RequestKind; readonly units: readonly string[] };
+  /** The requirement whose stop is the cause. Any other request ends the wait of these units for their requirements. */
+  readonly stoppedWith?: string;
 }
 
 export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
@@ -165,7 +175,9 @@ export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
     forgetFailures(ctx, name);
 
     const isChange = known.desired !== command.desired || command.again.includes(name);
-    const record = requested(ctx, known, command.desired, isChange);
+    const { stoppedWith: earlier = [], ...plain } = requested(ctx, known, command.desired, isChange);
+    const { stoppedWith: cause } = command;
+    const record = cause === undefined ? plain : { ...plain, stoppedWith: [...new Set([...earlier, cause])] };
     ctx.state.units.set(name, record);
 
     const stated = command.requested?.units.includes(name) ? [command.requested.kind] : [];

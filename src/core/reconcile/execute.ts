@@ -64,6 +64,14 @@ export function createExecutor(
     observed.note(unit, change);
   };
 
+  const stopUnused = async (unit: string): Promise<void> => {
+    const { users } = observed.of(unit);
+
+    // The start of a new user cancels the stop, and replaces the note.
+    await stopJob(link, unit).catch((error) => hasCode(error, "job-canceled") || Promise.reject(error));
+    if (observed.of(unit).users === users) await noteLaterStop(unit, { users: [] });
+  };
+
   return async function execute(unit: string, step: Step): Promise<void> {
     switch (step.do) {
       case "push":
@@ -107,9 +115,7 @@ export function createExecutor(
         if (observed.of(unit).deferredStop) await noteLaterStop(unit, { deferredStop: undefined });
         return;
       case "stop-unused":
-        // The start of a new user cancels the stop.
-        await stopJob(link, unit).catch((error) => hasCode(error, "job-canceled") || Promise.reject(error));
-        return noteLaterStop(unit, { users: [] });
+        return stopUnused(unit);
       case "defer-stop":
         return noteLaterStop(unit, { deferredStop: step.generation });
       case "note-users":

@@ -3,6 +3,8 @@
 //
 // By then the user may be destroyed, and the leader may be another one. So the machine has a note of each loaded unit's
 // users. When one of them has left and no other launched unit takes its place, the unit is stopped and the note is cleared.
+//
+// A unit that ran before its user came, or that stands in for a failed one, is noted as its own user, and so stays.
 
 import { closureOf } from "../schedule/catalog.ts";
 import { isGlobalLoadedOn } from "../schedule/fleet-rules.ts";
@@ -11,15 +13,18 @@ import { implicitInstances } from "../schedule/implicit-instances.ts";
 import { definitionOf, pulledInBy, usersOf } from "../schedule/pulled-in.ts";
 import type { View } from "../schedule/view.ts";
 import { isWanted, stopsBefore } from "../schedule/wanted.ts";
+import { isPart } from "../unit/unit.ts";
 import { isSupervised } from "./activation.ts";
 import type { ObservedUnits } from "./observed-units.ts";
 import { isAlive, isRunning, type Step } from "./plan.ts";
-import { finalRuns } from "./wanted.ts";
+import { finalRuns, type Wanted } from "./wanted.ts";
 
 export interface MachineUnits {
   readonly view: View;
   readonly machine: string;
   readonly observed: Pick<ObservedUnits, "of">;
+  /** The units that were found to be needed by units of the machine's own. */
+  readonly kept?: ReadonlySet<string>;
 }
 
 /** A note must fit into one line of the session. */
@@ -31,9 +36,9 @@ interface UsagePlan {
   readonly watched?: readonly string[];
 }
 
-/** Units that are unused at the same time stop in the reverse order of After=. */
-export function planUsage(here: MachineUnits, name: string): UsagePlan {
-  const own = planUnordered(here, name);
+/** Units that are unused at the same time stop in the reverse order of After=. `isNew`: the unit has only just been installed. */
+export function planUsage(here: MachineUnits, name: string, isNew = false): UsagePlan {
+  const own = planUnordered(here, name, isNew);
   const earlier = isStop(own) ? stopsBefore(here.view, name, here.machine) : [];
   const awaited = earlier.find((other) => isStop(planUnordered(here, other)));
 
@@ -42,18 +47,52 @@ export function planUsage(here: MachineUnits, name: string): UsagePlan {
 
 const isStop = ({ step }: UsagePlan): boolean => step?.do === "stop-unused";
 
-function planUnordered(here: MachineUnits, name: string): UsagePlan {
+const noteUsers = (users: readonly string[]): Step => ({
+  do: "note-users",
+  users,
+  reason: "the unit's users changed",
+});
+
+/** The users that the note of `name` should have; undefined if no launched unit has a use for it. */
+function usersToNote(here: MachineUnits, name: string, isNew = false): readonly string[] | undefined {
+  if (!followsUsers(here.view, name)) return [];
+
+  const seen = here.observed.of(name);
+  if (seen.users?.[0] === name || isFailureHandler(here, name)) return [name];
+
+  const users = launchedUsers(here, name);
+  const ranBefore = !isNew && !seen.users?.length && isAlive(seen);
+  return users && ranBefore ? [name] : users;
+}
+
+const isFailureHandler = (here: MachineUnits, name: string): boolean =>
+  usersOf(here.view.catalog, name).some(
+    (user) => definitionOf(here.view.catalog, user)?.failureHandlers.includes(name) && staysOn(here, user),
+  );
+
+/** The notes to write before `user` starts. Afterwards nothing would tell which of its units were running already. */
+export function notesBeforeStart(here: MachineUnits, user: string): (readonly [string, Step])[] {
+  return closureOf(user, (unit) => pulledInBy(here.view.catalog, unit)).flatMap((name) => {
+    const seen = here.observed.of(name);
+    if (seen.text === undefined || !followsUsers(here.view, name)) return [];
+
+    const [noted] = seen.users ?? [];
+    const hasEnded = noted === name && !isRunning(seen) && !isFailureHandler(here, name);
+    const users = hasEnded ? launchedUsers(here, name) : usersToNote(here, name);
+
+    return users === undefined || users[0] === noted ? [] : [[name, noteUsers(users)] as const];
+  });
+}
+
+function planUnordered(here: MachineUnits, name: string, isNew = false): UsagePlan {
   const { users: noted = [] } = here.observed.of(name);
   if (noted.length > 0 && !staysOn(here, name)) return {};
 
-  const users = followsUsers(here.view, name) ? launchedUsers(here, name) : [];
-
-  if (users !== undefined && users.join() !== noted.join()) {
-    return { step: { do: "note-users", users, reason: "the unit's users changed" } };
-  }
+  const users = usersToNote(here, name, isNew);
+  if (users !== undefined && users.join() !== noted.join()) return { step: noteUsers(users) };
 
   const departed = noted.filter((user) => !staysOn(here, user) || takesAllDown(here.view, user, noted));
-  if (users !== undefined || departed.length === 0) {
+  if (users !== undefined || departed.length === 0 || here.kept?.has(name)) {
     return { watched: noted };
   }
 
@@ -159,6 +198,25 @@ function runningUser(
     const isWorking = definitionOf(catalog, unit)?.isOneshot && seen.state?.sub === "start";
 
     // Units that depend on each other stop together.
-    return isRunning(seen) && (isWorking || !seen.users?.length || !dependencies.has(unit));
+    const isPulledIn = (seen.users?.[0] ?? unit) !== unit;
+    return isRunning(seen) && (isWorking || !isPulledIn || !dependencies.has(unit));
   });
+}
+
+/** Whether Flotilla stops a unit that nobody has asked it to stop, because the last unit with a use for it has gone. */
+export function stopsUnasked({ view, observed }: MachineUnits, name: string, wanted: Wanted): boolean {
+  const record = view.state.units.get(name);
+  const { users = [] } = observed.of(name);
+
+  // An implicit instance has no record. A destroyed unit has none either, but has a placement unless it is global.
+  if (!record) return name.includes("@") && users.length > 0 && !view.state.placements.has(name);
+
+  // Storage and generated units are understood to be part of their service.
+  return (
+    name.endsWith(".service") &&
+    !isPart(name) &&
+    !isLaunched(view, name) &&
+    record.requests?.stop === undefined &&
+    (wanted.kind === "loaded" || (!isWanted(view, name) && !view.catalog.globals.has(name)))
+  );
 }

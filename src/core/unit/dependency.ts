@@ -68,7 +68,7 @@ export const handlerOptions = ["OnFailure", "OnSuccess"];
 /** The relations by which systemd starts or stops other units, without keeping them on one machine. */
 export function readWeakRelations(
   ctx: ParseContext,
-): Record<"wants" | "handlers" | "stopsWith" | "stops", string[]> {
+): Record<"wants" | "handlers" | "failureHandlers" | "stopsWith" | "stops", string[]> {
   const names = (options: readonly string[]): string[] => [
     ...new Set(readNamed(ctx, options).map(({ text }) => text)),
   ];
@@ -76,6 +76,7 @@ export function readWeakRelations(
   return {
     wants: names(wantOptions),
     handlers: names(handlerOptions),
+    failureHandlers: names(["OnFailure"]),
     stopsWith: names(["PartOf", "StopPropagatedFrom"]),
     stops: names(["PropagatesStopTo"]),
   };

@@ -61,6 +61,8 @@ export interface Unit {
   readonly wants: readonly string[];
   /** OnFailure= and OnSuccess= of `[Unit]`. */
   readonly handlers: readonly string[];
+  /** Those of OnFailure= alone. */
+  readonly failureHandlers: readonly string[];
   /** PartOf= and StopPropagatedFrom=. */
   readonly stopsWith: readonly string[];
   /** PropagatesStopTo=. */

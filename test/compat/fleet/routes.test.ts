@@ -194,16 +194,46 @@ test(
 
 for (const state of ["loaded", "inactive"]) {
   test(
-    `the state ${state} stops both, and a later start only the service, as in systemd`,
+    `the state ${state} stops both, and a later start brings both back`,
     withSidekick(async ({ request, running }) => {
       await request(state);
       assert.equal(await running(), []);
 
       await request("launched");
-      assert.equal(await running(), [app]);
+      assert.equal(await running(), [app, side]);
     }),
   );
 }
+
+test(
+  "a unit that is stopped by name in the meantime does not return",
+  withSidekick(async ({ cluster, request, running }) => {
+    await request("loaded");
+    await put(cluster, side, { desiredState: "loaded" });
+
+    await request("launched");
+    assert.equal(await running(), [app]);
+  }),
+);
+
+test(
+  "a unit with two stopped requirements returns with the second",
+  withSidekick(async ({ cluster, request, running }) => {
+    const service = "[Service]\nExecStart=/bin/x\n";
+    await cluster.start({
+      "db.service": service,
+      "web.service": `[Unit]\nRequires=${app} db.service\n${service}`,
+    });
+    await request("loaded");
+    await put(cluster, "db.service", { desiredState: "loaded" });
+
+    await request("launched");
+    assert.equal(await running(), [app, side]);
+
+    await put(cluster, "db.service", { desiredState: "launched" });
+    assert.equal(await running(), [app, "db.service", side, "web.service"]);
+  }),
+);
 
 test(
   "so does the unload of a service that runs only for its sidekick",

@@ -2,7 +2,7 @@ import { delayClassIn, namesOf, unitDirectory } from "../../../src/core/lease/pa
 import type { JobResult, MachineLink, UnitState } from "../../../src/core/machine/link.ts";
 import type { RequestNote, StopNote } from "../../../src/core/machine/probes/inventory.ts";
 import { createCommandLifetime, createLifetime } from "../../../src/core/machine/ssh/lifetime.ts";
-import type { Run } from "../../../src/core/machine/systemd/unit-state.ts";
+import type { Dependents, Run } from "../../../src/core/machine/systemd/unit-state.ts";
 import { escapePath } from "../../../src/core/unit/name.ts";
 import type { MarkAnswer } from "../../../src/features/datasets/scripts/data-marks.ts";
 import { parseResolver } from "../../../src/features/dns/scripts.ts";
@@ -37,6 +37,8 @@ export interface FakeMachine {
   readonly unmountable: Map<string, string>;
   /** Who uses every mount that does not stop. */
   readonly users: string[];
+  /** The units that refer to each unit, as systemd reports them. */
+  readonly dependents: Map<string, Partial<Dependents>>;
   /** What the machine has at paths that mounts bind, where that is not what all machines share; undefined: nothing. */
   readonly directories: Map<string, Directory | undefined>;
   /** When each persistent timer last elapsed, as its file on this machine says. */
@@ -84,6 +86,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
   const verbs = new Map<string, DriverAnswer>();
   const unmountable = new Map<string, string>();
   const users: string[] = [];
+  const dependents: FakeMachine["dependents"] = new Map();
   const directories = new Map<string, Directory | undefined>();
   const stamps = new Map<string, number>();
   const done: string[] = [];
@@ -154,6 +157,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     noteRequest: async (unit, note) => void requests.set(unit, note),
     noteLaterStop: async (unit, { deferredStop, users }) => void stops.set(unit, { deferredStop, users }),
     willStart: async () => false,
+    dependents: async (unit) => ({ stopped: [], wanting: [], ...dependents.get(unit) }),
     invocation: async (unit) => String(starts.get(unit) ?? 0),
     forget: (unit) =>
       act(`forget ${unit}`, () => void [started, requests, stops].map((notes) => notes.delete(unit))),
@@ -316,6 +320,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     verbs,
     unmountable,
     users,
+    dependents,
     directories,
     stamps,
     done,

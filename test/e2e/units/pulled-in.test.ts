@@ -99,13 +99,13 @@ test("a second start repeats neither a finished job nor its own failure", async 
 
 test("a required job that has failed runs once for each start", async () => {
   await expect("submit", job("once", "echo run >>/run/once; mkdir /run/seeded"));
-  await expect("start", daemon("blog", needs("once.service")));
+  await expect("start", daemon("forum", needs("once.service")));
 
-  const machine = await home("blog.service");
+  const machine = await home("forum.service");
   await machine.exec("sh", "-c", "! systemctl start once");
 
-  assert.match((await scene.refused("start", "blog")).stderr, "once.service did not start");
-  assert.equal((await scene.unit("blog.service"))?.reasons, []);
+  assert.match((await scene.refused("start", "forum")).stderr, "once.service did not start");
+  assert.equal((await scene.unit("forum.service"))?.reasons, []);
   assert.is(await machine.exec("cat", "/run/once"), "run\n".repeat(3));
 });
 

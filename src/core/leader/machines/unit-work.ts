@@ -36,6 +36,8 @@ const STEPS_MAX = 30;
 /** How long an unfenced unit waits for its new placement, in milliseconds. */
 const PLACE_MS = 500;
 
+const STARTS: readonly Step["do"][] = ["start", "restart", "start-dependencies"];
+
 export interface UnitWork {
   /** Executes the steps for a unit until none is left, or the unit must wait for another one. */
   settle(unit: string): Promise<void>;
@@ -92,6 +94,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const settle = async (unit: string, isOrdered: boolean): Promise<void> => {
     if (isOrdered && isReturning(view, machineId, unit)) await sleep(clock, PLACE_MS);
     if (failedSteps.has(unit)) await failedSteps.reread(unit);
+    const isNew = observedUnits.of(unit).text === undefined;
     let mayWait = isOrdered;
 
     // What is wanted may have changed during the last step, so the next one is planned again.
@@ -103,10 +106,14 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       }
 
       const { steps, waitsFor } = plan(wanted, observedUnits.of(unit), isPreparedFor(wanted));
-      const step = steps[0] ?? (wanted.kind === "absent" ? undefined : unused.stepFor(unit));
+      const step = steps[0] ?? (wanted.kind === "absent" ? undefined : unused.stepFor(unit, isNew));
       unused.review(unit);
 
-      const stopping = mayWait && step?.do === "release" && unused.untilStopped(unit);
+      if (step?.do === "stop-unused" && !(await unused.mayStop(unit))) continue;
+
+      // A global unit has no release.
+      const isLeaving = step?.do === "release" || (step?.do === "remove" && steps.length === 1);
+      const stopping = mayWait && isLeaving && unused.untilStopped(unit);
       if (stopping) {
         mayWait = false;
         await stopping;
@@ -116,6 +123,13 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       if (stamps.isDue(unit, step)) {
         await stamps.exchange(unit, step);
         wake(unit);
+        continue;
+      }
+
+      const notes = step && STARTS.includes(step.do) ? unused.beforeStart(unit) : [];
+      if (notes.length > 0) {
+        await Promise.all(notes.map(([other, note]) => execute(other, note)));
+        for (const [other] of notes) onWake(other);
         continue;
       }
 
@@ -138,6 +152,9 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
       if (wanted.kind !== "absent") await restartDependents(unit, wanted, step);
       else for (const check of removalChecks) await check(options, unit);
+
+      const isDeparture = step.do === "stop" && (wanted.kind === "absent" || wanted.kind === "loaded");
+      if (isDeparture || step.do === "stop-unused") await unused.announce(unit, wanted, step);
 
       if (step.do === "push") await preparePush(unit, step);
       await execute(unit, step)

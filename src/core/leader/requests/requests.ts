@@ -83,12 +83,13 @@ function requestsOnUnits(context: RequestContext) {
       if (!view.state.answers.has(key)) context.expectSpace(0);
       return requestSubmission(context, given, options, key);
     },
-    /** For `isStop`, see `stopRequest`. */
+    /** For `isStop`, see `stopRequest`, and for `stoppedWith`, `SetDesired`. */
     desire: async (
       names: readonly string[],
       desired: Desired,
       key: string,
       isStop?: boolean,
+      stoppedWith?: string,
     ): Promise<void> => {
       if (desired === "launched") {
         await untilObserved(
@@ -102,7 +103,7 @@ function requestsOnUnits(context: RequestContext) {
       return inTurn(async () => {
         refuseParts(view, names);
         const command = desireCommand(leader, withSidekicks(view, names, desired), desired, isStop);
-        await proposeRequest(leader, command, key);
+        await proposeRequest(leader, { ...command, ...(stoppedWith && { stoppedWith }) }, key);
       });
     },
     /** Starts units again where they are, with the units that systemd stops along with them. */

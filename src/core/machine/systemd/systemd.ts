@@ -14,6 +14,8 @@ import {
   changedState,
   createCrashFollower,
   createRunFollower,
+  type Dependents,
+  dependentsOf,
   invocationOf,
   lastRun,
   listedJob,
@@ -42,6 +44,7 @@ export interface Systemd extends SystemState {
   /** The instances of a template that systemd has in memory. */
   instances(template: string): Promise<string[]>;
   show(unit: string): Promise<LoadedUnit>;
+  dependents(unit: string): Promise<Dependents>;
   /** Identifies the unit's present or last run. */
   invocation(unit: string): Promise<string>;
   /** Whether systemd has a job that will start or restart the unit. */
@@ -141,6 +144,7 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
       });
       return Array.isArray(processes) && processes.length > 0;
     },
+    dependents: (unit) => dependentsOf(bus, unit),
     invocation: (unit) => invocationOf(bus, unit),
     willStart: async (unit) =>
       ["start", "restart"].includes(listedJob(await list("ListUnitsByNames", [unit]))),

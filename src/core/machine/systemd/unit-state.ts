@@ -251,6 +251,33 @@ export async function lastRun(bus: Bus, unit: string): Promise<Run | undefined> 
   return judgeRun(await propertiesOf(bus, unit));
 }
 
+/** The units that refer to a unit, of all that systemd has in memory. */
+export interface Dependents {
+  /** Those to which systemd passes its stop on. */
+  readonly stopped: readonly string[];
+  /** Those that only start it. */
+  readonly wanting: readonly string[];
+}
+
+/** systemd has UpheldBy and PropagatesStopTo since version 249. */
+const unitNames = z.array(z.string()).default([]);
+
+const dependentsSchema = z.object({
+  RequiredBy: unitNames,
+  RequisiteOf: unitNames,
+  BoundBy: unitNames,
+  ConsistsOf: unitNames,
+  PropagatesStopTo: unitNames,
+  WantedBy: unitNames,
+  UpheldBy: unitNames,
+  TriggeredBy: unitNames,
+});
+
+export async function dependentsOf(bus: Bus, unit: string): Promise<Dependents> {
+  const { WantedBy, UpheldBy, TriggeredBy, ...stopped } = await read(dependentsSchema, bus, unit);
+  return { stopped: Object.values(stopped).flat(), wanting: [...WantedBy, ...UpheldBy, ...TriggeredBy] };
+}
+
 const conditionSchema = z.tuple([z.string(), z.boolean(), z.boolean(), z.string(), z.number()]);
 
 const shownSchema = z.object({

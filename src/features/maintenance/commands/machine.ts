@@ -19,6 +19,7 @@ import { follow } from "../../../cli/follow.ts";
 import { askForMachine, callMachine, findMachine } from "../../../cli/machines/names.ts";
 import { logProgress, output, print, printJson, showProgress } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { RebootPlanAnswer, RebootsAnswer } from "../routes.ts";
 
@@ -27,6 +28,15 @@ const DRAIN_POLL_MS = 300;
 async function drain(given: string, options: WaitOptions & DataLossOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const machine = await askForMachine(session.client, given);
+
+  await tellingOtherStops(session.client, () => drainMachine(session, machine, options));
+}
+
+async function drainMachine(
+  session: Session,
+  machine: MachineView,
+  options: WaitOptions & DataLossOptions,
+): Promise<void> {
   const { acceptDataLoss } = options;
 
   const { leftBehind } = await session.client.call("POST /v1/machines/:id/drain", {

@@ -14,6 +14,7 @@ import { tellIfUnfinished } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
+import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
 import type { RebalanceAnswer } from "../routes.ts";
 
 interface Options extends DataLossOptions {
@@ -58,11 +59,13 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   const timeoutMs = timeoutMsOf(options);
   for (const { units, to } of moves) {
     const [name = ""] = units;
-    const moved = await requestMove(session, { name, machine: to.id, acceptDataLoss }, options);
-    await tellIfUnfinished(
-      `the move of ${name} continues in the background; the remaining moves are canceled`,
-      arrive(session, moved, timeoutMs),
-    );
+    await tellingOtherStops(session.client, async () => {
+      const moved = await requestMove(session, { name, machine: to.id, acceptDataLoss }, options);
+      await tellIfUnfinished(
+        `the move of ${name} continues in the background; the remaining moves are canceled`,
+        arrive(session, moved, timeoutMs),
+      );
+    });
 
     if (!options.json) print(`Moved ${units.join(", ")} to ${callMachine(to)}`);
   }

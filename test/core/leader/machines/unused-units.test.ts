@@ -148,4 +148,73 @@ test("a deferred stop survives a release of its unit, and is carried out once", 
   assert.not.ok(machine.done.includes("restart db.service"));
 });
 
+for (const relation of ["stopped", "wanting"]) {
+  test(`it stays while a unit of the machine's own is among the ${relation} ones`, async () => {
+    const { requests, machine, pass, stoppedBy } = await running("Wants=tunnel.service other.service", {
+      "address.service": global(),
+      "other.service": global("Before=tunnel.service"),
+      "tunnel.service": global("Requires=address.service"),
+    });
+    machine.dependents.set("tunnel.service", { [relation]: ["own.service"] });
+    machine.become("own.service", "active");
+
+    assert.equal(await stoppedBy(() => requests.destroy(APP, "destroy")), ["other.service"]);
+
+    machine.become("own.service", "inactive");
+    assert.equal(await stoppedBy(() => pass(5000)), ["tunnel.service", "address.service"]);
+  });
+}
+
+test("a unit that ran before its user came stays, unless a later user has had to start it", async () => {
+  const { requests, start, machine, stoppedBy } = await running("", { "vpn.service": global() }, ["m1"]);
+  const user = { "user.service": service("Wants=vpn.service") };
+
+  await start(user);
+  assert.equal(await stoppedBy(() => requests.destroy(["user.service"], "first")), []);
+
+  machine.become("vpn.service", "inactive");
+  await start(user);
+  machine.become("vpn.service", "active");
+  assert.equal(await stoppedBy(() => requests.destroy(["user.service"], "second")), ["vpn.service"]);
+});
+
+test("a running OnFailure= page stays, with what it requires", async () => {
+  const { requests, stoppedBy, replica } = await running("OnFailure=page.service\nWants=cache.service", {
+    "cache.service": global(),
+    "page.service": global("Requires=files.service"),
+    "files.service": global(),
+  });
+
+  assert.equal(await stoppedBy(() => requests.desire(APP, "inactive", "unload")), ["cache.service"]);
+  assert.equal(
+    replica.state.events.filter(({ kind }) => kind === "also-stopped").map(({ unit }) => unit),
+    ["cache.service"],
+  );
+});
+
+for (const [kind, more] of [
+  ["placed", ""],
+  ["global", "[X-Fleet]\nGlobal=true\n"],
+]) {
+  test(`every start of a ${kind} target reaches systemd, and that of a running service does not`, async () => {
+    const { requests, start, machine, pass } = await running(
+      "Wants=job.service",
+      { "job.service": global("", "Type=oneshot\n") },
+      ["m1"],
+    );
+    machine.become("job.service", "inactive");
+    await start({ "batch.target": `[Unit]\nWants=job.service\n${more}` });
+    machine.done.length = 0;
+
+    for (const key of ["second", "third"]) {
+      await Promise.all([requests.desire(["batch.target", ...APP], "launched", key), pass(1000)]);
+    }
+
+    assert.equal(
+      machine.done.filter((line) => /^(re)?start /.test(line)),
+      ["start batch.target", "start batch.target"],
+    );
+  });
+}
+
 test.run();

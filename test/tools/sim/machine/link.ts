@@ -8,7 +8,7 @@ import {
   withDeadline,
 } from "../../../../src/core/machine/ssh/lifetime.ts";
 import type { JobResult } from "../../../../src/core/machine/systemd/systemd.ts";
-import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
+import type { Dependents, UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import { parseResolver } from "../../../../src/features/dns/scripts.ts";
 import { sleep } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
@@ -406,6 +406,9 @@ function systemdOver(connection: SimulatedConnection, { clock }: Caller, at: str
     instances: async () => [],
     lastRun: async () => undefined,
     wasKilled: async () => false,
+    // Simulated machines have no units of their own.
+    dependents: (unit: string) =>
+      call<Dependents>(`dependents ${unit}`, (_, answer) => answer({ stopped: [], wanting: [] })),
     willStart: (unit: string) =>
       call<boolean>(`job ${unit}`, ({ systemd }, answer) => answer(systemd.willStart(unit))),
     invocation: (unit: string) =>
