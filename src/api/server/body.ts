@@ -21,11 +21,11 @@ const LARGE_BYTES = 4 * 2 ** 20;
 
 const noBody = Buffer.alloc(0);
 
-/** Awaits `reserve` before it keeps a large body. One of unknown length counts as `bytesMax`. */
+/** Awaits `reserve` whenever a large body outgrows its reservation. One of unknown length may reach `bytesMax`. */
 export async function readBody(
   request: IncomingMessage,
   bytesMax: number,
-  reserve: (bytes: number) => Promise<void>,
+  reserve: (bytes: number, bytesMax: number) => Promise<void>,
 ): Promise<Buffer> {
   const { headers } = request;
 
@@ -33,25 +33,23 @@ export async function readBody(
   if (headers["content-length"] === undefined && headers["transfer-encoding"] === undefined) return noBody;
 
   const expected = Math.min(Number(headers["content-length"] ?? bytesMax), bytesMax);
-  let body = Buffer.allocUnsafe(Math.min(expected, SMALL_BYTES));
+  let body: Buffer = Buffer.allocUnsafe(Math.min(expected, SMALL_BYTES));
+  let reserved = body.length;
   let length = 0;
 
   try {
     for await (const chunk of request.iterator({ destroyOnReturn: false })) {
-      if (length + chunk.length > expected) {
+      const needed = length + chunk.length;
+      if (needed > expected) {
         throw new FlotillaError("body-too-long", `the request body exceeds the limit of ${bytesMax} bytes`);
       }
 
-      if (length + chunk.length > body.length) {
-        await reserve(expected);
-
-        const start = body;
-        body = Buffer.allocUnsafe(expected);
-        start.copy(body);
+      if (needed > reserved) {
+        reserved = Math.min(expected, needed + SMALL_BYTES);
+        await reserve(reserved, expected);
       }
 
-      // V8 would keep the remains of several large bodies.
-      if (length <= LARGE_BYTES && length + chunk.length > LARGE_BYTES) collectGarbage();
+      if (needed > body.length) body = enlarge(body, needed, expected);
       length += chunk.copy(body, length);
     }
   } finally {
@@ -61,6 +59,18 @@ export async function readBody(
 
   if (headers["content-type"] === "application/octet-stream") expectGarbage();
   return body.subarray(0, length);
+}
+
+/** Only a large body gets its whole size at once, because forty buffers of that size must not exist together. */
+function enlarge(body: Buffer, needed: number, expected: number): Buffer {
+  const isLarge = needed > LARGE_BYTES;
+
+  // V8 would keep the remains of several large bodies.
+  if (isLarge) collectGarbage();
+
+  const larger = Buffer.allocUnsafe(isLarge ? expected : Math.min(expected, 2 * needed, LARGE_BYTES));
+  body.copy(larger);
+  return larger;
 }
 
 const [QUOTE, BACKSLASH, COMMA, BRACKET, BRACE] = Buffer.from('"\\,[{');

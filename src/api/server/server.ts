@@ -21,7 +21,7 @@ import type { Dialect } from "../hooks.ts";
 import { confirmed, type Leading } from "../routes/leading.ts";
 import { viewError } from "../views/error.ts";
 import { BODY_BYTES_MAX, parseJson, readBody, validate } from "./body.ts";
-import { createBodyBudget } from "./body-budget.ts";
+import { type BodyShare, createBodyBudget } from "./body-budget.ts";
 import { type Caller, callerOf, type Entrance, expectRole, forwardedRoleOf, type Rate } from "./caller.ts";
 import { dialectOf, explain, Refusal } from "./explain.ts";
 import { type Call, createRouter, type Found, json, Reply, type Route, sendReply } from "./route.ts";
@@ -135,7 +135,7 @@ export function createRequestHandler(
     request: IncomingMessage,
     response: ServerResponse,
     entrance: Entrance,
-    reserve: (caller: string, bytes: number) => Promise<void>,
+    shareOf: (caller: string) => BodyShare,
   ): Promise<Reply | undefined> => {
     const url = urlOf(request);
     const isStale = url.searchParams.get("stale") === "1";
@@ -150,7 +150,7 @@ export function createRequestHandler(
 
     // Read the body before forwarding, so that the request can be sent again to the next leader, which knows it by its key.
     const bytesMax = route.method === "GET" ? 0 : BODY_BYTES_MAX;
-    const raw = await readBody(request, bytesMax, (bytes) => reserve(caller.name, bytes));
+    const raw = await readBody(request, bytesMax, (bytes, total) => shareOf(caller.name).grow(bytes, total));
     if (route.isKeyless) request.headers["idempotency-key"] ??= crypto.randomUUID();
     if (route.method !== "GET" && !(await isStillConnected(request))) return undefined;
 
@@ -219,19 +219,17 @@ export function createRequestHandler(
     });
 
     const { socket } = request;
-    let free: (() => void) | undefined;
+    let share: BodyShare | undefined;
 
     try {
-      const reply = await answer(request, response, entrance, async (caller, bytes) => {
-        free = await budget(caller, bytes);
-      });
+      const reply = await answer(request, response, entrance, (caller) => (share ??= budget(caller)));
       if (reply) await sendReply(response, reply);
     } catch (error) {
       const reply = replyToError(member, error, dialect);
       if (response.headersSent) response.destroy();
       else await sendReply(response, reply);
     } finally {
-      if (free) whenSent(response, socket, free);
+      if (share) whenSent(response, socket, share.free);
     }
   };
 
