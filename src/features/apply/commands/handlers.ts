@@ -6,31 +6,42 @@ import { readNamed } from "../../../core/unit/dependency.ts";
 import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 
-/** A unit whose handler `name` is. Undefined if `name` is no handler, or is also wanted. */
+/** The units that name `name` in OnFailure= or OnSuccess=. None if a unit also wants it. */
+export function causesOf(catalog: Catalog, name: string): string[] {
+  const isWanted = definitionsIn(catalog, catalog.namers(name)).some(({ wants }) => wants.includes(name));
+  return isWanted ? [] : namersOutside(catalog, name)(name);
+}
+
+/** A unit whose handler `name` is. Undefined if `name` is no handler, or is an application that a job starts. */
 export function handledUnit(catalog: Catalog, name: string): string | undefined {
-  const definitions = (names: Iterable<string>): Unit[] =>
-    [...names].flatMap((one) => catalog.get(one) ?? []);
-
   const unit = catalog.get(name);
-  if (!unit || definitions(catalog.namers(name)).some(({ wants }) => wants.includes(name))) return undefined;
-
-  // In a cycle of handlers, none would ever start.
-  const followers = closureOf(name, (one) => catalog.get(one)?.handlers ?? []);
-  const causesOf = (handler: string): string[] =>
-    [...catalog.namers(handler)].filter(
-      (one) => !followers.includes(one) && catalog.get(one)?.handlers.includes(handler),
-    );
+  const causes = causesOf(catalog, name);
+  if (!unit || causes.length === 0) return undefined;
 
   const isJob = (one: Unit): boolean =>
     isOneshotJob(one) || hasTimer(catalog, one) || (hasIn(one, "OnSuccess", name) && runsWith(one, unit));
 
   // What follows the end of a long-running service is its fallback, even through a job.
+  const chain = definitionsIn(catalog, closureOf(name, namersOutside(catalog, name)));
   const isApplication =
     !unit.runsOnce &&
-    definitions(closureOf(name, causesOf)).every((one) => one === unit || isJob(one)) &&
-    definitions(causesOf(name)).some((job) => servesApplication(catalog, job, unit));
+    chain.every((one) => one === unit || isJob(one)) &&
+    definitionsIn(catalog, causes).some((job) => servesApplication(catalog, job, unit));
 
-  return isApplication ? undefined : causesOf(name)[0];
+  return isApplication ? undefined : causes[0];
+}
+
+const definitionsIn = (catalog: Catalog, names: Iterable<string>): Unit[] =>
+  [...names].flatMap((one) => catalog.get(one) ?? []);
+
+/** Finds the units that name a handler, other than those that follow `name`. In a cycle of handlers, none would ever start. */
+function namersOutside(catalog: Catalog, name: string): (handler: string) => string[] {
+  const followers = closureOf(name, (one) => catalog.get(one)?.handlers ?? []);
+
+  return (handler) =>
+    [...catalog.namers(handler)].filter(
+      (one) => !followers.includes(one) && catalog.get(one)?.handlers.includes(handler),
+    );
 }
 
 /** With RemainAfterExit= and ExecStop=, a oneshot unit stands for a long-running service, as with `docker compose up -d`. */

@@ -19,7 +19,7 @@ import { projectOf } from "../../containers/options/compose.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory-units.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
-import { handledUnit } from "./handlers.ts";
+import { causesOf, handledUnit } from "./handlers.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
 import { catalogOf, findMissedRenames, inheritedBy, type MissedRename, replacedBy } from "./succession.ts";
 
@@ -30,6 +30,8 @@ interface WantedState {
   readonly isMinimum: boolean;
   readonly isHandler?: true;
   readonly whyLoaded?: string;
+  /** It would be launched, but stays loaded because it may be a handler of this unit. */
+  readonly possibleHandlerOf?: string;
 }
 
 /**
@@ -41,6 +43,7 @@ function wantedStates(
   catalog: Catalog,
   names: readonly string[],
   stated: readonly StatedUnits[],
+  present: ReadonlyMap<string, KnownUnit>,
 ): ReadonlyMap<string, WantedState> {
   const statements = new Map(names.map((name): [string, StatedUnits[]] => [name, []]));
   for (const statement of stated) {
@@ -99,6 +102,14 @@ function wantedStates(
         });
       }
     }
+  }
+
+  // That a job starts an application is a guess. If it is wrong, a purge runs although nothing has been exported. A unit
+  // that the cluster has as loaded is therefore launched only on request.
+  for (const name of names.filter((one) => hasNoStatement(one) && isLaunched(one))) {
+    const [cause] = present.get(name)?.desired === "loaded" ? causesOf(catalog, name) : [];
+    if (cause !== undefined)
+      states.set(name, { desired: "loaded", isMinimum: true, possibleHandlerOf: cause });
   }
 
   return states;
@@ -176,6 +187,8 @@ export interface Plan {
   /** Units that failed earlier, and that changed or waiting units need. They have to succeed before those change. */
   readonly prerequisites: readonly Change[];
   readonly degraded: readonly ReplicaSet[];
+  /** Services that look like applications, but stay loaded because they may be handlers of `cause`. */
+  readonly possibleHandlers: readonly { readonly name: string; readonly cause: string }[];
   readonly unchanged: number;
 }
 
@@ -204,8 +217,8 @@ export function planApply(
   const names = inOrder.map(({ unit }) => unit.name);
   refuseUnowned(inOrder, settings.owns);
 
-  const states = wantedStates(catalog, names, settings.states);
   const present = new Map(known.filter(({ isDestroyed }) => !isDestroyed).map((unit) => [unit.name, unit]));
+  const states = wantedStates(catalog, names, settings.states, present);
   const answers = new Map(checked.map((answer) => [answer.name, answer]));
   const replicas = countReplicas(known);
 
@@ -288,6 +301,10 @@ export function planApply(
     degraded: [...replicas.values()].filter(({ template }) =>
       all.some((change) => change.isSpare && change.known?.replicaOf === template),
     ),
+    possibleHandlers: all.flatMap(({ name, local }) => {
+      const cause = states.get(name)?.possibleHandlerOf;
+      return cause === undefined || local.isFollower ? [] : { name, cause };
+    }),
     unchanged: all.length - changes.length - stuck.length,
   };
 }

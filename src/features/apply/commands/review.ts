@@ -46,6 +46,10 @@ export async function review(
       message: `--prune removes the project ${name}; to keep it, list this directory's units under owns in flotilla.toml`,
     })),
     ...plan.missedRenames.map((rename) => ({ at: null, message: describeMissedRename(rename, plan) })),
+    ...plan.possibleHandlers.map(({ name, cause }) => ({
+      at: null,
+      message: `${name} stays loaded, because it may be a handler of ${cause}; to launch it, run flotillactl start ${name}, or list it under start in flotilla.toml; to silence this warning, list it under load`,
+    })),
     ...plan.degraded.map(({ template, healthy, desired }) => ({
       at: null,
       message: `${healthy} of ${desired} replicas of ${template} are healthy, because a machine is unavailable`,
