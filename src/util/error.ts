@@ -50,4 +50,5 @@ const credentials =
 export const withoutUrlCredentials = (text: string): string => text.replace(credentials, "");
 
 /** Like withoutUrlCredentials, but shows that the URL has some. */
-export const maskUrlCredentials = (text: string): string => text.replace(credentials, "***@");
+export const maskUrlCredentials = (text: string, hide: (secret: string) => string = () => "***"): string =>
+  text.replace(credentials, (secret) => `${hide(secret)}@`);

@@ -81,4 +81,25 @@ test("with very many changes, all lines are shown as changed", () => {
   assert.equal([diff.length, ...diff.slice(2, 4)], [1205, "@@ -1,601 +1,601 @@", "-same"]);
 });
 
+test("a masked line says whether its secret has changed", () => {
+  const added = (before, after) =>
+    unifiedDiff(`${before}\n`, `${after}\n`, "a", "b").slice(3).join("\n").split("\n+").slice(1);
+
+  for (const [before, after, expected] of [
+    ["Environment=LEVEL=info", "Environment=LEVEL=debug", "Environment=LEVEL=***(changed)"],
+    ["Environment=A=1 B=2", "Environment=A=1 B=3 C=4", "Environment=A=*** B=***(changed) C=***"],
+    ["SetCredential=key:1", "SetCredential=key:2", "SetCredential=key:***(changed)"],
+    [
+      "ExecStart=run -e A=1 -e B=1 v1",
+      "ExecStart=run -e A=1 -e B=2 v2",
+      "ExecStart=run -e A=*** -e B=***(changed) v2",
+    ],
+    ["ExecStart=get https://u:1@h/", "ExecStart=get https://u:2@h/", "ExecStart=get https://***(changed)@h/"],
+    ["ExecStart=get https://u:1@h/a", "ExecStart=get https://u:1@h/b", "ExecStart=get https://***@h/b"],
+    ['Environment="OPTS=-e A=1"', 'Environment="OPTS=-e A=2"', "Environment=OPTS=***(changed)"],
+  ]) {
+    assert.equal(added(before, after), [expected]);
+  }
+});
+
 test.run();

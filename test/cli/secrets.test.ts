@@ -70,8 +70,25 @@ test("a release and its rollback show that secrets have changed, but not their v
 
   assert.match(
     await search(null, "rollback nap --dry-run"),
-    /-Environment=PASSWORD=\*\*\*\n *\+Environment=PASSWORD=\*\*\*/,
+    /-Environment=PASSWORD=\*\*\*\n *\+Environment=PASSWORD=\*\*\*\(changed\)/,
   );
+
+  write(filesWith("MARKER3"));
+  for (const [line, shown] of [
+    ["diff app", "+Environment=PLAIN=MARKER3"],
+    ["diff app --json", "+Environment=PLAIN=MARKER3"],
+    ["apply app --dry-run", "+Environment=PLAIN=MARKER3"],
+    ["start app/web.service", "+Environment=PLAIN=MARKER3"],
+    ["history web --diff 1..2", "+Environment=PLAIN=MARKER2"],
+    ["rollback web --dry-run", "+Environment=PLAIN=MARKER1"],
+    [`${render} --diff`, "MARKER3 50"],
+  ]) {
+    const output = await run(null, `${line} --show-values`);
+    assert.match(output, shown);
+    assert.not.match(output, /KEY=MARKER/);
+  }
+
+  write(filesWith("MARKER2"));
   await search(0, "history web --diff 1..2");
   await search(0, "history web --contents --json");
   await search(0, "rollback web");

@@ -6,6 +6,7 @@ import type { HistoryAnswer, HistoryEntryView } from "../../api/contract/unit.ts
 import { isProjectService } from "../../features/containers/decisions/project-units.ts";
 import { type Comparison, comparisonIn, revisionIn } from "../../features/rollouts/commands/revision.ts";
 import { formatMachine, nameColumn } from "../machines/names.ts";
+import { addShowValuesOption } from "../output/diff.ts";
 import { chooseColumns } from "../output/listing.ts";
 import { withoutRepeatedRows } from "../output/project-rows.ts";
 import { formatTable } from "../output/table.ts";
@@ -72,7 +73,7 @@ function tellNotes(answers: readonly HistoryAnswer[]): void {
 }
 
 export function define(command: Command): void {
-  command
+  addShowValuesOption(command)
     .argument("<unit...>", "units, Compose projects, or quoted glob patterns such as 'app@*'")
     .option(
       "--fields <list>",

@@ -14,7 +14,7 @@ import type { Template } from "../../template/template.ts";
 import { renameDurably } from "../../util/durable-file.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { exitCodes, usageError } from "../exit.ts";
-import { unifiedDiff } from "../output/diff.ts";
+import { addShowValuesOption, unifiedDiff } from "../output/diff.ts";
 import { print, printJson, printLines, tell } from "../output/terminal.ts";
 import { withEarlierHashes, withoutEarlierHashes } from "../units/earlier-rendering.ts";
 import { readText } from "../units/local-unit.ts";
@@ -113,7 +113,7 @@ interface RenderOptions {
 }
 
 function defineRender(command: Command): void {
-  command
+  addShowValuesOption(command)
     .argument(
       "<template>",
       "name of a shipped template (see flotillactl templates), or path of a .njk, .j2 or Compose file",

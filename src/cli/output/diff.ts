@@ -1,6 +1,7 @@
 // Shows how a unit on this host differs from the one in the cluster, in the format of `diff -u`. The output may end up
-// in the log of a CI job, so it masks secrets.
+// in the log of a CI job, so it masks secrets, unless the user has given --show-values.
 
+import type { Command } from "commander";
 import { type Hunk, structuredPatch } from "diff";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { type Attachment, placeOfAttachment } from "../../core/unit/attachment.ts";
@@ -13,13 +14,43 @@ const CHANGED_LINES_MAX = 1_000;
 /** Marks a last line without a newline, because the library misplaces its own note. No UTF-8 text has a lone surrogate. */
 const NO_NEWLINE = "\ud800";
 
+let showsValues = false;
+
+/** Adds --show-values, which applies to every diff that the command prints. */
+export const addShowValuesOption = (command: Command): Command =>
+  command
+    .option(
+      "--show-values",
+      "do not mask Environment= values and passwords in diffs; Secret= files stay hidden",
+    )
+    .on("option:show-values", () => {
+      showsValues = true;
+    });
+
+/** Masks two versions of a text. A changed secret is marked, because its two lines would otherwise look the same. */
+export function maskVersions(before: string, after: string): [string, string] {
+  if (showsValues) return [before, after];
+
+  const former = new Map<string, string[]>();
+  const old = maskSecrets(before, (name, secret) => {
+    former.set(name, [...(former.get(name) ?? []), secret]);
+    return "***";
+  });
+
+  const fresh = maskSecrets(after, (name, secret) =>
+    former.get(name)?.includes(secret) === false ? "***(changed)" : "***",
+  );
+
+  return [old, fresh];
+}
+
 /** The difference of two texts as `diff -u` prints it, but with secrets masked; empty when there is none. */
 export function unifiedDiff(before: string, after: string, beforeName: string, afterName: string): string[] {
   if (before === after) return [];
 
   // The real texts are compared, so that a line shows as changed even if only its secret has.
   const hunks = hunksOf(terminated(before), terminated(after));
-  const [old = [], fresh = []] = [before, after].map((text) => terminated(maskSecrets(text)).split("\n"));
+  const [old = [], fresh = []] = maskVersions(before, after).map((text) => terminated(text).split("\n"));
 
   return [`--- ${beforeName}`, `+++ ${afterName}`, ...hunks.flatMap((hunk) => formatHunk(hunk, old, fresh))];
 }

@@ -19,40 +19,47 @@ const environmentFlag = new RegExp(
   "g",
 );
 
+/** Gives the text that replaces a secret. `name` identifies it within the text, as the name of a variable does. */
+export type Hide = (name: string, secret: string) => string;
+
+const asterisks: Hide = () => "***";
+
 /** Keeps the `name` with which a value begins, and the number of its lines. */
-const mask = (value: string, name: RegExp): string =>
-  `${name.exec(value)?.[1] ?? ""}***${" \\\n".repeat(value.split("\n").length - 1)}`;
+function mask(value: string, name: RegExp, hide: Hide): string {
+  const kept = name.exec(value)?.[1] ?? "";
+  return `${kept}${hide(kept, value)}${" \\\n".repeat(value.split("\n").length - 1)}`;
+}
 
 /** Unlike systemd, a container accepts dots and hyphens in the name of a variable. */
 const variable = /^\\?["']?((?:--env=)?[\w.%-]+=)/;
 
-const maskVariable = (assignment: string): string => mask(assignment, variable);
-
 /** Podman's generator repeats the environment of a container in its command line. */
-export const maskEnvironmentFlags = (text: string): string =>
+export const maskEnvironmentFlags = (text: string, hide: Hide = asterisks): string =>
   text.replace(environmentFlag, (all, flag: string, value: string) =>
-    variable.test(value) ? flag + maskVariable(value) : all,
+    variable.test(value) ? flag + mask(value, variable, hide) : all,
   );
 
-function maskSetting(setting: string): string {
+function maskSetting(setting: string, hide: Hide): string {
   const start = setting.indexOf("=") + 1;
   const value = setting.slice(start);
   if (value.trim() === "") return setting;
 
   const isEnvironment = keyIn(setting).toLowerCase() === "environment";
-  const masked = isEnvironment ? value.replace(word, maskVariable) : mask(value, /^\s*([\w.-]+:)/);
+  const masked = isEnvironment
+    ? value.replace(word, (assignment) => mask(assignment, variable, hide))
+    : mask(value, /^\s*([\w.-]+:)/, hide);
   return setting.slice(0, start) + masked;
 }
 
 /** Masks the secrets in any text, which need not be a valid unit file. Every line keeps its number. */
-export function maskSecrets(text: string): string {
-  const lines = maskEnvironmentFlags(text).split("\n");
+export function maskSecrets(text: string, hide: Hide = asterisks): string {
+  const lines = maskEnvironmentFlags(text, hide).split("\n");
   const masked: string[] = [];
 
   for (let start = 0, end = 1; start < lines.length; start = end++) {
     const first = lines[start] ?? "";
     if (!isSecretSetting(keyIn(first))) {
-      masked.push(maskUrlCredentials(first));
+      masked.push(maskUrlCredentials(first, (secret) => hide(`URL in ${keyIn(first)}`, secret)));
       continue;
     }
 
@@ -61,7 +68,7 @@ export function maskSecrets(text: string): string {
       /\\\s*$/.test(line) || (end > start + 1 && /^\s*[#;]/.test(line));
     while (continues(lines[end - 1])) end++;
 
-    masked.push(maskSetting(lines.slice(start, end).join("\n")));
+    masked.push(maskSetting(lines.slice(start, end).join("\n"), hide));
   }
 
   return masked.join("\n");

@@ -2,6 +2,7 @@
 
 import type { Command } from "commander";
 import { exitCodes } from "../../../cli/exit.ts";
+import { addShowValuesOption } from "../../../cli/output/diff.ts";
 import { printWithDifferences } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { isDifferent } from "./describe.ts";
@@ -39,7 +40,7 @@ async function diff(directory: string, options: Options, command: Command): Prom
 }
 
 export function define(command: Command): void {
-  addReadOptions(command)
+  addShowValuesOption(addReadOptions(command))
     .argument("<directory>", "directory of a Compose project or of units, as for apply")
     .option("--prune", "also show units that are not in the directory")
     .option("--json", "print the result as JSON")

@@ -3,10 +3,9 @@
 
 import { follow } from "../../../cli/follow.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
-import { unifiedDiff } from "../../../cli/output/diff.ts";
+import { maskVersions, unifiedDiff } from "../../../cli/output/diff.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { maskSecrets } from "../../../core/unit/secrets.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { DriftAnswer } from "../routes/hooks.ts";
 import { reach } from "./unit-states.ts";
@@ -57,11 +56,10 @@ export async function repair(session: Session, drifts: Drifts, timeoutMs: number
   });
 }
 
-export const maskDrift = (drift: Drifts[number]): Drifts[number] => ({
-  ...drift,
-  ...(drift.pushed && { pushed: maskSecrets(drift.pushed) }),
-  ...(drift.found && { found: maskSecrets(drift.found) }),
-});
+export function maskDrift(drift: Drifts[number]): Drifts[number] {
+  const [pushed, found] = maskVersions(drift.pushed ?? "", drift.found ?? "");
+  return { ...drift, ...(drift.pushed && { pushed }), ...(drift.found && { found }) };
+}
 
 /** Describes the drift on a machine, with a diff if a file was modified. */
 export function describeDrift({
