@@ -48,6 +48,22 @@ for (const [type, command] of [
   });
 }
 
+for (const command of ["apply d", "start --replace d/base.service", "rollback base"]) {
+  test(`${command} warns of a dependent that had failed before`, async ({ write, run, cluster }) => {
+    write({ "app.service": app, ...base("simple", 1) });
+    await run(0, "apply d");
+    await run(0, "start app.service");
+    write(base("simple", 2));
+    await run(0, "apply d");
+
+    breakApp(cluster);
+    await run(1, "restart app");
+
+    write(base("simple", 3));
+    assert.match(await run(0, command), "Warning: app.service is down, as it was before the release");
+  });
+}
+
 test("apply does not wait for a dependent that it stops", async ({ write, run }) => {
   write({ "d/app.service": app, ...base("oneshot", 1) });
   await run(0, "apply d");

@@ -11,9 +11,16 @@ test("a check covers the units that it names, or fails", async ({ write, run }) 
   await run(0, "start --no-block good", escaped);
 
   assert.match(await run(1, "ready --no-look --unit good Good"), "Good.service does not exist");
-  assert.match(await run(1, "rollout status --wait nosuch"), "does not exist");
+  assert.match(
+    await run(0, "rollout status --wait new@.service"),
+    /Warning: .*new@.service.* does not exist/,
+  );
   await run(0, "rollout status --wait e");
   await run(0, "ready --no-look --unit good");
+
+  assert.match(await run(0, "ready --no-look --unit go* batch*"), /Warning: .*batch\*/);
+  assert.match(await run(1, "ready --no-look --unit e@* batch*"), escaped);
+  assert.match(await run(1, "ready --no-look --unit nosuch* batch*"), "nosuch*");
 
   for (const name of [escaped, "e@.service"]) {
     assert.match(await run(1, "ready --no-look --unit", name), escaped);

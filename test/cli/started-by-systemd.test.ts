@@ -85,6 +85,15 @@ test("unload names the target or socket for which a unit stays installed", async
   }
 });
 
+test("unload of a job that was only submitted warns that its timer keeps it", async ({ write, run }) => {
+  write({ "job.timer": "[Timer]\nOnCalendar=2040-01-01\n", "job.service": service("", "Type=oneshot\n") });
+  await run(0, "submit job.service");
+  await run(0, "load job.timer");
+
+  assert.match(await run(0, "unload job.service"), "Warning: unit job.service stays loaded for job.timer");
+  assert.not.match(await run(0, "unload job.service job.timer"), "Warning");
+});
+
 test("apply warns of launched parts of a unit that it stops", async ({ write, run }) => {
   write({
     "d/app.service": service(),
@@ -143,6 +152,41 @@ test("apply launches an application that a job names, and says why it only loads
     /page.service: loaded\n +only loaded, because it is a handler of app.service/,
   );
   assert.is(units.get("app.service").desired, "launched");
+});
+
+test("apply does not launch a handler that the cluster has as loaded", async ({ write, run, units }) => {
+  write({
+    "d/export.timer": "[Timer]\nOnCalendar=2040-01-01\n",
+    "d/export.service": service(
+      "OnSuccess=purge.service",
+      "Type=oneshot\n[X-Fleet]\nMachineOf=purge.service\n",
+    ),
+    "d/purge.service": service(),
+  });
+
+  // This is how 0.11.0 applied the directory.
+  await run(0, "load d/export.service d/purge.service");
+  await run(0, "start d/export.timer");
+
+  for (const command of ["diff d", "apply d"]) {
+    assert.match(
+      await run(0, command),
+      /3 unchanged[\s\S]*purge.service stays loaded.*flotillactl start purge.service/,
+    );
+  }
+
+  write({ "d/purge.service": service("Description=changed") });
+  await run(0, "apply d");
+  assert.is(units.get("purge.service").desired, "loaded");
+
+  write({ "d/flotilla.toml": 'load = ["purge.service"]\n' });
+  assert.not.match(await run(0, "apply d"), "stays loaded");
+
+  write({ "d/flotilla.toml": 'start = ["purge.service"]\n' });
+  await run(0, "apply d");
+  write({ "d/flotilla.toml": "" });
+  assert.not.match(await run(0, "apply d"), "stays loaded");
+  assert.is(units.get("purge.service").desired, "launched");
 });
 
 test("a second start skips a finished job, and reports a failed requirement once", async ({

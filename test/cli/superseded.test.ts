@@ -109,6 +109,18 @@ test("a repeated apply waits for the verification that the first has begun", asy
   assert.match(await run(6, "apply new --timeout=1"), "verification of the new revision");
 });
 
+test("apply warns of an unchanged unit that is still starting", async ({ cluster, write, run }) => {
+  write({ "new/app.service": text("1") });
+  const held = holdJob(cluster, APP);
+  await run(6, "apply new --timeout=1");
+  const finish = await held;
+
+  assert.match(await run(0, "apply new --timeout=1"), "Warning: still starting: app.service");
+
+  finish();
+  assert.not.match(await run(0, "apply new"), "still starting");
+});
+
 test("apply and a repeated unload wait for a stop", async ({ cluster, write, run }) => {
   await deploy(cluster, { name: APP, text: text("1") });
   write({ "new/app.service": text("1"), "new/flotilla.toml": 'submit = ["app.service"]\n' });

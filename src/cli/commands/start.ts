@@ -26,10 +26,10 @@ import {
 import { renderUnitArguments, type TemplateSettings, type UnitArgument } from "../arguments/unit-args.ts";
 import { tellOnInterrupt, usageError } from "../exit.ts";
 import { callOnTerminal } from "../machines/names.ts";
-import { differenceOf } from "../output/diff.ts";
+import { addShowValuesOption, differenceOf } from "../output/diff.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { awaitDependents } from "../units/dependents.ts";
+import { awaitDependents, failedDependents } from "../units/dependents.ts";
 import { throwOnFailures } from "../units/failures.ts";
 import { describeSecrets, hasSecrets, readText } from "../units/local-unit.ts";
 import { type Definitions, definitionsOf, localUnitsOf } from "../units/request.ts";
@@ -98,6 +98,12 @@ export async function runStartVerb(
     );
   }
 
+  const replaced = found.filter((one) => isDifferent(one) || mayDifferInSecrets(one));
+  const failedBefore = await failedDependents(
+    session,
+    replaced.flatMap(({ known }) => known ?? []),
+  );
+
   const rest = options.rolling ? await rollOut(session, found, asSubmitted, options) : found;
   if (overwriting.length > 0) {
     await sendRequest(session, overwriting, undefined, { ...options, replace: true });
@@ -123,7 +129,7 @@ export async function runStartVerb(
     await tellOnInterrupt(
       `${asked} is still being processed`,
       awaitResult(session, verb, concerned, definitionsOf(localUnitsOf(found), stored), options).then(() =>
-        expectDependents(session, found, stored, options),
+        expectDependents(session, found, stored, failedBefore, options),
       ),
     );
   }
@@ -133,6 +139,7 @@ async function expectDependents(
   session: Session,
   found: readonly Candidate[],
   stored: SubmitAnswer["units"],
+  failedBefore: readonly string[],
   options: StartVerbOptions,
 ): Promise<void> {
   if (!options.block) return;
@@ -148,6 +155,7 @@ async function expectDependents(
   const failures = await awaitDependents(
     session,
     released,
+    failedBefore,
     released.map(({ name }) => name),
     timeoutMs,
   );
@@ -445,6 +453,7 @@ export function define(command: Command): void {
   }
 
   addSourceOptions(command).option("--pull", "with --replace: look up every image in its registry");
+  addShowValuesOption(command);
   if (verb !== "submit") addWaitOptions(command).addHelpText("after", notes[verb]);
 
   command.action(async (units: string[], options: StartVerbOptions, self: Command) =>

@@ -89,12 +89,19 @@ export async function runStopVerb(
 
   const failures = await tellOnInterrupt(`${asked} is still being processed`, waiting);
 
+  // A job that was only submitted is on a machine for the sake of its timer, so this command has nothing to undo.
+  const submitted = verb === "unload" ? lowered.filter((unit) => !isHigher(unit, verb)).map(nameOf) : [];
+  const kept = failures.filter(({ name, verdict }) => verdict.kind === "needed" && submitted.includes(name));
+  if (kept.length > 0) tell(`Warning: ${failureError(kept, timeoutMs).message}`);
+
   // A pattern or project may include a loaded unit that others still need.
   const mustStop = (unit: UnitView): boolean => lowered.includes(unit) || isNamed(unit, given);
-  const counted = failures.filter(
-    ({ name, verdict }) =>
-      verdict.kind !== "needed" || waited.some((unit) => unit.name === name && mustStop(unit)),
-  );
+  const counted = failures
+    .filter((failure) => !kept.includes(failure))
+    .filter(
+      ({ name, verdict }) =>
+        verdict.kind !== "needed" || waited.some((unit) => unit.name === name && mustStop(unit)),
+    );
   if (counted.length > 0) throw failureError(counted, timeoutMs);
 
   if (verb === "stop") for (const note of await describeLeftRunning(client, names)) tell(note);

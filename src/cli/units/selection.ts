@@ -12,6 +12,7 @@ import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
 import { parseUnitArgument, parseUnitArguments } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
+import { tell } from "../output/terminal.ts";
 
 /** Whether the text is a pattern. A path is none, because the shell expands those. */
 export const isGlob = (text: string): boolean => /[*?[]/.test(text) && !text.includes("/");
@@ -87,22 +88,31 @@ export async function expandProjects(
 }
 
 /**
- * Returns patterns for the units that a check must cover. A template stands for its instances.
- * @throws FlotillaError `unit-not-found`, because a check of nothing would pass
+ * Returns patterns for the units that a check must cover. A template stands for its instances. A pattern without a match
+ * only draws a warning, since `batch*` may match on some days and not on others.
+ * @throws FlotillaError `unit-not-found` for an unknown name, or if nothing matches, because a check of nothing would pass
  */
 export async function unitsToCheck(client: Client, given: readonly string[]): Promise<string[]> {
   const { units } = await client.units();
   const known = within(units);
+  const patterns: string[] = [];
+  const unmatched: FlotillaError[] = [];
 
-  return (await expandProjects(client, given)).map((one) => {
+  for (const one of await expandProjects(client, given)) {
     const { name } = parseUnitArgument(one);
     const instances = name.replace(/@?(?=\.\w+$)/, "@*");
     const candidates = /@\.\w+$/.test(name) ? [instances] : [one, name, instances];
     const found = candidates.find((pattern) => known.some((unit) => matchesUnit(pattern, unit.name)));
-    if (found === undefined) throw isGlob(one) ? noMatch(one) : unknownError(units, [name]);
 
-    return found;
-  });
+    if (found !== undefined) patterns.push(found);
+    else if (isGlob(one)) unmatched.push(noMatch(one));
+    else throw unknownError(units, [name]);
+  }
+
+  if (patterns.length === 0 && unmatched[0]) throw unmatched[0];
+
+  for (const { message } of unmatched) tell(`Warning: ${message}`);
+  return patterns;
 }
 
 /** Tests for the units that run under a name: a unit, the containers of a project, or the instances of a template. */

@@ -7,6 +7,7 @@ import type { UnitView } from "../../../api/contract/unit.ts";
 import { isLaunched, statusOn } from "../../../api/contract/unit-status.ts";
 import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt } from "../../../cli/exit.ts";
+import { addShowValuesOption } from "../../../cli/output/diff.ts";
 import {
   logProgress,
   printLines,
@@ -17,8 +18,9 @@ import {
   tellError,
 } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { definitionsOf } from "../../../cli/units/request.ts";
-import { expectGoal } from "../../../cli/units/wait.ts";
+import { waitForUnits } from "../../../cli/units/wait.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
@@ -181,8 +183,14 @@ function warnOfStoppedParts({ units, known }: DirectorySurvey, { changes }: Plan
   }
 }
 
-/** An interrupted apply leaves units that count as unchanged, although their start can still fail. */
-function awaitEarlierStarts(
+/** A unit may wait in ExecStartPre= for days, and each apply would then take its whole timeout. */
+const EARLIER_START_MS = 30_000;
+
+/**
+ * An interrupted apply leaves units that count as unchanged, although their start can still fail. A start that is merely slow
+ * draws a warning. A release that is still being verified can be rolled back, so it has to end.
+ */
+async function awaitEarlierStarts(
   session: Session,
   { units, known }: DirectorySurvey,
   plan: Plan,
@@ -195,14 +203,26 @@ function awaitEarlierStarts(
     trial ?? (!runsOnce && observed.some(({ start }) => start === "under-way"));
 
   const starting = known.filter((unit) => unchanged.has(unit.name) && isLaunched(unit) && isStarting(unit));
-  return expectGoal(session, {
+  const revised = starting.filter(({ trial }) => trial).map(({ name }) => name);
+
+  const failures = await waitForUnits(session, {
     names: starting.map(({ name }) => name),
-    revised: starting.filter(({ trial }) => trial).map(({ name }) => name),
+    revised,
     definitions: definitionsOf(starting, starting),
     goal: "launched",
-    timeoutMs,
+    timeoutMs: revised.length > 0 ? timeoutMs : Math.min(timeoutMs, EARLIER_START_MS),
     isPatient: false,
   });
+
+  const slow = failures.filter(({ name, isLate }) => isLate && !revised.includes(name));
+  if (slow.length > 0) {
+    tell(
+      `Warning: still starting: ${slow.map(({ name }) => name).join(", ")}; see flotillactl why ${slow[0]?.name}`,
+    );
+  }
+
+  const failed = failures.filter((failure) => !slow.includes(failure));
+  await throwOnFailures(session, failed, timeoutMs);
 }
 
 /** A rollback is no longer a problem once the directory has the revision that runs. A request for the same state ends it. */
@@ -268,7 +288,7 @@ function refuseStuck({ stuck }: Plan): void {
 }
 
 export function define(command: Command): void {
-  addReadOptions(command)
+  addShowValuesOption(addReadOptions(command))
     .argument(
       "<directory>",
       "directory of a Compose project, or of unit files, drop-ins, attached files and unit templates (.njk); read recursively",

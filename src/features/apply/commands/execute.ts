@@ -7,7 +7,7 @@ import { statusOn } from "../../../api/contract/unit-status.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { logProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { awaitDependents } from "../../../cli/units/dependents.ts";
+import { awaitDependents, failedDependents } from "../../../cli/units/dependents.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { confirmInForce, type Definitions, definitionsOf, localUnitsOf } from "../../../cli/units/request.ts";
 import { describeWarning, submissionOf, type Warning, warningsIn } from "../../../cli/units/resolve.ts";
@@ -47,6 +47,8 @@ export async function execute(
   const begun: Change[] = [];
   const done: Change[] = [];
 
+  const failedBefore = await failedDependents(session, releasedBy(plan.changes));
+
   try {
     await replacement.begin();
     for (const stage of stages) {
@@ -65,11 +67,8 @@ export async function execute(
       await replacement.narrow(plan.changes.filter(isSound));
     }
 
-    const released = done.flatMap(
-      ({ contents, isLive, known }) => (contents === "changed" && !isLive && known) || [],
-    );
     const except = [...begun.filter(needsVerification), ...failures, ...plan.removed].map(nameOf);
-    failures.push(...(await awaitDependents(session, released, except, timeoutMs)));
+    failures.push(...(await awaitDependents(session, releasedBy(done), failedBefore, except, timeoutMs)));
 
     const rolled = stages.flat().flatMap((step) => step.rolled);
 
@@ -99,6 +98,10 @@ export async function execute(
   await remove(session, replacement.remaining(), timeoutMs);
   if (plan.removed.length > 0) await confirmChanges(session, done, answers.definitions);
 }
+
+/** The units that these changes restart, as they were before. */
+const releasedBy = (changes: readonly Change[]): UnitView[] =>
+  changes.flatMap(({ contents, isLive, known }) => (contents === "changed" && !isLive && known) || []);
 
 /** Commands other than apply need no admission, so they may undo an earlier stage. */
 async function confirmChanges(

@@ -74,7 +74,7 @@ function otherFailureOf({ problems, lateBackups, badBackups }: ReadyAnswer): str
 function defineReady(command: Command): void {
   command
     .argument("[machine]", "simulate only the failure of this machine (name, address, ID or ID prefix)")
-    .option("--unit <name...>", "check only these units, projects or quoted glob patterns; each must match")
+    .option("--unit <name...>", "check only these units, projects or quoted glob patterns")
     .option("--no-look", "skip the checks of programs, users, mounts and free space on the failover targets")
     .option("--json", "print the result as JSON")
     .addHelpText(
@@ -83,7 +83,10 @@ function defineReady(command: Command): void {
 Simulates the failure of each machine in turn, without changing anything.
 Exits with status 0 if every service is running and could fail over with its
 data. Exits with status 1 otherwise, and also if a backup is overdue or failed
-verification, or if the cluster has a critical problem.`,
+verification, or if the cluster has a critical problem.
+
+With --unit, an unknown name is an error. A pattern that matches nothing only
+draws a warning, unless that leaves no unit to check.`,
     )
     .action(ready);
 }

@@ -9,9 +9,10 @@ import { isLaunched } from "../../../api/contract/unit-status.ts";
 import { addWaitOptions, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
 import { followRestart } from "../../../cli/commands/restart.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
+import { addShowValuesOption } from "../../../cli/output/diff.ts";
 import { print, printJson, printLines, reserveStdoutForJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
-import { awaitDependents } from "../../../cli/units/dependents.ts";
+import { awaitDependents, failedDependents } from "../../../cli/units/dependents.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { definitionsOf } from "../../../cli/units/request.ts";
 import { selectUnits } from "../../../cli/units/selection.ts";
@@ -151,15 +152,17 @@ async function performRollbacks(
       ? client.call("POST /v1/rollouts", { body: { rollback: units } })
       : { ...(await client.call("POST /v1/rollback", { body: { units } })), rollout: null };
 
-  const answer = await tellOnInterrupt(asked, request());
   const others = rollbacks.filter(({ unit }) => !unit.isTemplate);
+  const changed = others.map(({ unit }) => unit);
+  const failedBefore = await failedDependents(session, changed);
+
+  const answer = await tellOnInterrupt(asked, request());
   for (const { unit, from, to, of, next } of others) {
     print(
       `Rolling back ${unit.name} from revision ${from.number} to revision ${to.number}${of ? ` of ${of}` : ""} (recorded as new revision ${next})`,
     );
   }
 
-  const changed = others.map(({ unit }) => unit);
   const running = changed.filter(isLaunched);
   const timeoutMs = timeoutMsOf(options);
   const restored = others.map(({ unit, to }) => ({ name: unit.name, hash: to.hash }));
@@ -188,7 +191,7 @@ async function performRollbacks(
   if (running.length > 0) await followRestart(session, "rollback", running, options, definitions);
 
   if (options.block) {
-    const failures = await awaitDependents(session, changed, running.map(nameOf), timeoutMs);
+    const failures = await awaitDependents(session, changed, failedBefore, running.map(nameOf), timeoutMs);
     await throwOnFailures(session, failures, timeoutMs);
   }
 }
@@ -361,5 +364,5 @@ none are rolled back. All instances of a template go back to the same release,
 together with the template. A rollout that is in progress is reverted instead.`,
     );
 
-  addWaitOptions(command).action(rollback);
+  addWaitOptions(addShowValuesOption(command)).action(rollback);
 }

@@ -8,6 +8,7 @@ import { formatTable } from "../../../cli/output/table.ts";
 import { print, printJson, reserveStdoutForJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { expandProjects, unitsToCheck } from "../../../cli/units/selection.ts";
+import { hasCode } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/hooks.ts";
 import { expectRollouts } from "./earlier-members.ts";
 import { completeReversal, describeActivity, followRollout, isInProgress } from "./follow.ts";
@@ -53,9 +54,13 @@ async function status(given: string | undefined, options: StatusOptions, command
     rollouts.push(rollout);
   }
 
-  // A check of a misspelt name must not pass.
-  if (options.wait && given !== undefined && rollouts.length === 0)
-    await unitsToCheck(session.client, [given]);
+  // A pipeline waits for earlier rollouts before its first deployment too, but the name may also be misspelt.
+  if (options.wait && given !== undefined && rollouts.length === 0) {
+    await unitsToCheck(session.client, [given]).catch((error) => {
+      if (!hasCode(error, "unit-not-found")) throw error;
+      tell(`Warning: ${error.message}`);
+    });
+  }
 
   if (options.json) return printJson(rollouts);
   if (rollouts.length === 0) return tell(`No rollouts${given === undefined ? "" : ` of ${given}`}`);
