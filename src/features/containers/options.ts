@@ -7,7 +7,7 @@ import { unescape as decodePath } from "node:querystring";
 import { parseUnitFile, serializeUnitFile, type UnitFile } from "../../core/unit/file.ts";
 import type { OptionHooks } from "../../core/unit/hooks.ts";
 import { type FlotillaOption, readOption } from "../../core/unit/option.ts";
-import { listOf, type ParseContext } from "../../core/unit/parse-context.ts";
+import { isSet, listOf, type ParseContext } from "../../core/unit/parse-context.ts";
 import { maskSecrets } from "../../core/unit/secrets.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -183,6 +183,8 @@ declare module "../../core/unit/unit.ts" {
     readonly compose?: Membership;
     /** A container of a Compose project that can be reached from outside the project, or that mounts its dataset. */
     readonly hasPortsOrData?: boolean;
+    /** A container of a Compose project whose unit remains active after exit status 0, although no service awaits that. */
+    readonly mayComplete?: boolean;
     /** The units in its After= that need only have been started, as `service_started` says. */
     readonly afterStartOf?: readonly string[];
     /** `failure_action: rollback`: its start period is a limit, even with data. */
@@ -213,6 +215,8 @@ function readMembership(ctx: ParseContext): Partial<Unit> {
   return {
     compose,
     hasPortsOrData: hasPorts || hasData,
+    mayComplete:
+      isSet(ctx, "Service", "RemainAfterExit") && listOf(ctx, "Service", "Type").at(-1)?.value !== "oneshot",
     afterStartOf: listOf(ctx, "Unit", "X-ComposeAfterStart").map(({ value }) => value),
     rollsBackWhenLate: read("X-ComposeFailureAction") === "rollback",
   };

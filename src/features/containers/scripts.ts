@@ -17,6 +17,7 @@ import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
 import { withPinnedMounts } from "./scripts/pinned-mounts.ts";
 import { pruneRecovery } from "./scripts/pruned.ts";
+import { endReport, examineContainer } from "./scripts/servers.ts";
 import { staleNetworkRemoval } from "./scripts/stale-networks.ts";
 import { startingPortRefusal } from "./scripts/starting-ports.ts";
 import { withSuppliedScript } from "./scripts/supplied-script.ts";
@@ -138,6 +139,7 @@ async function readVolumeDevice(connection: Connection, name: string): Promise<s
 }
 
 const operations = (bind: BindOperation) => ({
+  examineContainer: bind(examineContainer, 1),
   maintainFirewall: bind(maintainFirewall, 1),
   readPlatform: bind(readPlatform, 1),
   readVolumeDevice: bind(readVolumeDevice, 1),
@@ -158,7 +160,10 @@ export const hooks: ScriptHooks = {
       bridgeAdmission,
       pruneRecovery,
       startingPortRefusal,
+      endReport,
     ].map((of) => of(view, stored, machine));
-    return { record: steps.reduce(withAddedSteps, withPinnedMounts(view, supplied)) };
+    return {
+      record: steps.reduce(withAddedSteps, withPinnedMounts(view, supplied)),
+    };
   },
 };

@@ -12,6 +12,7 @@ import { createQueue, type LeaderComponent } from "../../core/leader/queue.ts";
 import { createRecoveryController, type RecoveryController } from "../../core/leader/recovery.ts";
 import { type Crashes, createCrashLoopDetector, recordCrashes } from "./controller/crashes.ts";
 import { unlessCutOff } from "./controller/cut-off.ts";
+import { type EndedContainers, watchEndedContainers } from "./controller/ended-containers.ts";
 import { watchIdleReleases } from "./controller/idle-releases.ts";
 import { createPortChecks, type PortChecks } from "./controller/ports.ts";
 import { createRoles, type Roles } from "./controller/roles.ts";
@@ -77,7 +78,10 @@ function watchActivations(
 }
 
 /** Runs the checks of HealthCheck= and Port= on the machines of the units, over the leader's connections. */
-interface HealthChecks extends LeaderComponent, Pick<PortChecks, "warningOf"> {
+interface HealthChecks
+  extends LeaderComponent,
+    Pick<PortChecks, "warningOf">,
+    Pick<EndedContainers, "settle"> {
   /**
    * The health of a unit on one machine, or else on the worst one. Undefined: it has no HealthCheck=, and nothing is wrong with its
    * ports. `unknown`: it does not run, or its machine is not ready.
@@ -173,19 +177,23 @@ function createHealthChecks(context: Leader): HealthChecks {
 
   const checkedHealth: HealthChecks["of"] = (unit, machine) => healthWith(unit, ports.of(unit, machine));
   const releases = watchIdleReleases(context, { healthChecks: { of: checkedHealth } });
+  const ended = watchEndedContainers(context);
+  const parts = [releases, queue, ports, activations, ended];
+
   return {
     look: (units) => {
       for (const unit of units) if (answers.has(unit) && isKnownDown(situation(), unit)) answers.delete(unit);
-      for (const part of [releases, queue, ports, activations]) part.look(units);
+      for (const part of parts) part.look(units);
     },
     of: (unit, machine) => {
       const health = checkedHealth(unit, machine);
       return health?.code === "slow-start" && releases.isIdle(unit) ? idleHealth(health) : health;
     },
     warningOf: ports.warningOf,
+    settle: ended.settle,
     direct: { healthChecks: { of: directHealth } },
     end: () => {
-      for (const part of [releases, queue, ports, activations]) part.end();
+      for (const part of parts) part.end();
     },
   };
 }

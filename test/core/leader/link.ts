@@ -270,6 +270,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     readPlatform: async () => "linux/amd64",
     readFailure: async () => undefined,
     readVolumeDevice: async () => null,
+    examineContainer: async () => false,
     findFrozenDirectories: async () => [],
     inspectPool: async () => undefined,
     measurePool: async () => new Map(),

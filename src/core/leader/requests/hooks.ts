@@ -45,6 +45,8 @@ export type EvictionCause = "drain" | "metadata";
 export interface RequestHooks extends SubmissionHooks, PartHooks {
   /** Reads again from the machines what decides where a unit can run, before a request starts or moves it. */
   refresh?(leader: Leader, unit: string): Promise<void>;
+  /** Waits for what tells whether these units run, because a start does nothing for one that does. */
+  beforeStart?(leader: Leader, names: readonly string[]): Promise<void>;
   /** Checks that those of these units that run could start again, with the new `definitions`. Nothing has stopped yet. */
   checkRestart?(leader: Leader, names: readonly string[], definitions: readonly Unit[]): Promise<void>;
   /** Records what can no longer be found out once these units are destroyed. */

@@ -97,6 +97,7 @@ function requestsOnUnits(context: RequestContext) {
           names.flatMap((name) => view.homeOf(name) ?? []),
         );
         await restoreMissingFiles(leader, names);
+        for (const { beforeStart } of hooksOf("requests")) if (beforeStart) await beforeStart(leader, names);
       }
 
       await refreshUnplaced(leader, names, desired);

@@ -56,4 +56,7 @@ async function checkVolume({ leader, options }: Submission, unit: Unit): Promise
   return isChanged && holders.length > 0 ? `${describe(holders, "settings")}; ${remedy}` : undefined;
 }
 
-export const hooks: RequestHooks = { prepare: checkVolumes };
+export const hooks: RequestHooks = {
+  prepare: checkVolumes,
+  beforeStart: ({ healthChecks }, names) => healthChecks.settle(names),
+};

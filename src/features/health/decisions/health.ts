@@ -119,7 +119,7 @@ const hasFailedChecks = (failure: HealthFailure | undefined): boolean =>
 export const isStarting = ({ catalog }: View, unit: string, answers: HealthAnswers): boolean =>
   !answers.history.hasSucceeded && !answers.wasHealthy && !hasStartLimit(catalog.get(unit));
 
-const refOf = ({ unit, machine, bootId, generation }: Placement): PlacementRefs => ({
+export const refOf = ({ unit, machine, bootId, generation }: Placement): PlacementRefs => ({
   machine,
   bootId,
   units: [{ unit, generation }],

@@ -153,6 +153,7 @@ export async function connectSimulated(
       readPlatform: async () => "linux/amd64",
       readFailure: async () => undefined,
       readVolumeDevice: async () => null,
+      examineContainer: async () => false,
       readMemory: async () => ({
         totalBytes: 2 ** 34,
         availableBytes: 2 ** 34,

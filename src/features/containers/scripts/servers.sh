@@ -1,0 +1,50 @@
+# shellcheck shell=bash
+# servers.sh examine UNIT CONTAINER [server] | report UNIT
+set -euo pipefail
+unit=$2
+notes=/run/flotilla-compose/${unit%.service}
+
+fail() {
+  echo "$1" >&2
+  exit 1
+}
+
+show() { systemctl show -P "$1" "$unit"; }
+
+# Whether a process of the unit accepts TCP connections, other than on loopback. Its network may also be that of other processes.
+listens() {
+  local pid sockets
+  while read -r pid; do
+    # A process may end meanwhile.
+    sockets=$(cat "/proc/$pid"/net/tcp* 2>/dev/null | awk '$4 == "0A" && $2 !~ /^(0+1000000|[0-9A-F]*7F):/ { print "socket:[" $10 "]" }') || continue
+    if [ -n "$sockets" ] && grep -qxF "$sockets" < <(readlink "/proc/$pid"/fd/*); then return 0; fi
+  done < <(find "/sys/fs/cgroup$(show ControlGroup)" -name cgroup.procs -path "*/$unit/*" -exec cat {} +)
+  return 1
+}
+
+# Whether somebody has ended the container with Podman, which logs its events in the journal.
+was_stopped() {
+  local since
+  since=$(systemctl show --timestamp=us+utc -P ExecMainStartTimestamp "$unit")
+  # podman stop omits its own event if the container is removed at once, but it usually logs the end or the removal.
+  journalctl --quiet --since="$since" --output=cat --output-fields=PODMAN_EVENT,_CMDLINE \
+    PODMAN_TYPE=container "PODMAN_NAME=$1" PODMAN_EVENT={stop,kill,restart,died,remove} |
+    grep -E '^(stop|kill|restart)$|^[^ ]*podman (container )?(stop|rm) ' >/dev/null
+}
+
+case $1:$(show SubState) in
+  examine:running)
+    if listens; then : >"$notes/@server" && echo server; fi
+    ;;
+  examine:exited)
+    if [ -n "${4:-}" ] || [ -e "$notes/@server" ] || was_stopped "$3"; then
+      [ -z "$(show Job)" ] || fail "systemd has a job for $unit, which a stop would cancel"
+      : >"$notes/@ended"
+      # As after a crash, the containers that require this one keep running.
+      systemctl stop --job-mode=ignore-requirements "$unit"
+    fi
+    ;;
+  report:*)
+    [ ! -e "$notes/@ended" ] || fail "The container has exited with status 0, but was meant to keep running"
+    ;;
+esac
