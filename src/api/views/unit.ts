@@ -7,13 +7,13 @@ import { callByAddress, givenName, nameMachines } from "../../core/cluster/machi
 import { awaitedMachines } from "../../core/cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement, UnitRecord } from "../../core/cluster/state.ts";
 import { desires } from "../../core/cluster/units.ts";
+import { awaitedBy } from "../../core/leader/awaited-units.ts";
 import { whyNoFailover } from "../../core/leader/decisions/machine-loss.ts";
 import { startOn, stopOn } from "../../core/leader/decisions/status.ts";
 import { isDelivery } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Outlook } from "../../core/leader/recovery.ts";
 import { awaitsStops } from "../../core/leader/requests/exclusivity.ts";
-import { awaitedBy } from "../../core/leader/start-order.ts";
 import { isEndless } from "../../core/lease/bound.ts";
 import { leftRunningBy } from "../../core/reconcile/unused.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";

@@ -8,6 +8,7 @@ import type { UnitView } from "../../api/contract/unit.ts";
 import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
+import { createAwaitedUnitNotes } from "./awaited-units.ts";
 import { awaitsCheck, createCheckReporter } from "./checks.ts";
 import { awaitedUnitOf } from "./earlier-sentences.ts";
 import { throwOnFailures } from "./failures.ts";
@@ -51,6 +52,7 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
   const progress = new Map<string, Progress>();
   const checks = createCheckReporter(client);
   const noteSlowStart = createSlowStartNotes();
+  const noteAwaitedUnit = createAwaitedUnitNotes(wait.names);
   const open = new Set(wait.names);
   const revised = new Set(wait.revised);
 
@@ -83,6 +85,7 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
       const unit = byName.get(name);
       if (unit && wait.goal === "launched") {
         noteSlowStart(unit, nowMs);
+        noteAwaitedUnit(unit);
       }
 
       const verdict = orBlocked(unit, judge(unit, wait.goal, machines), failures);

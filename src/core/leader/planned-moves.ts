@@ -35,6 +35,7 @@ import {
   type UnitStatus,
   worstOf,
 } from "../unit/status.ts";
+import { awaitedBy } from "./awaited-units.ts";
 import { createBacklog } from "./backlog.ts";
 import type { LeaderContext } from "./context.ts";
 import { decideDeparture } from "./decisions/departure.ts";
@@ -45,7 +46,6 @@ import { untilObserved } from "./first-observation.ts";
 import type { Leader } from "./leader.ts";
 import { proposeUntilTaken } from "./propose.ts";
 import { agreeOn, createQueue, type LeaderComponent } from "./queue.ts";
-import { awaitedBy } from "./start-order.ts";
 import { awaitChange, type Waiting } from "./watchers.ts";
 
 /** How long the target may take to get the files, in milliseconds. */
@@ -127,6 +127,8 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
 
   const prepare = async (move: Move, allowed: AllowedLoss, cancelled?: AbortSignal): Promise<Prepared> => {
     const { to, units, from } = move;
+    if (allowed !== "failover") refuseStranded(context, units);
+
     const signal = cancelled ? AbortSignal.any([over.signal, cancelled]) : over.signal;
 
     const report = (step: string): void => {
@@ -218,6 +220,15 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
     leave: ({ move }) => void endPreparation(move),
     end: () => over.abort(leadershipLost()),
   };
+}
+
+function refuseStranded({ startOrder }: Leader, units: readonly string[]): void {
+  const [why] = units.flatMap((unit) => startOrder.whyStranded(unit) ?? []);
+  if (why === undefined) return;
+
+  throw new FlotillaError("move-refused", `cannot move; nothing was stopped: ${why}`, {
+    hint: "start that unit, or remove it from After= in [X-Flotilla]",
+  });
 }
 
 /** The units that run before a move, and therefore must run after it. */

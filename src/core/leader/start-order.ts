@@ -7,12 +7,10 @@ import { isRunning } from "../reconcile/plan.ts";
 import { openRequest } from "../reconcile/requests.ts";
 import { wantedOn } from "../reconcile/wanted.ts";
 import { closureOf } from "../schedule/catalog.ts";
-import { isGlobalLoadedOn } from "../schedule/fleet-rules.ts";
-import { anyFeature, firstAnswer } from "../schedule/hooks.ts";
 import type { View } from "../schedule/view.ts";
 import { stopsBefore } from "../schedule/wanted.ts";
+import { awaitedBy, createAwaitedUnits } from "./awaited-units.ts";
 import { isUnobserved } from "./decisions/situation.ts";
-import { statusOn } from "./decisions/status.ts";
 import type { MachineController } from "./machines/controller.ts";
 
 /** Orders starts and stops across machines, by `[X-Flotilla] After=` and by the rules of features. */
@@ -24,6 +22,8 @@ export interface StartOrder {
   startsAfter(unit: string, machine: string): string | undefined;
   /** Whether a start would wait for another unit. */
   isAwaitingTurn(unit: string, machine: string): boolean;
+  /** Why a unit that runs now would wait on another machine for a unit that nobody will start. */
+  whyStranded(unit: string): string | undefined;
   /** The unit that has to stop before `unit` on `machine`, and still runs. */
   stopsAfter(unit: string, machine: string): string | undefined;
   /** Describes the state of an awaited unit, for a message. */
@@ -31,13 +31,6 @@ export interface StartOrder {
   /** Wakes the units that wait for these, because these have changed. */
   look(units: Iterable<string>): void;
 }
-
-/** The units in `[X-Flotilla] After=` of a unit. */
-export const awaitedBy = ({ catalog }: View, unit: string): string[] =>
-  (catalog.get(unit)?.flotilla.after ?? []).map((name) => {
-    const awaited = catalog.get(name);
-    return (awaited && firstAnswer((hooks) => hooks.resolveAfter?.(awaited))) ?? name;
-  });
 
 /**
  * A running unit with [X-Flotilla] After= that moves with `unit`, and has to stop first. systemd cannot order the two, because
@@ -81,33 +74,6 @@ export function createStartOrder(
     undefined,
 ): StartOrder {
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
-
-  /** A process that is about to be replaced does not count. */
-  const isUpOn = (machine: string, unit: string): boolean =>
-    statusOn({ view, machines: controllers }, unit, machine).state === "ready";
-
-  const isReachedOn = (machine: string, unit: string): boolean => {
-    if (isUpOn(machine, unit)) return true;
-
-    const seen = seenOn(machine, unit);
-
-    // The replicated state does not record that a global unit has completed, so its instances are examined.
-    const isDone = seen?.active === "inactive" && seen.isStarting !== true;
-    const record = view.state.units.get(unit);
-    return isDone && view.catalog.get(unit)?.runsOnce === true && seen.started === record?.generation;
-  };
-
-  const isReached = (awaited: string, machine: string): boolean => {
-    if (view.state.rests.get(awaited)?.kind === "done") return true;
-
-    const placement = view.state.placements.get(awaited);
-    if (placement) return isUpOn(placement.machine, awaited);
-    if (!view.catalog.globals.has(awaited)) return false;
-
-    const here = view.state.machines.get(machine);
-    if (here && isGlobalLoadedOn(view, awaited, here)) return isReachedOn(machine, awaited);
-    return [...controllers.keys()].some((id) => isReachedOn(id, awaited));
-  };
 
   const isLaunched = (unit: string) => view.state.units.get(unit)?.desired === "launched";
 
@@ -153,13 +119,10 @@ export function createStartOrder(
 
   const isStaying = (machine: MachineRecord | undefined) => machine?.status === "up" && !machine.isRemoving;
 
+  const { firstMissing, describe, whyStranded } = createAwaitedUnits(view, controllers);
+
   const awaitedUnit = (unit: string, machine: string): string | undefined =>
-    restartsAfter(unit) ??
-    awaitedBy(view, unit).find(
-      (awaited) =>
-        !isReached(awaited, machine) &&
-        !anyFeature((hooks) => hooks.waivesAfter?.({ view, machines: controllers }, unit, awaited)),
-    );
+    restartsAfter(unit) ?? firstMissing(unit, machine);
 
   return {
     startsAfter: (unit, machine) =>
@@ -186,16 +149,8 @@ export function createStartOrder(
         before.find((other) => isStopping(other, unit, machine)),
       );
     },
-    describe: (awaited) => {
-      if (!view.state.units.has(awaited)) return `${awaited}, which does not exist in the cluster`;
-      if (!isLaunched(awaited)) return `${awaited}, which has not been started`;
-
-      const machine = view.state.placements.get(awaited)?.machine;
-      if (machine === undefined) return `${awaited}, which is not placed on any machine`;
-
-      const where = view.state.machines.get(machine)?.address ?? machine;
-      return `${awaited}, which is ${seenOn(machine, awaited)?.active ?? "unknown"} on ${where}`;
-    },
+    describe,
+    whyStranded,
     look: (units) => {
       for (const unit of units) {
         const waiting = waiters.get(unit) ?? [];

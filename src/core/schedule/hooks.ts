@@ -98,8 +98,16 @@ interface LifecycleRules {
   whyReserved?(view: View, unit: string): string | undefined;
   /** The unit that `[X-Flotilla] After=` waits for when it names this one. */
   resolveAfter?(named: Unit): string | undefined;
-  /** Whether `unit` may start although `awaited`, which it comes after, is not ready. */
-  waivesAfter?(now: Pick<Situation, "view" | "machines">, unit: string, awaited: string): boolean;
+  /**
+   * Whether `unit` may start although `awaited`, which it comes after, is not ready. `isResumed`: the start continues an earlier
+   * run, as after a move.
+   */
+  waivesAfter?(
+    now: Pick<Situation, "view" | "machines">,
+    unit: string,
+    awaited: string,
+    isResumed: boolean,
+  ): boolean;
   /** Decides in place of the core while a unit has final work, such as a last backup, to do before it leaves its machine. */
   decideFinalWork?(now: Situation, placement: Placement): Verdict<Decision> | undefined;
   /** How long the final work of these units may delay a shutdown, in milliseconds. */

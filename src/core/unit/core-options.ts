@@ -77,6 +77,8 @@ export const coreOptions: readonly FlotillaOption[] = [
     meaning:
       "Units that must be active, on any machine, before this unit starts. A Type=oneshot unit must have " +
       "completed; if a new definition of it fails, that holds back only units that have changed since. " +
+      "A unit that was stopped does not hold back a restart, move or failover of this one. Otherwise a start waits, and the " +
+      "command names the unit; a move that would wait for one that has failed or does not exist is refused. " +
       "A replica set, named by its template, must have a primary. " +
       "For a global unit, the instance on the same machine must be active. The option only " +
       "orders units: it does not start them or place them together. Units that are stopped, unloaded or " +

@@ -13,6 +13,7 @@ import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
 import { withAddedSteps } from "./scripts/added-steps.ts";
 import { bridgeAdmission } from "./scripts/bridges.ts";
 import { changedNetworkRemoval } from "./scripts/changed-network.ts";
+import { withoutWaivedChecks } from "./scripts/dependency-checks.ts";
 import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
 import { withPinnedMounts } from "./scripts/pinned-mounts.ts";
@@ -163,7 +164,7 @@ export const hooks: ScriptHooks = {
       endReport,
     ].map((of) => of(view, stored, machine));
     return {
-      record: steps.reduce(withAddedSteps, withPinnedMounts(view, supplied)),
+      record: steps.reduce(withAddedSteps, withPinnedMounts(view, withoutWaivedChecks(view, supplied))),
     };
   },
 };

@@ -244,7 +244,9 @@ function viewGroup(
     ({ kind, unit }) => (kind === "writes" && whyNoRoom(leading.leader.situation(), unit)) || [],
   );
 
-  const obstacles = [...(start?.obstacles ?? []), ...unchecked, ...withoutRoom];
+  const stranded =
+    to === undefined ? [] : units.flatMap((unit) => leading.leader.startOrder.whyStranded(unit) ?? []);
+  const obstacles = [...(start?.obstacles ?? []), ...unchecked, ...withoutRoom, ...stranded];
   const replicas = to === undefined ? replicasLeft(present, units) : undefined;
   const loss = {
     ...start,

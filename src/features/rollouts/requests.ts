@@ -5,6 +5,7 @@
 import type { Command, CommandOf } from "../../core/cluster/command.ts";
 import type { Answer, Definition, Desired } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
+import { awaitedBy } from "../../core/leader/awaited-units.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
@@ -23,7 +24,6 @@ import {
   restartCommand,
 } from "../../core/leader/requests/requests.ts";
 import { type Submitted, submitUnits, warningsFor } from "../../core/leader/requests/submit.ts";
-import { awaitedBy } from "../../core/leader/start-order.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../core/schedule/fleet-rules.ts";
 import type { View } from "../../core/schedule/view.ts";

@@ -353,6 +353,12 @@ function isLaterFailure(now: Pick<Situation, "view" | "machines">, job: string, 
   return isOlder && statusOn(now, job, placements.get(job)?.machine).state === "failed";
 }
 
+/** Whether the unit is no longer launched. One that has never been, such as a migration that was only submitted, has no revision. */
+function isStopped({ state }: View, unit: string): boolean {
+  const record = state.units.get(unit);
+  return record?.revision !== undefined && record.desired !== "launched";
+}
+
 export const hooks: DecisionHooks = {
   isUnverified: ({ trial }) => trial !== undefined,
   rollbackTargets: (state, record) =>
@@ -368,5 +374,6 @@ export const hooks: DecisionHooks = {
       ? previous.record
       : undefined;
   },
-  waivesAfter: (now, unit, awaited) => isLaterFailure(now, awaited, unit),
+  waivesAfter: (now, unit, awaited, isResumed) =>
+    isLaterFailure(now, awaited, unit) || (isResumed && isStopped(now.view, awaited)),
 };
