@@ -8,7 +8,7 @@ import type { Command } from "commander";
 import type { DesiredState, SubmitAnswer, UnitView } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { overwritesFallback, removeFallback } from "../../features/apply/commands/fallback-proxy.ts";
-import { otherMembersOf } from "../../features/containers/commands/compose-project.ts";
+import { missingDependenciesOf, otherMembersOf } from "../../features/containers/commands/compose-project.ts";
 import { isContainer, isQuadlet } from "../../features/containers/options.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
 import { expectRollouts } from "../../features/rollouts/commands/earlier-members.ts";
@@ -110,7 +110,7 @@ export async function runStartVerb(
   }
 
   if (verb !== "submit") await removeFallback(session, rest, timeoutMsOf(options));
-  const all = verb === "submit" ? rest : await withProjects(session, rest);
+  const all = verb === "submit" ? rest : await withProjects(session, verb, rest);
 
   // fleet's load stops running units. Ours leaves them running.
   const concerned = verb === "load" ? all.filter(({ known }) => known?.desired !== "launched") : all;
@@ -181,15 +181,18 @@ async function noteOlderInstances({ client }: Session, submitted: readonly Candi
   }
 }
 
-/** Adds the units of each Compose project that is named. */
-async function withProjects({ client }: Session, found: readonly Candidate[]): Promise<Candidate[]> {
-  const members = await otherMembersOf(
-    client,
-    found.flatMap(({ known }) => known ?? []),
-  );
+/** Adds the units of each Compose project that is named, and the dependencies of each service that is started. */
+async function withProjects(
+  { client }: Session,
+  verb: StartVerb,
+  found: readonly Candidate[],
+): Promise<Candidate[]> {
+  const named = found.flatMap(({ known }) => known ?? []);
+  const members = await otherMembersOf(client, named);
+  const dependencies = verb === "start" ? await missingDependenciesOf(client, named) : [];
 
-  const names = members.filter(({ isTemplate }) => !isTemplate).map(({ name }) => name);
-  const open = names.filter((name) => !found.some((one) => one.name === name));
+  const names = [...members, ...dependencies].filter(({ isTemplate }) => !isTemplate).map(({ name }) => name);
+  const open = [...new Set(names)].filter((name) => !found.some((one) => one.name === name));
   const { units } = open.length === 0 ? { units: [] } : await client.units({ names: open, text: true });
   return [...found, ...units.map((unit) => ({ name: unit.name, known: withText(unit), local: undefined }))];
 }

@@ -2,12 +2,41 @@
 
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
+import { processStatus } from "../../../api/contract/unit-status.ts";
 import { tell } from "../../../cli/output/terminal.ts";
+import { closureOf } from "../../../core/schedule/catalog.ts";
+import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { datasetUserOf, isProject, otherMembersAmong } from "../decisions/project-units.ts";
+import { projectOf } from "../options/compose.ts";
 
 export const otherMembersOf = async (client: Client, units: readonly UnitView[]): Promise<UnitView[]> =>
   units.some(isProject) ? otherMembersAmong((await client.units()).units, units) : [];
+
+const isDown = ({ desired, observed }: UnitView): boolean =>
+  desired !== "launched" ||
+  observed.some((on) => ["process-failed", "exited"].includes(processStatus(on).code));
+
+/** The services that `docker compose start` would start first: those that are down, and on which one of these depends. */
+export async function missingDependenciesOf(client: Client, units: readonly UnitView[]): Promise<UnitView[]> {
+  // A service that waits for its dependency is launched, and its start is due.
+  const starting = units.filter(
+    (unit) => projectOf(unit) !== undefined && (isDown(unit) || unit.startsAfter),
+  );
+  if (starting.length === 0) return [];
+
+  const projects = new Set(starting.map(projectOf));
+  const members = (await client.units({ text: true })).units.filter((unit) => projects.has(projectOf(unit)));
+  const texts = new Map(members.map(({ name, text }) => [name, text]));
+
+  const awaitedBy = (name: string): string[] =>
+    listOf(contextOf({ name, text: texts.get(name) ?? "", attachments: [] }), "X-Flotilla", "After").map(
+      ({ value }) => value,
+    );
+
+  const names = new Set(starting.flatMap(({ name }) => closureOf(name, awaitedBy)));
+  return members.filter((unit) => names.has(unit.name) && isDown(unit));
+}
 
 /**
  * Leaves out the unit of a project whose dataset another running project mounts, so that `stop` affects only its containers.
