@@ -33,7 +33,7 @@ export const costlyFiles = inFolder(
   features/datasets/controller/return-wait features/datasets/controller/pools features/datasets/controller/standbys
   features/maintenance/controller/reboots features/datasets/controller/replica-checks
   features/health/controller/slow-starts features/datasets/controller/verifications
-  compat/commands/backup-upgrade compat/commands/unknown-units features/apply/commands/quadlets
+  compat/commands/backup-upgrade compat/commands/unknown-units features/apply/commands/quadlets features/maintenance/idle-units
   template/expressions bootstrap/init features/rollouts/controller/verification features/artifacts/scripts cli/render
   features/maintenance/controller/removal bootstrap/sshd-access features/datasets/controller/layout
   features/health/controller/checks features/containers/delivery features/containers/scripts/link-races

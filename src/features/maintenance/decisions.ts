@@ -6,7 +6,7 @@ import type { Decision } from "../../core/cluster/command.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
 import { isUnobserved, type Situation } from "../../core/leader/decisions/situation.ts";
-import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
+import { type Checks, servingStatusOn, statusOn } from "../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
 import type { MemberHealth } from "../../core/raft/consensus.ts";
 import { draftOf, type InPieces } from "../../core/schedule/draft.ts";
@@ -19,6 +19,7 @@ import { templateOf } from "../../core/unit/name.ts";
 import { describeStatus } from "../../core/unit/status.ts";
 import { isPart } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
+import { isRestored } from "../datasets/decisions/spec.ts";
 import type { VolumeReboots } from "../sync-volumes/controller/reboots.ts";
 import type { DrainProgress } from "./controller/drains.ts";
 import { applyMove } from "./decisions/rebalance.ts";
@@ -192,6 +193,26 @@ export function slotObstacle(
     facts.volumes.obstacle(id) ??
     facts.pendingWithdrawal() ??
     unprepared
+  );
+}
+
+/**
+ * Whether the group of `unit` may stay on a machine that it has failed to leave, because nothing of it runs or is about to start.
+ * `fitsNowhere`: no other machine takes it. Otherwise a reboot could fail it over to a copy that lacks its last writes.
+ */
+export function mayStay(now: Situation, unit: string, machine: string, fitsNowhere: boolean): boolean {
+  const { view } = now;
+
+  const isIdle = (name: string): boolean =>
+    movingTo(view, name) === undefined &&
+    ["exited", "process-failed"].includes(servingStatusOn(now, name, machine).code) &&
+    ["completed", "failed"].includes(statusOn(now, name, machine).state);
+
+  return (
+    view.placedOn(machine).has(unit) &&
+    [unit, ...view.catalog.group(unit)]
+      .filter((name) => view.placedOn(machine).has(name))
+      .every((name) => isIdle(name) && (fitsNowhere || !isRestored(view, name)))
   );
 }
 

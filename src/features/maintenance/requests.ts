@@ -7,6 +7,7 @@ import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import { proposeInTurn, type RequestContext } from "../../core/leader/requests/requests.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { lossesOfMove, refuseLosses } from "../datasets/decisions/placement.ts";
+import { mayStay } from "./decisions.ts";
 
 /** Reboots the machines one at a time, in this order. Rejects with "not-well" if one of them cannot reboot now. */
 export const rebootMachines = (
@@ -24,7 +25,7 @@ export const cancelReboots = ({ leader }: RequestContext, key: string): Promise<
 
 /** Checks for obstacles in advance, so that the operator does not have to wait for the failure. */
 function rebootCommand(
-  { view, reboots }: Leader,
+  { view, reboots, situation }: Leader,
   ids: readonly string[],
   mayInterrupt: boolean,
   key: string,
@@ -40,7 +41,7 @@ function rebootCommand(
     if (obstacle === undefined) return { machine: id, bootId: machine.bootId ?? "" };
 
     throw new FlotillaError("not-well", `cannot reboot a machine now: ${obstacle}`, {
-      hint: "see flotillactl cluster status; with fewer than three members, reboot a member with systemctl reboot, which stops its units and starts them again",
+      hint: "see flotillactl cluster status, and repair a unit that is down, or stop it with flotillactl stop; with fewer than three members, reboot a member with systemctl reboot, which stops its units and starts them again",
     });
   });
 
@@ -48,7 +49,9 @@ function rebootCommand(
 
   if (!mayInterrupt && !state.answers.has(key)) {
     refuseLosses(
-      ids.flatMap((id) => lossesOfMove(view, view.placedOn(id))),
+      ids.flatMap((id) =>
+        lossesOfMove(view, view.placedOn(id)).filter(({ unit }) => !mayStay(situation(), unit, id, false)),
+      ),
       "use --interrupt to keep the service down until its machine is back, or --accept-data-loss to move it",
     );
   }

@@ -33,7 +33,7 @@ import { untilObserved } from "../../core/leader/first-observation.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { lossesOfMove } from "../datasets/decisions/placement.ts";
 import { planRebalance } from "./decisions/rebalance.ts";
-import { planRebootMoves, type RebootMove } from "./decisions.ts";
+import { mayStay, planRebootMoves, type RebootMove } from "./decisions.ts";
 import { cancelReboots, rebootMachines } from "./requests.ts";
 import { fleetLockRoutes, lockDialect } from "./routes/fleet-lock.ts";
 import { isRollingRebootOn } from "./state.ts";
@@ -134,6 +134,10 @@ const rebootPlanAnswer = z.strictObject({
               .array(z.string())
               .optional()
               .describe("the data that the move would lose; absent if nothing is lost"),
+            mayStay: z
+              .literal(true)
+              .optional()
+              .describe("the units do not run, so the reboot proceeds even if they cannot move"),
             leftBehind,
           }),
         ),
@@ -254,14 +258,16 @@ function viewMove(
   leading: Leading,
   { units, from, to, reason }: RebootMove,
 ): RebootPlanAnswer["machines"][number]["groups"][number] {
-  const { view } = leading.leader;
-  if (to === undefined) return { units: [...units], to: null, reason: reason ?? null };
+  const { view, situation } = leading.leader;
+  const isIdle = mayStay(situation(), units[0] ?? "", from, to === undefined);
+  const group = { units: [...units], ...(isIdle && { mayStay: true as const }) };
+  if (to === undefined) return { ...group, to: null, reason: reason ?? null };
 
   // A group's first move already names what it loses.
   const present = units.filter((unit) => view.placedOn(from).has(unit));
   const dataLoss = lossesOfMove(view, present).map((loss) => loss.reason);
   return {
-    units: [...units],
+    ...group,
     to: machineRefOf(leading, to),
     reason: null,
     ...(dataLoss.length > 0 ? { dataLoss } : {}),

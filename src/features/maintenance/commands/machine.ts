@@ -17,10 +17,11 @@ import { tellLeftBehind } from "../../../cli/commands/move.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { follow } from "../../../cli/follow.ts";
 import { askForMachine, callMachine, findMachine } from "../../../cli/machines/names.ts";
-import { logProgress, output, print, printJson, showProgress } from "../../../cli/output/terminal.ts";
+import { logProgress, output, print, printJson, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { isPart } from "../../../core/unit/unit.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import type { RebootPlanAnswer, RebootsAnswer } from "../routes.ts";
 
 const DRAIN_POLL_MS = 300;
@@ -39,10 +40,12 @@ async function drainMachine(
 ): Promise<void> {
   const { acceptDataLoss } = options;
 
-  const { leftBehind } = await session.client.call("POST /v1/machines/:id/drain", {
-    path: { id: machine.id },
-    body: { isDrained: true, acceptDataLoss },
-  });
+  const { leftBehind } = await session.client
+    .call("POST /v1/machines/:id/drain", {
+      path: { id: machine.id },
+      body: { isDrained: true, acceptDataLoss },
+    })
+    .catch(suggestUnload);
   tellLeftBehind(leftBehind);
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
 
@@ -50,6 +53,30 @@ async function drainMachine(
   const waiting = waitUntilEmpty(session, machine.id, options);
   await tellOnInterrupt(`the drain of machine ${machine.id} continues in the background`, waiting);
   print(`Machine ${callMachine(machine)} drained`);
+  await tellIdleUnits(session, machine);
+}
+
+/** The member's hint also serves `machine remove`, for which leaving the data behind is no remedy. */
+function suggestUnload(error: unknown): never {
+  if (!hasCode(error, "data-loss")) throw error;
+
+  throw new FlotillaError(error.code, error.message, {
+    hint: `to keep such a service down and its data on the machine, first run flotillactl unload with its name; otherwise ${error.hint}`,
+  });
+}
+
+/** Whoever drains a machine in order to erase it must know what it still has. */
+async function tellIdleUnits({ client }: Session, { id }: MachineView): Promise<void> {
+  const names = (await client.units()).units
+    .filter((unit) => unit.machine?.id === id && !isPart(unit.name))
+    .filter(({ observed }) => observed.every(({ active }) => active === "inactive" || active === "failed"))
+    .map(({ name }) => name);
+
+  if (names.length > 0) {
+    tell(
+      `Note: these units are not running and cannot move, so they stay with their data: ${names.join(", ")}`,
+    );
+  }
 }
 
 async function undrain(given: string, _: unknown, command: Command): Promise<void> {
@@ -100,12 +127,13 @@ const howToEnd = ({ name, address }: MachineView): string =>
 
 function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
   const lines = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason.replaceAll("\n", "\n  ")}`);
+  const names = stuck.map(({ unit }) => unit).filter((unit) => !isPart(unit));
   const which = `${stuck.length} unit${stuck.length === 1 ? "" : "s"}`;
   return new FlotillaError(
     "drain-incomplete",
     `${which} cannot leave machine ${callMachine(machine)}:${lines.join("")}`,
     {
-      hint: `the drain continues, and these units move as soon as they can; you can also stop them with flotillactl stop, or ${howToEnd(machine)}`,
+      hint: `the drain continues, and these units move as soon as they can; you can also stop them with flotillactl stop ${names.join(" ")}, or ${howToEnd(machine)}`,
     },
   );
 }
@@ -139,8 +167,8 @@ function defineDrain(machine: Command): void {
       "after",
       `
 Groups are moved one at a time, as with flotillactl move. Global units stay on
-the machine. Units that cannot move also stay, and the reason is reported. The
-machine remains drained after a reboot.`,
+the machine. Units that cannot move also stay; if they are running, the command
+fails with the reason. The machine remains drained after a reboot.`,
     );
 
   addWaitOptions(draining).action(drain);
@@ -213,7 +241,8 @@ async function reboot(given: readonly string[], options: Options, command: Comma
 
   const leftBehind = moving.flatMap((group) => group.leftBehind ?? []);
   tellLeftBehind(leftBehind);
-  if (options.dryRun || plan.machines.length === 0) return output(options, plan, () => describePlan(plan));
+  if (options.dryRun || plan.machines.length === 0)
+    return output(options, plan, () => describePlan(plan, options));
 
   const machines = plan.machines.map(({ machine }) => machine);
   await client.call("POST /v1/reboots", {
@@ -283,13 +312,24 @@ async function followReboots(
         if (!round?.stopped) return { result: answer };
 
         throw new FlotillaError("reboots-stopped", `the rolling reboot was stopped: ${round.stopped}`, {
-          hint: "run flotillactl cluster status to find the problem, fix it, and repeat the command",
+          hint: hintForStop(round.stopped),
         });
       }
     }
 
     return { progress: answer ? describeStatus(answer)[0] : "waiting for a member to respond", onTimeout };
   });
+}
+
+/** The reason is stored as a sentence. `cluster status` no longer shows these obstacles once the reboots have stopped. */
+function hintForStop(reason: string): string {
+  if (/^(cannot move|job) /.test(reason)) {
+    return "if the unit may be down during the reboot, repeat the command with --interrupt";
+  }
+
+  return reason.includes("inhibitor lock")
+    ? "end that program, or wait for it, and repeat the command"
+    : "run flotillactl cluster status to find the problem, fix it, and repeat the command";
 }
 
 const steps = {
@@ -316,20 +356,25 @@ function describeStatus({ turn, round, waitsFor }: RebootsAnswer): string[] {
   ];
 }
 
-function describePlan({ machines, obstacle }: RebootPlanAnswer): string[] {
+function describePlan({ machines, obstacle }: RebootPlanAnswer, { acceptDataLoss }: Options): string[] {
   if (machines.length === 0) return ["No machine needs a reboot"];
 
   return [
     ...machines.flatMap(({ machine, need, groups }) => [
       `${callMachine(machine)}${need === null ? "" : `: ${need}`}`,
-      ...groups.map(({ units, to, reason }) =>
-        to
+      ...groups.map(({ units, to, reason, dataLoss, mayStay }) => {
+        if (mayStay && (!to || (dataLoss && !acceptDataLoss)))
+          return `  not running, and stays: ${units.join(", ")}`;
+
+        return to
           ? `  ${units.join(", ")} -> ${callMachine(to)}`
-          : `  needs --interrupt: ${reason?.replaceAll("\n", "\n  ")}`,
-      ),
-      ...groups.flatMap(({ dataLoss = [] }) =>
-        dataLoss.map((loss) => `  needs --interrupt or --accept-data-loss: ${loss}`),
-      ),
+          : `  needs --interrupt: ${reason?.replaceAll("\n", "\n  ")}`;
+      }),
+      ...groups
+        .filter(({ mayStay }) => !mayStay || acceptDataLoss)
+        .flatMap(({ dataLoss = [] }) =>
+          dataLoss.map((loss) => `  needs --interrupt or --accept-data-loss: ${loss}`),
+        ),
     ]),
     ...(obstacle === null ? [] : [`Cannot start now: ${obstacle}`]),
   ];

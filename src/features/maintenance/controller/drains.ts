@@ -1,5 +1,6 @@
 // A machine that is drained, about to reboot or being removed must give up its units. This controller moves them away
 // with planned moves, one group at a time. A group that cannot move is reported as stuck, and is tried again later.
+// If nothing of such a group runs, the drain is complete without it.
 
 import { failureOfMove, whyMoveCancelled } from "../../../core/cluster/placement-history.ts";
 import { isEmptied } from "../../../core/cluster/placements.ts";
@@ -18,6 +19,7 @@ import { primaryUnitOf } from "../../datasets/options/replica-set.ts";
 import { machineOfPrimary } from "../../datasets/state/replica-set.ts";
 import { assignedInGroup, mustLeave, switchingOver } from "../../replica-sets/decisions/hooks.ts";
 import type { ReplicaSetRecord } from "../../replica-sets/state/replica-sets.ts";
+import { mayStay } from "../decisions.ts";
 import { mayLoseData } from "../state.ts";
 
 /** Longest wait for the move of one group before the next one begins, in milliseconds. */
@@ -36,7 +38,7 @@ const CONNECTION_POLL_MS = 500;
 
 /** The progress of draining a machine. */
 export interface DrainProgress {
-  /** How many units are still placed there. */
+  /** How many units still have to leave. */
   readonly left: number;
   /** The unit whose group is being moved away. */
   readonly moving: string | null;
@@ -70,6 +72,7 @@ interface Departing {
 interface Stuck {
   readonly reason: string;
   readonly returned: boolean;
+  readonly fitsNowhere: boolean;
   readonly untilMs: number;
 }
 
@@ -116,10 +119,10 @@ export function createDrains(context: Leader): Drains {
   const moveAway = async (unit: string, machine: string, signal: AbortSignal): Promise<void> => {
     const group = view.catalog.group(unit);
 
-    const markStuck = (reason: string, returned: boolean): void => {
+    const markStuck = (reason: string, returned: boolean, fitsNowhere = false): void => {
       const untilMs = clock.now() + (returned ? RETURNED_MS : REFUSED_MS);
       for (const one of new Set([unit, ...group])) {
-        if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, untilMs });
+        if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, fitsNowhere, untilMs });
       }
 
       log("info", `could not move the unit: ${reason}`, { machine, unit });
@@ -144,7 +147,8 @@ export function createDrains(context: Leader): Drains {
 
       // Another try would take minutes, and hide the reason meanwhile.
       const isTooSlow = hasCode(error, "move-too-slow");
-      markStuck(isTooSlow ? `${error.message}; ${error.hint}` : describeError(error), isTooSlow);
+      const reason = isTooSlow ? `${error.message}; ${error.hint}` : describeError(error);
+      markStuck(reason, isTooSlow, hasCode(error, "move-refused"));
     }
   };
 
@@ -197,7 +201,13 @@ export function createDrains(context: Leader): Drains {
       const record = view.state.machines.get(machine);
       if (!record || !isEmptied(view.state, record)) return undefined;
 
-      const here = [...view.placedOn(machine)].filter((unit) => mustLeave(view, unit)).sort();
+      // A removal has to wait for the data of a stopped service too.
+      const stays = (unit: string): boolean =>
+        !record.isDrainedForRemoval &&
+        isStuck(unit) &&
+        mayStay(context.situation(), unit, machine, stuck.get(unit)?.fitsNowhere === true);
+
+      const here = [...view.placedOn(machine)].filter((unit) => mustLeave(view, unit) && !stays(unit)).sort();
       const blocked = here.flatMap((unit) => {
         const reason = isStuck(unit) ? stuck.get(unit)?.reason : undefined;
         return reason === undefined ? [] : [{ unit, reason }];

@@ -10,6 +10,7 @@ import { cancelReboots, rebootMachines } from "../../../../src/features/maintena
 import { inhibited } from "../../../../src/features/maintenance/scripts.ts";
 import { leading } from "../../../core/leader/leading.ts";
 import { fakeMachine } from "../../../core/leader/link.ts";
+import { database, saver, unit } from "../../datasets/decisions/database.ts";
 
 const service = "[Service]\nExecStart=/bin/x\n";
 const pinned = `${service}[X-Fleet]\nMachineID=m1\n`;
@@ -112,6 +113,49 @@ test("a unit that no machine takes stops it, unless it may be interrupted", asyn
   await reboot("m1");
   assert.is(machines["m1"]?.active.get("p.service"), "active");
   assert.equal(round()?.done, ["m1"]);
+});
+
+test("a pinned job holds up a reboot only until it has finished, and does not run again", async () => {
+  const cluster = await rebooting();
+  const { start, order, pass, down, round, reboot, machines, replica } = cluster;
+  const { link, become } = machines.m1;
+  let finish = () => {};
+
+  link.start = async (unit) => {
+    become(unit, "activating");
+    await new Promise((resolve) => {
+      finish = resolve;
+    });
+    become(unit, "inactive", { startedAtMs: cluster.clock.wall(), isGood: true });
+    return "done";
+  };
+
+  await start({ "job.service": pinned.replace("\n", "\nType=oneshot\n") });
+  await cluster.requests.setDrained("m1", true, "drain");
+  await pass(5_000);
+  assert.is(cluster.leader.drains.progress("m1").left, 1);
+
+  finish();
+  await pass(5_000);
+  assert.is(replica.state.rests.get("job.service").kind, "done");
+  assert.equal(cluster.leader.drains.progress("m1"), { left: 0, moving: null, stuck: [] });
+
+  await cluster.requests.setDrained("m1", false, "undrain");
+  await order(["m1"]);
+  await pass(10_000);
+  assert.is(down("m1"), 1);
+
+  await reboot("m1");
+  assert.equal(round().done, ["m1"]);
+  assert.not.ok(machines.m1.done.includes("start job.service"));
+});
+
+test("a stopped service holds up a reboot if a failover would miss its last writes", async () => {
+  const { requests, key, outcome } = await database();
+  await outcome(requests.desire([saver], "inactive", key()));
+  await outcome(requests.desire([unit], "loaded", key()));
+
+  assert.is(await outcome(rebootMachines(requests, ["m1"], false, key())), "data-loss");
 });
 
 test("a machine that does not come back stops it", async () => {

@@ -1,0 +1,104 @@
+import * as assert from "uvu/assert";
+import { workspaceSuite } from "../../cli/workspace.ts";
+
+const test = workspaceSuite("drains and reboots with units that cannot move");
+
+test.before.each(({ cluster }) => {
+  for (const { link } of Object.values(cluster.machines)) {
+    link.markData = async () => "kept";
+    link.lookAhead = async (_mounts, _units, questions = []) => ({
+      answers: new Map(questions.map((question) => [question, "found"])),
+    });
+  }
+});
+
+const service = "[Service]\nExecStart=/bin/x\n";
+const pin = "[X-Fleet]\nMachineID=m1\n";
+
+const kinds = {
+  "pinned service": { "d/a.service": service + pin },
+  "pinned group": {
+    "d/a.service": `[Unit]\nRequires=b.service\n${service}${pin}`,
+    "d/b.service": service,
+  },
+  "pinned timer": {
+    "d/a.timer": "[Timer]\nOnCalendar=daily\n",
+    "d/a.service": `${service}Type=oneshot\n${pin}`,
+  },
+  "pinned service with a standby": {
+    "d/a.service": `${service}${pin}[X-Flotilla]\nData=/var/lib/a\nDataStandby=yes\n`,
+  },
+};
+
+const withOnlyCopy = { "d/a.service": `${service}StateDirectory=a\n[X-Flotilla]\nExclusive=yes\n` };
+
+const hinted = (output) => /Hint: .*flotillactl (stop [^;,\n]+)/.exec(output)[1];
+
+for (const [kind, files] of Object.entries(kinds)) {
+  test(`the hint of a drain helps for a ${kind}`, async ({ write, run, cluster }) => {
+    write(files);
+    await run(0, "apply d");
+    const home = cluster.home("a.service");
+    assert.match(await run(0, `machine reboot ${home} --dry-run`), "needs --interrupt");
+
+    await run(0, hinted(await run(1, `machine drain ${home}`)));
+    assert.match(await run(0, `machine drain ${home}`), /Note: .*not running.*a\.service/);
+    assert.is(cluster.home("a.service"), home);
+    assert.not.match(await run(0, `machine reboot ${home} --dry-run`), "needs --interrupt");
+
+    await run(0, "start a.service");
+    assert.match(await run(1, `machine drain ${home}`), "cannot leave");
+  });
+}
+
+test("a drain is still refused for the only copy of a stopped service's data", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write(withOnlyCopy);
+  await run(0, "apply d");
+  await run(0, "stop a");
+
+  const refusal = await run(1, "machine drain m1");
+  assert.match(refusal, /would start without its data.*flotillactl unload/s);
+  assert.match(await run(0, "machine reboot m1 --dry-run"), "not running, and stays: a.service");
+
+  await run(0, "unload a");
+  await run(0, "machine drain m1");
+  assert.not.match(await run(null, "start a --timeout 3"), "launched on");
+  assert.is(cluster.home("a.service"), undefined);
+});
+
+/** Expects that m1 is told to reboot. */
+async function reboot({ run, cluster }, ...flags) {
+  await run(0, "machine reboot m1 --no-block", ...flags);
+  const isDown = () => cluster.machines.m1.done.some((step) => step.startsWith("reboot "));
+  for (let seconds = 0; seconds < 60 && !isDown(); seconds++) await cluster.pass(1_000);
+  assert.ok(isDown(), cluster.replica.state.rebootRound.stopped);
+}
+
+test("the hint of a reboot helps", async (context) => {
+  context.write(kinds["pinned service"]);
+  await context.run(0, "apply d");
+
+  const [, flag] = /Hint: .*repeat the command with (\S+)/.exec(await context.run(1, "machine reboot m1"));
+  await reboot(context, flag);
+});
+
+for (const [kind, files] of [
+  ["pinned group", kinds["pinned group"]],
+  ["service with data and no copy", withOnlyCopy],
+]) {
+  test(`a stopped ${kind} holds up no reboot`, async (context) => {
+    context.write(files);
+    await context.run(0, "apply d");
+    assert.is(context.cluster.home("a.service"), "m1");
+
+    await context.run(0, "stop *");
+    await reboot(context);
+    assert.is(context.cluster.home("a.service"), "m1");
+  });
+}
+
+test.run();
