@@ -109,13 +109,17 @@ export function createAwaitedUnits(view: View, controllers: ReadonlyMap<string, 
 
   const whyStranded = (unit: string): string | undefined => {
     const machine = view.state.placements.get(unit)?.machine;
-    if (machine === undefined || !isLaunched(unit) || seenOn(machine, unit)?.active !== "active")
-      return undefined;
+    if (machine === undefined || !isLaunched(unit)) return undefined;
 
-    const awaited = awaitedBy(view, unit).find(
-      (one) => !isReached(one, machine) && staysDown(one, unit) && !isWaived(unit, one, true),
-    );
-    return awaited && `${unit} would wait for ${describe(awaited)}`;
+    const isActive = seenOn(machine, unit)?.active === "active";
+
+    const holdsBack = (awaited: string): boolean =>
+      isActive
+        ? !isReached(awaited, machine) && !isWaived(unit, awaited, true)
+        : controllers.get(machine)?.waitsFor(unit) === awaited;
+
+    const awaited = awaitedBy(view, unit).find((one) => holdsBack(one) && staysDown(one, unit));
+    return awaited && `${unit} ${isActive ? "would wait" : "waits"} for ${describe(awaited)}`;
   };
 
   return { firstMissing, describe, whyStranded };

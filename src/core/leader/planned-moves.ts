@@ -222,8 +222,11 @@ export function createPlannedMoves(context: Leader): PlannedMoves {
   };
 }
 
-function refuseStranded({ startOrder }: Leader, units: readonly string[]): void {
-  const [why] = units.flatMap((unit) => startOrder.whyStranded(unit) ?? []);
+/** A unit that is down already loses nothing. */
+function refuseStranded({ view, controllers, startOrder }: Leader, units: readonly string[]): void {
+  const isActive = (unit: string) =>
+    controllers.get(view.homeOf(unit) ?? "")?.units?.of(unit).active === "active";
+  const [why] = units.filter(isActive).flatMap((unit) => startOrder.whyStranded(unit) ?? []);
   if (why === undefined) return;
 
   throw new FlotillaError("move-refused", `cannot move; nothing was stopped: ${why}`, {

@@ -22,7 +22,7 @@ export interface StartOrder {
   startsAfter(unit: string, machine: string): string | undefined;
   /** Whether a start would wait for another unit. */
   isAwaitingTurn(unit: string, machine: string): boolean;
-  /** Why a unit that runs now would wait on another machine for a unit that nobody will start. */
+  /** Says if a unit waits for one that nobody will start, or would do so on another machine. */
   whyStranded(unit: string): string | undefined;
   /** The unit that has to stop before `unit` on `machine`, and still runs. */
   stopsAfter(unit: string, machine: string): string | undefined;

@@ -16,7 +16,7 @@ skipFileIf(rigAvailable());
 const { rig, release, old, current, clusterFile, cluster } = await openFormerRelease(
   import.meta.url,
   [],
-  () => openPodmanRig({ name: "test-compose-down", machines: 3, packages: ["busybox-static"] }),
+  () => openPodmanRig({ name: "test-compose-down", machines: 3, packages: ["busybox-static", "restic"] }),
   releases.find(({ version }) => version === "0.12.0"),
 );
 
@@ -32,7 +32,7 @@ const server = untilStopped("httpd -p 80 -h /site");
 const healthcheck = { test: ["CMD", "sh", "-c", "true"], interval: "5s" };
 
 const services = {
-  db: { ...server, healthcheck },
+  db: { ...server, healthcheck, volumes: ["data:/data"] },
   mail: { ...server, ports: ["8025:80"], restart: "on-failure" },
   migrate: { build: "image", command: "sh -c true" },
   seed: { build: "image", command: "sleep 3", healthcheck },
@@ -74,7 +74,10 @@ const expectServed = () =>
 
 test("the upgrade finds a server that has ended, and neither it nor apply restarts the others", async () => {
   mkdirSync(`${project}/image`, { recursive: true });
-  writeFileSync(`${project}/compose.yaml`, JSON.stringify({ services }));
+  writeFileSync(
+    `${project}/compose.yaml`,
+    JSON.stringify({ services, volumes: { data: null }, "x-flotilla": { failover_delay: "1s" } }),
+  );
   writeFileSync(`${project}/image/Dockerfile`, "FROM scratch\nCOPY root /\n");
 
   await rig.machines[0].exec(
@@ -152,6 +155,7 @@ test("a service restarts while its dependency is down, and its start brings that
 test("a service survives a restart, move, drain, reboot and power cut while its dependencies are stopped", async () => {
   await cluster.expect("start", "site");
   await cluster.expect("stop", "site-db", "site-mail", "site-sidecar", "site-migrate");
+  await cluster.expect("backup", "run", "site");
   await cluster.expect("ready");
 
   const drain = async () => {
@@ -165,12 +169,18 @@ test("a service survives a restart, move, drain, reboot and power cut while its 
     await waitUntil(120_000, "every machine is ready", () => areAllReady(cluster));
   };
 
+  const cutPower = async () => {
+    await cluster.expect("backup", "run", "site");
+    await waitUntil(120_000, "ready passes", async () => (await cluster.ctl(["ready"])).code === 0);
+    await (await home()).vanish();
+  };
+
   for (const action of [
     () => cluster.expect("restart", "site-web"),
     () => cluster.expect("move", "site"),
     drain,
     reboot,
-    async () => (await home()).vanish(),
+    cutPower,
   ]) {
     await action();
     await expectServed();

@@ -142,7 +142,7 @@ function* simulateLosses({ view, situation }: Leader): InPieces<Map<string, Loss
 }
 
 function describeObstacles(
-  { view, situation }: Leader,
+  { view, situation, startOrder }: Leader,
   group: GroupLoss,
   from: string,
   inspections: TargetInspections,
@@ -173,5 +173,6 @@ function describeObstacles(
       .flat()
       .map((message) => describe({ machine: to, message })),
     ...units.flatMap((unit) => whyNoRoom(situation(), unit) ?? []),
+    ...units.flatMap((unit) => startOrder.whyStranded(unit) ?? []),
   ];
 }

@@ -195,4 +195,10 @@ test("the API turns a maintenance on and off, and nothing survives a loss meanwh
   await cluster.end();
 });
 
+test("a service that waits for a unit that nobody will start does not survive", async () => {
+  const { answer, text } = await told({ "a.service": `${service}[X-Flotilla]\nAfter=b.service\n` });
+  assert.is(lostIn(answer).size, 1);
+  assert.match(text, "a.service waits for b.service, which does not exist");
+});
+
 test.run();
