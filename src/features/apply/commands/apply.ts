@@ -19,6 +19,7 @@ import {
 } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
+import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
 import { definitionsOf } from "../../../cli/units/request.ts";
 import { waitForUnits } from "../../../cli/units/wait.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
@@ -67,7 +68,7 @@ async function apply(directory: string, options: Options, command: Command): Pro
 
   const turn = { directory, timeoutMs: timeoutMsOf(options), isTakingOver: options.takeOver ?? false };
   await takeTurn(session, turn, takeSurvey, (admitted, found) =>
-    applySurvey(admitted, found, directory, options),
+    tellingOtherStops(admitted.client, () => applySurvey(admitted, found, directory, options)),
   );
 }
 
