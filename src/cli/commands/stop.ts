@@ -15,6 +15,7 @@ import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
 import { failureError } from "../units/failures.ts";
 import { describeLeftRunning } from "../units/left-running.ts";
+import { tellingOtherStops } from "../units/other-stops.ts";
 import { selectUnits } from "../units/selection.ts";
 import { waitForUnits } from "../units/wait.ts";
 
@@ -34,7 +35,7 @@ export async function runStopVerb(
   const members = [...named, ...(await otherMembersOf(client, named))];
   const found = await withoutSharedDatasets(client, members, verb !== "stop");
 
-  if (verb === "stop") refuseInactive(found, given);
+  if (verb === "stop" && isCalledFleetctl()) refuseInactive(found, given);
 
   const lowered = found.filter(
     (unit) => verb === "destroy" || isHigher(unit, verb) || (verb === "unload" && isUnloading(unit)),
@@ -137,7 +138,7 @@ const isUnloading = ({ machine, partOf, reasons }: UnitView): boolean =>
 const isNamed = ({ name }: UnitView, given: readonly string[]): boolean =>
   given.some((one) => parseUnitArgument(one).name === name);
 
-/** An inactive unit is an error only if it was named. A pattern skips it. */
+/** Unlike systemctl, fleetctl fails for an inactive unit that is named. A pattern skips it. */
 function refuseInactive(units: readonly UnitView[], given: readonly string[]): void {
   const inactive = units.filter(
     (unit) => unit.desired === "inactive" && !isStoppable(unit) && isNamed(unit, given),
@@ -169,7 +170,8 @@ const notes = {
 Also stops a unit that systemd has started, such as the service of a socket.
 systemd may start it again later. The command fails if a launched unit requires
 the unit; name both. As with systemctl, the units that it pulled in keep
-running. A note names those that no launched unit uses.
+running. A note names those that no launched unit uses. A unit that is not loaded
+is left as it is.
 
 The command does not wait for global units. They keep running on machines
 where a launched unit requires them.`,
@@ -197,7 +199,8 @@ export function define(command: Command): void {
       return;
     }
 
-    const units = await runStopVerb(verb, selected, options, session);
+    const run = () => runStopVerb(verb, selected, options, session);
+    const units = await (verb === "stop" ? run() : tellingOtherStops(session.client, run));
     if (options.block) await (verb === "destroy" ? nameUnreached(session, units) : summarize(verb, units));
   });
 }
