@@ -39,7 +39,7 @@ import { refuseMissingPassword } from "./options/backup.ts";
 import { archivedBy, isDerived } from "./options/data.ts";
 import { instancesOf } from "./options/replica-set.ts";
 import { chooseDataStorage, warningsOfExistingFiles } from "./requests/storage.ts";
-import { warningsOfDelay, warningsOfState } from "./requests/warnings.ts";
+import { warningsOfDelay, warningsOfInterval, warningsOfState } from "./requests/warnings.ts";
 import { derivedUnitsFor } from "./scripts/derived-units.ts";
 import { withEmbeddedPrograms } from "./scripts/supplied-programs.ts";
 import { dataDelayFields } from "./state/delay.ts";
@@ -266,6 +266,7 @@ export const hooks: RequestHooks = {
   warnings: (view, unit, isPlanned) => [
     ...warningsOfState(view.catalog, unit, isPlanned),
     ...warningsOfDelay(view, unit),
+    ...warningsOfInterval(unit),
   ],
   checkSeparate: (part, owner) => {
     if (owner !== undefined && isDerived(part)) {

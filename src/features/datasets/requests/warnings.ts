@@ -8,6 +8,7 @@ import type { Catalog } from "../../../core/schedule/catalog.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
+import { contextOf, lastOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import {
@@ -17,6 +18,7 @@ import {
   isWithin,
   maxDataLossMs,
 } from "../decisions/data-loss.ts";
+import { describeRaisedLoss } from "../decisions/raised-loss.ts";
 import { remedyForUnsaved } from "../decisions/saved-directories.ts";
 import { isRestored, requiredRestoreUnitOf } from "../decisions/spec.ts";
 import type { StateDirectory } from "../options/state-directories.ts";
@@ -95,4 +97,11 @@ export function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
 
   const message = `the failover delay of ${delayMs / 1000} s and the lease of ${leaseMs / 1000} s use up the data loss limit of ${limitMs / 1000} s, so a failover will wait for flotillactl data accept-loss; lower FailoverDelay= or raise MaxDataLoss=`;
   return [{ line: 1, message }];
+}
+
+export function warningsOfInterval(unit: Unit): UnitWarning[] {
+  const message = describeRaisedLoss(unit);
+  if (message === undefined) return [];
+
+  return [{ line: lastOf(contextOf(unit), "X-Flotilla", "DataInterval")?.line ?? 1, message }];
 }

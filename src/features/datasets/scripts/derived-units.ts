@@ -6,7 +6,13 @@ import { type GivenFile, parseUnitWith, type Unit } from "../../../core/unit/uni
 import { parentPath } from "../../../core/unit/values.ts";
 import { quote, quoteExec } from "../../../template/filter.ts";
 import { REPLICA_PASSWORD } from "../decisions/replica-checks.ts";
-import { type DataOptions, derivedNames, hasSnapshots, type StandbyMethod } from "../options/data.ts";
+import {
+  type DataOptions,
+  derivedNames,
+  hasSnapshots,
+  maxSnapshotAgeMs,
+  type StandbyMethod,
+} from "../options/data.ts";
 import { dataKinds } from "../options/kinds.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { BTRFS_SCRIPT, programInput } from "./supplied-programs.ts";
@@ -319,7 +325,7 @@ StartLimitIntervalSec=0
 
 [X-Flotilla]
 Backup=${record}
-BackupMaxAge=${Math.max(60, Math.ceil((5 * intervalMs) / 1000))}s
+BackupMaxAge=${Math.ceil(maxSnapshotAgeMs(intervalMs) / 1000)}s
 BackupVerify=7d
 ${commonText(data, method)}
 ${environment({ BACKUP_VERIFY: data.hooks.verify })}
