@@ -45,6 +45,10 @@ async function runEngine(connection: Connection, args: readonly string[], stdin 
   return (await runScript(connection, { ...script, failure: { code: "volume-unavailable" } })).stdout;
 }
 
+/**
+ * Writes an order as the `KEY VALUE` lines that the engine reads. `ticks` tells a copy how far its peer has seen it count, so
+ * that it notices a disk that was restored from a backup: see decisions/restored-copy.ts.
+ */
 export function encodeOrder(
   { machines }: ClusterState,
   volume: SyncVolume,
@@ -90,6 +94,8 @@ export function parseReport(output: string): FullReport {
     );
   }
 
+  // For example, `ticks behind 7 12`: this copy has counted to 7, and last saw its peer at 12. The first word is `behind` if
+  // the peer remembers a higher count of this copy, and otherwise `checked`, or `unchecked` while the peer has not been asked.
   const [standing, own, ofPeer] = value("ticks")?.split(" ") ?? [];
   return {
     ...(standing && { ticks: { isBehind: standing === "behind", own: Number(own), ofPeer: Number(ofPeer) } }),
@@ -159,7 +165,10 @@ function withFormerDataset(view: View, restoreUnit: string): UnitExtension {
 /** Called when a machine signals that one of its volumes has changed. */
 export const listeners = new WeakMap<MachineLink, () => void>();
 
-const operations = (bind: BindOperation) => ({ runVolumeEngine: bind(runEngine, 3) });
+/** How many runs of the engine one machine gets at a time. The orders for further volumes wait their turn. */
+const ENGINE_RUNS_MAX = 3;
+
+const operations = (bind: BindOperation) => ({ runVolumeEngine: bind(runEngine, ENGINE_RUNS_MAX) });
 
 declare module "../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}

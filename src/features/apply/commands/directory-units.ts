@@ -70,6 +70,7 @@ export async function readUnits(
     ),
   ]);
 
+  // The entry for a fallback proxy gives way to a unit of the same name, such as the user's own ingress.service.
   const hasNamesake = (unit: UnitArgument): boolean =>
     [...files, ...renderings, ...generated].some(
       ({ name, rendered }) => name === unit.name && !isFallback(rendered),
@@ -85,11 +86,16 @@ export async function readUnits(
     byName.set(unit.name, unit);
   }
 
+  // `byName` now has every unit with a source of its own. The next two loops replace renderings, so that an upgrade of
+  // Flotilla restarts no service, and the two after them add instances.
   const units = new Map(known.map((unit) => [unit.name, unit]));
+
+  // A new rendering of the user's own template ends with a comment, so that it cannot pass for that of an earlier release.
   for (const unit of rendered.filter(({ isOwnTemplate }) => isOwnTemplate)) {
     byName.set(unit.name, { ...unit, rendered: withStamp(unit, units.get(unit.name)?.text) });
   }
 
+  // If the cluster has what an earlier release rendered from the same template and values, that text stays.
   const outdated: string[] = [];
   for (const unit of isRerendering ? [] : rendered) {
     const text = units.get(unit.name)?.text;
@@ -99,7 +105,9 @@ export async function readUnits(
     outdated.push(unit.name);
   }
 
+  // Instances have no files. They come from flotilla.toml, as in start = ["web@1"], or from a replica set, which always has three.
   for (const instance of namedInstances(settings, byName)) byName.set(instance.name, instance);
+
   for (const template of [...byName.values()].filter(({ name }) => name.endsWith("@.service"))) {
     if (declaresReplicaSet(template.name, template.rendered ?? (await tree.read(template.path)))) {
       for (const name of instancesOf(template.name)) {
@@ -108,6 +116,7 @@ export async function readUnits(
     }
   }
 
+  // The directory may have only web@.service, because `scale` created the instances. They follow their template.
   const followers = followersAmong(known, byName);
   refuseLoneDropIns(tree, [...byName.values()]);
 

@@ -67,36 +67,47 @@ export function stagesOf(
   const isNewInProject = (name: string): boolean =>
     byName.get(name)?.contents === "new" && !!catalog.get(name)?.compose;
 
+  /** The stage of each group that has one so far. */
   const levels = new Map<string, number>();
 
-  /** The last instances of each template so far. */
+  /** For each template, its instances in the step that was added last. If web@1 is in stage 0, web@2 goes into stage 1. */
   const turns = new Map<string, readonly string[]>();
   const stages: Step[][] = [];
 
+  /**
+   * Returns the stage of a group. The first call also adds the group's step to `stages`, after those of the groups that it needs:
+   * if `web` needs `db`, and both change, then `db` gets stage 0 and `web` stage 1.
+   */
   const levelOf = (key: string): number => {
     const known = levels.get(key);
     if (known !== undefined) return known;
 
-    levels.set(key, 0); // Breaks a dependency cycle.
-    const members = groups.get(key) ?? [];
-    const needed = members
+    // In a dependency cycle, the recursion returns to this group, and ends here.
+    levels.set(key, 0);
+
+    const grouped = groups.get(key) ?? [];
+    const needed = grouped
       .flatMap(({ name }) => [...closureOf(name, needsOf(catalog)), ...proxiesOf(name)])
       .filter((name) => byName.has(name) && groupOf(name) !== key);
 
-    const own = members.filter((change) => rolled.has(change));
+    const own = grouped.filter((change) => rolled.has(change));
 
-    // The members also order the first start of a Compose project, which may outlast the command.
-    const isFirstStart = (name: string): boolean => [name, ...members.map(nameOf)].every(isNewInProject);
+    // The services of a new Compose project share one stage. The cluster starts them in order, and continues to do so if
+    // the user interrupts a first start that takes minutes.
+    const isFirstStart = (name: string): boolean => [name, ...grouped.map(nameOf)].every(isNewInProject);
 
-    // The members wait for a migration themselves, so the rollout that follows it survives Ctrl-C.
+    // The number of stages between `name` and this group: usually 1. It is also 0 between a migration and the rollout that
+    // follows it. The cluster itself waits for the migration, so Ctrl-C cannot leave the old program on the new schema.
     const gapAfter = (name: string): number =>
       Number(!isFirstStart(name) && (own.length === 0 || !catalog.get(name)?.runsOnce));
 
     const levelAfter = (names: readonly string[]) =>
       Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + gapAfter(name)));
 
-    const leastLevel = levelAfter(needed); // Evaluated first, because dependencies may be instances of the same template.
-    const instances = members.filter(needsVerification);
+    // This comes before `turns` is read, because a dependency may be an instance of the same template, and take its turn.
+    const leastLevel = levelAfter(needed);
+
+    const instances = grouped.filter(needsVerification);
     const templates = new Set(instances.flatMap(({ name }) => parseUnitName(name).template ?? []));
     const former = [...templates].flatMap((template) => turns.get(template) ?? []);
     const level = Math.max(leastLevel, levelAfter(former));
@@ -109,7 +120,7 @@ export function stagesOf(
     }
 
     levels.set(key, level);
-    (stages[level] ??= []).push({ changes: members, after: [...needed, ...former], rolled: own });
+    (stages[level] ??= []).push({ changes: grouped, after: [...needed, ...former], rolled: own });
     return level;
   };
 

@@ -40,7 +40,12 @@ export function establish(
   const records = [...stored.map((copy) => (copy.name === name ? copy.record : undefined)), known];
   const [latest] = records.flatMap((record) => record ?? []).sort((a, b) => b.epoch - a.epoch);
 
-  // An unreachable machine may remember an earlier volume of this name. The clock outruns its epochs.
+  // A machine refuses an order whose epoch is below the one that it has stored. One that is unreachable now may return with
+  // a destroyed volume of this name, whose epoch nobody here knows. Epochs rise by one for each change of a volume, far more
+  // slowly than the clock in milliseconds, so the clock gives a higher one.
+  //
+  // If the clock is behind, the latest known epoch serves instead. It rises by 2, because the copies of a new volume take
+  // their IDs from `epoch - 1` and `epoch`, and a copy of the former volume may have the ID `latest.epoch`.
   const epoch = Math.max(Math.floor(wallMs), (latest?.epoch ?? 0) + 2);
   const number = freeNumber(view, name, latest?.number);
 

@@ -8,7 +8,16 @@ import { environmentOf } from "./runtime.ts";
 import { rerenderAdvice } from "./shared-files.ts";
 import type { StorageContext } from "./storage.ts";
 
-/** Whether a file keeps a private mode in the container. A file in the dataset has one mode and owner for all its mounts. */
+/**
+ * Earlier generations of the conversion made every file readable. Giving a file to its user adds lines to the unit, and an
+ * unchanged `apply` would then restart a deployed service, so such a service keeps the readable file until `--rerender`.
+ */
+const PRIVATE_FILES_GENERATION = 3;
+
+/**
+ * Decides whether a file keeps a private mode in the container, and attaches a warning to the mount if the user may be
+ * surprised: when the file becomes readable, or when its owner is a guess.
+ */
 export function staysPrivate(
   { project, name, service, allMounts }: StorageContext,
   { source, entry, value }: Mount,
@@ -16,13 +25,17 @@ export function staysPrivate(
 ): boolean {
   if (!entry?.isPrivate) return false;
 
+  // A file in the dataset exists once, so it has one owner for all services that mount it. If `db` runs as user 999 and
+  // `backup` as 1000, it cannot be private for both. Root reads it in any case.
   const showsIt = (one: Mount): boolean => one.kind === "project" && isWithin(source, one.source);
   const names = isInDataset ? [...allMounts].flatMap(([key, all]) => (all.some(showsIt) ? key : [])) : [name];
   const users = names
     .flatMap((key) => project.services.get(key)?.get("user").text()?.split(":")[0] ?? [])
     .filter((user) => user !== "0" && user !== "root");
 
-  const obstacle = names.some((key) => generationOf(project, `${project.name}-${key}`) < 3)
+  const obstacle = names.some(
+    (key) => generationOf(project, `${project.name}-${key}`) < PRIVATE_FILES_GENERATION,
+  )
     ? rerenderAdvice
     : new Set(users).size > 1 && "services with different users mount it, so give each its own file";
 
