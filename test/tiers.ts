@@ -13,7 +13,7 @@ export const costlyFiles = inFolder(
   `template/caddy-certificates features/proxy/dns-records features/proxy/dns-recipes
   compat/earlier-rendering features/apply/commands/compose cli/project-names features/apply/commands/dry-run
   features/apply/commands/compose-output features/repairs/commands/exec cli/releases
-  cli/superseded cli/new-leader cli/selected-units features/maintenance/superseded features/apply/commands/fallback-proxy
+  cli/helpful-answers cli/superseded cli/new-leader cli/selected-units features/maintenance/superseded features/apply/commands/fallback-proxy
   features/artifacts/transfers api/views/unit-cache cli/shells bootstrap/run bootstrap/bootstrap
   features/apply/commands/apply-guards features/apply/commands/build compat/released-templates
   features/diagnosis/commands cli/inputs core/leader/failover/sidecars template/own-templates tools/soak/log

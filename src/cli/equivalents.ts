@@ -1,9 +1,9 @@
-// People who know Docker try its commands, such as `up`. This file answers them with the command of flotillactl that
-// does the same.
+// People who know Docker or Kubernetes try their commands, such as `up` or `drain`. This file answers them with the command
+// of flotillactl that does the same.
 
 import { usageError } from "./exit.ts";
 
-/** Commands that users know from Docker and Compose, with what to run instead. */
+/** Commands that users know from other programs, with what to run instead. */
 const equivalents: ReadonlyMap<string, string> = new Map([
   ["up", "to deploy or update the project in this directory, run flotillactl apply ."],
   ["down", "run flotillactl stop PROJECT, or flotillactl destroy PROJECT to remove it; both keep its data"],
@@ -13,6 +13,14 @@ const equivalents: ReadonlyMap<string, string> = new Map([
     "config",
     "flotillactl render compose.yaml prints the units of a project, and flotillactl diff . compares them with the cluster",
   ],
+  ["deploy", "to deploy the units or the project in a directory, run flotillactl apply DIRECTORY"],
+  ["drain", "to move all units off a machine, run flotillactl machine drain MACHINE"],
+  ["undrain", "to let a machine take units again, run flotillactl machine undrain MACHINE"],
+  [
+    "reboot",
+    "run flotillactl machine reboot MACHINE, or flotillactl cluster reboot for all machines in turn",
+  ],
+  ["restore", "to restore the data of a service, run flotillactl backup restore SERVICE"],
   ["machine list", "run flotillactl list-machines"],
   [
     "volume list",

@@ -6,6 +6,7 @@ import { fromGo } from "../compat/commands/fleetctl.ts";
 import { enableFeatures } from "../core/feature.ts";
 import { features, order } from "../features/list.ts";
 import { hasCode } from "../util/error.ts";
+import { mostSimilar } from "../util/similar.ts";
 import { commandIndex, completeCommand, isGiven } from "./arguments/command-line.ts";
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
 import { addCommand, type CommandDeclaration, declaredCommands, listCommand } from "./command.ts";
@@ -13,7 +14,7 @@ import { applyContext } from "./connection/contexts.ts";
 import { refuseForeignCommand } from "./equivalents.ts";
 import { exitCodeOf, exitCodes, runExitHooks } from "./exit.ts";
 import { useFullOverview, useShortOverview } from "./help.ts";
-import { setDebugging, showProgress, tellError } from "./output/terminal.ts";
+import { setDebugging, showProgress, tell, tellError } from "./output/terminal.ts";
 
 /** The command that the arguments name. */
 let chosen: CommandDeclaration | undefined;
@@ -74,7 +75,11 @@ async function prepare(program: Command, given: readonly string[]): Promise<stri
   }
 
   chosen = declared.find(({ name }) => name === verb);
-  if (index === undefined || chosen === undefined) return overview(program, declared, fromGo(given));
+  if (index === undefined || chosen === undefined) {
+    // Commander answers --help before it looks at the command. Scripts may rely on its status 0, so this is no error.
+    if (verb !== undefined && isGiven(given, ["--help", "-h"])) warnOfUnknownCommand(verb, declared);
+    return overview(program, declared, fromGo(given));
+  }
 
   const own = await addCommand(program, chosen);
   const behind = given.slice(index + 1);
@@ -82,6 +87,12 @@ async function prepare(program: Command, given: readonly string[]): Promise<stri
   const ours = chosen.guard?.(behind, all) ?? behind;
 
   return fromGo([...given.slice(0, index), chosen.name, ...ours]);
+}
+
+function warnOfUnknownCommand(word: string, declared: readonly CommandDeclaration[]): void {
+  const names = declared.filter(({ isHidden }) => !isHidden).map(({ name }) => name);
+  const meant = mostSimilar(word, names);
+  tell(`Warning: unknown command '${word}'${meant === undefined ? "" : `; did you mean ${meant}?`}`);
 }
 
 /** Handles a command line without a command: --version, or an overview that loads no command. */

@@ -3,6 +3,7 @@
 // accepted may later draw a warning (misread-values.ts), but no error.
 
 import { FlotillaError } from "../../util/error.ts";
+import { mostSimilar } from "../../util/similar.ts";
 import { hooksOf, indexInOrder } from "../feature.ts";
 import { firstFormat } from "../format.ts";
 import { coreOptions, readFiles } from "./core-options.ts";
@@ -103,9 +104,12 @@ function optionOf(ctx: OptionContext, { key, line }: Assignment): FlotillaOption
   const option = ctx.options.get(key);
   if (option) return option;
 
+  const names = [...ctx.options.keys()];
+  const meant = names.find((name) => name.toLowerCase() === key.toLowerCase()) ?? mostSimilar(key, names);
+
   throw new FlotillaError("flotilla-option-unknown", `unknown option ${key}= in [${section}]`, {
     at: placeOf(ctx, line),
-    hint: `valid options: ${[...ctx.options.keys()].map((name) => `${name}=`).join(" ")}`,
+    hint: meant ? `did you mean ${meant}=?` : `valid options: ${names.map((name) => `${name}=`).join(" ")}`,
   });
 }
 

@@ -4,6 +4,7 @@
 import { existsSync } from "node:fs";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
+import { exitCodeOf, exitCodes } from "../../../cli/exit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { type KnownUnit, type Warning, withText } from "../../../cli/units/resolve.ts";
@@ -72,7 +73,15 @@ export async function readSources(session: Session, request: ReadRequest): Promi
 const noSettings: DirectorySettings = { states: [], rendered: [], owns: undefined, warnings: [] };
 
 async function readDefinitions(session: Session, request: ReadRequest): Promise<Sources> {
-  const files = await readFiles(session, request);
+  const files = await readFiles(session, request).catch(async (error) => {
+    if (exitCodeOf(error) === exitCodes.unreachable) {
+      const { tellMistakeIn } = await import("./offline-check.ts");
+      await tellMistakeIn(request.directory, request.allowPath ?? []);
+    }
+
+    throw error;
+  });
+
   const { known, tree, compose } = files;
   const stated = tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
   const settings = compose?.withInstances(stated) ?? stated;

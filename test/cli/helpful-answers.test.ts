@@ -1,0 +1,69 @@
+import * as assert from "uvu/assert";
+import { workspaceSuite } from "./workspace.ts";
+
+const test = workspaceSuite("answers to ordinary mistakes");
+const service = (options: string) => `[Service]\nExecStart=/bin/app\n[X-Flotilla]\n${options}\n`;
+
+test("a command of another program gets its equivalent", async ({ run }) => {
+  for (const [line, meant] of [
+    ["deploy", "apply"],
+    ["drain m1", "machine drain"],
+    ["reboot m1", "machine reboot"],
+    ["restore db", "backup restore"],
+  ]) {
+    assert.match(await run(2, line), `run flotillactl ${meant} `);
+  }
+});
+
+test("help says that a command is unknown", async ({ run }) => {
+  assert.match(await run(0, "help aply"), "Warning: unknown command 'aply'; did you mean apply?");
+  assert.not.match(await run(0, "help"), "Warning");
+});
+
+test("a misspelt option gets the nearest one", async ({ write, run }) => {
+  write({ "a.service": service("HealthChek=tcp:80"), "b.service": service("Colour=red") });
+  assert.match(await run(1, "submit a.service"), "Hint: did you mean HealthCheck=?");
+  assert.match(await run(1, "submit b.service"), "Hint: valid options: ");
+});
+
+test("apply names a mistake in the files although the cluster is unreachable", async ({
+  write,
+  run,
+  place,
+}) => {
+  write({
+    "good/a.service": service("Secret=absent.env"),
+    "bad/a.service": service("HealthChek=tcp:80"),
+    "shop/compose.yaml": "services: { web: { image: web, prots: [80] } }",
+  });
+
+  const apply = (directory, status = 4) =>
+    run(status, `--endpoint unix://${place("none")} apply ${directory}`);
+  assert.is((await apply("good")).match(/^Error/gm).length, 1);
+  assert.match(await apply("bad"), /a.service:4: unknown option HealthChek=[\s\S]*cannot reach/);
+  assert.match(await apply("shop"), /prots is not supported[\s\S]*cannot reach/);
+  assert.match(await apply("nosuch", null), /^Error: .*nosuch/);
+});
+
+test("a long DataInterval= draws a warning until MaxDataLoss= is set", async ({ write, run }) => {
+  const declare = (options: string) =>
+    write({
+      "d/db.service": service(`Data=/var/lib/db\nDataBackup=/srv/db\n${options}`),
+      "d/restic.env": "RESTIC_PASSWORD=x\n",
+      "d/flotilla.toml": 'submit = ["db.service"]\n',
+    });
+
+  declare("DataInterval=1d");
+  for (const outcome of ["1 new", "1 unchanged"]) {
+    const output = await run(0, "apply d");
+    assert.match(output, outcome);
+    assert.is(output.match(/lose up to 5 d of writes.*DataBackupInterval=/g)?.length, 1, output);
+  }
+
+  for (const options of ["DataInterval=1d\nMaxDataLoss=2d", "DataInterval=1min", ""]) {
+    declare(options);
+    assert.not.match(await run(0, "apply d"), "lose up to");
+  }
+});
+
+test.run();
