@@ -248,6 +248,8 @@ const schema = z
       .optional(),
     earlyoom: z.boolean().optional(),
     mesh: z.string(meshFault).regex(MESH_SUBNET_PATTERN, meshFault).optional(),
+    /** Without a mesh it has no effect. `wantsFilter` has the default. */
+    mesh_filter: z.boolean().optional(),
     private_network: z.boolean().optional(),
     storage: z.enum(storageMethods).optional(),
     pull_policy: z.enum(pullPolicies).optional(),

@@ -31,7 +31,11 @@ function countDropped(): number {
 }
 
 function describeSilence(publicAddress: string, answers: boolean, hasStranger: boolean): string {
-  if (answers === hasStranger) {
+  if (answers && hasStranger) {
+    return `${publicAddress} answers, but the mesh's filter is refusing packets, so the machine probably sends from another address or port: make it send from its public_address and the mesh's port, or set mesh_filter = false in cluster.toml; then run bootstrap`;
+  }
+
+  if (!answers && !hasStranger) {
     return `if the machine is on, check its flotilla-mesh.service, and that its public address is still ${publicAddress}`;
   }
 

@@ -15,6 +15,7 @@ import { health } from "./health/feature.ts";
 import { incidents } from "./incidents/feature.ts";
 import { maintenance } from "./maintenance/feature.ts";
 import { memory } from "./memory/feature.ts";
+import { mesh } from "./mesh/feature.ts";
 import { owners } from "./owners/feature.ts";
 import { proxy } from "./proxy/feature.ts";
 import { readiness } from "./readiness/feature.ts";
@@ -42,6 +43,7 @@ export const features: readonly Feature[] = [
   dns,
   maintenance,
   memory,
+  mesh,
   diagnosis,
   incidents,
   readiness,
@@ -109,6 +111,7 @@ export const order: Order = {
     "readiness",
     "standbyCandidates",
     "memory",
+    "meshFilters",
     "fenceReboots",
   ],
   options: [

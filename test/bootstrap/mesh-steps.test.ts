@@ -35,7 +35,7 @@ test.after.each(() => {
 /** A machine that obeys a cluster, and has the files of the mesh of `cluster`, but no interface. */
 async function siteOf(index: number, cluster: string, portState: string) {
   const listed = file.machines[index];
-  const config = formatConfig({ ...file, name: cluster }, listed.address, []).replace(/.*\n/g, "config $&");
+  const config = formatConfig({ ...file, name: cluster }, listed, []).replace(/.*\n/g, "config $&");
   const survey = `${config}wireguard kernel\ntools yes\nsaved-key key${index}\n`;
 
   const server = await sshServer(false, (command, channel) => {

@@ -12,18 +12,20 @@ import { type MeshSurvey, parseMeshSurvey } from "../../src/bootstrap/mesh/machi
 import { planRotation } from "../../src/bootstrap/mesh/mesh.ts";
 import {
   describeChange,
-  type Enrolled,
   formerSources,
   isConnected,
-  judgeCandidate,
-  judgeCopy,
   judgeFilter,
-  judgeOverlap,
-  judgeReuse,
-  judgeSnapshot,
   type MeshNode,
   peersOf,
 } from "../../src/bootstrap/mesh/plan.ts";
+import {
+  type Enrolled,
+  judgeCandidate,
+  judgeCopy,
+  judgeOverlap,
+  judgeReuse,
+  judgeSnapshot,
+} from "../../src/bootstrap/mesh/refusals.ts";
 import { chooseMesh, explainMesh, findOuterAddress, offerMesh } from "../../src/bootstrap/mesh/suggestion.ts";
 import { createReport } from "../../src/bootstrap/run.ts";
 import { loginCommand } from "../../src/core/machine/ssh/shell.ts";
@@ -226,8 +228,9 @@ test("a replacement takes the place of the former key", () => {
 test("an interface that does not follow its files is a change", () => {
   const peers = [{ ...peer(2), endpoint: "2001:db8::2" }];
   const { running } = nodeOf(1, peers).mesh;
+  const admission = (n: number, isAnyPort = false) => ({ source: `2001:db8::${n}/128`, isAnyPort });
 
-  assert.equal(parseConfig(formatConfig(file, "10.77.0.1", peers)), {
+  assert.equal(parseConfig(formatConfig(file, peer(1), peers)), {
     cluster: "a",
     address: "10.77.0.1",
     peers,
@@ -236,9 +239,10 @@ test("an interface that does not follow its files is a change", () => {
   assert.match(describeChange(file, nodeOf(1, peers, { running: undefined }), peers), "start flotilla-mesh");
 
   for (const changes of [
-    { filter: { isBlocking: false, admitted: ["2001:db8::2/128"] } },
+    { filter: { isBlocking: false, admitted: [admission(2)] } },
     { filter: { isBlocking: true, admitted: [] } },
-    { filter: { isBlocking: true, admitted: ["2001:db8::2/128", "2001:db8::3/128"] } },
+    { filter: { isBlocking: true, admitted: [admission(2), admission(3)] } },
+    { filter: { isBlocking: true, admitted: [admission(2, true)] } },
     { running: { ...running, publicKey: "former" } },
     { running: { ...running, peers: [] } },
     { isEnabled: false },
@@ -251,14 +255,30 @@ test("an interface that does not follow its files is a change", () => {
 test("the filter is not added where it would cut a link that works", () => {
   const judge = (source: string, endpoint = "192.0.2.2") => {
     const { sources } = parseMeshSurvey(`endpoints key2\t${source}`);
-    return judgeFilter(file, nodeOf(1, [{ ...peer(2), endpoint }], { sources }))?.message ?? "added";
+    const peers = [{ ...peer(2), endpoint }];
+    return judgeFilter(file, nodeOf(1, peers, { sources }), peers)?.message ?? "added";
   };
 
   assert.is(judge("192.0.2.2:7400"), "added");
   assert.is(judge("[2001:db8::2]:7400", "2001:db8:0::2"), "added");
   assert.match(judge("192.0.2.9:7400"), "m2 sends from 192.0.2.9:7400");
   assert.match(judge("192.0.2.2:1024"), "m2 sends from 192.0.2.2:1024");
-  assert.match(judgeFilter(file, nodeOf(1, [], { filter: undefined })).hint, "xfrm_user");
+  assert.match(judgeFilter(file, nodeOf(1, [], { filter: undefined }), []).hint, "xfrm_user");
+});
+
+test("only a machine behind NAT admits any port, and only from a peer that is known not to be", () => {
+  const filesOf = (own: boolean | undefined, other: boolean | undefined) =>
+    formatFiles(file, { ...peer(1), isBehindNat: own }, [{ ...peer(2), isBehindNat: other }], true);
+
+  for (const own of [true, false, undefined]) {
+    for (const other of [true, false, undefined]) {
+      const isAnyPort = filesOf(own, other).unit.includes("src 192.0.2.2 proto udp dport");
+      assert.is(isAnyPort, own === true && other === false);
+    }
+  }
+
+  assert.match(filesOf(false, true).config, "PersistentKeepalive = 1\n");
+  assert.is(parseConfig(filesOf(true, false).config).peers[0].isBehindNat, false, "kept for an absent peer");
 });
 
 test("a machine that has inherited the public address of a former peer does not block itself", () => {

@@ -58,6 +58,15 @@ test("repeated packets from an unlisted address suggest a changed address", asyn
   assert.match((await after(60)).message, "if the machine is on");
 });
 
+test("a machine that answers while packets are refused probably sends from another port", async () => {
+  const { world, after } = scene();
+  world.result = "banner";
+  await after(5);
+
+  world.dropped += 2;
+  assert.match((await after(5)).message, "or set mesh_filter = false");
+});
+
 test("other errors, and machines without a mesh, get no diagnosis", async () => {
   const { world, after } = scene();
   assert.is((await after(10, { ...meshed, mesh: undefined })).message, "failed");

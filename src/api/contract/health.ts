@@ -10,6 +10,7 @@ import { syncVolumeProblems } from "../../features/datasets/routes/volume-proble
 import { walArchiveProblems } from "../../features/datasets/routes/wal-archives.ts";
 import { escapeProblems } from "../../features/escapes/routes.ts";
 import { killProblem, shortageProblem } from "../../features/memory/routes/problems.ts";
+import { meshFilterProblems } from "../../features/mesh/routes.ts";
 import { proxyProblems, siteProblems } from "../../features/proxy/routes/problems.ts";
 import { replicationProblems } from "../../features/replica-sets/decisions/problems.ts";
 import type { VolumeView } from "../../features/volumes/routes/contract.ts";
@@ -57,6 +58,7 @@ export function findProblems(cluster: ClusterView, nowMs: number = Date.now()): 
     ...machines.flatMap((machine) => shortageProblem(machine) ?? []),
     ...cluster.units.flatMap((unit) => killProblem(unit, nowMs) ?? []),
     ...machines.flatMap((machine) => [...machineProblems(machine)]),
+    ...meshFilterProblems(machines),
     ...machines.flatMap((machine) => loginProblem(machine, members) ?? []),
     ...machines.flatMap((machine) => frozenDiskProblem(machine) ?? poolProblem(machine) ?? []),
     ...replicationProblems(cluster.units),

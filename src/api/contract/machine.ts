@@ -224,6 +224,17 @@ export const machineView = machineRef.extend({
     .array(z.string())
     .optional()
     .describe("the directories whose file system has been frozen for 20 s or more"),
+  meshFilter: z
+    .strictObject({
+      state: z
+        .enum(["absent", "lost", "blocking"])
+        .describe(
+          "`absent`: it is neither installed nor declined; `lost`: it is installed, but not in force",
+        ),
+      peers: z.array(z.string()).describe("the mesh addresses of the peers that it seems to block"),
+    })
+    .optional()
+    .describe("present if the mesh's filter on the machine is missing, or blocks a peer"),
   pool: poolView.optional().describe("the machine's pool, if it has one and the leader has inspected it"),
   capacity: z
     .strictObject({ memoryBytes: z.number(), cpus: z.number() })

@@ -22,6 +22,8 @@ export const problemKinds = {
   "machine-unavailable": "warning",
   "machine-changing": "info",
   "machine-memory-low": "warning",
+  "mesh-filter-blocking": "warning",
+  "mesh-filter-missing": "warning",
   "lease-tight": "info",
   "login-failing": "critical",
   "disk-frozen": "critical",

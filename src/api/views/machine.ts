@@ -107,6 +107,7 @@ export function viewMachine(
     ...(controller?.isReplaced && controller.phase !== "ready" && { isReplaced: true }),
     ...(needlessFence && { needlessFence }),
     ...(controller?.frozenDirectories?.length && { frozenDirectories: controller.frozenDirectories }),
+    ...(controller?.meshFilter?.fault && { meshFilter: controller.meshFilter.fault }),
     ...(controller?.pool && { pool: viewPool(controller.pool, controller.poolUsage) }),
     ...(view.state.rebootTurn?.machine === id && isLockOverdue(situation()) && { isRebootOverdue: true }),
   };

@@ -9,6 +9,13 @@ import { MESH_INTERFACE } from "../subnet.ts";
 import { type Config, MESH_CONFIG_FILE, MESH_UNIT, MESH_UNIT_FILE, parseConfig } from "./files.ts";
 import { BLOCK_PRIORITY, PEER_PRIORITY } from "./filter.ts";
 
+/** A policy of the filter that admits a peer. */
+export interface Admission {
+  /** `192.0.2.11/32` */
+  readonly source: string;
+  readonly isAnyPort: boolean;
+}
+
 /** What a machine has of the mesh. */
 export interface MeshSurvey {
   readonly hasWireGuard: boolean;
@@ -24,7 +31,7 @@ export interface MeshSurvey {
   readonly unitText: string;
   readonly isEnabled: boolean;
   /** The filter that is in force. Undefined if the kernel cannot have one. */
-  readonly filter: { readonly isBlocking: boolean; readonly admitted: readonly string[] } | undefined;
+  readonly filter: { readonly isBlocking: boolean; readonly admitted: readonly Admission[] } | undefined;
   /** The filter was installed, so it must follow the peers. */
   readonly isFiltered: boolean;
   /** Where each peer's last packet came from, by its key: `HOST:PORT`. */
@@ -48,6 +55,9 @@ export function parseMeshSurvey(output: string): MeshSurvey {
   const sources = valuesOf("endpoints").map((line) => line.split("\t"));
   const canFilter = valuesOf("xfrm").length > 0;
   const isBlocking = valuesOf("blocks").length > 0;
+  const admitted = valuesOf("admits")
+    .map((line) => line.split(" "))
+    .map(([source = "", ports]) => ({ source, isAnyPort: ports === "any-port" }));
 
   return {
     hasWireGuard: valuesOf("wireguard").length > 0,
@@ -59,7 +69,7 @@ export function parseMeshSurvey(output: string): MeshSurvey {
     publicKey: valuesOf("saved-key")[0],
     unitText: textOf("unit"),
     isEnabled: valuesOf("boot").length > 0,
-    filter: canFilter ? { isBlocking, admitted: valuesOf("admits") } : undefined,
+    filter: canFilter ? { isBlocking, admitted } : undefined,
     isFiltered: canFilter && (isBlocking || textOf("unit").includes(" xfrm ")),
     sources: new Map(sources.map(([key = "", source = ""]) => [key, source])),
     running: runningKey
@@ -68,7 +78,7 @@ export function parseMeshSurvey(output: string): MeshSurvey {
   };
 }
 
-type Verb = "survey" | "make-key" | "write" | "activate" | "await";
+type Verb = "survey" | "make-key" | "remove-filter" | "write" | "activate" | "await";
 
 const LIMIT_MS = 100_000;
 
@@ -88,5 +98,6 @@ export async function runMeshScript(connection: Connection, verb: Verb, ...args:
   return runShell(connection, text, [verb, ...args], { limitMs: LIMIT_MS });
 }
 
-export const surveyMesh = async (connection: Connection): Promise<MeshSurvey> =>
-  parseMeshSurvey(await runMeshScript(connection, "survey"));
+/** Only a survey that may load the filter's kernel module proves that the machine can have the filter. */
+export const surveyMesh = async (connection: Connection, mayLoad = false): Promise<MeshSurvey> =>
+  parseMeshSurvey(await runMeshScript(connection, "survey", ...(mayLoad ? ["load"] : [])));

@@ -1,6 +1,6 @@
 // With `mesh` in cluster.toml, the machines' addresses belong to a WireGuard network between all of them. Bootstrap builds it before
 // anything else, and wg-quick keeps it up without flotillad. This file has its step. The decisions are in
-// plan.ts, and the tests of the network in checks.ts.
+// refusals.ts and plan.ts, and the tests of the network in checks.ts.
 
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
@@ -13,30 +13,43 @@ import { describeError, FlotillaError } from "../../util/error.ts";
 import { isLocalAddress, isPublicAddress } from "../../util/networks.ts";
 import { clientOf } from "../authority.ts";
 import { operatorAddress } from "../cluster-file.ts";
-import { parseFirewall } from "../firewall.ts";
+import { contains, parseFirewall } from "../firewall.ts";
 import { orWarn, readFirewall } from "../network.ts";
 import { planPackages } from "../packages.ts";
 import { forEachMachine, type Run, withoutFailed } from "../run.ts";
-import { hasPendingChanges, type Pass, type Plan, planForMachines, type Step, type Task } from "../step.ts";
+import {
+  hasPendingChanges,
+  mayLoadModules,
+  type Pass,
+  type Plan,
+  planForMachines,
+  type Step,
+  type Task,
+} from "../step.ts";
 import type { TargetMachine } from "../survey.ts";
 import { adviseOnFirewalls, checkPort, checkSessions, type MeshTarget } from "./checks.ts";
 import { formatFiles, MESH_UNIT, type Peer, removalCommands } from "./files.ts";
 import { runMeshScript, surveyMesh } from "./machine.ts";
 import {
   describeChange,
-  type Enrolled,
   formerSources,
   isConnected,
   isSettled,
+  judgeFilter,
+  keepsFilter,
+  losesFilter,
+  peersOf,
+  wantsFilter,
+} from "./plan.ts";
+import {
+  type Enrolled,
   judgeCandidate,
   judgeCopy,
-  judgeFilter,
   judgeOverlap,
   judgeReuse,
   judgeSetting,
   judgeSnapshot,
-  peersOf,
-} from "./plan.ts";
+} from "./refusals.ts";
 import { suggestMesh } from "./suggestion.ts";
 
 /** In the state directory: the addresses of the machines that rescues have removed, one on each line. */
@@ -162,10 +175,17 @@ async function* planMesh(run: Pass, targets: readonly TargetMachine[], subnet: s
     run,
     joined.filter((target) => !pending.includes(target)),
   );
-  yield planFilters(
-    run,
-    joined.filter((target) => !target.mesh.isFiltered && peersIn(target).length > 0),
-  );
+
+  const unfiltered = joined
+    .map((target) => ({ ...target, peers: peersIn(target) }))
+    .filter(({ mesh, peers }) => !mesh.isFiltered && peers.length > 0);
+
+  const isWanted = wantsFilter(run.file, keyed, run.state.founding() === "none" && !run.restore);
+  if (isWanted) {
+    yield planFilters(run, unfiltered);
+  } else if (isWanted === undefined && unfiltered.length > 0) {
+    warnOfCopies(run);
+  }
 
   const absent = [...new Set(joined.flatMap(peersIn).map(({ address }) => address))].filter(
     (address) => !joined.some((target) => target.address === address),
@@ -247,7 +267,7 @@ async function admit(
     mesh,
     firewall: firewall ?? parseFirewall(""),
     address: machine.address,
-    endpoint: await findEndpoint(target),
+    ...(await findEndpoint(target)),
     publicKey: mesh.publicKey ?? "",
   };
 
@@ -255,14 +275,25 @@ async function admit(
 }
 
 /** The IP address at which the other machines reach this one. Behind NAT, the machine itself does not know it. */
-async function findEndpoint({ machine, connection }: TargetMachine): Promise<string> {
-  const host = operatorAddress(machine);
+async function findEndpoint({
+  machine,
+  connection,
+}: TargetMachine): Promise<Pick<Peer, "endpoint" | "isBehindNat">> {
+  const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
+  const [, , reachedAt = ""] = session.stdout.split(" ");
+
+  const endpoint = await resolveEndpoint(operatorAddress(machine), reachedAt);
+
+  // A login over the other IP version, or through a local relay, says nothing about NAT.
+  const isComparable = isIP(reachedAt) === isIP(endpoint) && !isLocalAddress(reachedAt);
+  return { endpoint, ...(isComparable && { isBehindNat: !contains(endpoint, reachedAt) }) };
+}
+
+/** `reachedAt` is the machine's own end of the operator's connection. */
+async function resolveEndpoint(host: string, reachedAt: string): Promise<string> {
   if (isIP(host) !== 0 && !isLocalAddress(host)) {
     return host;
   }
-
-  const session = await runCommand(connection, ["printenv", "SSH_CONNECTION"]);
-  const [, , reachedAt = ""] = session.stdout.split(" ");
 
   // A name that only the jump host or ssh's configuration knows leaves the machine's own end of the connection.
   const resolved = await lookup(host, { all: true }).catch(() => []);
@@ -319,7 +350,10 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
   const saved = await forEachMachine(run, changes, async (change) => {
     const { connection, mesh, publicKey, peers } = change;
     const key = mesh.publicKey === publicKey ? "same" : "new";
-    const { config, unit } = formatFiles(run.file, change, peers, mesh.isFiltered);
+    const { config, unit } = formatFiles(run.file, change, peers, keepsFilter(run.file, change));
+
+    // The unit names the filter until it is gone, so that the run after an interruption tries again.
+    if (losesFilter(run.file, change)) await runMeshScript(connection, "remove-filter");
     await runMeshScript(connection, "write", key, config, unit);
     return change;
   });
@@ -350,20 +384,28 @@ async function applyChanges(run: Run, changes: readonly Change[], isAllOrNothing
 }
 
 /** Runs after the test of the sessions, which shows where the peers' packets really come from. */
-async function planFilters(run: Run, targets: readonly MeshTarget[]): Promise<Plan> {
+async function planFilters(run: Run, targets: readonly Change[]): Promise<Plan> {
   const changes = await forEachMachine(run, targets, async (target): Promise<Change[]> => {
-    const mesh = await surveyMesh(target.connection);
-    const obstacle = judgeFilter(run.file, { ...target, mesh });
+    const mesh = await surveyMesh(target.connection, mayLoadModules(run));
+    const obstacle = judgeFilter(run.file, { ...target, mesh }, target.peers);
     if (obstacle) {
       run.report.warn(target.machine.name, obstacle);
       return [];
     }
 
     const what = "admit the mesh's peers only from their public addresses";
-    return [{ ...target, mesh: { ...mesh, isFiltered: true }, peers: mesh.config.peers, what }];
+    return [{ ...target, mesh: { ...mesh, isFiltered: true }, what }];
   });
 
   return planChanges(run, changes.flat());
+}
+
+function warnOfCopies({ report }: Run): void {
+  report.warn("cluster", {
+    message:
+      "the mesh has no filter, so a booted copy of a machine would take its place, and its exclusive units could run twice",
+    hint: "at the top of cluster.toml, set mesh_filter = true to keep copies out, or mesh_filter = false if the machines' addresses or source ports can change; see docs/guides/mesh.md",
+  });
 }
 
 const ROTATION = "replace the key of the mesh";

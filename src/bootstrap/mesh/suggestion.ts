@@ -122,13 +122,13 @@ export function suggestMesh({
   avoided = [],
 }: Draft): Suggestion {
   return {
-    settings: meshSettings(subnet),
+    settings: meshSettings(subnet, machines),
     notes:
       subnet || obstacle ? explainMesh({ subnet, obstacle }, machines.length) : offerMesh(machines, avoided),
   };
 }
 
-function meshSettings(subnet: string | null): string[] {
+function meshSettings(subnet: string | null, machines: readonly DraftMachine[]): string[] {
   if (!subnet) {
     return [];
   }
@@ -138,6 +138,11 @@ function meshSettings(subnet: string | null): string[] {
     "# Bootstrap connects the machines with WireGuard, over UDP port 7400 of each public_address. Their addresses are in this subnet.",
     "# To do without, delete this key and use each public_address as address, before the first bootstrap. See docs/guides/mesh.md.",
     `mesh = "${subnet}"`,
+    "",
+    "# Keeps a booted snapshot of a machine from taking its place, by admitting each machine only from its public_address.",
+    "# Set it to false if an address can change, or if several machines are behind NAT and one of those rewrites source ports.",
+    // A mesh that exists may rely on having no filter.
+    machines.some(({ meshAddress }) => meshAddress) ? "# mesh_filter = true" : "mesh_filter = true",
   ];
 }
 

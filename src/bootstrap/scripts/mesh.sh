@@ -20,15 +20,22 @@ is_up() {
   systemctl -q is-active "$unit" && [ -n "$(ip -o -4 address show dev "$interface" up 2>/dev/null)" ]
 }
 
-# Each line is "KEY VALUE".
+# Listing the policies would load their kernel module. Without that module, or without a mesh, there is no filter to list.
+may_have_filter() { [ -e "$config" ] && ! modprobe -nv xfrm_user 2>/dev/null | grep -q '^insmod'; }
+
+# survey [load]: each line is "KEY VALUE". It loads a kernel module only with `load`.
 survey() {
   print_mesh_facts
   sed -n '/^\[listen\]/,/^$/s/^host = "\(.*\)"$/member-address \1/p' @CONFIGURATION@/flotillad.toml 2>/dev/null || true
   [ ! -e "$config" ] || sed '/PrivateKey/Id; /PresharedKey/Id; s/^/config /' "$config"
   [ ! -e "$unit_file" ] || sed 's/^/unit /' "$unit_file"
-  if policies=$(ip -o xfrm policy list dir in 2>/dev/null); then
+  if [ "${1-}" != load ] && ! may_have_filter; then
+    echo 'xfrm presumed'
+  elif policies=$(ip -o xfrm policy list dir in 2>/dev/null); then
     echo 'xfrm available'
-    printf '%s\n' "$policies" | awk '/ priority @PEER_PRIORITY@ / { print "admits", $2 } / priority @BLOCK_PRIORITY@ / { print "blocks", $2 }'
+    printf '%s\n' "$policies" | awk '
+      / priority @PEER_PRIORITY@ / { print "admits", $2, (/ sport / ? "one-port" : "any-port") }
+      / priority @BLOCK_PRIORITY@ / { print "blocks", $2 }'
   fi
   command -v wg-quick >/dev/null || return 0
 
@@ -70,6 +77,12 @@ write() {
     systemctl -q enable "$unit"
     sync -d "${unit_file%/*}/multi-user.target.wants"
   fi
+}
+
+# The block goes first, so that no peer is cut off meanwhile.
+remove_filter() {
+  ip xfrm policy deleteall priority @BLOCK_PRIORITY@
+  ip xfrm policy deleteall priority @PEER_PRIORITY@
 }
 
 # activate [FORMER_SOURCE...]: makes the interface and its filter follow the saved files. If it is up, it stays up, and unchanged peers
@@ -130,7 +143,8 @@ await() {
 verb=$1
 shift
 case $verb in
-  survey) survey ;;
+  survey) survey "$@" ;;
+  remove-filter) remove_filter ;;
   make-key) make_key ;;
   write) write "$@" ;;
   activate) activate "$@" ;;

@@ -71,15 +71,21 @@ test("init offers one machine a mesh, and writes it for three", async () => {
   assert.not.match(output, "could not be measured");
 });
 
-test("the upgrade adds the filter, and restarts nothing", async () => {
+test("the upgrade adds the filter only by the owner's choice, and restarts nothing", async () => {
   const old = `${buildCommit("b14e1eca", `${rig.directory}/old`)}/bin`;
-  await run(`sed -i '/^pool = /d' cluster.toml; ${old}/${bootstrap}; ${old}/flotillactl apply app`);
+  await run(
+    `sed -i '/^pool = /d; s/^mesh_filter/#&/' cluster.toml; ${old}/${bootstrap}; ${old}/flotillactl apply app`,
+  );
 
   const name = (await run("flotillactl list-units --no-legend --fields machine-name store.service")).trim();
   home = rig.machines.find((machine) => machine.name === name);
   peer = rig.machines.find((machine) => machine !== home);
 
   const before = await invocations();
+  await run(bootstrap, { expect: "the mesh has no filter" });
+  assert.equal(await onEach("ip xfrm policy"), ["", "", ""]);
+
+  await run("sed -i 's/^#mesh_filter/mesh_filter/' cluster.toml");
   await run(bootstrap, { expect: "(only from their public addresses[^]*){3}" });
   await run(bootstrap, { expect: "^unchanged" });
   assert.equal(await invocations(), before);

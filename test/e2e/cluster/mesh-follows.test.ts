@@ -1,0 +1,144 @@
+// A mesh that release 0.12.0 has built, with its filter. One worker is behind a NAT that rewrites source ports, and the other changes
+// its address while it runs.
+
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { openReader } from "../../tools/docs/reader.ts";
+import { buildCommit } from "../../tools/rig/release.ts";
+import type { Machine } from "../../tools/rig/rig.ts";
+import { openTestRig } from "../../tools/rig/test-rig.ts";
+import { until } from "../../tools/story/telling.ts";
+
+const rig = await openTestRig(import.meta.url, {
+  machines: 3,
+  releases: ["trixie"],
+  profile: ["mesh"],
+  packages: ["conntrack", "iputils-ping", "nftables"],
+});
+
+const [member, roamer, inner] = rig.machines;
+const reader = await openReader(rig);
+const shell = (machine: Machine, script: string): Promise<string> => machine.exec("sh", "-ec", script);
+const onEach = (script: string) => Promise.all(rig.machines.map((machine) => shell(machine, script)));
+
+async function run(text: string, more: { status?: string; expect?: string; until?: string } = {}) {
+  // The reader would adapt the cluster file if a line began with flotillactl.
+  const output = await reader.run({ at: "mesh-follows", text: `true; ${text}`, ...more });
+  if (process.env["FLOTILLA_TRANSCRIPT"]) {
+    console.log(`[${Math.round(process.uptime())} s] $ ${text}\n${output}`);
+  }
+
+  return output;
+}
+
+const bootstrap = "flotillactl bootstrap cluster.toml --yes";
+const untilStatus = (pattern: string) => run("flotillactl cluster status || true", { until: pattern });
+const untilHealthy = () => untilStatus("^(?![^]*filter)[^]*machines +3 of 3");
+const choose = (line: string) => run(`sed -i -e '/^mesh_filter/d' -e '/^mesh = /a ${line}' cluster.toml`);
+
+const reaches = async (from: Machine, to: Machine): Promise<boolean> =>
+  (await shell(from, `ping -c 1 -W 1 10.77.0.${to.name.slice(1)} || true`)).includes(" 0% packet loss");
+
+const untilReaches = (from: Machine, to: Machine) =>
+  until(`${from.name} reaches ${to.name}`, () => reaches(from, to), 60_000);
+
+const startRouter = (masquerade: string) =>
+  shell(
+    inner,
+    `echo 'flush ruleset; table ip router {
+      chain incoming { type nat hook prerouting priority -100; iifname host0 fib daddr type local dnat to 172.31.0.10; }
+      chain outgoing { type nat hook postrouting priority 100; oifname host0 ${masquerade}; }
+    }' | nft -f -`,
+  );
+
+/** The router forgets its flows, and the machine behind it sends first. */
+const restartRouter = () =>
+  shell(
+    inner,
+    `nft 'table ip pause { chain incoming { type filter hook prerouting priority -300; udp dport 7400 drop; }; }'
+    conntrack -D -p udp || true
+    for peer in 1 2; do ping -c 2 -i 0.2 -W 0.2 10.77.0.$peer || true; done
+    nft delete table ip pause`,
+  );
+
+test("the upgrade keeps the filter, and repairs the link that a router's restart has cut", async () => {
+  await shell(
+    inner,
+    `ip address add 172.31.0.10/32 dev host0
+    ip route replace ${rig.networks.privatePrefix}0/25 dev host0 src 172.31.0.10`,
+  );
+  await startRouter("masquerade");
+
+  const tables = rig.machines.map(
+    ({ name, address }, index) =>
+      `[[machine]]\nname = "${name}"\naddress = "10.77.0.${index + 1}"\npublic_address = "${address}"\nmember = ${index === 0}`,
+  );
+  await run(`printf '%s\\n' 'name = "harbour"' 'mesh = "10.77.0.0/16"' '${tables.join("\n")}' >cluster.toml`);
+
+  const old = `${buildCommit("1eddae50", `${rig.directory}/old`)}/bin`;
+  await run(`${old}/${bootstrap}`, { expect: "(only from their public addresses[^]*){3}" });
+
+  await startRouter("masquerade random");
+  await restartRouter();
+  assert.not(await reaches(member, inner));
+
+  assert.not.match(await run(bootstrap), "has no filter");
+  await run(bootstrap, { expect: "^unchanged" });
+  await untilHealthy();
+
+  for (const policies of await onEach("ip xfrm policy")) assert.match(policies, "action block");
+});
+
+test("with the filter, the links outlive further restarts of the router", async () => {
+  for (let round = 0; round < 3; round++) {
+    await restartRouter();
+    await untilReaches(inner, member);
+    await untilReaches(inner, roamer);
+  }
+});
+
+test("a flushed filter is named, and bootstrap restores it", async () => {
+  await shell(roamer, "ip xfrm policy flush");
+  await untilStatus(`filter on ${roamer.name} is missing`);
+
+  await run(bootstrap, { expect: "bring the mesh up to date" });
+  await untilHealthy();
+});
+
+test("a blocked link between two workers is named", async () => {
+  await shell(
+    roamer,
+    `ip address add ${rig.networks.privatePrefix}61/32 dev host0
+    ip route add ${inner.address} dev host0 src ${rig.networks.privatePrefix}61`,
+  );
+  await untilStatus(`filter on ${inner.name} seems to block ${roamer.name}`);
+});
+
+test("once the filter is declined, the mesh follows ports and addresses", async () => {
+  await choose("mesh_filter = false");
+  await run(bootstrap, { expect: "(from any address[^]*){3}" });
+  await run(bootstrap, { expect: "^unchanged" });
+  assert.equal(await onEach("ip xfrm policy"), ["", "", ""]);
+
+  await untilReaches(roamer, inner);
+  await untilHealthy();
+
+  await restartRouter();
+  await untilReaches(inner, member);
+
+  const moved = `${rig.networks.privatePrefix}61`;
+  await shell(roamer, `ip route add ${member.address} dev host0 src ${moved}`);
+  await untilReaches(roamer, member);
+  assert.match(await shell(member, "wg show flmesh endpoints"), `${moved}:7400`);
+});
+
+test("without the key, bootstrap and the status name the risk, and no filter is added", async () => {
+  await choose("# undecided");
+  await run(bootstrap, { expect: "the mesh has no filter" });
+  assert.equal(await onEach("ip xfrm policy"), ["", "", ""]);
+
+  await untilStatus("the mesh has no filter on (m\\d.*){3}");
+  await run("flotillactl cluster status --check");
+});
+
+test.run();
