@@ -42,43 +42,56 @@ const reaches = async (from: Machine, to: Machine): Promise<boolean> =>
 const untilReaches = (from: Machine, to: Machine) =>
   until(`${from.name} reaches ${to.name}`, () => reaches(from, to), 60_000);
 
-const startRouter = (masquerade: string) =>
+// The router is a network namespace that takes the machine's interface. With NAT on the machine itself, the filter would see the
+// ports from before the translation.
+const inRouter = "nsenter --net=/run/netns/router";
+
+const insertRouter = () =>
+  shell(
+    inner,
+    `ip netns add router
+    ip link set host0 netns router
+    ip link add lan0 type veth peer name lan0 netns router
+    ${inRouter} sh -ec 'ip address add ${inner.address}/24 dev host0; ip address add 172.31.0.1/24 dev lan0
+      ip link set host0 up; ip link set lan0 up; echo 1 >/proc/sys/net/ipv4/ip_forward'
+    ip address add 172.31.0.10/24 dev lan0; ip link set lan0 up; ip route add default via 172.31.0.1`,
+  );
+
+const configureRouter = (masquerade: string) =>
   shell(
     inner,
     `echo 'flush ruleset; table ip router {
-      chain incoming { type nat hook prerouting priority -100; iifname host0 fib daddr type local dnat to 172.31.0.10; }
+      chain incoming { type nat hook prerouting priority -100; iifname host0 dnat to 172.31.0.10; }
       chain outgoing { type nat hook postrouting priority 100; oifname host0 ${masquerade}; }
-    }' | nft -f -`,
+    }' | ${inRouter} nft -f -`,
   );
 
 /** The router forgets its flows, and the machine behind it sends first. */
 const restartRouter = () =>
   shell(
     inner,
-    `nft 'table ip pause { chain incoming { type filter hook prerouting priority -300; udp dport 7400 drop; }; }'
-    conntrack -D -p udp || true
+    `${inRouter} nft 'table ip pause { chain incoming { type filter hook prerouting priority -300; iifname host0 udp dport 7400 drop; }; }'
+    ${inRouter} conntrack -F
     for peer in 1 2; do ping -c 2 -i 0.2 -W 0.2 10.77.0.$peer || true; done
-    nft delete table ip pause`,
+    ${inRouter} nft delete table ip pause`,
   );
 
 test("the upgrade keeps the filter, and repairs the link that a router's restart has cut", async () => {
-  await shell(
-    inner,
-    `ip address add 172.31.0.10/32 dev host0
-    ip route replace ${rig.networks.privatePrefix}0/25 dev host0 src 172.31.0.10`,
-  );
-  await startRouter("masquerade");
+  await insertRouter();
+  await configureRouter("masquerade");
 
   const tables = rig.machines.map(
     ({ name, address }, index) =>
       `[[machine]]\nname = "${name}"\naddress = "10.77.0.${index + 1}"\npublic_address = "${address}"\nmember = ${index === 0}`,
   );
-  await run(`printf '%s\\n' 'name = "harbour"' 'mesh = "10.77.0.0/16"' '${tables.join("\n")}' >cluster.toml`);
+  await run(
+    `printf '%s\\n' 'name = "harbour"' 'lease.ttl_ms = 9000' 'mesh = "10.77.0.0/16"' '${tables.join("\n")}' >cluster.toml`,
+  );
 
   const old = `${buildCommit("1eddae50", `${rig.directory}/old`)}/bin`;
   await run(`${old}/${bootstrap}`, { expect: "(only from their public addresses[^]*){3}" });
 
-  await startRouter("masquerade random");
+  await configureRouter("masquerade random");
   await restartRouter();
   assert.not(await reaches(member, inner));
 
