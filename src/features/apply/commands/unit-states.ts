@@ -9,6 +9,7 @@ import { throwOnFailures } from "../../../cli/units/failures.ts";
 import type { Goal } from "../../../cli/units/verdict.ts";
 import { type UnitFailure, type Wait, waitForUnits } from "../../../cli/units/wait.ts";
 import { desires } from "../../../core/cluster/units.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { nameOf } from "./stages.ts";
 
 /** Sets the desired state of each unit. */
@@ -46,5 +47,14 @@ export async function reach(
   goal: Goal,
   timeoutMs: number,
 ): Promise<void> {
-  await throwOnFailures(session, await attempt(session, names, goal, timeoutMs), timeoutMs);
+  const failures = await attempt(session, names, goal, timeoutMs);
+  const failed = failures.filter(({ verdict }) => verdict.kind === "failed").map(nameOf);
+
+  await throwOnFailures(session, failures, timeoutMs).catch((error: unknown) => {
+    if (goal !== "launched" || failed.length === 0 || !hasCode(error, "unit-not-reached")) throw error;
+
+    // Another apply would only report the same failure, because the unit has not changed.
+    const hint = `${error.hint}; to try again, run flotillactl start ${failed.join(" ")}`;
+    throw new FlotillaError(error.code, error.message, { hint });
+  });
 }

@@ -136,4 +136,14 @@ test("a range is expanded or refused, never taken for a name", () => {
   }
 });
 
+test("the hint for an unchanged unit that has failed helps", async ({ write, run, cluster }) => {
+  write({ "d/a.service": "[Service]\nExecStart=/bin/a\n" });
+  await run(0, "apply d");
+  cluster.machines[cluster.home("a.service")].become("a.service", "failed");
+
+  const [, command] = /to try again, run flotillactl (.*)/.exec(await run(1, "apply d"));
+  await run(0, command);
+  await run(0, "apply d");
+});
+
 test.run();
