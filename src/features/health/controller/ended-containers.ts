@@ -99,8 +99,10 @@ export function watchEndedContainers(leader: Leader): EndedContainers {
       void resultOf(await propose(healthChange(placement, isHealthy)));
 
     if (code === "running") {
-      // It was started on the machine. If it has a health check, that ends the record.
-      return isRecorded && !unit.flotilla.health ? { task: agree(true) } : decideExamination(unit, placement);
+      // A health check ends the record of the present start by itself. Rollouts and proxies also heed that of an earlier start.
+      const isOutdated = state.ailments.get(name)?.reason === ENDED && !(isRecorded && unit.flotilla.health);
+      const isBack = isOutdated && statusOn(situation(), name, placement.machine, leader).code === "running";
+      return isBack ? { task: agree(true) } : decideExamination(unit, placement);
     }
 
     // The failure of a release has events of its own.

@@ -43,6 +43,15 @@ test("each end of a server is recorded once, and so is a start on the machine", 
   assert.equal(events(), ["unhealthy", "healthy", "unhealthy"]);
 });
 
+test("a new start ends the record", async () => {
+  for (const more of ["", "[X-Flotilla]\nHealthCheck=exec:true\n"]) {
+    const { become, requests, pass, replica, events } = await open(more);
+    await become("failed");
+    await Promise.all([requests.desire([web], "launched", "start"), pass(20_000)]);
+    assert.equal([events(), replica.state.ailments.size], [["unhealthy", "healthy"], 0]);
+  }
+});
+
 test("a stop is not recorded", async () => {
   const { requests, pass, events } = await open();
   await requests.desire([web], "loaded", "stop");
