@@ -181,8 +181,8 @@ function acceptVolumeLoss({ view, syncVolumes, clock }: Leader, unit: string): C
     });
   }
 
-  // An unreachable machine may have later epochs than an unconfirmed record.
-  const epoch = Math.max(volume.epoch + 1, Math.floor(clock.wall()));
+  // An unreachable machine may have later epochs than an unconfirmed record, and the clock may be behind them all.
+  const epoch = Math.max(volume.epoch + 1_000_000, Math.floor(clock.wall()));
   return {
     kind: "accept-volume-loss",
     name,

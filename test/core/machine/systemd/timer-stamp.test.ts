@@ -22,6 +22,9 @@ for (const [name, date] of Object.entries(dates)) {
     assert.is(advance("0"), "");
     for (const ms of ["1700000000050", "0", "1600000000000"]) assert.is(advance(ms), "1700000000050\n");
     assert.is(advance("1700000000051"), "1700000000051\n");
+
+    // The cluster replaces a stamp from a wrong clock with the one that it gets back.
+    assert.is(advance(String(Date.now() + 3_600_000)), "1700000000051\n");
   });
 }
 

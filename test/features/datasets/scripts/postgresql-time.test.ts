@@ -30,6 +30,25 @@ pg_replay_until "$1" 3>&1`;
   assert.is(targetOf("2026-01-02 13:00:00.999999999+01"), "2026-01-02 12:00:00.999999+00:00\n");
 });
 
+test("a base backup from a clock that was far ahead is taken again", () => {
+  const script = `${programScripts("save", "postgresql").join("\n")}
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+cd "$work"
+mkdir -p pgdata copy "$1"
+touch copy/backup_manifest
+touch -d "$2" "$1/backup_manifest" "$1"
+for step in connect save_settings switch covers; do eval "pg_$step() { :; }"; done
+pg() { echo on\\|pgdata; }
+pg_base_backup() { echo taken; }
+postgresql_before`;
+
+  for (const directory of ["copy", "copy.new"]) {
+    const run = (date) => execFileSync("sh", ["-ec", script, "sh", directory, date], { encoding: "utf8" });
+    assert.equal([run("now"), run("1 year")], ["", "taken\n"]);
+  }
+});
+
 test("the released restore units with that format are named as outdated", async () => {
   const today = await renderArgument("restore.service", { directory: "/d" }, "hooks/postgresql-restore.toml");
   const affected = (await today.earlier()).filter((text) => text.includes("%6N"));

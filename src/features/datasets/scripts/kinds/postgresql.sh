@@ -115,7 +115,9 @@ postgresql_before() {
   pg_save_settings
   if [ -e copy/backup_manifest ]; then
     # The daily base backup replaces the previous one only after a snapshot has the WAL between them: no moment is left out.
-    if [ ! -e copy.new/backup_manifest ]; then [ -n "$(find copy -maxdepth 0 -mmin -1440)" ] || pg_base_backup
+    if [ ! -e copy.new/backup_manifest ]; then [ -n "$(find copy -maxdepth 0 -mmin -1440 ! -newermt '1 day')" ] || pg_base_backup
+    # With a date in the future, it would wait until then, and the WAL would grow.
+    elif [ -n "$(find copy.new/backup_manifest -newermt '1 day')" ]; then pg_base_backup
     elif [ "${BACKUP_ARCHIVED:-$BACKUP_LOCK.clean}" -nt copy.new/backup_manifest ]; then pg_rotate
     fi
     pg_switch
