@@ -129,7 +129,9 @@ function whyUnprotected(view: View, name: string): string | undefined {
   const loss = dataLossOf(view, name, 0);
   if (loss === undefined || isAcceptableLoss(loss)) return undefined;
   if (loss.kind === "writes") {
-    return loss.missingMs === null ? `there is no ${loss.isCopy ? "copy" : "backup"} yet` : undefined;
+    const snapshot = loss.isCopy ? "copy" : "backup";
+    if (loss.isUndated) return `the age of its ${snapshot} is unknown, because a clock was wrong`;
+    return loss.missingMs === null ? `there is no ${snapshot} yet` : undefined;
   }
 
   const { directory, description = directory, remedy } = loss;
@@ -321,7 +323,7 @@ export function viewBackup(
   const backup = backups.get(unit) ?? backups.get(template ?? "");
   if (!backup) return {};
 
-  const { by, at, isLate, verification, failingSince } = backup;
+  const { by, at, isLate, isUndated, verification, failingSince } = backup;
   const isCopied = catalog.get(by)?.flotilla.backup?.isForMachine === true;
   const fallback = usableFallbackOf(state, unit);
   const standby = isCopied ? (fallback ?? newestData.get(unit))?.copy : undefined;
@@ -333,7 +335,7 @@ export function viewBackup(
       by,
       at: lacksStandby ? null : dateOf(fallback?.savedAt ?? at),
       isLate: isLate && !lacksStandby,
-      ...(lacksStandby && { lacksStandby }),
+      ...(lacksStandby ? { lacksStandby } : isUndated && { isUndated }),
       ...(failingSince === undefined ? {} : { failingSince: new Date(failingSince).toISOString() }),
       ...(host ? { copiedTo: refer(host) } : {}),
       verifiedAt: dateOf(verification?.good?.at ?? null),

@@ -12,6 +12,8 @@ export interface ControllerHooks {
   readonly controllers?: readonly ControllerDefinition[];
   /** The last check of a request's command, by its idempotency key. Throws to refuse it. */
   checkProposal?(leader: Leader, command: Command, key: string): void;
+  /** Called before every command is proposed. What the feature proposes here precedes it in the log. */
+  beforeProposal?(leader: Leader, command: Command): void;
   /** The unit that has to restart before `unit` does. */
   restartsAfter?(leader: Leader, unit: string): string | undefined;
   /** What has to reach a machine before a unit starts or stops. Pass it to `leader.startOrder.look` when it may have arrived. */

@@ -229,10 +229,15 @@ function createLeader(
   const context = createContext(options, { view, controllers, order: startOrder, observed });
   const clients = createClients();
 
+  const propose = (command: Command, key?: string): Promise<Answer> => {
+    for (const feature of hooks) feature.beforeProposal?.(leader, command);
+    return context.propose(command, key);
+  };
+
   const proposeChecked = async (command: Command, key: string): Promise<Answer> => {
     clients.expectWaiting(key);
     for (const feature of hooks) feature.checkProposal?.(leader, command, key);
-    return context.propose(command, key);
+    return propose(command, key);
   };
 
   const leader = {
@@ -240,9 +245,7 @@ function createLeader(
     ...{ consensus, replica, operate, startOrder, clients, end },
     // Further commands of a request have keys of their own, so a change that has begun is completed.
     propose: (command, key) =>
-      key === undefined || view.state.answers.has(key)
-        ? context.propose(command, key)
-        : proposeChecked(command, key),
+      key === undefined || view.state.answers.has(key) ? propose(command, key) : proposeChecked(command, key),
     watchers: createWatchers(epoch),
     inTurn: limitConcurrency(1),
     signOfLife: async (machine) =>

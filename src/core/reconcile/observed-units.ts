@@ -8,14 +8,29 @@ import type { ClockReading } from "../lease/bound.ts";
 import { dropInPath } from "../lease/drop-in.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf, unitFilePath } from "../lease/paths.ts";
 import type { MachineLink, UnitState } from "../machine/link.ts";
+import type { Run } from "../machine/systemd/unit-state.ts";
 import { isOurs, isRunning, type Seen, type Step, UNKNOWN_TEXT } from "./plan.ts";
+
+declare module "../machine/systemd/unit-state.ts" {
+  interface Run {
+    /** When it began on the machine's monotonic clock, which cannot step. */
+    readonly startedUptimeMs?: number;
+  }
+}
+
+export interface ObservedRun extends Run {
+  /** When it began, on the leader's monotonic clock. */
+  readonly beganMs: number;
+}
+
+export type ObservedState = Omit<UnitState, "run"> & { readonly run?: ObservedRun };
 
 /**
  * The leader's observations of one machine's units. They are read when it connects, and updated by its steps and by
  * signals.
  */
 export interface ObservedUnits {
-  of(unit: string): Seen & { readonly state: UnitState | undefined };
+  of(unit: string): Seen & { readonly state: ObservedState | undefined };
   note(unit: string, change: Partial<Seen>): void;
   /** `isListed`: the state was read, so it is not known when the unit entered it. */
   noteState(state: UnitState, isListed?: boolean): void;
@@ -53,7 +68,7 @@ export async function observeUnits(
   const classes = [[undefined, link.inventory] as const, ...link.inventory.classes];
   const names = classes.map(([delayS]) => namesOf(delayS));
   const units = [...new Set([...pushed, ...gates.keys(), ...started.keys(), ...requests.keys(), ...outside])];
-  const observed = createObservedUnits(clock);
+  const observed = createObservedUnits(clock, () => link.reading);
 
   for (const unit of units) {
     observed.note(unit, {
@@ -136,10 +151,31 @@ function sinceLastFenceMs(text: string | undefined, reading: ClockReading, clock
 
 export const isTemplate = (unit: string): boolean => unit.includes("@.");
 
-export function createObservedUnits(clock: Clock): ObservedUnits {
+/**
+ * How long ago a run began. The machine's wall clock may be wrong, so its boot-time clock decides. That also counts the time for
+ * which the machine was ever suspended, unlike systemd's, so for a run whose start was observed it is only a limit.
+ */
+function ageOf(
+  run: Run,
+  clock: Clock,
+  reading: ClockReading | undefined,
+  seenMs: number | undefined,
+): number {
+  const wallAgeMs = Math.max(0, clock.wall() - run.startedAtMs);
+  const uptimeMs = reading ? 10 * reading.machineCs + clock.now() - reading.receivedAtMs : -Infinity;
+  const { startedUptimeMs = Infinity } = run;
+  const ageMs = uptimeMs >= startedUptimeMs ? uptimeMs - startedUptimeMs : wallAgeMs;
+
+  return seenMs === undefined ? ageMs : Math.max(clock.now() - seenMs, Math.min(ageMs, wallAgeMs));
+}
+
+export function createObservedUnits(clock: Clock, readClock?: () => ClockReading): ObservedUnits {
   const known = new Map<string, Seen>();
-  const states = new Map<string, UnitState>();
+  const states = new Map<string, ObservedState>();
   const startDropIns = new Map<string, string | undefined>();
+
+  /** When each run that is under way was seen to start. */
+  const startsMs = new Map<string, number>();
 
   /** Caches the results of `of`, which is called far more often than anything changes. */
   const merged = new Map<string, typeof unseen>();
@@ -150,6 +186,14 @@ export function createObservedUnits(clock: Clock): ObservedUnits {
     else merged.delete(unit);
   };
 
+  /** systemd reports the last run again after a reload. */
+  const startOf = (unit: string, run: Run): number => {
+    const last = states.get(unit)?.run;
+    if (last?.startedAtMs === run.startedAtMs) return last.beganMs;
+
+    return clock.now() - ageOf(run, clock, readClock?.(), startsMs.get(unit));
+  };
+
   return {
     of: (unit) => merged.get(unit) ?? unseen,
     note: (unit, change) => {
@@ -157,20 +201,20 @@ export function createObservedUnits(clock: Clock): ObservedUnits {
       if (!isOurs(next) && !next.isOutside) known.delete(unit);
       else known.set(unit, next);
 
-      if (!known.has(unit)) for (const map of [states, startDropIns]) map.delete(unit);
+      if (!known.has(unit)) for (const map of [states, startDropIns, startsMs]) map.delete(unit);
       merge(unit);
     },
-    noteState: (state, isListed) => {
-      const { name, run } = state;
+    noteState: ({ run, ...state }, isListed) => {
+      const { name } = state;
       if (!known.has(name) && !isLeaseTarget(name)) return;
 
       if (isRunning(state) && !isRunning({ active: states.get(name)?.active })) {
         startDropIns.set(name, isListed ? undefined : known.get(name)?.dropIn);
+        if (!isListed) startsMs.set(name, clock.now());
       }
 
-      // The machine's clock may be ahead, and a run cannot have begun after it was reported.
-      const startedAtMs = Math.min(run?.startedAtMs ?? 0, clock.wall());
-      states.set(name, run ? { ...state, run: { ...run, startedAtMs } } : state);
+      states.set(name, run ? { ...state, run: { ...run, beganMs: startOf(name, run) } } : state);
+      if (state.active === "inactive" || state.active === "failed") startsMs.delete(name);
       merge(name);
     },
     startedWith: (unit) => startDropIns.get(unit),

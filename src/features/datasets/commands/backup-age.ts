@@ -25,5 +25,6 @@ export function formatBackup(backup: BackupView | undefined, nowMs: number): str
 
   const ageS = backupAgeS(backup, nowMs);
   const where = ageS !== null && backup.copiedTo ? ` on ${callMachine(backup.copiedTo)}` : "";
-  return `${ageS === null ? "never" : formatTimeSpan(ageS * 1000)}${where}${backup.isLate ? " (late)" : ""}`;
+  const none = backup.isUndated ? "unknown" : "never";
+  return `${ageS === null ? none : formatTimeSpan(ageS * 1000)}${where}${backup.isLate ? " (late)" : ""}`;
 }

@@ -9,6 +9,7 @@ import { replicaLocationOf } from "../decisions/replica-checks.ts";
 import { decideBackup } from "../decisions/replication.ts";
 import type { BackupOperation } from "../scripts/backup-commands.ts";
 import { commitsSnapshots } from "../scripts/supplied-programs.ts";
+import { followDate } from "./leader-clock.ts";
 import { linkTo } from "./link.ts";
 import { asRoutineRun, createRunBatches } from "./run-batches.ts";
 import { followVerifications } from "./verifications.ts";
@@ -38,7 +39,7 @@ async function flushUncommitted(context: LeaderContext, { unit, by }: CommandOf<
 
 /** Records the runs of backup units, and verifies their snapshots. */
 export function followBackups(context: LeaderContext): LeaderComponent {
-  /** The start of the run that was recorded last, by backup unit. */
+  /** The machine's date of the run that was recorded last, by backup unit. */
   const counted = new Map<string, number>();
   const { decide, perform } = agreeOn(context, (now, by) => decideBackup(now, by, counted.get(by)));
   const recordInBatch = createRunBatches(context);
@@ -46,10 +47,16 @@ export function followBackups(context: LeaderContext): LeaderComponent {
   const queue = createQueue<Command>(context, {
     decide,
     perform: async (by, command) => {
-      if (command.kind === "saved") await flushUncommitted(context, command);
-      const routine = command.kind === "saved" && asRoutineRun(context.view, command);
-      await (routine ? recordInBatch(routine) : perform(by, command));
-      if (command.kind === "saved") counted.set(by, command.startedAt);
+      if (command.kind !== "saved") return perform(by, command);
+
+      const { run } = context.controllers.get(command.machine)?.units?.of(by).state ?? {};
+      const startOfRun = followDate(context.clock, command.startedAt);
+      await flushUncommitted(context, command);
+
+      const saved = { ...command, startedAt: startOfRun() };
+      const routine = asRoutineRun(context.view, saved);
+      await (routine ? recordInBatch(routine) : perform(by, saved));
+      if (run) counted.set(by, run.startedAtMs);
     },
   });
 

@@ -13,6 +13,7 @@ import { machinesWithPins } from "../state/pins.ts";
 import { followBackups } from "./backups.ts";
 import { compareLostWrites, identifySnapshots } from "./comparisons.ts";
 import { followDeletions } from "./deletions.ts";
+import { type ClockWatch, watchClock } from "./leader-clock.ts";
 import { linkTo } from "./link.ts";
 import { followLostWrites } from "./lost-writes.ts";
 import { secureData } from "./moves.ts";
@@ -24,13 +25,14 @@ import { followSnapshotCosts } from "./snapshot-costs.ts";
 import { awaitedReplica, checkReplicas, followStandbys } from "./standbys.ts";
 import { followWalArchives } from "./wal-archives.ts";
 
-type Datasets = Grants & { readonly undated: ReadonlySet<string> };
+type Datasets = Grants & { readonly undated: ReadonlySet<string>; readonly clockWatch: ClockWatch };
 
 /** Carries out the decisions about datasets. It is notified of units and of machines. */
 function createDatasets(context: Leader): Datasets {
   const { state, catalog } = context.view;
   const grants = installGrants(context);
   const deletions = followDeletions(context);
+  const clockWatch = watchClock(context);
 
   /** Machines that were given keys. Any change of a unit may revoke these. */
   const standbys = new Set<string>();
@@ -69,6 +71,7 @@ function createDatasets(context: Leader): Datasets {
 
   return {
     undated,
+    clockWatch,
     look: (changed) => {
       const names = [...changed];
       for (const { keys, copy } of state.newestData.values()) if (keys && copy) standbys.add(copy.machine);
@@ -92,7 +95,7 @@ function createDatasets(context: Leader): Datasets {
       return grants.grantTemporarily(unit, machine, ms);
     },
     end: () => {
-      for (const queue of [...queues, grants, deletions]) queue.end();
+      for (const queue of [...queues, grants, deletions, clockWatch]) queue.end();
     },
   };
 }
@@ -127,5 +130,6 @@ export const hooks: ControllerHooks = {
     const mustWait = [...datasets.undated].some(needsReplica) || whyReplicaIsTooOld(view, member, machine);
     return step === "start" && mustWait ? awaitedReplica : undefined;
   },
+  beforeProposal: ({ datasets }, command) => datasets.clockWatch.check(command),
   prepareMove: secureData,
 };

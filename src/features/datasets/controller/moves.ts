@@ -136,7 +136,7 @@ async function takeSnapshots(
     }
 
     const joined = isJoined ? observed()?.state?.run : undefined;
-    const tookMs = Math.max(clock.now() - beganMs, joined ? clock.wall() - joined.startedAtMs : 0);
+    const tookMs = Math.max(clock.now() - beganMs, joined ? clock.now() - joined.beganMs : 0);
     if (tookMs <= PREPARATORY_MS_MAX) {
       leader.view.preparatoryMs = (leader.view.preparatoryMs ?? new Map()).set(by, tookMs);
       return undefined;

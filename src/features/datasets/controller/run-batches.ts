@@ -4,6 +4,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { sleep } from "../../../util/clock.ts";
 import { maxDataLossMs } from "../decisions/data-loss.ts";
 import type { BackupSucceeded, RoutineRun } from "../state/backups.ts";
+import { followDate } from "./leader-clock.ts";
 
 /** The shortest time between two batches, in milliseconds. A replica can seem this much older than it is. */
 const BATCH_MS = 5_000;
@@ -14,7 +15,7 @@ const LOSS_LIMIT_MS_MIN = 120_000;
 /** The run, if its record can wait because it only advances a time. */
 export function asRoutineRun(
   view: View,
-  { unit, by, machine, startedAt }: BackupSucceeded,
+  { unit, by, machine, startedAt, ownAt, number }: BackupSucceeded,
 ): RoutineRun | undefined {
   const { backups, newestData, poolIntervalMs } = view.state;
   const [last, copy] = [backups.get(unit), newestData.get(unit)?.copy];
@@ -23,13 +24,13 @@ export function asRoutineRun(
   const isSteady =
     last?.machine === machine && last.at !== null && !last.isLate && last.failingSince === undefined;
   return copy && isFrequent && isSteady && maxDataLossMs(view, unit) >= LOSS_LIMIT_MS_MIN
-    ? { unit, by, machine, startedAt, number: copy.number }
+    ? { unit, by, machine, startedAt, ...(ownAt !== undefined && { ownAt }), number: number ?? copy.number }
     : undefined;
 }
 
 /** Records runs together, so that the number of Raft entries does not grow with the number of datasets. */
 export function createRunBatches({ clock, propose }: LeaderContext): (run: RoutineRun) => Promise<void> {
-  const waiting: RoutineRun[] = [];
+  const waiting: (() => RoutineRun)[] = [];
   let batch: Promise<void> | undefined;
   let dueMs = 0;
 
@@ -37,11 +38,12 @@ export function createRunBatches({ clock, propose }: LeaderContext): (run: Routi
     await sleep(clock, Math.max(0, dueMs - clock.now()));
     batch = undefined;
     dueMs = clock.now() + BATCH_MS;
-    resultOf(await propose({ kind: "saved-batch", runs: waiting.splice(0) }));
+    resultOf(await propose({ kind: "saved-batch", runs: waiting.splice(0).map((dated) => dated()) }));
   };
 
   return (run) => {
-    waiting.push(run);
+    const startOfRun = followDate(clock, run.startedAt);
+    waiting.push(() => ({ ...run, startedAt: startOfRun() }));
     batch ??= commit();
     return batch;
   };

@@ -47,6 +47,9 @@ export async function awaitFirstStandby(
   if (leftMs > 0) await sleep(clock, Math.min(leftMs, SETTLE_MS));
 }
 
+/** Clocks differ a little, and a snapshot may arrive while the dates of a replica are read. */
+const AHEAD_MS_MAX = 40_000;
+
 export const awaitedReplica: Delivery = "its replica";
 
 /** Checks replicas, and sets damaged ones aside. A service is in `undated` while the age of its replica is being read. */
@@ -67,7 +70,11 @@ export function checkReplicas(context: Leader, undated: Set<string>): LeaderComp
       if (task.expectedUntil !== undefined) {
         undated.add(unit);
         try {
-          const endsAt = await link.findReplicaEnd(task.location);
+          const clocks = {
+            senderLagMs: task.senderLagMs ?? 0,
+            latestAt: context.clock.wall() + AHEAD_MS_MAX,
+          };
+          const endsAt = await link.findReplicaEnd(task.location, clocks);
           if (endsAt !== undefined && endsAt < task.expectedUntil) {
             resultOf(await context.propose({ kind: "copy-outdated", unit, number, endsAt }));
           }

@@ -22,6 +22,8 @@ export type DataLoss =
       readonly kind: "writes";
       readonly unit: string;
       readonly missingMs: number | null;
+      /** There is a backup after all, but a wrong clock has made its age unknown. */
+      readonly isUndated?: true;
       /** The backup is older than BackupMaxAge= allows. */
       readonly isLate: boolean;
       /** The snapshot is on a standby, and not in a repository. */
@@ -55,7 +57,7 @@ export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss
 
   if (!isRestored(view, unit)) return directories;
 
-  const { at = null, isLate = false } = state.backups.get(unit) ?? {};
+  const { at = null, isLate = false, isUndated } = state.backups.get(unit) ?? {};
   const isCopy = specOf(catalog, unit).standby !== undefined;
   const standby = isCopy ? standbyOf(state, unit) : undefined;
   if (isCopy && !standby) {
@@ -65,7 +67,10 @@ export function dataLossesOf(view: View, unit: string, wallMs: number): DataLoss
   const savedAt = usableFallbackOf(state, unit)?.savedAt ?? at;
   const missingMs = savedAt === null ? null : Math.max(0, wallMs - savedAt);
   const copy = standby && { isCopy: true as const, standby: givenName(standby) ?? standby.address };
-  return [...directories, { kind: "writes", unit, missingMs, isLate, ...copy }];
+  return [
+    ...directories,
+    { kind: "writes", unit, missingMs, isLate, ...copy, ...(isUndated && { isUndated }) },
+  ];
 }
 
 /** The machine whose replica a failover would use. Undefined if none was chosen, or if it has been removed. */

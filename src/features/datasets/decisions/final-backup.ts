@@ -15,6 +15,7 @@ import { isRunning, type Seen } from "../../../core/reconcile/plan.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isDerived } from "../options/data.ts";
 import { isLossAccepted } from "../state/dataset.ts";
+import { datesOf } from "./runs.ts";
 import { backupUnitsInGroup, isRestored, specOf } from "./spec.ts";
 
 /** How long a service may be down for its final backup, in milliseconds. */
@@ -115,10 +116,8 @@ function needsBackup(view: View, unit: string, machine: string): boolean {
 }
 
 /** Tracks a final backup. After a successful run, the backup unit may leave the machine too. */
-export function decideFinalBackup(
-  { view, machines }: Situation,
-  placement: Placement,
-): Verdict<Decision> | undefined {
+export function decideFinalBackup(now: Situation, placement: Placement): Verdict<Decision> | undefined {
+  const { view, machines } = now;
   const { unit, machine, generation } = placement;
   const last = finalBackupBy(view, unit, machine);
   if (!last?.isDue) return undefined;
@@ -127,7 +126,7 @@ export function decideFinalBackup(
   if (seen?.units) {
     const observed = seen.units.of(unit);
     const outcome = judgeLastRun(observed, generation);
-    const startedAt = observed.state?.run?.startedAtMs ?? 0;
+    const run = observed.state?.run;
 
     if (outcome === "bad") {
       return afterFailure(view, placement, `${unit} failed to take the final snapshot of ${last.of}`);
@@ -137,8 +136,10 @@ export function decideFinalBackup(
       return cancelDeparture(view, placement, `the replica of ${last.of} is damaged`);
     }
 
-    if (outcome === "good") {
-      return { task: { kind: "saved", unit: last.of, by: unit, machine, startedAt, last: generation } };
+    if (outcome === "good" && run) {
+      return {
+        task: { kind: "saved", unit: last.of, by: unit, machine, ...datesOf(now, run), last: generation },
+      };
     }
 
     if (outcome === "unseen") {

@@ -190,7 +190,7 @@ function requiredMachineOf(view: View, unit: string): RequiredMachine | undefine
   }
 
   // `ready` shows this reason for a machine that is up, typically just after the first `apply`.
-  const isNew = hasRestore && departure.savedAt === null;
+  const isNew = hasRestore && departure.savedAt === null && !state.backups.get(unit)?.isUndated;
   const problem = dataset.copy?.check?.damage
     ? "its replica is damaged; the service can start only on that machine"
     : isNew

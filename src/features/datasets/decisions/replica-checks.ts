@@ -64,6 +64,8 @@ export type ReplicaTask = { readonly location: ReplicaLocation; readonly standby
       readonly hasSnapshot: boolean;
       /** After a reboot: a replica that has received nothing since this time has gone back. */
       readonly expectedUntil?: number;
+      /** By how much the clock of the service's machine was behind the leader's at the last run. */
+      readonly senderLagMs?: number;
     }
   | { readonly do: "set-aside" }
 );
@@ -85,7 +87,7 @@ export function decideReplicaCheck(
   if (!dataset?.copy || !location || !supports(state, "replica-checks")) return {};
 
   const { copy, fallback } = dataset;
-  const { at = null, failingSince, verification } = state.backups.get(unit) ?? {};
+  const { at = null, ownAt, failingSince, verification } = state.backups.get(unit) ?? {};
   const isReady = (machine: string): boolean => machines.get(machine)?.phase === "ready";
 
   const check = (standby: Standby, savedAt: number | null): Verdict<ReplicaTask> => {
@@ -96,7 +98,11 @@ export function decideReplicaCheck(
     if (savedAt === null || isChecked(view, standby) || !supports(state, "restored-disks")) return { task };
 
     const isFrequent = view.catalog.get(backupUnitOf(view, unit) ?? "")?.flotilla.backup?.isFrequent;
-    return { task: { ...task, expectedUntil: savedAt - TOLERANCE_MS[isFrequent ? "frequent" : "ordinary"] } };
+    const expectedUntil = savedAt - TOLERANCE_MS[isFrequent ? "frequent" : "ordinary"];
+
+    // The date of a replica that has gone back is not that of the last run.
+    const senderLagMs = savedAt === standby.endsAt ? 0 : savedAt - (ownAt ?? savedAt);
+    return { task: { ...task, expectedUntil, senderLagMs } };
   };
 
   if (fallback && isReady(fallback.copy.machine) && !isChecked(view, fallback.copy)) {

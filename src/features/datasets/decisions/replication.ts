@@ -23,20 +23,18 @@ import { machinesWithPins } from "../state/pins.ts";
 import { declaredPaths, maxDataLossMs } from "./data-loss.ts";
 import { whyWaiting } from "./placement.ts";
 import { lacksRoom, type Pools } from "./pool-space.ts";
+import { datesOf, startOf } from "./runs.ts";
 import { specOf } from "./spec.ts";
 
 /** A move or a stop interrupts an archive run just before it stops the service. That is no failure. */
 const STOPPING_MS = 5_000;
 
 /**
- * Records successful backups, and reports one that is older than BackupMaxAge=. `countedMs` is the start of the run that was
- * recorded last, which must not count again for a new unit of the same name.
+ * Records successful backups, and reports one that is older than BackupMaxAge=. `countedMs` is the machine's date of the
+ * run that was recorded last, which must not count again for a new unit of the same name.
  */
-export function decideBackup(
-  { view, machines, wallMs }: Situation,
-  by: string,
-  countedMs: number | undefined,
-): Verdict<Command> {
+export function decideBackup(now: Situation, by: string, countedMs: number | undefined): Verdict<Command> {
+  const { view, machines, wallMs } = now;
   const backup = view.catalog.get(by)?.flotilla.backup;
   if (backup === undefined) return {};
 
@@ -47,18 +45,28 @@ export function decideBackup(
   const lastAt = last?.at ?? null;
   const observed = placement && machines.get(placement.machine)?.units;
   const run = observed?.of(by).state?.run;
-  const isNew = run?.isGood && run.startedAtMs !== countedMs && (lastAt === null || run.startedAtMs > lastAt);
-  if (placement && isNew && usedPresentStandby(view, by, observed?.startedWith(by))) {
-    return { task: { kind: "saved", unit, by, machine: placement.machine, startedAt: run.startedAtMs } };
+  const startedAt = startOf(now, run);
+  const isLater = startedAt > (lastAt ?? -Infinity);
+  const isCounted =
+    run?.startedAtMs === countedMs || (lastAt !== null && run?.startedAtMs === (last?.ownAt ?? lastAt));
+  const dropIn = observed?.startedWith(by);
+  if (placement && run?.isGood && isLater && !isCounted && usedPresentStandby(view, by, dropIn)) {
+    const dates = datesOf(now, run);
+    const { copy } = newestData.get(unit) ?? {};
+    const isNumbered = copy && backup.isForMachine && dropIn !== undefined && dates.ownAt !== undefined;
+    const { machine } = placement;
+    return {
+      task: { kind: "saved", unit, by, machine, ...dates, ...(isNumbered && { number: copy.number }) },
+    };
   }
 
   // decideDataset reports the failures of other backup units.
   const service = archivedBy(by);
   const hasFailed =
     service && observed?.of(by).active === "failed" && observed.of(service).active === "active";
-  if (hasFailed && run && run.startedAtMs > (lastAt ?? 0) && last?.failingSince === undefined) {
+  if (hasFailed && run && isLater && last?.failingSince === undefined) {
     return {
-      task: { kind: "backup-failed", unit, by, startedAt: run.startedAtMs },
+      task: { kind: "backup-failed", unit, by, startedAt },
       stableForMs: STOPPING_MS,
     };
   }
@@ -175,11 +183,8 @@ export function isCurrent({ state }: View, unit: string, dataset: NewestData): b
   return placement !== undefined && placementNumberOf(placement) === dataset.stay && !state.moves.has(unit);
 }
 
-function decideReplication(
-  { view, machines, nowMs, wallMs }: Situation,
-  unit: string,
-  dataset: NewestData,
-): Verdict<Command> {
+function decideReplication(now: Situation, unit: string, dataset: NewestData): Verdict<Command> {
+  const { view, machines, nowMs, wallMs } = now;
   const { state, catalog } = view;
   const backup = state.backups.get(unit);
   const by = backupUnitOf(view, unit);
@@ -189,7 +194,7 @@ function decideReplication(
   }
 
   const copy = catalog.get(by)?.flotilla.backup?.isForMachine ? dataset.copy : undefined;
-  const startedAt = observed.of(by).state?.run?.startedAtMs ?? 0;
+  const startedAt = startOf(now, observed.of(by).state?.run);
   if (startedAt <= Math.max(backup?.at ?? 0, copy ? copy.since + SETTLE_MS : 0)) return {};
   if (backup?.failingSince === undefined) return { task: { kind: "backup-failed", unit, by, startedAt } };
 
@@ -237,7 +242,8 @@ function nextStandby(now: Pools, unit: string, { machine, copy, fallback }: Newe
 }
 
 /** No failover is possible until a new standby has a replica. The task is the backup unit to start anew. */
-export function decideFirstRun({ view, machines }: Situation, unit: string): Verdict<string> {
+export function decideFirstRun(now: Situation, unit: string): Verdict<string> {
+  const { view, machines } = now;
   const dataset = view.state.newestData.get(unit);
   const savedAt = view.state.backups.get(unit)?.at;
   const hasReplica = savedAt != null && savedAt !== dataset?.copy?.endsAt;
@@ -260,7 +266,7 @@ export function decideFirstRun({ view, machines }: Situation, unit: string): Ver
 
   const isSkipped =
     active === "inactive" && !(state?.run?.isGood && usedPresentStandby(view, by, observed.startedWith(by)));
-  const hasRun = !isSkipped && (state?.run?.startedAtMs ?? 0) > dataset.copy.since + SETTLE_MS;
+  const hasRun = !isSkipped && startOf(now, state?.run) > dataset.copy.since + SETTLE_MS;
   return hasRun ? {} : { task: by, stableForMs: FIRST_RUN_MS };
 }
 

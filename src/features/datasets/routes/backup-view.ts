@@ -10,6 +10,10 @@ export const backupView = z
       .datetime()
       .nullable()
       .describe("when the last successful backup started; null if there is no backup yet"),
+    isUndated: z
+      .literal(true)
+      .optional()
+      .describe("there is a backup, but `at` is null because a wrong clock has made its age unknown"),
     isLate: z.boolean().describe("true if the backup is older than BackupMaxAge="),
     failingSince: z.iso
       .datetime()

@@ -76,30 +76,30 @@ examine() {
   report intact
 }
 
-# replica_end METHOD PATH prints when a snapshot last arrived or was confirmed, in seconds. This machine's clock may have lagged,
-# so the sender's counts too. Descriptor 5 is as for examine.
+# replica_end METHOD PATH prints "CLOCK SECONDS" for the times at which snapshots arrived or were confirmed. The standby's clock
+# may have lagged, so the sender's counts too. Descriptor 5 is as for examine.
 replica_end() {
   export LC_ALL=C
   password=$(cat <&5)
-  [ ! -d "$2" ] || "$1_times" "$2" | sort -n | tail -n 1
+  [ ! -d "$2" ] || "$1_times" "$2"
 }
 
 btrfs_times() {
   # Release 0.11.0 wrote no stamp and noted no confirmation, so its snapshot may have been current for any time.
   find "$1/" -ignore_readdir_race -mindepth 1 -maxdepth 1 -name '[0-9]*' -printf '%f_%Ts_%Cs\n' | sort | tail -n 1 |
     awk -F_ 'NF == 9 { print $4, $8, $9 }' | while read -r taken arrived confirmed; do
-      echo "$confirmed"
-      echo $(($(date -d "$taken" +%s) + (confirmed > arrived ? confirmed - arrived : 0)))
+      echo "standby $confirmed"
+      echo "sender $(($(date -d "$taken" +%s) + (confirmed > arrived ? confirmed - arrived : 0)))"
     done
 }
 
 restic_times() {
   [ -d "$1/snapshots" ] || return 0
-  find "$1/snapshots/" -ignore_readdir_race -mindepth 1 -maxdepth 1 -name '[0-9a-f][0-9a-f][0-9a-f]*' -printf '%C@\n'
+  find "$1/snapshots/" -ignore_readdir_race -mindepth 1 -maxdepth 1 -name '[0-9a-f][0-9a-f][0-9a-f]*' -printf 'standby %C@\n'
 
   # If restic fails, the times above stand, and examine finds the cause.
   [ -z "$password" ] || RESTIC_PASSWORD=$password timeout 20 restic --repo="$1" snapshots --no-lock --no-cache --json |
-    grep -o '"time":"[^"]*' | cut -d'"' -f4 | date -f - +%s
+    grep -o '"time":"[^"]*' | cut -d'"' -f4 | date -f - '+sender %s'
 }
 
 is_unmounted() {

@@ -48,13 +48,21 @@ export async function checkReplica(
   throw new FlotillaError(FAILURE, `unexpected output: ${output.slice(0, 200)}`, { at: connection.at });
 }
 
-/** The time after which a replica has received nothing; undefined if no snapshot tells. */
+/**
+ * The time after which a replica has received nothing; undefined if no snapshot tells. The sender's clock was `senderLagMs` behind
+ * the leader's at its last run. A date after `latestAt` is from a wrong clock, and must not hide a restored disk.
+ */
 export async function findReplicaEnd(
   connection: Connection,
   { method, path, password }: ReplicaLocation,
+  { senderLagMs = 0, latestAt = Infinity }: { senderLagMs?: number; latestAt?: number } = {},
 ): Promise<number | undefined> {
   const output = await run(connection, ["replica_end", method, path], LIST_MS_MAX, password);
-  return output === "" ? undefined : Math.round(1000 * Number(output));
+  const dates = [...output.matchAll(/^(sender|standby) (\S+)$/gm)]
+    .map(([, clock, seconds]) => Math.round(1000 * Number(seconds)) + (clock === "sender" ? senderLagMs : 0))
+    .filter((at) => at <= latestAt);
+
+  return dates.length > 0 ? dates.reduce((a, b) => Math.max(a, b)) : undefined;
 }
 
 export async function flushReplica(connection: Connection, path: string): Promise<void> {

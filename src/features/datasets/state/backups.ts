@@ -24,9 +24,15 @@ declare module "../../../core/cluster/state.ts" {
 export interface Backup {
   /** The backup unit. */
   readonly by: string;
-  /** When the last successful run began, in ms since the epoch; null if there is none. All earlier writes are saved. */
+  /** When the last successful run began, by the leader's clock; null if none is known. All earlier writes are saved. */
   readonly at: number | null;
-  /** Format 15: when the successful run before it began. */
+  /** Format 18: the same by the clock of its machine, whose stamp and files have such dates. */
+  readonly ownAt?: number;
+  /** Format 18: there has been a successful run, but its date was in the future. */
+  readonly isUndated?: true;
+  /** Format 18: by how much the leader's clock has stepped forward since that run. */
+  readonly forwardMs?: number;
+  /** Format 15: when the successful run before it began, by the clock of its machine. */
   readonly previousAt?: number;
   /** The machine of the last run. */
   readonly machine: string | null;
@@ -54,15 +60,23 @@ export interface BackupSucceeded {
   readonly unit: string;
   readonly by: string;
   readonly machine: string;
-  /** When that run began, in milliseconds since the epoch. */
+  /** When that run began, by the leader's clock. */
   readonly startedAt: number;
+  /** Format 18: the same by the machine's clock. */
+  readonly ownAt?: number;
+  /** Format 18, except in a batch: the number of the standby to which the run is known to have replicated. */
+  readonly number?: number;
   /** The generation of `by`, if the run was a final backup. */
   readonly last?: number;
 }
 
 export const backupCommands = {
-  saved: decision(noteSaved, { format: ({ last }) => last !== undefined && 4 }),
-  "saved-batch": decision(noteBatch, { format: 13 }),
+  saved: decision(noteSaved, {
+    format: ({ ownAt, last }) => (ownAt !== undefined ? 18 : last !== undefined && 4),
+  }),
+  "saved-batch": decision(noteBatch, {
+    format: ({ runs }) => (runs.some(({ ownAt }) => ownAt !== undefined) ? 18 : 13),
+  }),
   "set-pool-interval": request(setPoolInterval, { format: 13 }),
   "set-transfer-rate": request(setTransferRate, { format: 14 }),
   "backup-failed": decision(noteBackupFailed, { format: 7 }),
@@ -100,7 +114,7 @@ function noteBatch(ctx: ApplyContext, { runs }: { runs: readonly RoutineRun[] })
 
 /** Runs may end every few seconds, so only the first success after a failure or an overdue backup records an event. */
 function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
-  const { unit, by, machine, startedAt, last } = command;
+  const { unit, by, machine, startedAt, ownAt, last } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
 
   const before = ctx.state.backups.get(unit);
@@ -108,21 +122,29 @@ function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
   // restic skips the data that it believes a replica to have, so later snapshots share the damage.
   if (last === undefined && ctx.state.newestData.get(unit)?.copy?.check?.damage) return done();
 
-  // A run that began before the standby was chosen replicated to another machine.
-  const chosenAt = ctx.state.newestData.get(unit)?.copy?.since;
-  const isOld = [before?.at, chosenAt].some((at) => at != null && at >= startedAt);
-  if (last === undefined && isOld) return done();
+  if (last === undefined && isOutdated(ctx.state, command)) return done();
 
   const at = Math.max(startedAt, before?.at ?? startedAt);
-  const { failingSince, ...kept }: Partial<Backup> = before ?? {};
+  const { failingSince, ownAt: formerAt, isUndated: _, forwardMs, ...kept }: Partial<Backup> = before ?? {};
   noteRecoveryPoint(ctx, command);
 
-  const previous = before?.at && supports(ctx.state, "partial-comparisons") ? { previousAt: before.at } : {};
+  // These have dates from before the step.
+  const { suspected, hold } = ctx.state.machines.get(machine) ?? {};
+  const forward = forwardMs !== undefined && (suspected || hold?.until) ? { forwardMs } : {};
+
+  // After its clock was set back, no file of the machine is known to be older than the previous run.
+  const previousAt = formerAt ?? before?.at ?? 0;
+  const previous = before?.at &&
+    supports(ctx.state, "partial-comparisons") && {
+      previousAt: previousAt > (ownAt ?? Infinity) ? 0 : previousAt,
+    };
   ctx.state.backups.set(unit, {
     ...kept,
     ...previous,
+    ...forward,
     by,
     at,
+    ...(ownAt !== undefined && { ownAt }),
     machine,
     isLate: false,
     ...(last ? { last } : {}),
@@ -136,6 +158,17 @@ function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
   }
 
   return done();
+}
+
+/** Whether a later run is recorded, or the run has replicated to a former standby, or to a replica that has gone back since. */
+function isOutdated({ backups, newestData }: ClusterState, run: BackupSucceeded): boolean {
+  const { copy } = newestData.get(run.unit) ?? {};
+  if (run.startedAt <= (backups.get(run.unit)?.at ?? -Infinity)) return true;
+  if (!copy) return false;
+
+  const isNumbered = run.ownAt !== undefined && run.number !== undefined;
+  if (isNumbered && run.number !== copy.number) return true;
+  return (!isNumbered || copy.endsAt !== undefined) && run.startedAt <= copy.since;
 }
 
 /** A run of `by` has failed, and the run before it had not. */

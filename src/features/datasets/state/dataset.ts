@@ -57,7 +57,7 @@ export interface Standby {
    * is therefore never taken for the current one.
    */
   readonly number: number;
-  /** When it was chosen, in milliseconds since the epoch. */
+  /** When it was chosen, by the leader's clock. */
   readonly since: number;
   /** Format 12: the last check of its replica, and the boot of the standby in which it began. */
   readonly check?: { readonly bootId: string; readonly at: number; readonly damage: string | null };
@@ -184,7 +184,7 @@ function withLostWrites(
   found: NewestDataFound,
 ): DatasetFields {
   const { lostWrites, machine, stay, paths, isMarked, copy } = before;
-  const ms = unsavedMs(before, departureOf(state, found.unit, before));
+  const ms = recordedLossMs(state, before, departureOf(state, found.unit, before));
   const isLoss = found.origin === "restored" && found.machine !== machine && ms > 0;
   if (!supports(state, "lost-writes") || !isLoss || !paths || !isMarked) {
     return lostWrites ? { lostWrites } : {};
@@ -205,7 +205,7 @@ function withLostWrites(
 
 /** Records in the placement history which writes a restored snapshot lacks, and returns their duration; null if it is unknown. */
 function noteLoss({ state }: ApplyContext, { unit }: Placement, before: NewestData): number | null {
-  const missingMs = unsavedMs(before, departureOf(state, unit, before));
+  const missingMs = recordedLossMs(state, before, departureOf(state, unit, before));
   const history = state.stays.get(unit) ?? [];
   const present = history.at(-1);
 
@@ -233,7 +233,7 @@ function noteStandby(ctx: ApplyContext, command: { unit: string; stay: number; m
 
   const backup = backups.get(unit);
   if (backup) {
-    const { failingSince: _earlier, ...withoutFailure } = backup;
+    const { failingSince: _earlier, isUndated: _undated, ...withoutFailure } = backup;
     const carried = supports(ctx.state, "failures-per-standby") ? withoutFailure : backup;
     backups.set(unit, { ...carried, at: null, machine: null });
   }
@@ -266,7 +266,7 @@ function noteMissing({ state }: ApplyContext, { unit, since }: Placement): numbe
   return missingMs;
 }
 
-/** Fields of format 7. All are optional, so records of earlier formats need no conversion. Times are in ms since the epoch. */
+/** Fields of format 7. All are optional, so records of earlier formats need no conversion. Dates are as in leader-clock.ts. */
 interface DatasetFields {
   readonly paths?: DatasetPaths | undefined;
   /** When the current placement began, if it began with a snapshot. Earlier writes are in that snapshot. */
@@ -414,18 +414,34 @@ export function departureOf(state: ClusterState, unit: string, dataset: NewestDa
 export function lastOwnBackup(state: ClusterState, unit: string): { savedAt?: number } {
   const { machine, departure, copy } = state.newestData.get(unit) ?? {};
   const savedAt = departure?.savedAt;
-  const isOwn = state.backups.get(unit)?.machine === machine && savedAt !== copy?.endsAt;
-  return savedAt && isOwn && supports(state, "restored-disks") ? { savedAt } : {};
+  const backup = state.backups.get(unit);
+  const isOwn = backup?.machine === machine && savedAt !== copy?.endsAt;
+  return savedAt && isOwn && supports(state, "restored-disks") ? { savedAt: backup?.ownAt ?? savedAt } : {};
 }
 
 /** The least loss that timestamps can show. Clocks differ between machines, so they never prove that a snapshot is complete. */
 const UNSAVED_MS_MIN = 100;
 
-/** How many milliseconds of writes the latest snapshot lacks; infinite if no snapshot is known. */
+/** A smaller difference of dates may come from the delays of messages. */
+export const STEP_MS_MIN = 2_000;
+
+/** Whether a date is after one that it cannot have followed, which shows a wrong clock. */
+export const isAfter = (at: number, limit: number): boolean => at > limit + STEP_MS_MIN;
+
+/** How many milliseconds of writes the latest snapshot lacks; infinite if that is unknown. */
 export function unsavedMs({ restoredAt = 0 }: DatasetFields, until: Omit<Departure, "isFailover">): number {
   if (until.isSaved) return 0;
-  if (until.savedAt === null) return Number.POSITIVE_INFINITY;
-  return Math.max(UNSAVED_MS_MIN, until.at - Math.max(until.savedAt, restoredAt));
+  if (until.savedAt === null || isAfter(until.savedAt, until.at)) return Number.POSITIVE_INFINITY;
+
+  const safeAt = isAfter(restoredAt, until.at) ? until.savedAt : Math.max(until.savedAt, restoredAt);
+  return Math.max(UNSAVED_MS_MIN, until.at - safeAt);
+}
+
+/** `unsavedMs` for the state. Before format 18, members record the least loss for a date in the future. */
+export function recordedLossMs(state: ClusterState, dataset: DatasetFields, until: Departure): number {
+  const { at, savedAt, isSaved } = until;
+  const isFuture = !isSaved && savedAt !== null && Math.max(savedAt, dataset.restoredAt ?? 0) > at;
+  return isFuture && !supports(state, "measured-ages") ? UNSAVED_MS_MIN : unsavedMs(dataset, until);
 }
 
 export type DataLocation = Pick<NewestData, "paths" | "machine" | "address">;
@@ -476,7 +492,11 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
   const stoppedAt = fencedAt(ctx.state, placement);
 
   // A backup after the fence shows that a clock was wrong.
-  const at = stoppedAt < (backups.get(unit)?.at ?? 0) ? latestAt : Math.min(latestAt, stoppedAt);
+  const endedAt = stoppedAt < (backups.get(unit)?.at ?? 0) ? latestAt : Math.min(latestAt, stoppedAt);
+
+  // The dates of the machine may be from before a step of the clock.
+  const { forwardMs = 0 } = backups.get(unit) ?? {};
+  const at = supports(ctx.state, "measured-ages") ? Math.min(endedAt + forwardMs, ctx.at) : endedAt;
   const evidence = { bootId, previousBackupAt: backups.get(unit)?.previousAt ?? null };
   const isWaitOver = proof.kind === "fence-device" && supports(ctx.state, "return-order");
 

@@ -17,6 +17,7 @@ import {
 import { dataDelayFields } from "./delay.ts";
 import { deletionCommands } from "./deletions.ts";
 import { datasetWording } from "./events.ts";
+import { leaderClockCommands } from "./leader-clock.ts";
 import { replicaCheckCommands } from "./replica-checks.ts";
 import { restoredDiskCommands } from "./restored-disks.ts";
 
@@ -28,6 +29,7 @@ const commands = {
   ...deletionCommands,
   ...comparisonCommands,
   ...restoredDiskCommands,
+  ...leaderClockCommands,
 };
 
 declare module "../../../core/cluster/command.ts" {
@@ -57,6 +59,7 @@ export const hooks: StateHooks = {
     pinnedSnapshots: new Map(),
     poolIntervalMs: null,
     transferRate: null,
+    leaderClock: null,
   }),
   commands,
   wording: datasetWording,

@@ -4,7 +4,7 @@
 import { type ApplyContext, decision, done, refused } from "../../../core/cluster/command.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { Answer } from "../../../core/cluster/state.ts";
-import { departureOf, type LostWrites, unsavedMs, updateDataset } from "./dataset.ts";
+import { departureOf, type LostWrites, recordedLossMs, updateDataset } from "./dataset.ts";
 
 export const restoredDiskCommands = {
   "data-outdated": decision(noteOlderData, { format: 17 }),
@@ -54,7 +54,7 @@ function noteOlderData(ctx: ApplyContext, command: OlderData): Answer {
     const earlier = lostWrites.find((one) => one.isOlder && one.stay === stay);
     if (earlier && !isAwaited && earlier.at >= (departure?.at ?? 0)) return {};
 
-    const ms = departure ? unsavedMs(dataset, departure) : 0;
+    const ms = departure ? recordedLossMs(ctx.state, dataset, departure) : 0;
     const { at, missingMs } = known ?? { at: ctx.at, missingMs: Number.isFinite(ms) ? ms : null };
     const older = { machine, stay, directory, path, at, missingMs, snapshot: null, isOlder: true } as const;
     ctx.tell({ kind: "data-outdated", unit, machine, path });

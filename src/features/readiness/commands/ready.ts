@@ -381,6 +381,10 @@ const describeData = (group: GroupLossView): string[] =>
     }
 
     const snapshot = loss.isCopy ? "copy" : "backup";
+    if (loss.isUndated) {
+      return `    ${loss.unit} would lose an unknown amount of writes: its latest ${snapshot} was dated by a wrong clock`;
+    }
+
     if (loss.missingMs === null) {
       return `    ${loss.unit} would start without its data: there is no ${snapshot} yet`;
     }

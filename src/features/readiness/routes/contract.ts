@@ -34,6 +34,7 @@ const dataLoss = z.discriminatedUnion("kind", [
       .describe(
         "the age of the backup that the unit would start from; null if there is no backup and the unit would start without data",
       ),
+    isUndated: z.literal(true).optional().describe("there is a backup, but its age is unknown"),
     isLate: z.boolean().describe("the backup is older than BackupMaxAge= allows"),
     isCopy: z.literal(true).optional().describe("the snapshot is on a standby, and not in a repository"),
     standby: z.string().optional().describe("the name or address of that standby"),

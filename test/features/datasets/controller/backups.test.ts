@@ -33,7 +33,8 @@ test("a run that ends well counts from when it began, whoever started it", async
   assert.is(backup(), undefined);
 
   await run(2_000);
-  assert.equal(backup(), { by, at: clock.wall() - 2_100, machine: home(by), isLate: false });
+  const at = clock.wall() - 2_100;
+  assert.equal(backup(), { by, at, ownAt: at, machine: home(by), isLate: false });
 
   const before = backup();
   await run(1_000, false);

@@ -9,13 +9,14 @@ import { testCluster } from "../../../core/cluster/state.ts";
 import { testContext } from "../../../core/leader/test-context.ts";
 
 const by = "save.service";
+const clock = { ...systemClock, now: () => 21_000 };
 
 /** What is known of the unit that saves, after a machine that had it in this state was connected. */
 async function after(active: string, lastRun: () => Promise<Run | undefined>) {
   const cluster = testCluster("m1");
   cluster.submit({ [by]: "[X-Flotilla]\nBackup=app.service\n", "other.service": "" });
 
-  const observedUnits = createObservedUnits(systemClock);
+  const observedUnits = createObservedUnits(clock, () => ({ machineCs: 900, receivedAtMs: 20_000 }));
   for (const name of [by, "other.service"]) {
     observedUnits.note(name, { text: "" });
     observedUnits.noteState({ name, load: "loaded", active, sub: "dead" });
@@ -33,8 +34,9 @@ async function after(active: string, lastRun: () => Promise<Run | undefined>) {
 }
 
 test("a run that ended while nobody was connected is found, of units that save others alone", async () => {
-  const run = { startedAtMs: 7, isGood: true };
-  const found = { run: { ...run, isPast: true }, other: undefined, observed: [by] };
+  // It began 6 s ago, whatever its date says.
+  const run = { startedAtMs: 7, startedUptimeMs: 4_000, isGood: true };
+  const found = { run: { ...run, isPast: true, beganMs: 15_000 }, other: undefined, observed: [by] };
   assert.equal(await after("inactive", async () => run), found);
 });
 

@@ -44,6 +44,16 @@ test("the wrong date of an earlier btrfs snapshot does not hide a restore", asyn
   assert.is(Math.floor((await btrfsEnd())! / 1000), changedS(latest));
 });
 
+test("the sender's date counts on the leader's clock, unless it is in the future there", async () => {
+  const snapshot = receive(1, TAKEN);
+  const latestAt = Date.now() + 3_600_000;
+  const end = (senderLagMs) =>
+    findReplicaEnd(connection, { method: "btrfs", path }, { senderLagMs, latestAt });
+
+  assert.is(await end(latestAt - Date.parse(TAKEN)), latestAt);
+  assert.is(await end(0), 1000 * changedS(snapshot));
+});
+
 test("a btrfs snapshot of release 0.11.0 has no date", async () => {
   assert.is(await btrfsEnd(), undefined);
 

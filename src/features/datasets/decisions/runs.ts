@@ -1,0 +1,18 @@
+// Dates the runs of backup units for the cluster's records, which are on the leader's clock.
+
+import { supports } from "../../../core/format.ts";
+import type { Situation } from "../../../core/leader/decisions/situation.ts";
+import type { ObservedRun } from "../../../core/reconcile/observed-units.ts";
+import type { BackupSucceeded } from "../state/backups.ts";
+
+/** When a run began, by the leader's clock as it is now; 0 if there is no run. */
+export const startOf = ({ nowMs, wallMs }: Situation, run: ObservedRun | undefined): number =>
+  run ? Math.round(wallMs - nowMs + run.beganMs) : 0;
+
+/** Before format 18, one date must serve on both clocks, and the earlier one is safe. */
+export function datesOf(now: Situation, run: ObservedRun): Pick<BackupSucceeded, "startedAt" | "ownAt"> {
+  const [startedAt, ownAt] = [startOf(now, run), run.startedAtMs];
+  return supports(now.view.state, "measured-ages")
+    ? { startedAt, ownAt }
+    : { startedAt: Math.min(startedAt, ownAt) };
+}

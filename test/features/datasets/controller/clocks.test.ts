@@ -1,0 +1,162 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { lead } from "../../../../src/core/leader/leader.ts";
+import { dataLossOf } from "../../../../src/features/datasets/decisions/data-loss.ts";
+import { whyWaiting } from "../../../../src/features/datasets/decisions/placement.ts";
+import { lastOwnBackup } from "../../../../src/features/datasets/state/dataset.ts";
+import { database, saver, unit } from "../decisions/database.ts";
+
+const HOUR = 3_600_000;
+const YEAR = 365 * 24 * HOUR;
+const ERRORS = [HOUR, -HOUR, YEAR, -YEAR];
+
+/** A database on m1 with a standby. Its machine has the leader's clock, unless `save` says otherwise. */
+async function replicated() {
+  const db = await database({ environment: "BACKUP_COPY=", options: "MaxDataLoss=90s" });
+  const { clock, machines, pass, replica, options, state } = db;
+  let { leader } = db;
+
+  const setClock = (errorMs: number) => {
+    clock.wall = () => clock.now() + errorMs;
+  };
+
+  const save = async (errorMs = clock.wall() - clock.now(), isGood = true) => {
+    const run = { startedAtMs: clock.now() + errorMs, startedUptimeMs: clock.now(), isGood };
+    machines.m1.become(saver, "activating");
+    await pass(300);
+    machines.m1.become(saver, isGood ? "inactive" : "failed", run);
+    await pass(1_000);
+    return run;
+  };
+
+  /** The leader fails with m1. After a `reboot`, the next one finds no clock that has kept running. */
+  const elect = (errorMs: number, reboot = false) => {
+    leader.end();
+    db.cutOff("m1");
+    for (const id of ["m2", "m3"]) {
+      const { link } = db.cutOff(id)();
+      link.markData = async () => "restored";
+      if (reboot) link.inventory.bootId = "next";
+    }
+
+    setClock(errorMs);
+    let index = 1_000;
+    const consensus = {
+      ...options.consensus,
+      propose: async (data) => ({ result: replica.apply({ index: ++index, term: 3, data }) }),
+      confirmLeadership: async () => ({ term: 3 }),
+    };
+
+    const connect = async ({ id }, { onRegistered }) => {
+      const { link } = machines[id] ?? (await Promise.reject(new Error("no response")));
+      await onRegistered(link.registration);
+      return link;
+    };
+
+    leader = lead({ ...options, consensus, connect, epoch: 3 });
+  };
+
+  /** The loss that the failover states, or why there is none. */
+  const outcome = async () => {
+    await pass(30_000);
+    leader.end();
+    return whyWaiting(leader.view, unit) ?? state.stays.get(unit).at(-1).missingMs;
+  };
+
+  await save();
+  return { ...db, setClock, save, elect, outcome };
+}
+
+/** The machine was lost 40 s after its last backup. The lease and the failover add a little. */
+const expectLossOf40s = (stated: unknown) => assert.ok(stated > 40_000 && stated < 60_000, String(stated));
+
+for (const errorMs of ERRORS) {
+  const by = `by ${errorMs / HOUR} h`;
+
+  test(`the limit holds after the leader's clock was wrong ${by}`, async () => {
+    const db = await replicated();
+    db.setClock(errorMs);
+    await db.save();
+    db.setClock(0);
+    await db.pass(100_000);
+    db.cutOff("m1");
+    assert.match(await db.outcome(), /would lose the last 1[01]\d\.\d s of writes/);
+  });
+
+  test(`the loss is true if the leader's clock is stepped ${by} during a failover`, async () => {
+    for (const afterMs of [0, 1_000, 2_500]) {
+      const db = await replicated();
+      await db.pass(40_000);
+      db.cutOff("m1");
+      await db.pass(afterMs);
+      db.setClock(errorMs);
+      expectLossOf40s(await db.outcome());
+    }
+  });
+
+  test(`the loss is true if the next leader's clock differs ${by}`, async () => {
+    const db = await replicated();
+    await db.pass(40_000);
+    db.elect(errorMs);
+    expectLossOf40s(await db.outcome());
+  });
+
+  test(`the loss is true if only the machine's clock is wrong ${by}`, async () => {
+    const db = await replicated();
+    await db.pass(100_000);
+    const run = await db.save(errorMs);
+    await db.pass(40_000);
+
+    // A reload makes systemd report the run again.
+    db.machines.m1.become(saver, "inactive", run);
+    await db.pass(100);
+    db.cutOff("m1");
+    await db.pass(1_000);
+    db.machines.m2.link.markData = db.machines.m3.link.markData = async () => "restored";
+    expectLossOf40s(await db.outcome());
+    assert.is(db.state.newestData.get(unit).lostWrites[0].savedAt, run.startedAtMs);
+  });
+
+  test(`runs count, and failures are reported, after a standby was chosen under a clock wrong ${by}`, async () => {
+    const db = await replicated();
+    const { stay, copy } = db.state.newestData.get(unit);
+    db.setClock(errorMs);
+    await db.leader.propose({ kind: "copy-place", unit, stay, machine: copy.machine === "m2" ? "m3" : "m2" });
+    db.setClock(0);
+    await db.pass(5_000);
+    await db.save();
+    assert.is(dataLossOf(db.leader.view, unit, db.clock.wall()).missingMs, 1_300);
+
+    await db.save(0, false);
+    assert.is(db.told("backup-failed").length, 1);
+    db.leader.end();
+  });
+}
+
+test("without a clock that has kept running, a backup from the future has an unknown age for good", async () => {
+  const db = await replicated();
+  await db.pass(200_000);
+  await db.save();
+  db.elect(-20_000, true);
+  assert.match(await db.outcome(), "an unknown amount of writes");
+});
+
+test("a record of release 0.12.0 from the future is unknown until the next copy", async () => {
+  const db = await replicated();
+  const dataset = db.state.newestData.get(unit);
+  db.state.backups.set(unit, { by: saver, at: YEAR, machine: "m1", isLate: false });
+  db.state.newestData.set(unit, { ...dataset, restoredAt: YEAR, copy: { ...dataset.copy, since: YEAR } });
+  db.state.leaderClock = null;
+
+  await db.pass(2_000);
+  const { missingMs, isUndated } = dataLossOf(db.leader.view, unit, db.clock.wall());
+  assert.equal([missingMs, isUndated], [null, true]);
+  assert.equal(lastOwnBackup(db.state, unit), {});
+
+  await db.save();
+  await db.pass(40_000);
+  db.cutOff("m1");
+  expectLossOf40s(await db.outcome());
+});
+
+test.run();
