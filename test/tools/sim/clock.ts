@@ -71,6 +71,8 @@ export interface Course {
   whenShows(shownMs: number): number;
   /** How far the wall clock was stepped by then. */
   steppedMs(worldMs: number): number;
+  /** What a scene adds to the wall clock. */
+  errorMs: number;
 }
 
 /** Nobody waits for less: by rounding, an event can come that much before its time, and is waited for again. */
@@ -80,7 +82,7 @@ const WAIT_MS_MIN = 0.001;
 export function onCourse(world: Clock, course: Course, offsetMs: number): Clock {
   return {
     now: () => offsetMs + course.shows(world.now()),
-    wall: () => world.wall() + course.steppedMs(world.now()),
+    wall: () => world.wall() + course.steppedMs(world.now()) + course.errorMs,
     after: (delayMs, run) => {
       const now = world.now();
       const waitMs = course.whenShows(course.shows(now) + delayMs) - now;

@@ -55,7 +55,7 @@ export function drawCourse(
     return correctedMs + lean * driftMs;
   });
 
-  return { ...course, steppedMs };
+  return { ...course, steppedMs, errorMs: 0 };
 }
 
 /** `errorMs` says by how much the clock will be too fast in the next second. */

@@ -1,6 +1,6 @@
 import { type DelayClass, namesOf } from "../../../../src/core/lease/paths.ts";
 import type { JobResult } from "../../../../src/core/machine/systemd/systemd.ts";
-import type { UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
+import type { Run, UnitState } from "../../../../src/core/machine/systemd/unit-state.ts";
 import type { Life } from "../clock.ts";
 import type { Definition } from "./definition.ts";
 
@@ -42,6 +42,8 @@ export interface Conduct {
 /** What PID 1 needs from the machine around it. */
 export interface Surroundings {
   readonly life: Life;
+  /** The machine's own clocks at this moment. */
+  readClocks(): Pick<Run, "startedAtMs" | "startedUptimeMs">;
   files(): ReadonlyMap<string, string>;
   holds(assert: { readonly key: string; readonly path: string }): boolean;
   conduct(definition: Definition): Conduct;

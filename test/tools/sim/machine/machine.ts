@@ -56,6 +56,7 @@ export interface SimulatedMachine {
   readonly etc: Map<string, string>;
   /** Which cluster took it from which, as /etc remembers it. */
   readonly givenUp: Map<string, string>;
+  readonly course: Course;
   /** Of later starts and stops. */
   slowness: number;
   /** A person sees to it that nobody switches it on. */
@@ -286,6 +287,7 @@ export function createSimulatedMachine(
   const machine: SimulatedMachine = {
     ...{
       id,
+      course,
       clockRatePpm: timeDaemon.notedPpm,
       boot: undefined,
       stuck: new Set(),
@@ -401,6 +403,7 @@ function startBoot(
 
   const systemd = createSimulatedSystemd({
     life: pid1,
+    readClocks: () => ({ startedAtMs: clock.wall(), startedUptimeMs: clock.now() }),
     files: () => files,
     holds: ({ key, path }) =>
       key === "AssertFileNotEmpty"

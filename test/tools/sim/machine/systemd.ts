@@ -187,19 +187,19 @@ export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
 
     const conduct = around.conduct(definition);
     const turn = ++cell.turn;
-    const startedAtMs = life.clock.wall();
+    const start = around.readClocks();
     live(cell, definition);
     become(cell, "activating");
 
     later(conduct.startMs, cell, turn, () => {
       if (conduct.isFailing) {
         live(cell, undefined);
-        if (definition.isOneshot) become(cell, "failed", false, { startedAtMs, isGood: false });
+        if (definition.isOneshot) become(cell, "failed", false, { ...start, isGood: false });
         return noticeEnd(cell);
       }
 
       if (definition.isOneshot) live(cell, undefined);
-      if (definition.isOneshot) become(cell, "inactive", false, { startedAtMs, isGood: true });
+      if (definition.isOneshot) become(cell, "inactive", false, { ...start, isGood: true });
       else become(cell, "active");
 
       if (cell.job?.kind === "start") finish(cell, "done");

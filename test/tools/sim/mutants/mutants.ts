@@ -1,3 +1,4 @@
+import { clockMutants } from "./clocks.ts";
 import { delayMutants } from "./delays.ts";
 import { leaseMutants } from "./lease.ts";
 import { memberMutants } from "./members.ts";
@@ -20,6 +21,7 @@ export const mutants: Readonly<Record<string, Mutant>> = {
   ...storageMutants,
   ...requestMutants,
   ...returnMutants,
+  ...clockMutants,
   ...misjudgedMutants,
   ...replicaSetMutants,
   ...memberMutants,

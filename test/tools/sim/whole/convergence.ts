@@ -108,6 +108,13 @@ function convergenceOfFeatures(leader: Leader, world: Stage["world"]): string[] 
     found.push(`the backup is good, and counts as refuted: ${refuted}`);
   }
 
+  // Otherwise the service could not fail over, or would do so whatever it loses.
+  const ageMs = leader.situation().wallMs - (view.state.backups.get(keeping.unit)?.at ?? -Infinity);
+  const succeedingMs = world.copies.succeedingMs();
+  if (succeedingMs > 10_000 && !(ageMs >= 0 && ageMs < succeedingMs)) {
+    found.push(`no backup counts, although they succeed: the last one seems ${ageMs.toFixed()} ms old`);
+  }
+
   if (world.replication.isUsed() && !world.replication.isWhole()) {
     found.push(
       `the replica set is not whole: ${JSON.stringify(leader.replicaSets.statusOf("db@1.service"))}`,

@@ -1,5 +1,7 @@
 import type { Command } from "../../../../src/core/cluster/command.ts";
+import type { ClusterState } from "../../../../src/core/cluster/state.ts";
 import type { DataMark, MarkAnswer } from "../../../../src/features/datasets/scripts/data-marks.ts";
+import { unsavedMs } from "../../../../src/features/datasets/state/dataset.ts";
 import { createSnapshots } from "./snapshots.ts";
 import type { World } from "./world.ts";
 
@@ -28,7 +30,9 @@ export interface Copies {
   began(machine: string, bootId: string): void;
   ended(machine: string, bootId: string): void;
   /** A cluster has applied this: after a loss, what had not been saved may be missing. */
-  applied(command: Command): void;
+  applied(command: Command, state: ClusterState): void;
+  /** For how long backups have succeeded without a break, up to now, in milliseconds. */
+  succeedingMs(): number;
 }
 
 export interface Copy {
@@ -39,14 +43,16 @@ export interface Copy {
   servedMs: number;
 }
 
+/** The timer starts a backup every second. */
+const PAUSE_MS_MAX = 3_000;
+
 export function createCopies({
   clock,
   judge,
   trace,
   off,
   full,
-  isScripted,
-}: Pick<World, "clock" | "judge" | "trace" | "off" | "full" | "isScripted">): Copies {
+}: Pick<World, "clock" | "judge" | "trace" | "off" | "full">): Copies {
   const disks = new Map<string, Copy>();
   const snapshots = createSnapshots(off, full);
 
@@ -71,7 +77,16 @@ export function createCopies({
     served = { ms: copy.servedMs, atMs: clock.now() };
   };
 
+  /** What the next start may lack, by MaxDataLoss= and by the cluster's own statement. */
   let allowedLossMs = Infinity;
+  let statedLossMs = Infinity;
+  let isLossAccepted = false;
+
+  /** The `servedMs` of the last placement that the members have agreed on. The manual promises nothing for a later one. */
+  let agreedMachine = "";
+  const agreedMs = (): number => Math.min(served.ms, disks.get(agreedMachine)?.servedMs ?? served.ms);
+
+  let succeeding = { fromMs: 0, untilMs: 0 };
 
   const write = (copy: Copy) => {
     copy.written = ++written;
@@ -110,11 +125,15 @@ export function createCopies({
     weight: snapshots.weight,
     save: (machine, source) => {
       serve(machine);
+      allowedLossMs = 1_000 * Number(/BackupMaxAge=(\d+)s/.exec(source)?.[1] ?? Infinity);
 
-      // The product measures the loss by wall clocks, which the random scenes step.
-      if (isScripted) allowedLossMs = 1_000 * Number(/BackupMaxAge=(\d+)s/.exec(source)?.[1] ?? Infinity);
-      return snapshots.save(machine, source, disks.get(machine));
+      const [isSaved, nowMs] = [snapshots.save(machine, source, disks.get(machine)), clock.now()];
+      const continues = isSaved && nowMs - succeeding.untilMs < PAUSE_MS_MAX;
+      succeeding = { fromMs: continues ? succeeding.fromMs : nowMs, untilMs: nowMs };
+      return isSaved;
     },
+    succeedingMs: () =>
+      clock.now() - succeeding.untilMs < PAUSE_MS_MAX ? succeeding.untilMs - succeeding.fromMs : 0,
     list: () =>
       JSON.stringify(
         snapshots.all.map(({ placementNumber, written }) => ({
@@ -137,12 +156,12 @@ export function createCopies({
         judge.object(`lost_acks: ${keeping.unit} starts on ${machine} with old data`);
       }
 
-      const lostMs = served.ms - copy.servedMs;
-      if (lostMs > allowedLossMs) {
-        judge.object(
-          `lost_acks: ${keeping.unit} starts on ${machine} without the writes of ${lostMs.toFixed()} ms`,
-        );
-      }
+      const lostMs = agreedMs() - copy.servedMs;
+      const loss = `${keeping.unit} starts on ${machine} without the writes of ${lostMs.toFixed()} ms`;
+      if (lostMs > 0) trace(`${loss}; stated: ${statedLossMs} ms`);
+      if (lostMs > allowedLossMs && !isLossAccepted) judge.object(`lost_acks: ${loss}`);
+      else if (lostMs > statedLossMs)
+        judge.object(`false_reports: ${loss}, but ${statedLossMs} ms are stated`);
 
       served = { ms: copy.servedMs, atMs: clock.now() };
       disks.set(machine, copy);
@@ -155,7 +174,13 @@ export function createCopies({
       serve(machine);
       runs.delete(machine);
     },
-    applied: (command) => {
+    applied: (command, { newestData }) => {
+      // The core alone has no datasets.
+      const dataset = newestData?.get(keeping.unit);
+      statedLossMs = dataset?.departure ? unsavedMs(dataset, dataset.departure) : Infinity;
+      isLossAccepted = (dataset?.acceptedIn ?? -1) >= (dataset?.stay ?? 0);
+      agreedMachine = dataset?.machine ?? "";
+
       snapshots.applied(command);
       if (command.kind === "newest-data") agreed = command.stay;
       if (command.kind !== "release" && command.kind !== "lose" && command.kind !== "confirm-dead") return;

@@ -111,7 +111,7 @@ export function createHistory({
 
           if (isFirst && answer.ok) {
             judge.checkFree(command, replica.state.cluster, "applied");
-            copies.applied(command);
+            copies.applied(command, replica.state);
           }
 
           if (isFirst) trace(`applied ${entry.index}: ${describe(command)} ${answer.ok ? "" : answer.code}`);

@@ -1,4 +1,5 @@
 import { careless } from "../scripts/careless.ts";
+import { clockScripts } from "../scripts/clocks.ts";
 import { copiedMachine } from "../scripts/copied-machine.ts";
 import { delayScripts } from "../scripts/delays.ts";
 import { endlessScripts } from "../scripts/endless.ts";
@@ -18,6 +19,7 @@ import { syncVolumeScripts } from "../scripts/sync-volumes.ts";
 import { toleranceScripts } from "../scripts/tolerance.ts";
 import type { Theme } from "../theme.ts";
 import { adoption } from "./adoption.ts";
+import { clocks } from "./clocks.ts";
 import { contents } from "./contents.ts";
 import { data } from "./data.ts";
 import { delays, endless, endlessAdoption, heldAdoption } from "./delays.ts";
@@ -43,6 +45,7 @@ export const themes = {
   sharing,
   data,
   follow,
+  clocks,
   moves,
   reboots,
   delays,
@@ -57,6 +60,7 @@ export const themes = {
   rollouts,
   repair,
   "copied-machine": copiedMachine,
+  ...clockScripts,
   ...delayScripts,
   ...endlessScripts,
   ...misjudgedScripts,
