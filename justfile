@@ -98,6 +98,12 @@ oracle *ARGS: build
 oracle-releases *ARGS: build
     @node --import tsx test/tools/oracle/releases/main.ts "$@"
 
+# Compare Flotilla with Docker Compose on one or three machines
+[no-exit-message]
+[positional-arguments]
+oracle-compose *ARGS: build
+    @node --import tsx test/tools/oracle/compose/main.ts "$@"
+
 # Convert the Compose project in each subdirectory, and check it with Docker Compose and Podman's generator
 compose *ARGS:
     @node --import tsx test/tools/compose/main.ts {{ARGS}}

@@ -6,6 +6,8 @@ export interface JudgedStep {
   readonly step: Step;
   /** Absent if the step was not compared. */
   readonly verdict: Verdict | undefined;
+  /** Broken promises, which count even if the step was not compared. */
+  readonly faults?: readonly string[];
   /** By the name of each side. */
   readonly outcomes: Readonly<Record<string, Outcome & { readonly status?: number }>>;
 }
@@ -18,7 +20,8 @@ export interface Report {
 const verdictsOf = ({ steps }: Report): Verdict[] => steps.flatMap(({ verdict }) => verdict ?? []);
 
 export const hasFailed = (report: Report): boolean =>
-  verdictsOf(report).some(({ unexplained }) => unexplained.length > 0);
+  verdictsOf(report).some(({ unexplained }) => unexplained.length > 0) ||
+  report.steps.some(({ faults = [] }) => faults.length > 0);
 
 function describeDifference(difference: Difference): string {
   if (difference.kind === "order") {
@@ -51,19 +54,20 @@ function describeUnits({ units, hostUnits }: Scenario): string[] {
   });
 }
 
-function describeStep({ step, verdict, outcomes }: JudgedStep, isVerbose: boolean): string[] {
-  if (verdict === undefined) {
+function describeStep({ step, verdict, faults = [], outcomes }: JudgedStep, isVerbose: boolean): string[] {
+  if (verdict === undefined && faults.length === 0) {
     return [`  - ${step}: not compared`];
   }
 
-  const { rows, unexplained } = verdict;
+  const { rows = [], unexplained = [] } = verdict ?? {};
   const notes = [
     ...rows.map((row) => `as listed (${row})`),
     ...unexplained.map((difference) => `DIFFERS in ${describeDifference(difference)}`),
+    ...faults.map((fault) => `FAULT: ${fault}`),
   ];
 
   const heading = `  - ${step}: ${notes.join("; ") || "same"}`;
-  if (unexplained.length === 0 && !isVerbose) {
+  if (unexplained.length === 0 && faults.length === 0 && !isVerbose) {
     return [heading];
   }
 

@@ -1,0 +1,141 @@
+// `just oracle-compose` plays generated projects with Docker Compose and with Flotilla. It fails if they differ in a way
+// that the manual does not list, or if Flotilla's reports disagree with the machines.
+import { spawnSync } from "node:child_process";
+import { parseCommandLine } from "../../command-line.ts";
+import { openContainerRig, podmanPackages } from "../../rig/podman.ts";
+import type { Machine, Rig } from "../../rig/rig.ts";
+import { describeReport, describeScore, hasFailed } from "../report.ts";
+import { dockerPackages, openDocker } from "./docker.ts";
+import { openFlotilla } from "./flotilla.ts";
+import { comparePlays } from "./judge.ts";
+import { play, type Side } from "./play.ts";
+import { generateProject, type Project } from "./projects.ts";
+import { readPlay } from "./recording.ts";
+
+const usage = `usage: just oracle-compose [OPTION]... [SEED | FIRST-LAST]...
+
+Compares Flotilla with Docker Compose, with a generated project for each seed (default 1-100, or 1-20 on three machines).
+
+  --machines N      1 (default) adds a reboot; 3 adds a move, a drain and a power cut
+  --commit COMMIT   play this commit instead of the working tree
+  --save DIRECTORY  where to record both sides (default .test-results/oracle-compose)
+  --reuse SIDE      do not play what is recorded for this side, compose or flotilla; may be repeated
+  --verbose         print every step of every project`;
+
+/** Docker's default address pools have room for 31 networks. */
+const BATCH_SIZES = { 1: 25, 3: 10 };
+
+const { values, positionals } = parseCommandLine(usage, {
+  allowPositionals: true,
+  options: {
+    machines: { type: "string", default: "1" },
+    commit: { type: "string" },
+    save: { type: "string", default: ".test-results/oracle-compose" },
+    reuse: { type: "string", multiple: true, default: [] },
+    verbose: { type: "boolean", default: false },
+  },
+});
+
+function refuse(message: string): never {
+  console.error(`${message}\n${usage}`);
+  process.exit(2);
+}
+
+function seedsOf(range: string): number[] {
+  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(range) ?? [];
+  const length = Number(last) - Number(first) + 1;
+
+  return length > 0
+    ? Array.from({ length }, (_, index) => Number(first) + index)
+    : refuse(`"${range}" is neither a seed nor a range of seeds`);
+}
+
+function resolveCommit(name: string): string {
+  const { status, stdout } = spawnSync("git", ["rev-parse", "--verify", `${name}^{commit}`], {
+    encoding: "utf8",
+  });
+  return status === 0 ? stdout.trim() : refuse(`the git history lacks commit ${name}`);
+}
+
+if (!["1", "3"].includes(values.machines)) {
+  refuse(`--machines must be 1 or 3, not "${values.machines}"`);
+}
+
+if (values.reuse.some((side) => side !== "compose" && side !== "flotilla")) {
+  refuse("--reuse needs compose or flotilla");
+}
+
+const machines = values.machines === "1" ? 1 : 3;
+const commit = values.commit === undefined ? undefined : resolveCommit(values.commit);
+const ranges = positionals.length > 0 ? positionals : [machines === 1 ? "1-100" : "1-20"];
+const projects = [...new Set(ranges.flatMap(seedsOf))].map((seed) => generateProject(seed, machines));
+
+const directories = {
+  compose: `${values.save}/${machines}/compose`,
+  flotilla: `${values.save}/${machines}/${commit?.slice(0, 8) ?? "working-tree"}`,
+};
+
+type SideName = keyof typeof directories;
+
+const projectsToPlay = (side: SideName): Project[] =>
+  projects.filter((project) => !(values.reuse.includes(side) && readPlay(directories[side], project)));
+
+/** Both sides play at the same time. Flotilla has the first machines of the rig, and Docker the last one. */
+async function playBatch(batches: Readonly<Record<SideName, readonly Project[]>>): Promise<void> {
+  const clusterSize = batches.flotilla.length > 0 ? machines : 0;
+  const rig = await openContainerRig(
+    {
+      name: `oracle-${process.pid}`,
+      machines: clusterSize + (batches.compose.length > 0 ? 1 : 0),
+      profile: [],
+      packages: [...podmanPackages, ...dockerPackages, "busybox-static"],
+      say: console.log,
+    },
+    ["/var/lib/containers", "/var/lib/docker"],
+  );
+
+  const playSide = async (
+    side: SideName,
+    own: Machine[],
+    open: (part: Rig) => Promise<Side>,
+  ): Promise<void> => {
+    if (own.length === 0) {
+      return;
+    }
+
+    const { directory, mountPoint } = rig.storage;
+    const storage = {
+      ...rig.storage,
+      directory: `${directory}/${side}`,
+      mountPoint: `${mountPoint}/${side}`,
+    };
+
+    console.log(`Playing ${batches[side].length} projects, into ${directories[side]}.`);
+    await play(await open({ ...rig, machines: own, storage }), batches[side], directories[side]);
+  };
+
+  await Promise.all([
+    playSide("flotilla", rig.machines.slice(0, clusterSize), (part) => openFlotilla(part, commit)),
+    playSide("compose", rig.machines.slice(clusterSize), openDocker),
+  ]);
+
+  await rig.down();
+}
+
+const [forCompose, forFlotilla] = [projectsToPlay("compose"), projectsToPlay("flotilla")];
+
+while (forCompose.length + forFlotilla.length > 0) {
+  const size = BATCH_SIZES[machines];
+  await playBatch({ compose: forCompose.splice(0, size), flotilla: forFlotilla.splice(0, size) });
+}
+
+const reports = projects.map((project) =>
+  comparePlays(readPlay(directories.compose, project)!, readPlay(directories.flotilla, project)!),
+);
+
+for (const report of reports.filter((each) => values.verbose || hasFailed(each))) {
+  console.log(`\n${describeReport(report, values.verbose)}\n`);
+}
+
+console.log(describeScore(reports));
+process.exit(reports.some(hasFailed) ? 1 : 0);
