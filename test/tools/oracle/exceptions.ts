@@ -256,6 +256,7 @@ function explainsImplicitInstance(trial: Trial, difference: Difference): boolean
 
 export const exceptions: readonly Exception<Trial>[] = [
   { row: "`stop` of a required unit", explains: explainsRequiredStop },
+  { row: "`restart` of a unit that is not loaded" },
   { row: "Start with a failed requirement", explains: explainsRepeatedStart },
   { row: "Start of a running unit", explains: explainsSecondStart },
   { row: "Release of a launched unit that is down", explains: explainsStartByRelease },
