@@ -47,21 +47,21 @@ export async function listHistory(
 
   const search = async (machine: MachineRecord) => {
     const names = await controllers.get(machine.id)?.link?.measureData("snapshots", location.path);
-    return parseNames(names ?? "").map((snapshot) => ({ snapshot, machine }));
+    return parseNames(names ?? "").map((named) => ({ ...named, machine }));
   };
 
   const standby = view.state.newestData.get(roles.unit)?.copy?.machine;
-  const others = [...view.state.machines.values()].filter(({ id }) => id !== standby);
-  const found = (
-    await Promise.all(others.map((one) => search(one).catch((error) => skip(callByAddress(one), error))))
+  const machines = [...view.state.machines.values()];
+  const named = (
+    await Promise.all(machines.map((one) => search(one).catch((error) => skip(callByAddress(one), error))))
   ).flat();
 
+  const found = named.filter(({ machine }) => machine.id !== standby);
   const own = found.filter(({ machine }) => machine.id === view.homeOf(roles.by));
   const listed = await list().then(snapshotsIn, async (error) => {
     // After a move, the backup unit has no standby until the service has run. The last standby may be its own machine.
-    const last = hasCode(error, "backup-no-machine") && view.state.machines.get(standby ?? "");
-    const kept = last ? await search(last).catch((cause) => skip(callByAddress(last), cause)) : [];
-    if (kept.length > 0) return kept.map(({ snapshot }) => snapshot);
+    const kept = named.filter(({ machine }) => machine.id === standby);
+    if (hasCode(error, "backup-no-machine") && kept.length > 0) return kept.map(({ snapshot }) => snapshot);
 
     return own.length > 0 ? skip("the standby", error) : Promise.reject(error);
   });
@@ -73,21 +73,23 @@ export async function listHistory(
   const isReplicated = view.state.backups.get(roles.unit)?.at != null;
   const latest = ((isReplicated && listed.at(-1)) || own.at(-1)?.snapshot || listed.at(-1))?.id;
 
-  // The standby's order stands. Dates only place the snapshots of other machines in it.
-  const snapshots = [...listed];
-  for (const { snapshot } of unlisted.values()) {
-    snapshots.splice(snapshots.findLastIndex(({ time }) => time <= snapshot.time) + 1, 0, snapshot);
-  }
-
-  snapshots.sort((a, b) => Number(a.id === latest) - Number(b.id === latest));
+  // A snapshot without a serial number has arrived since the search.
+  const serials = new Map(named.map(({ snapshot, serial }) => [snapshot.id, serial]));
+  const rank = ({ id }: Snapshot): number => (id === latest ? 2 ** 53 : (serials.get(id) ?? 2 ** 52));
+  const snapshots = [...listed, ...[...unlisted.values()].map(({ snapshot }) => snapshot)].sort(
+    (a, b) => rank(a) - rank(b),
+  );
 
   return { snapshots, holders: new Map([...unlisted].map(([id, { machine }]) => [id, machine])), problems };
 }
 
 /** btrfs-copy.sh describes the names. */
-const parseNames = (names: string): Snapshot[] =>
-  [...names.matchAll(/^\d+_\d+_\d+_([\dT:.-]+Z)_([\da-f]+)_([^_\n]*)/gm)].map(
-    ([, time = "", id = "", host = ""]) => ({ id, time, host, bytes: null }),
+const parseNames = (names: string): { serial: number; snapshot: Snapshot }[] =>
+  [...names.matchAll(/^(\d+)_\d+_\d+_([\dT:.-]+Z)_([\da-f]+)_([^_\n]*)/gm)].map(
+    ([, serial, time = "", id = "", host = ""]) => ({
+      serial: Number(serial),
+      snapshot: { id, time, host, bytes: null },
+    }),
   );
 
 /** Finds a snapshot, and lets the service's machine read it for two steps of `limitS`. @throws as `chooseSnapshot` */

@@ -76,14 +76,24 @@ test("the snapshots of every connected machine are listed, and read where they a
   await cluster.end();
 });
 
-test("the standby's snapshots are listed in its order, whatever their dates", async () => {
-  const ids = ["1111", "9999", "2222", "3333"];
-  const rows = JSON.stringify(ids.map((id) => ({ short_id: id, time: timeOf(id) })));
-  const backup = async () => [rows, ...ids.map((id) => `${id} own`)].join("\n");
-  const cluster = await served(["m1", "m2"], { backup });
+test("snapshots are listed by their serial numbers, whatever their dates", async () => {
+  const ids = ["8888", "4444", "9999", "2222", "3333"];
+  const listed = ids.slice(1);
+  const rows = JSON.stringify(listed.map((id) => ({ short_id: id, time: timeOf(id) })));
+  const backup = async () => [rows, ...listed.map((id) => `${id} own`)].join("\n");
+  const cluster = await served(["m1", "m2", "m3"], { backup });
   await cluster.start({
     [unit]: "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nData=/srv/app\nDataStandby=btrfs\n",
   });
+
+  const { newestData } = cluster.replica.state;
+  while (!newestData.get(unit)?.copy) await cluster.pass(1_000);
+
+  const names = ids.map((id, serial) => `${serial}_1_1_${timeOf(id)}_${id}_m`);
+  const { machine: home, copy } = newestData.get(unit);
+  for (const [id, { link }] of Object.entries(cluster.machines)) {
+    link.measureData = async () => ([home, copy.machine].includes(id) ? names.slice(1).join("\n") : names[0]);
+  }
 
   const { json } = await cluster.ask("POST", "/v1/backups", { body: { unit, do: "list" } });
   await cluster.end();
