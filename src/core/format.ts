@@ -102,6 +102,7 @@ export const introducedIn = {
   "changed-addresses": 17,
   "other-stops": 18,
   "measured-ages": 18,
+  "moved-machines": 18,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
