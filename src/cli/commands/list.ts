@@ -27,8 +27,8 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "units",
     summary: "stop units and keep them loaded on their machines",
     success:
-      "the units have stopped. The command does not wait for global units. A loaded unit that only your pattern " +
-      "or project selects may keep running, if another unit requires it",
+      "the units have stopped, but a global unit may still be stopping, and a loaded unit that you selected by a pattern " +
+      "or project keeps running if another unit requires it",
     examples: ["web.service", "'web@*'"],
     load: () => import("./stop.ts"),
   },
@@ -80,8 +80,8 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "units",
     summary: "stop and unschedule units, and keep their definitions",
     success:
-      "the units have stopped and left their machines. The command does not wait for global units. A unit that " +
-      "was already inactive stays on its machine, if another unit requires it",
+      "the units have stopped and left their machines, but a global unit may still be leaving, and a unit that was " +
+      "already inactive stays if another unit requires or activates it",
     examples: ["web.service"],
     load: () => import("./stop.ts"),
   },
