@@ -300,7 +300,18 @@ export const unitView = z.strictObject({
     .optional()
     .describe("present while the service is reserved for a command, and while its writes are saved"),
   escapes: z
-    .array(z.strictObject({ unit: z.string(), pid: z.int(), cgroup: z.string(), claim: z.string() }))
+    .array(
+      z.strictObject({
+        unit: z.string(),
+        pid: z.int(),
+        cgroup: z.string(),
+        claim: z.string(),
+        secondRunOn: z
+          .string()
+          .optional()
+          .describe("the machine that runs it as its own unit of the same name, from the file `claim`"),
+      }),
+    )
     .optional()
     .describe(
       "processes outside the cluster's units that use `claim`, a directory or port of this exclusive unit",

@@ -8,6 +8,7 @@ import { FlotillaError } from "../../util/error.ts";
 import type { ClockReading } from "../lease/bound.ts";
 import type { DelayClass } from "../lease/paths.ts";
 import {
+  FOREIGN,
   type Inventory,
   malformedLine,
   parseInventory,
@@ -200,8 +201,8 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     markStarted: (unit, generation) => command("started", unit, generation),
     noteRequest: async (unit, { generation, invocation, isInterrupted }) =>
       void (await order("request", unit, generation, invocation ?? (isInterrupted ? "interrupted" : "done"))),
-    noteLaterStop: async (unit, { deferredStop = 0, users = [] }) =>
-      void (await order("stop", unit, deferredStop, ...users)),
+    noteLaterStop: async (unit, { deferredStop = 0, users = [], isForeign }) =>
+      void (await order("stop", unit, deferredStop, ...users, ...(isForeign ? [FOREIGN] : []))),
     forget: (unit) => command("forget", unit),
     noteOutside: (unit, words, delayS) => command(...inClass(delayS), "outside", unit, words),
     noteSetup: (unit, delayS) => command(...inClass(delayS), "setup", unit),

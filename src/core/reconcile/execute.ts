@@ -14,6 +14,7 @@ import type { JobResult, MachineLink, UnitState } from "../machine/link.ts";
 import type { StopNote } from "../machine/probes/inventory.ts";
 import { unescapePath } from "../unit/name.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
+import { isOverriding } from "./own-files.ts";
 import { isGuarded, isOurs, isRunning, NOT_STARTED, type Seen, type Step } from "./plan.ts";
 import { createReloads, type Reloads } from "./reloads.ts";
 import { createRequestSteps, type RequestSteps } from "./request-steps.ts";
@@ -41,6 +42,7 @@ const forgotten: Partial<Seen> = {
   request: undefined,
   deferredStop: undefined,
   users: undefined,
+  isForeign: undefined,
 };
 
 const removed: Partial<Seen> = { ...forgotten, text: undefined, dropIn: undefined, gate: undefined };
@@ -64,11 +66,14 @@ export function createExecutor(
     observed.note(unit, change);
   };
 
+  const stopUnlessForeign = async (unit: string): Promise<void> =>
+    observed.of(unit).isForeign ? undefined : stopJob(link, unit);
+
   const stopUnused = async (unit: string): Promise<void> => {
     const { users } = observed.of(unit);
 
     // The start of a new user cancels the stop, and replaces the note.
-    await stopJob(link, unit).catch((error) => hasCode(error, "job-canceled") || Promise.reject(error));
+    await stopUnlessForeign(unit).catch((error) => hasCode(error, "job-canceled") || Promise.reject(error));
     if (observed.of(unit).users === users) await noteLaterStop(unit, { users: [] });
   };
 
@@ -111,7 +116,7 @@ export function createExecutor(
         return stop(unit);
       case "stop-once":
         await noteStop(link, observed, unit);
-        await requests.stop(unit, step.generation, () => stopJob(link, unit));
+        await requests.stop(unit, step.generation, () => stopUnlessForeign(unit));
         if (observed.of(unit).deferredStop) await noteLaterStop(unit, { deferredStop: undefined });
         return;
       case "stop-unused":
@@ -165,7 +170,7 @@ function createStart(
 
     const requested = step.request ?? step.generation;
     const isServed = !step.exclusive && !step.completion && (await requests.isServed(unit, requested));
-    const isRestart = step.do === "restart" && !isServed;
+    const isRestart = step.do === "restart" && !isServed && !observed.of(unit).isForeign;
     if (isRestart) await requests.beginRestart(unit, requested);
     forgetRun(observed, unit);
 
@@ -444,11 +449,15 @@ function createStop(
   /** Stops what systemd started from a template for connections. Instances that the cluster knows have their own files. */
   const stopInstances = async (template: string): Promise<void> => {
     const instances = (await link.instances(template)).filter((unit) => !observed.has(unit));
-    await Promise.all(instances.map((unit) => stopJob(link, unit)));
+    const own = (await link.findRunning(instances)).filter(({ file }) => isOverriding(file));
+
+    const ours = instances.filter((unit) => !own.some(({ name }) => name === unit));
+    await Promise.all(ours.map((unit) => stopJob(link, unit)));
   };
 
   const stop = async (unit: string): Promise<void> => {
     if (isTemplate(unit)) return stopInstances(unit);
+    if (observed.of(unit).isForeign) return;
 
     await noteStop(link, observed, unit);
     await stopJob(link, unit);

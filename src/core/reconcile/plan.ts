@@ -35,6 +35,8 @@ export interface Seen {
   readonly deferredStop?: number | undefined;
   /** The units for which it runs: see unused.ts. */
   readonly users?: readonly string[] | undefined;
+  /** It is the machine's own unit of that name that runs: see own-files.ts. */
+  readonly isForeign?: boolean | undefined;
   /** Why the last start that found it running has failed. */
   readonly failedRequest?: { readonly generation: number; readonly message: string } | undefined;
   /** systemd has not reported the result of that start yet. */
@@ -158,7 +160,7 @@ type Absent = Extract<Wanted, { kind: "absent" }>;
 function planStop(seen: Seen, reason: string): Step[] {
   const steps: Step[] = [];
   if (seen.gate !== undefined) steps.push({ do: "ungate", reason });
-  if (isRunning(seen)) steps.push({ do: "stop", reason });
+  if (isRunning(seen) && !seen.isForeign) steps.push({ do: "stop", reason });
   return steps;
 }
 
@@ -201,7 +203,13 @@ function planRequest(wanted: Present, seen: Seen, push: readonly Step[]): Step[]
     return [{ do: "defer-stop", generation: deferred, reason: "a launched unit requires the unit" }];
   }
 
-  if (wanted.isUnrecorded && seen.started && seen.request === undefined && isRunning(seen)) {
+  if (
+    wanted.isUnrecorded &&
+    seen.started &&
+    seen.request === undefined &&
+    isRunning(seen) &&
+    !seen.isForeign
+  ) {
     return [{ do: "stop", reason: wanted.reason }, ...push];
   }
 

@@ -1,6 +1,6 @@
 // A fence kills the processes in an exclusive unit's cgroup. A process that has left it, for example through a
 // container daemon, could keep writing after a failover. The leader looks for processes outside the cgroup that use the
-// unit's directories or ports, and reports them. decisions.ts says what to look for, and controller.ts when.
+// unit's directories or ports, and reports them. decisions.ts says what to look for, and controller/ when.
 
 import type { Feature } from "../../core/feature.ts";
 
@@ -8,5 +8,5 @@ import type { Feature } from "../../core/feature.ts";
 export const escapes: Feature = {
   name: "escapes",
   scripts: () => import("./scripts.ts"),
-  controller: () => import("./controller.ts"),
+  controller: () => import("./controller/hooks.ts"),
 };

@@ -1,5 +1,5 @@
 // Searches a machine for escapes: processes that use the data or ports of an exclusive unit from outside its cgroup, so
-// that stopping the unit would not end them. controller.ts asks for the search.
+// that stopping the unit would not end them. The controller asks for the search.
 
 import { claimLine, escapeFunctions, hasClaims } from "../../core/lease/claims.ts";
 import { runDirectory } from "../../core/lease/paths.ts";

@@ -6,6 +6,8 @@ export interface Escape {
   readonly pid: number;
   readonly cgroup: string;
   readonly claim: string;
+  /** The machine that runs it as its own unit of the same name. `claim` is then that unit's file, and `pid` may be 0. */
+  readonly secondRunOn?: string | undefined;
 }
 
 const NAMED_MAX = 3;

@@ -157,6 +157,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     noteRequest: async (unit, note) => void requests.set(unit, note),
     noteLaterStop: async (unit, { deferredStop, users }) => void stops.set(unit, { deferredStop, users }),
     willStart: async () => false,
+    findRunning: async () => [],
     dependents: async (unit) => ({ stopped: [], wanting: [], ...dependents.get(unit) }),
     invocation: async (unit) => String(starts.get(unit) ?? 0),
     forget: (unit) =>

@@ -201,4 +201,110 @@ test("through fleet's API, a service returns with its database, also under anoth
   await waitUntil(30_000, "the wiki runs", async () => (await whereActive("wiki.service")).length === 1);
 });
 
+const EXCLUSIVE = "[X-Flotilla]\nExclusive=yes";
+const pinnedTo = async (machine) => `[X-Fleet]\nMachineID=${await machine.exec("cat", "/etc/machine-id")}`;
+
+for (const [name, directory] of Object.entries({
+  etc: "/etc/systemd/system",
+  control: "/run/systemd/system.control",
+  runtime: "/run/systemd/system",
+})) {
+  test(`an exclusive unit whose name runs from ${directory} is refused`, async () => {
+    const [owner, other] = rig.machines;
+    await install(owner, { [`${name}.service`]: SLEEP }, directory);
+    await owner.exec("systemctl", "start", name);
+    const before = await startOf(owner, name);
+
+    const folder = `${rig.directory}/units/${name}`;
+    mkdirSync(folder);
+
+    for (const machine of [owner, other]) {
+      const file = daemon(`${name}/${name}`, "", `${EXCLUSIVE}\n${await pinnedTo(machine)}`);
+
+      for (const command of [
+        ["start", file],
+        ["apply", folder],
+      ]) {
+        const { stderr } = await scene.refused(...command);
+        assert.match(stderr, new RegExp(`from ${directory}/${name}.service[^]*adopt-and-leave`));
+      }
+    }
+
+    assert.is(await scene.unit(`${name}.service`), undefined);
+    assert.is(await startOf(owner, name), before);
+  });
+}
+
+test("a second run that begins later is reported, and survives a move to its machine", async () => {
+  await expect("start", daemon("notes", "", EXCLUSIVE));
+  const first = await home("notes.service");
+  const owner = rig.machines.find((machine) => machine !== first);
+
+  await install(owner, { "notes.service": SLEEP });
+  await owner.exec("systemctl", "start", "notes");
+  const before = await startOf(owner, "notes");
+  const pid = (await owner.exec("systemctl", "show", "--value", "--property=MainPID", "notes")).trim();
+
+  const isReported = async () =>
+    (await scene.ctl(["cluster", "status"])).stdout.includes(`process ${pid} on`);
+  await waitUntil(60_000, "the status names the process", isReported);
+
+  assert.match(
+    (await scene.refused("move", "notes", owner.name)).stderr,
+    "/etc/systemd/system/notes.service",
+  );
+  await expect("stop", "notes");
+  assert.match((await scene.refused("start", "notes")).stderr, "adopt-and-leave");
+  await expect("destroy", "notes");
+  assert.is(await startOf(owner, "notes"), before);
+});
+
+test("no command stops the owner's process under the name of a unit that is not exclusive", async () => {
+  const [owner] = rig.machines;
+  await install(owner, { "diary.service": SLEEP });
+  await owner.exec("systemctl", "start", "diary");
+  const before = await startOf(owner, "diary");
+
+  const pin = await pinnedTo(owner);
+  await expect("start", daemon("diary", "", pin));
+  await changeLeader();
+
+  for (const command of [
+    ["stop", "diary"],
+    ["restart", "diary"],
+    ["start", "--replace", daemon("diary", "Description=new", pin)],
+  ]) {
+    assert.match((await scene.refused(...command)).stderr, "does not stop a machine's own unit");
+  }
+
+  await expect("unload", "diary");
+  await expect("load", "diary");
+  await expect("destroy", "diary");
+  assert.is(await startOf(owner, "diary"), before);
+  assert.not.match(await owner.exec("ls", "/run/systemd/system"), "diary");
+});
+
+test("a process that Flotilla has started stops, although its file is overridden later", async () => {
+  for (const [name, more] of [
+    ["leased", EXCLUSIVE],
+    ["plain", ""],
+  ]) {
+    await expect("start", daemon(name, "", more));
+    await install(await home(`${name}.service`), { [`${name}.service`]: SLEEP });
+
+    await expect("destroy", name);
+    assert.equal(await whereActive(`${name}.service`), []);
+  }
+});
+
+test("stop skips a unit that is not loaded", async () => {
+  await expect("submit", daemon("stored"));
+  await expect("start", daemon("busy"));
+
+  await expect("stop", "stored", "busy");
+  await expect("stop", "stored");
+  assert.equal(await whereActive("busy.service"), []);
+  assert.is((await scene.unit("stored.service")).desired, "inactive");
+});
+
 test.run();

@@ -14,6 +14,7 @@ import type { MachineLink } from "../../machine/link.ts";
 import { createExecutor } from "../../reconcile/execute.ts";
 import type { ConnectedMachine, FailureFile } from "../../reconcile/hooks.ts";
 import { createFailedSteps, type ObservedUnits } from "../../reconcile/observed-units.ts";
+import { checkOwner } from "../../reconcile/own-files.ts";
 import { isAlive, plan, type Step } from "../../reconcile/plan.ts";
 import { openRequest } from "../../reconcile/requests.ts";
 import { startDependencies } from "../../reconcile/second-start.ts";
@@ -148,6 +149,8 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       if (!step && wanted.kind === "absent") tries.succeed(unit);
       if (!step) return context.observed([unit]);
       if (predecessor !== undefined) return waitedFor === predecessor ? undefined : context.observed([unit]);
+
+      if (await checkOwner(link, observedUnits, unit, step)) continue;
 
       log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
       if (wanted.kind !== "absent") await restartDependents(unit, wanted, step);

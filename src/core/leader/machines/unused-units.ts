@@ -68,7 +68,8 @@ export function createUnusedUnits(
   };
 
   const announce: UnusedUnits["announce"] = async (unit, wanted, step) => {
-    if (!supports(view.state, "other-stops") || !isAlive(observedUnits.of(unit)) || isShuttingDown()) return;
+    const seen = observedUnits.of(unit);
+    if (!supports(view.state, "other-stops") || !isAlive(seen) || seen.isForeign || isShuttingDown()) return;
 
     const warn = (error: unknown): void =>
       log("warning", `could not record what stops: ${describeError(error)}`, { machine: machineId, unit });

@@ -22,6 +22,7 @@ import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
 import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven } from "./given-unit.ts";
 import type { UnitWarning } from "./hooks.ts";
+import { refuseForeignStops } from "./own-files.ts";
 
 /** Refuses a unit that the cluster cannot take, at all or in this desired state. */
 export function checkUnit(unit: Unit, desired: Desired | undefined, format: number): void {
@@ -360,6 +361,8 @@ export async function refuseUnstartable(
     leader,
     names.flatMap((name) => view.homeOf(name) ?? []),
   );
+
+  await refuseForeignStops(leader, names);
 
   for (const { checkRestart } of hooksOf("requests")) {
     if (checkRestart) await checkRestart(leader, names, changed);

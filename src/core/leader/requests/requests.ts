@@ -39,6 +39,7 @@ import type { EvictionCause } from "./hooks.ts";
 import { bytesOf, listBriefly, proposeSubmission, refuseOversized } from "./large-submissions.ts";
 import { restoreMissingFiles } from "./missing-files.ts";
 import { createMoveRequests } from "./move.ts";
+import { comingExclusive, refuseForeignStops, refuseSecondRuns } from "./own-files.ts";
 import { isUp, refuseParts, type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
 
 /** What a request needs. The requests of features are functions that take it as their first parameter. */
@@ -99,6 +100,9 @@ function requestsOnUnits(context: RequestContext) {
         await restoreMissingFiles(leader, names);
         for (const { beforeStart } of hooksOf("requests")) if (beforeStart) await beforeStart(leader, names);
       }
+
+      if (isStop) await refuseForeignStops(leader, names);
+      if (desired === "launched") await refuseSecondRuns(leader, comingExclusive(leader, names));
 
       await refreshUnplaced(leader, names, desired);
       return inTurn(async () => {

@@ -33,6 +33,7 @@ import { refuseUnplaceableExclusive } from "./exclusivity.ts";
 import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
 import { warningsOfNamedUnits } from "./named-units.ts";
+import { comingExclusive, refuseSecondRuns } from "./own-files.ts";
 
 /** The result for one submitted unit, with warnings for its author. */
 export interface Submitted {
@@ -90,6 +91,15 @@ export async function submitUnits(
   const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));
   refuseTakenClaims(view, resulting, desired);
   if ((desired ?? "launched") === "launched") refuseUnplaceableExclusive(leader, resulting);
+
+  const affected = namesOf(
+    resulting.filter((unit) => (desired ?? "inactive") !== "inactive" || isChange(view, unit)),
+  );
+  await refuseSecondRuns(
+    leader,
+    asIf(view, resulting, () => comingExclusive(leader, affected)),
+    namesOf(wanted).filter((name) => !view.state.units.has(name)),
+  );
 
   const outcomes = await agree(submitCommand({ ...submission, units }), units);
   const asked = new Set(namesOf(wanted));

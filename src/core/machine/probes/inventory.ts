@@ -20,7 +20,12 @@ export interface StopNote {
   readonly deferredStop?: number | undefined;
   /** The units for which it runs. */
   readonly users?: readonly string[] | undefined;
+  /** It runs from a file of the machine's own, and Flotilla has not started it. */
+  readonly isForeign?: boolean | undefined;
 }
+
+/** Stands for `isForeign` among the users of a note. No unit has this name. */
+export const FOREIGN = "foreign";
 
 /** Flotilla's state on a machine, which it reports when a connection registers. */
 export interface Inventory {
@@ -95,8 +100,12 @@ export function parseInventory(
     } else if (verb === "request" && isRequestNote(value)) {
       inventory.requests.set(name, parseRequestNote(value));
     } else if (verb === "stop" && value) {
-      const [generation, ...users] = value.split(" ");
-      inventory.stops.set(name, { deferredStop: Number(generation) || undefined, users });
+      const [generation, ...words] = value.split(" ");
+      inventory.stops.set(name, {
+        deferredStop: Number(generation) || undefined,
+        users: words.filter((word) => word !== FOREIGN),
+        ...(words.includes(FOREIGN) && { isForeign: true }),
+      });
     } else if (verb === "mount" && value) {
       inventory.mounts.push({ unit: name, path: value });
     } else if (verb === "outside") {

@@ -21,6 +21,8 @@ import {
   listedJob,
   listedStates,
   type Run,
+  type RunningUnit,
+  runningUnit,
   showUnit,
   sinceOf,
   type UnitState,
@@ -44,6 +46,8 @@ export interface Systemd extends SystemState {
   /** The instances of a template that systemd has in memory. */
   instances(template: string): Promise<string[]>;
   show(unit: string): Promise<LoadedUnit>;
+  /** Those of the units that run or are starting. Unlike `states`, this loads no unit. */
+  findRunning(units: readonly string[]): Promise<RunningUnit[]>;
   dependents(unit: string): Promise<Dependents>;
   /** Identifies the unit's present or last run. */
   invocation(unit: string): Promise<string>;
@@ -143,6 +147,16 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
         throw error;
       });
       return Array.isArray(processes) && processes.length > 0;
+    },
+    findRunning: async (units) => {
+      // Without patterns, systemd would list all units.
+      if (units.length === 0) return [];
+
+      const found = listedStates(
+        await list("ListUnitsByPatterns", ["active", "activating", "reloading"], units),
+      );
+      const inTurn = limitConcurrency(DATES_AT_ONCE);
+      return Promise.all(found.map(({ name }) => inTurn(() => runningUnit(bus, name))));
     },
     dependents: (unit) => dependentsOf(bus, unit),
     invocation: (unit) => invocationOf(bus, unit),

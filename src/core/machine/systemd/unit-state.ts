@@ -278,6 +278,28 @@ export async function dependentsOf(bus: Bus, unit: string): Promise<Dependents> 
   return { stopped: Object.values(stopped).flat(), wanting: [...WantedBy, ...UpheldBy, ...TriggeredBy] };
 }
 
+/** A unit that runs, and the file from which systemd has loaded it. */
+export interface RunningUnit {
+  readonly name: string;
+  /** Empty for a unit without a file, such as a mount that was made by hand. */
+  readonly file: string;
+  /** Of its main process; 0 if it has none. */
+  readonly pid: number;
+  /** Empty if it has none. */
+  readonly cgroup: string;
+}
+
+const runningSchema = z.object({
+  FragmentPath: z.string(),
+  MainPID: z.number().default(0),
+  ControlGroup: z.string().default(""),
+});
+
+export async function runningUnit(bus: Bus, name: string): Promise<RunningUnit> {
+  const { FragmentPath: file, MainPID: pid, ControlGroup: cgroup } = await read(runningSchema, bus, name);
+  return { name, file, pid, cgroup };
+}
+
 const conditionSchema = z.tuple([z.string(), z.boolean(), z.boolean(), z.string(), z.number()]);
 
 const shownSchema = z.object({

@@ -408,6 +408,7 @@ function systemdOver(connection: SimulatedConnection, { clock }: Caller, at: str
     lastRun: async () => undefined,
     wasKilled: async () => false,
     // Simulated machines have no units of their own.
+    findRunning: async () => [],
     dependents: (unit: string) =>
       call<Dependents>(`dependents ${unit}`, (_, answer) => answer({ stopped: [], wanting: [] })),
     willStart: (unit: string) =>

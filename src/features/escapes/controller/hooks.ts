@@ -1,18 +1,19 @@
 // A process that uses a unit's data or ports from outside its cgroup is not stopped with the unit. The leader therefore
 // searches the machines for such processes from time to time, and refuses a move that one would block.
 
-import type { ControllerHooks } from "../../core/leader/hooks.ts";
-import type { Leader } from "../../core/leader/leader.ts";
-import type { MovingUnits } from "../../core/leader/planned-moves.ts";
-import { createQueue, type LeaderComponent } from "../../core/leader/queue.ts";
-import { hasClaims } from "../../core/lease/claims.ts";
-import { placementsByMachine } from "../../core/schedule/move.ts";
-import { sleep } from "../../util/clock.ts";
-import { FlotillaError } from "../../util/error.ts";
-import { isForeign } from "./decisions.ts";
-import { describeEscapes, type Escape } from "./state.ts";
+import type { ControllerHooks } from "../../../core/leader/hooks.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import type { MovingUnits } from "../../../core/leader/planned-moves.ts";
+import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
+import { hasClaims } from "../../../core/lease/claims.ts";
+import { placementsByMachine } from "../../../core/schedule/move.ts";
+import { sleep } from "../../../util/clock.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { isForeign } from "../decisions.ts";
+import { describeEscapes, type Escape } from "../state.ts";
+import { watchSecondRuns } from "./second-runs.ts";
 
-declare module "../../core/leader/leader.ts" {
+declare module "../../../core/leader/leader.ts" {
   interface Leader {
     readonly escapes: EscapeWatch;
   }
@@ -37,6 +38,7 @@ const RECHECK_MS = 3_000;
 function watchEscapes(leader: Leader): EscapeWatch {
   const { view, clock, controllers, watchers } = leader;
   const searches = new Map<string, Search>();
+  const secondRuns = watchSecondRuns(leader);
   const queue = createQueue<Search>(leader, {
     backoffMs: [INTERVAL_MS, 4 * INTERVAL_MS],
     decide: (machine) => {
@@ -67,6 +69,8 @@ function watchEscapes(leader: Leader): EscapeWatch {
 
   return {
     look: (units) => {
+      secondRuns.look(units);
+
       for (const unit of units) {
         const machine = view.homeOf(unit) ?? "";
         if (searches.has(machine) || !hasClaims(controllers.get(machine)?.units?.of(unit).dropIn)) continue;
@@ -75,10 +79,14 @@ function watchEscapes(leader: Leader): EscapeWatch {
         queue.look([machine]);
       }
     },
-    end: queue.end,
+    end: () => {
+      queue.end();
+      secondRuns.end();
+    },
     of: (unit) => {
       const own = searches.get(view.homeOf(unit) ?? "")?.confirmed.filter((one) => one.unit === unit);
-      return own?.length ? own : undefined;
+      const all = [...(own ?? []), ...secondRuns.of(unit)];
+      return all.length > 0 ? all : undefined;
     },
   };
 }

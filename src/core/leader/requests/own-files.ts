@@ -1,0 +1,86 @@
+// Refuses requests that would double or stop a unit which a machine's owner runs from a file of their own.
+
+import { describeError, FlotillaError } from "../../../util/error.ts";
+import { callByAddress } from "../../cluster/machine-names.ts";
+import { withDeadline } from "../../machine/ssh/lifetime.ts";
+import type { RunningUnit } from "../../machine/systemd/unit-state.ts";
+import { ADOPTION_HINT, findOwnRuns, isInTheWay } from "../../reconcile/own-files.ts";
+import { isRunning } from "../../reconcile/plan.ts";
+import { isExclusive } from "../../schedule/exclusive.ts";
+import type { Leader } from "../leader.ts";
+
+/** A machine that has just failed must not hold up the request. */
+const LIMIT_MS = 3_000;
+
+type OwnRun = RunningUnit & { readonly where: string };
+
+/** Asks every connected machine. What this misses is caught when the unit is installed, and by `cluster status`. */
+async function findRuns(
+  { view, controllers, clock, log }: Leader,
+  names: readonly string[],
+  isAsked = (_machine: string, _name: string): boolean => true,
+): Promise<OwnRun[]> {
+  const found = [...view.state.machines.values()].map(async (machine) => {
+    const { link, units } = controllers.get(machine.id) ?? {};
+    if (!link || !units) return [];
+
+    const asked = names.filter((name) => isAsked(machine.id, name));
+    const limit = { clock, limitMs: LIMIT_MS, what: "the list of units", at: machine.id };
+
+    const runs = await withDeadline(findOwnRuns(link, units, asked), limit).catch((error) => {
+      log("warning", `the machine's own units were not checked: ${describeError(error)}`, {
+        machine: machine.id,
+      });
+      return [];
+    });
+
+    return runs.map((run) => ({ ...run, where: callByAddress(machine) }));
+  });
+
+  return (await Promise.all(found)).flat();
+}
+
+const refusal = ({ name, file, where }: OwnRun, consequence: string): FlotillaError =>
+  new FlotillaError("unit-name-reserved", `${name} runs on ${where} from ${file}, ${consequence}`, {
+    at: name,
+    hint: `nothing was changed; ${ADOPTION_HINT}`,
+  });
+
+/** The exclusive units in the groups of `names`, except those that already run under a lease. */
+export function comingExclusive({ view, controllers }: Leader, names: readonly string[]): string[] {
+  const isLeased = (name: string): boolean => {
+    const { exclusive, machine = "" } = view.state.placements.get(name) ?? {};
+    const seen = controllers.get(machine)?.units?.of(name);
+    return exclusive === true && seen?.gate !== undefined && isRunning(seen);
+  };
+
+  const groups = new Set(names.map((name) => view.catalog.group(name)));
+  return [...groups].flat().filter((name) => !isLeased(name) && isExclusive(view.catalog, name));
+}
+
+/**
+ * Refuses `exclusive` units that would run a second time, and `added` ones that would overwrite the file of a running unit.
+ * @throws FlotillaError `unit-name-reserved`
+ */
+export async function refuseSecondRuns(
+  leader: Leader,
+  exclusive: readonly string[],
+  added: readonly string[] = [],
+): Promise<void> {
+  for (const run of await findRuns(leader, [...new Set([...exclusive, ...added])])) {
+    if (exclusive.includes(run.name)) throw refusal(run, "and an exclusive unit must not run twice");
+    if (isInTheWay(run)) throw refusal(run, "which the cluster's file would overwrite");
+  }
+}
+
+/** Refuses to stop or restart units where their process is the owner's. @throws FlotillaError `unit-name-reserved` */
+export async function refuseForeignStops(leader: Leader, names: readonly string[]): Promise<void> {
+  const isInstalled = (machine: string, name: string): boolean =>
+    leader.controllers.get(machine)?.units?.of(name).text !== undefined;
+
+  // One machine must not keep a global unit from changing on the others.
+  const placed = names.filter((name) => !leader.view.catalog.globals.has(name));
+
+  const [run] = await findRuns(leader, placed, isInstalled);
+  if (run) throw refusal(run, "and Flotilla does not stop a machine's own unit");
+}

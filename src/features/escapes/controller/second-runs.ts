@@ -1,0 +1,76 @@
+// The lease cannot keep a machine's owner from starting a unit of the same name from their own file. The leader therefore
+// asks every machine from time to time.
+
+import { callByAddress } from "../../../core/cluster/machine-names.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
+import type { RunningUnit } from "../../../core/machine/systemd/unit-state.ts";
+import { findOwnRuns } from "../../../core/reconcile/own-files.ts";
+import type { Escape } from "../state.ts";
+
+interface SecondRunWatch extends LeaderComponent {
+  of(unit: string): Escape[];
+}
+
+const INTERVAL_MS = 10_000;
+
+export function watchSecondRuns(leader: Leader): SecondRunWatch {
+  const { view, clock, controllers, watchers } = leader;
+  const { state } = view;
+  const searches = new Map<string, { readonly nextMs: number; readonly found: readonly RunningUnit[] }>();
+
+  const exclusiveUnits = (): string[] =>
+    [...state.placements].flatMap(([name, { exclusive }]) => (exclusive ? name : []));
+
+  const queue = createQueue<readonly RunningUnit[]>(leader, {
+    backoffMs: [INTERVAL_MS, 4 * INTERVAL_MS],
+    decide: (machine) => {
+      const last = searches.get(machine);
+      if (!last) return {};
+
+      const againMs = last.nextMs - clock.now();
+      return againMs > 0 ? { againMs } : { task: last.found };
+    },
+    perform: async (machine, last) => {
+      const { link, units } = controllers.get(machine) ?? {};
+      const names = state.machines.has(machine) ? exclusiveUnits() : [];
+      const found = link && units ? await findOwnRuns(link, units, names) : [];
+
+      if (names.length > 0) searches.set(machine, { nextMs: clock.now() + INTERVAL_MS, found });
+      else searches.delete(machine);
+
+      // A machine may have joined without a change of any unit.
+      look();
+
+      if (JSON.stringify(found) !== JSON.stringify(last)) {
+        watchers.touch([...last, ...found].map(({ name }) => name));
+      }
+    },
+  });
+
+  const look = (): void => {
+    const unwatched = [...state.machines.keys()].filter((machine) => !searches.has(machine));
+    if (unwatched.length === 0 || exclusiveUnits().length === 0) return;
+
+    for (const machine of unwatched) searches.set(machine, { nextMs: clock.now() + INTERVAL_MS, found: [] });
+    queue.look(unwatched);
+  };
+
+  return {
+    look,
+    end: queue.end,
+    of: (unit) =>
+      [...searches].flatMap(([id, { found }]) => {
+        const [run, machine] = [found.find(({ name }) => name === unit), state.machines.get(id)];
+        if (!run || !machine) return [];
+
+        return {
+          unit,
+          pid: run.pid,
+          cgroup: run.cgroup,
+          claim: run.file,
+          secondRunOn: callByAddress(machine),
+        };
+      }),
+  };
+}

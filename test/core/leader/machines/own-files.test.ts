@@ -1,0 +1,75 @@
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { dropIn } from "../../../../src/core/lease/drop-in.ts";
+import { findOwnRuns } from "../../../../src/core/reconcile/own-files.ts";
+import { leading } from "../leading.ts";
+
+const NOTES = "notes.service";
+const plain = "[Service]\nExecStart=/bin/true\n";
+const exclusive = `${plain}[X-Flotilla]\nExclusive=yes\n`;
+const own = { name: NOTES, file: `/etc/systemd/system/${NOTES}`, pid: 7, cgroup: `/system.slice/${NOTES}` };
+
+function runOwn(machine) {
+  machine.link.findRunning = async (names) => (names.includes(NOTES) ? [own] : []);
+  machine.become(NOTES, "active");
+}
+
+const stopsOf = ({ done }) => done.filter((line) => /^(stop|restart) notes/.test(line));
+
+test("a unit is refused when it is exclusive, also through the unit that requires it", async () => {
+  const { requests, machines, replica } = await leading("m1", "m2");
+  runOwn(machines.m2);
+
+  const submit = (name, text, key) =>
+    requests.submit([{ name, text }], { desired: undefined, replace: true }, key).catch(({ code }) => code);
+
+  assert.is(await submit(NOTES, exclusive, "first"), "unit-name-reserved");
+  assert.is(replica.state.units.size, 0);
+
+  await submit(NOTES, plain, "second");
+  assert.is(
+    await submit("app.service", `[Unit]\nRequires=${NOTES}\n${exclusive}`, "third"),
+    "unit-name-reserved",
+  );
+  assert.equal([...replica.state.units.keys()], [NOTES]);
+});
+
+test("the owner's process outlasts a unit that is not exclusive", async () => {
+  const { requests, machines, start, pass } = await leading("m1");
+  runOwn(machines.m1);
+  await start({ [NOTES]: plain });
+
+  await Promise.all([requests.destroy([NOTES], "destroy"), pass(3000)]);
+  assert.equal(stopsOf(machines.m1), []);
+  assert.not.ok([...machines.m1.files.keys()].some((path) => path.includes(NOTES)));
+});
+
+test("a second run of an exclusive unit is known while it lasts", async () => {
+  const { leader, machines, start, home, pass } = await leading("m1", "m2");
+  await start({ [NOTES]: exclusive });
+
+  const other = machines[home(NOTES) === "m1" ? "m2" : "m1"];
+  runOwn(other);
+  await pass(11_000);
+  assert.equal(
+    leader.escapes.of(NOTES).map(({ pid, claim }) => [pid, claim]),
+    [[7, own.file]],
+  );
+
+  other.link.findRunning = async () => [];
+  await pass(11_000);
+  assert.is(leader.escapes.of(NOTES), undefined);
+});
+
+test("a process in the lease's slice is never the owner's, even without a gate or a note of its start", async () => {
+  const seen = { text: exclusive, dropIn: dropIn({ name: NOTES, text: exclusive, isExclusive: true }) };
+
+  const countIn = async (cgroup) => {
+    const link = { findRunning: async () => [{ ...own, cgroup }] };
+    return (await findOwnRuns(link, { of: () => seen }, [NOTES])).length;
+  };
+
+  assert.equal([await countIn(`/flotilla.slice/${NOTES}`), await countIn(own.cgroup)], [0, 1]);
+});
+
+test.run();
