@@ -37,6 +37,7 @@ const STEPS_MAX = 30;
 /** How long an unfenced unit waits for its new placement, in milliseconds. */
 const PLACE_MS = 500;
 
+const STOPS: readonly Step["do"][] = ["stop", "stop-once", "stop-unused"];
 const STARTS: readonly Step["do"][] = ["start", "restart", "start-dependencies"];
 
 export interface UnitWork {
@@ -70,7 +71,12 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
     .reverse();
 
   const { decide, renewGeneration, execute } = createSteps(options);
-  const isPrepared = (unit: string): boolean => !stamps.isMissing(unit) && isPreparedOn(unit, options);
+
+  // A stop takes several round trips. If a user started meanwhile, systemd would stop it too, and nobody would start it again.
+  const beingStopped = new Set<string>();
+
+  const isPrepared = (unit: string): boolean =>
+    !beingStopped.has(unit) && !stamps.isMissing(unit) && isPreparedOn(unit, options);
 
   const isPreparedFor = (wanted: Wanted) => (other: string) =>
     isPrepared(other) ||
@@ -82,14 +88,18 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
 
   const restartDependents = createDependentRestarts(options, renewGeneration, onWake);
 
-  const preparePush = async (
-    unit: string,
-    { dropIn, reason }: Extract<Step, { do: "push" }>,
-  ): Promise<void> => {
-    const dropIns = { before: observedUnits.of(unit).dropIn, after: dropIn };
-    for (const { beforePush } of hooksOf("scripts")) {
-      if (beforePush) await beforePush(link, dropIns, () => execute(unit, { do: "stop", reason }));
-    }
+  const perform = async (unit: string, wanted: Wanted, step: Step): Promise<void> => {
+    if (await checkOwner(link, observedUnits, unit, step)) return;
+
+    log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
+    if (wanted.kind !== "absent") await restartDependents(unit, wanted, step);
+    else for (const check of removalChecks) await check(options, unit);
+
+    const isDeparture = step.do === "stop" && (wanted.kind === "absent" || wanted.kind === "loaded");
+    if (isDeparture || step.do === "stop-unused") await unused.announce(unit, wanted, step);
+
+    if (step.do === "push") await preparePush(options, execute, unit, step);
+    await execute(unit, step).catch((error) => failedSteps.note(unit, step, error));
   };
 
   const settle = async (unit: string, isOrdered: boolean): Promise<void> => {
@@ -150,19 +160,11 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       if (!step) return context.observed([unit]);
       if (predecessor !== undefined) return waitedFor === predecessor ? undefined : context.observed([unit]);
 
-      if (await checkOwner(link, observedUnits, unit, step)) continue;
-
-      log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
-      if (wanted.kind !== "absent") await restartDependents(unit, wanted, step);
-      else for (const check of removalChecks) await check(options, unit);
-
-      const isDeparture = step.do === "stop" && (wanted.kind === "absent" || wanted.kind === "loaded");
-      if (isDeparture || step.do === "stop-unused") await unused.announce(unit, wanted, step);
-
-      if (step.do === "push") await preparePush(unit, step);
-      await execute(unit, step)
-        .catch((error) => failedSteps.note(unit, step, error))
-        .finally(() => wake(unit));
+      if (STOPS.includes(step.do)) beingStopped.add(unit);
+      await perform(unit, wanted, step).finally(() => {
+        beingStopped.delete(unit);
+        wake(unit);
+      });
     }
 
     throw new FlotillaError("unit-unsettled", `desired state not reached in ${STEPS_MAX} steps`, {
@@ -176,6 +178,18 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
     waitsFor: (unit) => waiting.get(unit),
     wake,
   };
+}
+
+async function preparePush(
+  { link, observedUnits }: UnitWorkOptions,
+  execute: (unit: string, step: Step) => Promise<void>,
+  unit: string,
+  { dropIn, reason }: Extract<Step, { do: "push" }>,
+): Promise<void> {
+  const dropIns = { before: observedUnits.of(unit).dropIn, after: dropIn };
+  for (const { beforePush } of hooksOf("scripts")) {
+    if (beforePush) await beforePush(link, dropIns, () => execute(unit, { do: "stop", reason }));
+  }
 }
 
 function isPreparedOn(

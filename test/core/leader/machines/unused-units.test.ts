@@ -217,4 +217,23 @@ for (const [kind, more] of [
   });
 }
 
+test("a start waits for a stop of its requirement that is still on its way to systemd", async () => {
+  const { requests, machine, pass, stoppedBy } = await running("Requires=db.service", {
+    "db.service": service(),
+  });
+  const both = [...APP, "db.service"];
+  const release = holdStop(machine, "db.service");
+
+  await stoppedBy(() => requests.desire(both, "loaded", "stop", true));
+  await stoppedBy(() => requests.desire(both, "launched", "start"));
+  release();
+  await pass(3000);
+
+  const jobs = machine.done.filter((line) => /^(start|stop) /.test(line));
+  assert.equal(
+    [jobs[0], jobs.slice(1).sort()],
+    ["stop db.service", ["start app.service", "start db.service"]],
+  );
+});
+
 test.run();
