@@ -11,13 +11,6 @@ import type { MachineLink, UnitState } from "../machine/link.ts";
 import type { Run } from "../machine/systemd/unit-state.ts";
 import { isOurs, isRunning, type Seen, type Step, UNKNOWN_TEXT } from "./plan.ts";
 
-declare module "../machine/systemd/unit-state.ts" {
-  interface Run {
-    /** When it began on the machine's monotonic clock, which cannot step. */
-    readonly startedUptimeMs?: number;
-  }
-}
-
 export interface ObservedRun extends Run {
   /** When it began, on the leader's monotonic clock. */
   readonly beganMs: number;

@@ -99,6 +99,8 @@ export function unitOfPath(path: string): string | undefined {
 export interface Run {
   /** Milliseconds since the epoch on the machine's clock. */
   readonly startedAtMs: number;
+  /** The same moment on its monotonic clock, which cannot step. */
+  readonly startedUptimeMs?: number;
   /** The last command exited with status 0, and systemd reports no problem. */
   readonly isGood: boolean;
   /** The run was read afterwards, so it is not known which start it belongs to. */
@@ -172,7 +174,11 @@ function judgeRun(properties: Properties): Run | undefined {
     properties.get("ExecMainCode") === CLD_EXITED && properties.get("ExecMainStatus") === 0;
   const isSatisfied = properties.get("Result") === "success" && properties.get("ActiveState") === "inactive";
 
-  return { startedAtMs: Number(startedUs / 1000n), isGood: isOfThisRun && hasExitedWell && isSatisfied };
+  return {
+    startedAtMs: Number(startedUs / 1000n),
+    startedUptimeMs: Number(startedMonotonicUs / 1000n),
+    isGood: isOfThisRun && hasExitedWell && isSatisfied,
+  };
 }
 
 const answerSchema = z.tuple([propertiesSchema]);

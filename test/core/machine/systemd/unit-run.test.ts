@@ -45,11 +45,11 @@ function ended(service: Properties, unit: Properties = {}, more: readonly Signal
 }
 
 test("a run that ends well says when it began", () => {
-  assert.equal(ended({}), { startedAtMs: 5_000, isGood: true });
+  assert.equal(ended({}), { startedAtMs: 5_000, startedUptimeMs: 0, isGood: true });
 });
 
 test("it has failed when systemd says so, when its last command did, or when it never came to that", () => {
-  const failed = { startedAtMs: 5_000, isGood: false };
+  const failed = { startedAtMs: 5_000, startedUptimeMs: 0, isGood: false };
   assert.equal(ended({ Result: "exit-code" }, { ActiveState: "failed", SubState: "failed" }), failed);
   assert.equal(ended({ ExecMainStatus: 1 }), failed);
 
