@@ -67,6 +67,12 @@ export const enrolRequest = probeRequest.extend({
     .boolean()
     .optional()
     .describe("true: the machine runs no units; if omitted, an enrolled machine keeps its setting"),
+  hasMoved: z
+    .literal(true)
+    .optional()
+    .describe(
+      "the caller vouches that the machine no longer runs at its enrolled address; if it does, units may run twice",
+    ),
 });
 
 export const networkRequest = z.strictObject({

@@ -81,6 +81,7 @@ async function enrol(
   { leader, requests, machineRequests }: Leading,
   machine: Enrolment,
   key: string,
+  hasMoved: true | undefined,
 ): Promise<void> {
   const { state } = leader.view;
   const joinsRestore = awaitedMachines(state).length > 0 && !state.machines.has(machine.id);
@@ -88,7 +89,7 @@ async function enrol(
     ? await machineRequests.findTraces(newMachineRecord(state, machine))
     : undefined;
 
-  await requests.enrol(machine, key);
+  await requests.enrol(machine, key, hasMoved);
   if (traces?.obeys === null && isAwaited(state, machine.id)) {
     await requests.adoptMachine(machine.id, undefined, `${key}/adoption`);
   }
@@ -125,10 +126,10 @@ export const machineRoutes = [
     summary: "Enrol a machine, or update its connection settings and metadata",
     body: enrolRequest,
     answer: enrolAnswer,
-    handle: async ({ leading, body, key }) => {
+    handle: async ({ leading, body: { hasMoved, ...body }, key }) => {
       refuseOutsideMesh(leading, body.address);
       const machine = await leading.machineRequests.enrolment(body);
-      await enrol(leading, machine, key);
+      await enrol(leading, machine, key, hasMoved);
       return { ...revisionOf(leading), id: machine.id };
     },
   }),

@@ -31,7 +31,9 @@ import type {
 } from "./state.ts";
 
 export const machineCommands = {
-  enrol: request(setMachine, { format: ({ machine }) => "isWitness" in machine && 15 }),
+  enrol: request(setMachine, {
+    format: ({ machine, hasMoved }) => (hasMoved ? 18 : "isWitness" in machine && 15),
+  }),
   "set-metadata": request(setMetadata),
   "set-network": request(setNetwork, { format: 17 }),
   "adopt-machine": request(adoptMachine),
@@ -70,8 +72,17 @@ export const machineCommands = {
   "confirm-dead": request(confirmDead),
 };
 
+interface Enrol {
+  readonly machine: Enrolment;
+  /**
+   * Format 18: an operator vouches that the machine no longer runs at its former address. Its units stay placed until a leader reaches
+   * it. `confirm-dead` would release them, and a service would then fail over to an older copy although its own disk is intact.
+   */
+  readonly hasMoved?: true;
+}
+
 /** Enrols a machine, or updates a known one. Its boot id and status are preserved. */
-function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Answer {
+function setMachine(ctx: ApplyContext, { machine, hasMoved }: Enrol): Answer {
   const known = ctx.state.machines.get(machine.id);
   const duplicate = [...ctx.state.machines.values()].find(
     (other) => other.id !== machine.id && other.address === machine.address && other.port === machine.port,
@@ -84,8 +95,8 @@ function setMachine(ctx: ApplyContext, { machine }: { machine: Enrolment }): Ans
   }
 
   // Clones of one disk image share a machine-id. If they were treated as one machine, a live one could count as dead.
-  const hasMoved = known && (known.address !== machine.address || known.port !== machine.port);
-  if (hasMoved && !mayChangeAddress(ctx.state, known, machine)) {
+  const isElsewhere = known && (known.address !== machine.address || known.port !== machine.port);
+  if (isElsewhere && (hasMoved ? isObeying(known) : !mayChangeAddress(ctx.state, known, machine))) {
     return refused(
       "machine-id-taken",
       `machine ${machine.id} is already enrolled at ${known.address}:${known.port}`,

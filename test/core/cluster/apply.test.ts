@@ -169,6 +169,22 @@ test("another machine at a known address is refused", () => {
   assert.is(clone.ok === false && clone.code, "machine-id-taken");
 });
 
+test("an operator's word moves a silent machine with its units, but not one that the leader controls", () => {
+  const cluster = testCluster("a");
+  const moved = machine("a", { address: "198.51.100.7", hostKey: "another" });
+  const move = (): boolean => cluster.do({ kind: "enrol", machine: moved, hasMoved: true }).ok;
+
+  cluster.state.format = 18;
+  cluster.submit({ "x.service": service }, "launched");
+  cluster.do(place("x.service", "a", { exclusive: true }));
+  assert.not(move());
+
+  cluster.do({ kind: "suspect", machine: "a", reason: "silence" });
+  assert.ok(move());
+  assert.is(cluster.state.machines.get("a")?.address, "198.51.100.7");
+  assert.is(cluster.state.placements.get("x.service")?.machine, "a");
+});
+
 test("a silent machine changes its address only with its host key, and after its exclusive units were released", () => {
   const cluster = testCluster("a");
   const move = (more = {}): boolean =>

@@ -191,7 +191,8 @@ async function refreshUnplaced(
 function requestsOnMachines(leader: Leader) {
   const { view, inTurn } = leader;
   return {
-    enrol: (machine: Enrolment, key: string) => proposeInTurn(leader, key, () => enrolCommand(view, machine)),
+    enrol: (machine: Enrolment, key: string, hasMoved?: true) =>
+      proposeInTurn(leader, key, () => enrolCommand(view, machine, hasMoved)),
     /** Changes dynamic metadata of machines: all of it or nothing. */
     setMetadata: (changes: readonly MetadataChange[], key: string) =>
       proposeInTurn(leader, key, () => metadataCommand(view, changes)),
@@ -265,7 +266,7 @@ function requestsOnMachines(leader: Leader) {
   };
 }
 
-function enrolCommand(view: View, machine: Enrolment): Command {
+function enrolCommand(view: View, machine: Enrolment, hasMoved?: true): Command {
   const [unit] = view.placedOn(machine.id);
   if (machine.isWitness && unit !== undefined) {
     throw new FlotillaError("machine-not-empty", `a witness runs no units, but ${unit} is on this machine`, {
@@ -276,7 +277,7 @@ function enrolCommand(view: View, machine: Enrolment): Command {
 
   const metadata = { ...machine.metadata, ...view.state.machines.get(machine.id)?.dynamicMetadata };
   refuseTakenClaimsOn(view, { ...machine, metadata });
-  return { kind: "enrol", machine };
+  return { kind: "enrol", machine, ...(hasMoved && { hasMoved }) };
 }
 
 function metadataCommand(view: View, changes: readonly MetadataChange[]): Command {
