@@ -8,7 +8,6 @@ import { systemClock } from "../../../../src/util/clock.ts";
 import { clusterFile } from "../../rig/cluster.ts";
 import { initPid } from "../../rig/power.ts";
 import { waitUntil } from "../../rig/process.ts";
-import { buildCommit, checkout } from "../../rig/release.ts";
 import { openRig, type Rig } from "../../rig/rig.ts";
 import { start } from "../../rig/run-client.ts";
 import { type Flotillactl, loadFlotillactl } from "../client.ts";
@@ -17,7 +16,10 @@ import { probeBind } from "../copy.ts";
 export interface Cluster {
   readonly rig: Rig;
   readonly client: Client;
-  readonly flotillactl: Flotillactl;
+  /** The API socket of m1. */
+  readonly socket: string;
+  /** The client of the release that runs now. */
+  flotillactl: Flotillactl;
 }
 
 const LIMIT_MS = 240_000;
@@ -25,33 +27,49 @@ const LIMIT_MS = 240_000;
 /** A busy host must not cause a failover. */
 const SETTINGS = "[lease]\nttl_ms = 60000\n";
 
-/** Without a commit, it uses the build of the working tree. The workers begin drained. */
-export async function openCluster(commit: string | undefined): Promise<Cluster> {
-  const rig = await openRig({ name: `oracle-${process.pid}`, machines: 3, profile: [], binds: [probeBind] });
-  const release = commit === undefined ? checkout : buildCommit(commit, `${rig.directory}/release`);
-
-  const file = `${rig.directory}/cluster.toml`;
-  writeFileSync(
-    file,
-    clusterFile(rig, {}, SETTINGS).replace(/(?<=member = true.*)member = true/gs, "member = false"),
-  );
-
+/** `release` is the directory of a build. */
+async function bootstrap({ directory }: Rig, release: string): Promise<void> {
   const { exitCode, stderr } = await start(
     join(release, "bin/flotillactl"),
-    ["bootstrap", file, "--yes"],
-    { XDG_CONFIG_HOME: rig.directory },
+    ["bootstrap", `${directory}/cluster.toml`, "--yes"],
+    { XDG_CONFIG_HOME: directory },
     LIMIT_MS,
   );
   if (exitCode !== 0) {
     throw new Error(`bootstrap failed:\n${stderr}`);
   }
+}
 
+/** The workers begin drained. */
+export async function openCluster(release: string): Promise<Cluster> {
+  const rig = await openRig({ name: `oracle-${process.pid}`, machines: 3, profile: [], binds: [probeBind] });
   const socket = `/proc/${initPid(rig.machines[0]!.directory)}/root${LOCAL_SOCKET}`;
+
+  writeFileSync(
+    `${rig.directory}/cluster.toml`,
+    clusterFile(rig, {}, SETTINGS).replace(/(?<=member = true.*)member = true/gs, "member = false"),
+  );
+
+  const [flotillactl] = await Promise.all([
+    loadFlotillactl(rig.directory, socket, release),
+    bootstrap(rig, release),
+  ]);
+
   const client = createClient({ endpoint: { kind: "unix", path: socket }, clock: systemClock });
-  const cluster = { rig, client, flotillactl: await loadFlotillactl(rig.directory, socket, release) };
+  const cluster = { rig, client, socket, flotillactl };
 
   await setWorkers(cluster, "drain");
   return cluster;
+}
+
+/** Replaces the release of the machines and of the client. */
+export async function upgrade(cluster: Cluster, release: string): Promise<void> {
+  const { rig, socket } = cluster;
+
+  [cluster.flotillactl] = await Promise.all([
+    loadFlotillactl(rig.directory, socket, release),
+    bootstrap(rig, release),
+  ]);
 }
 
 export async function setWorkers({ rig, flotillactl }: Cluster, verb: "drain" | "undrain"): Promise<void> {

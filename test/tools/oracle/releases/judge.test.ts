@@ -1,17 +1,20 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { hasFailed } from "../report.ts";
-import { daemon, job, parseStep, type Step } from "../scenario.ts";
+import { daemon, job, parseStep, type Step, unit } from "../scenario.ts";
 import { changesSince } from "./changes.ts";
 import { generateDeployment } from "./graphs.ts";
 import { comparePlays } from "./judge.ts";
 import type { Observation } from "./recording.ts";
 
 const units = {
-  app: daemon("Wants=address migrate"),
+  "app.service": daemon("Wants=address migrate"),
   address: daemon("[X-Fleet]", "Global=true"),
   migrate: job(),
+  "batch.target": unit("Wants=migrate"),
 };
+
+const hostUnits = { own: daemon("Requires=address") };
 
 const seen = (running: string, ...events: string[]): Observation => ({
   isSuccess: true,
@@ -19,13 +22,13 @@ const seen = (running: string, ...events: string[]): Observation => ({
   output: "",
   events,
   running: new Map(running.split(" ").map((unit) => [unit, "1"])),
-  desired: { app: "launched", address: "loaded", migrate: "loaded" },
+  desired: { "app.service": "launched", address: "loaded", migrate: "loaded" },
   isRestless: false,
 });
 
-const started = seen("m1/address m1/app");
-const moved = seen("m2/address m2/app", "m1/address SIGTERM");
-const leftBehind = seen("m1/address m2/address m2/app");
+const started = seen("m1/address m1/app.service");
+const moved = seen("m2/address m2/app.service", "m1/address SIGTERM");
+const leftBehind = seen("m1/address m2/address m2/app.service");
 
 /** Judges steps that follow the start of the application. */
 function isAccepted(
@@ -34,7 +37,7 @@ function isAccepted(
   candidate: Observation[],
   commit = "b14e1eca",
 ): boolean {
-  const deployment = { name: "shop", units, loaded: [], steps: ["apply", ...steps] };
+  const deployment = { name: "shop", units, hostUnits, loaded: [], steps: ["apply", ...steps] };
   const playOf = (observations: Observation[]) => ({ deployment, observations: [started, ...observations] });
 
   return !hasFailed(comparePlays(changesSince(commit), playOf(reference), playOf(candidate)));
@@ -45,34 +48,65 @@ test("another exit status or machine is a difference, and restless units never p
 
   assert.ok(isAccepted(["apply"], [started], [started]));
   assert.not.ok(isAccepted(["apply"], [{ ...started, status: 1 }], [{ ...started, status: 3 }]));
-  assert.not.ok(isAccepted(["apply"], [started], [seen("m1/address m2/app")]));
+  assert.not.ok(isAccepted(["apply"], [started], [seen("m1/address m2/app.service")]));
   assert.not.ok(isAccepted(["apply"], [restless], [restless]));
 });
 
 test("a reason accepts a correction, but not its opposite, and only for its release", () => {
-  const repeated = seen("m1/address m1/app", "m1/migrate start 1", "m1/migrate success");
+  const repeated = seen("m1/address m1/app.service", "m1/migrate start 1", "m1/migrate success");
 
-  assert.ok(isAccepted(["move app m2"], [leftBehind], [moved]));
-  assert.not.ok(isAccepted(["move app m2"], [moved], [leftBehind]));
-  assert.not.ok(isAccepted(["move app m2"], [leftBehind], [moved], "1bcc66e"));
+  assert.ok(isAccepted(["move app.service m2"], [leftBehind], [moved]));
+  assert.not.ok(isAccepted(["move app.service m2"], [moved], [leftBehind]));
+  assert.not.ok(isAccepted(["move app.service m2"], [leftBehind], [moved], "1bcc66e"));
 
-  assert.ok(isAccepted(["start app"], [repeated], [started]));
-  assert.not.ok(isAccepted(["start app"], [started], [repeated]));
-  assert.not.ok(isAccepted(["restart app"], [repeated], [started]));
+  assert.ok(isAccepted(["start app.service"], [repeated], [started]));
+  assert.not.ok(isAccepted(["start app.service"], [started], [repeated]));
+  assert.not.ok(isAccepted(["restart app.service"], [repeated], [started]));
 });
 
 test("a unit that the reference has left behind must start again when its user returns", () => {
   const isReturnAccepted = (returned: Observation): boolean =>
-    isAccepted(["move app m2", "power-cut m2"], [leftBehind, started], [moved, returned]);
+    isAccepted(["move app.service m2", "power-cut m2"], [leftBehind, started], [moved, returned]);
 
-  assert.ok(isReturnAccepted(seen("m1/address m1/app", "m1/address start 1")));
-  assert.not.ok(isReturnAccepted(seen("m1/app")));
+  assert.ok(isReturnAccepted(seen("m1/address m1/app.service", "m1/address start 1")));
+  assert.not.ok(isReturnAccepted(seen("m1/app.service")));
 });
 
-test("all deployments move, drain and lose power in the same rounds", () => {
+test("only a service may skip its job at a second start", () => {
+  const idle = seen("m1/address m1/app.service m1/batch.target");
+  const repeated = { ...idle, events: ["m1/migrate start 1", "m1/migrate success"] };
+  const steps = ["start batch.target", "start batch.target"];
+
+  assert.not.ok(isAccepted(steps, [repeated, repeated], [repeated, idle]));
+  assert.ok(isAccepted(steps, [repeated, idle], [repeated, repeated], "1eddae50"));
+  assert.not.ok(isAccepted(steps, [repeated, repeated], [repeated, idle], "1eddae50"));
+});
+
+test("a pulled-in unit stays if, and only if, it has another purpose", () => {
+  const steps = ["systemctl start own", "move app.service m2"];
+  const shared = seen("m1/address m1/app.service m1/own");
+  const kept = seen("m1/address m1/own m2/address m2/app.service");
+  const stopped = { ...moved, events: ["m1/own SIGTERM", "m1/address SIGTERM"] };
+
+  assert.not.ok(isAccepted(steps, [shared, kept], [shared, stopped]));
+  assert.ok(isAccepted(steps, [shared, stopped], [shared, kept], "1eddae50"));
+  assert.not.ok(isAccepted(["move app.service m2"], [moved], [leftBehind], "1eddae50"));
+});
+
+test("a reason for a status accepts only its own command and values", () => {
+  const isChangeAccepted = (step: Step, from: number, to: number): boolean =>
+    isAccepted([step], [{ ...started, status: from }], [{ ...started, status: to }], "1eddae50");
+
+  assert.ok(isChangeAccepted("rollout status --wait new.service", 1, 0));
+  assert.not.ok(isChangeAccepted("rollout status --wait new.service", 1, 2));
+  assert.not.ok(isChangeAccepted("rollout status --wait app.service", 1, 0));
+  assert.not.ok(isChangeAccepted("unload app.service", 1, 0));
+});
+
+test("all deployments are upgraded, drained and lose power in the same rounds", () => {
   const sharedRounds = (seed: number): number[] =>
     generateDeployment(seed).steps.map((step) =>
-      ["move", "drain", "power-cut"].indexOf(parseStep(step).verb),
+      ["upgrade", "drain", "power-cut"].indexOf(parseStep(step).verb),
     );
 
   for (let seed = 2; seed <= 100; seed++) {

@@ -1,7 +1,15 @@
 // Compares what two releases did with one deployment: the exit statuses, what runs where, and what started or ended there.
 import { type Difference, differingUnits, type Exception, eventsOf, judgeBy } from "../compare.ts";
 import type { JudgedStep, Report } from "../report.ts";
-import { namedBy, parseStep, REQUIREMENTS, type Scenario, type Step } from "../scenario.ts";
+import {
+  namedBy,
+  parseStep,
+  REQUIREMENTS,
+  reachedFrom,
+  type Scenario,
+  STARTS,
+  type Step,
+} from "../scenario.ts";
 import type { Observation, Play } from "./recording.ts";
 
 interface Sides {
@@ -32,7 +40,7 @@ const withoutRepetitions = (observation: Observation): Observation => ({
 });
 
 /** Whether, with the candidate, another unit that wants or requires this one runs on its machine. */
-export function isPulledIn({ scenario, candidate }: Trial, unit: string): boolean {
+function isPulledIn({ scenario, candidate }: Trial, unit: string): boolean {
   const { machine, name } = parsePlaced(unit);
 
   return Object.keys(scenario.units).some(
@@ -78,6 +86,22 @@ function isRacingHandler(trial: Trial, unit: string): boolean {
   );
 }
 
+/** The start of a `cycle` may overtake some of its stops. The same units must run afterwards nevertheless. */
+function isRacingCycle({ scenario, step, reference, candidate }: Trial, unit: string): boolean {
+  const { verb, words } = parseStep(step);
+
+  const isConcerned = (user: string): boolean =>
+    reachedFrom(scenario, user, REQUIREMENTS).has(words[0]!) &&
+    reachedFrom(scenario, user, STARTS).has(parsePlaced(unit).name);
+
+  return (
+    verb === "cycle" &&
+    reference.events.length > 0 &&
+    reference.running.has(unit) === candidate.running.has(unit) &&
+    Object.keys(scenario.units).some(isConcerned)
+  );
+}
+
 function differencesOf(trial: Trial): Difference[] {
   const { reference, candidate } = trial;
   const units = differingUnits(withoutRepetitions(reference), withoutRepetitions(candidate));
@@ -85,7 +109,9 @@ function differencesOf(trial: Trial): Difference[] {
   return [
     ...(reference.status === candidate.status ? [] : [{ kind: "status" } as const]),
     ...units
-      .filter((unit) => !isCarriedOver(trial, unit) && !isRacingHandler(trial, unit))
+      .filter(
+        (unit) => !isCarriedOver(trial, unit) && !isRacingHandler(trial, unit) && !isRacingCycle(trial, unit),
+      )
       .map((unit) => ({ kind: "unit", unit }) as const),
   ];
 }

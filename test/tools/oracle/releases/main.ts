@@ -1,10 +1,12 @@
-// `just oracle-releases` plays generated deployments with two releases, one after the other, and fails if they differ in a
-// way that changes.ts does not list.
+// `just oracle-releases` plays generated deployments twice: with one release, and with an upgrade from it to
+// another. It fails if they differ in a way that changes.ts does not list.
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { isDeepStrictEqual } from "node:util";
 import { latest } from "../../../released/release.ts";
 import { parseCommandLine } from "../../command-line.ts";
+import { buildCommit, checkout } from "../../rig/release.ts";
 import { describeReport, describeScore, hasFailed } from "../report.ts";
 import { changesSince } from "./changes.ts";
 import { type Deployment, generateDeployment } from "./graphs.ts";
@@ -14,7 +16,8 @@ import { type Play, type Recording, readRecording, saveRecording } from "./recor
 
 const usage = `usage: just oracle-releases [OPTION]... [SEED | FIRST-LAST]...
 
-Compares two releases on three machines, with a generated graph for each seed (default 1-100).
+Compares two releases on three machines, with a generated graph for each seed (default 1-48).
+The candidate takes over from the reference after the second step.
 A RELEASE is a commit, or a recording (*.json) that an earlier run has saved.
 
   --reference RELEASE  default: the latest release, ${latest.commit}
@@ -22,7 +25,7 @@ A RELEASE is a commit, or a recording (*.json) that an earlier run has saved.
   --save DIRECTORY     where to save reference.json and candidate.json (default .test-results/oracle)
   --verbose            print every step of every graph`;
 
-const BATCH_SIZE = 50;
+const BATCH_SIZE = 48;
 
 const { values, positionals } = parseCommandLine(usage, {
   allowPositionals: true,
@@ -56,7 +59,7 @@ function resolveCommit(name: string): string {
 }
 
 function selectPlays(file: string, deployments: readonly Deployment[]): Recording {
-  const { commit, plays } = existsSync(file) ? readRecording(file) : refuse(`${file} does not exist`);
+  const { plays, ...releases } = existsSync(file) ? readRecording(file) : refuse(`${file} does not exist`);
 
   const selected = deployments.map(
     (wanted) =>
@@ -66,50 +69,68 @@ function selectPlays(file: string, deployments: readonly Deployment[]): Recordin
       ),
   );
 
-  return { commit, plays: selected };
+  return { ...releases, plays: selected };
 }
 
-/** Checks one side's argument, so that no machine boots in vain. The function that it returns gets the recording. */
-function prepare(
-  side: "reference" | "candidate",
-  deployments: readonly Deployment[],
-): () => Promise<Recording> {
-  const release = values[side];
-  if (release?.endsWith(".json")) {
-    const recording = selectPlays(release, deployments);
-    return async () => recording;
+const builds = mkdtempSync(`${tmpdir()}/oracle-releases-`);
+process.on("exit", () => rmSync(builds, { recursive: true }));
+
+function buildOf(commit: string | undefined): string {
+  if (commit === undefined) {
+    return checkout;
   }
 
-  const commit = release === undefined ? undefined : resolveCommit(release);
-  const file = `${values.save}/${side}.json`;
-
-  return async () => {
-    const plays: Play[] = [];
-
-    while (plays.length < deployments.length) {
-      const batch = deployments.slice(plays.length, plays.length + BATCH_SIZE);
-      console.log(`Playing ${batch.length} graphs with ${release ?? "the working tree"}, into ${file}.`);
-
-      plays.push(...(await play(commit, batch)));
-      saveRecording(file, { commit, plays });
-    }
-
-    return { commit, plays };
-  };
+  const directory = `${builds}/${commit}`;
+  return existsSync(directory) ? directory : buildCommit(commit, directory);
 }
 
-const deployments = (positionals.length > 0 ? positionals : ["1-100"])
+/** A recording, or the commit to play. */
+type Side = Pick<Recording, "commit"> & Partial<Recording>;
+
+function parseSide(release: string | undefined, deployments: readonly Deployment[]): Side {
+  if (release?.endsWith(".json")) {
+    return selectPlays(release, deployments);
+  }
+
+  return { commit: release === undefined ? undefined : resolveCommit(release) };
+}
+
+async function record(name: string, from: string, { commit }: Side): Promise<Play[]> {
+  const file = `${values.save}/${name}.json`;
+  const plays: Play[] = [];
+
+  while (plays.length < deployments.length) {
+    const batch = deployments.slice(plays.length, plays.length + BATCH_SIZE);
+    console.log(`Playing ${batch.length} graphs with ${commit ?? "the working tree"}, into ${file}.`);
+
+    plays.push(...(await play(buildOf(from), buildOf(commit), batch)));
+    saveRecording(file, { from, commit, plays });
+  }
+
+  return plays;
+}
+
+const deployments = (positionals.length > 0 ? positionals : ["1-48"])
   .flatMap(seedsOf)
   .map(generateDeployment);
-const getReference = prepare("reference", deployments);
-const getCandidate = prepare("candidate", deployments);
 
-const reference = await getReference();
-const candidate = await getCandidate();
+// Both arguments are checked first, so that no machine boots in vain.
+const reference = parseSide(values.reference, deployments);
+const candidate = parseSide(values.candidate, deployments);
+const from = reference.commit ?? refuse(`${values.reference} is a recording of the working tree`);
+
+for (const side of [reference, candidate]) {
+  if (side.from !== undefined && side.from !== from) {
+    refuse(`a recording begins with ${side.from}, but the reference is ${from}`);
+  }
+}
+
+const referencePlays = reference.plays ?? (await record("reference", from, reference));
+const candidatePlays = candidate.plays ?? (await record("candidate", from, candidate));
 
 // A release that is compared with itself shows what depends on timing.
-const changes = reference.commit === candidate.commit ? [] : changesSince(reference.commit);
-const reports = reference.plays.map((each, index) => comparePlays(changes, each, candidate.plays[index]!));
+const changes = from === candidate.commit ? [] : changesSince(from);
+const reports = referencePlays.map((each, index) => comparePlays(changes, each, candidatePlays[index]!));
 
 for (const report of reports.filter((each) => values.verbose || hasFailed(each))) {
   console.log(`\n${describeReport(report, values.verbose)}\n`);

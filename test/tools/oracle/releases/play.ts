@@ -1,17 +1,17 @@
-// Plays deployments side by side on a cluster of one release. In each round, every deployment takes one step, and the
+// Plays deployments side by side on a cluster. In each round, every deployment takes one step, and the
 // machines then come to rest.
 import { writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { UnitView } from "../../../../src/api/contract/unit.ts";
 import { limitConcurrency } from "../../../../src/util/concurrency.ts";
-import type { Flotillactl } from "../client.ts";
 import { type Copy, createCopy } from "../copy.ts";
 import { listUnits, writeUnits } from "../managers.ts";
 import { isBusy, outcomeOf, POLL_MS, RESTLESS_EVENTS, readStates, type States } from "../observe.ts";
 import { parseStep, type Step } from "../scenario.ts";
-import { type Cluster, cutPower, openCluster, setWorkers } from "./cluster.ts";
+import { type Cluster, cutPower, openCluster, setWorkers, upgrade } from "./cluster.ts";
 import type { Deployment } from "./graphs.ts";
 import type { Play } from "./recording.ts";
+import { DONE, performStep, type StepResult, TIMEOUT } from "./steps.ts";
 
 interface Run extends Play {
   readonly copy: Copy;
@@ -27,7 +27,6 @@ interface Snapshot {
   readonly newLines: number;
 }
 
-const TIMEOUT = "--timeout=180";
 const REST_LIMIT_MS = 120_000;
 
 /** The cluster is at rest after so many polls without a change. They slow down with the machines and the leader. */
@@ -54,22 +53,23 @@ const nextStep = ({ deployment, observations }: Run): Step => deployment.steps[o
 const isOpen = ({ deployment, observations }: Run): boolean =>
   observations.length < deployment.steps.length && !observations.at(-1)?.isRestless;
 
-function argumentsOf(run: Run): string[] {
-  const { verb, words } = parseStep(run.copy.qualify(nextStep(run)));
-  const directory = `${run.copy.directory}/units`;
+/** The machines' own units run only on m1. */
+async function installOwnUnits({ rig }: Cluster, runs: readonly Run[]): Promise<void> {
+  const files = runs
+    .flatMap(({ copy }) => writeUnits(copy.directory, copy, Object.keys(copy.scenario.hostUnits ?? {})))
+    .map((file) => file.replace(rig.storage.directory, rig.storage.mountPoint));
 
-  if (verb === "apply") {
-    return [verb, directory];
+  if (files.length > 0) {
+    await rig.machines[0]!.exec("cp", ...files, "/etc/systemd/system");
   }
-
-  return [verb, ...words.map((word) => (verb === "load" ? `${directory}/${word}` : word))];
 }
 
-async function performSteps(
-  cluster: Cluster,
-  runs: readonly Run[],
-): Promise<Awaited<ReturnType<Flotillactl>>[]> {
+async function performSteps(cluster: Cluster, runs: readonly Run[]): Promise<StepResult[]> {
   const { verb, words } = parseStep(nextStep(runs[0]!));
+
+  if (verb === "upgrade") {
+    return runs.map(() => DONE);
+  }
 
   if (verb === "drain" || verb === "power-cut") {
     const result = await (verb === "drain"
@@ -80,11 +80,11 @@ async function performSteps(
     return runs.map(() => (result.isSuccess ? { ...result, output: "" } : result));
   }
 
-  if (verb === "move") {
+  if (runs.some((run) => parseStep(nextStep(run)).verb === "move")) {
     await setWorkers(cluster, "undrain");
   }
 
-  return Promise.all(runs.map((run) => inTurn(() => cluster.flotillactl(...argumentsOf(run), TIMEOUT))));
+  return Promise.all(runs.map((run) => inTurn(() => performStep(cluster, run.copy, nextStep(run)))));
 }
 
 async function takeSnapshots({ rig, client }: Cluster, runs: readonly Run[]): Promise<Snapshot[]> {
@@ -182,12 +182,22 @@ async function playRound(cluster: Cluster, runs: readonly Run[]): Promise<void> 
   }
 }
 
-export async function play(commit: string | undefined, deployments: readonly Deployment[]): Promise<Play[]> {
-  const cluster = await openCluster(commit);
+/** `first` and `second` are the directories of builds. If they are the same, the step `upgrade` does nothing. */
+export async function play(
+  first: string,
+  second: string,
+  deployments: readonly Deployment[],
+): Promise<Play[]> {
+  const cluster = await openCluster(first);
   const runs = deployments.map((deployment, index) => createRun(cluster, deployment, index));
+  await installOwnUnits(cluster, runs);
 
   for (let open = runs; open.length > 0; open = open.filter(isOpen)) {
     const startMs = performance.now();
+    if (nextStep(open[0]!) === "upgrade" && second !== first) {
+      await upgrade(cluster, second);
+    }
+
     await playRound(cluster, open);
     console.log(
       `  step ${open[0]!.observations.length}: ${Math.round((performance.now() - startMs) / 1000)} s`,

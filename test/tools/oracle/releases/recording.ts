@@ -21,6 +21,8 @@ export interface Play {
 }
 
 export interface Recording {
+  /** The release that began, and that was upgraded. */
+  readonly from: string;
   /** Absent for the working tree. */
   readonly commit: string | undefined;
   readonly plays: readonly Play[];
