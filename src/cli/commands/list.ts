@@ -26,9 +26,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     name: "stop",
     group: "units",
     summary: "stop units and keep them loaded on their machines",
-    success:
-      "the units have stopped, but a global unit may still be stopping, and a loaded unit that you selected by a pattern " +
-      "or project keeps running if another unit requires it",
+    success: "the units have stopped, apart from the exceptions that are described above",
     examples: ["web.service", "'web@*'"],
     load: () => import("./stop.ts"),
   },
@@ -80,8 +78,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "units",
     summary: "stop and unschedule units, and keep their definitions",
     success:
-      "the units have stopped and left their machines, but a global unit may still be leaving, and a unit that was " +
-      "already inactive stays if another unit requires or activates it",
+      "the units have stopped and left their machines, apart from the exceptions that are described above",
     examples: ["web.service"],
     load: () => import("./stop.ts"),
   },

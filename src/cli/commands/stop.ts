@@ -170,13 +170,16 @@ const notes = {
 Also stops a unit that systemd has started, such as the service of a socket.
 systemd may start it again later. The command fails if a launched unit requires
 the unit; name both. As with systemctl, the units that it pulled in keep
-running. A note names those that no launched unit uses. A unit that is not loaded
-is left as it is.
+running. A note names those that no launched unit uses. A unit that is not
+loaded is left as it is.
 
 The command does not wait for global units. They keep running on machines
-where a launched unit requires them.`,
+where a launched unit requires them. A loaded unit that you select only by a
+pattern or a project also keeps running if another unit requires it.`,
   unload: `
-The command does not wait for global units.`,
+The command does not wait for global units. A unit that was only submitted
+stays on its machine if another unit requires it, or if its timer, socket or
+target is loaded.`,
   destroy: `
 If a global unit cannot be stopped on an unreachable machine, a warning names
 the machine. A pattern matches template units only if it contains '@.', so use
