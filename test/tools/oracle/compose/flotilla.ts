@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { createClient } from "../../../../src/api/client/client.ts";
 import { LOCAL_SOCKET } from "../../../../src/api/client/endpoint.ts";
 import { affectsHealth, describeProblem } from "../../../../src/api/contract/problem.ts";
-import type { UnitView } from "../../../../src/api/contract/unit.ts";
+import type { Observed, UnitView } from "../../../../src/api/contract/unit.ts";
 import type { ClusterStatus } from "../../../../src/cli/commands/cluster.ts";
 import type { ReadyAnswer } from "../../../../src/features/readiness/routes/contract.ts";
 import { systemClock } from "../../../../src/util/clock.ts";
@@ -53,8 +53,9 @@ async function bootstrap(rig: Rig, release: string): Promise<Cluster> {
 
   linkSocket(rig);
 
-  const client = createClient({ endpoint: { kind: "unix", path: socketOf(rig) }, clock: systemClock });
-  return { rig, client, flotillactl: await loadFlotillactl(rig.directory, socketOf(rig), release) };
+  const socket = socketOf(rig);
+  const client = createClient({ endpoint: { kind: "unix", path: socket }, clock: systemClock });
+  return { rig, client, socket, flotillactl: await loadFlotillactl(rig.directory, socket, release) };
 }
 
 async function expect({ flotillactl }: Cluster, ...args: string[]): Promise<void> {
@@ -112,7 +113,7 @@ async function disturbMachine(cluster: Cluster, step: Step): Promise<Result> {
 }
 
 function stateOf(unit: UnitView, probes: readonly Probe[]): State {
-  const { name, compose, pending, movingTo, trial, health, observed } = unit;
+  const { name, compose, desired, endpoints = [], pending, movingTo, trial, health, observed } = unit;
   const project = compose?.project ?? "";
   const hasProcess = probes.some((probe) => probe.project === project && probe.service === compose?.service);
 
@@ -121,9 +122,13 @@ function stateOf(unit: UnitView, probes: readonly Probe[]): State {
       !["active", "inactive", "failed"].includes(active) || start !== "done" || stop === "due" || isCrashing,
   );
 
+  // The leader takes a moment to start a unit after a boot, and to find that an exited server has not completed.
+  const isUndecided = ({ active, sub }: Observed): boolean =>
+    desired === "launched" && (active === "inactive" || (sub === "exited" && endpoints.length > 0));
+
   const isUnnoticed = hasProcess
-    ? health?.status === "starting" || !observed.some(({ sub }) => sub === "running")
-    : observed.some(({ sub }) => sub === "running");
+    ? (health !== null && health.status !== "healthy") || !observed.some(({ sub }) => sub === "running")
+    : observed.some((on) => on.sub === "running" || isUndecided(on));
 
   return {
     project,
