@@ -206,10 +206,15 @@ function runningUser(
 /** Whether Flotilla stops a unit that nobody has asked it to stop, because the last unit with a use for it has gone. */
 export function stopsUnasked({ view, observed }: MachineUnits, name: string, wanted: Wanted): boolean {
   const record = view.state.units.get(name);
-  const { users = [] } = observed.of(name);
+  const { users = [], active } = observed.of(name);
 
   // An implicit instance has no record. A destroyed unit has none either, but has a placement unless it is global.
-  if (!record) return name.includes("@") && users.length > 0 && !view.state.placements.has(name);
+  // A job has no noted users, and is activating while it runs, as an alert may be when its failed service is destroyed.
+  if (!record) {
+    return (
+      name.includes("@") && (users.length > 0 || active === "activating") && !view.state.placements.has(name)
+    );
+  }
 
   // Storage and generated units are understood to be part of their service.
   return (

@@ -192,6 +192,21 @@ test("a running OnFailure= page stays, with what it requires", async () => {
   );
 });
 
+test("the stop of an implicit handler in the middle of its run is recorded", async () => {
+  const { requests, start, machines, pass, replica } = await leading("m1");
+  const template = { name: "alert@.service", text: service("", "Type=oneshot\n") };
+  await requests.submit([template], { desired: "inactive", replace: true }, "submit");
+  await start({ "app.service": service("OnFailure=alert@%n.service") });
+
+  machines.m1.become("alert@app.service.service", "activating");
+  await Promise.all([requests.destroy(APP, "destroy"), pass(3000)]);
+
+  assert.equal(
+    replica.state.events.filter(({ kind }) => kind === "also-stopped").map(({ unit }) => unit),
+    ["alert@app.service.service"],
+  );
+});
+
 for (const [kind, more] of [
   ["placed", ""],
   ["global", "[X-Fleet]\nGlobal=true\n"],
