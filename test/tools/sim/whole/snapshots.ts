@@ -55,7 +55,11 @@ export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<stri
       // A replaced standby remains the fallback until its successor has a snapshot.
       if (command.kind === "replace-standby") chosen?.machines.push(command.machine);
       const isThere = command.kind === "newest-data" && command.machine === chosen?.machines.at(-1);
-      if (isThere && command.unit === keeping.unit && command.origin !== "stale") chosen = null;
+      if (!chosen || !isThere || command.unit !== keeping.unit || command.origin === "stale") return;
+
+      const hasSnapshot = all.slice(chosen.after).some(({ on }) => on === command.machine);
+      const machines = chosen.machines.filter((machine) => machine !== command.machine);
+      chosen = hasSnapshot || machines.length === 0 ? null : { ...chosen, machines };
     },
     /** How much a service that has lost its disk still has to find: with no copy on the chosen machine it waits for its own. */
     saved: (): number => {
