@@ -6,6 +6,7 @@
 import "../util/no-reflection.ts";
 import { webcrypto } from "node:crypto";
 import { isIP } from "node:net";
+import { checkServerIdentity } from "node:tls";
 import * as x509 from "@peculiar/x509";
 import { type Client, createClient } from "../api/client/client.ts";
 import type { Endpoint } from "../api/client/endpoint.ts";
@@ -256,16 +257,27 @@ export function clientOf(
   more: Pick<ClientOptions, "retryForMs"> = {},
 ): Client {
   const port = file.memberPort + 1;
-  const endpointAt = (host: string): Endpoint => ({ kind: "https", host, port, tls });
+
+  // A member that has moved gets a certificate for its new address only at a restart, which needs its API. Its name never changes.
+  const endpointAt = (host: string, { name }: ListedMachine): Endpoint => ({
+    kind: "https",
+    host,
+    port,
+    tls: {
+      ...tls,
+      checkServerIdentity: (at, certificate) =>
+        certificate.subject.CN === name ? undefined : checkServerIdentity(at, certificate),
+    },
+  });
 
   // A member listens on a public address only after the restart with which it gets that address.
   const inner = [member, ...others]
     .filter(({ publicAddress }) => publicAddress && file.mesh === undefined)
-    .map(({ address }) => address);
+    .map((one) => endpointAt(one.address, one));
 
   return createClient({
-    endpoint: endpointAt(operatorAddress(member)),
-    others: [...others.map(operatorAddress), ...inner].map(endpointAt),
+    endpoint: endpointAt(operatorAddress(member), member),
+    others: [...others.map((one) => endpointAt(operatorAddress(one), one)), ...inner],
     dial: jump?.dial,
     clock,
     signal,

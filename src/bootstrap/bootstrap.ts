@@ -4,12 +4,14 @@
 import type { MachineView } from "../api/contract/machine.ts";
 import { admit } from "./admission.ts";
 import { advanceCaRotation, isCaRotating } from "./authority.ts";
-import { awaitReady } from "./enrolment.ts";
+import type { ListedMachine } from "./cluster-file.ts";
+import { awaitReady, enrolment } from "./enrolment.ts";
 import { withFormerWorkers } from "./former-workers.ts";
 import { installFlotilla, retireSshKeys } from "./installation.ts";
 import { type Login, withLogins } from "./login.ts";
 import { type Assembling, assembleMembers, expectMembersUp, previewMembers } from "./membership.ts";
 import { expectSameMesh, expectUnusedAddresses } from "./mesh/mesh.ts";
+import { findMove, reuniteMembers } from "./move.ts";
 import { expectNames } from "./name-resolution.ts";
 import { createNodeInstaller } from "./node/installer.ts";
 import { canAssemble } from "./plan.ts";
@@ -86,19 +88,20 @@ async function restoreOrBringUp(run: BootstrapRun, targets: readonly TargetMachi
 async function bringUp(run: BootstrapRun, targets: readonly TargetMachine[]): Promise<Outcome> {
   try {
     const { admitted, credentials, quorum } = await admit(run, targets);
-    const pass: Pass = { ...run, credentials, quorum, unconnected: new Set() };
+    const admission = { ...run, credentials, quorum, unconnected: new Set<ListedMachine>() };
+    const pass: Pass = { ...admission, move: await findMove(admission, admitted) };
 
     // A new cluster is not begun unless all of its machines can join.
     const isBlocked = (left: readonly TargetMachine[]): boolean =>
       quorum.kind === "found" && left.length < admitted.length;
 
     const nodes = createNodeInstaller(run);
-    await forEachMachine(run, admitted, nodes.check);
+    await forEachMachine(run, withoutFailed(run, admitted), nodes.check);
     if (isBlocked(withoutFailed(run, admitted))) return undefined;
 
     await warnBeforeUpgrade(pass, admitted);
     await takeSteps(pass, admitted, networkSteps);
-    const connected = withoutFailed(run, admitted);
+    const connected = await reuniteMembers(pass, withoutFailed(run, admitted));
     if (isBlocked(connected)) return undefined;
 
     await takeSteps(pass, connected, softwareSteps);
@@ -127,8 +130,14 @@ async function startCluster(
   const protection = outdated && (await askReady(pass, outdated));
 
   const client = await assembleMembers(pass, assembling);
+  const clusterPass = { ...pass, client, isFounded: true };
+
+  // A rescue waits until the leader has reached the survivors, so their addresses must be right first.
+  const moved = targets.filter(({ machine }) => pass.move.machines.includes(machine));
+  if (isRescue(pass)) await takeSteps(clusterPass, moved, [enrolment]);
+
   await completeRescue(pass, client);
-  await takeSteps({ ...pass, client, isFounded: true }, targets, clusterSteps);
+  await takeSteps(clusterPass, targets, clusterSteps);
 
   const machines = await awaitReady(pass, client, targets);
   await expectMembersUp(pass, client, assembling);

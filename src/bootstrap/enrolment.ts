@@ -10,11 +10,12 @@ import { findClusterTraces } from "../core/machine/probes/probe.ts";
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import { sleep } from "../util/clock.ts";
-import { FlotillaError } from "../util/error.ts";
+import { FlotillaError, hasCode } from "../util/error.ts";
 import { isOtherFence, readDevice } from "./cluster-file.ts";
 import { reportRecords } from "./dns-records.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import { type ClusterPass, listMachines, planForMachines, type Step, task } from "./step.ts";
+import { awaitFormat } from "./storage-format.ts";
 import type { TargetMachine } from "./survey.ts";
 import { clockPpmOf, type MachineProblem } from "./verdict.ts";
 
@@ -28,13 +29,13 @@ export const enrolment: Step<ClusterPass> = {
     const viewOf = ({ facts }: TargetMachine): MachineView | undefined =>
       known.find(({ id }) => id === facts.machineId);
     const { changes, apply } = await planForMachines(pass, todo, async (target) => [
-      task(`enroll the machine (${target.because.join(", ")})`, () => enrol(client, target, viewOf(target))),
+      task(`enroll the machine (${target.because.join(", ")})`, () => enrol(pass, target, viewOf(target))),
     ]);
 
     yield {
       changes,
       async apply() {
-        await awaitFormerAddresses(pass, client, targets);
+        await awaitFormerAddresses(pass, targets);
         await apply();
 
         const added = withoutFailed(pass, todo).flatMap((target) => (viewOf(target) ? [] : target.machine));
@@ -45,19 +46,35 @@ export const enrolment: Step<ClusterPass> = {
 };
 
 async function enrol(
-  client: Client,
+  pass: ClusterPass,
   { machine, hostKey }: TargetMachine,
   view: MachineView | undefined,
 ): Promise<void> {
+  const { client, move } = pass;
   const { address, port, user, metadata, clockPpm } = machine;
 
   // Older members refuse these fields.
   const name = (await knowsNames(client)) ? machine.name : undefined;
   const isWitness = machine.isWitness ?? (view?.isWitness ? false : undefined);
 
-  await client.call("POST /v1/machines", {
-    body: { address, port, user, hostKey, metadata, clockPpm, name, isWitness },
-  });
+  const body = { address, port, user, hostKey, metadata, clockPpm, name, isWitness };
+  try {
+    await client.call("POST /v1/machines", { body });
+  } catch (error) {
+    if (!hasCode(error, "machine-id-taken") || !move.machines.includes(machine)) throw error;
+    if (
+      !(await awaitFormat(
+        pass,
+        "moved-machines",
+        "the cluster cannot follow a machine to its new address yet",
+      ))
+    )
+      throw error;
+
+    // No lease shows that the former machine has stopped: it has an endless hold, or the host key is another one.
+    await move.confirm();
+    await client.call("POST /v1/machines", { body: { ...body, hasMoved: true } });
+  }
 }
 
 /** Finds the machines that the cluster does not know, or knows with other properties, and tells the differences. */
@@ -104,12 +121,9 @@ const readyLimitMs = 60_000;
 const releaseLimitMs = 10_000;
 const pollMs = 250;
 
-/** A machine can change its address only when its lease at the former one has ended. */
-async function awaitFormerAddresses(
-  run: Run,
-  client: Client,
-  targets: readonly TargetMachine[],
-): Promise<void> {
+/** A machine can change its address only when its lease at the former one has ended. After a confirmation, silence there is enough. */
+async function awaitFormerAddresses(run: ClusterPass, targets: readonly TargetMachine[]): Promise<void> {
+  const { client, move } = run;
   let giveUpAtMs = run.clock.now() + scaleTimeout(readyLimitMs, run);
 
   for (;;) {
@@ -117,6 +131,7 @@ async function awaitFormerAddresses(
     const moved = machines.find(
       ({ id, address, status, takeoverInMs }) =>
         status !== "lost" &&
+        !(move.isConfirmed && (status === "suspect" || status === "waiting")) &&
         run.clock.now() + (takeoverInMs ?? 0) < giveUpAtMs &&
         targets.some(({ machine, facts }) => facts.machineId === id && machine.address !== address),
     );

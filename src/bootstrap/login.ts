@@ -8,6 +8,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import ssh2 from "ssh2";
+import { runCommand } from "../core/machine/ssh/exec.ts";
 import { type HostKey, parseHostKey, readHostKey } from "../core/machine/ssh/host-key.ts";
 import {
   type Connection,
@@ -255,6 +256,18 @@ async function logInExpecting(
     );
 
     return login;
+  }
+}
+
+/** The boot ID of the machine that answers there. Undefined if the operator cannot log in. */
+export async function readBootIdAt(run: Run, target: SystemLogin["target"]): Promise<string | undefined> {
+  const login = await logIn(run, target).catch(() => run.signal.throwIfAborted());
+  if (!login) return undefined;
+
+  try {
+    return (await runCommand(login.connection, ["cat", "/proc/sys/kernel/random/boot_id"])).stdout.trim();
+  } finally {
+    login.connection.life.end(new FlotillaError("closed", "the boot ID was read"));
   }
 }
 

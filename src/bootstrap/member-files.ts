@@ -60,6 +60,11 @@ export const ownNodeIn = (prefix: string): string => `${prefix}/libexec/flotilla
 /** Shell that sets $prefix, the place for commands and Node: /opt if /usr is read-only, as on Flatcar. */
 export const findPrefix = "prefix=/usr/local; [ -w $prefix/bin ] || prefix=/opt";
 export const dataDirectory = "/var/lib/flotilla";
+
+/** In the data directory, while the members move to new addresses. */
+export const MOVED_MEMBERS_FILE = "moved-members.json";
+export const movedMembersFile = `${dataDirectory}/${MOVED_MEMBERS_FILE}`;
+
 export const nodeOptions = "--max-semi-space-size=1";
 export const unitFile = "/etc/systemd/system/flotillad.service";
 

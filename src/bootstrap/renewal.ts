@@ -25,7 +25,7 @@ const parseCertificates = (pem: string): X509Certificate[] =>
   certificatesIn(pem).map((one) => new X509Certificate(one));
 
 /** Bootstrap replaces a missing file later. */
-const readCertificates = async (
+export const readCertificates = async (
   { connection, survey }: TargetMachine,
   path: string,
 ): Promise<X509Certificate[]> =>

@@ -45,6 +45,18 @@ export interface Pass extends Run {
   readonly quorum: Quorum;
   /** The machines whose addresses in the mesh do not work yet, because a dry run has not connected them. */
   readonly unconnected: Set<ListedMachine>;
+  readonly move: Move;
+}
+
+/** The machines that cluster.toml lists at other addresses than the cluster has; see move.ts. */
+export interface Move {
+  readonly machines: readonly ListedMachine[];
+  /** Nothing runs at their former addresses, so no lease has to be awaited. */
+  readonly isConfirmed: boolean;
+  /** The members cannot find each other without bootstrap. */
+  readonly needsReunion: boolean;
+  /** Asks the operator, at most once, whether the former machines are off. Rejects with "not-confirmed". */
+  confirm(): Promise<void>;
 }
 
 /** The part of a pass that uses the API. */

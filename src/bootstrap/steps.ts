@@ -12,6 +12,7 @@ import { retirement } from "./former-members.ts";
 import { lease } from "./lease.ts";
 import { containerPackets } from "./mesh/checks.ts";
 import { meshStep as mesh } from "./mesh/mesh.ts";
+import { endOfReunion } from "./move.ts";
 import { connections } from "./network.ts";
 import { packages } from "./packages.ts";
 import { publicAddresses } from "./public-addresses.ts";
@@ -29,6 +30,7 @@ export const machineSteps: readonly Step[] = [pool, syncVolumes, guestAgent, ear
 
 /** These need the running members. */
 export const clusterSteps: readonly Step<ClusterPass>[] = [
+  endOfReunion,
   lease,
   enrolment,
   publicAddresses,

@@ -15,6 +15,7 @@ import {
   dataDirectory,
   findPrefix,
   memberCertificateFile,
+  movedMembersFile,
   ownNodeIn,
   releases,
   sshKeyFile,
@@ -46,6 +47,7 @@ const surveyScript =
     OWN_NODE: ownNodeIn("$prefix"),
     DATA_DIRECTORY: dataDirectory,
     HAS_STALE_LOG: staleLogTest,
+    MOVED_MEMBERS_FILE: movedMembersFile,
     RELEASES: releases,
     SSH_KEY_FILE: sshKeyFile,
     UNIT_FILE: unitFile,
@@ -120,6 +122,8 @@ export function parseSurvey(
     logBytes: Number(facts.get("log-bytes") ?? 0),
     /** The member must join again under a new ID (raft.md, rule 15). */
     hasStaleLog: facts.has("stale-log"),
+    /** A move to new addresses has not finished. */
+    hasMovedMembers: facts.has("moved-members"),
     /** The release that flotillad starts with. */
     release: facts.get("release"),
     /** A file of that release, or a command, is missing or changed. Earlier releases have another hash, and always look so. */

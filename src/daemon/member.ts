@@ -24,6 +24,7 @@ import { FlotillaError } from "../util/error.ts";
 import type { Log } from "../util/log.ts";
 import type { Config } from "./config.ts";
 import { certificateOf, publicKeyOf, readCredentials, readSshIdentity } from "./keys.ts";
+import { withMovedMembers } from "./moved-members.ts";
 import { expectNotRemoved, recordRemoval } from "./removal.ts";
 import { type ReturnedMembers, retire, trackReturnedMembers } from "./retirement.ts";
 
@@ -118,7 +119,7 @@ export async function join(
     ...own,
     ...(await openConfirmationLimit(disk, systemClock, log, needsLimit)),
     disk: withReserve(disk, log),
-    transport,
+    transport: withMovedMembers(transport, config.data_dir),
     stateMachine: replica,
     onFatal: end,
     onRemoved: () => void recordRemoval(disk, id).then(end),

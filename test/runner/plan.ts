@@ -204,6 +204,7 @@ export const tiers: Readonly<Record<string, Tier>> = {
         withProfile("hardened", onMachines("test/tools/story/main.ts miniflux-releases")),
         withProfile("hardened ipv6", onMachines("test/tools/demo/demo.ts")),
         withProfile("mesh", fileJob("test/e2e/power/console.test.ts")),
+        withProfile("mesh", fileJob("test/e2e/power/moving-house.test.ts")),
         withProfile("cloud", fileJob("test/e2e/docs/tutorial.test.ts")),
         withProfile("cloud", onMachines("test/tools/story/main.ts wordpress-compose")),
         onRelease("bookworm", onMachines("test/tools/oracle/main.ts")),

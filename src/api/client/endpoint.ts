@@ -14,6 +14,8 @@ export interface TlsKeys {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
+  /** Replaces the comparison of the certificate with the host. */
+  readonly checkServerIdentity?: typeof import("node:tls").checkServerIdentity;
 }
 
 /** Where flotillad listens: its unix socket, TCP with TLS, or plain TCP for this machine alone. */

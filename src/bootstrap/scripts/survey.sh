@@ -10,6 +10,7 @@ ldconfig -p 2>/dev/null | grep -qF libatomic.so.1 && echo libatomic
 say identity "$(cat @DATA_DIRECTORY@/identity.json 2>/dev/null)"
 [ -e @DATA_DIRECTORY@/log ] && say log-bytes "$(stat -c %s @DATA_DIRECTORY@/log)"
 @HAS_STALE_LOG@ && echo stale-log
+[ -e @MOVED_MEMBERS_FILE@ ] && echo moved-members
 [ -d @RELEASES@/current ] && say release "$(readlink @RELEASES@/current)" && ! is_release_intact @RELEASES@/current && echo damaged
 for f in flotillad flotillactl; do is_command_intact $prefix/bin/$f @RELEASES@/current @OWN_NODE@ || echo damaged; done
 for k in '' .next .before; do

@@ -71,7 +71,7 @@ export function resultOf(answer: Answer, at?: string): unknown {
 /** Hints for users, by the code of a refusal. */
 const hints: Readonly<Record<string, string>> = {
   "machine-id-taken":
-    "clones of a disk image share a machine ID: generate a new ID (rm /etc/machine-id; systemd-machine-id-setup); if the machine's address changed, first run flotillactl machine confirm-dead, or machine remove if its host key changed too",
+    "clones of a disk image share a machine ID: generate a new ID (rm /etc/machine-id; systemd-machine-id-setup); if the machine's address changed, correct it in cluster.toml and run flotillactl bootstrap; without that file, first run flotillactl machine confirm-dead, or machine remove if its host key changed too",
   "machine-waits":
     "run flotillactl machine adopt, or flotillactl machine confirm-dead if the machine is powered off",
   "reboots-under-way":

@@ -6,11 +6,16 @@ import { type AddressInfo, connect } from "node:net";
 import { type Duplex, PassThrough } from "node:stream";
 import { json } from "node:stream/consumers";
 import tls from "node:tls";
+import { movedMembersFile } from "../../../src/bootstrap/member-files.ts";
+import { newMachineRecord } from "../../../src/core/cluster/machines.ts";
+import { encodeBackup } from "../../../src/core/cluster/snapshot-file.ts";
+import { emptyState } from "../../../src/core/cluster/state.ts";
 import { formats } from "../../../src/core/format.ts";
 import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { clockErrorPpm, ntpdSlewPpm } from "../../../src/core/lease/clock-error.ts";
 import { parseHostKey } from "../../../src/core/machine/ssh/host-key.ts";
 import { nameOf } from "../../../src/core/raft/identity.ts";
+import { parseToml } from "../../../src/util/toml.ts";
 import type { FakeMachine } from "./machine.ts";
 
 // Each request has its own connection, so the handshakes would take most of the tests' time.
@@ -40,8 +45,20 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
   const releaseOf = (id: string): string => machines.get(nameOf(id))!.state.running;
   const formatOf = (id: string): number => (releaseOf(id) === FORMER_RELEASE ? 10 : formats.max);
 
+  /** Whether the others know where the member listens, from the log or from their files. */
+  const isFound = (id: string): boolean => {
+    const { host } = parseToml(machines.get(nameOf(id))!.state.files["/etc/flotilla/flotillad.toml"]!)[
+      "listen"
+    ];
+    const addressIn = ({ state }: FakeMachine) =>
+      JSON.parse(state.files[movedMembersFile] ?? "{}")[nameOf(id)] ?? members.get(id);
+
+    const others = [...members.keys()].filter((other) => other !== id && releaseOf(other));
+    return others.every((other) => addressIn(machines.get(nameOf(other))!) === `${host}:7400`);
+  };
+
   const findLeader = (): string | undefined => {
-    const up = [...members.keys()].filter(releaseOf);
+    const up = [...members.keys()].filter((id) => releaseOf(id) && isFound(id));
     return up.length > members.size / 2 ? (up.find((id) => id === leader) ?? up[0]) : undefined;
   };
 
@@ -65,11 +82,26 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
     "POST members": ({ id, address }) => void members.set(id, address),
     "POST members/:id/lead": (_, id) => void (leader = id),
     "GET machines": () => ({ machines: [...enrolled.values()] }),
-    "POST machines": ({ hostKey, ...fields }) => {
-      const { id } = machines.get(fields.name)!;
-      const { fingerprint } = parseHostKey(hostKey);
+    "POST machines": ({ hasMoved, ...fields }) => {
+      const { id, bootId } = machines.get(fields.name)!;
+
+      // With fewer than three members, their machines have endless holds.
+      const isElsewhere = enrolled.has(id) && enrolled.get(id)!["address"] !== fields.address;
+      if (isElsewhere && members.size < 3 && !hasMoved) {
+        return { error: { code: "machine-id-taken", message: "it is already enrolled" } };
+      }
+
+      const { fingerprint } = parseHostKey(fields.hostKey);
       const clockRatePpm = clockErrorPpm(undefined, ntpdSlewPpm);
-      amend(id, { ...fields, id, fingerprint, clockRatePpm, isExclusiveCapable: true, status: "ready" });
+      amend(id, {
+        ...fields,
+        id,
+        bootId,
+        fingerprint,
+        clockRatePpm,
+        isExclusiveCapable: true,
+        status: "ready",
+      });
     },
     "POST machines/:id/network": (network, id) => amend(id, network),
     "POST machines/:id/fence": ({ device }, id) => {
@@ -94,8 +126,10 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
     const route = `${request.method} ${collection}${id && `/:id/${action}`}`;
     const body = request.method === "POST" ? await json(request) : undefined;
 
-    response.statusCode = route in routes ? 200 : 404;
-    response.end(JSON.stringify(routes[route]?.(body, id) ?? {}));
+    const answer = routes[route]?.(body, id) ?? {};
+
+    response.statusCode = !(route in routes) ? 404 : answer["error"] ? 409 : 200;
+    response.end(JSON.stringify(answer));
   });
 
   const listening = once(server.listen(0, "127.0.0.1"), "listening");
@@ -119,5 +153,13 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
 
   const end = (): void => server.close().closeAllConnections();
 
-  return { members, enrolled, settings, dial, end };
+  /** The state that a member's log would give. */
+  function encodeState(): string {
+    const state = { ...emptyState(defaultLease), cluster: "shop" };
+    for (const [id, view] of enrolled) state.machines.set(id, newMachineRecord(state, view));
+
+    return encodeBackup({ state, savedAt: 0, term: 1, index: 1, version: "1.0.0" });
+  }
+
+  return { encodeState, members, enrolled, settings, dial, end };
 }

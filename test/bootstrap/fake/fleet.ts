@@ -66,6 +66,7 @@ export function createFleet() {
       isUninstalling = false,
       restore = undefined,
       lookFor = () => assert.unreachable("no machine is lost"),
+      confirm = async (_question: string) => isUninstalling,
     } = {},
   ): Promise<Report> {
     const state = openStateDirectory(statePath, "shop", isDry);
@@ -92,7 +93,7 @@ export function createFleet() {
         isRescuing: false,
         rotated: new Set(rotate),
         progress() {},
-        confirm: async () => isUninstalling,
+        confirm,
       };
 
       await (isUninstalling ? uninstall(run, false) : bootstrap(run, release));
@@ -112,6 +113,16 @@ export function createFleet() {
     cluster,
     statePath,
     machine: (name: string): FakeMachine => machines.get(name)!,
+    /** Without a mesh, flotillad can no longer listen at its address. */
+    bootElsewhere(name: string, hasMesh: boolean): void {
+      const machine = machines.get(name)!;
+      machine.bootId = "a later boot";
+      Object.assign(
+        cluster.enrolled.get(machine.id)!,
+        hasMesh ? { bootId: machine.bootId } : { status: "lost" },
+      );
+      if (!hasMesh) machine.state.running = "";
+    },
     /** Everything that bootstrap can change on the machines and in the cluster. */
     snapshot: () =>
       structuredClone({

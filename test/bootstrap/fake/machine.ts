@@ -1,7 +1,7 @@
 // A machine that imitates the effects of bootstrap's scripts on a plain object. The scripts themselves have their own tests.
 import { readdirSync, readFileSync } from "node:fs";
 import { basename } from "node:path";
-import { hashOfText } from "../../../src/bootstrap/member-files.ts";
+import { hashOfText, movedMembersFile } from "../../../src/bootstrap/member-files.ts";
 import { parseConfig } from "../../../src/bootstrap/mesh/files.ts";
 import { parseToml } from "../../../src/util/toml.ts";
 import type { FakeCluster } from "./cluster.ts";
@@ -41,6 +41,8 @@ const inlineCommands = Object.entries({
   "list-volumes": '|| ls "$1"',
   "cluster-traces": 'echo "obeys $cluster"',
   "read-file": 'cat "$1"',
+  "remove-file": 'rm -f "$1"; sync',
+  "read-boot-id": "random/boot_id",
 }).map(([name, part]) => ({ name, parts: [part] }));
 
 /** Returns the name of a command, the text of its script, and the script's arguments. */
@@ -106,6 +108,7 @@ export function createMachine(number: number, cluster: FakeCluster) {
       "node /usr/bin/node",
       state.member && `identity ${JSON.stringify(state.member)}`,
       `log-bytes ${state.logBytes}`,
+      movedMembersFile in state.files && "moved-members",
       state.release && `release ${state.release}`,
       state.sshKey && `ssh-key ${state.sshKey}`,
       Object.entries(state.files).map(([path, text]) => `hash ${hashOfText(text)}  ${path}`),
@@ -176,7 +179,14 @@ export function createMachine(number: number, cluster: FakeCluster) {
   const commands: Record<string, (args: string[], input: Buffer) => unknown> = {
     check: () =>
       lines(
-        [`machine-id ${id}`, `boot-id ${id}`, "init systemd", "kernel 6.1", "systemd 252", "uid 0"],
+        [
+          `machine-id ${id}`,
+          `boot-id ${machine.bootId}`,
+          "init systemd",
+          "kernel 6.1",
+          "systemd 252",
+          "uid 0",
+        ],
         ["bash yes", "flock yes", "cgroup-kill yes", `node ${machine.node}`, "time ntpd"],
       ),
     survey,
@@ -189,6 +199,10 @@ export function createMachine(number: number, cluster: FakeCluster) {
       return `free ${2 ** 40}\n`;
     },
     "read-file": ([path]) => state.files[path],
+    "remove-file": ([path]) => void delete state.files[path],
+    "read-boot-id": () => "the boot of the original",
+    "scan-host-keys": () => machine.scanned,
+    rescue: () => cluster.encodeState(),
     "read-keys": () => Buffer.from(state.authorizedKeys).toString("base64"),
 
     "packages missing": ([, ...wanted]) => lines(wanted.filter((one) => !has(one))),
@@ -224,6 +238,7 @@ export function createMachine(number: number, cluster: FakeCluster) {
     "control-service enable": () => void (state.isEnabled = true),
     "control-service start": () => void (state.running || start()),
     "control-service restart": start,
+    "control-service stop": () => void (state.running = ""),
     "uninstall stop-member": () => void (state.running = ""),
     "uninstall remove": () => void (state.release = ""),
   };
@@ -267,6 +282,9 @@ export function createMachine(number: number, cluster: FakeCluster) {
     id,
     state,
     answer,
+    bootId: id,
+    /** The output of ssh-keyscan. */
+    scanned: "",
     unknown: [] as string[],
     /** The version of the distribution's Node. Bootstrap has no other for this platform. */
     node: "v24.0.0",
