@@ -189,6 +189,30 @@ test("apply does not launch a handler that the cluster has as loaded", async ({ 
   assert.is(units.get("purge.service").desired, "launched");
 });
 
+test("start of a running target beside a job's file runs the target's jobs, or warns", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  const job = service("", "Type=oneshot\n");
+  write({
+    "batch.target": "[Unit]\nWants=a.service b.service\n",
+    "a.service": job,
+    "b.service": job,
+    "other.service": job,
+  });
+  await run(0, "load a.service b.service batch.target");
+  await run(0, "start batch.target");
+
+  const { done } = machineOf(cluster, "batch.target");
+  done.length = 0;
+  assert.not.match(await run(0, "start batch.target other.service"), "Warning");
+  assert.ok(done.includes("start batch.target"));
+
+  write({ "a.service": `${job}Nice=1\n` });
+  assert.match(await run(0, "start --replace batch.target a.service"), /Warning: .*start batch.target/);
+});
+
 test("a second start skips a finished job, and reports a failed requirement once", async ({
   write,
   run,

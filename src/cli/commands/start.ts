@@ -5,6 +5,7 @@
 
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
+import { parseKnown } from "../../api/client/known-unit.ts";
 import type { DesiredState, SubmitAnswer, UnitView } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 import { overwritesFallback, removeFallback } from "../../features/apply/commands/fallback-proxy.ts";
@@ -325,15 +326,37 @@ async function sendRequest(
     if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);
   }
 
-  // A submission leaves a running target alone. A job that it has just started must not run a second time.
-  const targets = candidates.filter(
-    (one) => one.name.endsWith(".target") && one.known?.current === "launched" && !isDifferent(one),
-  );
-  if (desired === "launched" && targets.length > 0 && !candidates.some(({ local }) => local?.unit.runsOnce)) {
-    await client.desire({ names: targets.map(nameOf), desired });
+  if (desired === "launched") await startRunningTargets(client, candidates);
+  return answer.units;
+}
+
+/** A submission leaves a running target alone, so its jobs need a request of their own. */
+async function startRunningTargets(
+  client: Session["client"],
+  candidates: readonly Candidate[],
+): Promise<void> {
+  const jobs = candidates.flatMap(({ local }) => (local?.unit.runsOnce ? local.unit : []));
+  const names: string[] = [];
+
+  for (const one of candidates.filter(({ name }) => name.endsWith(".target"))) {
+    if (one.known?.current !== "launched" || isDifferent(one)) continue;
+
+    // The submission has just started these, and they must not run a second time.
+    const { wants, requires } = parseKnown(one.known);
+    const started = jobs.filter(
+      ({ name, wantedBy }) => [...wants, ...requires].includes(name) || wantedBy.includes(one.name),
+    );
+
+    if (started.length === 0) {
+      names.push(one.name);
+    } else {
+      tell(
+        `Warning: of the jobs of ${one.name}, only ${started.map(({ name }) => name).join(", ")} ran; to run them all, run flotillactl start ${one.name}`,
+      );
+    }
   }
 
-  return answer.units;
+  if (names.length > 0) await client.desire({ names, desired: "launched" });
 }
 
 async function awaitResult(
