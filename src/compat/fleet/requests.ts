@@ -108,9 +108,12 @@ async function setDesired(
   const causesOf = (unit: string): readonly string[] => state.units.get(unit)?.stoppedWith ?? [];
   const isBack = (unit: string): boolean => has("launched")(unit) || !state.units.has(unit);
 
+  const isJob = (unit: string): boolean => catalog.get(unit)?.runsOnce === true;
+
   const stopped = endTransition(leader, name).filter(has("loaded"));
   if (desired === "launched") {
-    const returning = (isBack(name) ? [] : requirers).filter(
+    // A job does not return, because a migration would run again.
+    const returning = (isBack(name) ? [] : requirers.filter((unit) => !isJob(unit))).filter(
       (unit) => causesOf(unit).includes(name) && causesOf(unit).every((one) => one === name || isBack(one)),
     );
 
@@ -122,16 +125,15 @@ async function setDesired(
 
   const users = requirers.filter(has("launched"));
 
-  // A completed job would run again. A unit whose requirements have returned by other means was left down on purpose.
-  const isToReturn = (unit: string): boolean =>
-    supports(state, "other-stops") &&
-    (users.includes(unit) ? state.rests.get(unit)?.kind !== "done" : !causesOf(unit).every(isBack));
+  // A unit whose requirements have returned by other means was left down on purpose.
+  const isWaiting = (unit: string): boolean =>
+    supports(state, "other-stops") && (users.includes(unit) || isJob(unit) || !causesOf(unit).every(isBack));
 
   const reached = requirers.filter((unit) => users.includes(unit) || causesOf(unit).length > 0);
-  const returning = reached.filter(isToReturn);
-  const others = reached.filter((unit) => !isToReturn(unit));
+  const waiting = reached.filter(isWaiting);
+  const others = reached.filter((unit) => !isWaiting(unit));
 
-  if (returning.length > 0) await requests.desire(returning, "loaded", `${key}/returning`, undefined, name);
+  if (waiting.length > 0) await requests.desire(waiting, "loaded", `${key}/returning`, undefined, name);
   if (others.length > 0) await requests.desire(others, "loaded", `${key}/users`);
 
   await requests.desire([name], desired, key);

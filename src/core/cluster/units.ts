@@ -89,7 +89,8 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
       known && !isNew && desired === known.desired ? known.generation : ++ctx.state.generation;
 
     if (known && generation === known.generation) {
-      if (command.desired !== undefined) ctx.state.units.set(name, requested(ctx, known, desired, false));
+      const { stoppedWith: _, ...plain } = known;
+      if (command.desired !== undefined) ctx.state.units.set(name, requested(ctx, plain, desired, false));
       continue;
     }
 
@@ -98,7 +99,14 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
       Object.assign(record, submission.fieldsOf?.({ unit, record, known, isNew }));
     }
 
-    const stored = completedUntil === undefined ? record : { ...record, completedUntil };
+    // A new definition does not end the wait for a requirement, unless it comes with a state.
+    const stoppedWith = command.desired === undefined ? known?.stoppedWith : undefined;
+    const stored = {
+      ...record,
+      ...(completedUntil !== undefined && { completedUntil }),
+      ...(stoppedWith && { stoppedWith }),
+    };
+
     ctx.state.units.set(name, withRequest(ctx.state, stored, known, requestsOf(ctx, command, stored, known)));
     ctx.changes.units.add(name);
     if (isNew) ctx.tell({ kind: known ? "replaced" : "submitted", unit: name });
@@ -172,11 +180,13 @@ export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
 
   for (const name of command.names) {
     const known = ctx.state.units.get(name) as UnitRecord;
-    forgetFailures(ctx, name);
+    const { stoppedWith: cause } = command;
+
+    // A service that waits for a migration must be able to return, so the stop of their database leaves the job complete.
+    if (cause === undefined || ctx.state.rests.get(name)?.kind !== "done") forgetFailures(ctx, name);
 
     const isChange = known.desired !== command.desired || command.again.includes(name);
     const { stoppedWith: earlier = [], ...plain } = requested(ctx, known, command.desired, isChange);
-    const { stoppedWith: cause } = command;
     const record = cause === undefined ? plain : { ...plain, stoppedWith: [...new Set([...earlier, cause])] };
     ctx.state.units.set(name, record);
 

@@ -217,6 +217,51 @@ test(
 );
 
 test(
+  "a service returns although it waits for a completed migration, which does not run again",
+  withSidekick(async ({ cluster, request, running }) => {
+    const needsApp = `[Unit]\nRequires=${app}\nAfter=${app}\n[Service]\nExecStart=/bin/x\n`;
+    await cluster.start({
+      "migrate.service": `${needsApp}Type=oneshot\n`,
+      "web.service": `${needsApp}[X-Flotilla]\nAfter=migrate.service\n`,
+    });
+
+    const { done, become } = cluster.machines[cluster.home(app)];
+    become("migrate.service", "inactive");
+    assert.equal(await running(), [app, side, "web.service"]);
+
+    for (const state of ["loaded", "loaded", "inactive"]) {
+      await request(state);
+      assert.equal(await running(), []);
+
+      await request("launched");
+      assert.equal(await running(), [app, side, "web.service"]);
+    }
+
+    assert.is(done.filter((step) => step === "start migrate.service").length, 1);
+  }),
+);
+
+for (const [desired, expected] of [
+  [undefined, [app, side]],
+  ["loaded", [app]],
+]) {
+  test(
+    `a submission with the state ${desired} ${desired ? "ends" : "keeps"} a unit's wait for its requirement`,
+    withSidekick(async ({ cluster, request, running }) => {
+      await request("loaded");
+
+      const text = cluster.replica.state.units
+        .get(side)
+        .text.replace("/bin/x", desired ? "/bin/x" : "/bin/y");
+      await cluster.requests.submit([{ name: side, text }], { desired, replace: true }, "again");
+
+      await request("launched");
+      assert.equal(await running(), expected);
+    }),
+  );
+}
+
+test(
   "a unit with two stopped requirements returns with the second",
   withSidekick(async ({ cluster, request, running }) => {
     const service = "[Service]\nExecStart=/bin/x\n";
