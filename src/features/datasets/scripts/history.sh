@@ -65,7 +65,7 @@ order_snapshots() {
 last_of_placement() {
   awk -v stay="${FLOTILLA_NEWEST:-}" -v cluster="${BACKUP_CLUSTER:-}" -v standby="${BACKUP_COPY:-}" '
     stay == "" || $6 == "own" { last = $0 }
-    $2 == stay && (standby != "" || $5 "" == cluster) { placed = $0 }
+    stay > 0 && $2 == stay && (standby != "" || $5 "" == cluster) { placed = $0 }
     END { print placed ? placed : last }'
 }
 

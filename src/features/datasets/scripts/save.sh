@@ -154,9 +154,8 @@ expect_related_data() {
 choose_timeline() {
   rm -f "$BACKUP_LOCK.expiring"
   [ -n "${BACKUP_CLUSTER:-}" ] || return 0
-  # restic must use this reading, because the clock may be set before it takes its own.
-  [ -s "$BACKUP_LOCK.time" ] || date -u '+%F %T.%N' >"$BACKUP_LOCK.time"
-  now=$(date -u -d "$(cat "$BACKUP_LOCK.time")" +%s.%N)
+  now=$(date -u -d "$(grep -s . "$BACKUP_LOCK.time" || echo now)" +%s.%N)
+  timeline_time=$now
   scope='' writer=$BACKUP_CLUSTER/$stay
   # No other cluster writes to a standby, and the last run of a move must be short. Both reuse the result of the previous run.
   if [ -n "${BACKUP_COPY:-}" ] || [ "${BACKUP_STOPPED:-}" = yes ]; then
@@ -177,6 +176,13 @@ END
     cluster) echo "$BACKUP_TAG,cluster-$BACKUP_CLUSTER" >"$BACKUP_LOCK.expiring" ;;
   esac
   [ -z "$other" ] || echo "backup-shared: the cluster $other also writes to this repository" >&2
+}
+
+# has_local_name SECONDS tests whether restic would read the local time of that moment correctly. An hour occurs twice when
+# daylight saving time ends, and restic ignores a rule in $TZ, such as CET-1.
+has_local_name() {
+  case ${TZ:-} in *[0-9]*) return 1 ;; esac
+  [ "$(date -d "@$(($1 - 3600))" +%z)" = "$(date -d "@$(($1 + 3600))" +%z)" ]
 }
 
 expiring_tags() { grep -s . "$BACKUP_LOCK.expiring" || echo "$BACKUP_TAG"; }
@@ -220,6 +226,9 @@ save() {
     export TZ=UTC
     set -- "$@" --time="$(cat "$BACKUP_LOCK.time")"
     rm "$BACKUP_LOCK.time"
+  elif [ -n "${timeline_time:-}" ] && has_local_name "${timeline_time%.*}"; then
+    # The clock may be set before restic reads it. The time is local, because restic counts the days to keep in that zone.
+    set -- "$@" --time="$(date -d "@$timeline_time" '+%F %T.%N')"
   fi
   # The hooks of a kind make only the first directory consistent.
   case $BACKUP_KIND:${BACKUP_MOUNTS:-} in freeze:*) needs_pause='' ;; files:* | *:*:*) needs_pause=yes ;; *) needs_pause='' ;; esac

@@ -159,6 +159,29 @@ for (const minutes of [60, -60, 365 * DAY, -365 * DAY]) {
   });
 }
 
+test("without a placement to look for, a restore takes the latest snapshot and not one without a placement", () => {
+  add(-4 * DAY, "cluster-c,timeline-1");
+  add(0, "stay-7,cluster-c,timeline-1");
+
+  const { calls } = run("c", "restore", ["restore"], { FLOTILLA_NEWEST: "0" });
+  assert.match(calls, /^restore 1 /m);
+});
+
+test("a snapshot is dated in the machine's time zone, in which restic counts the days to keep", () => {
+  mkdirSync(`${root}/data/files`, { recursive: true });
+  writeFileSync(`${root}/data.flotilla-stay`, "3\n");
+
+  const restic = readFileSync(`${root}/restic`, "utf8").replace('echo "$@"', 'echo "$@" "zone=$TZ"');
+  writeFileSync(`${root}/restic`, restic);
+
+  const { calls } = run("c", "save", ["save"], { TZ: "Asia/Tokyo" });
+  const [, time, zone] = /^backup .*--time=(\S+ \S+) .*zone=(.*)/m.exec(calls);
+  assert.is(zone, "Asia/Tokyo");
+
+  const expected = spawnSync("date", ["-d", time, "+%s"], { env: { TZ: zone, PATH: process.env.PATH } });
+  assert.is(Math.round((Date.now() - 1000 * Number(expected.stdout)) / 3_600_000), 0);
+});
+
 test("release 0.12.0: the snapshots after a corrected clock follow the one from the future", () => {
   const tags = (minutes) => `stay-3,copy-1,cluster-c,timeline-1,stamp-7-${now + 60_000 * minutes}`;
   const now = Date.now() - 500;
