@@ -112,8 +112,8 @@ const compiledStage = (files: readonly string[], before: readonly Job[] = []): S
 
 const setup = program("test/runner/setup.ts");
 
-/** They have an exclusive unit, a cold backup, a migration, a global requirement and a setup job. */
-const sampleGraphs = "1 2 5 13 17";
+/** They have a handler, a target, a request to fleet's API, a failed service and a unit of the machine's own. */
+const sampleGraphs = "1 2 6 7 27";
 
 const shortWalk =
   "--seed 1 --setup redis-btrfs-both --play move wanted-unit destroy rejected-unit restore power-cut";
@@ -209,7 +209,7 @@ export const tiers: Readonly<Record<string, Tier>> = {
         withProfile("cloud", onMachines("test/tools/story/main.ts wordpress-compose")),
         onRelease("bookworm", onMachines("test/tools/oracle/main.ts")),
         onRelease("trixie", onMachines("test/tools/oracle/main.ts")),
-        ...["1-50", "51-100"].map((seeds) => onMachines(`test/tools/oracle/releases/main.ts ${seeds}`)),
+        onMachines("test/tools/oracle/releases/main.ts"),
         onMachines("test/tools/attacks/attacks.ts"),
         onMachines("test/tools/chaos/main.ts --rounds 20"),
         program("test/tools/model/main.ts"),
