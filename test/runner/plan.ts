@@ -115,6 +115,9 @@ const setup = program("test/runner/setup.ts");
 /** They have a handler, a target, a request to fleet's API, a failed service and a unit of the machine's own. */
 const sampleGraphs = "1 2 6 7 27";
 
+/** In one, Podman stops a server. The other reboots while a dependency is stopped. */
+const sampleProjects = "8 11";
+
 const shortWalk =
   "--seed 1 --setup redis-btrfs-both --play move wanted-unit destroy rejected-unit restore power-cut";
 
@@ -166,6 +169,7 @@ export const tiers: Readonly<Record<string, Tier>> = {
           { ...onMachines(`test/e2e/fixtures/shared-cluster.ts ${sharingFiles.join(" ")}`), kind: "tests" },
           onMachines("test/tools/conformance/main.ts"),
           onMachines(`test/tools/oracle/releases/main.ts ${sampleGraphs}`),
+          onMachines(`test/tools/oracle/compose/main.ts ${sampleProjects}`),
           onMachines(`test/tools/soak/main.ts ${shortWalk}`),
           onMachines("test/tools/story/main.ts redis-nfs"),
         ],
@@ -210,6 +214,8 @@ export const tiers: Readonly<Record<string, Tier>> = {
         onRelease("bookworm", onMachines("test/tools/oracle/main.ts")),
         onRelease("trixie", onMachines("test/tools/oracle/main.ts")),
         onMachines("test/tools/oracle/releases/main.ts"),
+        onMachines("test/tools/oracle/compose/main.ts 1-12"),
+        onMachines("test/tools/oracle/compose/main.ts --machines 3 1-5"),
         onMachines("test/tools/attacks/attacks.ts"),
         onMachines("test/tools/chaos/main.ts --rounds 20"),
         program("test/tools/model/main.ts"),
