@@ -429,7 +429,8 @@ export const STEP_MS_MIN = 2_000;
 export const isAfter = (at: number, limit: number): boolean => at > limit + STEP_MS_MIN;
 
 /** How many milliseconds of writes the latest snapshot lacks; infinite if that is unknown. */
-export function unsavedMs({ restoredAt = 0 }: DatasetFields, until: Omit<Departure, "isFailover">): number {
+export function unsavedMs(dataset: DatasetFields, until: Omit<Departure, "isFailover">): number {
+  const { restoredAt = -Infinity } = dataset;
   if (until.isSaved) return 0;
   if (until.savedAt === null || isAfter(until.savedAt, until.at)) return Number.POSITIVE_INFINITY;
 
