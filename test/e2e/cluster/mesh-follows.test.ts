@@ -118,12 +118,18 @@ test("a flushed filter is named, and bootstrap restores it", async () => {
   await untilHealthy();
 });
 
-test("a blocked link between two workers is named", async () => {
-  await shell(
+const moved = `${rig.networks.privatePrefix}61`;
+
+/** A route with another source would not do, because WireGuard answers from the address at which a peer has reached it. */
+const sendFromMovedAddress = (to: Machine) =>
+  shell(
     roamer,
-    `ip address add ${rig.networks.privatePrefix}61/32 dev host0
-    ip route add ${inner.address} dev host0 src ${rig.networks.privatePrefix}61`,
+    `ip address replace ${moved}/32 dev host0
+    nft 'table ip moved { chain outgoing { type filter hook postrouting priority 0; ip daddr ${to.address} udp sport 7400 ip saddr set ${moved}; }; }'`,
   );
+
+test("a blocked link between two workers is named", async () => {
+  await sendFromMovedAddress(inner);
   await untilStatus(`filter on ${inner.name} seems to block ${roamer.name}`);
 });
 
@@ -139,8 +145,7 @@ test("once the filter is declined, the mesh follows ports and addresses", async 
   await restartRouter();
   await untilReaches(inner, member);
 
-  const moved = `${rig.networks.privatePrefix}61`;
-  await shell(roamer, `ip route add ${member.address} dev host0 src ${moved}`);
+  await sendFromMovedAddress(member);
   await untilReaches(roamer, member);
   assert.match(await shell(member, "wg show flmesh endpoints"), `${moved}:7400`);
 });
