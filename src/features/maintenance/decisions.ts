@@ -9,6 +9,7 @@ import { isUnobserved, type Situation } from "../../core/leader/decisions/situat
 import { type Checks, servingStatusOn, statusOn } from "../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
 import type { MemberHealth } from "../../core/raft/consensus.ts";
+import { refusals } from "../../core/schedule/constraint.ts";
 import { draftOf, type InPieces } from "../../core/schedule/draft.ts";
 import { isGlobalLoadedOn } from "../../core/schedule/fleet-rules.ts";
 import type { DecisionHooks } from "../../core/schedule/hooks.ts";
@@ -198,9 +199,10 @@ export function slotObstacle(
 
 /**
  * Whether the group of `unit` may stay on a machine that it has failed to leave, because nothing of it runs or is about to start.
- * `fitsNowhere`: no other machine takes it. Otherwise a reboot could fail it over to a copy that lacks its last writes.
+ * A service with snapshots must also be pinned there. Otherwise a reboot could fail it over to a copy that lacks its last writes,
+ * for example once a full or drained machine has become available again.
  */
-export function mayStay(now: Situation, unit: string, machine: string, fitsNowhere: boolean): boolean {
+export function mayStay(now: Situation, unit: string, machine: string): boolean {
   const { view } = now;
 
   const isIdle = (name: string): boolean =>
@@ -212,8 +214,19 @@ export function mayStay(now: Situation, unit: string, machine: string, fitsNowhe
     view.placedOn(machine).has(unit) &&
     [unit, ...view.catalog.group(unit)]
       .filter((name) => view.placedOn(machine).has(name))
-      .every((name) => isIdle(name) && (fitsNowhere || !isRestored(view, name)))
+      .every((name) => isIdle(name) && (!isRestored(view, name) || isPinned(view, name, machine)))
   );
+}
+
+/** Whether the unit files allow the group of `unit` no other machine. */
+function isPinned(view: View, unit: string, machine: string): boolean {
+  const isExcluded = (other: MachineRecord): boolean =>
+    other.isWitness === true ||
+    refusals(view, view.catalog.group(unit), other).some(({ constraint }) =>
+      ["MachineID=", "MachineMetadata="].includes(constraint),
+    );
+
+  return [...view.state.machines.values()].every((other) => other.id === machine || isExcluded(other));
 }
 
 /** Describes a timer's job that a drain of the machine would abort. Backups do not count: a move makes its own. */

@@ -50,7 +50,7 @@ function rebootCommand(
   if (!mayInterrupt && !state.answers.has(key)) {
     refuseLosses(
       ids.flatMap((id) =>
-        lossesOfMove(view, view.placedOn(id)).filter(({ unit }) => !mayStay(situation(), unit, id, false)),
+        lossesOfMove(view, view.placedOn(id)).filter(({ unit }) => !mayStay(situation(), unit, id)),
       ),
       "use --interrupt to keep the service down until its machine is back, or --accept-data-loss to move it",
     );

@@ -259,7 +259,7 @@ function viewMove(
   { units, from, to, reason }: RebootMove,
 ): RebootPlanAnswer["machines"][number]["groups"][number] {
   const { view, situation } = leading.leader;
-  const isIdle = mayStay(situation(), units[0] ?? "", from, to === undefined);
+  const isIdle = mayStay(situation(), units[0] ?? "", from);
   const group = { units: [...units], ...(isIdle && { mayStay: true as const }) };
   if (to === undefined) return { ...group, to: null, reason: reason ?? null };
 

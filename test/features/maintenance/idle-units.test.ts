@@ -70,6 +70,23 @@ test("a drain is still refused for the only copy of a stopped service's data", a
   assert.is(cluster.home("a.service"), undefined);
 });
 
+test("a stopped service with snapshots may not stay merely because no machine can take it now", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({ "d/a.service": `${service}[X-Flotilla]\nData=/var/lib/a\nDataStandby=yes\n` });
+  await run(0, "apply d");
+  await run(0, "stop a");
+
+  // During the reboot the other machine could be undrained, and take the service over with an older copy.
+  const home = cluster.home("a.service");
+  await run(0, `machine drain ${home === "m1" ? "m2" : "m1"}`);
+
+  assert.match(await run(null, `machine reboot ${home} --dry-run`), "needs --interrupt");
+  await run(1, `machine drain ${home}`);
+});
+
 /** Expects that m1 is told to reboot. */
 async function reboot({ run, cluster }, ...flags) {
   await run(0, "machine reboot m1 --no-block", ...flags);

@@ -72,7 +72,6 @@ interface Departing {
 interface Stuck {
   readonly reason: string;
   readonly returned: boolean;
-  readonly fitsNowhere: boolean;
   readonly untilMs: number;
 }
 
@@ -119,10 +118,10 @@ export function createDrains(context: Leader): Drains {
   const moveAway = async (unit: string, machine: string, signal: AbortSignal): Promise<void> => {
     const group = view.catalog.group(unit);
 
-    const markStuck = (reason: string, returned: boolean, fitsNowhere = false): void => {
+    const markStuck = (reason: string, returned: boolean): void => {
       const untilMs = clock.now() + (returned ? RETURNED_MS : REFUSED_MS);
       for (const one of new Set([unit, ...group])) {
-        if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, fitsNowhere, untilMs });
+        if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, untilMs });
       }
 
       log("info", `could not move the unit: ${reason}`, { machine, unit });
@@ -148,7 +147,7 @@ export function createDrains(context: Leader): Drains {
       // Another try would take minutes, and hide the reason meanwhile.
       const isTooSlow = hasCode(error, "move-too-slow");
       const reason = isTooSlow ? `${error.message}; ${error.hint}` : describeError(error);
-      markStuck(reason, isTooSlow, hasCode(error, "move-refused"));
+      markStuck(reason, isTooSlow);
     }
   };
 
@@ -203,9 +202,7 @@ export function createDrains(context: Leader): Drains {
 
       // A removal has to wait for the data of a stopped service too.
       const stays = (unit: string): boolean =>
-        !record.isDrainedForRemoval &&
-        isStuck(unit) &&
-        mayStay(context.situation(), unit, machine, stuck.get(unit)?.fitsNowhere === true);
+        !record.isDrainedForRemoval && isStuck(unit) && mayStay(context.situation(), unit, machine);
 
       const here = [...view.placedOn(machine)].filter((unit) => mustLeave(view, unit) && !stays(unit)).sort();
       const blocked = here.flatMap((unit) => {
