@@ -59,7 +59,7 @@ export async function findMove(pass: Admitted, targets: readonly TargetMachine[]
 
   const moved = (await forEachMachine(pass, candidates, (one) => expectOriginalSilent(pass, one))).flat();
   const copies = candidates.filter(({ machine }) => pass.report.hasFailed(machine.name));
-  if (copies.length > 0 && takesQuorum(pass.file, [...moved, ...copies])) {
+  if (copies.length > 0 && takesQuorum(pass, targets, [...moved, ...copies])) {
     throw new FlotillaError(
       "move-refused",
       "nothing was changed, because the members could become a second cluster",
@@ -71,7 +71,7 @@ export async function findMove(pass: Admitted, targets: readonly TargetMachine[]
 
   // The members that have stayed would keep a copy out until its original's lease has ended. Without them, no lease proves anything:
   // the originals may have a quorum of their own, in a network that this host does not reach.
-  const isWhole = takesQuorum(pass.file, moved);
+  const isWhole = takesQuorum(pass, targets, moved);
   if (isWhole) await confirm();
 
   return {
@@ -82,9 +82,15 @@ export async function findMove(pass: Admitted, targets: readonly TargetMachine[]
   };
 }
 
-/** Whether the other members are no majority. */
-const takesQuorum = ({ machines }: ClusterFile, moved: readonly TargetMachine[]): boolean =>
-  2 * membersAmong(moved).length >= machines.filter(({ isMember }) => isMember).length;
+/** Whether the other members are no majority. One that the same edit adds has no vote yet, and does not count as having stayed. */
+function takesQuorum(run: Run, targets: readonly TargetMachine[], moved: readonly TargetMachine[]): boolean {
+  const stayed = membersAmong(targets).filter(({ machine }) => !moved.some((one) => one.machine === machine));
+  const joining = stayed.length - membersWithData(run, stayed).length;
+  const listed = run.file.machines.filter(({ isMember }) => isMember).length;
+  const count = membersAmong(moved).length;
+
+  return count > 0 && 2 * count >= listed - joining;
+}
 
 /** Undefined if no member answers with a leader. */
 async function askLeader(
@@ -187,6 +193,12 @@ async function expectOriginalSilent(run: Run, moved: MovedMachine): Promise<Move
     });
     if (bootId !== facts.bootId) throw isCopy(machine, address);
     if (run.file.mesh !== undefined) return [];
+  }
+
+  if (sighting?.kind === "unclear") {
+    run.workstation.warn(
+      `cannot tell at ${sighting.at} whether the former ${machine.name} is off: ${sighting.reason}`,
+    );
   }
 
   const scan = shellScript("bootstrap/scripts/scan-host-keys.sh");

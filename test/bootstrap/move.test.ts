@@ -95,6 +95,13 @@ test("an original that only the new machine reaches is found too", async () => {
   assert.match(failures[0].message, "is a copy of the machine");
 });
 
+test("members that are added in the same edit do not count as having stayed", async () => {
+  const file = await moveTo([OLD, NEW], true);
+  const grown = { ...file, machine: [...file.machine, fileOf([OLD, OLD, OLD], true).machine[2]] };
+
+  assert.match((await fleet.run(grown, { lookFor: silence })).failures[0].hint, "with --yes");
+});
+
 test("one member of three moves without a question, because its lease ends", async () => {
   assert.equal(await finish(await moveTo([OLD, NEW, OLD])), []);
 });
