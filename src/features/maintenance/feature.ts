@@ -50,6 +50,7 @@ export const maintenance: Feature = {
         "reboot m1 m2",
         "reboot --status",
       ],
+      roles: ["options"],
       load: () => import("./commands/machine.ts"),
     },
   ],
