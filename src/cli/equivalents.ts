@@ -20,7 +20,6 @@ const equivalents: ReadonlyMap<string, string> = new Map([
     "reboot",
     "run flotillactl machine reboot MACHINE, or flotillactl cluster reboot for all machines in turn",
   ],
-  ["restore", "to restore the data of a service, run flotillactl backup restore SERVICE"],
   ["machine list", "run flotillactl list-machines"],
   [
     "volume list",

@@ -1,4 +1,7 @@
+import "../features.ts";
 import * as assert from "uvu/assert";
+import { wholeProgram } from "../../src/cli/command.ts";
+import { refuseForeignCommand } from "../../src/cli/equivalents.ts";
 import { workspaceSuite } from "./workspace.ts";
 
 const test = workspaceSuite("answers to ordinary mistakes");
@@ -13,6 +16,16 @@ test("a command of another program gets its equivalent", async ({ run }) => {
   ]) {
     assert.match(await run(2, line), `run flotillactl ${meant} `);
   }
+});
+
+test("no equivalent hides a command of our own", async ({ run }) => {
+  for (const command of (await wholeProgram()).commands) {
+    for (const second of ["", ...command.commands.map((child) => child.name())]) {
+      assert.not.throws(() => refuseForeignCommand([command.name(), second]), `${command.name()} ${second}`);
+    }
+  }
+
+  assert.match(await run(0, "restore status"), "was not restored");
 });
 
 test("help says that a command is unknown", async ({ run }) => {
