@@ -81,7 +81,7 @@ test("an interrupted move with the old host keys finishes at the next run", asyn
   list(rig.machines);
 
   await ctl(`${guideCommand} --yes >log 2>&1 &
-    timeout 120 sh -c 'until grep -qE "  (start flotillad|change the mesh)" log; do sleep 0.1; done'; kill -9 $!`);
+    timeout 120 sh -c 'until grep -qE "  (start flotillad|change the mesh)" log; do sleep 0.1; done'; kill -9 $!; wait $! || true`);
   await bootstrap();
   await expectMoved(3);
 });
