@@ -43,7 +43,7 @@ export async function awaitDependents(
   const missing = await waitForUnits(session, { names, goal: "launched", timeoutMs, isPatient: false });
 
   const failures = missing.filter(({ name }) => !failedBefore.includes(name));
-  for (const { name } of missing.filter((failure) => !failures.includes(failure))) {
+  for (const { name } of missing.filter(({ name }) => failedBefore.includes(name))) {
     tell(`Warning: ${name} is down, as it was before the release; see flotillactl why ${name}`);
   }
 

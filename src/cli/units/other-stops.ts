@@ -19,8 +19,10 @@ export async function tellingOtherStops<Result>(
     return await work();
   } finally {
     const events = await list().catch((error: unknown) => {
-      if (!hasCode(error, "interrupted"))
+      if (!hasCode(error, "interrupted")) {
         tell(`Warning: other units may have stopped: ${describeError(error)}`);
+      }
+
       return [];
     });
 

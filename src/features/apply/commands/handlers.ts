@@ -7,7 +7,7 @@ import { contextOf, listOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 
 /** The units that name `name` in OnFailure= or OnSuccess=. None if a unit also wants it. */
-export function causesOf(catalog: Catalog, name: string): string[] {
+export function handlerCauses(catalog: Catalog, name: string): string[] {
   const isWanted = definitionsIn(catalog, catalog.namers(name)).some(({ wants }) => wants.includes(name));
   return isWanted ? [] : namersOutside(catalog, name)(name);
 }
@@ -15,7 +15,7 @@ export function causesOf(catalog: Catalog, name: string): string[] {
 /** A unit whose handler `name` is. Undefined if `name` is no handler, or is an application that a job starts. */
 export function handledUnit(catalog: Catalog, name: string): string | undefined {
   const unit = catalog.get(name);
-  const causes = causesOf(catalog, name);
+  const causes = handlerCauses(catalog, name);
   if (!unit || causes.length === 0) return undefined;
 
   const isJob = (one: Unit): boolean =>

@@ -19,7 +19,7 @@ import { projectOf } from "../../containers/options/compose.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory-units.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
-import { causesOf, handledUnit } from "./handlers.ts";
+import { handledUnit, handlerCauses } from "./handlers.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
 import { catalogOf, findMissedRenames, inheritedBy, type MissedRename, replacedBy } from "./succession.ts";
 
@@ -107,7 +107,7 @@ function wantedStates(
   // That a job starts an application is a guess. If it is wrong, a purge runs although nothing has been exported. A unit
   // that the cluster has as loaded is therefore launched only on request.
   for (const name of names.filter((one) => hasNoStatement(one) && isLaunched(one))) {
-    const [cause] = present.get(name)?.desired === "loaded" ? causesOf(catalog, name) : [];
+    const [cause] = present.get(name)?.desired === "loaded" ? handlerCauses(catalog, name) : [];
     if (cause !== undefined)
       states.set(name, { desired: "loaded", isMinimum: true, possibleHandlerOf: cause });
   }

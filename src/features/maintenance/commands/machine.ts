@@ -241,8 +241,9 @@ async function reboot(given: readonly string[], options: Options, command: Comma
 
   const leftBehind = moving.flatMap((group) => group.leftBehind ?? []);
   tellLeftBehind(leftBehind);
-  if (options.dryRun || plan.machines.length === 0)
+  if (options.dryRun || plan.machines.length === 0) {
     return output(options, plan, () => describePlan(plan, options));
+  }
 
   const machines = plan.machines.map(({ machine }) => machine);
   await client.call("POST /v1/reboots", {
@@ -363,8 +364,9 @@ function describePlan({ machines, obstacle }: RebootPlanAnswer, { acceptDataLoss
     ...machines.flatMap(({ machine, need, groups }) => [
       `${callMachine(machine)}${need === null ? "" : `: ${need}`}`,
       ...groups.map(({ units, to, reason, dataLoss, mayStay }) => {
-        if (mayStay && (!to || (dataLoss && !acceptDataLoss)))
+        if (mayStay && (!to || (dataLoss && !acceptDataLoss))) {
           return `  not running, and stays: ${units.join(", ")}`;
+        }
 
         return to
           ? `  ${units.join(", ")} -> ${callMachine(to)}`
