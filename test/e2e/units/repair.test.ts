@@ -37,10 +37,35 @@ write("restic.env", "RESTIC_PASSWORD=x");
 await expect(
   "start",
   service("store", "User=nobody", "DataStandby=yes"),
+  service("orphan", "User=nobody", "DataStandby=yes"),
   service("vault", "DynamicUser=yes", "DataBackup=/srv/nas/vault\nSecret=restic.env"),
 );
 
-const saved = (file: string) => read("--from", "latest", `store:/var/lib/store/${file}`);
+const saved = (file: string, name = "store") => read("--from", "latest", `${name}:/var/lib/${name}/${file}`);
+
+/** Ends a command of a stopped service. Returns the check that the service becomes free, with the command's writes replicated. */
+async function endCommand(name: string, ending: "SIGINT" | "SIGKILL" | "stop") {
+  const { child, machine } = await hold(name, `trap '' TERM; echo ${ending} >fixed`);
+  if (ending === "stop") await expect("stop", name);
+  else child.kill(ending);
+
+  await waitUntil(120_000, "the command has ended", async () => {
+    const wasReserved = await repairs.isReserved(name);
+    const isRunning = await runs(machine, "^cat - /dev/null");
+    assert.ok(wasReserved || !isRunning, "the service is free while the command runs");
+    return !isRunning;
+  });
+
+  return async () => {
+    await untilFree(name);
+    assert.not.ok(await runs(machine, "^cat - /dev/null"));
+    assert.is(await saved("fixed", name), `${ending}\n`);
+  };
+}
+
+// A leader that has not yet seen the command waits a minute for its killed client. The first tests run meanwhile.
+await expect("stop", "orphan");
+const expectOrphanSaved = await endCommand("orphan", "SIGKILL");
 
 test("exec and run take the options of Compose, and leave the owner of the data", async () => {
   await repairs.expectOverrides("exec", "store");
@@ -86,6 +111,11 @@ test("cp works on a stopped service, and reads its backup", async () => {
   await expect("destroy", "vault");
 });
 
+test("SIGKILL ends the command, and its writes are replicated", async () => {
+  await expectOrphanSaved();
+  await expect("destroy", "orphan");
+});
+
 test("a stopped service neither starts nor moves during a command, which outlasts the leader", async () => {
   await expect("stop", "store");
   const { child, ended, machine } = await hold("store", "echo 2 >fixed");
@@ -102,15 +132,10 @@ test("a stopped service neither starts nor moves during a command, which outlast
   assert.not.ok(await runs(machine, "echo >>starts"));
 });
 
-for (const ending of ["SIGINT", "SIGKILL", "stop"] as const) {
+for (const ending of ["SIGINT", "stop"] as const) {
   test(`${ending} ends the command, and its writes are replicated`, async () => {
-    const { child, machine } = await hold("store", `trap '' TERM; echo ${ending} >fixed`);
-    if (ending === "stop") await expect("stop", "store");
-    else child.kill(ending);
-
-    await untilFree("store");
-    assert.not.ok(await runs(machine, "^cat - /dev/null"));
-    assert.is(await saved("fixed"), `${ending}\n`);
+    const expectSaved = await endCommand("store", ending);
+    await expectSaved();
   });
 }
 
