@@ -75,8 +75,8 @@ export const linuxClientFiles = [
 /** The rig tests of `just ci`. Long files come first, so that parallel rigs end together. */
 export const ciRigFiles = inFolder(
   "test/e2e",
-  `failover/outage storage/replica-set power/compose cluster/bootstrap
-  backups/declared-backup docs/readme cluster/upgrade-released docs/tutorial machine/machine
+  `cluster/two-machines failover/outage storage/replica-set power/compose cluster/bootstrap
+  units/repair storage/pool-scripts backups/declared-backup docs/readme cluster/upgrade-released docs/tutorial machine/machine
   cluster/restore cluster/security
   storage/comparison-scripts machine/durable-copies failover/lease failover/leader-change power/sync`,
 );
