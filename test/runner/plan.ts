@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
+import { releases } from "../released/release.ts";
 import {
   ciRigFiles,
   clientPaths,
@@ -190,6 +191,7 @@ export const tiers: Readonly<Record<string, Tier>> = {
       ...fileStages(filesOf.all),
       inTurn(
         { ...onMachines("test/e2e/cluster/upgrade-compose.test.ts 0.6.0"), kind: "tests" },
+        { ...onMachines(`test/e2e/cluster/upgrade-init.test.ts ${releases.at(-2)?.version}`), kind: "tests" },
         onMachines("test/tools/demo/demo.ts --leader"),
         onMachines(
           "test/tools/story/main.ts mariadb-gluster redis-sentinel mariadb-volume redis-backup postgresql-volume postgresql-replicas",

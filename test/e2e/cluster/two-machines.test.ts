@@ -8,6 +8,7 @@ import { openReader } from "../../tools/docs/reader.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 import { poolPackages } from "../fixtures/pool.ts";
+import { stepsOn } from "../fixtures/steps.ts";
 
 const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPackages });
 const [m1, m2, m3] = rig.machines;
@@ -112,22 +113,7 @@ await run(
 await replicate("right");
 await run("flotillactl move right.service m2");
 
-let hasFailed = false;
-
-/** Each step continues with the cluster that the previous one has left. */
-const step = (name: string, work: () => Promise<void>) =>
-  test(name, async () => {
-    assert.not(hasFailed, "an earlier step has failed");
-
-    await work().catch(async (error) => {
-      hasFailed = true;
-      for (const machine of rig.machines.filter((one) => one.isRunning())) {
-        console.log(await machine.exec("journalctl", "-n", "50", "-u", "flotillad", "-u", "flotilla-retire"));
-      }
-
-      throw error;
-    });
-  });
+const step = stepsOn(rig);
 
 step("the second machine keeps its service without the first, and takes over the other", async () => {
   await write(m1, "left");
