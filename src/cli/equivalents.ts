@@ -13,13 +13,6 @@ const equivalents: ReadonlyMap<string, string> = new Map([
     "config",
     "flotillactl render compose.yaml prints the units of a project, and flotillactl diff . compares them with the cluster",
   ],
-  ["deploy", "to deploy the units or the project in a directory, run flotillactl apply DIRECTORY"],
-  ["drain", "to move all units off a machine, run flotillactl machine drain MACHINE"],
-  ["undrain", "to let a machine take units again, run flotillactl machine undrain MACHINE"],
-  [
-    "reboot",
-    "run flotillactl machine reboot MACHINE, or flotillactl cluster reboot for all machines in turn",
-  ],
   ["machine list", "run flotillactl list-machines"],
   [
     "volume list",
@@ -27,10 +20,22 @@ const equivalents: ReadonlyMap<string, string> = new Map([
   ],
 ]);
 
+/** With --help, these show the overview like any unknown command, because scripts may rely on its status 0. */
+const helpedEquivalents: ReadonlyMap<string, string> = new Map([
+  ["deploy", "to deploy the units or the project in a directory, run flotillactl apply DIRECTORY"],
+  ["drain", "to move all units off a machine, run flotillactl machine drain MACHINE"],
+  ["undrain", "to let a machine take units again, run flotillactl machine undrain MACHINE"],
+  [
+    "reboot",
+    "run flotillactl machine reboot MACHINE, or flotillactl cluster reboot for all machines in turn",
+  ],
+]);
+
 /** `words` begin with the command. @throws FlotillaError `usage` that names the equivalent of another program's command */
-export function refuseForeignCommand([first = "", second = ""]: readonly string[]): void {
+export function refuseForeignCommand([first = "", second = ""]: readonly string[], isHelp: boolean): void {
   for (const name of [first, `${first} ${second}`]) {
-    const hint = equivalents.get(name.replace(/ ls$/, " list"));
+    const hint =
+      equivalents.get(name.replace(/ ls$/, " list")) ?? (isHelp ? undefined : helpedEquivalents.get(name));
     if (hint !== undefined) throw usageError(`unknown command '${name}'`, hint);
   }
 }

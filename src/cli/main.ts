@@ -66,7 +66,8 @@ function commandName(word: string, declared: readonly CommandDeclaration[]): str
 async function prepare(program: Command, given: readonly string[]): Promise<string[]> {
   const valued = valuedOf(program);
   const index = commandIndex(given, valued);
-  if (index !== undefined) refuseForeignCommand(given.slice(index));
+  const isHelp = isGiven(given, ["--help", "-h"]);
+  if (index !== undefined) refuseForeignCommand(given.slice(index), isHelp);
 
   const declared = declaredCommands();
   const verb = index === undefined ? undefined : commandName(given[index] ?? "", declared);
@@ -77,7 +78,7 @@ async function prepare(program: Command, given: readonly string[]): Promise<stri
   chosen = declared.find(({ name }) => name === verb);
   if (index === undefined || chosen === undefined) {
     // Commander answers --help before it looks at the command. Scripts may rely on its status 0, so this is no error.
-    if (verb !== undefined && isGiven(given, ["--help", "-h"])) warnOfUnknownCommand(verb, declared);
+    if (verb !== undefined && isHelp) warnOfUnknownCommand(verb, declared);
     return overview(program, declared, fromGo(given));
   }
 

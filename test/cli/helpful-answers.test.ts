@@ -30,6 +30,7 @@ test("no equivalent hides a command of our own", async ({ run }) => {
 
 test("help says that a command is unknown", async ({ run }) => {
   assert.match(await run(0, "help aply"), "Warning: unknown command 'aply'; did you mean apply?");
+  assert.match(await run(0, "drain --help"), "Warning: unknown command 'drain'");
   assert.not.match(await run(0, "help"), "Warning");
 });
 
