@@ -2,15 +2,20 @@
 
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { callByAddress } from "../../cluster/machine-names.ts";
+import type { MachineRecord } from "../../cluster/state.ts";
 import { withDeadline } from "../../machine/ssh/lifetime.ts";
 import type { RunningUnit } from "../../machine/systemd/unit-state.ts";
 import { ADOPTION_HINT, findOwnRuns, isInTheWay, wouldBeHidden } from "../../reconcile/own-files.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { isExclusive } from "../../schedule/exclusive.ts";
+import { admits } from "../../schedule/fleet-rules.ts";
 import type { Leader } from "../leader.ts";
 
 /** A machine that has just failed must not hold up the request. */
 const LIMIT_MS = 3_000;
+
+/** A stop that is not refused reports success, although it leaves the owner's process alone. A slow machine gets more time. */
+const STOP_LIMIT_MS = 20_000;
 
 type OwnRun = RunningUnit & { readonly where: string };
 
@@ -18,14 +23,15 @@ type OwnRun = RunningUnit & { readonly where: string };
 async function findRuns(
   { view, controllers, clock, log }: Leader,
   names: readonly string[],
-  isAsked = (_machine: string, _name: string): boolean => true,
+  isAsked: (machine: MachineRecord, name: string) => boolean,
+  limitMs = LIMIT_MS,
 ): Promise<OwnRun[]> {
   const found = [...view.state.machines.values()].map(async (machine) => {
     const { link, units } = controllers.get(machine.id) ?? {};
     if (!link || !units) return [];
 
-    const asked = names.filter((name) => isAsked(machine.id, name));
-    const limit = { clock, limitMs: LIMIT_MS, what: "the list of units", at: machine.id };
+    const asked = names.filter((name) => isAsked(machine, name));
+    const limit = { clock, limitMs, what: "the list of units", at: machine.id };
 
     const runs = await withDeadline(findOwnRuns(link, units, asked), limit).catch((error) => {
       log("warning", `the machine's own units were not checked: ${describeError(error)}`, {
@@ -71,7 +77,15 @@ export async function refuseSecondRuns(
   exclusive: readonly string[],
   added: readonly string[] = [],
 ): Promise<ReadonlyMap<string, string>> {
-  const runs = await findRuns(leader, [...new Set([...exclusive, ...added])]);
+  const { state, catalog } = leader.view;
+
+  // An established redis.service that is pinned to one machine must start again, although another machine has a Redis of its own.
+  const mayCompete = (machine: MachineRecord, name: string): boolean => {
+    const established = state.stays.has(name) ? catalog.get(name) : undefined;
+    return !established || admits(machine, established.fleet);
+  };
+
+  const runs = await findRuns(leader, [...new Set([...exclusive, ...added])], mayCompete);
 
   for (const run of runs) {
     if (exclusive.includes(run.name)) throw refusal(run, "and an exclusive unit must not run twice");
@@ -83,12 +97,14 @@ export async function refuseSecondRuns(
 
 /** Refuses to stop or restart units where their process is the owner's. @throws FlotillaError `unit-name-reserved` */
 export async function refuseForeignStops(leader: Leader, names: readonly string[]): Promise<void> {
-  const isInstalled = (machine: string, name: string): boolean =>
-    leader.controllers.get(machine)?.units?.of(name).text !== undefined;
+  const isRunningThere = ({ id }: MachineRecord, name: string): boolean => {
+    const seen = leader.controllers.get(id)?.units?.of(name);
+    return seen?.text !== undefined && isRunning(seen);
+  };
 
   // One machine must not keep a global unit from changing on the others.
   const placed = names.filter((name) => !leader.view.catalog.globals.has(name));
 
-  const [run] = await findRuns(leader, placed, isInstalled);
+  const [run] = await findRuns(leader, placed, isRunningThere, STOP_LIMIT_MS);
   if (run) throw refusal(run, "and Flotilla does not stop a machine's own unit");
 }

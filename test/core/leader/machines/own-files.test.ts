@@ -34,6 +34,21 @@ test("a unit is refused when it is exclusive, also through the unit that require
   assert.equal([...replica.state.units.keys()], [NOTES]);
 });
 
+test("a unit that has run starts again beside a namesake on a machine that cannot have it", async () => {
+  for (const [constraint, expected] of [
+    ["[X-Fleet]\nMachineID=m1\n", undefined],
+    ["", "unit-name-reserved"],
+  ]) {
+    const { requests, machines, start, pass } = await leading("m1", "m2");
+    await start({ [NOTES]: exclusive + constraint });
+    await Promise.all([requests.desire([NOTES], "loaded", "stop", true), pass(3000)]);
+    runOwn(machines.m2);
+
+    const answer = requests.desire([NOTES], "launched", "again").catch(({ code }) => code);
+    assert.is((await Promise.all([answer, pass(3000)]))[0], expected);
+  }
+});
+
 test("the owner's process outlasts a unit that is not exclusive", async () => {
   const { requests, machines, start, pass } = await leading("m1");
   runOwn(machines.m1);
@@ -42,6 +57,18 @@ test("the owner's process outlasts a unit that is not exclusive", async () => {
   await Promise.all([requests.destroy([NOTES], "destroy"), pass(3000)]);
   assert.equal(stopsOf(machines.m1), []);
   assert.not.ok([...machines.m1.files.keys()].some((path) => path.includes(NOTES)));
+});
+
+test("a stop is refused although the machine is slow to say whose process it is", async () => {
+  const { leader, requests, machines, start, pass, clock } = await leading("m1");
+  runOwn(machines.m1);
+  await start({ [NOTES]: plain });
+
+  leader.controllers.get("m1").link.findRunning = () =>
+    new Promise((resolve) => clock.after(8_000, () => resolve([own])));
+
+  const answer = requests.desire([NOTES], "loaded", "stop", true).catch(({ code }) => code);
+  assert.is((await Promise.all([answer, pass(10_000)]))[0], "unit-name-reserved");
 });
 
 test("a unit that has the name as an alias is the owner's, although a package provides it", async () => {
