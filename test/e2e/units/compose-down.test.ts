@@ -32,10 +32,12 @@ const server = untilStopped("httpd -p 80 -h /site");
 const healthcheck = { test: ["CMD", "sh", "-c", "true"], interval: "5s" };
 
 const services = {
+  announce: { build: "image", command: "sleep 3", ports: ["5353:5353/udp"] },
   db: { ...server, healthcheck, volumes: ["data:/data"] },
   mail: { ...server, ports: ["8025:80"], restart: "on-failure" },
   migrate: { build: "image", command: "sh -c true" },
   seed: { build: "image", command: "sleep 3", healthcheck },
+  report: { build: "image", command: ["sh", "-c", "trap 'exit 0' USR1; sleep 9999 & wait"] },
   sidecar: { ...untilStopped(":"), depends_on: { mail: { condition: "service_started", restart: true } } },
   web: {
     ...server,
@@ -53,7 +55,7 @@ const home = () => cluster.home("site.service");
 const shell = async (script) => (await (await home()).exec("sh", "-ec", script)).trim();
 const running = () => shell("podman ps --format '{{.Names}}' | sed s/site-// | sort | xargs");
 const containers = () => shell("podman ps -q | sort");
-const jobs = () => shell("systemctl show -P InvocationID site-migrate site-seed");
+const jobs = () => shell("systemctl show -P InvocationID site-announce site-migrate site-report site-seed");
 const stateOf = async (service) => (await cluster.unit(`site-${service}.service`)).observed[0].active;
 
 const expectDown = (service) =>
@@ -91,7 +93,12 @@ test("the upgrade finds a server that has ended, and neither it nor apply restar
   const deployed = await apply(`${release}/bin/flotillactl`);
   assert.is(deployed.exitCode, 0, deployed.stderr);
 
-  await waitUntil(30_000, "the seed has completed", async () => !(await running()).includes("seed"));
+  await shell("podman kill --signal USR1 site-report");
+  await waitUntil(
+    30_000,
+    "the jobs have completed",
+    async () => !/announce|report|seed/.test(await running()),
+  );
   await shell("podman stop site-web");
   const before = [await containers(), await jobs()];
   assert.is(await stateOf("web"), "active");

@@ -1,7 +1,8 @@
 # shellcheck shell=bash
-# servers.sh examine UNIT CONTAINER [server] | report UNIT
+# servers.sh examine UNIT CONTAINER [tcp|udp] | report UNIT
 set -euo pipefail
 unit=$2
+published=${4:-}
 notes=/run/flotilla-compose/${unit%.service}
 
 fail() {
@@ -12,11 +13,15 @@ fail() {
 show() { systemctl show -P "$1" "$unit"; }
 
 # Whether a process of the unit accepts TCP connections, other than on loopback. Its network may also be that of other processes.
+# Clients also have unconnected UDP sockets, so these count only if a UDP port is published.
 listens() {
-  local pid sockets
+  local pid sockets states=0A
+  [ "$published" != udp ] || states='0A|07'
+
   while read -r pid; do
     # A process may end meanwhile.
-    sockets=$(cat "/proc/$pid"/net/tcp* 2>/dev/null | awk '$4 == "0A" && $2 !~ /^(0+1000000|[0-9A-F]*7F):/ { print "socket:[" $10 "]" }') || continue
+    sockets=$(cat "/proc/$pid"/net/{tcp*,udp*} 2>/dev/null |
+      awk -v states="$states" '$4 ~ states && $2 !~ /^(0+1000000|[0-9A-F]*7F):/ { print "socket:[" $10 "]" }') || continue
     if [ -n "$sockets" ] && grep -qxF "$sockets" < <(readlink "/proc/$pid"/fd/*); then return 0; fi
   done < <(find "/sys/fs/cgroup$(show ControlGroup)" -name cgroup.procs -path "*/$unit/*" -exec cat {} +)
   return 1
@@ -24,13 +29,15 @@ listens() {
 
 # Whether somebody has ended the container with Podman, which logs its events in the journal.
 # Only the events since its creation count. They are not selected by date, because the clock may have been set back.
+# A signal that asks for a reload or a report does not count.
 was_stopped() {
   # podman stop omits its own event if the container is removed at once, but it usually logs the end or the removal.
   journalctl --quiet --boot --output=cat --output-fields=PODMAN_EVENT,_CMDLINE \
     PODMAN_TYPE=container "PODMAN_NAME=$1" PODMAN_EVENT={create,stop,kill,restart,died,remove} |
-    awk '$0 == "create" { found = 0 }
-      /^(stop|kill|restart)$|^[^ ]*podman (container )?(stop|rm) / { found = 1 }
-      END { exit !found }'
+    awk '$0 == "create" { ends = 0 }
+      /^(stop|kill|restart)$|^[^ ]*podman (container )?(stop|rm) / { ends++ }
+      /^[^ ]*podman (container )?kill / && toupper($0) ~ /[ =S](SIG)?(HUP|USR[12]|WINCH) / { ends-- }
+      END { exit ends <= 0 }'
 }
 
 case $1:$(show SubState) in
@@ -38,7 +45,7 @@ case $1:$(show SubState) in
     if listens; then : >"$notes/@server" && echo server; fi
     ;;
   examine:exited)
-    if [ -n "${4:-}" ] || [ -e "$notes/@server" ] || was_stopped "$3"; then
+    if [ "$published" = tcp ] || [ -e "$notes/@server" ] || was_stopped "$3"; then
       [ -z "$(show Job)" ] || fail "systemd has a job for $unit, which a stop would cancel"
       : >"$notes/@ended"
       # As after a crash, the containers that require this one keep running.

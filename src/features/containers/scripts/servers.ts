@@ -13,9 +13,19 @@ import type { AddedSteps } from "./added-steps.ts";
 
 const script = (): string => shellScript("features/containers/scripts/servers.sh");
 
-/** Whether the definition alone shows that the container is a server. */
-export const publishesPorts = (unit: Unit): boolean =>
-  unit.flotilla.ports.length > 0 || /^PublishPort=/m.test(unit.text);
+/**
+ * "tcp" shows that the container is a server, because its start fails unless it listens. A job with only UDP ports can complete,
+ * so "udp" is merely a reason to watch it.
+ */
+export function publishedProtocol({ flotilla, text }: Unit): "tcp" | "udp" | undefined {
+  const published = text.match(/^PublishPort=.*/gm) ?? [];
+  const protocols = [
+    ...flotilla.ports.map(({ protocol }) => protocol),
+    ...published.map((line) => (line.endsWith("/udp") ? "udp" : "tcp")),
+  ];
+
+  return protocols.includes("tcp") ? "tcp" : protocols[0];
+}
 
 /**
  * Makes the unit fail if its container has exited and was a server. A container that still runs is noted as a server if it listens
@@ -31,7 +41,7 @@ export async function examineContainer(connection: Connection, unit: Unit): Prom
   const { stdout } = await runScript(connection, {
     shell: "bash",
     text: script(),
-    args: ["examine", unit.name, container ?? "", publishesPorts(unit) ? "server" : ""],
+    args: ["examine", unit.name, container ?? "", publishedProtocol(unit) ?? ""],
     limitMs: 15_000,
     failure: { code: "container-unexamined" },
   });

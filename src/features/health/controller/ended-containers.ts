@@ -12,7 +12,7 @@ import { awaitChange } from "../../../core/leader/watchers.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
 import { statusStableMs } from "../../../core/unit/status.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { publishesPorts } from "../../containers/scripts/servers.ts";
+import { publishedProtocol } from "../../containers/scripts/servers.ts";
 import { refOf } from "../decisions/health.ts";
 import { healthFailureOf } from "../state.ts";
 
@@ -54,8 +54,12 @@ export function watchEndedContainers(leader: Leader): EndedContainers {
   const seenOf = (name: string) => controllers.get(view.homeOf(name) ?? "")?.units?.of(name);
 
   /** A job may listen too, such as one with a debugger. It rarely does so and also has a check or a dependant. */
-  const mayServe = (unit: Unit): boolean =>
-    !publishesPorts(unit) && (unit.flotilla.health !== undefined || catalog.followers(unit.name).size > 0);
+  const mayServe = (unit: Unit): boolean => {
+    const protocol = publishedProtocol(unit);
+    if (protocol) return protocol === "udp";
+
+    return unit.flotilla.health !== undefined || catalog.followers(unit.name).size > 0;
+  };
 
   const isDue = (name: string): boolean =>
     (examinations.get(name)?.dueMs ?? Number.POSITIVE_INFINITY) <= clock.now();

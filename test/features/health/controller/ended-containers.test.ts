@@ -77,6 +77,17 @@ test("a container with a health check is examined until it listens", async () =>
   assert.equal([count > 1, examined.length], [true, count + 1]);
 });
 
+test("a running container is examined if it publishes only UDP ports, which a job can too", async () => {
+  for (const [port, isExamined] of [
+    ["53:53/udp", true],
+    ["80:80", false],
+  ]) {
+    const { become, examined } = await open(`[X-Container]\nPublishPort=${port}\n`);
+    await become("active/running");
+    assert.is(examined.length > 0, isExamined, port);
+  }
+});
+
 test("a start waits for the examination of a container that has just exited", async () => {
   const { answers, machine, requests, pass } = await open();
   answers.isServer = true;
