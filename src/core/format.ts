@@ -103,6 +103,7 @@ export const introducedIn = {
   "other-stops": 18,
   "measured-ages": 18,
   "moved-machines": 18,
+  "interrupted-handlers": 18,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

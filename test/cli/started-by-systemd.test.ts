@@ -189,6 +189,29 @@ test("apply does not launch a handler that the cluster has as loaded", async ({ 
   assert.is(units.get("purge.service").desired, "launched");
 });
 
+test("apply launches an application again that was running when it was stopped", async ({
+  write,
+  run,
+  cluster,
+  units,
+}) => {
+  write({
+    "d/setup.service": service("OnSuccess=app.service", "Type=oneshot\n"),
+    "d/app.service": service(),
+  });
+  await run(0, "apply d");
+
+  await run(0, "stop app");
+  await run(0, "stop app");
+  assert.not.match(await run(0, "apply d"), "stays loaded");
+  assert.is(units.get("app.service").desired, "launched");
+
+  // A handler that was launched by mistake has ended long before anybody stops it.
+  cluster.machines[cluster.home("app.service")].become("app.service", "inactive");
+  await run(0, "stop app");
+  assert.match(await run(0, "apply d"), "app.service stays loaded");
+});
+
 test("start of a running target beside a job's file runs the target's jobs, or warns", async ({
   write,
   run,

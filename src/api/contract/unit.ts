@@ -444,6 +444,10 @@ export const unitView = z.strictObject({
     .array(z.strictObject({ unit: z.string(), claim: z.string(), machine: machineRef }))
     .optional()
     .describe("the same for its other claims, such as `the container name cache`"),
+  isInterrupted: z
+    .literal(true)
+    .optional()
+    .describe("set for a handler of another unit that was launched and running when it was stopped"),
   isDestroyed: z.boolean().describe("true if the unit was destroyed but is still being stopped"),
   text: z.string().optional().describe("the unit file"),
   files: z

@@ -199,6 +199,7 @@ function replicatedFields({ state, catalog }: View, name: string) {
     rests: state.rests.get(name)?.kind ?? null,
     ...(archivedBy(name) ? {} : viewBackup({ state, catalog }, name)),
     ...(archive ? { archive } : {}),
+    ...(record?.isInterrupted && { isInterrupted: record.isInterrupted }),
     isDestroyed: record === undefined,
   };
 }

@@ -17,8 +17,8 @@ export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 export const unitCommands = {
   submit: request(submit, { format: (command) => "lossy" in command && 7 }),
   "set-desired": request(setDesired, {
-    format: ({ requested, stoppedWith }) =>
-      stoppedWith === undefined ? requested && (requested.kind === "stop-pulled-in" ? 17 : 16) : 18,
+    format: ({ requested, stoppedWith, interrupted }) =>
+      !stoppedWith && !interrupted ? requested && (requested.kind === "stop-pulled-in" ? 17 : 16) : 18,
   }),
   destroy: request(destroy),
   "timer-stamp": decision(noteStamp, { format: 8 }),
@@ -172,6 +172,8 @@ export interface SetDesired {
   readonly requested?: { readonly kind: RequestKind; readonly units: readonly string[] };
   /** The requirement whose stop is the cause. Any other request ends the wait of these units for their requirements. */
   readonly stoppedWith?: string;
+  /** The units that get `isInterrupted`. */
+  readonly interrupted?: readonly string[];
 }
 
 export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
@@ -195,7 +197,9 @@ export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
     if (!isChange && kinds.length === 0) continue;
 
     const generation = ++ctx.state.generation;
-    const changed = isChange ? { ...record, desired: command.desired, generation } : record;
+    const { isInterrupted: _, ...settled } = record;
+    const interruption = command.interrupted?.includes(name) && { isInterrupted: true as const };
+    const changed = isChange ? { ...settled, ...interruption, desired: command.desired, generation } : record;
     ctx.state.units.set(name, withRequest(ctx.state, changed, known, kinds));
     ctx.changes.units.add(name);
     if (!isChange) continue;

@@ -480,8 +480,10 @@ export function desireCommand(
 
   const all = withParts(view, names).filter((name) => !isOnDemand(name));
   const command = { kind: "set-desired", names: all, desired } as const;
-  if (desired !== "launched") {
-    return { ...command, again: [], ...(desired === "loaded" && stopRequest(view, all, isStop)) };
+  if (desired === "inactive") return { ...command, again: [] };
+
+  if (desired === "loaded") {
+    return { ...command, again: [], ...stopRequest(view, all, isStop), ...interruptedHandlers(leader, all) };
   }
 
   const isDown = (name: string): boolean => !isUp(leader, name);
@@ -507,6 +509,23 @@ function stopRequest(
     view.state.units.get(name)?.desired === "launched" && pulledInBy(view.catalog, name).length > 0;
 
   return requestField(view, "stop-pulled-in", names.filter(isUser));
+}
+
+/** `apply` leaves a loaded handler alone, but scripts rely on it to launch an application again that they have stopped. */
+function interruptedHandlers(
+  { view, controllers }: Leader,
+  names: readonly string[],
+): Pick<SetDesired, "interrupted"> {
+  const { state, catalog } = view;
+
+  const interrupted = names.filter(
+    (name) =>
+      state.units.get(name)?.desired === "launched" &&
+      [...catalog.namers(name)].some((other) => catalog.get(other)?.handlers.includes(name)) &&
+      [...controllers.values()].some(({ units }) => units && isRunning(units.of(name))),
+  );
+
+  return interrupted.length > 0 && supports(state, "interrupted-handlers") ? { interrupted } : {};
 }
 
 /** For a running unit. If it is not launched yet, the request replaces the ordinary start, which would repeat its jobs. */

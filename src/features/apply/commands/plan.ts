@@ -105,11 +105,13 @@ function wantedStates(
   }
 
   // That a job starts an application is a guess. If it is wrong, a purge runs although nothing has been exported. A unit
-  // that the cluster has as loaded is therefore launched only on request.
+  // that the cluster has as loaded is therefore launched only on request, or if it was running until somebody stopped it.
   for (const name of names.filter((one) => hasNoStatement(one) && isLaunched(one))) {
-    const [cause] = present.get(name)?.desired === "loaded" ? handlerCauses(catalog, name) : [];
-    if (cause !== undefined)
-      states.set(name, { desired: "loaded", isMinimum: true, possibleHandlerOf: cause });
+    const { desired, isInterrupted } = present.get(name) ?? {};
+    const [cause] = desired === "loaded" && !isInterrupted ? handlerCauses(catalog, name) : [];
+    if (cause === undefined) continue;
+
+    states.set(name, { desired: "loaded", isMinimum: true, possibleHandlerOf: cause });
   }
 
   return states;
