@@ -18,10 +18,7 @@ import {
   tellError,
 } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
-import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
-import { definitionsOf } from "../../../cli/units/request.ts";
-import { waitForUnits } from "../../../cli/units/wait.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
@@ -30,6 +27,7 @@ import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
 import { snapshotBeforeRelease } from "../../rollouts/commands/release-snapshot.ts";
 import { describeMissingBackups } from "./backups.ts";
 import { isDifferent } from "./describe.ts";
+import { awaitEarlierStarts } from "./earlier-starts.ts";
 import { describeEndpoints, tellPublicPorts } from "./endpoints.ts";
 import { execute } from "./execute.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
@@ -182,48 +180,6 @@ function warnOfStoppedParts({ units, known }: DirectorySurvey, { changes }: Plan
       tell(`Warning: the stop of ${name} also stops ${parts}; to undo that, run flotillactl start ${parts}`);
     }
   }
-}
-
-/** A unit may wait in ExecStartPre= for days, and each apply would then take its whole timeout. */
-const EARLIER_START_MS = 30_000;
-
-/**
- * An interrupted apply leaves units that count as unchanged, although their start can still fail. A start that is merely slow
- * draws a warning. A release that is still being verified can be rolled back, so it has to end.
- */
-async function awaitEarlierStarts(
-  session: Session,
-  { units, known }: DirectorySurvey,
-  plan: Plan,
-  timeoutMs: number,
-): Promise<void> {
-  const unchanged = new Set(units.map(({ unit }) => unit.name));
-  for (const { name } of [...plan.changes, ...plan.prerequisites, ...plan.stuck]) unchanged.delete(name);
-
-  const isStarting = ({ trial, runsOnce, observed }: UnitView): boolean =>
-    trial ?? (!runsOnce && observed.some(({ start }) => start === "under-way"));
-
-  const starting = known.filter((unit) => unchanged.has(unit.name) && isLaunched(unit) && isStarting(unit));
-  const revised = starting.filter(({ trial }) => trial).map(({ name }) => name);
-
-  const failures = await waitForUnits(session, {
-    names: starting.map(({ name }) => name),
-    revised,
-    definitions: definitionsOf(starting, starting),
-    goal: "launched",
-    timeoutMs: revised.length > 0 ? timeoutMs : Math.min(timeoutMs, EARLIER_START_MS),
-    isPatient: false,
-  });
-
-  const slow = failures.filter(({ name, isLate }) => isLate && !revised.includes(name));
-  if (slow.length > 0) {
-    tell(
-      `Warning: still starting: ${slow.map(({ name }) => name).join(", ")}; see flotillactl why ${slow[0]?.name}`,
-    );
-  }
-
-  const failed = failures.filter((failure) => !slow.includes(failure));
-  await throwOnFailures(session, failed, timeoutMs);
 }
 
 /** A rollback is no longer a problem once the directory has the revision that runs. A request for the same state ends it. */
