@@ -212,6 +212,22 @@ test("apply launches an application again that was running when it was stopped",
   assert.match(await run(0, "apply d"), "app.service stays loaded");
 });
 
+test("scale does not repeat the jobs of a target that is running", async ({ write, run, cluster }) => {
+  write({
+    "site@.target": "[Unit]\nWants=setup@%i.service\n",
+    "setup@.service": service("", "Type=oneshot\n"),
+  });
+  await run(0, "submit setup@.service");
+  await run(0, "scale site@.target 1");
+
+  const { done, become } = machineOf(cluster, "site@1.target");
+  become("setup@1.service", "inactive");
+  done.length = 0;
+
+  for (const count of [1, 2]) await run(0, `scale site@.target ${count}`);
+  assert.not.ok(done.includes("start site@1.target"));
+});
+
 test("start of a running target beside a job's file runs the target's jobs, or warns", async ({
   write,
   run,
@@ -231,6 +247,11 @@ test("start of a running target beside a job's file runs the target's jobs, or w
   done.length = 0;
   assert.not.match(await run(0, "start batch.target other.service"), "Warning");
   assert.ok(done.includes("start batch.target"));
+
+  done.length = 0;
+  write({ "other.service": service("Description=changed") });
+  assert.match(await run(0, "start --replace batch.target other.service"), /Warning: .*start batch.target/);
+  assert.not.ok(done.includes("start batch.target"));
 
   write({ "a.service": `${job}Nice=1\n` });
   assert.match(await run(0, "start --replace batch.target a.service"), /Warning: .*start batch.target/);

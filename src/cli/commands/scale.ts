@@ -40,8 +40,15 @@ async function scale(given: string, digits: string, options: Options, command: C
   const starting = await refuseTaken(session, template, plan.wanted);
   await confirmRemoval(plan, units, options, session);
 
+  // The start of a target that is up would run its jobs again.
+  const upTargets = units
+    .filter(({ type, observed }) => type === "target" && observed.some(({ active }) => active === "active"))
+    .map(({ name }) => name);
+
   // Also wait for instances that were started earlier, because they may still be starting.
-  const asked = options.block ? plan.wanted : starting;
+  const asked = options.block
+    ? plan.wanted.filter((name) => starting.includes(name) || !upTargets.includes(name))
+    : starting;
   if (asked.length > 0) await runStartVerb("start", asked.map(pathBeside(template)), options, session);
   for (const { name } of plan.surplus) {
     await tellingOtherStops(session.client, () => runStopVerb("destroy", [name], options, session));

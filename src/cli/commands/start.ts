@@ -326,14 +326,18 @@ async function sendRequest(
     if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);
   }
 
-  if (desired === "launched") await startRunningTargets(client, candidates);
+  if (desired === "launched") await startRunningTargets(client, candidates, replace);
   return answer.units;
 }
 
-/** A submission leaves a running target alone, so its jobs need a request of their own. */
+/**
+ * A submission leaves a running target alone, so its jobs need a request of their own. A release with --replace often names all of
+ * its files, and does not expect the target's migration to run again.
+ */
 async function startRunningTargets(
   client: Session["client"],
   candidates: readonly Candidate[],
+  isRelease: boolean,
 ): Promise<void> {
   const jobs = candidates.flatMap(({ local }) => (local?.unit.runsOnce ? local.unit : []));
   const names: string[] = [];
@@ -347,11 +351,11 @@ async function startRunningTargets(
       ({ name, wantedBy }) => [...wants, ...requires].includes(name) || wantedBy.includes(one.name),
     );
 
-    if (started.length === 0) {
+    if (started.length === 0 && !isRelease) {
       names.push(one.name);
     } else {
       tell(
-        `Warning: of the jobs of ${one.name}, only ${started.map(({ name }) => name).join(", ")} ran; to run them all, run flotillactl start ${one.name}`,
+        `Warning: ${one.name} was already running; to run all its jobs, run flotillactl start ${one.name}`,
       );
     }
   }
