@@ -9,6 +9,7 @@ import type { Leader } from "../../core/leader/leader.ts";
 import { asIf, refuseUnloadable, refuseUnstartable } from "../../core/leader/requests/checks.ts";
 import { type GivenUnit, mapInTurns } from "../../core/leader/requests/given-unit.ts";
 import { divideSubmission } from "../../core/leader/requests/large-submissions.ts";
+import { refuseSecondRunsOnRequest } from "../../core/leader/requests/own-files.ts";
 import {
   checkedDestroyCommand,
   desireCommand,
@@ -79,6 +80,7 @@ export async function dryRun(
       units.push(...submitted);
     } else {
       refuseParts(view, names);
+      await refuseSecondRunsOnRequest(leader, names, action);
       copy.desire(desireCommand(leader, withSidekicks(view, names, action), action).names, action);
     }
   }

@@ -2,7 +2,7 @@
 
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { callByAddress } from "../../cluster/machine-names.ts";
-import type { MachineRecord } from "../../cluster/state.ts";
+import type { Desired, MachineRecord } from "../../cluster/state.ts";
 import { withDeadline } from "../../machine/ssh/lifetime.ts";
 import type { RunningUnit } from "../../machine/systemd/unit-state.ts";
 import { ADOPTION_HINT, findOwnRuns, isInTheWay, wouldBeHidden } from "../../reconcile/own-files.ts";
@@ -55,7 +55,7 @@ const refusal = ({ name, file, where }: OwnRun, consequence: string): FlotillaEr
 const takeoverWarning = ({ name, file, where }: OwnRun): string =>
   `${name} already runs on ${where} from ${file}; if it is loaded there, the cluster takes that process over, and stops it like its own`;
 
-/** The exclusive units in the groups of `names`, except those that already run under a lease. */
+/** The exclusive units in the groups of `names`, except those that are placed in a group that already runs under a lease. */
 export function comingExclusive({ view, controllers }: Leader, names: readonly string[]): string[] {
   const isLeased = (name: string): boolean => {
     const { exclusive, machine = "" } = view.state.placements.get(name) ?? {};
@@ -64,7 +64,11 @@ export function comingExclusive({ view, controllers }: Leader, names: readonly s
   };
 
   const groups = new Set(names.map((name) => view.catalog.group(name)));
-  return [...groups].flat().filter((name) => !isLeased(name) && isExclusive(view.catalog, name));
+  return [...groups]
+    .flatMap((group) =>
+      group.some(isLeased) ? group.filter((name) => !view.state.placements.has(name)) : group,
+    )
+    .filter((name) => isExclusive(view.catalog, name));
 }
 
 /**
@@ -80,10 +84,12 @@ export async function refuseSecondRuns(
   const { state, catalog } = leader.view;
 
   // An established redis.service that is pinned to one machine must start again, although another machine has a Redis of its own.
-  const mayCompete = (machine: MachineRecord, name: string): boolean => {
-    const established = state.stays.has(name) ? catalog.get(name) : undefined;
-    return !established || admits(machine, established.fleet);
-  };
+  const mayCompete = (machine: MachineRecord, name: string): boolean =>
+    !state.stays.has(name) ||
+    catalog
+      .group(name)
+      .flatMap((member) => catalog.get(member) ?? [])
+      .every(({ fleet }) => admits(machine, fleet));
 
   const runs = await findRuns(leader, [...new Set([...exclusive, ...added])], mayCompete);
 
@@ -93,6 +99,19 @@ export async function refuseSecondRuns(
   }
 
   return new Map(runs.filter(wouldBeHidden).map((run) => [run.name, takeoverWarning(run)]));
+}
+
+/** The same for a request to load or launch units. One that lowers their state is never refused. */
+export async function refuseSecondRunsOnRequest(
+  leader: Leader,
+  names: readonly string[],
+  desired: Desired,
+): Promise<void> {
+  const isRaised = (name: string): boolean =>
+    desired === "launched" ||
+    (desired === "loaded" && leader.view.state.units.get(name)?.desired === "inactive");
+
+  await refuseSecondRuns(leader, comingExclusive(leader, names.filter(isRaised)));
 }
 
 /** Refuses to stop or restart units where their process is the owner's. @throws FlotillaError `unit-name-reserved` */

@@ -39,7 +39,7 @@ import type { EvictionCause } from "./hooks.ts";
 import { bytesOf, listBriefly, proposeSubmission, refuseOversized } from "./large-submissions.ts";
 import { restoreMissingFiles } from "./missing-files.ts";
 import { createMoveRequests } from "./move.ts";
-import { comingExclusive, refuseForeignStops, refuseSecondRuns } from "./own-files.ts";
+import { refuseForeignStops, refuseSecondRunsOnRequest } from "./own-files.ts";
 import { isUp, refuseParts, type SubmitOptions, type Submitted, submitUnits } from "./submit.ts";
 
 /** What a request needs. The requests of features are functions that take it as their first parameter. */
@@ -102,7 +102,7 @@ function requestsOnUnits(context: RequestContext) {
       }
 
       if (isStop) await refuseForeignStops(leader, names);
-      if (desired === "launched") await refuseSecondRuns(leader, comingExclusive(leader, names));
+      if (!isStop) await refuseSecondRunsOnRequest(leader, names, desired);
 
       await refreshUnplaced(leader, names, desired);
       return inTurn(async () => {

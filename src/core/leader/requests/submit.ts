@@ -95,9 +95,19 @@ export async function submitUnits(
   const affected = namesOf(
     resulting.filter((unit) => (desired ?? "inactive") !== "inactive" || isChange(view, unit)),
   );
+
+  // A unit that is only submitted runs nowhere, and a script may prepare it before it stops the machine's own.
+  const isWanted = (name: string): boolean =>
+    (desired ?? view.state.units.get(name)?.desired ?? "inactive") !== "inactive";
+  const coming = (): string[] =>
+    comingExclusive(
+      leader,
+      affected.filter((name) => [name, ...view.catalog.group(name)].some(isWanted)),
+    );
+
   const takeovers = await refuseSecondRuns(
     leader,
-    asIf(view, resulting, () => comingExclusive(leader, affected)),
+    asIf(view, resulting, coming),
     namesOf(wanted).filter((name) => !view.state.units.has(name)),
   );
 

@@ -20,18 +20,33 @@ test("a unit is refused when it is exclusive, also through the unit that require
   const { requests, machines, replica } = await leading("m1", "m2");
   runOwn(machines.m2);
 
-  const submit = (name, text, key) =>
-    requests.submit([{ name, text }], { desired: undefined, replace: true }, key).catch(({ code }) => code);
+  const submit = (name, text, desired) =>
+    requests
+      .submit([{ name, text }], { desired, replace: true }, name + text + desired)
+      .catch(({ code }) => code);
 
-  assert.is(await submit(NOTES, exclusive, "first"), "unit-name-reserved");
+  assert.is(await submit(NOTES, exclusive, "launched"), "unit-name-reserved");
   assert.is(replica.state.units.size, 0);
 
-  await submit(NOTES, plain, "second");
+  await submit(NOTES, plain);
   assert.is(
-    await submit("app.service", `[Unit]\nRequires=${NOTES}\n${exclusive}`, "third"),
+    await submit("app.service", `[Unit]\nRequires=${NOTES}\n${exclusive}`, "loaded"),
     "unit-name-reserved",
   );
   assert.equal([...replica.state.units.keys()], [NOTES]);
+});
+
+test("an exclusive unit can be submitted beside the owner's, but not loaded or launched", async () => {
+  const { requests, machines } = await leading("m1", "m2");
+  runOwn(machines.m2);
+  await requests.submit([{ name: NOTES, text: exclusive }], { desired: undefined, replace: true }, "submit");
+
+  for (const desired of ["loaded", "launched"]) {
+    assert.is(
+      await requests.desire([NOTES], desired, desired).catch(({ code }) => code),
+      "unit-name-reserved",
+    );
+  }
 });
 
 test("a unit that has run starts again beside a namesake on a machine that cannot have it", async () => {
