@@ -17,7 +17,10 @@ const isDown = ({ desired, observed }: UnitView): boolean =>
   desired !== "launched" ||
   observed.some((on) => ["process-failed", "exited"].includes(processStatus(on).code));
 
-/** The services that `docker compose start` would start first: those that are down, and on which one of these depends. */
+/**
+ * The services that `docker compose start` would start first: those that are down, and on which one of these depends. One that has
+ * failed is left alone if nothing waits for its success, because the command would otherwise fail for it.
+ */
 export async function missingDependenciesOf(client: Client, units: readonly UnitView[]): Promise<UnitView[]> {
   // A service that waits for its dependency is launched, and its start is due.
   const starting = units.filter(
@@ -29,10 +32,19 @@ export async function missingDependenciesOf(client: Client, units: readonly Unit
   const members = (await client.units({ text: true })).units.filter((unit) => projects.has(projectOf(unit)));
   const texts = new Map(members.map(({ name, text }) => [name, text]));
 
-  const awaitedBy = (name: string): string[] =>
-    listOf(contextOf({ name, text: texts.get(name) ?? "", attachments: [] }), "X-Flotilla", "After").map(
+  const valuesOf = (name: string, section: string, key: string): string[] =>
+    listOf(contextOf({ name, text: texts.get(name) ?? "", attachments: [] }), section, key).map(
       ({ value }) => value,
     );
+
+  const failed = members
+    .filter((unit) => unit.desired === "launched" && isDown(unit))
+    .map(({ name }) => name);
+
+  const awaitedBy = (name: string): string[] => {
+    const waived = valuesOf(name, "Unit", "X-ComposeAfterStart").filter((other) => failed.includes(other));
+    return valuesOf(name, "X-Flotilla", "After").filter((other) => !waived.includes(other));
+  };
 
   const names = new Set(starting.flatMap(({ name }) => closureOf(name, awaitedBy)));
   return members.filter((unit) => names.has(unit.name) && isDown(unit));

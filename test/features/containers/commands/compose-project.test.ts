@@ -37,6 +37,15 @@ test("a service starts with its dependencies in the project that are down, also 
   assert.is(await startedWith("failed"), "web db mail");
 });
 
+test("a dependency that need only have been started is started if it was stopped, but not if it has failed", async () => {
+  const web = service("shop-web", "stopped", "shop-db", "shop-mail");
+  web.text += "[Unit]\nX-ComposeAfterStart=shop-db.service\nX-ComposeAfterStart=shop-mail.service\n";
+
+  const units = [web, service("shop-db", "failed"), service("shop-mail", "stopped")];
+  const found = await missingDependenciesOf({ units: async () => ({ units }) }, [web]);
+  assert.is(found.map(({ compose }) => compose.service).join(" "), "web mail");
+});
+
 test("the start of a service that runs or has completed starts no other", async () => {
   assert.equal([await startedWith("running"), await startedWith("completed")], ["", ""]);
 });

@@ -112,6 +112,23 @@ export const exceptions: readonly Exception<Trial>[] = [
     }),
   },
   {
+    row: "`start` with a dependency that has failed",
+    explains: forService((trial, { name }) => {
+      const target = startedService(trial);
+      if (!target || !isUntouched(trial, name)) return false;
+
+      const involved = [target.name, ...dependenciesOf(trial, target)];
+      const services = trial.project.services.filter((service) => involved.includes(service.name));
+
+      return services
+        .filter((failed) => wasDown(trial, failed) && isUntouched(trial, failed.name))
+        .filter((failed) =>
+          services.some(({ dependsOn }) => dependsOn[failed.name]?.condition === "service_started"),
+        )
+        .some((failed) => [failed.name, ...dependenciesOf(trial, failed)].includes(name));
+    }),
+  },
+  {
     row: "`start` with an optional dependency",
     explains: forService((trial, { name }) => {
       const target = startedService(trial);
