@@ -39,7 +39,7 @@ export const maintenance: Feature = {
       extends: "machine",
       before: "confirm-dead",
       success: {
-        drain: "only global units remain on the machine, and stopped ones that cannot move",
+        drain: "only global units remain on the machine, and stopped ones without data that cannot move",
         undrain: "the drain or removal has ended",
         reboot: "every planned machine has rebooted; with --cancel, no further one will",
       },

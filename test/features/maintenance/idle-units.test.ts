@@ -25,9 +25,6 @@ const kinds = {
     "d/a.timer": "[Timer]\nOnCalendar=daily\n",
     "d/a.service": `${service}Type=oneshot\n${pin}`,
   },
-  "pinned service with a standby": {
-    "d/a.service": `${service}${pin}[X-Flotilla]\nData=/var/lib/a\nDataStandby=yes\n`,
-  },
 };
 
 const withOnlyCopy = { "d/a.service": `${service}StateDirectory=a\n[X-Flotilla]\nExclusive=yes\n` };
@@ -50,6 +47,21 @@ for (const [kind, files] of Object.entries(kinds)) {
     assert.match(await run(1, `machine drain ${home}`), "cannot leave");
   });
 }
+
+test("a stopped, pinned service with data holds up a drain until it is unloaded, but no reboot", async ({
+  write,
+  run,
+}) => {
+  write({ "d/a.service": `${service}${pin}[X-Flotilla]\nData=/var/lib/a\nDataStandby=yes\n` });
+  await run(0, "apply d");
+  await run(0, "stop a");
+
+  assert.not.match(await run(0, "machine reboot m1 --dry-run"), "needs --interrupt");
+  assert.match(await run(1, "machine drain m1"), /cannot leave.*unload/s);
+
+  await run(0, "unload a");
+  await run(0, "machine drain m1");
+});
 
 test("a drain is still refused for the only copy of a stopped service's data", async ({
   write,

@@ -74,7 +74,7 @@ async function tellIdleUnits({ client }: Session, { id }: MachineView): Promise<
 
   if (names.length > 0) {
     tell(
-      `Note: these units are not running and cannot move, so they stay with their data: ${names.join(", ")}`,
+      `Note: these units are not running and cannot move, so they stay with their files: ${names.join(", ")}`,
     );
   }
 }
@@ -133,7 +133,7 @@ function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
     "drain-incomplete",
     `${which} cannot leave machine ${callMachine(machine)}:${lines.join("")}`,
     {
-      hint: `the drain continues, and these units move as soon as they can; you can also stop them with flotillactl stop ${names.join(" ")}, or ${howToEnd(machine)}`,
+      hint: `the drain continues, and these units move as soon as they can; you can also stop them with flotillactl stop ${names.join(" ")}, and unload those whose data are to stay there; or ${howToEnd(machine)}`,
     },
   );
 }

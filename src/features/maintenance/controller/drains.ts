@@ -1,9 +1,9 @@
 // A machine that is drained, about to reboot or being removed must give up its units. This controller moves them away
 // with planned moves, one group at a time. A group that cannot move is reported as stuck, and is tried again later.
-// If nothing of such a group runs, the drain is complete without it.
+// If such a group neither runs nor has data, the drain is complete without it.
 
 import { failureOfMove, whyMoveCancelled } from "../../../core/cluster/placement-history.ts";
-import { isEmptied } from "../../../core/cluster/placements.ts";
+import { isEmptied, isRebooting } from "../../../core/cluster/placements.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { servingStatusOn } from "../../../core/leader/decisions/status.ts";
@@ -15,6 +15,7 @@ import { awaitChange } from "../../../core/leader/watchers.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { movingTo } from "../../../core/schedule/wanted.ts";
 import { describeError, hasCode } from "../../../util/error.ts";
+import { unitsWithData } from "../../datasets/decisions/placement.ts";
 import { primaryUnitOf } from "../../datasets/options/replica-set.ts";
 import { machineOfPrimary } from "../../datasets/state/replica-set.ts";
 import { assignedInGroup, mustLeave, switchingOver } from "../../replica-sets/decisions/hooks.ts";
@@ -200,10 +201,7 @@ export function createDrains(context: Leader): Drains {
       const record = view.state.machines.get(machine);
       if (!record || !isEmptied(view.state, record)) return undefined;
 
-      // A removal has to wait for the data of a stopped service too.
-      const stays = (unit: string): boolean =>
-        !record.isDrainedForRemoval && isStuck(unit) && mayStay(context.situation(), unit, machine);
-
+      const stays = (unit: string): boolean => isStuck(unit) && mayBeLeft(context, unit, record);
       const here = [...view.placedOn(machine)].filter((unit) => mustLeave(view, unit) && !stays(unit)).sort();
       const blocked = here.flatMap((unit) => {
         const reason = isStuck(unit) ? stuck.get(unit)?.reason : undefined;
@@ -229,6 +227,12 @@ export function createDrains(context: Leader): Drains {
     },
   };
 }
+
+/** Data may stay only for a reboot. A script may erase a machine once it is drained, and a stop takes no final snapshot. */
+const mayBeLeft = ({ view, situation }: Leader, unit: string, machine: MachineRecord): boolean =>
+  !machine.isDrainedForRemoval &&
+  mayStay(situation(), unit, machine.id) &&
+  (isRebooting(view.state, machine.id) || unitsWithData(view, view.catalog.group(unit)).length === 0);
 
 function moveOff(
   { view, plannedMoves, propose }: Leader,
