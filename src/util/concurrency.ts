@@ -35,3 +35,23 @@ export function limitPerTurn(max: number): () => Promise<void> {
     if (passed++ === 0) setImmediate(nextTurn);
   };
 }
+
+/** Runs `work` once for all items that callers pass in one turn of the event loop. Each of them gets the whole result. */
+export function combinePerTurn<Item, Result>(
+  work: (items: Item[]) => Promise<Result>,
+): (item: Item) => Promise<Result> {
+  let items: Item[] = [];
+  let result: Promise<Result> | undefined;
+
+  const flush = (): Promise<Result> => {
+    const batch = items;
+    [items, result] = [[], undefined];
+    return work(batch);
+  };
+
+  return (item) => {
+    items.push(item);
+    result ??= new Promise(setImmediate).then(flush);
+    return result;
+  };
+}

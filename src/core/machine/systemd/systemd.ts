@@ -10,6 +10,7 @@ import type { Bus } from "../dbus/bus.ts";
 import { messageBytesMax } from "../dbus/message.ts";
 import { isVariant, parseBody, type Variant } from "../dbus/value.ts";
 import type { Lifetime } from "../ssh/lifetime.ts";
+import { createRunningSearch } from "./running-units.ts";
 import {
   changedState,
   createCrashFollower,
@@ -22,7 +23,6 @@ import {
   listedStates,
   type Run,
   type RunningUnit,
-  runningUnit,
   showUnit,
   sinceOf,
   type UnitState,
@@ -71,8 +71,6 @@ const manager = { path: "/org/freedesktop/systemd1", interface: "org.freedesktop
 /** The number of concurrent calls that read when a unit entered its state. */
 const DATES_AT_ONCE = 100;
 
-const RUNNING_STATES = ["active", "activating", "reloading"];
-
 /** PID 1 reads every unit file of the machine. systemctl waits as long. */
 const reloadLimitMs = 90_000;
 
@@ -80,12 +78,6 @@ const reloadLimitMs = 90_000;
 export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
   const list = (member: string, ...args: readonly (string | readonly string[])[]) =>
     bus.call({ ...manager, member, args }, { bytes: messageBytesMax });
-
-  const isLoaded = (unit: string): Promise<boolean> =>
-    list("GetUnit", unit).then(
-      () => true,
-      (error: unknown) => (hasCode(error, "systemd-no-such-unit") ? false : Promise.reject(error)),
-    );
 
   const run = createJobs(bus, life, manager);
 
@@ -156,18 +148,7 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
       });
       return Array.isArray(processes) && processes.length > 0;
     },
-    findRunning: async (units) => {
-      const inTurn = limitConcurrency(DATES_AT_ONCE);
-
-      // ListUnitsByPatterns would miss an alias, such as Debian's redis.service for redis-server.service.
-      const areLoaded = await Promise.all(units.map((name) => inTurn(() => isLoaded(name))));
-      const loaded = units.filter((_, index) => areLoaded[index]);
-      if (loaded.length === 0) return [];
-
-      const states = listedStates(await list("ListUnitsByNames", loaded));
-      const running = loaded.filter((_, index) => RUNNING_STATES.includes(states[index]?.active ?? ""));
-      return Promise.all(running.map((name) => inTurn(() => runningUnit(bus, name))));
-    },
+    findRunning: createRunningSearch(bus, list),
     dependents: (unit) => dependentsOf(bus, unit),
     invocation: (unit) => invocationOf(bus, unit),
     willStart: async (unit) =>
