@@ -177,6 +177,7 @@ const observed = z
       .optional()
       .describe("for a stopped unit: the units that it pulled in, and that now run for no launched unit"),
     isCrashing: z.literal(true).optional().describe("it has crashed repeatedly, last within 20 s"),
+    isForeign: z.literal(true).optional().describe("the process is the machine's own, and is never stopped"),
   })
   .describe("the systemd state of a unit on one machine; `unknown` while the machine is unreachable");
 

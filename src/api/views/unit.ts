@@ -389,7 +389,7 @@ function observe(
         : [{ machine: refer(machine), load: "unknown", active: "unknown", sub: "unknown" }];
     }
 
-    const { state, text, failedRequest } = observedUnits.of(name);
+    const { state, text, failedRequest, isForeign } = observedUnits.of(name);
     if (text === undefined) return [];
 
     const { load, active, sub } = state ?? { load: "loaded", active: "inactive", sub: "dead" };
@@ -403,6 +403,7 @@ function observe(
       ...(start === undefined ? {} : { start }),
       ...(stop === undefined ? {} : { stop }),
       ...(failedRequest && { failedRequest }),
+      ...(isForeign && { isForeign }),
       ...(leftRunning.length > 0 && { leftRunning }),
       ...(leader.crashes.isCrashing(name, machine.id) ? { isCrashing: true as const } : {}),
     };

@@ -56,6 +56,8 @@ export async function runStopVerb(
   };
 
   await tellOnInterrupt<unknown>(`${asked} may already have been sent`, requests[verb]());
+  for (const unit of lowered) warnOfOwnProcess(unit);
+
   for (const name of withData) {
     tell(`Note: the data of ${name} are kept; to delete them, run flotillactl data delete ${name}`);
   }
@@ -111,6 +113,12 @@ export async function runStopVerb(
 }
 
 const nameOf = ({ name }: UnitView): string => name;
+
+function warnOfOwnProcess({ name, observed }: UnitView): void {
+  for (const { machine } of observed.filter(({ isForeign, active }) => isForeign && active === "active")) {
+    tell(`Warning: ${name} keeps running on ${callMachine(machine)}, from the machine's own file`);
+  }
+}
 
 const mayBeRunning = ({ observed }: UnitView): boolean =>
   observed.some(({ active }) => active !== "inactive" && active !== "failed");

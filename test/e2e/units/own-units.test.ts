@@ -277,7 +277,10 @@ test("no command stops the owner's process under the name of a unit that is not 
     assert.match((await scene.refused(...command)).stderr, "does not stop a machine's own unit");
   }
 
-  await expect("unload", "diary");
+  const unloaded = await scene.ctl(["unload", "diary"]);
+  assert.is(unloaded.code, 0);
+  assert.match(unloaded.stderr, "diary.service keeps running");
+
   await expect("load", "diary");
   await expect("destroy", "diary");
   assert.is(await startOf(owner, "diary"), before);
