@@ -2,7 +2,7 @@ exec {quiet}<> <(:)                        # a pipe that nobody writes to: read 
 
 clock() {                                  # now
   local s c
-  IFS='. ' read -r s c _ </proc/uptime
+  IFS='. ' read -r -u 3 s c _ 3</proc/uptime # saving and restoring stdin would double the system calls
   now=$((10#$s$c))
 }
 

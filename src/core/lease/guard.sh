@@ -6,18 +6,26 @@ SLICE=$ROOT/$SLICE_NAME PEER=$ROOT/flotilla-guard@$peer$class.service
 exec {script}<"$0" 2>/dev/null              # what is missing is missing: a message at every tick helps nobody
 dl=0 over=0 end=0 asked=0 looked=0 spared=0 respite=200 starter= starter_ends=0 known= listed= mounts=() there=() copies= release= fenced_at= fenced_gates=()
 
+# bash copies the whole body of a function at each call, so what a tick rarely needs has functions of its own.
 load() {                                   # missing, torn, garbage or absurd: what was known before stays in force
-  local d= more= f m c= e= s=
-  read -r d more <$D/deadline && [[ $d && $d${more:=0} != *[!0123456789]* ]] && ((${#d} <= 15 && ${#more} <= 7 && 10#$d <= now + FURTHEST)) &&
+  local d= more= c= e= s=
+  read -r -u 3 d more 3<$D/deadline && [[ $d && $d${more:=0} != *[!0123456789]* ]] && ((${#d} <= 15 && ${#more} <= 7 && 10#$d <= now + FURTHEST)) &&
     dl=$((10#$d + (10#$more == NEVER ? ENDLESS : 10#$more))) # more: a failover delay, and the rest of a maintenance
   set -- $D/mounts/*
-  if [ "$*" != "$listed" ] && [ -d $D/mounts ]; then # the name of a mount unit says where it is mounted: the same names, the same mounts
-    listed=$* mounts=()
-    [ "$listed" = "$D/mounts/*" ] || for f; do if read -r m <"$f"; then mounts+=("$m"); else listed=; fi; done
-  fi
-  read -r c e s <$D/epoch                  # whoever deletes the directory must not lower the epoch by that
-  if [[ $known == "$c $e $s" ]]; then :    # bash compiles a regular expression at every use, which would be a quarter of a tick
-  elif [[ "$e $s" =~ ^[0-9]{1,15}\ [0-9]{1,15}$ ]] && newer "$c" "$e" "$s" $known; then known="$c $e $s"
+  [[ $* == "$listed" ]] || load_mounts "$@" # the name of a mount unit says where it is mounted: the same names, the same mounts
+  read -r -u 3 c e s 3<$D/epoch
+  [[ $known == "$c $e $s" ]] || keep_epoch "$c" "$e" "$s"
+}
+
+load_mounts() {
+  local f m
+  [ -d $D/mounts ] || return
+  listed=$* mounts=()
+  [ "$listed" = "$D/mounts/*" ] || for f; do if read -r m <"$f"; then mounts+=("$m"); else listed=; fi; done
+}
+
+keep_epoch() {                             # whoever deletes the directory must not lower the epoch by that
+  if [[ "$2 $3" =~ ^[0-9]{1,15}\ [0-9]{1,15}$ ]] && newer "$@" $known; then known="$1 $2 $3"
   elif [ "$known" ]; then { echo "$known" >$D/epoch || mkdir -p -m 700 $D & }; fi
 }
 
@@ -165,7 +173,7 @@ nap() {                                    # to the next tick, or to the first o
   clock
   # Each guard watches the other: no sign of life for a second, and PID 1 has to start it anew. Not when we slept ourselves.
   echo $now >$D/beat.$me
-  read -r p <$D/beat.$peer
+  read -r -u 3 p 3<$D/beat.$peer
   [[ $p && $p != *[!0123456789]* ]] && ((${#p} <= 15)) || return
   if ((10#$p + 100 > now)); then spared=0 respite=200
   elif ((now - last <= 60 && now >= spared)); then # on a slow machine, a fixed respite would kill it at every start
@@ -327,7 +335,8 @@ fi
 while :; do
   load
   # A fence that began is finished by both guards, whatever renewal arrives meanwhile; so is one for want of "valid".
-  if ((now < dl)) && { [ -s $D/valid ] || ! left; }; then grant; else fence; fi
-  ((over)) || [ "$0" -ef /dev/fd/$script ] || { /bin/bash -n "$0" && exec /bin/bash "$0" $me$class {script}<&- {quiet}<&-; } # a new script under the same lease
+  if ((now < dl && over == 0)) && [[ -s $D/valid && -s $D/held ]]; then starter_ends=0 # the usual tick, with nothing to grant
+  elif ((now < dl)) && { [ -s $D/valid ] || ! left; }; then grant; else fence; fi
+  ((over)) || [[ $0 -ef /dev/fd/$script ]] || { /bin/bash -n "$0" && exec /bin/bash "$0" $me$class {script}<&- {quiet}<&-; } # a new script under the same lease
   nap $dl $over $((over + UNMOUNT))
 done

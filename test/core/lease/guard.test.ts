@@ -10,6 +10,7 @@ const functionOf = (name: string): string =>
   new RegExp(`^${name}\\(\\) \\{.*?^\\}$`, "ms").exec(guardScript(defaultLease))?.[0] ?? "";
 
 const comesBack = functionOf("comes_back");
+const load = ["load", "load_mounts", "keep_epoch"].map(functionOf).join("\n");
 
 /** What it says when systemctl does this; time passes with each nap, and renewals end it at `dl`. */
 function saysOn(systemctl: string, dl: number): string {
@@ -41,7 +42,7 @@ test("an endless lease has not expired ten years after its last renewal", () => 
   const isValid = (addition: number): boolean => {
     const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; echo 1000 ${addition} >$D/deadline; : >$D/epoch
 ${/^NEVER=.*$/m.exec(guardScript(defaultLease))?.[0]} now=${10 * 365 * 8_640_000}
-${functionOf("load")}
+${load}
 load; echo $((now < dl))`;
     return execFileSync("bash", ["-c", script], { encoding: "utf8" }) === "1\n";
   };
@@ -143,7 +144,7 @@ test("a deadline may be followed by a delay; anything else leaves the previous o
   const deadlineOf = (text: string): number => {
     const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; echo '${text}' >$D/deadline
 exec 2>/dev/null; now=1000 dl=7 FURTHEST=91000
-${functionOf("load")}
+${load}
 load; echo $dl`;
     return Number(execFileSync("bash", ["-c", script], { encoding: "utf8" }));
   };
@@ -160,7 +161,7 @@ load; echo $dl`;
 function loadedAfter(variable: string, changes: readonly string[]): string[] {
   const script = `D=$(mktemp -d); trap 'rm -r $D' EXIT; mkdir $D/mounts; exec 2>/dev/null
 ${/^newer\(\).*$/m.exec(guardScript(defaultLease))?.[0]}
-${functionOf("load")}
+${load}
 ${changes.map((change) => `${change}; load; wait; echo "${variable}"`).join("\n")}`;
 
   return execFileSync("bash", ["-c", script], { encoding: "utf8" }).split("\n").slice(0, -1);
