@@ -19,6 +19,9 @@ import {
 
 const POLL_MS = 1_000;
 
+/** The runs of a pool are a little more than `READ_INTERVAL_MS` apart, and a record that does not wait for one costs its own sync. */
+const OVERDUE_MS = READ_INTERVAL_MS + 700;
+
 /** How long the record of a forward step waits for the machines to confirm it. Each answers at least every 2 s. */
 const CONFIRMATION_MS = 3_000;
 
@@ -42,6 +45,7 @@ export function watchClock({ view, clock, controllers, epoch, propose, log }: Le
   /** The origin in a command that is not applied yet. */
   let proposed: number | undefined;
   let recordedMs = -Infinity;
+  let cancelOverdue = (): void => {};
 
   let origin = originOf(clock);
   let steppedMs = -Infinity;
@@ -94,7 +98,7 @@ export function watchClock({ view, clock, controllers, epoch, propose, log }: Le
     // An early record shares the sync of the log with the runs of an idle dataset.
     if (next) return next === "saved" && isOlderThan(READ_INTERVAL_MS / 2);
 
-    return readDrifts().some((ms) => ms === undefined || ms <= -STEP_MS_MIN) || isOlderThan(READ_INTERVAL_MS);
+    return readDrifts().some((ms) => ms === undefined || ms <= -STEP_MS_MIN) || isOlderThan(OVERDUE_MS);
   };
 
   const check = (next?: Command["kind"]): void => {
@@ -112,6 +116,11 @@ export function watchClock({ view, clock, controllers, epoch, propose, log }: Le
 
     proposed = origin;
     recordedMs = clock.now();
+
+    // The poll alone could be a second late.
+    cancelOverdue();
+    cancelOverdue = clock.after(OVERDUE_MS + 100, check);
+
     void propose({ kind: "clock-read", ...read })
       .then(resultOf)
       .catch((error) => log("info", `cannot record the leader's clock: ${describeError(error)}`))
@@ -131,5 +140,11 @@ export function watchClock({ view, clock, controllers, epoch, propose, log }: Le
     };
   };
 
-  return { check, follow, end: every(clock, POLL_MS, check) };
+  const cancelPoll = every(clock, POLL_MS, check);
+  const end = (): void => {
+    cancelPoll();
+    cancelOverdue();
+  };
+
+  return { check, follow, end };
 }
