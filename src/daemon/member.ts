@@ -10,7 +10,7 @@ import { supports } from "../core/format.ts";
 import { defaultLease, electionSlowdown } from "../core/lease/bound.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import { announce } from "../core/raft/announcement.ts";
-import { openConfirmationLimit } from "../core/raft/confirmation-limit.ts";
+import { type ConfirmationLimit, openConfirmationLimit } from "../core/raft/confirmation-limit.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import { openDisk } from "../core/raft/disk.ts";
 import { openIdentity } from "../core/raft/identity.ts";
@@ -79,6 +79,7 @@ export async function join(
   readonly replica: Replica;
   readonly cluster: string;
   readonly returned: ReturnedMembers;
+  readonly limit: ConfirmationLimit;
 }> {
   const disk = openDisk(config.data_dir);
   const { cluster, id } = await identify(config);
@@ -115,9 +116,10 @@ export async function join(
   const needsLimit = (): boolean =>
     supports(replica.state, "return-order") && replica.state.newestData.size > 0;
 
+  const limit = await openConfirmationLimit(disk, systemClock, log, needsLimit);
   const consensus = await openMember({
     ...own,
-    ...(await openConfirmationLimit(disk, systemClock, log, needsLimit)),
+    ...limit,
     disk: withReserve(disk, log),
     transport: withMovedMembers(transport, config.data_dir),
     stateMachine: replica,
@@ -125,5 +127,5 @@ export async function join(
     onRemoved: () => void recordRemoval(disk, id).then(end),
   });
 
-  return { consensus, replica, cluster, returned };
+  return { consensus, replica, cluster, returned, limit };
 }

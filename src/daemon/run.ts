@@ -60,9 +60,10 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   };
 
   await lockDataDirectory(config.data_dir);
-  const lastRunAt = await lastProbeAt(config.data_dir);
+  const probedAt = await lastProbeAt(config.data_dir);
   const identity = readSshIdentity(config);
-  const { consensus, replica, cluster, returned } = await join(config, plainLog, end);
+  const { consensus, replica, cluster, returned, limit } = await join(config, plainLog, end);
+  const lastRunAt = Math.max(probedAt ?? 0, limit.writtenAt ?? 0) || undefined;
   const log = withNames(plainLog, replica.state);
 
   logEvents(replica, log, systemClock.wall());
@@ -75,7 +76,7 @@ export async function run(config: Config, plainLog: Log): Promise<void> {
   const ttlMs = (): number => replica.state.lease.ttlMs;
   const logins = keepLogins({ identity, budget, log, hasLeader, ttlMs }, replica);
 
-  const monitor = createMonitor(config, findMember, logins, returned, {
+  const monitor = createMonitor(config, findMember, logins, returned, limit.lastSync, {
     consensus,
     replica,
     clock: systemClock,

@@ -105,6 +105,24 @@ test("a healthy disk is synced at every third measurement, and a slow or failing
   assert.equal(syncedAtS, [0, 15, 30, 35, 40, 45, 50, 55, 70, 75, 90]);
 });
 
+/** The seconds at which the probe syncs, while another file is synced every 6 s until `untilMs`. */
+async function probesBeside(untilMs: number, endMs: number, tookMs = 1): Promise<number[]> {
+  let nowMs = 0;
+  const syncedAtS = [];
+  const otherSync = () => ({ startedMs: Math.min(untilMs, nowMs - (nowMs % 6_000)), tookMs });
+  const sync = async () => syncedAtS.push(nowMs / 1000) && 1;
+  const probe = createDiskProbe(directory, { now: () => nowMs }, sync, otherSync);
+
+  for (; nowMs <= endMs; nowMs += 5_000) await probe.measure();
+  return syncedAtS;
+}
+
+test("other syncs replace the probe for five minutes, unless they are slow or end", async () => {
+  assert.equal(await probesBeside(Infinity, 600_000), [0, 300, 600]);
+  assert.equal(await probesBeside(36_000, 70_000), [0, 50, 65]);
+  assert.equal(await probesBeside(Infinity, 15_000, 400), [0, 5, 10, 15]);
+});
+
 test("low space is a warning, and a disk that is full or cannot be written is critical", async () => {
   const [good, gone] = [directory, join(directory, "gone")].map((path) =>
     createDiskProbe(path, { now: () => 0, wall: () => 5_000 }),

@@ -71,6 +71,12 @@ export function refuseTooNew({ format }: ClusterState, command: Command): Answer
   );
 }
 
+/** An entry may be large, so only its beginning is read. */
+function isRoutine(text: string): boolean {
+  const kind = /^\{[^{]*"command":\{"kind":"([\w-]+)"/.exec(text)?.[1];
+  return kind !== undefined && definitionOf(kind as Command["kind"])?.isRoutine === true;
+}
+
 /** Reads a command from the log. Throws "format-unknown" when only another version can apply it. */
 export function readEnvelope(text: string, understood?: Formats): Envelope {
   const envelope = JSON.parse(text) as Envelope;
@@ -182,6 +188,7 @@ export interface Replica {
   /** Calls `listener` after each entry, and with `all` after a snapshot has replaced the state. */
   onChange(listener: (changes: Changes | "all") => void): () => void;
   apply(entry: { readonly index: number; readonly term: number; readonly data: string }): Answer;
+  isRoutine(data: string): boolean;
   snapshot(): string;
   restore(snapshot: string): void;
 }
@@ -232,6 +239,7 @@ export function createReplica(clock: Clock, understood?: Formats): Replica {
       for (const listener of listeners) listener(changes);
       return answer;
     },
+    isRoutine,
     snapshot: () => saveState(state),
     restore: (snapshot) => {
       Object.assign(state, loadState(snapshot, understood));

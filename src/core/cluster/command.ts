@@ -43,13 +43,15 @@ export interface CommandDefinition<Origin = "request" | "decision", Fields = nev
   readonly handler: (ctx: ApplyContext, command: Fields) => Answer;
   /** A new field or meaning of a known command needs a new format too, because older members would ignore it. */
   readonly format?: NeededFormat<Fields>;
+  /** An idle cluster repeats it, and it only updates dates (raft.md, rule 17). */
+  readonly isRoutine?: true;
 }
 
 const definer =
   <Origin extends string>(origin: Origin) =>
   <Fields>(
     handler: (ctx: ApplyContext, command: Fields) => Answer,
-    options?: { readonly format: NeededFormat<NoInfer<Fields>> },
+    options?: { readonly format: NeededFormat<NoInfer<Fields>>; readonly isRoutine?: true },
   ): CommandDefinition<Origin, Fields> => ({ origin, handler, ...options });
 
 /** Declares a command that a user may ask for. */

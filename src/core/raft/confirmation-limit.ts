@@ -14,8 +14,13 @@ const FILE = "confirmation-limit";
 /** A power cut is dated up to this much too late. With the lease, the default delay and one interval, that fits a loss limit of 60 s. */
 const AHEAD_MS = 15_000;
 
-/** The rest of `AHEAD_MS` is left for a disk that stalls. */
-const REFRESH_MS = 5_000;
+/** The rest of `AHEAD_MS` is left for a disk that stalls. Less than 5 s then remain until the next routine sync (raft.md, rule 17). */
+const REFRESH_MS = 6_000;
+
+export interface TimedSync {
+  readonly startedMs: number;
+  readonly tookMs: number;
+}
 
 /** A time on disk after which this member has helped to confirm no leader (raft.md, rule 13). */
 export interface ConfirmationLimit {
@@ -23,6 +28,11 @@ export interface ConfirmationLimit {
   readonly endedBy: number | undefined;
   /** Resolves when the limit is in the future or erased. Rejects if the disk permits neither. */
   beforeConfirming(): Promise<void>;
+  /** Advances the limit early, so that the log's sync also commits the file's new time. Waits for the write, but not for its sync. */
+  beforeRoutineSync(): Promise<void>;
+  /** When the previous process wrote its last limit. */
+  readonly writtenAt: number | undefined;
+  lastSync(): TimedSync | undefined;
 }
 
 /** Unless `isNeeded`, there is no limit, and so confirmations do not depend on the disk. */
@@ -41,6 +51,23 @@ export async function openConfirmationLimit(
 
   /** Whether this process has put a whole date on the disk, and nothing has failed since. */
   let isInPlace = false;
+  let lastSync: TimedSync | undefined;
+  let onWritten = (): void => {};
+
+  /** A replacement would write several times as much. The date lies within one sector, so a power cut leaves the old or the new one. */
+  const overwrite = async (date: Buffer): Promise<void> => {
+    const file = await open(join(disk.path, FILE), "r+");
+    try {
+      await file.writeFile(date);
+      onWritten();
+
+      const startedMs = clock.now();
+      await file.datasync();
+      lastSync = { startedMs, tookMs: clock.now() - startedMs };
+    } finally {
+      await file.close();
+    }
+  };
 
   const erase = async (): Promise<void> => {
     isInPlace = false;
@@ -60,7 +87,7 @@ export async function openConfirmationLimit(
 
     try {
       const date = Buffer.from(new Date(next).toISOString());
-      await (isInPlace ? overwrite(join(disk.path, FILE), date) : disk.replace(FILE, date));
+      await (isInPlace ? overwrite(date) : disk.replace(FILE, date));
       isInPlace = true;
       limit = next;
     } catch (error) {
@@ -77,26 +104,26 @@ export async function openConfirmationLimit(
     return writing;
   };
 
+  const tryRefresh = (): Promise<void> =>
+    refresh().catch((error) => log("warning", `could not update ${FILE}: ${describeError(error)}`));
+
   return {
     endedBy,
+    writtenAt: endedBy && endedBy - AHEAD_MS,
+    lastSync: () => lastSync,
     beforeConfirming: async () => {
       while (limit !== undefined && clock.wall() >= limit) await refresh();
-      if (clock.now() >= dueMs) {
-        refresh().catch((error) => log("warning", `could not update ${FILE}: ${describeError(error)}`));
-      }
+      if (clock.now() >= dueMs) void tryRefresh();
+    },
+    beforeRoutineSync: async () => {
+      if (!isInPlace || writing || clock.now() < dueMs - REFRESH_MS / 2) return;
+
+      await new Promise<void>((resolve) => {
+        onWritten = resolve;
+        void tryRefresh().then(resolve);
+      });
     },
   };
-}
-
-/** A replacement would write several times as much. The date lies within one sector, so a power cut leaves the old or the new one. */
-async function overwrite(path: string, date: Buffer): Promise<void> {
-  const file = await open(path, "r+");
-  try {
-    await file.writeFile(date);
-    await file.datasync();
-  } finally {
-    await file.close();
-  }
 }
 
 /** Needs no free space. */

@@ -7,6 +7,8 @@ import type { Announcement } from "./announcement.ts";
 export interface StateMachine {
   /** Applies a committed command. Must be deterministic: a refusal is a result, an error stops this member. */
   apply(entry: { readonly index: number; readonly term: number; readonly data: string }): unknown;
+  /** Whether an idle cluster repeats this command (raft.md, rule 17). */
+  isRoutine?(data: string): boolean;
   /** The whole state as text, for `restore`. */
   snapshot(): string;
   restore(snapshot: string): void;

@@ -161,11 +161,14 @@ export async function foundMember(
   await disk.replace(logName, encodeRecord(encodeSaved({ snapshot, entries: [], hardState }), 0).bytes);
 }
 
+export const isRoutine = (stateMachine: StateMachine, { data }: Entry): boolean =>
+  typeof data === "string" && stateMachine.isRoutine?.(data) === true;
+
 /** The end of a log. */
 export interface LastEntry {
   readonly index: number;
   readonly term: number;
-  /** How many entries this member did not see committed. */
+  /** How many entries this member did not see committed, apart from routine ones. */
   readonly uncommitted: number;
 }
 
@@ -183,5 +186,7 @@ export async function replayLog(disk: Disk, stateMachine: StateMachine): Promise
   }
 
   const { index, term } = entries.at(-1) ?? snapshot.metadata;
-  return { index, term, uncommitted: index - (hardState?.commit ?? index) };
+  const commit = hardState?.commit ?? index;
+  const uncommitted = entries.filter((entry) => entry.index > commit && !isRoutine(stateMachine, entry));
+  return { index, term, uncommitted: uncommitted.length };
 }

@@ -43,9 +43,10 @@ export interface MemberOptions {
   readonly onRemoved: () => void;
   /** What `transport` announces about this member. By default this program's data. */
   readonly announced?: Announcement;
-  /** These two come from a `ConfirmationLimit`. */
+  /** These three come from a `ConfirmationLimit`. */
   readonly endedBy?: number | undefined;
   readonly beforeConfirming?: () => Promise<void>;
+  readonly beforeRoutineSync?: () => Promise<void>;
   readonly timing?: Timing;
   /** A whole number that multiplies the election timeout. Heartbeats are frequent enough for any value, so members may disagree about it. */
   readonly slowdown?: () => number;
@@ -113,6 +114,7 @@ async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
     roles: createRoles(node),
     formerLeaders: trackFormerLeaders(clock, options.endedBy),
     beforeConfirming: options.beforeConfirming,
+    beforeRoutineSync: options.beforeRoutineSync,
     clock,
     heardAt: new Map(),
     staleMembers: new Set(),
@@ -124,6 +126,7 @@ async function openCore(options: MemberOptions, timing: Timing): Promise<Core> {
     },
     compactBytes,
     applied: saved.snapshot?.metadata.index ?? 0,
+    unsavedState: undefined,
     stopped: undefined,
   };
 

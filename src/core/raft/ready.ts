@@ -7,6 +7,7 @@ import type { StateMachine } from "./consensus.ts";
 import {
   type Entry,
   EntryType,
+  type HardState,
   type Message,
   MessageType,
   postponeHeartbeat,
@@ -15,7 +16,7 @@ import {
   type Snapshot,
 } from "./engine.ts";
 import type { FormerLeaders } from "./former-leaders.ts";
-import type { LogFile } from "./log-file.ts";
+import { isRoutine, type LogFile } from "./log-file.ts";
 import { changeOf, type Membership } from "./membership.ts";
 import { leadershipLost, notLeader, type Proposals } from "./proposals.ts";
 import type { Reads } from "./reads.ts";
@@ -36,6 +37,7 @@ export interface Core {
   readonly roles: Roles;
   readonly formerLeaders: FormerLeaders;
   readonly beforeConfirming: (() => Promise<void>) | undefined;
+  readonly beforeRoutineSync: (() => Promise<void>) | undefined;
   readonly transport: Transport;
   readonly clock: Clock;
   /** When the last message of each member arrived, in milliseconds of `clock`. */
@@ -54,6 +56,8 @@ export interface Core {
   readonly compactBytes: number;
   /** The index of the last entry in the state machine. */
   applied: number;
+  /** A commit index that waits for the next record. */
+  unsavedState: HardState | undefined;
   /** Why the member stopped; undefined: it has not. After that it must send nothing. */
   stopped: FlotillaError | undefined;
 }
@@ -119,12 +123,26 @@ const changesMembers = ({ committedEntries }: Ready): boolean =>
 const confirmsLeader = ({ readStates, messages }: Ready): boolean =>
   readStates.length > 0 || messages.some(({ type }) => type === MessageType.MsgHeartbeatResp);
 
+const areRoutine = ({ stateMachine }: Core, entries: readonly Entry[]): boolean =>
+  entries.length > 0 && entries.every((entry) => isRoutine(stateMachine, entry));
+
+/** The engine hands over a long run of committed entries in parts. */
+const commitsOnlyRoutine = (core: Core, { committedEntries, hardState, mustSync }: Ready): boolean =>
+  !mustSync && committedEntries.at(-1)?.index === hardState.commit && areRoutine(core, committedEntries);
+
 /** Saves everything as one record; false if the member was stopped meanwhile. */
 async function save(core: Core, ready: Ready): Promise<boolean> {
   const snapshot = ready.snapshot.isEmptySnap() ? undefined : ready.snapshot;
-  const hardState = ready.hardState.isEmptyHardState() ? undefined : ready.hardState;
+  const hasState = !ready.hardState.isEmptyHardState();
   const { entries } = ready;
-  if (snapshot || hardState || entries.length > 0) core.log.append({ snapshot, entries, hardState });
+  if (hasState) core.unsavedState = ready.hardState;
+  if (core.beforeRoutineSync && areRoutine(core, entries)) await core.beforeRoutineSync();
+
+  if (snapshot || entries.length > 0 || (hasState && !commitsOnlyRoutine(core, ready))) {
+    core.log.append({ snapshot, entries, hardState: core.unsavedState });
+    core.unsavedState = undefined;
+  }
+
   if (ready.mustSync || snapshot || changesMembers(ready)) await core.log.sync();
   if (snapshot) core.storage.install(snapshot);
   core.storage.append(entries);

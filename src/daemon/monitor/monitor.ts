@@ -11,6 +11,7 @@ import { describeProblem } from "../../api/contract/problem.ts";
 import { askMember, type FindMember } from "../../api/server/members.ts";
 import { type Route, route } from "../../api/server/route.ts";
 import type { Logins } from "../../core/machine/ssh/logins.ts";
+import type { TimedSync } from "../../core/raft/confirmation-limit.ts";
 import { openDisk } from "../../core/raft/disk.ts";
 import { type Clock, sleep } from "../../util/clock.ts";
 import { describeError } from "../../util/error.ts";
@@ -42,10 +43,11 @@ export function createMonitor(
   findMember: FindMember,
   logins: Logins,
   returned: ReturnedMembers,
+  otherSync: () => TimedSync | undefined,
   options: NotifierOptions,
 ): Monitor {
   const { consensus, clock, log } = options;
-  const probe = createDiskProbe(config.data_dir, clock);
+  const probe = createDiskProbe(config.data_dir, clock, syncProbeFile, otherSync);
   const reports = new Map<string, MemberReport>();
   let notifier: Notifier | undefined;
   let logged: readonly string[] = [];
@@ -131,6 +133,9 @@ const HUNG_MS = 5_000;
 /** The time between two syncs while all samples are good. Each sync writes about 16 KB, which wears a cheap disk. */
 const HEALTHY_SYNC_MS = 15_000;
 
+/** Other syncs replace the probe only for this long, because its file must date an outage if `confirmation-limit` is gone. */
+const REPLACED_MS_MAX = 300_000;
+
 interface DiskProbe {
   /** Measures the free space, and a sync if one is due. Does nothing while the previous measurement is still running. */
   measure(): Promise<void>;
@@ -142,6 +147,7 @@ export function createDiskProbe(
   path: string,
   clock: Pick<Clock, "now" | "wall">,
   sync = syncProbeFile,
+  otherSync: () => TimedSync | undefined = () => undefined,
 ): DiskProbe {
   let samples = new Array<number>(SAMPLES).fill(0);
   let freeBytes: number | undefined;
@@ -149,6 +155,7 @@ export function createDiskProbe(
   let error: string | undefined;
   let startedMs: number | undefined;
   let syncDueMs = Number.NEGATIVE_INFINITY;
+  let probedMs = Number.NEGATIVE_INFINITY;
 
   return {
     measure: async () => {
@@ -160,8 +167,18 @@ export function createDiskProbe(
         freeBytes = bavail * bsize;
         sizeBytes = (blocks - bfree + bavail) * bsize;
 
-        if (startedMs >= syncDueMs || error !== undefined || Math.max(...samples) >= SYNC_SLOW_MS) {
+        // The first measurement after the due time may be `REPORT_MS` later.
+        const other = otherSync();
+        const postponedMs = (other?.startedMs ?? -Infinity) + HEALTHY_SYNC_MS - REPORT_MS;
+        if (other && postponedMs > syncDueMs) {
+          syncDueMs = postponedMs;
+          samples = [...samples.slice(1), other.tookMs];
+        }
+
+        const isDue = startedMs >= Math.min(syncDueMs, probedMs + REPLACED_MS_MAX);
+        if (isDue || error !== undefined || Math.max(...samples) >= SYNC_SLOW_MS) {
           syncDueMs = startedMs + HEALTHY_SYNC_MS;
+          probedMs = startedMs;
           samples = [...samples.slice(1), await sync(path, clock)];
           error = undefined;
         }

@@ -9,7 +9,7 @@ import { type Disk, openDisk } from "../../../src/core/raft/disk.ts";
 import { trackFormerLeaders } from "../../../src/core/raft/former-leaders.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { silentLog } from "../../../src/util/log.ts";
-import { createLoopback, leaderOf } from "./loopback.ts";
+import { createLoopback, leaderOf, until } from "./loopback.ts";
 
 const root = mkdtempSync(join(tmpdir(), "flotilla-limit-"));
 test.after(() => rmSync(root, { recursive: true }));
@@ -33,12 +33,16 @@ async function restarted(wallMs: number, fault: Partial<Disk> = {}, isNeeded = t
   const stored = async () => (await open()).endedBy;
   const limit = await open();
 
-  const confirmAfter = (ms: number) => {
+  const pass = (ms: number) => {
     passedMs += ms;
+  };
+
+  const confirmAfter = (ms: number) => {
+    pass(ms);
     return limit.beforeConfirming();
   };
 
-  return { ...limit, stored, confirmAfter, file: join(disk.path, "confirmation-limit") };
+  return { ...limit, stored, confirmAfter, pass, file: join(disk.path, "confirmation-limit") };
 }
 
 test("the limit is on disk before the confirmation", async () => {
@@ -54,6 +58,33 @@ test("later limits are written in place", async () => {
 
   await member.confirmAfter(20_000);
   assert.equal([await member.stored(), statSync(member.file).ino], [235_000, ino]);
+});
+
+test("a routine sync advances the limit once half of its period has passed", async () => {
+  const member = await restarted(200_000);
+  await member.beforeRoutineSync();
+  assert.equal([member.writtenAt, await member.stored()], [85_000, 100_000]);
+
+  await member.beforeConfirming();
+  member.pass(2_000);
+  await member.beforeRoutineSync();
+  assert.is(await member.stored(), 215_000);
+
+  member.pass(2_000);
+  await member.beforeRoutineSync();
+  assert.is(await member.stored(), 219_000);
+  assert.equal(await until("the sync", member.lastSync), { startedMs: 4_000, tookMs: 0 });
+});
+
+test("a routine sync proceeds if the limit cannot be written", async () => {
+  const member = await restarted(200_000);
+  await member.beforeConfirming();
+  rmSync(member.file);
+  mkdirSync(member.file);
+
+  member.pass(4_000);
+  await member.beforeRoutineSync();
+  assert.is(await outcome(member.confirmAfter(11_000)), "refused");
 });
 
 test("a write in place that fails leaves no date, and the next limit gets a new file", async () => {

@@ -89,6 +89,7 @@ export async function createLoopback() {
   return {
     open,
     authority,
+    diskOf,
     seat,
     transportOf,
     revoke: ({ credentials }: Seat) => revoked.add(new X509Certificate(credentials.cert).fingerprint256),

@@ -76,6 +76,7 @@ export const backupCommands = {
   }),
   "saved-batch": decision(noteBatch, {
     format: ({ runs }) => (runs.some(({ ownAt }) => ownAt !== undefined) ? 18 : 13),
+    isRoutine: true,
   }),
   "set-pool-interval": request(setPoolInterval, { format: 13 }),
   "set-transfer-rate": request(setTransferRate, { format: 14 }),

@@ -39,7 +39,7 @@ export interface Boot {
   readonly at: number;
 }
 
-export const leaderClockCommands = { "clock-read": decision(noteClock, { format: 18 }) };
+export const leaderClockCommands = { "clock-read": decision(noteClock, { format: 18, isRoutine: true }) };
 
 /** A restored cluster counts its terms anew. */
 export const isClockOf = ({ cluster, leaderClock }: ClusterState, term: number): boolean =>
@@ -51,7 +51,7 @@ export function driftOf({ leaderClock }: ClusterState, { machine, bootId, at }: 
   return known && at - known.at;
 }
 
-/** A leader that could fail over a service records its clock this often, because nothing else dates a power cut on that clock. */
+/** A leader that could fail over a service records its clock about this often, because nothing else dates a power cut on that clock. */
 export const READ_INTERVAL_MS = 10_000;
 
 export const ledUntil = ({ leaderClock }: ClusterState): number | undefined =>

@@ -176,6 +176,41 @@ for (const [kind, along, correctedAfterMs] of [
   });
 }
 
+test("the record of the clock waits for runs that are 10.1 s apart, but never for 11 s", async () => {
+  const db = await replicated();
+  const runs = [];
+  const readsAt = new Set<number>();
+  db.replica.onChange(() => readsAt.add(db.state.leaderClock.readAt));
+
+  await db.pass(2_000);
+  for (let count = 0; count < 30; count++) {
+    runs.push((await db.save()).startedAtMs + 300);
+    await db.pass(8_800);
+  }
+
+  assert.equal([...readsAt].slice(-20), runs.slice(-20));
+
+  await db.pass(60_000);
+  const times = [...readsAt];
+  assert.ok(times.length > 30 && times.slice(1).every((at, index) => at - times[index] < 11_000));
+  db.leader.end();
+});
+
+test("the record of the clock is a routine entry, and a request is not", async () => {
+  const db = await replicated();
+  const kinds = new Map<string, boolean>();
+  const { apply, isRoutine } = db.replica;
+  db.replica.apply = (entry) => {
+    kinds.set(JSON.parse(entry.data).command.kind, isRoutine(entry.data));
+    return apply(entry);
+  };
+
+  await db.pass(11_000);
+  await db.leader.propose({ kind: "set-pool-interval", intervalMs: 10_000 });
+  assert.equal(Object.fromEntries(kinds), { "clock-read": true, "set-pool-interval": false });
+  db.leader.end();
+});
+
 test("one machine cannot confirm a step, because it may have been paused with the leader", async () => {
   const db = await replicated();
   db.pause(200_000, ["m2"]);
