@@ -441,7 +441,7 @@ async function raiseTtl(run: Run, cluster: RunningCluster): Promise<void> {
 
 const notRestarted = (failedMember: string): MachineProblem => ({
   message: `flotillad was not restarted, because the restart of ${failedMember} failed`,
-  hint: `fix ${failedMember}, then run bootstrap again`,
+  hint: "correct the errors above, then run bootstrap again",
 });
 
 /** Runs a step and reports it. A member whose step failed gets no further steps. */

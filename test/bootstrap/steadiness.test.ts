@@ -60,6 +60,7 @@ for (const [sign, [route, edit]] of Object.entries(disturbances)) {
 
     assert.equal(upgraded(), ["m2"]);
     assert.match(failures[0].message, `the cluster is not steady, and could lose its quorum: ${sign}`);
+    assert.not.match(failures[1].hint, /\bm\d\b/, "the hint blames no machine");
 
     end();
     assert.equal((await fleet.run(file)).failures, []);
