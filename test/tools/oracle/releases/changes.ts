@@ -227,7 +227,17 @@ const since0110: readonly Reason[] = [
 const staysLoaded: UnitTest = (trial, unit) => {
   const { scenario, reference, candidate, previous } = trial;
 
+  // Only the candidate notes that a stop has interrupted a launched unit.
+  const wasInterrupted = (handler: string): boolean => {
+    const last = findLast(previous, (earlier) => earlier.candidate.desired[handler] === "launched");
+    const isUpgraded = findLast(last, ({ step }) => step === "upgrade") !== undefined;
+    return (
+      isUpgraded && [...last!.candidate.running.keys()].some((each) => parsePlaced(each).name === handler)
+    );
+  };
+
   const isKept = (handler: string): boolean =>
+    !wasInterrupted(handler) &&
     previous?.candidate.desired[handler] === "loaded" &&
     candidate.desired[handler] === "loaded" &&
     reference.desired[handler] === "launched" &&

@@ -5,6 +5,7 @@
 import { createChoice } from "../../chaos/fault.ts";
 import { createRandom } from "../../sim/clock.ts";
 import type { Scenario, Step } from "../scenario.ts";
+import { breaks, FIRST_BREAK_SEED } from "./breaks.ts";
 import { createDraft, type Draft, filesOf } from "./draft.ts";
 import { type Opening, topics } from "./topics.ts";
 
@@ -28,7 +29,7 @@ function drawCommand(draft: Draft, opening: Opening, previous: Step): Step {
   }
 
   const verbs = ["start", "start", "start", "stop", "stop", "restart"];
-  const verb = choice.among(opening.hasEndlessStart ? verbs : [...verbs, "apply"]);
+  const verb = choice.among(opening.avoidsApply ? verbs : [...verbs, "apply"]);
   return verb === "apply" ? verb : `${verb} ${drawSubject(draft)}`;
 }
 
@@ -76,8 +77,8 @@ export function generateDeployment(seed: number): Deployment {
   const draft = createDraft(choice);
 
   const names = Object.keys(topics);
-  const topic = names[seed % names.length]!;
-  const opening = topics[topic]!(draft);
+  const topic = Object.keys(breaks)[seed - FIRST_BREAK_SEED] ?? names[seed % names.length]!;
+  const opening = { ...topics, ...breaks }[topic]!(draft);
 
   // A drain moves one group at a time, so it gets the smaller share.
   const worker = opening.hasFailure ? "m3" : choice.among(["m2", "m3", "m3"]);

@@ -8,15 +8,18 @@ import { latest } from "../../../released/release.ts";
 import { parseCommandLine } from "../../command-line.ts";
 import { buildCommit, checkout } from "../../rig/release.ts";
 import { describeReport, describeScore, hasFailed } from "../report.ts";
+import { breaks, FIRST_BREAK_SEED } from "./breaks.ts";
 import { changesSince } from "./changes.ts";
 import { type Deployment, generateDeployment } from "./graphs.ts";
 import { comparePlays } from "./judge.ts";
 import { play } from "./play.ts";
 import { type Play, type Recording, readRecording, saveRecording } from "./recording.ts";
 
+const DEFAULT_SEEDS = ["1-48", `${FIRST_BREAK_SEED}-${FIRST_BREAK_SEED + Object.keys(breaks).length - 1}`];
+
 const usage = `usage: just oracle-releases [OPTION]... [SEED | FIRST-LAST]...
 
-Compares two releases on three machines, with a generated graph for each seed (default 1-48).
+Compares two releases on three machines, with a generated graph for each seed (default ${DEFAULT_SEEDS.join(" ")}).
 The candidate takes over from the reference after the second step.
 A RELEASE is a commit, or a recording (*.json) that an earlier run has saved.
 
@@ -25,7 +28,7 @@ A RELEASE is a commit, or a recording (*.json) that an earlier run has saved.
   --save DIRECTORY     where to save reference.json and candidate.json (default .test-results/oracle)
   --verbose            print every step of every graph`;
 
-const BATCH_SIZE = 48;
+const BATCH_SIZE = 56;
 
 const { values, positionals } = parseCommandLine(usage, {
   allowPositionals: true,
@@ -110,7 +113,7 @@ async function record(name: string, from: string, { commit }: Side): Promise<Pla
   return plays;
 }
 
-const deployments = (positionals.length > 0 ? positionals : ["1-48"])
+const deployments = (positionals.length > 0 ? positionals : DEFAULT_SEEDS)
   .flatMap(seedsOf)
   .map(generateDeployment);
 

@@ -2,7 +2,7 @@
 //
 //   apply, diff           take the deployment's directory
 //   load, submit          without a unit, take all its files
-//   replace UNIT          a new revision, and `start --replace`
+//   replace UNIT...       a new revision of the first, and `start --replace` of all
 //   release UNIT          a new revision, and `apply`
 //   put STATE UNIT        sets the desired state through fleet's API
 //   post STATE UNIT       sets it with `POST /v1/desired`
@@ -87,7 +87,7 @@ function argumentsOf(copy: Copy, verb: string, words: string[]): string[] {
       return [verb, ...names.map((name) => `${directory}/${copy.qualify(name)}`)];
     }
     case "replace":
-      words.forEach(copy.revise);
+      copy.revise(words[0]!);
       return ["start", "--replace", ...writeUnits(directory, copy, words)];
     case "release":
       words.forEach(copy.revise);

@@ -12,11 +12,11 @@ export interface Opening {
   readonly mayBeRemoved?: boolean;
   /** A unit may be down. It would hold up the drain, which all deployments share. */
   readonly hasFailure?: boolean;
-  /** A unit never finishes its start, and `apply` may wait for it until its timeout. */
-  readonly hasEndlessStart?: boolean;
+  /** `apply` would fail, or wait until its timeout for a unit that never finishes its start. */
+  readonly avoidsApply?: boolean;
 }
 
-type Topic = (draft: Draft) => Opening;
+export type Topic = (draft: Draft) => Opening;
 
 const deploy = ({ choice, root }: Draft): Step[] =>
   choice.isTrue(0.6) ? ["apply"] : ["load", `start ${root.name}`];
@@ -195,7 +195,7 @@ const endlessStart: Topic = (draft) => {
     ? [`restart --no-block ${name}`]
     : [`stop ${name}`, `start --no-block ${name}`];
 
-  return { steps: ["apply", ...restart, "apply --timeout=10"], hasEndlessStart: true };
+  return { steps: ["apply", ...restart, "apply --timeout=10"], avoidsApply: true };
 };
 
 /** A job is only submitted, but its timer or target is loaded. */
