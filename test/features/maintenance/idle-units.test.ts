@@ -48,20 +48,22 @@ for (const [kind, files] of Object.entries(kinds)) {
   });
 }
 
-test("a stopped, pinned service with data holds up a drain until it is unloaded, but no reboot", async ({
-  write,
-  run,
-}) => {
-  write({ "d/a.service": `${service}${pin}[X-Flotilla]\nData=/var/lib/a\nDataStandby=yes\n` });
-  await run(0, "apply d");
-  await run(0, "stop a");
+for (const data of ["StateDirectory=a\n", "[X-Flotilla]\nData=/var/lib/a\nDataStandby=yes\n"]) {
+  test(`a stopped, pinned service with ${/\w+=/.exec(data)} holds up a drain until it is unloaded, but no reboot`, async ({
+    write,
+    run,
+  }) => {
+    write({ "d/a.service": service + data + pin });
+    await run(0, "apply d");
+    await run(0, "stop a");
 
-  assert.not.match(await run(0, "machine reboot m1 --dry-run"), "needs --interrupt");
-  assert.match(await run(1, "machine drain m1"), /cannot leave.*unload/s);
+    assert.not.match(await run(0, "machine reboot m1 --dry-run"), "needs --interrupt");
+    assert.match(await run(1, "machine drain m1"), /cannot leave.*unload/s);
 
-  await run(0, "unload a");
-  await run(0, "machine drain m1");
-});
+    await run(0, "unload a");
+    await run(0, "machine drain m1");
+  });
+}
 
 test("a drain is still refused for the only copy of a stopped service's data", async ({
   write,

@@ -15,6 +15,7 @@ import { awaitChange } from "../../../core/leader/watchers.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { movingTo } from "../../../core/schedule/wanted.ts";
 import { describeError, hasCode } from "../../../util/error.ts";
+import { directoriesLeftByMove } from "../../datasets/decisions/data-loss.ts";
 import { unitsWithData } from "../../datasets/decisions/placement.ts";
 import { primaryUnitOf } from "../../datasets/options/replica-set.ts";
 import { machineOfPrimary } from "../../datasets/state/replica-set.ts";
@@ -229,10 +230,14 @@ export function createDrains(context: Leader): Drains {
 }
 
 /** Data may stay only for a reboot. A script may erase a machine once it is drained, and a stop takes no final snapshot. */
-const mayBeLeft = ({ view, situation }: Leader, unit: string, machine: MachineRecord): boolean =>
-  !machine.isDrainedForRemoval &&
-  mayStay(situation(), unit, machine.id) &&
-  (isRebooting(view.state, machine.id) || unitsWithData(view, view.catalog.group(unit)).length === 0);
+function mayBeLeft({ view, situation }: Leader, unit: string, machine: MachineRecord): boolean {
+  if (machine.isDrainedForRemoval || !mayStay(situation(), unit, machine.id)) return false;
+
+  const hasData = (name: string): boolean =>
+    unitsWithData(view, [name]).length > 0 || directoriesLeftByMove(view.catalog, name).length > 0;
+
+  return isRebooting(view.state, machine.id) || !view.catalog.group(unit).some(hasData);
+}
 
 function moveOff(
   { view, plannedMoves, propose }: Leader,
