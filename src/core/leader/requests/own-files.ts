@@ -55,20 +55,35 @@ const refusal = ({ name, file, where }: OwnRun, consequence: string): FlotillaEr
 const takeoverWarning = ({ name, file, where }: OwnRun): string =>
   `${name} already runs on ${where} from ${file}; if it is loaded there, the cluster takes that process over, and stops it like its own`;
 
-/** The exclusive units in the groups of `names`, except those that are placed in a group that already runs under a lease. */
-export function comingExclusive({ view, controllers }: Leader, names: readonly string[]): string[] {
+/** For each exclusive unit, the IDs of the machines on which a unit of the same name would be a second run. */
+export type Competitors = ReadonlyMap<string, readonly string[]>;
+
+/** The exclusive units that would start with `names`. A group that runs under a lease does not run its jobs again. */
+export function comingExclusive({ view, controllers }: Leader, names: readonly string[]): Competitors {
+  const { state, catalog } = view;
+
   const isLeased = (name: string): boolean => {
-    const { exclusive, machine = "" } = view.state.placements.get(name) ?? {};
+    const { exclusive, machine = "" } = state.placements.get(name) ?? {};
     const seen = controllers.get(machine)?.units?.of(name);
     return exclusive === true && seen?.gate !== undefined && isRunning(seen);
   };
 
-  const groups = new Set(names.map((name) => view.catalog.group(name)));
-  return [...groups]
-    .flatMap((group) =>
-      group.some(isLeased) ? group.filter((name) => !view.state.placements.has(name)) : group,
-    )
-    .filter((name) => isExclusive(view.catalog, name));
+  const isComing = (name: string, _: number, group: readonly string[]): boolean =>
+    isExclusive(catalog, name) &&
+    !isLeased(name) &&
+    !(catalog.get(name)?.runsOnce && state.placements.has(name) && group.some(isLeased));
+
+  // An established redis.service that is pinned to one machine must start again, although another machine has a Redis of its own.
+  const machinesFor = (name: string): string[] => {
+    const members = state.stays.has(name) ? catalog.group(name).flatMap((one) => catalog.get(one) ?? []) : [];
+    return [...state.machines.values()]
+      .filter((machine) => members.every(({ fleet }) => admits(machine, fleet)))
+      .map(({ id }) => id);
+  };
+
+  const groups = new Set(names.map((name) => catalog.group(name)));
+  const coming = [...groups].flatMap((group) => group.filter(isComing));
+  return new Map(coming.map((name) => [name, machinesFor(name)]));
 }
 
 /**
@@ -78,23 +93,14 @@ export function comingExclusive({ view, controllers }: Leader, names: readonly s
  */
 export async function refuseSecondRuns(
   leader: Leader,
-  exclusive: readonly string[],
+  exclusive: Competitors,
   added: readonly string[] = [],
 ): Promise<ReadonlyMap<string, string>> {
-  const { state, catalog } = leader.view;
-
-  // An established redis.service that is pinned to one machine must start again, although another machine has a Redis of its own.
-  const mayCompete = (machine: MachineRecord, name: string): boolean =>
-    !state.stays.has(name) ||
-    catalog
-      .group(name)
-      .flatMap((member) => catalog.get(member) ?? [])
-      .every(({ fleet }) => admits(machine, fleet));
-
-  const runs = await findRuns(leader, [...new Set([...exclusive, ...added])], mayCompete);
+  const names = [...new Set([...exclusive.keys(), ...added])];
+  const runs = await findRuns(leader, names, ({ id }, name) => exclusive.get(name)?.includes(id) ?? true);
 
   for (const run of runs) {
-    if (exclusive.includes(run.name)) throw refusal(run, "and an exclusive unit must not run twice");
+    if (exclusive.has(run.name)) throw refusal(run, "and an exclusive unit must not run twice");
     if (isInTheWay(run)) throw refusal(run, "which the cluster's file would overwrite");
   }
 

@@ -33,7 +33,7 @@ import { refuseUnplaceableExclusive } from "./exclusivity.ts";
 import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
 import { warningsOfNamedUnits } from "./named-units.ts";
-import { comingExclusive, refuseSecondRuns } from "./own-files.ts";
+import { type Competitors, comingExclusive, refuseSecondRuns } from "./own-files.ts";
 
 /** The result for one submitted unit, with warnings for its author. */
 export interface Submitted {
@@ -99,7 +99,7 @@ export async function submitUnits(
   // A unit that is only submitted runs nowhere, and a script may prepare it before it stops the machine's own.
   const isWanted = (name: string): boolean =>
     (desired ?? view.state.units.get(name)?.desired ?? "inactive") !== "inactive";
-  const coming = (): string[] =>
+  const coming = (): Competitors =>
     comingExclusive(
       leader,
       affected.filter((name) => [name, ...view.catalog.group(name)].some(isWanted)),

@@ -64,6 +64,22 @@ test("a unit that has run starts again beside a namesake on a machine that canno
   }
 });
 
+test("a stopped unit is refused beside a running member of its group, and if it loses its pin", async () => {
+  const { requests, machines, start, pass, home } = await leading("m1", "m2");
+  const settled = async (request) => (await Promise.all([request.catch(({ code }) => code), pass(3000)]))[0];
+
+  await start({ [NOTES]: exclusive, "side.service": `${exclusive}[X-Fleet]\nMachineOf=${NOTES}\n` });
+  await settled(requests.desire([NOTES], "loaded", "stop", true));
+  runOwn(machines[home(NOTES) === "m1" ? "m2" : "m1"]);
+  assert.is(await settled(requests.desire([NOTES], "launched", "again")), "unit-name-reserved");
+
+  const replace = (text, desired) =>
+    settled(requests.submit([{ name: NOTES, text }], { desired, replace: true }, text));
+
+  assert.is.not(await replace(`${exclusive}[X-Fleet]\nMachineID=${home(NOTES)}\n`), "unit-name-reserved");
+  assert.is(await replace(exclusive, "launched"), "unit-name-reserved");
+});
+
 test("the owner's process outlasts a unit that is not exclusive", async () => {
   const { requests, machines, start, pass } = await leading("m1");
   runOwn(machines.m1);
