@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# servers.sh examine UNIT CONTAINER [tcp|udp] | report UNIT
+# servers.sh examine UNIT CONTAINER [server|tcp|udp] | report UNIT
 set -euo pipefail
 unit=$2
-published=${4:-}
+kind=${4:-}
 notes=/run/flotilla-compose/${unit%.service}
 
 fail() {
@@ -16,7 +16,7 @@ show() { systemctl show -P "$1" "$unit"; }
 # Clients also have unconnected UDP sockets, so these count only if a UDP port is published.
 listens() {
   local pid sockets states=0A
-  [ "$published" != udp ] || states='0A|07'
+  [ "$kind" != udp ] || states='0A|07'
 
   while read -r pid; do
     # A process may end meanwhile.
@@ -36,7 +36,7 @@ was_stopped() {
     PODMAN_TYPE=container "PODMAN_NAME=$1" PODMAN_EVENT={create,stop,kill,restart,died,remove} |
     awk '$0 == "create" { ends = 0 }
       /^(stop|kill|restart)$|^[^ ]*podman (container )?(stop|rm) / { ends++ }
-      /^[^ ]*podman (container )?kill / && toupper($0) ~ /[ =S](SIG)?(HUP|USR[12]|WINCH) / { ends-- }
+      /^[^ ]*podman (container )?kill / && toupper($0 " ") ~ / (-S|--SIGNAL)[ =]?(SIG)?(HUP|USR[12]|WINCH|1|10|12|28) / { ends-- }
       END { exit ends <= 0 }'
 }
 
@@ -45,7 +45,7 @@ case $1:$(show SubState) in
     if listens; then : >"$notes/@server" && echo server; fi
     ;;
   examine:exited)
-    if [ "$published" = tcp ] || [ -e "$notes/@server" ] || was_stopped "$3"; then
+    if [ "$kind" = server ] || [ -e "$notes/@server" ] || was_stopped "$3"; then
       [ -z "$(show Job)" ] || fail "systemd has a job for $unit, which a stop would cancel"
       : >"$notes/@ended"
       # As after a crash, the containers that require this one keep running.

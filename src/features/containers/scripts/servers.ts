@@ -14,17 +14,13 @@ import type { AddedSteps } from "./added-steps.ts";
 const script = (): string => shellScript("features/containers/scripts/servers.sh");
 
 /**
- * "tcp" shows that the container is a server, because its start fails unless it listens. A job with only UDP ports can complete,
- * so "udp" is merely a reason to watch it.
+ * What the ports say about a container. The start of a "server" fails unless it listens. Other ports, such as those for UDP or on
+ * loopback, are not checked, so a job can have them too.
  */
-export function publishedProtocol({ flotilla, text }: Unit): "tcp" | "udp" | undefined {
-  const published = text.match(/^PublishPort=.*/gm) ?? [];
-  const protocols = [
-    ...flotilla.ports.map(({ protocol }) => protocol),
-    ...published.map((line) => (line.endsWith("/udp") ? "udp" : "tcp")),
-  ];
-
-  return protocols.includes("tcp") ? "tcp" : protocols[0];
+export function kindByPorts({ flotilla, text }: Unit): "server" | "udp" | "tcp" | undefined {
+  if (flotilla.ports.some(({ protocol }) => protocol === "tcp")) return "server";
+  if (flotilla.ports.length > 0 || /^PublishPort=.*\/udp$/m.test(text)) return "udp";
+  return /^PublishPort=/m.test(text) ? "tcp" : undefined;
 }
 
 /**
@@ -41,7 +37,7 @@ export async function examineContainer(connection: Connection, unit: Unit): Prom
   const { stdout } = await runScript(connection, {
     shell: "bash",
     text: script(),
-    args: ["examine", unit.name, container ?? "", publishedProtocol(unit) ?? ""],
+    args: ["examine", unit.name, container ?? "", kindByPorts(unit) ?? ""],
     limitMs: 15_000,
     failure: { code: "container-unexamined" },
   });

@@ -12,7 +12,7 @@ import { awaitChange } from "../../../core/leader/watchers.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
 import { statusStableMs } from "../../../core/unit/status.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { publishedProtocol } from "../../containers/scripts/servers.ts";
+import { kindByPorts } from "../../containers/scripts/servers.ts";
 import { refOf } from "../decisions/health.ts";
 import { healthFailureOf } from "../state.ts";
 
@@ -55,8 +55,8 @@ export function watchEndedContainers(leader: Leader): EndedContainers {
 
   /** A job may listen too, such as one with a debugger. It rarely does so and also has a check or a dependant. */
   const mayServe = (unit: Unit): boolean => {
-    const protocol = publishedProtocol(unit);
-    if (protocol) return protocol === "udp";
+    const kind = kindByPorts(unit);
+    if (kind) return kind !== "server";
 
     return unit.flotilla.health !== undefined || catalog.followers(unit.name).size > 0;
   };

@@ -77,14 +77,15 @@ test("a container with a health check is examined until it listens", async () =>
   assert.equal([count > 1, examined.length], [true, count + 1]);
 });
 
-test("a running container is examined if it publishes only UDP ports, which a job can too", async () => {
-  for (const [port, isExamined] of [
-    ["53:53/udp", true],
-    ["80:80", false],
+test("a running container is examined if its ports do not prove that it is a server", async () => {
+  for (const [ports, isExamined] of [
+    ["PublishPort=53:53/udp\n[X-Flotilla]\nPort=udp-53:53/udp", true],
+    ["PublishPort=127.0.0.1:9229:9229", true],
+    ["PublishPort=80:80\n[X-Flotilla]\nPort=tcp-80:80", false],
   ]) {
-    const { become, examined } = await open(`[X-Container]\nPublishPort=${port}\n`);
+    const { become, examined } = await open(`[X-Container]\n${ports}\n`);
     await become("active/running");
-    assert.is(examined.length > 0, isExamined, port);
+    assert.is(examined.length > 0, isExamined, ports);
   }
 });
 
