@@ -206,6 +206,12 @@ test("apply launches an application again that was running when it was stopped",
   assert.not.match(await run(0, "apply d"), "stays loaded");
   assert.is(units.get("app.service").desired, "launched");
 
+  cluster.machines[cluster.home("app.service")].become("app.service", "failed");
+  await run(0, "stop app");
+  write({ "d/app.service": service("Description=repaired") });
+  await run(0, "load --replace d/app.service");
+  assert.not.match(await run(0, "apply d"), "stays loaded");
+
   // A handler that was launched by mistake has ended long before anybody stops it.
   cluster.machines[cluster.home("app.service")].become("app.service", "inactive");
   await run(0, "stop app");
@@ -214,18 +220,24 @@ test("apply launches an application again that was running when it was stopped",
 
 test("scale does not repeat the jobs of a target that is running", async ({ write, run, cluster }) => {
   write({
-    "site@.target": "[Unit]\nWants=setup@%i.service\n",
+    "site@.target": "[Unit]\nWants=setup@%i.service web@%i.service\n",
+    "web@.service": service(),
     "setup@.service": service("", "Type=oneshot\n"),
   });
-  await run(0, "submit setup@.service");
+  await run(0, "submit setup@.service web@.service web@1.service");
   await run(0, "scale site@.target 1");
 
   const { done, become } = machineOf(cluster, "site@1.target");
   become("setup@1.service", "inactive");
+  become("web@1.service", "active");
   done.length = 0;
 
   for (const count of [1, 2]) await run(0, `scale site@.target ${count}`);
   assert.not.ok(done.includes("start site@1.target"));
+
+  become("web@1.service", "failed");
+  await run(0, "scale site@.target 2");
+  assert.ok(done.includes("start site@1.target"));
 });
 
 test("start of a running target beside a job's file runs the target's jobs, or warns", async ({
@@ -251,6 +263,8 @@ test("start of a running target beside a job's file runs the target's jobs, or w
   done.length = 0;
   write({ "other.service": service("Description=changed") });
   assert.match(await run(0, "start --replace batch.target other.service"), /Warning: .*start batch.target/);
+  write({ "other.service": service("Description=rolled") });
+  await run(0, "start --replace --rolling batch.target other.service");
   assert.not.ok(done.includes("start batch.target"));
 
   write({ "a.service": `${job}Nice=1\n` });

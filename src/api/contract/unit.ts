@@ -448,7 +448,9 @@ export const unitView = z.strictObject({
   isInterrupted: z
     .literal(true)
     .optional()
-    .describe("set for a handler of another unit that was launched and running when it was stopped"),
+    .describe(
+      "set for a handler of another unit that was launched, and running or failed, when it was stopped",
+    ),
   isDestroyed: z.boolean().describe("true if the unit was destroyed but is still being stopped"),
   text: z.string().optional().describe("the unit file"),
   files: z

@@ -245,7 +245,11 @@ async function rollOut(
     if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options), launched);
   }
 
-  const checked = options.block ? found.filter(isRunning) : [];
+  // Another start of a target would run its jobs again.
+  const isChecked = (one: Candidate): boolean =>
+    isRunning(one) && !(one.known?.type === "target" && one.known.current === "launched");
+
+  const checked = options.block ? found.filter(isChecked) : [];
   return [...checked.map((one) => ({ ...one, local: undefined })), ...found.filter(isToStart)];
 }
 

@@ -105,6 +105,7 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
       ...record,
       ...(completedUntil !== undefined && { completedUntil }),
       ...(stoppedWith && { stoppedWith }),
+      ...(desired === "loaded" && known?.isInterrupted && { isInterrupted: known.isInterrupted }),
     };
 
     ctx.state.units.set(name, withRequest(ctx.state, stored, known, requestsOf(ctx, command, stored, known)));

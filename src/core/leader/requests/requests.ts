@@ -14,7 +14,7 @@ import { hooksOf } from "../../feature.ts";
 import { supports } from "../../format.ts";
 import { isEndless, type LeaseParameters, leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
-import { isRunning } from "../../reconcile/plan.ts";
+import { isRunning, type Seen } from "../../reconcile/plan.ts";
 import { idleDependencies, repeatsJobs } from "../../reconcile/second-start.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { pulledInBy } from "../../schedule/pulled-in.ts";
@@ -518,11 +518,13 @@ function interruptedHandlers(
 ): Pick<SetDesired, "interrupted"> {
   const { state, catalog } = view;
 
+  const isUnfinished = (seen: Seen): boolean => isRunning(seen) || seen.active === "failed";
+
   const interrupted = names.filter(
     (name) =>
       state.units.get(name)?.desired === "launched" &&
       [...catalog.namers(name)].some((other) => catalog.get(other)?.handlers.includes(name)) &&
-      [...controllers.values()].some(({ units }) => units && isRunning(units.of(name))),
+      [...controllers.values()].some(({ units }) => units && isUnfinished(units.of(name))),
   );
 
   return interrupted.length > 0 && supports(state, "interrupted-handlers") ? { interrupted } : {};
