@@ -2,7 +2,6 @@
 // asks before it removes an instance that has data. ../units/scale-plan.ts chooses the instances.
 
 import type { Command } from "commander";
-import { parseKnown } from "../../api/client/known-unit.ts";
 import { UNITS_PER_REQUEST_MAX } from "../../api/contract/parts.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
@@ -29,27 +28,6 @@ interface Options extends WaitOptions {
   readonly json?: boolean;
 }
 
-/** Whether `name` is a running target whose start would run a job again, and would bring back no unit that is known to be down. */
-function wouldOnlyRepeatJobs(name: string, units: readonly UnitView[]): boolean {
-  const find = (wanted: string | undefined): UnitView | undefined =>
-    units.find((unit) => unit.name === wanted);
-  const target = name.endsWith(".target") ? find(name) : undefined;
-  if (!target) return false;
-
-  const { wants, requires } = parseKnown(target);
-  const members = [name, ...wants, ...requires];
-
-  const isJob = (member: string): boolean => {
-    const definition = find(member) ?? find(parseUnitName(member).template);
-    return definition !== undefined && parseKnown(definition).runsOnce;
-  };
-
-  const isDown = (member: string): boolean =>
-    find(member)?.observed.every(({ active }) => active !== "active") === true;
-
-  return members.some(isJob) && members.every((member) => isJob(member) || !isDown(member));
-}
-
 async function scale(given: string, digits: string, options: Options, command: Command): Promise<void> {
   const template = templateIn(given);
   const count = countIn(digits);
@@ -63,9 +41,7 @@ async function scale(given: string, digits: string, options: Options, command: C
   await confirmRemoval(plan, units, options, session);
 
   // Also wait for instances that were started earlier, because they may still be starting.
-  const asked = options.block
-    ? plan.wanted.filter((name) => starting.includes(name) || !wouldOnlyRepeatJobs(name, units))
-    : starting;
+  const asked = options.block ? plan.wanted : starting;
   if (asked.length > 0) await runStartVerb("start", asked.map(pathBeside(template)), options, session);
   for (const { name } of plan.surplus) {
     await tellingOtherStops(session.client, () => runStopVerb("destroy", [name], options, session));

@@ -19,7 +19,8 @@ listens() {
   [ "$kind" != udp ] || states='0A|07'
 
   while read -r pid; do
-    # A process may end meanwhile.
+    # Podman's monitor reserves every published port. A process may end meanwhile.
+    ! grep -qsx conmon "/proc/$pid/comm" || continue
     sockets=$(cat "/proc/$pid"/net/{tcp*,udp*} 2>/dev/null |
       awk -v states="$states" '$4 ~ states && $2 !~ /^(0+1000000|[0-9A-F]*7F):/ { print "socket:[" $10 "]" }') || continue
     if [ -n "$sockets" ] && grep -qxF "$sockets" < <(readlink "/proc/$pid"/fd/*); then return 0; fi
