@@ -104,6 +104,7 @@ export const introducedIn = {
   "measured-ages": 18,
   "moved-machines": 18,
   "interrupted-handlers": 18,
+  "kept-jobs": 18,
 } as const;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

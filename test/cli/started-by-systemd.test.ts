@@ -218,26 +218,34 @@ test("apply launches an application again that was running when it was stopped",
   assert.match(await run(0, "apply d"), "app.service stays loaded");
 });
 
-test("scale does not repeat the jobs of a target that is running", async ({ write, run, cluster }) => {
+test("scale brings back a target's failed service, but does not repeat its jobs", async ({
+  write,
+  run,
+  cluster,
+}) => {
   write({
     "site@.target": "[Unit]\nWants=setup@%i.service web@%i.service\n",
     "web@.service": service(),
     "setup@.service": service("", "Type=oneshot\n"),
   });
-  await run(0, "submit setup@.service web@.service web@1.service");
+  await run(0, "submit setup@.service web@.service");
   await run(0, "scale site@.target 1");
 
   const { done, become } = machineOf(cluster, "site@1.target");
+  const starts = () => done.filter((line) => /^start .*@1/.test(line));
   become("setup@1.service", "inactive");
   become("web@1.service", "active");
   done.length = 0;
 
   for (const count of [1, 2]) await run(0, `scale site@.target ${count}`);
-  assert.not.ok(done.includes("start site@1.target"));
+  assert.equal(starts(), []);
 
   become("web@1.service", "failed");
   await run(0, "scale site@.target 2");
-  assert.ok(done.includes("start site@1.target"));
+  assert.equal(starts(), ["start web@1.service"]);
+
+  await run(0, "start site@1.target");
+  assert.equal(starts(), ["start web@1.service", "start site@1.target"]);
 });
 
 test("start of a running target beside a job's file runs the target's jobs, or warns", async ({

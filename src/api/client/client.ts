@@ -202,11 +202,11 @@ function changesInParts({ call }: Calls) {
     return answer;
   };
 
-  // Members before 0.11.0 refuse the field `stop`, and stop every unused unit without it.
-  const load = (names: string[], stop: boolean): Promise<Answer> =>
-    call("POST /v1/desired", { body: { names, desired: "loaded", stop } }).catch((error) =>
-      hasCode(error, "request-invalid")
-        ? call("POST /v1/desired", { body: { names, desired: "loaded" } })
+  // Members before 0.11.0 refuse the field `stop`, and stop every unused unit without it. Those before 0.13.0 refuse `keepsJobs`.
+  const desire = ({ names, desired, ...more }: BodyOf<"POST /v1/desired">): Promise<Answer> =>
+    call("POST /v1/desired", { body: { names, desired, ...more } }).catch((error) =>
+      hasCode(error, "request-invalid") && Object.keys(more).length > 0
+        ? call("POST /v1/desired", { body: { names, desired } })
         : Promise.reject(error),
     );
 
@@ -225,12 +225,18 @@ function changesInParts({ call }: Calls) {
       const revision = answers.at(-1)?.revision ?? 0;
       return { revision, units: answers.flatMap(({ units }) => units) };
     },
-    desire: ({ names: all, desired }: Omit<BodyOf<"POST /v1/desired">, "stop">) =>
+    desire: ({ names: all, desired, keepsJobs }: Omit<BodyOf<"POST /v1/desired">, "stop">) =>
       forNames(all, (names) =>
-        desired === "loaded" ? load(names, false) : call("POST /v1/desired", { body: { names, desired } }),
+        desire({
+          names,
+          desired,
+          ...(desired === "loaded" && { stop: false }),
+          ...(keepsJobs && { keepsJobs }),
+        }),
       ),
     /** Stops units, whatever started them. */
-    stop: (all: readonly string[]) => forNames(all, (names) => load(names, true)),
+    stop: (all: readonly string[]) =>
+      forNames(all, (names) => desire({ names, desired: "loaded", stop: true })),
     /** Restarts launched units on their machines. */
     restart: (request: BodyOf<"POST /v1/restart">) =>
       forNames(request.names, (names) => call("POST /v1/restart", { body: { names } })),

@@ -81,6 +81,7 @@ export const desireRequest = z.strictObject({
     .describe(
       "with `loaded`: also stop the units that are loaded already, which systemd may have started; if omitted, what ran only for the stopped units stops with them",
     ),
+  keepsJobs: z.boolean().optional().describe("with `launched`: a running target does not run its jobs again"),
 });
 
 export const restartRequest = z.strictObject({ names });

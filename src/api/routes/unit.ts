@@ -133,8 +133,8 @@ export const unitRoutes = [
     summary: "Set the desired state of units: inactive, loaded or launched",
     body: desireRequest,
     answer: revisionAnswer,
-    handle: ({ leading, body: { names, desired, stop }, key }) =>
-      revisionAfter(leading, leading.requests.desire(names, desired, key, stop)),
+    handle: ({ leading, body: { names, desired, stop, keepsJobs }, key }) =>
+      revisionAfter(leading, leading.requests.desire(names, desired, key, stop, { keepsJobs })),
   }),
   route("POST /v1/restart", "operate", {
     summary: "Restart units on their machines",

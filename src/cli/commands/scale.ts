@@ -42,7 +42,10 @@ async function scale(given: string, digits: string, options: Options, command: C
 
   // Also wait for instances that were started earlier, because they may still be starting.
   const asked = options.block ? plan.wanted : starting;
-  if (asked.length > 0) await runStartVerb("start", asked.map(pathBeside(template)), options, session);
+  if (asked.length > 0) {
+    await runStartVerb("start", asked.map(pathBeside(template)), { ...options, keepsJobs: true }, session);
+  }
+
   for (const { name } of plan.surplus) {
     await tellingOtherStops(session.client, () => runStopVerb("destroy", [name], options, session));
   }

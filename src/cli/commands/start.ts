@@ -53,6 +53,8 @@ interface StartVerbOptions extends WaitOptions, DataLossOptions, TemplateSetting
   readonly replace?: boolean;
   readonly pull?: boolean;
   readonly rolling?: boolean;
+  /** Running targets are named only to be checked, so their jobs do not run again. */
+  readonly keepsJobs?: boolean;
 }
 
 const desiredBy = { submit: undefined, load: "loaded", start: "launched" } as const;
@@ -245,11 +247,7 @@ async function rollOut(
     if (options.block) await completeRollout(session, answer.rollout, timeoutMsOf(options), launched);
   }
 
-  // Another start of a target would run its jobs again.
-  const isChecked = (one: Candidate): boolean =>
-    isRunning(one) && !(one.known?.type === "target" && one.known.current === "launched");
-
-  const checked = options.block ? found.filter(isChecked) : [];
+  const checked = options.block ? found.filter(isRunning) : [];
   return [...checked.map((one) => ({ ...one, local: undefined })), ...found.filter(isToStart)];
 }
 
@@ -302,7 +300,7 @@ async function sendRequest(
   { client }: Session,
   candidates: readonly Candidate[],
   desired: DesiredState | undefined,
-  { replace = false, acceptDataLoss }: StartVerbOptions,
+  { replace = false, acceptDataLoss, rolling, keepsJobs = rolling }: StartVerbOptions,
 ): Promise<SubmitAnswer["units"]> {
   const names = candidates.map(({ name }) => name);
 
@@ -310,7 +308,7 @@ async function sendRequest(
     one.known === undefined || isDifferent(one) || mayDifferInSecrets(one) || (replace && isReworded(one));
 
   if (!candidates.some(mustSubmit)) {
-    if (desired !== undefined) await client.desire({ names, desired });
+    if (desired !== undefined) await client.desire({ names, desired, keepsJobs });
     return [];
   }
 
@@ -330,7 +328,7 @@ async function sendRequest(
     if (outcome === "created" || outcome === "replaced") print(`Unit ${name} inactive`);
   }
 
-  if (desired === "launched") await startRunningTargets(client, candidates, replace);
+  if (desired === "launched" && !keepsJobs) await startRunningTargets(client, candidates, replace);
   return answer.units;
 }
 

@@ -10,8 +10,9 @@ import type { ClusterState, UnitRecord } from "./state.ts";
  * - `stop-pulled-in`: also stop what ran only for it, as if it had left its machine. Format 17.
  * - `restart`: replace its process, if it has one.
  * - `start`: start it although it runs, so that systemd starts the units that it wants or requires.
+ * - `keep-jobs`: the start of the same generation does not run a target's jobs again. Format 18.
  */
-export type RequestKind = "start" | "stop" | "stop-pulled-in" | "restart";
+export type RequestKind = "start" | "keep-jobs" | "stop" | "stop-pulled-in" | "restart";
 
 /** The generation of the last request of each kind. */
 export type UnitRequests = Readonly<Partial<Record<RequestKind, number | undefined>>>;
@@ -30,7 +31,7 @@ export function withRequest(
     return record;
   }
 
-  const withdrawn = record.desired === "launched" ? ["stop", "stop-pulled-in"] : ["start"];
+  const withdrawn = record.desired === "launched" ? ["stop", "stop-pulled-in"] : ["start", "keep-jobs"];
   const entries = [
     ...Object.entries(former?.requests ?? {}),
     ...kinds.map((kind) => [kind, state.generation] as const),

@@ -17,8 +17,10 @@ export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 export const unitCommands = {
   submit: request(submit, { format: (command) => "lossy" in command && 7 }),
   "set-desired": request(setDesired, {
-    format: ({ requested, stoppedWith, interrupted }) =>
-      !stoppedWith && !interrupted ? requested && (requested.kind === "stop-pulled-in" ? 17 : 16) : 18,
+    format: ({ requested, stoppedWith, interrupted, keepsJobs }) =>
+      !stoppedWith && !interrupted && !keepsJobs
+        ? requested && (requested.kind === "stop-pulled-in" ? 17 : 16)
+        : 18,
   }),
   destroy: request(destroy),
   "timer-stamp": decision(noteStamp, { format: 8 }),
@@ -173,6 +175,8 @@ export interface SetDesired {
   readonly requested?: { readonly kind: RequestKind; readonly units: readonly string[] };
   /** The requirement whose stop is the cause. Any other request ends the wait of these units for their requirements. */
   readonly stoppedWith?: string;
+  /** The starts in `requested` come with the request `keep-jobs`. */
+  readonly keepsJobs?: true;
   /** The units that get `isInterrupted`. */
   readonly interrupted?: readonly string[];
 }
@@ -195,6 +199,7 @@ export function setDesired(ctx: ApplyContext, command: SetDesired): Answer {
 
     const stated = command.requested?.units.includes(name) ? [command.requested.kind] : [];
     const kinds = [...stated, ...stopIfLowered(known, command.desired)];
+    if (stated.length > 0 && command.keepsJobs) kinds.push("keep-jobs");
     if (!isChange && kinds.length === 0) continue;
 
     const generation = ++ctx.state.generation;

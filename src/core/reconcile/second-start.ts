@@ -6,6 +6,7 @@ import { describeError } from "../../util/error.ts";
 import type { MachineLink } from "../machine/link.ts";
 import { type Catalog, closureOf } from "../schedule/catalog.ts";
 import { definitionOf, dependenciesOf } from "../schedule/pulled-in.ts";
+import type { View } from "../schedule/view.ts";
 import { assignmentsIn, contextOf, wordsOf } from "../unit/parse-context.ts";
 import { isPart, type Unit } from "../unit/unit.ts";
 import type { ObservedUnits } from "./observed-units.ts";
@@ -59,14 +60,14 @@ function startedWith(unit: Unit): string[] {
 
 /** Starts the missing dependencies of a running unit. Resolves with the reason if a required one does not start. */
 export async function startDependencies(
-  catalog: Catalog,
+  { catalog, state }: View,
   link: MachineLink,
   observed: ObservedUnits,
   name: string,
 ): Promise<string | undefined> {
   const { finished, missing, foreign } = idleDependencies(catalog, observed, name);
   const states = foreign.length === 0 ? [] : await link.states(foreign);
-  const down = [...states.filter((state) => !isRunning(state)).map((state) => state.name), ...missing];
+  const down = [...states.filter((one) => !isRunning(one)).map((one) => one.name), ...missing];
 
   const required = closureOf(name, (unit) => [
     ...catalog.requirements(unit),
@@ -76,7 +77,10 @@ export async function startDependencies(
   // After= orders separate requests only if the earlier unit's arrives first.
   const successors = (unit: string): number => closureOf(unit, catalog.successors).length;
   const ordered = down.toSorted((a, b) => successors(b) - successors(a));
-  const units = finished.length === 0 ? [name] : [...ordered, ...(isTarget(catalog, name) ? [name] : [])];
+
+  const { requests } = state.units.get(name) ?? {};
+  const runsJobs = isTarget(catalog, name) && requests?.["keep-jobs"] !== requests?.start;
+  const units = finished.length === 0 ? [name] : [...ordered, ...(runsJobs ? [name] : [])];
 
   const start = async (unit: string): Promise<string | undefined> => {
     const result = await link.start(unit).catch(describeError);

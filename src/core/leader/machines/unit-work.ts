@@ -256,7 +256,7 @@ function createSteps(options: UnitWorkOptions) {
       await recordCompletion(context, unit, refOf(unit, generation));
     },
     startEnded: (unit) => context.observed([unit]),
-    startDependencies: (unit) => startDependencies(view.catalog, link, observedUnits, unit),
+    startDependencies: (unit) => startDependencies(view, link, observedUnits, unit),
     startFailed: (unit, generation, error, previous) => {
       const wanted = wantedOn(view, machineId, unit);
 

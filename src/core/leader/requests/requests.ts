@@ -84,13 +84,13 @@ function requestsOnUnits(context: RequestContext) {
       if (!view.state.answers.has(key)) context.expectSpace(0);
       return requestSubmission(context, given, options, key);
     },
-    /** For `isStop`, see `stopRequest`, and for `stoppedWith`, `SetDesired`. */
+    /** For `isStop`, see `stopRequest`, and for the last parameter, `SetDesired`. */
     desire: async (
       names: readonly string[],
       desired: Desired,
       key: string,
       isStop?: boolean,
-      stoppedWith?: string,
+      { stoppedWith, keepsJobs }: { stoppedWith?: string; keepsJobs?: boolean | undefined } = {},
     ): Promise<void> => {
       if (desired === "launched") {
         await untilObserved(
@@ -107,7 +107,13 @@ function requestsOnUnits(context: RequestContext) {
       await refreshUnplaced(leader, names, desired);
       return inTurn(async () => {
         refuseParts(view, names);
-        const command = desireCommand(leader, withSidekicks(view, names, desired), desired, isStop);
+        const command = desireCommand(
+          leader,
+          withSidekicks(view, names, desired),
+          desired,
+          isStop,
+          keepsJobs,
+        );
         await proposeRequest(leader, { ...command, ...(stoppedWith && { stoppedWith }) }, key);
       });
     },
@@ -466,6 +472,7 @@ export function desireCommand(
   names: readonly string[],
   desired: Desired,
   isStop?: boolean,
+  keepsJobs?: boolean,
 ): CommandOf<"set-desired"> {
   const { view } = leader;
   for (const name of names) {
@@ -488,8 +495,18 @@ export function desireCommand(
 
   const isDown = (name: string): boolean => !isUp(leader, name);
   const again = withUsers(view, all.filter(isDown)).filter(isDown);
-  const incomplete = names.filter((name) => !isDown(name) && needsStartRequest(leader, name, names));
-  return { ...command, again, ...requestField(view, "start", incomplete) };
+  const hasJobs = (name: string): boolean => !keepsJobs && repeatsJobs(view.catalog, name, names);
+  const incomplete = names.filter(
+    (name) => !isDown(name) && (hasJobs(name) || needsStartRequest(leader, name)),
+  );
+  const isKept = keepsJobs && incomplete.length > 0 && supports(view.state, "kept-jobs");
+
+  return {
+    ...command,
+    again,
+    ...requestField(view, "start", incomplete),
+    ...(isKept && { keepsJobs: true }),
+  };
 }
 
 /**
@@ -531,9 +548,7 @@ function interruptedHandlers(
 }
 
 /** For a running unit. If it is not launched yet, the request replaces the ordinary start, which would repeat its jobs. */
-function needsStartRequest({ view, controllers }: Leader, name: string, along: readonly string[]): boolean {
-  if (repeatsJobs(view.catalog, name, along)) return true;
-
+function needsStartRequest({ view, controllers }: Leader, name: string): boolean {
   // A global unit counts as running, because a new generation would restart it on every machine.
   if (view.catalog.globals.has(name)) {
     const instances = [...controllers.values()].flatMap(({ units }) => units?.of(name) ?? []);
