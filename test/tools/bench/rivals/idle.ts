@@ -9,7 +9,9 @@ import { untilAnswers } from "./visitor.ts";
 
 /** journald syncs its files once in this time. */
 const SAMPLE_S = 300;
-const SETTLE_MS = 30_000;
+
+/** Within a minute of a change to a machine's keys, as for a new standby, Flotilla's members log in once more. That is no idle cost. */
+const SETTLE_MS = 75_000;
 
 /** Brings a side from the previous state into this one. */
 export async function enter(state: IdleState, side: Side): Promise<void> {
