@@ -246,6 +246,39 @@ test("scale brings back a target's failed service, but does not repeat its jobs"
 
   await run(0, "start site@1.target");
   assert.equal(starts(), ["start web@1.service", "start site@1.target"]);
+
+  // The same holds during an upgrade.
+  cluster.replica.state.format = 17;
+  become("setup@1.service", "inactive");
+  become("web@1.service", "failed");
+  done.length = 0;
+  await run(0, "scale site@.target 2");
+  assert.equal(starts(), ["start web@1.service"]);
+});
+
+test("apply of a reverted target does not repeat its jobs", async ({ write, run, cluster }) => {
+  const target = "[Unit]\nWants=migrate.service\n";
+  write({ "d/all.target": target, "d/migrate.service": service("", "Type=oneshot\n") });
+  await run(0, "apply d");
+
+  const { link, become, done } = machineOf(cluster, "all.target");
+  const { restart } = link;
+  link.restart = async (unit) => {
+    link.restart = restart;
+    become(unit, "inactive");
+    return "dependency";
+  };
+
+  write({ "d/all.target": `${target}Description=broken\n` });
+  await run(1, "apply d");
+  await cluster.pass(2_000);
+  become("migrate.service", "inactive");
+  done.length = 0;
+
+  write({ "d/all.target": target });
+  await run(0, "apply d");
+  await cluster.pass(2_000);
+  assert.not.ok(done.includes("start all.target"));
 });
 
 test("start of a running target beside a job's file runs the target's jobs, or warns", async ({

@@ -3,6 +3,8 @@
 // it has no process, so a nightly `start` of it can only be meant to run its jobs.
 
 import { describeError } from "../../util/error.ts";
+import type { ClusterState } from "../cluster/state.ts";
+import { supports } from "../format.ts";
 import type { MachineLink } from "../machine/link.ts";
 import { type Catalog, closureOf } from "../schedule/catalog.ts";
 import { definitionOf, dependenciesOf } from "../schedule/pulled-in.ts";
@@ -49,6 +51,14 @@ export function repeatsJobs(catalog: Catalog, name: string, along: readonly stri
   return jobs.length === 0 || jobs.some((job) => !along.includes(job));
 }
 
+/** Before format 18 a request cannot tell, and a cluster of 0.12.0 keeps its behaviour until the upgrade is complete. */
+function keepsJobs(state: ClusterState, target: string): boolean {
+  if (!supports(state, "kept-jobs")) return supports(state, "pulled-in-stops");
+
+  const { requests } = state.units.get(target) ?? {};
+  return requests?.["keep-jobs"] === requests?.start;
+}
+
 /** Requisite= starts nothing. */
 function startedWith(unit: Unit): string[] {
   const ctx = contextOf(unit);
@@ -77,9 +87,7 @@ export async function startDependencies(
   // After= orders separate requests only if the earlier unit's arrives first.
   const successors = (unit: string): number => closureOf(unit, catalog.successors).length;
   const ordered = down.toSorted((a, b) => successors(b) - successors(a));
-
-  const { requests } = state.units.get(name) ?? {};
-  const runsJobs = isTarget(catalog, name) && requests?.["keep-jobs"] !== requests?.start;
+  const runsJobs = isTarget(catalog, name) && !keepsJobs(state, name);
   const units = finished.length === 0 ? [name] : [...ordered, ...(runsJobs ? [name] : [])];
 
   const start = async (unit: string): Promise<string | undefined> => {
