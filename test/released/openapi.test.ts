@@ -26,7 +26,7 @@ function allRoutes() {
   const names = createNames({ consensus, replica, leading, credentials: undefined });
   const config = configSchema.parse({ data_dir: "/nonexistent" });
 
-  const monitor = createMonitor(config, undefined, undefined, undefined, {
+  const monitor = createMonitor(config, undefined, undefined, undefined, undefined, {
     consensus,
     replica,
     leading,
