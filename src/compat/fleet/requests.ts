@@ -133,8 +133,10 @@ async function setDesired(
   const waiting = reached.filter(isWaiting);
   const others = reached.filter((unit) => !isWaiting(unit));
 
-  if (waiting.length > 0)
+  if (waiting.length > 0) {
     await requests.desire(waiting, "loaded", `${key}/returning`, undefined, { stoppedWith: name });
+  }
+
   if (others.length > 0) await requests.desire(others, "loaded", `${key}/users`);
 
   await requests.desire([name], desired, key);

@@ -35,7 +35,7 @@ export interface UnitRecord {
   readonly requests?: UnitRequests;
   /** Format 18: the requirements whose stop through fleet's API has stopped this unit. It returns with them. */
   readonly stoppedWith?: readonly string[];
-  /** Format 18: a job names it as a handler, and its stop has interrupted it. `apply` takes it for an application. */
+  /** Format 18: a unit names it as a handler, and it was stopped before it had finished. `apply` takes it for an application. */
   readonly isInterrupted?: true;
   /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
   readonly completedUntil?: number;

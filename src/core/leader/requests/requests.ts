@@ -495,6 +495,7 @@ export function desireCommand(
 
   const isDown = (name: string): boolean => !isUp(leader, name);
   const again = withUsers(view, all.filter(isDown)).filter(isDown);
+
   const hasJobs = (name: string): boolean => !keepsJobs && repeatsJobs(view.catalog, name, names);
   const incomplete = names.filter(
     (name) => !isDown(name) && (hasJobs(name) || needsStartRequest(leader, name)),
