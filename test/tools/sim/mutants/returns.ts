@@ -44,10 +44,16 @@ export const returnMutants: Readonly<Record<string, Mutant>> = {
   ),
   "outage-dated-alone": ofScene(
     "early-absence",
-    edit("only a quorum can date the last renewal", violations.oldData, [
-      "core/raft/former-leaders.ts",
-      "Math.max(ownTime(), ...times)",
-      "Math.min(ownTime(), ...times)",
-    ]),
+    edit(
+      "only a quorum can date the last renewal",
+      violations.oldData,
+      ["core/raft/former-leaders.ts", "Math.max(ownTime(), ...times)", "Math.min(ownTime(), ...times)"],
+      // The leader's recorded clock would make up for the error.
+      [
+        "core/cluster/returns.ts",
+        "Math.max(renewedUntil ?? Infinity, ...ledUntil)",
+        "renewedUntil ?? Infinity",
+      ],
+    ),
   ),
 };
