@@ -17,10 +17,10 @@ export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 export const unitCommands = {
   submit: request(submit, { format: (command) => "lossy" in command && 7 }),
   "set-desired": request(setDesired, {
-    format: ({ requested, stoppedWith, interrupted, keepsJobs }) =>
-      !stoppedWith && !interrupted && !keepsJobs
-        ? requested && (requested.kind === "stop-pulled-in" ? 17 : 16)
-        : 18,
+    format: ({ requested, stoppedWith, interrupted, keepsJobs }) => {
+      if (stoppedWith || interrupted || keepsJobs) return 18;
+      return requested && (requested.kind === "stop-pulled-in" ? 17 : 16);
+    },
   }),
   destroy: request(destroy),
   "timer-stamp": decision(noteStamp, { format: 8 }),

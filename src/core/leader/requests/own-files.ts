@@ -68,7 +68,7 @@ export function comingExclusive({ view, controllers }: Leader, names: readonly s
     return exclusive === true && seen?.gate !== undefined && isRunning(seen);
   };
 
-  const isComing = (name: string, _: number, group: readonly string[]): boolean =>
+  const isComing = (name: string, group: readonly string[]): boolean =>
     isExclusive(catalog, name) &&
     !isLeased(name) &&
     !(catalog.get(name)?.runsOnce && state.placements.has(name) && group.some(isLeased));
@@ -82,7 +82,7 @@ export function comingExclusive({ view, controllers }: Leader, names: readonly s
   };
 
   const groups = new Set(names.map((name) => catalog.group(name)));
-  const coming = [...groups].flatMap((group) => group.filter(isComing));
+  const coming = [...groups].flatMap((group) => group.filter((name) => isComing(name, group)));
   return new Map(coming.map((name) => [name, machinesFor(name)]));
 }
 

@@ -105,7 +105,7 @@ function wantedStates(
   }
 
   // That a job starts an application is a guess. If it is wrong, a purge runs although nothing has been exported. A unit
-  // that the cluster has as loaded is therefore launched only on request, or if it was running until somebody stopped it.
+  // that the cluster has as loaded is therefore launched only on request, or if somebody stopped it before it had finished.
   for (const name of names.filter((one) => hasNoStatement(one) && isLaunched(one))) {
     const { desired, isInterrupted } = present.get(name) ?? {};
     const [cause] = desired === "loaded" && !isInterrupted ? handlerCauses(catalog, name) : [];

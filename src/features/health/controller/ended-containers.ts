@@ -53,7 +53,7 @@ export function watchEndedContainers(leader: Leader): EndedContainers {
 
   const seenOf = (name: string) => controllers.get(view.homeOf(name) ?? "")?.units?.of(name);
 
-  /** A job may listen too, such as one with a debugger. It rarely does so and also has a check or a dependant. */
+  /** A job may listen too, such as one with a debugger. It rarely does so and also has ports, a check or a dependant. */
   const mayServe = (unit: Unit): boolean => {
     const kind = kindByPorts(unit);
     if (kind) return kind !== "server";
