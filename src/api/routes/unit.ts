@@ -133,8 +133,12 @@ export const unitRoutes = [
     summary: "Set the desired state of units: inactive, loaded or launched",
     body: desireRequest,
     answer: revisionAnswer,
-    handle: ({ leading, body: { names, desired, stop, keepsJobs }, key }) =>
-      revisionAfter(leading, leading.requests.desire(names, desired, key, stop, { keepsJobs })),
+    handle: ({ leading, request, body, key }) => {
+      // An apply states what should run, and must not repeat a migration. Only the header identifies one of an older client.
+      const { names, desired, stop, keepsJobs = "flotilla-apply" in request.headers } = body;
+
+      return revisionAfter(leading, leading.requests.desire(names, desired, key, stop, { keepsJobs }));
+    },
   }),
   route("POST /v1/restart", "operate", {
     summary: "Restart units on their machines",

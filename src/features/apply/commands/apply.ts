@@ -196,7 +196,7 @@ async function clearRollbacks({ client }: Session, { units, known }: DirectorySu
   const names = (await client.units({ names: candidates })).units
     .filter((unit) => isReverted(unit) && isLaunched(unit) && isHealthy(unit) && !unit.runsOnce)
     .map(({ name }) => name);
-  if (names.length > 0) await client.desire({ names, desired: "launched", keepsJobs: true });
+  if (names.length > 0) await client.desire({ names, desired: "launched" });
 }
 
 /**

@@ -20,7 +20,7 @@ export async function setStates<Named extends { readonly name: string }>(
 ): Promise<void> {
   for (const desired of desires) {
     const names = units.filter((unit) => stateOf(unit) === desired).map(nameOf);
-    if (names.length > 0) await client.desire({ names, desired, keepsJobs: desired === "launched" });
+    if (names.length > 0) await client.desire({ names, desired });
   }
 }
 
