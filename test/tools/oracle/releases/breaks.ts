@@ -36,8 +36,18 @@ const submittedNamesake: Topic = (draft) => {
   };
 };
 
+/** `apply` launches a target that is loaded and already running, which does not repeat the target's job. */
+const runningTarget: Topic = (draft) => {
+  const task = addPart(draft, "task", "job", { isLoaded: true });
+  const batch = addPart(draft, "batch", "target");
+  batch.lines.push(`Wants=${task.name}`);
+
+  return { steps: ["apply", `load ${batch.name}`, "wait", "apply"] };
+};
+
 export const breaks: Readonly<Record<string, Topic>> = {
   stoppedApplication,
   releaseWithTarget,
   submittedNamesake,
+  runningTarget,
 };
