@@ -118,8 +118,9 @@ replace_directory() {
   [ -z "${BACKUP_INIT:-}" ] || [ -n "$id${FLOTILLA_NEWEST:-}" ] || create_repository
   if [ -n "$id" ]; then download "$id" "$BACKUP_TAG"
   else
-    # A standby without a cache must fetch the file of every snapshot, and there may be thousands.
-    find_latest "$tags" 3600
+    # A standby without a cache must fetch the file of every snapshot, and there may be thousands. A first start
+    # keeps the usual limit, so that it reports a silent store.
+    find_latest "$tags" "${FLOTILLA_NEWEST:+3600}"
     if [ -z "$id" ]; then echo "$BACKUP_TAG has no snapshot yet: starting with no data"; return; fi
     download "$id" "$tags"
   fi

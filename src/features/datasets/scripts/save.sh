@@ -117,6 +117,11 @@ call_restic() {
   if [ -n "${BACKUP_RATE:-}" ] && [ "${BACKUP_STOPPED:-}" != yes ] && [ -z "${frozen:-}" ] && [ "$BACKUP_KIND" != freeze ]; then
     set -- "$@" --limit-upload=$((BACKUP_RATE / 1024))
   fi
+  if [ -n "${timeline_time:-}" ]; then
+    advance_timeline_time
+    # The clock may be set before restic reads it. The time is local, because restic counts the days to keep in that zone.
+    ! has_local_name "${timeline_time%.*}" || set -- "$@" --time="$(date -d "@$timeline_time" '+%F %T.%N')"
+  fi
   while IFS= read -r path; do set -- "$@" "$path"; done <<END
 $(data_paths)
 END
@@ -178,6 +183,13 @@ END
   [ -z "$other" ] || echo "backup-shared: the cluster $other also writes to this repository" >&2
 }
 
+# A snapshot must not be dated before its contents, or a restore to the time before a mistake could bring the mistake back. A clock
+# that has been set back since choose_timeline does not count.
+advance_timeline_time() {
+  timeline_time=$(printf '%s\n' "$timeline_time" "$(date +%s.%N)" | LC_ALL=C sort -n | tail -n 1)
+  sed -i "s/^[0-9]*/${timeline_time%.*}/" "$BACKUP_LOCK.timeline"
+}
+
 # has_local_name SECONDS tests whether restic would read the local time of that moment correctly. An hour occurs twice when
 # daylight saving time ends, and restic ignores a rule in $TZ, such as CET-1.
 has_local_name() {
@@ -226,9 +238,7 @@ save() {
     export TZ=UTC
     set -- "$@" --time="$(cat "$BACKUP_LOCK.time")"
     rm "$BACKUP_LOCK.time"
-  elif [ -n "${timeline_time:-}" ] && has_local_name "${timeline_time%.*}"; then
-    # The clock may be set before restic reads it. The time is local, because restic counts the days to keep in that zone.
-    set -- "$@" --time="$(date -d "@$timeline_time" '+%F %T.%N')"
+    timeline_time=''
   fi
   # The hooks of a kind make only the first directory consistent.
   case $BACKUP_KIND:${BACKUP_MOUNTS:-} in freeze:*) needs_pause='' ;; files:* | *:*:*) needs_pause=yes ;; *) needs_pause='' ;; esac

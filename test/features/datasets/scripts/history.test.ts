@@ -182,6 +182,43 @@ test("a snapshot is dated in the machine's time zone, in which restic counts the
   assert.is(Math.round((Date.now() - 1000 * Number(expected.stdout)) / 3_600_000), 0);
 });
 
+/** Saves with a clock that moves by `seconds` while the repository is listed. Returns the snapshot's date, in seconds from the start. */
+function dateAfterListing(seconds: number): number {
+  const start = 1_800_000_000;
+  const date = `case "$*" in *@*) exec /bin/date "$@" ;; *"-d now"*) shift 3 ;; esac
+    offset=0; ! grep -q ^snapshots ${root}/calls || offset=${seconds}
+    exec /bin/date -d "@$((${start} + offset))" "$@"`;
+  writeFileSync(`${root}/date`, `#!/bin/sh\n${date}\n`, { mode: 0o755 });
+  mkdirSync(`${root}/data/files`, { recursive: true });
+  writeFileSync(`${root}/data.flotilla-stay`, "3\n");
+  writeFileSync(`${root}/lock.clean`, "");
+
+  const { calls } = run("c", "save", ["save"], { TZ: "UTC" });
+  const [, day, time] = /^backup .*--time=(\S+) (\S+)/m.exec(calls);
+  return Date.parse(`${day}T${time}Z`) / 1000 - start;
+}
+
+test("a snapshot is not dated before its contents, although the run has begun earlier", () => {
+  assert.is(dateAfterListing(300), 300);
+
+  // The next run compares its clock with this date.
+  assert.match(readFileSync(`${root}/lock.timeline`, "utf8"), /^1800000300 c\/3 /);
+});
+
+test("a clock that is set back during a run does not date the snapshot before its timeline", () => {
+  assert.is(dateAfterListing(-300), 0);
+});
+
+test("the listing of a first start has the usual time limit, and that of a failover a longer one", () => {
+  const restic = readFileSync(`${root}/restic`, "utf8").replace('echo "$@"', 'echo "$@" "$BACKUP_LIMIT"');
+  writeFileSync(`${root}/restic`, restic);
+  add(-10, "stay-3,cluster-c,timeline-1");
+
+  const callsWith = (variables) => run("c", "restore", ["restore"], variables).calls;
+  assert.match(callsWith({}), /^snapshots .* timeout 60$/m);
+  assert.match(callsWith({ FLOTILLA_NEWEST: "3" }), /^snapshots .* timeout 3600$/m);
+});
+
 test("release 0.12.0: the snapshots after a corrected clock follow the one from the future", () => {
   const tags = (minutes) => `stay-3,copy-1,cluster-c,timeline-1,stamp-7-${now + 60_000 * minutes}`;
   const now = Date.now() - 500;
