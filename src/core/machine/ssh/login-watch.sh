@@ -12,6 +12,8 @@ fingerprint() {
     # Some of these do not exist, which is part of the result. sshd rewrites its PID file when it is reloaded.
     stat -L -c '%n %z' "$shell" "$home" "$home"/{.[!.]*,.ssh/*,.config/fish/*} /run/{nologin,sshd.pid} 2>&1
     stat -c '%n %z' /run/systemd/units/invocation:{ssh,sshd}.{service,socket} 2>&1
+    # A rule that is added by hand changes no file. Without nft, the error is the result.
+    nft --stateless --terse list ruleset 2>&1
     find "$etc/" -xdev -maxdepth 3 -printf '%p %C@\n'
   } | cksum
 }

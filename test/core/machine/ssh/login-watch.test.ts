@@ -10,6 +10,7 @@ test.after(() => rmSync(root, { recursive: true }));
 
 /** The user's home is ./home. The second wait makes the change in $CHANGE, and the fifth finds the end of the input. */
 const prelude = `getent() { echo "ops:x:1:1::$PWD/home:/bin/sh"; }
+nft() { echo "$rules"; }
 read() {
   [ "$2" = -t ] || { builtin read "$@"; return; }
   echo wait
@@ -48,6 +49,7 @@ test("the watch ends at the first look after a change, or after an error", () =>
     "chmod 777 home",
     "echo DenyUsers ops >>etc/ssh/sshd_config.d/a.conf",
     "touch etc/nologin",
+    "rules='tcp dport 22 reject'",
     'find() { command find "$@"; false; }',
   ]) {
     assert.is(waitsWith(change), 2, change);
