@@ -90,7 +90,7 @@ clients = ${JSON.stringify(rig.machines.map(({ address }) => address))}
 
   const { code, stderr } = await ctl(["apply", project]);
   assert.is(code, 0, stderr);
-  assert.not.match(stderr, /Warning: .*blog-web/);
+  assert.not.match(stderr, /Warning: .*blog-web/, stderr);
   assert.is(stderr.match(/^Uploaded /gm)?.length, 1, stderr);
 });
 
