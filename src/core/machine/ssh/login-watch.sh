@@ -7,14 +7,21 @@ set -o pipefail
 seconds=$2 etc=$3
 IFS=: read -r _ _ _ _ _ home shell < <(getent passwd "$1") || exit
 
+# A rule that is added by hand changes no file. A missing program is part of the result. A large blocklist costs more to list than
+# a login does, so it counts as an error.
+list_firewall() {
+  local listings='nft --stateless list ruleset; iptables-save; ip6tables-save; iptables-legacy-save; ip6tables-legacy-save'
+
+  # The dates and counters change by themselves.
+  timeout 0.5 bash -c "$listings; true" 2>&1 | sed -E '/^#/d; s/ \[[0-9:]+\]$//'
+}
+
 fingerprint() {
   {
     # Some of these do not exist, which is part of the result. sshd rewrites its PID file when it is reloaded.
     stat -L -c '%n %z' "$shell" "$home" "$home"/{.[!.]*,.ssh/*,.config/fish/*} /run/{nologin,sshd.pid} 2>&1
     stat -c '%n %z' /run/systemd/units/invocation:{ssh,sshd}.{service,socket} 2>&1
-    # A rule that is added by hand changes no file. Without nft, the error is the result.
-    nft --stateless --terse list ruleset 2>&1
-    find "$etc/" -xdev -maxdepth 3 -printf '%p %C@\n'
+    find "$etc/" -xdev -maxdepth 3 -printf '%p %C@\n' && list_firewall
   } | cksum
 }
 

@@ -10,7 +10,13 @@ test.after(() => rmSync(root, { recursive: true }));
 
 /** The user's home is ./home. The second wait makes the change in $CHANGE, and the fifth finds the end of the input. */
 const prelude = `getent() { echo "ops:x:1:1::$PWD/home:/bin/sh"; }
-nft() { echo "$rules"; }
+timeout() { shift; "$@"; }
+nft() { echo "$NFT"; }
+iptables-save() { printf '%s\\n' "# Generated at $RANDOM" ":INPUT ACCEPT [$RANDOM:0]" "$IPTABLES"; }
+ip6tables-save() { :; }
+iptables-legacy-save() { :; }
+ip6tables-legacy-save() { false; }
+export -f nft ip{,6}tables{,-legacy}-save
 read() {
   [ "$2" = -t ] || { builtin read "$@"; return; }
   echo wait
@@ -49,7 +55,9 @@ test("the watch ends at the first look after a change, or after an error", () =>
     "chmod 777 home",
     "echo DenyUsers ops >>etc/ssh/sshd_config.d/a.conf",
     "touch etc/nologin",
-    "rules='tcp dport 22 reject'",
+    "export NFT='tcp dport 22 reject'",
+    "export IPTABLES='-A INPUT -j REJECT'",
+    'timeout() { shift; "$@"; return 124; }',
     'find() { command find "$@"; false; }',
   ]) {
     assert.is(waitsWith(change), 2, change);
