@@ -154,7 +154,8 @@ test("a move says that it leaves a named volume behind, and takes it along once 
 
   const converted = await ctl(["start", "--replace", `${shared}/vault.container`]);
   assert.is(converted.code, 0, converted.stderr);
-  assert.not.match(converted.stderr, "Warning");
+  assert.is(converted.stderr.match(/^Warning/gm)?.length, 1, converted.stderr);
+  assert.match(converted.stderr, "the data are not copied, and stay in systemd-vault-data");
 
   await waitUntil(
     90_000,
