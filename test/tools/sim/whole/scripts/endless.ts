@@ -50,7 +50,7 @@ export const endlessScripts = {
         await wait(30_000);
         await startMember(members.at(-1), machines, world);
         await wait(10_000);
-        while (members.length < 3) await membership.join("n");
+        while (members.length < 3) await membership.join(`n${members.length}`);
       });
 
       const healed = cutOff(host, 25_000);
@@ -74,7 +74,7 @@ export const endlessScripts = {
         );
 
         const healed = grown.then(() => cutOff(machines[0], 30_000));
-        while (members.length < 3) await membership.join("n");
+        while (members.length < 3) await membership.join(`n${members.length}`);
         await healed;
       });
     },

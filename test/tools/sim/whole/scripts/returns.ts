@@ -20,10 +20,15 @@ const service = units.find(({ name }) => name === keeping.unit)!;
 /** Waits until the service can fail over, and returns its machine. */
 async function replicated({ serving, expect, leader, machines, wait }: Tools): Promise<SimulatedMachine> {
   await serving(service);
+  const sinceMs = leader().clock.wall();
   await wait(5_000);
 
+  // A backup from before an outage is too old, and the timer may take longer than that wait.
   if (machines.length > 1) {
-    await expect("stuck: no replica", () => leader().view.state.backups.get(service.name)?.at);
+    await expect(
+      "stuck: no replica",
+      () => (leader().view.state.backups.get(service.name)?.at ?? 0) > sinceMs,
+    );
   }
 
   return serving(service);
@@ -101,10 +106,11 @@ export const returnScripts = {
       await replicated(tools);
       await hang(tools, home, 300_000);
 
+      // A time daemon may slow the leader's clock by a tenth.
       await tools.expect(
         "stuck: the wait does not end",
         () => isElsewhere(tools, home),
-        RETURN_WAIT_MS + 5_000,
+        RETURN_WAIT_MS / 0.9 + 5_000,
       );
     },
     { members: [1, 3] },
