@@ -5,7 +5,6 @@
 # A needless exit costs only one login, so it watches widely, and also exits on any error.
 set -o pipefail
 seconds=$2 etc=$3
-IFS=: read -r _ _ _ _ _ home shell < <(getent passwd "$1") || exit
 
 # A rule that is added by hand changes no file. A missing program is part of the result. A large blocklist costs more to list than
 # a login does, so it counts as an error.
@@ -25,7 +24,16 @@ fingerprint() {
   } | cksum
 }
 
-first=$(fingerprint) || exit
+# The login counts this session among those that sshd must allow. An immediate exit, as with a large blocklist, would hide that
+# MaxSessions is too low.
+give_up() {
+  read -r -t "$seconds" _
+  exit 1
+}
+
+IFS=: read -r _ _ _ _ _ home shell < <(getent passwd "$1") || give_up
+first=$(fingerprint) || give_up
+
 while read -r -t "$seconds" _; (($? > 128)); do
   latest=$(fingerprint) && [ "$latest" = "$first" ] || exit 0
 done

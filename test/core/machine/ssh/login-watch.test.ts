@@ -26,7 +26,7 @@ read() {
 `;
 
 /** Returns how often the watch has waited before it ended. */
-function waitsWith(change: string): number {
+function waitsWith(change: string, before = ""): number {
   const cwd = mkdtempSync(`${root}/machine-`);
   for (const directory of ["home/.ssh", "etc/ssh/sshd_config.d"]) {
     mkdirSync(`${cwd}/${directory}`, { recursive: true });
@@ -36,7 +36,7 @@ function waitsWith(change: string): number {
     writeFileSync(`${cwd}/${file}`, "");
   }
 
-  const script = prelude + shellScript("core/machine/ssh/login-watch.sh");
+  const script = [prelude, before, shellScript("core/machine/ssh/login-watch.sh")].join("\n");
   const env = { PATH: process.env.PATH, CHANGE: change };
   const { stdout } = spawnSync("bash", ["-c", script, "watch", "ops", "60", "etc"], { cwd, env });
   assert.match(String(stdout), /^(wait\n)*$/);
@@ -61,6 +61,12 @@ test("the watch ends at the first look after a change, or after an error", () =>
     'find() { command find "$@"; false; }',
   ]) {
     assert.is(waitsWith(change), 2, change);
+  }
+});
+
+test("the watch holds its session for one wait although it fails at the start", () => {
+  for (const before of ["timeout() { return 124; }", "find() { false; }", "getent() { false; }"]) {
+    assert.is(waitsWith("", before), 1, before);
   }
 });
 
