@@ -41,7 +41,7 @@ const [functions] = engineFile().text.split("# --- Tasks");
 /** Returns the addresses that DRBD is given. */
 function connect(side, prefix = "", peer = `192.0.2.${2 - side}`) {
   const script = `${functions}
-    timeout() { shift 3; "$@"; }; wg() { cat >/dev/null; }; drbdsetup() { echo "$3 $4"; }
+    killed_after() { shift; "$@"; }; wg() { cat >/dev/null; }; drbdsetup() { echo "$3 $4"; }
     state=${state} number=0 copy=${side + 1} resource=r discards=no link=
     order=([address]=own [peer]=${peer} [peer_copy]=${2 - side} [encrypted]=yes [secret]=s [tunnel]=${prefix})
     connect >&2 && echo "$output"`;
