@@ -101,16 +101,23 @@ test("after a power cut the copy is gone", async () => {
 
 test("an operation that systemd stops is interrupted, and neither succeeds nor finds a fault", async () => {
   const stop = async (verb: string) => {
-    await shell("rm -f /run/blocked");
-    const asked = ctl(["backup", verb, keep]);
-    await waitUntil(60_000, "it blocks", async () => (await shell("cat /run/blocked || true")) !== "");
-    await shell('systemctl stop "$(cat /run/blocked)"');
+    let hasEnded = false;
+    const asked = ctl(["backup", verb, keep]).finally(() => {
+      hasEnded = true;
+    });
+
+    // The cluster's own verification may block as well, so every unit that blocks is stopped.
+    await waitUntil(60_000, "the command ends", async () => {
+      await shell("cd /run/blocked; for unit in $(ls); do systemctl stop $unit; rm $unit; done");
+      return hasEnded;
+    });
 
     const { code, stderr } = await asked;
     return `${verb}: ${code} ${/was interrupted/.test(stderr)}`;
   };
 
-  await shell("echo 'ps -o unit:99= -p $$ | xargs >/run/blocked; sleep 300' >/run/block");
+  await shell("mkdir /run/blocked");
+  await shell("echo 'touch /run/blocked/$(ps -o unit:99= -p $$); sleep 300' >/run/block");
   await useStore([], store, "verify_every=", "verify=trap '' TERM; sh /run/block");
 
   // The cluster may have repeated the long verification of the previous test.
