@@ -1,11 +1,10 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { captureBetween, tcpdump } from "../../tools/rig/capture.ts";
 import { areAllReady } from "../../tools/rig/cluster.ts";
 import { installPackages } from "../../tools/rig/install.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
@@ -20,7 +19,7 @@ const site = await openKernelCluster(import.meta.url, {
   packages: ["drbd-utils", "xfsprogs", "wireguard-tools", "nftables"],
 });
 
-await installPackages(console.log, [{ name: "tcpdump", provides: "tcpdump" }]);
+await installPackages(console.log, [tcpdump]);
 const { cluster, workers } = site;
 
 const composeFile = `
@@ -90,32 +89,6 @@ async function lostWrites(machine: Machine): Promise<string[]> {
   return acknowledged.filter((line) => !stored.includes(line));
 }
 
-/** The packets between the workers while `action` runs. */
-async function capture(action: () => Promise<void>): Promise<Buffer> {
-  const file = `${cluster.rig.directory}/workers.pcap`;
-  const filter = workers.map(({ address }) => `host ${address}`).join(" and ");
-  const bridge = readFileSync(`${workers[0].directory}/bridge`, "utf8");
-
-  const tcpdump = spawn("tcpdump", [
-    "-n",
-    "--immediate-mode",
-    "-Z",
-    "root",
-    "-i",
-    bridge,
-    "-w",
-    file,
-    filter,
-  ]);
-
-  const closed = once(tcpdump, "close");
-  assert.match(String(await once(tcpdump.stderr, "data")), "listening on");
-
-  await action().finally(() => tcpdump.kill());
-  await closed;
-  return readFileSync(file);
-}
-
 const [first, second] = workers;
 const { call } = commandsOn(cluster);
 const project = site.writeProject("log", { "compose.yaml": composeFile, server });
@@ -143,7 +116,7 @@ async function failOver(): Promise<void> {
   await cluster.expect("apply", project);
   await untilServing(first, 2);
 
-  const packets = await capture(async () => {
+  const packets = await captureBetween(first, second, async () => {
     await first.exec("bash", "-c", `echo plaintext-control >/dev/udp/${second.address}/9`);
     await whileWriting(first, first.vanish);
   });

@@ -54,6 +54,13 @@ export interface MeshCapture {
 export const captureBridge = (machine: Machine, action: () => Promise<unknown>): Promise<Buffer> =>
   capture([], ["-i", machine.link.bridge()], action);
 
+export const captureBetween = (
+  one: Machine,
+  other: Machine,
+  action: () => Promise<unknown>,
+): Promise<Buffer> =>
+  capture([], ["-i", one.link.bridge(), `host ${one.address} and host ${other.address}`], action);
+
 export async function captureMesh(machine: Machine, action: () => Promise<unknown>): Promise<MeshCapture> {
   const enter = ["nsenter", "--net", "--target", `${initPid(machine.directory)}`];
   let inside: Buffer = Buffer.alloc(0);
