@@ -155,6 +155,11 @@ async function failOver(): Promise<void> {
   await startWriter(volume.primary);
 }
 
+async function grow(mib: number): Promise<void> {
+  commit({ bytes: mib * MIB });
+  await converge([m1, m2], { bytes: `${volume.bytes}`, peer_disk: "current" });
+}
+
 /** A planned move, which also proves that the secondary has every write. The writer is ended as a foreign process. */
 async function swap(): Promise<void> {
   commit({ mount: "no" });
@@ -355,6 +360,33 @@ scenario("a volume grows, also while alone, and its files have no holes", async 
     assert.ok(512 * Number(await shell(machine, `stat -c %b ${filesOf(machine)}/data.img`)) >= volume.bytes);
   }
 
+  await swap();
+});
+
+scenario("a volume that has just grown twice can be mounted after a power cut", async () => {
+  // The log must begin after the first growth. A thaw leaves it empty, and a writer would keep its early entries in use.
+  await shell(m1, `systemctl stop writer; fsfreeze --freeze ${MOUNT}; fsfreeze --unfreeze ${MOUNT}`);
+  await grow(768);
+
+  // XFS spreads directories over its allocation groups, so some are in the new space.
+  await shell(m1, `cd ${MOUNT}; for n in {1..8}; do mkdir $n; echo $n >$n/file; sync $n/file; done`);
+  await grow(1024);
+  await startWriter(m1);
+
+  await m1.vanish();
+  await failOver();
+  assert.is(await shell(m2, `echo $(cat ${MOUNT}/*/file)`), "1 2 3 4 5 6 7 8");
+});
+
+scenario("a volume whose growth was killed during its freeze is thawed", async () => {
+  const leaveFrozen = () =>
+    shell(m1, `: >/run/flotilla-sync/volumes/db.service/frozen; fsfreeze --freeze ${MOUNT}`);
+
+  await leaveFrozen();
+  await grow(768);
+  await untilWriting(m1);
+
+  await leaveFrozen();
   await swap();
 });
 

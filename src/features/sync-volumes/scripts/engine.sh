@@ -33,6 +33,7 @@ context=order number='' standing=checked tick=0 peer_tick=0
 #   alone       the permission to write alone       link        the connection's endpoints and parameters
 #   abandoned   see abandon                         retry       when a failed disk may be attached again
 #   task        PID and name of the detached task   outcome     the problems of the last task
+#   frozen      see store_size
 #   incoming    BYTES UNTIL, from watch.sh          full        the volume cannot grow ahead of a load
 #   ticks       COPY STANDING TICK PEER_COPY PEER_TICK, of which the last three are also the second line of the record
 select_volume() { name=$1 state=$run/volumes/$1 device=$run/volumes/$1/device mount_point=$mounts/$1; }
@@ -669,10 +670,39 @@ mount_volume() {
   attempt "mount $mount_point" mount -t xfs -o noatime,nosuid,nodev,nouuid "$device" "$mount_point"
 }
 
+# After a concurrent unmount, the path leads to the root file system, which would be frozen or shut down just as readily.
+enter_volume() { cd "$1" && (($(stat -c %d .) == (minor >> 8 << 20 | 147 << 8 | minor & 255))); }
+
+is_size_stored() {
+  local stored
+  stored=$(dd if="$device" iflag=direct bs=4096 count=1 status=none | od -An --endian=big -tu8 -j8 -N8)
+  [[ $(xfs_io -c statfs "$mount_point") =~ geom\.datablocks\ =\ ([0-9]+) ]] && ((BASH_REMATCH[1] == stored))
+}
+
+# For up to 30 s after a growth, XFS has the new size only in its log, and a second growth supersedes that entry. After a power cut,
+# the entries between the two then referred to blocks beyond the end, and no machine could mount the volume. A freeze applies the
+# whole log. Writing only the superblock, as a change of the label does, would make the entries before the growth invalid instead.
+store_size() (
+  ! is_size_stored || exit 0
+  enter_volume "$mount_point" || problem "the volume is no longer mounted at $mount_point" || exit
+
+  : >"$state/frozen"
+  attempt "freeze $mount_point" fsfreeze --freeze . || { rm "$state/frozen" && exit 1; }
+  thaw
+)
+
+# Also ends the freeze of a task that was killed, but not that of another program.
+thaw() (
+  [ -e "$state/frozen" ] || exit 0
+  trap 'rm "$state/frozen"' EXIT
+  enter_volume "$mount_point" && attempt "thaw $mount_point" fsfreeze --unfreeze .
+)
+
 has_spare_capacity() { read_capacity "drbd$minor" && ((capacity >= size + mib)); }
 
 grow_volume() {
   local option tries
+  thaw || return
   # The device grows only once the peer has enlarged its file, too.
   for ((tries = 0; tries < 6; tries++)); do
     # A resize waits for all pending writes, and meanwhile blocks the commands that end a suspension. If the peer has died, this
@@ -684,7 +714,7 @@ grow_volume() {
     if is_connected; then option=--assume-clean; else option=--assume-peer-has-space; fi
     has_spare_capacity || attempt "enlarge the volume" drbdsetup resize "$minor" $option || return
     await 50 has_spare_capacity || continue
-    attempt "enlarge $mount_point" xfs_growfs -d "$mount_point"
+    store_size && attempt "enlarge $mount_point" xfs_growfs -d "$mount_point"
     return
   done
   return 1
@@ -758,6 +788,7 @@ unmount_and_demote() {
 
 release() {
   local tries failure restore=flotilla-restore@$unit
+  thaw
   # A service whose data have left the volume keeps running.
   if systemctl -q is-active "$restore" && [[ $(systemctl show -P Environment "$restore") == *"BACKUP_DIRECTORY=$mount_point/"* ]]; then
     attempt "stop $restore" systemctl stop "$restore"
@@ -773,9 +804,7 @@ release() {
 
 # The shutdown takes effect at once, but xfs_io may then wait for suspended I/O.
 shut_down_file_system() {
-  # After a concurrent unmount, the path leads to the root file system, which xfs_io would shut down just as readily.
-  (cd "${targets[-1]}" && (($(stat -c %d .) == (minor >> 8 << 20 | 147 << 8 | minor & 255))) && exec xfs_io -x -c shutdown .) \
-    </dev/null >/dev/null 2>&1 9>&- &
+  (enter_volume "${targets[-1]}" && exec xfs_io -x -c shutdown .) </dev/null >/dev/null 2>&1 9>&- &
   disown
   await 200 is_inaccessible || problem "cannot shut down the file system at $mount_point: reboot the machine if this persists"
 }
