@@ -380,7 +380,7 @@ scenario("a volume that has just grown twice can be mounted after a power cut", 
 
 scenario("a volume whose growth was killed during its freeze is thawed", async () => {
   const leaveFrozen = () =>
-    shell(m1, `: >/run/flotilla-sync/volumes/db.service/frozen; fsfreeze --freeze ${MOUNT}`);
+    shell(m1, `: >/run/flotilla-sync/volumes/db.service/freezer; fsfreeze --freeze ${MOUNT}`);
 
   await leaveFrozen();
   await grow(768);
@@ -388,6 +388,48 @@ scenario("a volume whose growth was killed during its freeze is thawed", async (
 
   await leaveFrozen();
   await swap();
+});
+
+scenario("a volume is frozen only for a growth that closely follows another", async () => {
+  // The freeze is too short to be seen, so this engine keeps the trace of it.
+  const trace = "/run/flotilla-sync/volumes/db.service/was-frozen";
+  await shell(
+    m1,
+    `rm -f ${trace}; sed -i 's|^  rm "$state/freezer"$|  mv "$state/freezer" ${trace}|' ${ENGINE}`,
+  );
+
+  await grow(768);
+  await shell(m1, `test ! -e ${trace}`);
+
+  // XFS applies its log by itself every 30 s, which can spare one of these.
+  await grow(832);
+  await grow(896);
+  await shell(m1, `test -e ${trace}`);
+});
+
+scenario("a primary that is suspended during the freeze of a growth goes down", async () => {
+  // The link must fail after the resize. With no data to flush, the freeze then waits in its last stage, which ignores errors.
+  const cut = ": >/run/rig/resized; until [ -e /run/rig/severed ]; do sleep 0.1; done";
+  await shell(
+    m1,
+    `systemctl stop writer; rm -f /run/rig/{resized,severed}
+    sed -i 's|^  ! is_size_stored .*|  mkdir ${MOUNT}/new; sync -f ${MOUNT}; ${cut}|' ${ENGINE}`,
+  );
+
+  commit({ bytes: 768 * MIB });
+  await apply(m2);
+  await apply(m1);
+  await shell(m1, "until [ -e /run/rig/resized ]; do sleep 0.1; done");
+  m2.partition();
+  writeFileSync(`${m1.directory}/seen/severed`, "");
+  await expectSuspended(m1);
+  await shell(m1, "test -s /run/flotilla-sync/volumes/db.service/freezer");
+  assert.is(await engine(m1, `down db.service ${epoch}`), `epoch ${epoch}`);
+
+  await boot(m1);
+  m2.heal();
+  await mirror();
+  await expectNoLoss(m1);
 });
 
 scenario("a suspended primary whose resize hangs does not reconnect to a restarted peer", async () => {

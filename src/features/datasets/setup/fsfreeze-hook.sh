@@ -5,6 +5,8 @@
 PATH=$PATH:/usr/sbin:/sbin
 [ "$1" = freeze ] || exit 0
 findmnt -rn -o TARGET | grep -xE '@POOL_DIRECTORY@|/var/lib/flotilla-sync/[^/]+' | while read -r target; do
+  target=$(env printf %b "$target")
+  # The first attempt fails if a growing volume is frozen for a moment.
   # After a failure of its hook, the agent would thaw nothing. It tries this file system again, and reports the error itself.
-  fsfreeze --freeze "$(env printf %b "$target")" || continue
+  fsfreeze --freeze "$target" || fsfreeze --freeze "$target" || continue
 done

@@ -33,7 +33,7 @@ context=order number='' standing=checked tick=0 peer_tick=0
 #   alone       the permission to write alone       link        the connection's endpoints and parameters
 #   abandoned   see abandon                         retry       when a failed disk may be attached again
 #   task        PID and name of the detached task   outcome     the problems of the last task
-#   frozen      see store_size
+#   freezer     the PID that freezes and thaws the file system
 #   incoming    BYTES UNTIL, from watch.sh          full        the volume cannot grow ahead of a load
 #   ticks       COPY STANDING TICK PEER_COPY PEER_TICK, of which the last three are also the second line of the record
 select_volume() { name=$1 state=$run/volumes/$1 device=$run/volumes/$1/device mount_point=$mounts/$1; }
@@ -673,10 +673,12 @@ mount_volume() {
 # After a concurrent unmount, the path leads to the root file system, which would be frozen or shut down just as readily.
 enter_volume() { cd "$1" && (($(stat -c %d .) == (minor >> 8 << 20 | 147 << 8 | minor & 255))); }
 
+# The dd of uutils cannot bypass the page cache. The number of blocks is in the bytes 8 to 15 of the superblock.
 is_size_stored() {
-  local stored
-  stored=$(dd if="$device" iflag=direct bs=4096 count=1 status=none | od -An --endian=big -tu8 -j8 -N8)
-  [[ $(xfs_io -c statfs "$mount_point") =~ geom\.datablocks\ =\ ([0-9]+) ]] && ((BASH_REMATCH[1] == stored))
+  local words stored
+  read -ra words < <(xfs_io -r -d -c 'pread -v 0 4096' "$device")
+  printf -v stored %s "${words[@]:9:8}"
+  [[ $(xfs_io -c statfs "$mount_point") =~ geom\.datablocks\ =\ ([0-9]+) ]] && ((BASH_REMATCH[1] == 16#0$stored))
 }
 
 # For up to 30 s after a growth, XFS has the new size only in its log, and a second growth supersedes that entry. After a power cut,
@@ -686,15 +688,16 @@ store_size() (
   ! is_size_stored || exit 0
   enter_volume "$mount_point" || problem "the volume is no longer mounted at $mount_point" || exit
 
-  : >"$state/frozen"
-  attempt "freeze $mount_point" fsfreeze --freeze . || { rm "$state/frozen" && exit 1; }
-  thaw
+  # After abandon, only a descriptor that is open already can thaw the file system. One process therefore does both.
+  # shellcheck disable=SC2016
+  attempt "freeze and thaw $mount_point" sh -c 'echo $$ >"$0" && exec xfs_io -x -c freeze -c thaw .' "$state/freezer" || { thaw; exit 1; }
+  rm "$state/freezer"
 )
 
-# Also ends the freeze of a task that was killed, but not that of another program.
+# Ends the freeze of a task that was killed, but not that of another program.
 thaw() (
-  [ -e "$state/frozen" ] || exit 0
-  trap 'rm "$state/frozen"' EXIT
+  [ -e "$state/freezer" ] || exit 0
+  trap 'rm "$state/freezer"' EXIT
   enter_volume "$mount_point" && attempt "thaw $mount_point" fsfreeze --unfreeze .
 )
 
@@ -747,10 +750,11 @@ is_inaccessible() {
 }
 
 kill_processes() { # PATH_IN_PROC...
-  local pid
+  local pid freezer
+  load "$state/freezer" freezer
   for pid in "${@#/proc/}"; do
     pid=${pid%%/*}
-    ((pid == 1 || pid == $$ || pid == BASHPID)) || kill -KILL "$pid" 2>/dev/null || :
+    ((pid == 1 || pid == $$ || pid == BASHPID || pid == freezer)) || kill -KILL "$pid" 2>/dev/null || :
   done
 }
 

@@ -6,7 +6,8 @@ freeze_before() {
   for path in "$RESTIC_CACHE_DIR" "${RESTIC_REPOSITORY:-}"; do
     case $path in /*) [ "$mount" != "$(findmnt -nro TARGET -T "$path")" ] || fail freeze-impossible "cannot freeze $mount because it also contains $path" ;; esac
   done
-  fsfreeze --freeze "$mount"
+  # The first attempt fails if a growing synchronous volume is frozen for a moment.
+  fsfreeze --freeze "$mount" || fsfreeze --freeze "$mount"
 }
 
 freeze_after() {
