@@ -5,8 +5,10 @@
 PATH=$PATH:/usr/sbin:/sbin
 [ "$1" = freeze ] || exit 0
 findmnt -rn -o TARGET | grep -xE '@POOL_DIRECTORY@|/var/lib/flotilla-sync/[^/]+' | while read -r target; do
-  target=$(env printf %b "$target")
-  # The first attempt fails if a growing volume is frozen for a moment.
+  # An attempt fails while a growing volume is frozen for a moment.
   # After a failure of its hook, the agent would thaw nothing. It tries this file system again, and reports the error itself.
-  fsfreeze --freeze "$target" || fsfreeze --freeze "$target" || continue
+  for _ in 1 2 3; do
+    if fsfreeze --freeze "$(env printf %b "$target")"; then break; fi
+    sleep 1
+  done
 done

@@ -685,6 +685,8 @@ is_size_stored() {
 # the entries between the two then referred to blocks beyond the end, and no machine could mount the volume. A freeze applies the
 # whole log. Writing only the superblock, as a change of the label does, would make the entries before the growth invalid instead.
 store_size() (
+  # This waits for another program's freeze, which the thaw below would end.
+  attempt "write to $mount_point" touch -c "$mount_point" || exit
   ! is_size_stored || exit 0
   enter_volume "$mount_point" || problem "the volume is no longer mounted at $mount_point" || exit
 
@@ -792,7 +794,8 @@ unmount_and_demote() {
 
 release() {
   local tries failure restore=flotilla-restore@$unit
-  thaw
+  # If the file system stays frozen, the demotion fails and is reported.
+  thaw >/dev/null
   # A service whose data have left the volume keeps running.
   if systemctl -q is-active "$restore" && [[ $(systemctl show -P Environment "$restore") == *"BACKUP_DIRECTORY=$mount_point/"* ]]; then
     attempt "stop $restore" systemctl stop "$restore"

@@ -6,8 +6,12 @@ freeze_before() {
   for path in "$RESTIC_CACHE_DIR" "${RESTIC_REPOSITORY:-}"; do
     case $path in /*) [ "$mount" != "$(findmnt -nro TARGET -T "$path")" ] || fail freeze-impossible "cannot freeze $mount because it also contains $path" ;; esac
   done
-  # The first attempt fails if a growing synchronous volume is frozen for a moment.
-  fsfreeze --freeze "$mount" || fsfreeze --freeze "$mount"
+  # An attempt fails while a growing synchronous volume is frozen for a moment.
+  for _ in 1 2; do
+    if fsfreeze --freeze "$mount"; then return 0; fi
+    sleep 1
+  done
+  fsfreeze --freeze "$mount"
 }
 
 freeze_after() {
