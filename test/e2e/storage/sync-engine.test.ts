@@ -413,7 +413,7 @@ scenario("a primary that is suspended during the freeze of a growth goes down", 
   await shell(
     m1,
     `systemctl stop writer; rm -f /run/rig/{resized,severed}
-    sed -i 's|^  ! is_size_stored .*|  mkdir ${MOUNT}/new; sync -f ${MOUNT}; ${cut}|' ${ENGINE}`,
+    sed -i -e '/^  ! is_size_stored /d' -e '/no longer mounted at/a sync -f .; ${cut}' ${ENGINE}`,
   );
 
   commit({ bytes: 768 * MIB });

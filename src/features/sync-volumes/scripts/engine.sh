@@ -685,9 +685,10 @@ is_size_stored() {
 # the entries between the two then referred to blocks beyond the end, and no machine could mount the volume. A freeze applies the
 # whole log. Writing only the superblock, as a change of the label does, would make the entries before the growth invalid instead.
 store_size() (
+  ! is_size_stored || exit 0
+
   # This waits for another program's freeze, which the thaw below would end.
   attempt "write to $mount_point" touch -c "$mount_point" || exit
-  ! is_size_stored || exit 0
   enter_volume "$mount_point" || problem "the volume is no longer mounted at $mount_point" || exit
 
   # After abandon, only a descriptor that is open already can thaw the file system. One process therefore does both.
