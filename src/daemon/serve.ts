@@ -87,7 +87,8 @@ export async function serveTls(
 const certificateIn = (socket: TLSSocket): string | undefined =>
   socket.authorized ? socket.getPeerCertificate().fingerprint256 : undefined;
 
-function isServed(path: string): Promise<boolean> {
+/** The file proves nothing: it appears before the socket listens, and outlives its process. */
+export function isServed(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path);
     socket.on("connect", () => {

@@ -1,7 +1,7 @@
 import "../features.ts";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -14,6 +14,7 @@ import { defaultLease } from "../../src/core/lease/bound.ts";
 import { openDisk } from "../../src/core/raft/disk.ts";
 import { openIdentity } from "../../src/core/raft/identity.ts";
 import { foundMember } from "../../src/core/raft/log-file.ts";
+import { isServed } from "../../src/daemon/serve.ts";
 import { sleep, systemClock } from "../../src/util/clock.ts";
 
 // flotillad as somebody starts it by hand: without a configuration it is a cluster of one.
@@ -51,7 +52,7 @@ function spawned(args: readonly string[]) {
 }
 
 async function untilServed(socket: string): Promise<void> {
-  while (!existsSync(join(directory, socket))) {
+  while (!(await isServed(join(directory, socket)))) {
     if (running.size === 0) throw new Error("flotillad exited before it served its socket");
     await sleep(systemClock, 50);
   }

@@ -1,16 +1,9 @@
 import { execFileSync, spawn } from "node:child_process";
-import {
-  chmodSync,
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  writeFileSync,
-} from "node:fs";
+import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { isServed } from "../../../src/daemon/serve.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 
@@ -25,7 +18,7 @@ mkdirSync(keys);
 const agent = spawn("ssh-agent", ["-D", "-a", socket], { stdio: "ignore" });
 process.on("exit", () => agent.kill());
 test.after(() => void agent.kill());
-await waitUntil(30_000, "the agent listens", () => existsSync(socket));
+await waitUntil(30_000, "the agent listens", () => isServed(socket));
 
 const keygen = (name, ...args) => execFileSync("ssh-keygen", ["-q", "-f", `${keys}/${name}`, ...args]);
 

@@ -11,6 +11,7 @@ import type { Identity, Target } from "../../../src/core/machine/ssh/ssh.ts";
 import { connectSsh, pinnedHostKey } from "../../../src/core/machine/ssh/ssh.ts";
 import { streamJournal, unitStatus } from "../../../src/core/machine/systemd/journal.ts";
 import type { UnitState } from "../../../src/core/machine/systemd/unit-state.ts";
+import { isServed } from "../../../src/daemon/serve.ts";
 import { doBackup } from "../../../src/features/datasets/scripts/backup.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { silentLog } from "../../../src/util/log.ts";
@@ -230,7 +231,7 @@ test("an encrypted key and an agent let us in", async () => {
   const socket = `${rig.directory}/agent.sock`;
   const agent = spawn("ssh-agent", ["-D", "-a", socket], { stdio: "ignore" });
   try {
-    while (!existsSync(socket)) await sleep(10);
+    while (!(await isServed(socket))) await sleep(10);
     command("env", `SSH_AUTH_SOCK=${socket}`, "ssh-add", "-q", rig.keyFile);
     (await connect({ identity: { kind: "agent", socket } })).close();
   } finally {

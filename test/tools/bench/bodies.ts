@@ -4,7 +4,7 @@
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { tmpdir } from "node:os";
 import { Readable } from "node:stream";
@@ -13,6 +13,7 @@ import { connect, type TLSSocket } from "node:tls";
 import { type Client, createClient } from "../../../src/api/client/client.ts";
 import { nodeOptions } from "../../../src/bootstrap/member-files.ts";
 import type { Credentials } from "../../../src/core/raft/connection.ts";
+import { isServed } from "../../../src/daemon/serve.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { createAuthority } from "../../core/raft/certificates.ts";
 import { host } from "../../core/raft/loopback.ts";
@@ -73,7 +74,7 @@ async function startMember(release: string, root: string, index: number, tls: Cr
   const env = { ...process.env, MALLOC_ARENA_MAX: "1" };
   const daemon = spawn(process.execPath, args, { env, stdio: "ignore" });
   process.prependOnceListener("exit", () => daemon.kill("SIGKILL"));
-  await until("flotillad listens", () => existsSync(`${base}.sock`));
+  await until("flotillad listens", () => isServed(`${base}.sock`));
 
   const client = createClient({ endpoint: { kind: "unix", path: `${base}.sock` }, clock: systemClock });
   return { id, port, ca: tls.ca, daemon, client };

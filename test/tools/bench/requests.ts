@@ -4,10 +4,11 @@
 
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { type Client, createClient } from "../../../src/api/client/client.ts";
 import { nodeOptions } from "../../../src/bootstrap/member-files.ts";
+import { isServed } from "../../../src/daemon/serve.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { hasCode } from "../../../src/util/error.ts";
 import { checkout } from "../rig/release.ts";
@@ -129,7 +130,7 @@ export const requests: Bench = {
       rmSync(directory, { recursive: true, force: true });
     });
 
-    await until("flotillad listens", () => existsSync(socket));
+    await until("flotillad listens", () => isServed(socket));
 
     for (let end = PERIOD; end <= REQUESTS; end += PERIOD) {
       const readings: Reading[] = [];
