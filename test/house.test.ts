@@ -131,8 +131,7 @@ test("the order lists each controller once, and only options that exist", () => 
 
 test("the client loads no code of the API's server", () => {
   const isClient = (file: string): boolean =>
-    /^(api\/client|bootstrap|cli|compat\/commands)[/.]/.test(file) ||
-    ["commands", "setup"].includes(roleOf(file));
+    /^(api\/client|bootstrap|cli)[/.]/.test(file) || ["commands", "setup"].includes(roleOf(file));
 
   const isServer = (file: string): boolean =>
     /^api\/(?!contract\/|client\/)/.test(file) || roleOf(file) === "controller";

@@ -19,7 +19,7 @@ export const costlyFiles = inFolder(
   features/diagnosis/commands cli/inputs core/leader/failover/sidecars template/own-templates tools/soak/log
   cli/overview features/containers/scripts/project-files cli/machine-names features/volumes/scripts/ebs
   features/apply/commands/images cli/left-behind released/compose features/readiness/commands
-  compat/commands/backup-rendering template/backup template/caddy-traffic features/artifacts/commands
+  template/backup template/caddy-traffic features/artifacts/commands
   features/rollouts/unfinished-rollbacks features/apply/commands/admission core/raft/tls-transport
   core/leader/large-group runner/run features/apply/commands/renames features/apply/commands/apply
   features/datasets/controller/slow-snapshots cli/roles released/members daemon/incidents
@@ -33,7 +33,7 @@ export const costlyFiles = inFolder(
   features/datasets/controller/return-wait features/datasets/controller/pools features/datasets/controller/standbys
   features/maintenance/controller/reboots features/datasets/controller/replica-checks
   features/health/controller/slow-starts features/datasets/controller/verifications
-  compat/commands/backup-upgrade compat/commands/unknown-units features/apply/commands/quadlets features/maintenance/idle-units
+  features/datasets/commands/backup-upgrade features/fleet/unknown-units features/apply/commands/quadlets features/maintenance/idle-units
   template/expressions bootstrap/init features/rollouts/controller/verification features/artifacts/scripts cli/render
   features/maintenance/controller/removal bootstrap/sshd-access features/datasets/controller/layout
   features/health/controller/checks features/containers/delivery features/containers/scripts/link-races

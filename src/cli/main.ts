@@ -2,8 +2,8 @@
 // runs it. Errors become a message and an exit status here. command.ts shows how a command is declared.
 
 import { Command, CommanderError } from "commander";
-import { fromGo } from "../compat/commands/fleetctl.ts";
 import { enableFeatures } from "../core/feature.ts";
+import { fromGo } from "../features/fleet/commands/fleetctl.ts";
 import { features, order } from "../features/list.ts";
 import { hasCode } from "../util/error.ts";
 import { mostSimilar } from "../util/similar.ts";

@@ -11,6 +11,7 @@ import { datasets } from "./datasets/feature.ts";
 import { diagnosis } from "./diagnosis/feature.ts";
 import { dns } from "./dns/feature.ts";
 import { escapes } from "./escapes/feature.ts";
+import { fleet } from "./fleet/feature.ts";
 import { health } from "./health/feature.ts";
 import { incidents } from "./incidents/feature.ts";
 import { maintenance } from "./maintenance/feature.ts";
@@ -48,6 +49,7 @@ export const features: readonly Feature[] = [
   incidents,
   readiness,
   apply,
+  fleet,
   compat,
 ];
 

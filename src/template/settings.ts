@@ -3,9 +3,7 @@
 // them is recognized as unchanged. Start at `renderArgument`.
 
 import { basename, dirname, join } from "node:path";
-import { drbdWarnings } from "../compat/drbd.ts";
 import { readRelease, readReleases } from "../compat/released-templates.ts";
-import { sharedKeyWarnings } from "../compat/shared-key.ts";
 import { describeError, FlotillaError, hasCode } from "../util/error.ts";
 import { mostSimilar } from "../util/similar.ts";
 import { readSettings } from "../util/text-file.ts";
@@ -162,8 +160,6 @@ function renderLayers(
       ...(isShipped ? [] : computedTextWarnings(template, settings, rendered.text, printed)),
       ...(isShipped && template.name === "instance@.service" ? literalWarnings(rendered.text) : []),
       ...splitWarnings(template.parameters, settings),
-      ...sharedKeyWarnings(rendered.text),
-      ...drbdWarnings(rendered.text),
     ],
     earlier: async (since) => [
       ...(isJinja || since ? [] : await renderEarlier(template, isShipped, layers, set, typed)),

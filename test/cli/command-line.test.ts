@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { commandIndex, completeCommand, guardRemoteCommand } from "../../src/cli/arguments/command-line.ts";
-import { fromGo } from "../../src/compat/commands/fleetctl.ts";
+import { fromGo } from "../../src/features/fleet/commands/fleetctl.ts";
 
 const valued = new Set(["--endpoint", "--machine", "--unit", "--ssh-port"]);
 const known = ["start", "status", "stop", "list-units", "list-unit-files", "list-machines"];

@@ -2,7 +2,6 @@
 // and the controllers of many features. `viewUnit` collects it into the one object that the API returns. `reasonsFor`
 // says why the unit does not run, and `pendingFor` what it waits for. ../contract/unit.ts describes each field.
 
-import { upgradableFault } from "../../compat/shared-key.ts";
 import { callByAddress, givenName, nameMachines } from "../../core/cluster/machine-names.ts";
 import { awaitedMachines } from "../../core/cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement, UnitRecord } from "../../core/cluster/state.ts";
@@ -33,6 +32,7 @@ import { remedyFor } from "../../features/datasets/controller/snapshot-costs.ts"
 import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/data-loss.ts";
 import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { remedyForMissingCopy } from "../../features/datasets/decisions/missing-copy.ts";
+import { upgradableFault } from "../../features/datasets/decisions/shared-key.ts";
 import { archivedBy, derivedNames, isDerived } from "../../features/datasets/options/data.ts";
 import { templateOfPrimaryUnit } from "../../features/datasets/options/replica-set.ts";
 import { usableFallbackOf } from "../../features/datasets/state/dataset.ts";

@@ -3,7 +3,7 @@
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { LOCAL_SOCKET } from "../../api/client/endpoint.ts";
-import { deprecatedOptions } from "../../compat/commands/fleetctl.ts";
+import { deprecatedOptions } from "../../features/fleet/commands/fleetctl.ts";
 import { usageError } from "../exit.ts";
 
 /** The options of every command, under commander's names. */

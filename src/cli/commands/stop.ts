@@ -4,8 +4,8 @@
 import type { Command } from "commander";
 import { isPresumedReachable } from "../../api/contract/machine-problems.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { isCalledFleetctl, withoutUnknownUnits } from "../../compat/commands/unknown-units.ts";
 import { otherMembersOf, withoutSharedDatasets } from "../../features/containers/commands/compose-project.ts";
+import { isCalledFleetctl, withoutUnknownUnits } from "../../features/fleet/commands/unknown-units.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { parseUnitArgument } from "../arguments/unit-args.ts";

@@ -26,6 +26,7 @@ export const datasets: Feature = {
         verify: "the snapshot was restored and has passed its check",
         init: "the repository exists",
         restore: "the service has started with the snapshot's data",
+        upgrade: "the faulty units are replaced, and the restarted services run",
       },
       examples: [
         "run db.service",
@@ -35,6 +36,8 @@ export const datasets: Feature = {
         "init db.service",
         "restore db.service --snapshot 4bba301e",
         "restore db.service --time '2026-01-31 12:00:00+00'",
+        "upgrade --dry-run",
+        "upgrade db.service",
       ],
       load: () => import("./commands/backup.ts"),
     },

@@ -1,11 +1,11 @@
-import { upgradableFault } from "../../../src/compat/shared-key.ts";
+import { upgradableFault } from "../../../src/features/datasets/decisions/shared-key.ts";
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { upgradeBackupUnit, upgradeBtrfsScript } from "../../../src/compat/commands/backup-rendering.ts";
 import { readReleases } from "../../../src/compat/released-templates.ts";
-import { sharedKeyOf, withManagedKey } from "../../../src/compat/shared-key.ts";
 import { knownFault } from "../../../src/features/datasets/decisions/known-faults.ts";
+import { sharedKeyOf, withManagedKey } from "../../../src/features/datasets/decisions/shared-key.ts";
 import { replacementOf } from "../../../src/features/datasets/scripts/released-programs.ts";
 import { embeddedProgram } from "../../../src/features/datasets/scripts/supplied-programs.ts";
 import { renderArgument } from "../../../src/template/settings.ts";

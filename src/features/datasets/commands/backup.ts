@@ -14,6 +14,7 @@ import { FlotillaError } from "../../../util/error.ts";
 import type { BackupAnswer, BackupRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
 import { DEFAULT_S, requestBackup } from "./backup-requests.ts";
+import { addUpgrade } from "./backup-upgrade.ts";
 import { findReplicaSet } from "./replica-set.ts";
 import { type RestoreOptions, restoreBackup } from "./restore.ts";
 import { restoreInto } from "./restore-into.ts";
@@ -168,6 +169,8 @@ see when each service was last backed up and verified, run:
       if (options.into === undefined) await restoreBackup(session, unit, options);
       else await restoreInto(session, unit, await select(session, options.into, {}), options);
     });
+
+  addUpgrade(backup);
 }
 
 /** Reads a time as PostgreSQL or ISO 8601 writes it, into ISO 8601. The zone is required: client and server may differ in theirs. */

@@ -2,8 +2,8 @@
 // spells them (`--flag=true`, `--l`). This file translates both.
 
 import { Option } from "commander";
-import type { GlobalOptions } from "../../cli/arguments/global-options.ts";
-import { tell } from "../../cli/output/terminal.ts";
+import type { GlobalOptions } from "../../../cli/arguments/global-options.ts";
+import { tell } from "../../../cli/output/terminal.ts";
 
 /** The flags without a value here, for which Go also takes `--flag=true` and `--flag=false`. */
 const booleans = [

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import * as contract from "../../../src/compat/fleet/contract.ts";
+import * as contract from "../../../src/features/fleet/routes/contract.ts";
 import { type ServedCluster, served } from "../../api/served.ts";
 
 // What fleet answered to the same requests stands in the transcripts of fleet v1.0.0, section 15.

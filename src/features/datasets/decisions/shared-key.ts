@@ -1,6 +1,7 @@
-// Units that replicate with follow=FILE use a key that root of every machine accepts.
+// A stored backup or restore unit may replicate with a secret key that root of every machine accepts. This file recognizes
+// such a unit, and converts it to a key that the cluster manages.
 
-import { knownFault } from "../features/datasets/decisions/known-faults.ts";
+import { knownFault } from "./known-faults.ts";
 
 const btrfsKey = /(?<=^Environment=BACKUP_KEY=%t\/flotilla-files\/%n\/)\S+/m;
 const resticKey = /(?<= -i '\$BACKUP_FILES\/)[^']+(?=' -o BatchMode=yes -o HostKeyAlias=copy )/;
@@ -14,16 +15,7 @@ export function sharedKeyOf(unitText: string): string | undefined {
   return (btrfsKey.exec(unitText) ?? (hasPath ? resticKey.exec(unitText) : null))?.[0];
 }
 
-export function sharedKeyWarnings(unitText: string): string[] {
-  const key = sharedKeyOf(unitText);
-  if (key === undefined) return [];
-
-  return [
-    `${key} lets root on any one machine log in as root on all machines; for a restricted key, set follow=cluster in both the backup and the restore unit`,
-  ];
-}
-
-/** The unit as follow=cluster renders it. */
+/** The unit with `ReplicationKey=yes` in place of the secret `key`. */
 export function withManagedKey(unitText: string, key: string): string {
   const withoutKey = (_: string, secrets: string): string => {
     const others = secrets.split(" ").filter((name) => name !== key);
@@ -37,7 +29,7 @@ export function withManagedKey(unitText: string, key: string): string {
     .replace(/^Secret=(.*)\n/gm, withoutKey);
 }
 
-/** The worst fault of a backup or restore unit that `flotillactl backup upgrade` fixes. */
+/** The worst fault of a backup or restore unit that `flotillactl backup upgrade` reports. */
 export const upgradableFault = (unitText: string): string | undefined =>
   knownFault(unitText) ??
   (sharedKeyOf(unitText) &&

@@ -1,22 +1,25 @@
-// Backup and restore units are stored with the service, so a fault in those of an earlier release outlasts an upgrade.
-// `flotillactl backup upgrade` finds such units and replaces them. backup-rendering.ts renders the replacement of a
-// unit that came from a template.
+// Backup and restore units are stored with the service, so a fault in them outlasts an upgrade of the cluster.
+// `flotillactl backup upgrade` finds such units and replaces them. The leader derives those of `Data=` again. A unit that
+// came from a template is corrected in its text, because the values from which it was rendered are not stored.
 
 import type { Command } from "commander";
-import type { Client } from "../../api/client/client.ts";
-import type { UnitView } from "../../api/contract/unit.ts";
-import { atLeast } from "../../cli/arguments/change-options.ts";
-import { tellOnInterrupt } from "../../cli/exit.ts";
-import { print, printJson, requireConsent, tell } from "../../cli/output/terminal.ts";
-import { openSession, type Session } from "../../cli/session.ts";
-import { selectUnits } from "../../cli/units/selection.ts";
-import { expectGoal } from "../../cli/units/wait.ts";
-import { DEFAULT_S } from "../../features/datasets/commands/backup-requests.ts";
-import { requestDataUpgrade } from "../../features/datasets/commands/data.ts";
-import { isBtrfsBackup, knownFault } from "../../features/datasets/decisions/known-faults.ts";
-import { isDerived } from "../../features/datasets/options/data.ts";
-import { FlotillaError, hasCode } from "../../util/error.ts";
-import { sharedKeyOf, upgradableFault, withManagedKey } from "../shared-key.ts";
+import type { Client } from "../../../api/client/client.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import { atLeast } from "../../../cli/arguments/change-options.ts";
+import { tellOnInterrupt } from "../../../cli/exit.ts";
+import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
+import { openSession, type Session } from "../../../cli/session.ts";
+import { selectUnits } from "../../../cli/units/selection.ts";
+import { expectGoal } from "../../../cli/units/wait.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { isBtrfsBackup, knownFault } from "../decisions/known-faults.ts";
+import { sharedKeyOf, upgradableFault, withManagedKey } from "../decisions/shared-key.ts";
+import { isDerived } from "../options/data.ts";
+import { btrfsScript } from "../scripts/program.ts";
+import { replacementOf } from "../scripts/released-programs.ts";
+import { BTRFS_SCRIPT } from "../scripts/supplied-programs.ts";
+import { DEFAULT_S } from "./backup-requests.ts";
+import { requestDataUpgrade } from "./data.ts";
 
 interface UpgradeOptions {
   readonly timeout: number;
@@ -135,23 +138,17 @@ async function findFaulty(client: Client, given: readonly string[]): Promise<Fau
 /** Rejects if `replace` would be refused. */
 async function check(client: Client, service: string, explicit: readonly Faulty[]): Promise<void> {
   if (explicit.length > 0) {
-    await client.call("POST /v1/units/check", { body: { units: await Promise.all(explicit.map(upgrade)) } });
+    await client.call("POST /v1/units/check", { body: { units: explicit.map(upgrade) } });
     return;
   }
 
-  try {
-    const { warnings } = await requestDataUpgrade(client, service, { dryRun: true });
-    for (const warning of warnings) tell(`Warning: ${service}: ${warning}`);
-  } catch (error) {
-    // A leader of release 0.6.0 does not know dryRun.
-    if (!hasCode(error, "request-invalid")) throw error;
-    tell(`Warning: ${service}: the leader is too old to check the upgrade beforehand`);
-  }
+  const { warnings } = await requestDataUpgrade(client, service, { dryRun: true });
+  for (const warning of warnings) tell(`Warning: ${service}: ${warning}`);
 }
 
 async function replace(client: Client, service: string, explicit: readonly Faulty[]): Promise<void> {
   if (explicit.length === 0) await requestDataUpgrade(client, service, { intoPool: false });
-  else await client.submit({ units: await Promise.all(explicit.map(upgrade)), replace: true });
+  else await client.submit({ units: explicit.map(upgrade), replace: true });
 }
 
 function reportUpgraded(upgraded: readonly Faulty[]): void {
@@ -169,37 +166,40 @@ function reportUpgraded(upgraded: readonly Faulty[]): void {
   }
 }
 
-async function upgrade({ name, text: old, files }: Faulty) {
-  // The template engine is slow to load, and every backup command loads this file.
-  const { upgradeBackupUnit, upgradeBtrfsScript } = await import("./backup-rendering.ts");
-  const text = knownFault(old) ? await upgradeBackupUnit(old) : old;
-  if (text === undefined || knownFault(text) !== undefined) return refuseEdited(name);
+function upgrade({ name, service, text: stored, files }: Faulty) {
+  const text = knownFault(stored) && isBtrfsBackup(stored) ? withServiceName(stored, service) : stored;
+  const plainFiles = files.flatMap(({ kind, name, text = "", isSecret }) =>
+    isSecret ? [] : { kind, name, text },
+  );
+
+  // Only the present btrfs-copy.sh pauses the service and works with a managed key. The leader supplies it in place of
+  // a script that it recognizes.
+  const script = plainFiles.find((file) => file.name === BTRFS_SCRIPT)?.text;
+  const hasOwnScript = script !== undefined && script !== btrfsScript() && !replacementOf(script);
+  if (knownFault(text) || hasOwnScript) {
+    throw new FlotillaError(
+      "backup-edited",
+      `${name} has a script of its own, which cannot be replaced automatically`,
+      {
+        hint: hasOwnScript
+          ? "convert the service to Data= (docs/reference/backup-units.md#removed-templates)"
+          : "render the unit again from its template, reapply any edits, and load it with --replace",
+      },
+    );
+  }
 
   const key = sharedKeyOf(text);
-  if (key === undefined && !isBtrfsBackup(text)) return { name, text };
-
-  // Only the current btrfs-copy.sh pauses the service, and works with a managed key.
-  const renew = async ({ kind, name: file, text = "" }: Faulty["files"][number]) => ({
-    kind,
-    name: file,
-    text: file === "btrfs-copy.sh" ? ((await upgradeBtrfsScript(text)) ?? refuseEdited(name)) : text,
-  });
-
-  const renewed = await Promise.all(files.filter(({ isSecret }) => !isSecret).map(renew));
-  return { name, text: key ? withManagedKey(text, key) : text, files: renewed, secretsOf: name };
+  return { name, text: key ? withManagedKey(text, key) : text, files: plainFiles, secretsOf: name };
 }
 
-function refuseEdited(name: string): never {
-  throw new FlotillaError(
-    "backup-edited",
-    `${name} or its hook was edited, and cannot be upgraded automatically`,
-    {
-      hint: "render the unit again, reapply your edits, and load it with --replace",
-    },
+/** btrfs-copy.sh needs the name of the service to pause it. */
+const withServiceName = (text: string, service: string): string =>
+  text.replace(
+    /^Environment=BACKUP_SCRIPT=.*\n/m,
+    (line) => `${line}Environment=BACKUP_TAG=${service.replace(/\.service$/, "").replaceAll("%", "%%")}\n`,
   );
-}
 
-export function define(backup: Command): void {
+export function addUpgrade(backup: Command): void {
   backup
     .command("upgrade")
     .argument("[unit...]", "services, or their backup and restore units (default: all)")

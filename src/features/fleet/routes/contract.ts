@@ -1,7 +1,7 @@
 // fleet's objects as schemas, for checks and for /v1/openapi.json.
 
 import { z } from "zod";
-import { desiredState } from "../../api/contract/unit.ts";
+import { desiredState } from "../../../api/contract/unit.ts";
 
 const fleetOption = z.object({ name: z.string(), section: z.string(), value: z.string().default("") });
 

@@ -4,8 +4,8 @@
 import { existsSync } from "node:fs";
 import { connect } from "node:net";
 import type { Command } from "commander";
-import { fleetSocket, LOCAL_SOCKET } from "../../api/client/endpoint.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { fleetSocket, LOCAL_SOCKET } from "../../../api/client/endpoint.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
 
 /** The far end of a tunnel: copies stdin to the socket, and the socket to stdout. */
 function forward(path: string): Promise<void> {

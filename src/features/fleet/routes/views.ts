@@ -1,13 +1,13 @@
 // Clients of fleet's API expect its objects: Unit, UnitState and Machine. This file builds them from the leader's view,
 // with their keys in the order in which fleet writes them.
 
-import type { UnitView } from "../../api/contract/unit.ts";
-import { cachedUnitView, type Form, hideValue, writeUnit } from "../../api/views/unit-cache.ts";
-import { isObeying } from "../../core/cluster/machines.ts";
-import type { MachineRecord } from "../../core/cluster/state.ts";
-import type { Leader } from "../../core/leader/leader.ts";
-import { isWanted } from "../../core/schedule/wanted.ts";
-import { parseUnitFile } from "../../core/unit/file.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
+import { cachedUnitView, type Form, hideValue, writeUnit } from "../../../api/views/unit-cache.ts";
+import { isObeying } from "../../../core/cluster/machines.ts";
+import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
+import { isWanted } from "../../../core/schedule/wanted.ts";
+import { parseUnitFile } from "../../../core/unit/file.ts";
 import { optionsOf, type UnitOption } from "./options.ts";
 import { formerState } from "./transitions.ts";
 

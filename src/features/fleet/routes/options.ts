@@ -1,8 +1,8 @@
 // fleet's API represents a unit as a list of options, whereas Flotilla stores the text of its file. This file converts
 // in both directions.
 
-import { parseUnitFile, type UnitFile } from "../../core/unit/file.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { parseUnitFile, type UnitFile } from "../../../core/unit/file.ts";
+import { FlotillaError } from "../../../util/error.ts";
 
 /** One `Name=Value` of a unit file, in the form of fleet's API. */
 export interface UnitOption {

@@ -2,10 +2,10 @@
 // for the first time. The client does the same, but only when it is called under that name.
 
 import { basename } from "node:path";
-import type { Client } from "../../api/client/client.ts";
-import { tell } from "../../cli/output/terminal.ts";
-import { selectUnits } from "../../cli/units/selection.ts";
-import { hasCode } from "../../util/error.ts";
+import type { Client } from "../../../api/client/client.ts";
+import { tell } from "../../../cli/output/terminal.ts";
+import { selectUnits } from "../../../cli/units/selection.ts";
+import { hasCode } from "../../../util/error.ts";
 
 export function isCalledFleetctl(): boolean {
   const script = basename(process.argv[1] ?? "");

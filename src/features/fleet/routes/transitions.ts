@@ -2,8 +2,8 @@
 // unit is launched, and requests a start. After creating a unit, it polls until that is inactive. If it missed such a
 // state, it would wait forever, so the leader goes on reporting it for a moment.
 
-import type { Desired } from "../../core/cluster/state.ts";
-import type { Leader } from "../../core/leader/leader.ts";
+import type { Desired } from "../../../core/cluster/state.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
 
 /** The former state lasts REPORTED_MS. If no client has asked by then, it lasts until the first does, at most UNASKED_MS. */
 const REPORTED_MS = 600;

@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { optionsOf, renderOptions, type UnitOption } from "../../../src/compat/fleet/options.ts";
 import { parseUnitFile } from "../../../src/core/unit/file.ts";
 import { unitHash } from "../../../src/core/unit/unit.ts";
+import { optionsOf, renderOptions, type UnitOption } from "../../../src/features/fleet/routes/options.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 
 const read = (text: string) => parseUnitFile(text, "test");

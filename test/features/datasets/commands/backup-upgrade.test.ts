@@ -1,8 +1,8 @@
 import * as assert from "uvu/assert";
-import { parseUnitWith } from "../../../src/core/unit/unit.ts";
-import { dataLossOf, declaredPaths } from "../../../src/features/datasets/decisions/data-loss.ts";
-import { workspaceSuite } from "../../cli/workspace.ts";
-import { release060 } from "../../released/release.ts";
+import { parseUnitWith } from "../../../../src/core/unit/unit.ts";
+import { dataLossOf, declaredPaths } from "../../../../src/features/datasets/decisions/data-loss.ts";
+import { workspaceSuite } from "../../../cli/workspace.ts";
+import { release060 } from "../../../released/release.ts";
 
 const test = workspaceSuite("backup upgrade");
 

@@ -2,18 +2,18 @@
 // validated by fleet's rules, with fleet's error messages, and then passed to the leader.
 
 import { z } from "zod";
-import { desiredState } from "../../api/contract/unit.ts";
-import type { Leading } from "../../api/routes/leading.ts";
-import { parseJson, validate } from "../../api/server/body.ts";
-import type { MetadataChange } from "../../core/cluster/machines.ts";
-import type { Desired } from "../../core/cluster/state.ts";
-import { supports } from "../../core/format.ts";
-import { closureOf } from "../../core/schedule/catalog.ts";
-import { isWanted } from "../../core/schedule/wanted.ts";
-import { parseUnitFile } from "../../core/unit/file.ts";
-import { parseUnitName } from "../../core/unit/name.ts";
-import { isPart, unitHash } from "../../core/unit/unit.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { desiredState } from "../../../api/contract/unit.ts";
+import type { Leading } from "../../../api/routes/leading.ts";
+import { parseJson, validate } from "../../../api/server/body.ts";
+import type { MetadataChange } from "../../../core/cluster/machines.ts";
+import type { Desired } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
+import { closureOf } from "../../../core/schedule/catalog.ts";
+import { isWanted } from "../../../core/schedule/wanted.ts";
+import { parseUnitFile } from "../../../core/unit/file.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
+import { isPart, unitHash } from "../../../core/unit/unit.ts";
+import { FlotillaError } from "../../../util/error.ts";
 import { fleetUnitRequest, foldKeys } from "./contract.ts";
 import { renderOptions } from "./options.ts";
 import { beginTransition, endTransition } from "./transitions.ts";

@@ -1,13 +1,13 @@
 // The HTTP API of CoreOS fleet, version 1, for programs that were written against it. The routes translate fleet's
 // requests into Flotilla's, and answer with fleet's JSON, paging and errors. requests.ts has the rules for changes.
 
-import type { Dialect, RouteHooks } from "../../api/hooks.ts";
-import { confirmed } from "../../api/routes/leading.ts";
-import { parseJson } from "../../api/server/body.ts";
-import { jsonText, Reply, type Route, route } from "../../api/server/route.ts";
-import { unitNames } from "../../api/views/unit-cache.ts";
-import { FlotillaError } from "../../util/error.ts";
-import { version } from "../../util/version.ts";
+import type { Dialect, RouteHooks } from "../../../api/hooks.ts";
+import { confirmed } from "../../../api/routes/leading.ts";
+import { parseJson } from "../../../api/server/body.ts";
+import { jsonText, Reply, type Route, route } from "../../../api/server/route.ts";
+import { unitNames } from "../../../api/views/unit-cache.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import { version } from "../../../util/version.ts";
 import * as contract from "./contract.ts";
 import { discovery } from "./discovery.ts";
 import { readPatch, setUnit } from "./requests.ts";
