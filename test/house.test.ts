@@ -111,6 +111,16 @@ test("no feature imports the daemon", () => {
   );
 });
 
+test("only the handlers of the log know the formats below the floor", () => {
+  const hasHandlers = (file: string): boolean =>
+    file.startsWith("core/cluster/") || roleOf(file) === "state" || file === "compat/state.ts";
+
+  assert.equal(
+    wrongImports(importsOf, (file, target) => target === "core/cluster/replay.ts" && !hasHandlers(file)),
+    [],
+  );
+});
+
 test("only the web UI imports its own files", () => {
   assert.equal(
     wrongImports(importsOf, (file, target) => !file.startsWith("page/") && target.startsWith("page/")),

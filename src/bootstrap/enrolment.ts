@@ -15,7 +15,6 @@ import { isOtherFence, readDevice } from "./cluster-file.ts";
 import { reportRecords } from "./dns-records.ts";
 import { forEachMachine, type Run, withoutFailed } from "./run.ts";
 import { type ClusterPass, listMachines, planForMachines, type Step, task } from "./step.ts";
-import { awaitFormat } from "./storage-format.ts";
 import type { TargetMachine } from "./survey.ts";
 import { clockPpmOf, type MachineProblem } from "./verdict.ts";
 
@@ -62,14 +61,6 @@ async function enrol(
     await client.call("POST /v1/machines", { body });
   } catch (error) {
     if (!hasCode(error, "machine-id-taken") || !move.machines.includes(machine)) throw error;
-    if (
-      !(await awaitFormat(
-        pass,
-        "moved-machines",
-        "the cluster cannot follow a machine to its new address yet",
-      ))
-    )
-      throw error;
 
     // No lease shows that the former machine has stopped: it has an endless hold, or the host key is another one.
     await move.confirm();

@@ -5,7 +5,6 @@
 import type { Client } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import type { MemberView } from "../api/contract/member.ts";
-import { introducedIn } from "../core/format.ts";
 import { nameOf } from "../core/raft/identity.ts";
 import { FlotillaError, hasCode } from "../util/error.ts";
 import { type Run, waitFor } from "./run.ts";
@@ -135,7 +134,7 @@ async function maintenanceForOlderLeader(
   const { members } = await client.call("GET /v1/members");
   const leader = members.find(({ id, role }) => id === own && role === "leader");
   if (!leader?.format || leader.format >= LONG_HANDOVER_FORMAT || members.length === 1) return undefined;
-  if (members.some(({ format }) => format && format < introducedIn["failover-delay"])) return undefined;
+  if (members.some(({ format }) => format && format < 8)) return undefined;
 
   const { ttlMs } = await client.call("GET /v1/lease");
   if (3 * ttlMs <= SHORT_HANDOVER_MS || (await client.call("GET /v1/maintenance")).isOn) return undefined;

@@ -5,7 +5,6 @@ import type { MachineView } from "../api/contract/machine.ts";
 import type { MachineNetwork } from "../core/cluster/state.ts";
 import type { Run } from "./run.ts";
 import { type ClusterPass, listMachines, type Step } from "./step.ts";
-import { awaitFormat } from "./storage-format.ts";
 
 export const publicAddresses: Step<ClusterPass> = {
   async *plan(pass, targets) {
@@ -54,9 +53,6 @@ export function planPublicAddresses(run: Run, machines: readonly Enrolled[]): Ne
 }
 
 async function record(pass: ClusterPass, changes: readonly NetworkChange[]): Promise<void> {
-  const notRecorded = "the machines' public addresses are not recorded yet";
-  if (!(await awaitFormat(pass, "public-addresses", notRecorded))) return;
-
   for (const { id, about, what, network } of changes) {
     await pass.client.call("POST /v1/machines/:id/network", { path: { id }, body: network });
     pass.report.changed(about, what);

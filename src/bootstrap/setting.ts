@@ -3,12 +3,9 @@
 import type { Client } from "../api/client/client.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import { type ClusterPass, planForCluster, type Step } from "./step.ts";
-import { awaitFormat, canStore, type StoredFeature } from "./storage-format.ts";
 
 interface Setting<Key extends keyof ClusterFile> extends Pick<Step, "suggest"> {
   readonly key: Key;
-  /** The feature of the storage format that stores it. */
-  readonly since: StoredFeature;
   /** The value in a cluster that has never set it, if cluster.toml can name that. */
   readonly initial?: ClusterFile[Key];
   read(client: Client): Promise<ClusterFile[Key]>;
@@ -18,7 +15,6 @@ interface Setting<Key extends keyof ClusterFile> extends Pick<Step, "suggest"> {
 /** Without the key in cluster.toml, the cluster keeps its value. */
 export const clusterSetting = <Key extends keyof ClusterFile>({
   key,
-  since,
   initial,
   read,
   write,
@@ -33,13 +29,11 @@ export const clusterSetting = <Key extends keyof ClusterFile>({
 
     // The dry run of a restore has no cluster to ask, and the snapshot may have any value.
     const assumed = pass.restore && !pass.isFounded ? undefined : initial;
-    const present = (await canStore(pass, since)) ? await read(client) : assumed;
+    const present = pass.isFounded ? await read(client) : assumed;
     if (present === wanted) return;
 
     const changes = [`set ${key} to ${wanted}`];
     const apply = async (): Promise<string[]> => {
-      if (!(await awaitFormat(pass, since, `${key} is not set yet`))) return [];
-
       await write(client, wanted);
       return changes;
     };

@@ -4,7 +4,6 @@ import type { Client } from "../api/client/client.ts";
 import { recommendEarlyoom } from "../features/memory/setup/earlyoom.ts";
 import { clientOf } from "./authority.ts";
 import { warnOfChainedCommands } from "./chained-commands.ts";
-import { warnOfImplicitInstances } from "./implicit-instances.ts";
 import { withoutFailed } from "./run.ts";
 import { warnIfUnstable } from "./stability.ts";
 import type { Pass } from "./step.ts";
@@ -25,6 +24,5 @@ export async function warnBeforeUpgrade(pass: Pass, targets: readonly TargetMach
 
   await warnIfUnstable(pass, client);
   await warnOfChainedCommands(pass, client);
-  await warnOfImplicitInstances(pass, client);
   recommendEarlyoom(pass);
 }

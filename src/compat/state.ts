@@ -4,7 +4,7 @@
 
 import { type Wording, withWording } from "../core/cluster/events.ts";
 import type { StateHooks, StoredTexts } from "../core/cluster/hooks.ts";
-import { supports } from "../core/format.ts";
+import { inForce } from "../core/cluster/replay.ts";
 import type { Proof } from "../core/lease/proof.ts";
 import { formatTimeSpan } from "../core/unit/values.ts";
 import {
@@ -179,8 +179,8 @@ const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 export const hooks: StateHooks = {
   // Before format 11, an event is stored with the sentence that members of earlier releases derive from the same entry.
   storedEvent: (state, event) =>
-    supports(state, "event-fields")
+    inForce(state, "event-fields")
       ? event
-      : withWording(event, supports(state, "reworded-events") ? beforeFormat11 : beforeFormat8),
-  storedTexts: (state) => (supports(state, "reworded-events") ? {} : textsBeforeFormat8),
+      : withWording(event, inForce(state, "reworded-events") ? beforeFormat11 : beforeFormat8),
+  storedTexts: (state) => (inForce(state, "reworded-events") ? {} : textsBeforeFormat8),
 };

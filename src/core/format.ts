@@ -10,102 +10,14 @@ export interface Formats {
   readonly max: number;
 }
 
-/**
- * The formats that this program supports. Each adds to the one before:
- * - 3: the first release, whose log also has entries of formats 1 and 2, and entries without a number.
- * - 4: the location of a unit's newest data, verified shared storage, and unfenced copies on removed machines.
- * - 5: the keys of members, and their revocation.
- * - 6: earlier revisions of units, backup verification, reboot turns, and standby machines.
- * - 7 and later: see `introducedIn`.
- */
-export const formats: Formats = { min: 1, max: 18 };
+/** The formats that this program can read. Each adds to the one before. */
+export const formats: Formats = { min: 1, max: 19 };
 
-/** The format that introduced each feature of the replicated state. A released format never gains a feature. */
-export const introducedIn = {
-  "newest-data": 4,
-  "shared-storage": 4,
-  "removed-machines": 4,
-  "restart-generations": 4,
-  "member-keys": 5,
-  "volume-holder": 6,
-  standby: 6,
-  datasets: 7,
-  "reworded-events": 8,
-  archives: 8,
-  "failover-delay": 8,
-  "timer-stamps": 8,
-  "lasting-shutdown": 8,
-  "loose-release": 9,
-  rollouts: 10,
-  "data-mounts": 11,
-  "left-directories": 11,
-  "replica-progress": 11,
-  "kept-starts": 11,
-  "leaving-causes": 11,
-  "event-fields": 11,
-  "completed-jobs": 11,
-  "systemd-spellings": 11,
-  "dry-run": 11,
-  "pinned-images": 11,
-  "project-storage": 12,
-  "machine-platforms": 12,
-  "apply-admission": 12,
-  "replica-checks": 12,
-  "earlier-definitions": 12,
-  "restore-points": 12,
-  "pull-policy": 12,
-  "crash-events": 12,
-  "reason-fields": 12,
-  "supplied-programs": 12,
-  "earlier-failures": 12,
-  "slow-starts": 12,
-  "sync-volumes": 12,
-  "volume-creation": 13,
-  incidents: 13,
-  "pool-interval": 13,
-  "default-storage": 13,
-  "tunnel-prefix": 13,
-  "lost-writes": 13,
-  "loss-during-lease": 13,
-  repairs: 13,
-  "replica-moves": 13,
-  "volume-disk-errors": 13,
-  "proxy-authority": 13,
-  "unfinished-rollbacks": 13,
-  "supplied-compose-script": 13,
-  "shortened-delay": 14,
-  "transfer-rate": 14,
-  "snapshot-deletions": 14,
-  "compared-writes": 14,
-  "data-owners": 14,
-  "kept-definitions": 14,
-  "pinned-mounts": 14,
-  "dated-silence": 14,
-  "steady-runs": 14,
-  "return-order": 15,
-  "partial-comparisons": 15,
-  "endless-holds": 15,
-  "undated-outages": 15,
-  "globals-of-dead-machines": 15,
-  "dated-fences": 15,
-  "former-machines": 16,
-  "drained-removal": 16,
-  "uncertain-outages": 16,
-  "failures-per-standby": 16,
-  "unit-requests": 16,
-  memory: 16,
-  "fence-reboots": 16,
-  "pulled-in-stops": 17,
-  "plain-enrolment": 17,
-  "public-addresses": 17,
-  "restored-disks": 17,
-  "changed-addresses": 17,
-  "other-stops": 18,
-  "measured-ages": 18,
-  "moved-machines": 18,
-  "interrupted-handlers": 18,
-  "kept-jobs": 18,
-} as const;
+/** The oldest format in which a cluster runs. Earlier ones occur only in stored data: see cluster/replay.ts. */
+export const floorFormat = 18;
+
+/** The format that introduced each feature above the floor, as in `"feature-name": 19`. A released format never gains a feature. */
+export const introducedIn = {} as const satisfies Record<string, number>;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
 export const supports = (state: { readonly format: number }, feature: keyof typeof introducedIn): boolean =>

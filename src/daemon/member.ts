@@ -6,7 +6,6 @@ import { isRevoked } from "../core/cluster/credentials.ts";
 import { restoreState } from "../core/cluster/restore.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
 import { emptyState, saveState } from "../core/cluster/state.ts";
-import { supports } from "../core/format.ts";
 import { defaultLease, electionSlowdown } from "../core/lease/bound.ts";
 import { formatAddress } from "../core/raft/address.ts";
 import { announce } from "../core/raft/announcement.ts";
@@ -112,9 +111,7 @@ export async function join(
         })
       : loneTransport;
 
-  // Before format 15, the member may return to a release that would ignore the limit.
-  const needsLimit = (): boolean =>
-    supports(replica.state, "return-order") && replica.state.newestData.size > 0;
+  const needsLimit = (): boolean => replica.state.newestData.size > 0;
 
   const limit = await openConfirmationLimit(disk, systemClock, log, needsLimit);
   const consensus = await openMember({

@@ -4,7 +4,6 @@ import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { isLaunched } from "../../api/contract/unit-status.ts";
 import { isProjectService, restartsWithProject } from "../../features/containers/decisions/project-units.ts";
-import { expectRollouts } from "../../features/rollouts/commands/earlier-members.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { addWaitOptions, isPatient, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
 import { tellOnInterrupt } from "../exit.ts";
@@ -41,8 +40,6 @@ async function restart(
   const asked = `the restart of ${names.join(", ")} may already have been requested`;
 
   if (options.rolling) {
-    await expectRollouts(session.client);
-
     const { rollout } = await tellOnInterrupt(
       asked,
       session.client.call("POST /v1/rollouts", { body: { restart: names } }),

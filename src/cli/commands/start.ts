@@ -12,7 +12,6 @@ import { overwritesFallback, removeFallback } from "../../features/apply/command
 import { missingDependenciesOf, otherMembersOf } from "../../features/containers/commands/compose-project.ts";
 import { isContainer, isQuadlet } from "../../features/containers/options.ts";
 import { expandReplicaSets, tellFindings } from "../../features/replica-sets/commands/replica-set.ts";
-import { expectRollouts } from "../../features/rollouts/commands/earlier-members.ts";
 import { completeRollout } from "../../features/rollouts/commands/follow.ts";
 import { snapshotBeforeRelease } from "../../features/rollouts/commands/release-snapshot.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -202,7 +201,6 @@ async function withProjects(
 
 /** Adds the instances that the cluster has of each template, so that they change with it. */
 async function withInstances({ client }: Session, units: readonly UnitArgument[]): Promise<UnitArgument[]> {
-  await expectRollouts(client);
   const known = (await client.units()).units.filter(({ isDestroyed }) => !isDestroyed);
   const all = new Map(units.map((unit) => [unit.name, unit]));
 

@@ -5,13 +5,12 @@
 // docs/internals/lease.md numbers the rules.
 
 import { hooksOf } from "../feature.ts";
-import { introducedIn } from "../format.ts";
 import { endlessMs, isEndless, type LeaseParameters, maintenanceMaxMs, pauseMaxMs } from "../lease/bound.ts";
 import { type ApplyContext, decision, done, refused, request } from "./command.ts";
 import { isObeying } from "./machines.ts";
 import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
 
-const formatOfSpan = (ms: number): number => introducedIn[isEndless(ms) ? "endless-holds" : "failover-delay"];
+const formatOfSpan = (ms: number): number => (isEndless(ms) ? 15 : 8);
 
 export const formatOfLease = ({ lease }: { lease: LeaseParameters }): number | undefined =>
   lease.failoverDelayMs === undefined ? undefined : formatOfSpan(lease.failoverDelayMs);

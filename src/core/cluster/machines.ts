@@ -4,12 +4,12 @@
 // ../leader/decisions/machine-loss.ts makes those decisions.
 
 import { hooksOf } from "../feature.ts";
-import { supports } from "../format.ts";
 import { describeDevice, type FenceDevice } from "../lease/fence-device.ts";
 import type { Proof } from "../lease/proof.ts";
 import { type ApplyContext, decision, done, type PlacementRefs, refused, request } from "./command.ts";
 import type { Silence } from "./events.ts";
 import { arePlacementsCurrent, noteUnfencedCopy, placementsChanged, release } from "./placements.ts";
+import { inForce } from "./replay.ts";
 import {
   awaitNewMachine,
   endLaterCleanup,
@@ -114,7 +114,7 @@ function setMachine(ctx: ApplyContext, { machine, hasMoved }: Enrol): Answer {
   };
 
   // Older members copy the former record along with the lease, and all members must reach the same state.
-  if (supports(ctx.state, "plain-enrolment")) delete record.machine;
+  if (inForce(ctx.state, "plain-enrolment")) delete record.machine;
 
   ctx.state.machines.set(machine.id, record);
   ctx.state.leftLeases.delete(machine.id);
@@ -135,7 +135,7 @@ function setMachine(ctx: ApplyContext, { machine, hasMoved }: Enrol): Answer {
 
 /** The new address may be that of a copy, whose boot would prove nothing. So no exclusive unit may be left (lease.md, rule 33). */
 const mayChangeAddress = (state: ClusterState, known: MachineRecord, { id, hostKey }: Enrolment): boolean =>
-  supports(state, "changed-addresses") &&
+  inForce(state, "changed-addresses") &&
   known.hostKey === hostKey &&
   !isObeying(known) &&
   !isAwaited(state, id) &&
@@ -281,7 +281,7 @@ function forgetMachine(ctx: ApplyContext, { machine: id }: { machine: string }):
   }
 
   const { leaseInForce, granted, hold } = machine;
-  const unfenced = supports(ctx.state, "removed-machines") ? (ctx.state.loose.get(id) ?? []) : [];
+  const unfenced = inForce(ctx.state, "removed-machines") ? (ctx.state.loose.get(id) ?? []) : [];
   const kept =
     recordForLaterCleanup(ctx.state, machine) ?? (unfenced.length > 0 && { ...machine, fence: null });
 

@@ -2,11 +2,11 @@
 // each unit, with the reasons for which they began and ended. The commands in placements.ts call these functions to
 // record them.
 
-import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./command.ts";
 import { earlierTexts } from "./hooks.ts";
 import type { Move } from "./placements.ts";
+import { inForce } from "./replay.ts";
 import { mayHaveStoppedEarlier } from "./returns.ts";
 import type { ClusterState, Placement } from "./state.ts";
 
@@ -86,7 +86,7 @@ export function recordPlacement(
 ): void {
   const { state, at } = ctx;
   const address = state.machines.get(machine)?.address ?? "";
-  const generation = supports(state, "newest-data") ? state.placements.get(unit)?.generation : undefined;
+  const generation = inForce(state, "newest-data") ? state.placements.get(unit)?.generation : undefined;
   const delayS = state.placements.get(unit)?.delayS;
 
   const placed = {
@@ -122,7 +122,7 @@ export function noteLeaving(
   const leaving = {
     at,
     why,
-    ...(isFailover && supports(state, "leaving-causes") && { isFailover }),
+    ...(isFailover && inForce(state, "leaving-causes") && { isFailover }),
     ...(isManual && { isManual }),
   };
 
@@ -191,10 +191,10 @@ export function recordRelease({ state, at }: ApplyContext, placement: Placement,
     const why = whyLeft(state, placement, entry, proof);
     const proven = earlierTexts(state).proof?.(proof) ?? describeProof(proof, state);
     const isUncertain = proof.kind !== "stopped" && mayHaveStoppedEarlier(state, placement);
-    const bound = isUncertain && supports(state, "uncertain-outages") && { isLowerBound: true as const };
+    const bound = isUncertain && inForce(state, "uncertain-outages") && { isLowerBound: true as const };
     const left = { at, why, proof: proof.kind, proven, awayFrom, ...bound };
 
-    if (!supports(state, "leaving-causes")) return { ...entry, left };
+    if (!inForce(state, "leaving-causes")) return { ...entry, left };
     return { ...entry, left: { ...left, cause: causeOfLeaving(state, placement, entry, proof) } };
   });
 }
@@ -203,7 +203,7 @@ export function recordRelease({ state, at }: ApplyContext, placement: Placement,
 export function recordEarlierFailure(state: ClusterState, unit: string): void {
   const history = state.stays.get(unit) ?? [];
   const last = history.at(-1);
-  if (last?.left && supports(state, "earlier-failures")) {
+  if (last?.left && inForce(state, "earlier-failures")) {
     state.stays.set(unit, history.with(-1, { ...last, left: { ...last.left, wasFailing: true } }));
   }
 }
@@ -282,7 +282,7 @@ export function describeProof(proof: Proof, storedIn?: ClusterState): string {
     case "lease-bound":
       return `the lease of ${machine} has expired: ${seconds(proof.waitedMs)} since ${anchors[proof.since]}`;
     case "operator": {
-      const isDated = proof.earlyMs > 0 || (storedIn && !supports(storedIn, "uncertain-outages"));
+      const isDated = proof.earlyMs > 0 || (storedIn && !inForce(storedIn, "uncertain-outages"));
       const when = isDated ? `, ${seconds(proof.earlyMs)} before the failover delay ended` : "";
       return `${proof.operator} confirmed that machine ${machine} is down${when}`;
     }

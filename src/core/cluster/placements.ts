@@ -5,7 +5,6 @@
 // checks are what keeps an exclusive unit from running twice. Start at `place` and `release`.
 
 import { hooksOf } from "../feature.ts";
-import { supports } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import {
   type ApplyContext,
@@ -26,6 +25,7 @@ import {
   recordPlacement,
   recordRelease,
 } from "./placement-history.ts";
+import { inForce } from "./replay.ts";
 import { awaitedMachines } from "./restore.ts";
 import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
 import { dropRequests } from "./unit-requests.ts";
@@ -297,7 +297,7 @@ export function startAgain(ctx: ApplyContext, units: readonly string[]): void {
     if (!placement) continue;
 
     // Older members do not record the placement number.
-    const number = supports(state, "newest-data") ? { stay: placementNumberOf(placement) } : {};
+    const number = inForce(state, "newest-data") ? { stay: placementNumberOf(placement) } : {};
     const { keptStart: _, ...rest } = placement;
     state.placements.set(unit, { ...rest, ...number, generation: ++state.generation });
     for (const hooks of hooksOf("state")) hooks.restarted?.(ctx, unit, placement.machine);

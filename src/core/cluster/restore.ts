@@ -3,11 +3,12 @@
 // cluster's state, and has the commands that account for the machines.
 
 import { hooksOf } from "../feature.ts";
-import { formats, supports } from "../format.ts";
+import { formats } from "../format.ts";
 import { pauseMaxMs } from "../lease/bound.ts";
 import { type ApplyContext, decision, done, refused } from "./command.ts";
 import { record } from "./events.ts";
 import { GENERATIONS_APART } from "./generations.ts";
+import { inForce } from "./replay.ts";
 import type { Answer, ClusterState, Granted, MachineRecord, RestoreStatus } from "./state.ts";
 
 /** The longest lease that the leader of another cluster may have granted. */
@@ -83,7 +84,7 @@ export const isAwaited = ({ restored }: ClusterState, machine: string): boolean 
 
 /** A machine that is enrolled during a restore may have joined the old cluster after the snapshot, and is awaited too. */
 export function awaitNewMachine(state: ClusterState, machine: string): void {
-  if (!state.restored || awaitedMachines(state).length === 0 || !supports(state, "former-machines")) {
+  if (!state.restored || awaitedMachines(state).length === 0 || !inForce(state, "former-machines")) {
     return;
   }
 
@@ -112,7 +113,7 @@ export function recordForLaterCleanup(
 ): MachineRecord | undefined {
   const { restored } = state;
   const isDead = restored?.machines[machine.id]?.standing === "dead";
-  if (!isDead || !isUnaccounted(state, machine) || !supports(state, "former-machines")) {
+  if (!isDead || !isUnaccounted(state, machine) || !inForce(state, "former-machines")) {
     return undefined;
   }
 
@@ -122,7 +123,7 @@ export function recordForLaterCleanup(
 /** A removed machine that may still run units of the old cluster. */
 export function removedMachineOfOldCluster(state: ClusterState, id: string): MachineRecord | undefined {
   const machine = state.leftLeases.get(id)?.machine;
-  return machine?.adoptedFrom && supports(state, "former-machines") ? machine : undefined;
+  return machine?.adoptedFrom && inForce(state, "former-machines") ? machine : undefined;
 }
 
 /** `found` has the units that the leader stopped there. It is null if the machine turned out to be none of the old cluster's. */

@@ -3,9 +3,9 @@
 // return, and the gap in their leases.
 
 import { hooksOf } from "../feature.ts";
-import { supports } from "../format.ts";
 import { type ApplyContext, done } from "./command.ts";
 import { generationAfterOutage } from "./generations.ts";
+import { inForce } from "./replay.ts";
 import {
   type Answer,
   type ClusterState,
@@ -46,7 +46,7 @@ export function noteClusterReturn(
 ): Answer {
   const { machines } = state;
   const returnedEarlier = [...machines.keys()];
-  const date = supports(state, "uncertain-outages") && { clusterReturnedAt: at };
+  const date = inForce(state, "uncertain-outages") && { clusterReturnedAt: at };
   const ledUntil = hooksOf("state").flatMap((hooks) => hooks.ledUntil?.(state) ?? []);
   const endedAt = Math.max(renewedUntil ?? Infinity, ...ledUntil);
 
@@ -55,7 +55,7 @@ export function noteClusterReturn(
     machines.set(id, { ...machine, returnedEarlier, ...date, ...(leaseGap && { leaseGap }) });
   }
 
-  if (supports(state, "restored-disks")) {
+  if (inForce(state, "restored-disks")) {
     state.generation = Math.max(state.generation, generationAfterOutage(state, at));
   }
 
@@ -106,7 +106,7 @@ export function fencedAt({ machines }: ClusterState, { machine, exclusive, delay
 /** Call it when a leader has reached a machine, before its status changes. */
 export function noteMachineReturn({ state, at }: ApplyContext, id: string, bootId: string): void {
   const known = state.machines.get(id);
-  if (!known || !supports(state, "return-order")) return;
+  if (!known || !inForce(state, "return-order")) return;
 
   const { returnedEarlier, leaseGap: _, ...machine } = known;
   if (returnedEarlier) state.machines.set(id, machine);

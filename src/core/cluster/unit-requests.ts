@@ -2,7 +2,7 @@
 // systemd started is to be stopped or replaced. A unit's record therefore also keeps the operator's last requests, and
 // each machine notes how far it has carried them out: see reconcile/requests.ts.
 
-import { supports } from "../format.ts";
+import { inForce } from "./replay.ts";
 import type { ClusterState, UnitRecord } from "./state.ts";
 
 /**
@@ -27,7 +27,7 @@ export function withRequest(
   former: UnitRecord | undefined,
   kinds: readonly RequestKind[],
 ): UnitRecord {
-  if (!supports(state, "unit-requests")) {
+  if (!inForce(state, "unit-requests")) {
     return record;
   }
 

@@ -2,12 +2,12 @@
 // desired state. The leader then places or stops the unit accordingly. Start at `submit`.
 
 import { hooksOf } from "../feature.ts";
-import { supports } from "../format.ts";
 import type { Attachment } from "../unit/attachment.ts";
 import { type ApplyContext, decision, done, refused, request } from "./command.ts";
 import type { UnitOnMachine, WithReason } from "./events.ts";
 import { forgetFailures } from "./failures.ts";
 import { noteUnfencedCopy, startAgain } from "./placements.ts";
+import { inForce } from "./replay.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
 import { type RequestKind, withRequest } from "./unit-requests.ts";
 
@@ -82,7 +82,7 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
     const known = ctx.state.units.get(name);
     const desired = isOnDemand(name) ? "inactive" : (command.desired ?? known?.desired ?? "inactive");
     const isNew = !isSame(known, unit);
-    const hasCompleted = ctx.state.rests.get(name)?.kind === "done" && supports(ctx.state, "completed-jobs");
+    const hasCompleted = ctx.state.rests.get(name)?.kind === "done" && inForce(ctx.state, "completed-jobs");
     const completedUntil = isNew && hasCompleted ? ctx.at : known?.completedUntil;
 
     if (isNew || command.desired !== undefined) forgetFailures(ctx, name);
@@ -255,7 +255,7 @@ function destroy(ctx: ApplyContext, command: Destroy): Answer {
 /** False if the operator has confirmed that the machine is dead, and it has not returned since. */
 export function mayRunGlobals(state: ClusterState, id: string): boolean {
   const { status, suspected } = state.machines.get(id) ?? {};
-  return !(supports(state, "globals-of-dead-machines") && status === "lost" && suspected?.isDead);
+  return !(inForce(state, "globals-of-dead-machines") && status === "lost" && suspected?.isDead);
 }
 
 function noteUnfencedGlobals(ctx: ApplyContext, units: readonly string[]): void {

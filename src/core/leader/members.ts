@@ -3,7 +3,6 @@
 
 import { describeError } from "../../util/error.ts";
 import { type MemberKeys, revokedSshKeys } from "../cluster/credentials.ts";
-import { supports } from "../format.ts";
 import type { Consensus } from "../raft/consensus.ts";
 import type { LeaderContext } from "./context.ts";
 import { decideFormat } from "./decisions/reports.ts";
@@ -66,8 +65,6 @@ export function followMemberKeys(context: Leader): LeaderComponent {
   const removed = new Map<string, string>();
 
   const recordKeys = (): void => {
-    if (!supports(view.state, "member-keys")) return;
-
     for (const { id, announced } of consensus.members()) {
       const { certificate = null, sshKey = null } = announced ?? {};
       const keys: MemberKeys = { certificate, sshKey };

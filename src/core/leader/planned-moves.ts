@@ -17,7 +17,6 @@ import type { Command, CommandOf } from "../cluster/command.ts";
 import { type MoveFailure, reasonForRevert } from "../cluster/placement-history.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
-import { supports } from "../format.ts";
 import { scaleTimeout } from "../machine/ssh/lifetime.ts";
 import { leadershipLost } from "../raft/proposals.ts";
 import { isRunning } from "../reconcile/plan.ts";
@@ -368,7 +367,7 @@ async function revertMove(
     from: [here],
     reason,
     ...consent,
-    ...(failure && supports(view.state, "reason-fields") && { failure }),
+    ...(failure && { failure }),
   });
 
   if (!answer.ok) log("warning", `could not move the unit back: ${answer.message}`, { machine: to });

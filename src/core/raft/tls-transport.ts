@@ -8,7 +8,6 @@ import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Clock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
-import { supports } from "../format.ts";
 import { readAddress } from "./address.ts";
 import { type Announcement, haveCommonFormat } from "./announcement.ts";
 import { answerMs, answers, type Credentials, type Hello, helloSchema, speaksFor } from "./connection.ts";
@@ -171,13 +170,6 @@ function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket:
   return server;
 }
 
-/**
- * The answer to a member that a rescue has removed. An earlier release understands only `removed`, on which it exits. That is
- * enough, because its leases expire.
- */
-const retirementAnswer = ({ formats }: Announcement): number =>
-  supports({ format: formats.max }, "endless-holds") ? answers.superseded : answers.removed;
-
 /** Reads the hello and then messages. A sender that breaks the protocol is disconnected. */
 function readMessages(
   socket: TLSSocket,
@@ -199,7 +191,7 @@ function readMessages(
     const greeting = helloSchema.parse(JSON.parse(text));
     const certificate = socket.getPeerCertificate();
     if (greeting.cluster !== cluster && isSuperseded?.(greeting.from, certificate.fingerprint256)) {
-      return void socket.end(Buffer.of(retirementAnswer(greeting.announced)));
+      return void socket.end(Buffer.of(answers.superseded));
     }
 
     if (isRevoked(certificate.fingerprint256)) {

@@ -5,7 +5,6 @@
 import type { UnitRecord } from "../cluster/state.ts";
 import type { UnitRequests } from "../cluster/unit-requests.ts";
 import { hooksOf } from "../feature.ts";
-import { supports } from "../format.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { whyReserved } from "../schedule/hooks.ts";
 import type { View } from "../schedule/view.ts";
@@ -55,13 +54,12 @@ export function activationOn(view: View, machine: string, record: UnitRecord): A
     : { ...common, kind: "needed", reason, isUnrecorded: record.requests === undefined };
 }
 
-/** A mount is supervised so that storage follows its service. Before format 16 a stop left no record, so all units are. */
+/** A mount is supervised so that storage follows its service. */
 export function isSupervised({ state, catalog }: View, name: string): boolean {
   const unit = catalog.get(name);
 
   return (
     !unit ||
-    !supports(state, "unit-requests") ||
     state.placements.get(name)?.exclusive === true ||
     unit.type === "mount" ||
     isPart(name) ||
@@ -107,12 +105,9 @@ function launchedStarter(view: View, machine: string, name: string): string | un
     }
   }
 
-  // Without a record of its stop, a unit that another one wants could not be stopped at all.
-  const namersOf = supports(view.state, "unit-requests") ? view.catalog.namers : () => [];
-
   const starters = (unit: string): string[] => [
     ...view.catalog.wanters(unit),
-    ...[...namersOf(unit)].filter(
+    ...[...view.catalog.namers(unit)].filter(
       (namer) => isAssignedTo(view, machine, namer) && !isStoppedSince(view, unit, namer),
     ),
   ];

@@ -127,10 +127,7 @@ export function plan(wanted: Wanted, seen: Seen, isPrepared: (unit: string) => b
 type Present = Exclude<Wanted, { kind: "absent" }>;
 
 /** The gate goes first, so that nothing starts the unit again. The release is true once the stop is confirmed. */
-function planAbsence(
-  { reason, generation, isAwaited, mayRunUnfenced, keepsFiles }: Absent,
-  seen: Seen,
-): Step[] {
+function planAbsence({ reason, generation, isAwaited, keepsFiles }: Absent, seen: Seen): Step[] {
   const release: Step[] = generation === undefined ? [] : [{ do: "release", generation, reason }];
   if (!isOurs(seen)) return release;
 
@@ -140,13 +137,7 @@ function planAbsence(
   const remove: Step = { do: "remove", reason };
 
   // A machine that cannot reload systemd, because /run is full for example, must not hold up a failover.
-  if (
-    mayRunUnfenced &&
-    isAwaited &&
-    generation !== undefined &&
-    seen.text === UNKNOWN_TEXT &&
-    !isGuarded(seen)
-  ) {
+  if (isAwaited && generation !== undefined && seen.text === UNKNOWN_TEXT && !isGuarded(seen)) {
     return [...stop, { do: "release", generation, reason, isLoose: true }, remove];
   }
 

@@ -4,7 +4,6 @@
 
 import { describeError } from "../../util/error.ts";
 import type { ClusterState } from "../cluster/state.ts";
-import { supports } from "../format.ts";
 import type { MachineLink } from "../machine/link.ts";
 import { type Catalog, closureOf } from "../schedule/catalog.ts";
 import { definitionOf, dependenciesOf } from "../schedule/pulled-in.ts";
@@ -51,10 +50,7 @@ export function repeatsJobs(catalog: Catalog, name: string, along: readonly stri
   return jobs.length === 0 || jobs.some((job) => !along.includes(job));
 }
 
-/** Before format 18 a request cannot tell, and a cluster of 0.12.0 keeps its behaviour until the upgrade is complete. */
 function keepsJobs(state: ClusterState, target: string): boolean {
-  if (!supports(state, "kept-jobs")) return supports(state, "pulled-in-stops");
-
   const { requests } = state.units.get(target) ?? {};
   return requests?.["keep-jobs"] === requests?.start;
 }

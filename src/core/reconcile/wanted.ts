@@ -5,7 +5,6 @@
 import { runsOnSince } from "../cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
-import { supports } from "../format.ts";
 import { dropIn, type Manifest, requiringGate } from "../lease/drop-in.ts";
 import type { MachineFile } from "../lease/machine-files.ts";
 import { loginEnvironment, outsideNote } from "../lease/outsiders.ts";
@@ -31,8 +30,6 @@ export type Wanted =
       readonly generation: number | undefined;
       /** It starts elsewhere as soon as it is released. */
       readonly isAwaited: boolean;
-      /** The members can record that systemd may still have the unit after its release. */
-      readonly mayRunUnfenced?: boolean;
       /** Its files are removed later, because the daemon-reload would delay a final run or a reboot, while the service is down. */
       readonly keepsFiles?: boolean;
       readonly reason: string;
@@ -87,7 +84,6 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     kind: "absent",
     generation: isHere ? placement.generation : undefined,
     isAwaited: isHere && isWanted(view, name) && missingPeer(view, name) === undefined,
-    mayRunUnfenced: supports(view.state, "loose-release"),
     keepsFiles: !isHere && keepsFiles(view, name, machineId),
     reason,
   });

@@ -7,7 +7,6 @@ import type { PlacementBasis } from "../cluster/placement-history.ts";
 import { awaitedMachines } from "../cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement } from "../cluster/state.ts";
 import { hooksOf } from "../feature.ts";
-import { supports } from "../format.ts";
 import { templateOf } from "../unit/name.ts";
 import { refusals } from "./constraint.ts";
 import { reasonToLeave } from "./eviction.ts";
@@ -150,7 +149,7 @@ function decide(view: View, units: readonly string[], machine: MachineRecord, ba
     }),
     reason: describeBasis(basis),
     ...(mayReturnTo(view, units, machine.id) && { isSeated: true as const }),
-    ...(supports(view.state, "reason-fields") && { basis }),
+    basis,
   };
 }
 

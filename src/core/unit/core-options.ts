@@ -2,7 +2,7 @@
 // text for the manual.
 
 import { FlotillaError } from "../../util/error.ts";
-import { firstFormat, introducedIn } from "../format.ts";
+import { firstFormat } from "../format.ts";
 import { endlessMs } from "../lease/bound.ts";
 import { fileMode, isFileName } from "./attachment.ts";
 import type { WantedFile } from "./flotilla.ts";
@@ -66,7 +66,7 @@ export const coreOptions: readonly FlotillaOption[] = [
       "DataStandby=sync and all others.",
     read: (ctx) => {
       const failoverDelayS = readOption(ctx, "FailoverDelay", parseFailoverDelay);
-      const format = failoverDelayS === endlessMs / 1000 ? introducedIn["endless-holds"] : firstFormat;
+      const format = failoverDelayS === endlessMs / 1000 ? 15 : firstFormat;
       return { failoverDelayS, format };
     },
   },

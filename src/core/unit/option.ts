@@ -2,7 +2,7 @@
 // read a value or a list, and give every option the same kind of error. flotilla.ts collects the declarations.
 
 import { FlotillaError } from "../../util/error.ts";
-import { firstFormat, introducedIn } from "../format.ts";
+import { firstFormat } from "../format.ts";
 import { fileMode } from "./attachment.ts";
 import type { Assignment } from "./file.ts";
 import type { FlotillaOptions, WantedFile } from "./flotilla.ts";
@@ -173,10 +173,7 @@ export function formatOf(ctx: ParseContext, option: FlotillaOption): number {
     parseEarlierSpan(last) === undefined;
 
   const isNewSpelling = isNewSpan || option.hasNewSpelling?.(values);
-  return Math.max(
-    option.format ?? firstFormat,
-    isNewSpelling ? introducedIn["systemd-spellings"] : firstFormat,
-  );
+  return Math.max(option.format ?? firstFormat, isNewSpelling ? 11 : firstFormat);
 }
 
 /** A file that an option implies, for `files`. */

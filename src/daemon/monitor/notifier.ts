@@ -11,7 +11,6 @@ import { inTurns, type Leading } from "../../api/routes/leading.ts";
 import { viewCluster } from "../../api/views/cluster.ts";
 import { type EventId, formatId, isAfter, numbered, parseId } from "../../api/views/event.ts";
 import type { Replica } from "../../core/cluster/apply.ts";
-import { supports } from "../../core/format.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import type { Consensus } from "../../core/raft/consensus.ts";
 import type { Disk } from "../../core/raft/disk.ts";
@@ -166,7 +165,7 @@ export async function openNotifier(
       }
 
       const cluster = await inTurns(viewCluster(here));
-      const store = supports(state, "incidents") ? replicated(here) : unreplicated;
+      const store = replicated(here);
       const { ledger } = store;
       const [nowMs, wallMs] = [clock.now(), clock.wall()];
       const subjects = subjectsOf(cluster, here.leader.view, wallMs);

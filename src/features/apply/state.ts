@@ -4,7 +4,6 @@
 import { type ApplyContext, done, refused, request } from "../../core/cluster/command.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
 import type { Answer, UnitRecord } from "../../core/cluster/state.ts";
-import { introducedIn } from "../../core/format.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 
 declare module "../../core/cluster/state.ts" {
@@ -68,9 +67,9 @@ function endApply({ state, changes }: ApplyContext, { id }: { id: string }): Ans
 }
 
 const commands = {
-  "apply-begin": request(beginApply, { format: introducedIn["apply-admission"] }),
-  "apply-keep": request(keepDefinitions, { format: introducedIn["kept-definitions"] }),
-  "apply-end": request(endApply, { format: introducedIn["apply-admission"] }),
+  "apply-begin": request(beginApply, { format: 12 }),
+  "apply-keep": request(keepDefinitions, { format: 14 }),
+  "apply-end": request(endApply, { format: 12 }),
 };
 
 declare module "../../core/cluster/command.ts" {

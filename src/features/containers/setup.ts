@@ -5,7 +5,6 @@ import { DEFAULT_PULL_POLICY } from "./state.ts";
 
 export const pullPolicy = clusterSetting({
   key: "pull_policy",
-  since: "pull-policy",
   initial: DEFAULT_PULL_POLICY,
   read: async (client) => (await client.call("GET /v1/pull-policy")).policy,
   write: (client, policy) => client.call("POST /v1/pull-policy", { body: { policy } }),
@@ -20,7 +19,6 @@ export const pullPolicy = clusterSetting({
 
 export const defaultStorage = clusterSetting({
   key: "storage",
-  since: "default-storage",
   initial: "snapshots",
   read: async (client) => (await client.call("GET /v1/default-storage")).storage,
   write: (client, storage) => client.call("POST /v1/default-storage", { body: { storage } }),

@@ -7,7 +7,6 @@ import { refuseIfReached } from "../../core/absence/members.ts";
 import type { Command } from "../../core/cluster/command.ts";
 import type { MachineRecord } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
-import { supports } from "../../core/format.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { asIf } from "../../core/leader/requests/checks.ts";
 import { isChange, mapInTurns, TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
@@ -41,7 +40,6 @@ import { instancesOf } from "./options/replica-set.ts";
 import { chooseDataStorage, warningsOfExistingFiles } from "./requests/storage.ts";
 import { warningsOfDelay, warningsOfInterval, warningsOfState } from "./requests/warnings.ts";
 import { derivedUnitsFor } from "./scripts/derived-units.ts";
-import { withEmbeddedPrograms } from "./scripts/supplied-programs.ts";
 import { dataDelayFields } from "./state/delay.ts";
 
 /** The image of a synchronous volume on one machine. */
@@ -176,7 +174,7 @@ export function checkReplacement(view: View, units: readonly Unit[], isAccepted:
     refuseLosses(losses, `${moveFirst}, or use flotillactl start --replace --accept-data-loss`);
   }
 
-  return supports(state, "datasets") ? losses.map(({ unit }) => unit) : [];
+  return losses.map(({ unit }) => unit);
 }
 
 /** The cluster has one record of a service's backups, so a service with Data= can have no other backup or restore unit. */
@@ -255,7 +253,7 @@ export const hooks: RequestHooks = {
   amend: (command, { leader, units }) => {
     const delayed = new Set(units.filter((unit) => getsDataDelay(leader.view, unit)).map(({ name }) => name));
     const { state } = leader.view;
-    const delayReductionS = supports(state, "shortened-delay") ? addedWaitS(state.lease) : 0;
+    const delayReductionS = addedWaitS(state.lease);
     const fields = dataDelayFields({ hasDataDelay: true, delayReductionS });
 
     return {
@@ -300,8 +298,7 @@ async function prepare(
   return {
     partsFor: (unit) => {
       const storage = storages.get(unit.name);
-      const parts = storage ? derivedUnitsFor(unit, storage) : [];
-      return supports(leader.view.state, "supplied-programs") ? parts : parts.map(withEmbeddedPrograms);
+      return storage ? derivedUnitsFor(unit, storage) : [];
     },
     unitsPerTurn: storages.size > TURN_SERVICES ? TURN_SERVICES : TURN_UNITS,
     warnings,
@@ -310,7 +307,6 @@ async function prepare(
 
 /** Only data that are declared now get the default delay, so that an upgrade changes and restarts nothing. */
 const getsDataDelay = ({ state, catalog }: View, { name, flotilla }: Unit): boolean =>
-  supports(state, "failover-delay") &&
   state.lease.failoverDelayMs === undefined &&
   flotilla.data !== undefined &&
   catalog.get(name)?.flotilla.data === undefined;

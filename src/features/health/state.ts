@@ -8,8 +8,8 @@ import { FAILURES_MAX } from "../../core/cluster/failures.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
 import { recordEarlierFailure } from "../../core/cluster/placement-history.ts";
 import { arePlacementsCurrent, placementsChanged } from "../../core/cluster/placements.ts";
+import { inForce } from "../../core/cluster/replay.ts";
 import type { Answer, ClusterState } from "../../core/cluster/state.ts";
-import { introducedIn, supports } from "../../core/format.ts";
 import { wholeText } from "../../core/unit/attachment.ts";
 
 declare module "../../core/cluster/state.ts" {
@@ -53,7 +53,7 @@ export function healthFailureOf(state: ClusterState, unit: string): HealthFailur
 
 /** Whether a unit is unchanged since an earlier release, which may not have checked its ports. */
 export const isEarlierDefinition = (state: ClusterState, unit: string): boolean =>
-  !supports(state, "earlier-definitions") ||
+  !inForce(state, "earlier-definitions") ||
   state.earlierDefinitions.get(unit) === state.units.get(unit)?.hash;
 
 /** Like `arePlacementsCurrent`, for global units, which have no placement. */
@@ -142,13 +142,13 @@ const wording: Wording<keyof HealthEvents> = {
 
 /** Each optional field came with a later storage format, so the newest field that is present decides. */
 function formatOfHealthChange({ isRestarting, isStarting, steadyMs }: HealthChange): number | undefined {
-  if (steadyMs) return introducedIn["steady-runs"];
-  if (isStarting) return introducedIn["slow-starts"];
+  if (steadyMs) return 14;
+  if (isStarting) return 12;
   return isRestarting ? FORMAT_OF_CRASH_LOOPS : undefined;
 }
 
 const commands = {
-  crashed: decision(noteCrash, { format: introducedIn["crash-events"] }),
+  crashed: decision(noteCrash, { format: 12 }),
   health: decision(noteHealth, { format: formatOfHealthChange }),
 };
 
@@ -166,7 +166,7 @@ export const hooks: StateHooks = {
     healthFailures(state).delete(unit);
   },
   formatRaised: ({ state }, format) => {
-    if (supports({ format }, "earlier-definitions") || !supports(state, "earlier-definitions")) return;
+    if (inForce({ format }, "earlier-definitions") || !inForce(state, "earlier-definitions")) return;
 
     for (const { name, hash, text, files = [] } of state.units.values()) {
       if (/^\s*Port\s*=/m.test(wholeText(text, files))) state.earlierDefinitions.set(name, hash);

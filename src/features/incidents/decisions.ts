@@ -3,7 +3,6 @@
 
 import type { Command } from "../../core/cluster/command.ts";
 import type { ClusterState } from "../../core/cluster/state.ts";
-import { supports } from "../../core/format.ts";
 import type { Situation } from "../../core/leader/decisions/situation.ts";
 import { type Checks, statusOn } from "../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
@@ -12,7 +11,7 @@ import { type RebootCause, rebootCauses } from "./state.ts";
 /** The ID of the boot that a machine has just left, unless an event explains its end. */
 export function unexplainedBoot(state: ClusterState, id: string): string | undefined {
   const { suspected, bootId } = state.machines.get(id) ?? {};
-  if (!suspected || suspected.bootId === bootId || !supports(state, "fence-reboots")) {
+  if (!suspected || suspected.bootId === bootId) {
     return undefined;
   }
 

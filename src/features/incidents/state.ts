@@ -6,8 +6,8 @@ import { type ApplyContext, decision, done, refused } from "../../core/cluster/c
 import type { OfMachine, UnitOnMachine } from "../../core/cluster/events.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
 import { HISTORY_MAX } from "../../core/cluster/placement-history.ts";
+import { inForce } from "../../core/cluster/replay.ts";
 import type { Answer, ClusterState } from "../../core/cluster/state.ts";
-import { supports } from "../../core/format.ts";
 
 declare module "../../core/cluster/state.ts" {
   interface ClusterState extends Ledger {
@@ -142,7 +142,7 @@ function endOutage(ctx: ApplyContext, { unit, machine }: { unit: string; machine
   if (machine === null) return done();
 
   const downMs = Math.max(0, ctx.at - since);
-  const isLowerBound = supports(ctx.state, "undated-outages") && failedUnobserved(ctx.state, unit, since);
+  const isLowerBound = inForce(ctx.state, "undated-outages") && failedUnobserved(ctx.state, unit, since);
   ctx.tell({ kind: "recovered", unit, machine, downMs, ...(isLowerBound && { isLowerBound }) });
   return done();
 }
@@ -203,7 +203,7 @@ export const hooks: StateHooks = {
   },
   released: ({ state }, { unit }) => {
     const { cause, awayFrom = null } = state.stays.get(unit)?.at(-1)?.left ?? {};
-    if (!supports(state, "incidents") || !unit.endsWith(".service") || state.downSince.has(unit)) return;
+    if (!inForce(state, "incidents") || !unit.endsWith(".service") || state.downSince.has(unit)) return;
     if (cause === "outage" && awayFrom !== null) state.downSince.set(unit, awayFrom);
   },
   fenced: beginFencedOutage,

@@ -1,7 +1,6 @@
 // Reads the memory of every machine at intervals, and soon after a unit has failed. Exact figures stay in the leader's view;
 // decisions/readings.ts chooses what the members record.
 
-import { supports } from "../../core/format.ts";
 import type { Controller, ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
@@ -113,16 +112,14 @@ function monitorMemory(leader: Leader): MemoryMonitor {
       schedule.calmSinceMs = clock.now();
     }
 
-    if (supports(state, "memory")) {
-      const decisions = [
-        ...decideShortage(state, id, reading, clock.now() - schedule.calmSinceMs),
-        ...decideKills(state, id, reading, clock.wall()),
-        ...decideUse(state, reading),
-      ];
+    const decisions = [
+      ...decideShortage(state, id, reading, clock.now() - schedule.calmSinceMs),
+      ...decideKills(state, id, reading, clock.wall()),
+      ...decideUse(state, reading),
+    ];
 
-      await Promise.all(decisions.map(async (decision) => resultOf(await leader.propose(decision))));
-      schedule.knownKills = reading.killCount;
-    }
+    await Promise.all(decisions.map(async (decision) => resultOf(await leader.propose(decision))));
+    schedule.knownKills = reading.killCount;
   };
 
   const queue = createQueue<MachineLink>(leader, {

@@ -1,6 +1,5 @@
 // Decides for which services the owner of restored files has to be corrected, and which numeric IDs count as theirs.
 
-import { supports } from "../../core/format.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { expandSpecifiers } from "../../core/unit/name.ts";
 import { contextOf, isSet, listOf } from "../../core/unit/parse-context.ts";
@@ -9,10 +8,10 @@ import { requiredRestoreUnitOf, specOf } from "../datasets/decisions/spec.ts";
 import type { Account, DataOwner } from "./state.ts";
 
 /** The account of a service whose restore unit brings its data to a local directory. */
-export function accountOf({ state, catalog }: View, service: string): Account | undefined {
+export function accountOf({ catalog }: View, service: string): Account | undefined {
   const unit = catalog.get(service);
   const { protection } = specOf(catalog, service);
-  if (!unit || !supports(state, "data-owners") || (protection !== "snapshots" && protection !== "sync")) {
+  if (!unit || (protection !== "snapshots" && protection !== "sync")) {
     return undefined;
   }
 

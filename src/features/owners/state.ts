@@ -3,8 +3,8 @@
 
 import { type ApplyContext, decision, done } from "../../core/cluster/command.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
+import { inForce } from "../../core/cluster/replay.ts";
 import type { Answer } from "../../core/cluster/state.ts";
-import { supports } from "../../core/format.ts";
 
 /** The User= and Group= of a service. Either may be empty. */
 export interface Account {
@@ -45,6 +45,6 @@ export const hooks: StateHooks = {
   commands,
   // The services that already run must be looked at.
   formatRaised: ({ state, changes }) => {
-    if (supports(state, "data-owners")) for (const unit of state.newestData.keys()) changes.units.add(unit);
+    if (inForce(state, "data-owners")) for (const unit of state.newestData.keys()) changes.units.add(unit);
   },
 };

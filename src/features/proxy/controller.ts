@@ -2,7 +2,6 @@
 // A planned stop can wait until the proxies have dropped the instance and its requests have finished. decisions.ts
 // computes the lists.
 
-import { supports } from "../../core/format.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks, WatchSubject } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
@@ -149,7 +148,7 @@ function createUpstreams(leader: Leader): Upstreams {
 
     const upstreams = describeUpstreams(facts, proxy, routed, last?.listed ?? new Set());
     const file = leader.publicAddresses.addTo(proxy, upstreams);
-    const hasAuthority = usesAuthority(proxy) && supports(view.state, "proxy-authority");
+    const hasAuthority = usesAuthority(proxy);
     const isCurrent = last?.link === link && last.text === file.text && last.hasAuthority === hasAuthority;
 
     return isCurrent ? undefined : { unit, link, file, hasAuthority };

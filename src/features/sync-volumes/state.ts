@@ -5,8 +5,8 @@
 import { type ApplyContext, decision, done, refused, request } from "../../core/cluster/command.ts";
 import type { Wording } from "../../core/cluster/events.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
+import { inForce } from "../../core/cluster/replay.ts";
 import type { Answer, ClusterState } from "../../core/cluster/state.ts";
-import { supports } from "../../core/format.ts";
 import { formatSize } from "../../core/unit/values.ts";
 import { derivedNames } from "../datasets/options/data.ts";
 import { type DatasetPaths, grantConsent, locationOf } from "../datasets/state/dataset.ts";
@@ -91,7 +91,7 @@ function change(ctx: ApplyContext, { name, expected, volume, paths }: Change): A
   ctx.changes.units.add(unit);
 
   for (const [step, { machine }] of stepsBetween(before, volume)) {
-    if (step === "set-aside" && !supports(state, "restored-disks")) continue;
+    if (step === "set-aside" && !inForce(state, "restored-disks")) continue;
     ctx.tell({ kind: "sync-volume", unit, machine, step, bytes: volume.bytes });
   }
 
@@ -140,7 +140,7 @@ function acceptLoss(
 
   // The copy that is kept may be on the machine where the service last ran.
   const other = [before.primary, before.secondary].find((copy) => copy?.id !== volume?.primary.id);
-  const place = other && supports(ctx.state, "volume-disk-errors") && placeOf(ctx.state, other);
+  const place = other && inForce(ctx.state, "volume-disk-errors") && placeOf(ctx.state, other);
   ctx.tell({ kind: "data-loss-accepted", unit, latest: locationOf({ ...dataset, ...place }) });
   return done();
 }

@@ -2,7 +2,6 @@
 // its first placement waits until the machines have been compared and a new volume has been created. `judgeStorage`
 // makes that comparison from what controller/storages.ts has observed.
 
-import { supports } from "../../core/format.ts";
 import type { Verdict } from "../../core/leader/queue.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { localData } from "../../core/schedule/exclusive.ts";
@@ -108,7 +107,7 @@ function lostStorage(view: View, unit: string, machine: string): string | undefi
 
 /** A path that one of these units needs, if it is not known yet whether the machines share it. */
 const unprovenStorage = (view: View, units: readonly string[]): string | undefined =>
-  !supports(view.state, "shared-storage") || view.catalog.globals.size === 0
+  view.catalog.globals.size === 0
     ? undefined
     : units
         .flatMap((unit) => bindsBelow(view, unit))
@@ -121,7 +120,7 @@ const unprovenStorage = (view: View, units: readonly string[]): string | undefin
  */
 export function storageAsserts({ state, catalog }: View, mount: string): string[] {
   const unit = catalog.get(mount);
-  if (!supports(state, "shared-storage") || !unit?.mount || !isBind(unit.mount)) return [];
+  if (!unit?.mount || !isBind(unit.mount)) return [];
 
   const { what } = unit.mount;
   const mark = state.storages.get(what)?.mark ?? null;

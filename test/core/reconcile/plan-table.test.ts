@@ -24,7 +24,7 @@ function wantedCases(exclusive: boolean): Record<string, Wanted> {
 
   return {
     absent,
-    "absent, moving": { ...absent, isAwaited: true, mayRunUnfenced: true },
+    "absent, moving": { ...absent, isAwaited: true },
     "absent, released, keeps its files": { ...absent, generation: undefined, keepsFiles: true },
     loaded: present("loaded"),
     "loaded, stop requested": present("loaded", { requests: { stop: 8 } }),

@@ -7,7 +7,6 @@ import type { CommandOf, Decision, PlacementRefs } from "../../cluster/command.t
 import { currentHold, type Hold, hasEndlessHold, hasObsoleteHold } from "../../cluster/leases.ts";
 import { isObeying } from "../../cluster/machines.ts";
 import type { ClusterState, MachineRecord, Placement } from "../../cluster/state.ts";
-import { supports } from "../../format.ts";
 import {
   endlessMs,
   isEndless,
@@ -72,7 +71,7 @@ function nextHold(
   const { state } = now.view;
   const current = currentHold(state, machine);
   const isNeededForQuorum = voters.length < 3 && isAnyAt(voters, machine.address);
-  if (isNeededForQuorum && supports(state, "endless-holds")) {
+  if (isNeededForQuorum) {
     return current && hasEndlessHold(machine)
       ? undefined
       : { maintenance: 0, until: 0, untilCs: endlessMs / 10 };
@@ -305,7 +304,7 @@ function lossesOf(
   proofOf: (placed: PlacementRefs) => Proof,
 ): Loss[] {
   const globals = [...view.catalog.globals].filter((unit) => isGlobalLoadedOn(view, unit, machine));
-  const runOn = globals.length > 0 && supports(view.state, "removed-machines") ? { globals } : {};
+  const runOn = globals.length > 0 ? { globals } : {};
   return byBoot
     .filter(({ units }) => machine.status !== "lost" || units.length > 0)
     .map((placed) => ({ kind: "lose", held: placed, proof: proofOf(placed), ...runOn }));

@@ -5,7 +5,6 @@
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Silence } from "../../cluster/events.ts";
 import { isShuttingDown } from "../../cluster/machines.ts";
-import { supports } from "../../format.ts";
 import type { MachineLink, Registration } from "../../machine/link.ts";
 import type { LeaderContext } from "../context.ts";
 import { createMachineLease, type MachineLease } from "./lease.ts";
@@ -166,9 +165,9 @@ function isUnnoticedReboot({ view }: LeaderContext, { inventory }: Registration)
 }
 
 /** The beginning of a machine's outage, for the command that reports it. */
-export function silenceOf({ view, controllers, clock }: LeaderContext, machine: string): Silence {
+export function silenceOf({ controllers, clock }: LeaderContext, machine: string): Silence {
   const since = controllers.get(machine)?.silentSince;
-  if (since === undefined || !supports(view.state, "dated-silence")) return {};
+  if (since === undefined) return {};
   return { silentSince: Math.floor(Math.min(since, clock.wall())) };
 }
 

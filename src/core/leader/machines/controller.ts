@@ -16,7 +16,6 @@ import { isObeying, isShuttingDown } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
-import { supports } from "../../format.ts";
 import { classFiles, machineFiles, needrestartFile } from "../../lease/machine-files.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
 import type { Inventory, MachineLink, Registration, UnitState } from "../../machine/link.ts";
@@ -488,11 +487,8 @@ async function admit({ context, machineId, link, observedUnits }: PrepareOptions
   const before = context.view.state.machines.get(machineId);
   let decisions: Decision[] = [{ ...up, ...silenceOf(context, machineId) }];
 
-  // Older members need two commands. They are proposed together, so that nothing is placed there in between.
   if (before && isShuttingDown(before) && (await link.isLeaving())) {
-    decisions = supports(context.view.state, "lasting-shutdown")
-      ? [{ ...up, isLeaving: true }]
-      : [up, { ...up, kind: "drain" }];
+    decisions = [{ ...up, isLeaving: true }];
   }
 
   await Promise.all(decisions.map((decision) => decide(context, decision, machineId)));

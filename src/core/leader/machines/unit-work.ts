@@ -8,7 +8,6 @@ import type { Decision, PlacementRefs } from "../../cluster/command.ts";
 import { awaitedMachines } from "../../cluster/restore.ts";
 import { isNewStamp } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
-import { supports } from "../../format.ts";
 import { isLeaseTarget } from "../../lease/paths.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import { createExecutor } from "../../reconcile/execute.ts";
@@ -231,7 +230,7 @@ function createSteps(options: UnitWorkOptions) {
 
   const renewGeneration = (unit: string, generation: number, reason: string): Promise<void> => {
     const { fenced, fencedAt } = observedUnits.of(unit);
-    const isDated = fenced === generation && fencedAt !== undefined && supports(view.state, "dated-fences");
+    const isDated = fenced === generation && fencedAt !== undefined;
     return decide(unit, {
       kind: "renew-generation",
       held: refOf(unit, generation),
@@ -449,7 +448,7 @@ function createTimerStamps(
 
   const generationHere = (unit: string): number | undefined => {
     const isPersistent = catalog.get(unit)?.isPersistent ?? state.timers.has(unit);
-    const placement = isPersistent && supports(state, "timer-stamps") && state.placements.get(unit);
+    const placement = isPersistent && state.placements.get(unit);
     return placement && placement.machine === machineId ? placement.generation : undefined;
   };
 

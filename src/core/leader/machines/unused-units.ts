@@ -2,7 +2,6 @@
 
 import { sleep } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
-import { supports } from "../../format.ts";
 import type { ConnectedMachine } from "../../reconcile/hooks.ts";
 import { findOwnUsers } from "../../reconcile/own-users.ts";
 import { isAlive, isRunning, type Step } from "../../reconcile/plan.ts";
@@ -69,7 +68,7 @@ export function createUnusedUnits(
 
   const announce: UnusedUnits["announce"] = async (unit, wanted, step) => {
     const seen = observedUnits.of(unit);
-    if (!supports(view.state, "other-stops") || !isAlive(seen) || seen.isForeign || isShuttingDown()) return;
+    if (!isAlive(seen) || seen.isForeign || isShuttingDown()) return;
 
     const warn = (error: unknown): void =>
       log("warning", `could not record what stops: ${describeError(error)}`, { machine: machineId, unit });

@@ -4,7 +4,6 @@
 // committed only during an attempt. A client that has failed, died or been cut off therefore stops nothing later.
 
 import { hooksOf } from "../../feature.ts";
-import { supports } from "../../format.ts";
 import { requestCancelled } from "../clients.ts";
 import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
@@ -111,8 +110,7 @@ function beginMove(
         signal.throwIfAborted();
         isProposed = true;
 
-        const manual = supports(leader.view.state, "reason-fields") && { isManual: true as const };
-        return resultOf(await propose({ ...command, ...manual }, key));
+        return resultOf(await propose({ ...command, isManual: true }, key));
       });
     });
   };

@@ -11,14 +11,12 @@ import type { Desired, Enrolment, MachineNetwork, MachineRecord } from "../../cl
 import type { RequestKind } from "../../cluster/unit-requests.ts";
 import { isOnDemand, type SetDesired } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
-import { supports } from "../../format.ts";
 import { isEndless, type LeaseParameters, leaseParameters } from "../../lease/bound.ts";
 import type { FenceDevice } from "../../lease/fence-device.ts";
 import { isRunning, type Seen } from "../../reconcile/plan.ts";
 import { idleDependencies, repeatsJobs } from "../../reconcile/second-start.ts";
 import { closureOf } from "../../schedule/catalog.ts";
 import { pulledInBy } from "../../schedule/pulled-in.ts";
-import { removalObstacle } from "../../schedule/removal.ts";
 import type { View } from "../../schedule/view.ts";
 import { destroyCommand, orphans, withParts, withUsers } from "../../schedule/wanted.ts";
 import { contextOf, isSet } from "../../unit/parse-context.ts";
@@ -309,14 +307,6 @@ function removeCommand(view: View, id: string): Command {
   }
 
   const machine = view.state.machines.get(id);
-  if (!supports(view.state, "drained-removal")) {
-    if (machine && machine.status !== "lost" && !machine.isRemoving) {
-      expectNoObstacle(view, machine);
-    }
-
-    return { kind: "remove-machine", machine: id };
-  }
-
   if (machine?.status === "up" && !machine.isDrained) {
     checkEviction(view, { ...machine, isDrained: true }, "drain");
   }
@@ -324,19 +314,9 @@ function removeCommand(view: View, id: string): Command {
   return { kind: "begin-removal", machine: id };
 }
 
-/** Members of earlier releases remove a machine without draining it. */
-function expectNoObstacle(view: View, machine: MachineRecord): void {
-  const obstacle = removalObstacle(view, machine.id);
-  if (obstacle !== undefined) {
-    throw new FlotillaError("data-loss", `${obstacle}; nothing was stopped`, {
-      hint: `run flotillactl machine drain ${machine.address} first, which moves the data`,
-    });
-  }
-}
-
 function drainCommand(view: View, id: string, isDrained: boolean, acceptsDataLoss: boolean): Command {
   const machine = view.state.machines.get(id);
-  if (!isDrained && machine && isBeingRemoved(machine) && supports(view.state, "drained-removal")) {
+  if (!isDrained && machine && isBeingRemoved(machine)) {
     return { kind: "cancel-removal", machine: id };
   }
 
@@ -429,15 +409,11 @@ export function restartCommand(view: View, names: readonly string[]): CommandOf<
   // Units without a placement, such as global ones, have a generation of their own.
   const unplaced = names.filter((name) => !view.state.placements.has(name));
   const again = [...withUsers(view, names), ...unplaced];
-  return { kind: "set-desired", names, desired: "launched", again, ...requestField(view, "restart", names) };
+  return { kind: "set-desired", names, desired: "launched", again, ...requestField("restart", names) };
 }
 
-const requestField = (
-  { state }: View,
-  kind: RequestKind,
-  units: readonly string[],
-): Pick<SetDesired, "requested"> =>
-  units.length > 0 && supports(state, "unit-requests") ? { requested: { kind, units } } : {};
+const requestField = (kind: RequestKind, units: readonly string[]): Pick<SetDesired, "requested"> =>
+  units.length > 0 ? { requested: { kind, units } } : {};
 
 /**
  * These units and the sidekicks that start or stop with them. fleet enabled units, so systemd started a sidekick with its
@@ -500,12 +476,12 @@ export function desireCommand(
   const incomplete = names.filter(
     (name) => !isDown(name) && (hasJobs(name) || needsStartRequest(leader, name)),
   );
-  const isKept = keepsJobs && incomplete.length > 0 && supports(view.state, "kept-jobs");
+  const isKept = keepsJobs && incomplete.length > 0;
 
   return {
     ...command,
     again,
-    ...requestField(view, "start", incomplete),
+    ...requestField("start", incomplete),
     ...(isKept && { keepsJobs: true }),
   };
 }
@@ -519,14 +495,14 @@ function stopRequest(
   names: readonly string[],
   isStop: boolean | undefined,
 ): Pick<SetDesired, "requested"> {
-  if (isStop !== undefined || !supports(view.state, "pulled-in-stops")) {
-    return requestField(view, "stop", isStop ? names : []);
+  if (isStop !== undefined) {
+    return requestField("stop", isStop ? names : []);
   }
 
   const isUser = (name: string): boolean =>
     view.state.units.get(name)?.desired === "launched" && pulledInBy(view.catalog, name).length > 0;
 
-  return requestField(view, "stop-pulled-in", names.filter(isUser));
+  return requestField("stop-pulled-in", names.filter(isUser));
 }
 
 /** `apply` leaves a loaded handler alone, but scripts rely on it to launch an application again that they have stopped. */
@@ -545,7 +521,7 @@ function interruptedHandlers(
       [...controllers.values()].some(({ units }) => units && isUnfinished(units.of(name))),
   );
 
-  return interrupted.length > 0 && supports(state, "interrupted-handlers") ? { interrupted } : {};
+  return interrupted.length > 0 ? { interrupted } : {};
 }
 
 /** For a running unit. If it is not launched yet, the request replaces the ordinary start, which would repeat its jobs. */

@@ -32,7 +32,7 @@ export interface Admission {
 }
 
 /** For a cluster that cannot admit applies yet, and for a caller who may not change anything. */
-export const withoutAdmission = (session: Session): Admission => ({
+const withoutAdmission = (session: Session): Admission => ({
   session,
   hasWaited: false,
   awaitMigrations: async () => false,

@@ -4,13 +4,11 @@
 import { readdirSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { readFormat } from "../../../api/client/format.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { isUnitFile } from "../../../cli/arguments/unit-args.ts";
 import type { Session } from "../../../cli/session.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
-import { supports } from "../../../core/format.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { convertIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
 import { surveyStorage } from "../../containers/commands/compose-storage.ts";
@@ -173,7 +171,7 @@ async function readCluster(
   client: Session["client"],
 ): Promise<Pick<ProjectFiles, "prefersSync" | "machines"> & { suppliesScript: boolean }> {
   return {
-    suppliesScript: supports(await readFormat(client), "supplied-compose-script"),
+    suppliesScript: true,
     prefersSync: (await readDefaultStorage(client)) === "sync",
     machines: (await client.machines()).machines,
   };

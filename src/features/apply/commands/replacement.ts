@@ -1,12 +1,10 @@
 // Sometimes an apply must remove a unit before it can submit the one that takes its place. This file removes such
 // units, and submits their definitions again if the apply then fails.
 
-import { readFormat } from "../../../api/client/format.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import type { UnitFailure } from "../../../cli/units/wait.ts";
-import { supports } from "../../../core/format.ts";
 import { describeError } from "../../../util/error.ts";
 import type { Change, Plan } from "./plan.ts";
 import { displacedBy } from "./planned-requests.ts";
@@ -39,7 +37,6 @@ async function keepDefinitions(
 ): Promise<string | undefined> {
   const id = connection.headers?.["flotilla-apply"];
   if (id === undefined || units.length === 0) return undefined;
-  if (!supports(await readFormat(client), "kept-definitions")) return undefined;
 
   await client.call("POST /v1/applies/:id/keep", { path: { id }, body: { names: units.map(nameOf) } });
   return id;

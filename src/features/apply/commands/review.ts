@@ -1,11 +1,9 @@
 // Between making a plan (survey.ts) and carrying it out, `apply` reviews it. Every warning or refusal that precedes the
 // first change belongs here or in the survey, because the real run, the dry run and `diff` share both.
 
-import { readFormat } from "../../../api/client/format.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import type { Session } from "../../../cli/session.ts";
 import { describeWarning, localWarningsOf, submissionOf, warningsIn } from "../../../cli/units/resolve.ts";
-import { supports } from "../../../core/format.ts";
 import { refuseIncomplete } from "../../../core/unit/unit.ts";
 import type { FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
@@ -34,9 +32,8 @@ export async function review(
 ): Promise<Review> {
   const { client } = session;
   const { plan, units } = survey;
-  const cluster = await readFormat(client);
   const all = units.map(({ unit }) => unit);
-  const stages = stagesOf([...plan.prerequisites, ...plan.changes], all, supports(cluster, "rollouts"));
+  const stages = stagesOf([...plan.prerequisites, ...plan.changes], all);
   const submitted = plan.changes.filter(({ contents }) => contents !== "same");
   const submittedUnits = new Set(submitted.map(({ local }) => local));
 
@@ -66,7 +63,7 @@ export async function review(
     }
 
     const requests = requestsOf(plan, stages);
-    if (requests.length === 0 || !supports(cluster, "dry-run")) return;
+    if (requests.length === 0) return;
 
     const answer = await requestDryRun(client, { units: submitted.map(submissionOf), requests });
     warnings.push(...warningsIn(answer, submitted));

@@ -42,7 +42,7 @@ export const replacesProcess = ({ contents, known, desired, isLive }: Change): b
 export function stagesOf(
   changes: readonly Change[],
   units: readonly Unit[],
-  canRoll = false,
+  canRoll = true,
 ): readonly Stage[] {
   const catalog = createCatalog();
   for (const unit of units) catalog.set(unit);

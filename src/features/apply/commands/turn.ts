@@ -1,14 +1,12 @@
 // Only one apply at a time may change a unit. This file waits until the cluster admits this one, and makes the plan
 // again if another apply has changed the cluster meanwhile.
 
-import { readFormat } from "../../../api/client/format.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { supports } from "../../../core/format.ts";
 import { followRollout, rolloutsOver } from "../../rollouts/commands/follow.ts";
 import { claimedName } from "../state.ts";
-import { type Admission, type AdmissionRequest, whileAdmitted, withoutAdmission } from "./admission.ts";
+import { type Admission, type AdmissionRequest, whileAdmitted } from "./admission.ts";
 import type { DirectorySurvey } from "./survey.ts";
 
 type TurnOptions = Omit<AdmissionRequest, "units">;
@@ -24,8 +22,6 @@ export async function takeTurn(
   work: (session: Session, found: DirectorySurvey) => Promise<void>,
 ): Promise<void> {
   let found = await takeSurvey();
-  const cluster = await readFormat(session.client);
-  if (!supports(cluster, "rollouts")) return work(session, found);
 
   for (let isDone = false; !isDone; ) {
     const claimed = new Set(namesIn(found).map(claimedName));
@@ -43,9 +39,7 @@ export async function takeTurn(
       return true;
     };
 
-    isDone = supports(cluster, "apply-admission")
-      ? await whileAdmitted(session, { ...options, units: [...claimed] }, attempt)
-      : await attempt(withoutAdmission(session));
+    isDone = await whileAdmitted(session, { ...options, units: [...claimed] }, attempt);
   }
 }
 

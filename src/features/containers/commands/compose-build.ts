@@ -5,11 +5,9 @@ import { spawn } from "node:child_process";
 import { statSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
-import { readFormat } from "../../../api/client/format.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { showProgress } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { supports } from "../../../core/format.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { readBytes } from "../../../util/text-file.ts";
 import { planBuilds } from "../decisions/compose/build-plan.ts";
@@ -108,8 +106,6 @@ async function askPlatforms(
   client: Client,
   { name, files }: Conversion,
 ): Promise<readonly MachinePlatform[]> {
-  if (!supports(await readFormat(client), "machine-platforms")) return [];
-
   const group = files.find((file) => file.name === `${name}.service`)?.text ?? "";
   return (await client.call("POST /v1/platforms", { body: constraintsIn(group), serverWaitMs: 60_000 }))
     .machines;

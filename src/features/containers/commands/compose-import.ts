@@ -168,11 +168,6 @@ async function plan(
   const survey = await surveyStorage(client, name, [
     ...new Set([...questions, ...dataMounts.map(({ path }) => path)]),
   ]);
-  if (!survey) {
-    throw new FlotillaError("format-too-low", "--from requires Flotilla 0.7.0 or later on every member", {
-      hint: "upgrade the cluster with flotillactl bootstrap",
-    });
-  }
 
   const { dataset, homes, unanswered } = survey;
   const silent = unanswered.find(({ machine }) => machine.id === place.machine);

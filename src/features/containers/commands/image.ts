@@ -3,7 +3,6 @@
 // the unit; this is called pinning. The image comes from this host's engine or from a pull on one machine. Start at
 // `pinImages`.
 
-import { readFormat } from "../../../api/client/format.ts";
 import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
@@ -11,7 +10,6 @@ import { logProgress, showProgress, tell } from "../../../cli/output/terminal.ts
 import type { Session } from "../../../cli/session.ts";
 import type { LocalUnit } from "../../../cli/units/local-unit.ts";
 import { submissionOf, type Warning } from "../../../cli/units/resolve.ts";
-import { supports } from "../../../core/format.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -65,8 +63,6 @@ export async function pinImages<Local extends LocalUnit>(
     revise?(pinned: readonly Local[]): Promise<readonly Local[] | undefined>;
   },
 ): Promise<Local[]> {
-  if (!supports(await readFormat(session.client), "pinned-images")) return [...units];
-
   const pin = createPinner(session, options, await readPullPolicy(session.client));
   const results = new Map<string, Local>();
 

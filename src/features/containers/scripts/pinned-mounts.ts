@@ -3,7 +3,6 @@
 // and then mounted from a path that no container can change, its pin.
 
 import type { UnitRecord } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { splitWords } from "../../../core/unit/values.ts";
 import { parseVolumeWord, START_LINE, startWordsOf } from "../decisions/start-line.ts";
@@ -62,9 +61,6 @@ function surroundingsOf(bind: Bind, containers: readonly Bind[][]): { parents: s
  * Such a source is therefore mounted through `pin_mount`. The result is not stored, so it restarts nothing.
  */
 export function withPinnedMounts({ state, catalog }: View, record: UnitRecord): UnitRecord {
-  // A leader of an earlier release would remove the command that unmounts the pins.
-  if (!supports(state, "pinned-mounts")) return record;
-
   const script = /^ExecStartPre=(\S+ \S+\.prepare\.sh) /m.exec(record.text)?.[1];
 
   // A script that the user has edited may lack the functions.
@@ -106,9 +102,9 @@ const unescaped = (text: string): string =>
   (splitWords(`"${text}"`, "drop")?.[0] ?? text).replace(/([%$])\1/g, "$1");
 
 /** The mounts whose links a start of this unit would judge. `paths` is for `check_links` in compose-paths.sh. */
-export function nestedMountsOf({ state, catalog }: View, name: string): { source: string; paths: string }[] {
+export function nestedMountsOf({ catalog }: View, name: string): { source: string; paths: string }[] {
   const script = catalog.get(name)?.attachments.find((file) => file.name.endsWith(".prepare.sh"));
-  if (!script || !isShippedScript(script.text) || !supports(state, "pinned-mounts")) return [];
+  if (!script || !isShippedScript(script.text)) return [];
 
   const bindsOf = (unit: string): Bind[] => bindsIn(startWordsOf(catalog.get(unit)?.text ?? ""));
   const containers = catalog.group(name).map(bindsOf);

@@ -3,7 +3,6 @@
 // difference.
 
 import type { CommandOf } from "../../../core/cluster/command.ts";
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
@@ -36,9 +35,7 @@ export function identifySnapshots(context: LeaderContext): LeaderComponent {
     decide: (unit) => {
       const dataset = state.newestData.get(unit);
       const lost = dataset?.lostWrites?.find(({ snapshot }) => snapshot === undefined);
-      return dataset && lost && supports(state, "compared-writes")
-        ? { task: { lost, machine: dataset.machine } }
-        : {};
+      return dataset && lost ? { task: { lost, machine: dataset.machine } } : {};
     },
     perform: async (unit, { lost: { stay: placementNumber, at, directory }, machine }) => {
       const by = requiredRestoreUnitOf(catalog, unit);
@@ -163,7 +160,5 @@ async function compare(
   const changes = { files: Number(files), lastWriteAt: 1_000 * Number(seconds) };
   if (extent === "complete") return changes;
 
-  return supports(view.state, "partial-comparisons")
-    ? { ...changes, isPartial: true }
-    : { problem: "the upgrade of the members is not finished" };
+  return { ...changes, isPartial: true };
 }

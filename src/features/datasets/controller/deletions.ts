@@ -1,7 +1,6 @@
 // A machine deletes snapshots early when its pool is short of space. This part of the leader finds out which ones are
 // gone, and records that, so that the user hears of it before a restore fails.
 
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
@@ -59,7 +58,7 @@ export function followDeletions(context: LeaderContext): LeaderComponent {
       if (!controllers.has(machine)) return {};
 
       const link = controllers.get(machine)?.link;
-      if (!link || !poolOf(situation(), machine) || !supports(view.state, "snapshot-deletions")) {
+      if (!link || !poolOf(situation(), machine)) {
         return { againMs: INTERVAL_MS };
       }
 

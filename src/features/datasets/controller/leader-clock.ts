@@ -2,7 +2,6 @@
 // that clock. ../state/leader-clock.ts explains why.
 
 import type { Command } from "../../../core/cluster/command.ts";
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { type Clock, every } from "../../../util/clock.ts";
@@ -107,7 +106,7 @@ export function watchClock({ view, clock, controllers, epoch, propose, log }: Le
     if (origin - before >= STEP_MS_MIN) steppedMs = clock.now();
 
     const hasDates = state.newestData.size > 0 || state.backups.size > 0 || next === "saved";
-    if (!hasDates || next === "clock-read" || !supports(state, "measured-ages") || !isDue(next)) return;
+    if (!hasDates || next === "clock-read" || !isDue(next)) return;
 
     const read = { startedAt: origin, electedAt: Math.round(origin + electedMs), boots: readBoots() };
     const own = isClockOf(state, epoch) ? state.leaderClock : null;

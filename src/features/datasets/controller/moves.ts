@@ -2,7 +2,6 @@
 // Before the move is committed, this file therefore takes snapshots of the running service until one is short. It
 // refuses the move if the final backup would fail or the target has no room.
 
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type {
@@ -94,7 +93,7 @@ export async function secureData(
     lossy.add(unit);
   }
 
-  return supports(view.state, "datasets") && lossy.size > 0 ? { lossy: [...lossy] } : {};
+  return lossy.size > 0 ? { lossy: [...lossy] } : {};
 }
 
 /** Backs up a running service; with `mustFit`, until a snapshot is short. Returns why a final snapshot would not succeed. */

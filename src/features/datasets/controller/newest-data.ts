@@ -4,7 +4,6 @@
 import { generationAfterOutage } from "../../../core/cluster/generations.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
@@ -37,10 +36,9 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
     if (by === undefined) return known === undefined || known.machine === machine ? "kept" : "left";
 
     const newest = known?.isMarked ? known.stay : undefined;
-    const aheadMax = supports(view.state, "restored-disks") ? MARKER_MAX : undefined;
     return controllers
       .get(machine)
-      ?.link?.markData({ by, placementNumber: placementNumberOf(placement), newest, aheadMax });
+      ?.link?.markData({ by, placementNumber: placementNumberOf(placement), newest, aheadMax: MARKER_MAX });
   };
 
   /**
@@ -48,7 +46,7 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
    * which the members have forgotten.
    */
   const isNumberOutdated = (placement: Placement): boolean => {
-    if (!supports(view.state, "restored-disks") || markedBy.get(placement.unit) === undefined) return false;
+    if (markedBy.get(placement.unit) === undefined) return false;
 
     const returnedAt = view.state.machines.get(placement.machine)?.clusterReturnedAt ?? 0;
     const skippedTo = generationAfterOutage(view.state, returnedAt);
@@ -65,7 +63,7 @@ export function createDataWatch(context: LeaderContext): LeaderComponent {
     /** The placement of a running service, if it is not recorded yet. */
     decide: (unit) => {
       const placement = placements.get(unit);
-      if (!supports(view.state, "newest-data") || !placement || !units.has(unit)) return {};
+      if (!placement || !units.has(unit)) return {};
 
       const { active, started } = controllers.get(placement.machine)?.units?.of(unit) ?? {};
       if (active !== "active" || started !== placement.generation) return {};

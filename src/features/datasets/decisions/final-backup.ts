@@ -6,7 +6,6 @@ import type { Decision } from "../../../core/cluster/command.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import { restartDecision } from "../../../core/cluster/placements.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import { cancelDeparture, REFUSING_MS_MAX } from "../../../core/leader/decisions/departure.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
@@ -48,7 +47,7 @@ export function finalBackupBy(view: View, backupUnit: string, machine: string): 
   const { state, catalog } = view;
   const { of, isForStopped, isForMachine } = catalog.get(backupUnit)?.flotilla.backup ?? {};
   const placement = state.placements.get(backupUnit);
-  if (!supports(state, "newest-data") || of === undefined || !isForStopped) return undefined;
+  if (of === undefined || !isForStopped) return undefined;
   if (placement?.machine !== machine || !placement.exclusive) return undefined;
 
   const isShutdown = state.machines.get(machine)?.status === "draining";
@@ -86,7 +85,7 @@ export function futureBackupUnit(view: View, unit: string): { by: string; isNote
   const placement = state.placements.get(unit);
   const { protection, finalBackupUnits } = specOf(catalog, unit);
   const by = finalBackupUnits.find((one) => state.placements.get(one)?.exclusive);
-  if (!supports(state, "newest-data") || !placement || by === undefined || protection !== "snapshots") {
+  if (!placement || by === undefined || protection !== "snapshots") {
     return undefined;
   }
 
@@ -110,9 +109,7 @@ function needsBackup(view: View, unit: string, machine: string): boolean {
   const newest = state.newestData.get(unit);
   if (newest?.machine !== machine || newest.staleStay !== null) return false;
 
-  const hasFailed = state.failures.get(unit)?.some((failure) => failure.machine === machine);
-  if (supports(state, "datasets") ? isLossAccepted(newest) : hasFailed) return false;
-  return isRestored(view, unit);
+  return !isLossAccepted(newest) && isRestored(view, unit);
 }
 
 /** Tracks a final backup. After a successful run, the backup unit may leave the machine too. */

@@ -3,7 +3,6 @@
 // A dataset is one directory, so that it can be snapshotted and replaced at once. In the plain layout that is the service's own
 // directory. In the mounted layout, which several directories and the pool need, it contains them: see ../scripts/layout.sh.
 
-import { introducedIn, supports } from "../../../core/format.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
@@ -63,10 +62,6 @@ export function whyNotMounted(
   submitted: readonly Unit[],
   directories: readonly string[],
 ): string | undefined {
-  if (!supports(view.state, "data-mounts")) {
-    return `the cluster does not use storage format ${introducedIn["data-mounts"]} yet`;
-  }
-
   const mount = mountBelow(view, submitted, directories);
   if (mount !== undefined) return `${mount} provides some of the data`;
 

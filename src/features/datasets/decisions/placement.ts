@@ -8,7 +8,6 @@ import type { Decision } from "../../../core/cluster/command.ts";
 import { isShuttingDown } from "../../../core/cluster/machines.ts";
 import { RETURN_WAIT_MS } from "../../../core/cluster/returns.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { Recovery } from "../../../core/leader/decisions/recovery.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
@@ -36,7 +35,7 @@ interface RequiredMachine {
 
 /** Returns why a group may not be placed on `machine`: it would lose more data than it is allowed to. */
 export function dataRefusals(view: View, group: readonly string[], machine: string): Refusal[] {
-  if (!supports(view.state, "datasets") || view.state.newestData.size === 0) return [];
+  if (view.state.newestData.size === 0) return [];
 
   return group.flatMap((unit) => {
     // An unloaded project must not hold back those that share a network with it.
@@ -87,7 +86,6 @@ function canRunOn(view: View, unit: string, machine: MachineRecord | undefined):
 /** Whether a machine that is not up may only be overloaded, and could run the service again (lease.md, rule 31). */
 function mayRecover(view: View, unit: string, machine: MachineRecord): boolean {
   return (
-    supports(view.state, "return-order") &&
     view.mayRespond?.(machine.id) === true &&
     !isShuttingDown(machine) &&
     canRunOn(view, unit, { ...machine, status: "up" })

@@ -2,7 +2,6 @@
 // which replicas move to another machine. pool-space.ts has the thresholds.
 
 import type { CommandOf } from "../../../core/cluster/command.ts";
-import { supports } from "../../../core/format.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
 import { refusals } from "../../../core/schedule/constraint.ts";
 import type { Standby } from "../state/dataset.ts";
@@ -77,8 +76,6 @@ function soundStandbyOf({ view, machines }: Pools, unit: string): Standby | unde
 /** The replicas that do not fit on a machine and would fit on another, largest first. Each stays usable until it is replaced. */
 export function decideReplicaMoves(now: Pools, from: string): CommandOf<"replace-standby">[] {
   const { view, machines } = now;
-  if (!supports(view.state, "replica-moves")) return [];
-
   const datasets = [...view.state.newestData];
 
   // The space of a replica that is leaving may be enough for the others.

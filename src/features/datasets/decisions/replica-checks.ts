@@ -2,7 +2,6 @@
 // on its standby, and decides when the leader has it checked.
 
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
-import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import type { View } from "../../../core/schedule/view.ts";
@@ -84,7 +83,7 @@ export function decideReplicaCheck(
   const { state } = view;
   const dataset = state.newestData.get(unit);
   const location = replicaLocationOf(view, unit);
-  if (!dataset?.copy || !location || !supports(state, "replica-checks")) return {};
+  if (!dataset?.copy || !location) return {};
 
   const { copy, fallback } = dataset;
   const { at = null, ownAt, failingSince, verification } = state.backups.get(unit) ?? {};
@@ -95,7 +94,7 @@ export function decideReplicaCheck(
     if (!bootId) return {};
 
     const task = { do: "check", location, standby, bootId, hasSnapshot: savedAt !== null } as const;
-    if (savedAt === null || isChecked(view, standby) || !supports(state, "restored-disks")) return { task };
+    if (savedAt === null || isChecked(view, standby)) return { task };
 
     const isFrequent = view.catalog.get(backupUnitOf(view, unit) ?? "")?.flotilla.backup?.isFrequent;
     const expectedUntil = savedAt - TOLERANCE_MS[isFrequent ? "frequent" : "ordinary"];
@@ -144,7 +143,7 @@ export function whyUnchecked(view: View, unit: string): string | undefined {
   const dataset = view.state.newestData.get(unit);
   const standby = dataset?.fallback?.copy ?? dataset?.copy;
   const machine = view.state.machines.get(standby?.machine ?? "");
-  if (!standby || !machine || !supports(view.state, "replica-checks") || !replicaLocationOf(view, unit)) {
+  if (!standby || !machine || !replicaLocationOf(view, unit)) {
     return undefined;
   }
 

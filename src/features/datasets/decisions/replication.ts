@@ -8,7 +8,6 @@ import type { Command, CommandOf } from "../../../core/cluster/command.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
@@ -159,7 +158,7 @@ const FIRST_RUN_MS = 10_000;
 export function decideDataset(now: Situation, unit: string): Verdict<Command> {
   const { view } = now;
   const dataset = view.state.newestData.get(unit);
-  if (!dataset || !supports(view.state, "datasets")) return {};
+  if (!dataset) return {};
 
   // The files of a resubmitted service count only after the service has run with them.
   const paths = !dataset.paths || isCurrent(view, unit, dataset) ? declaredPaths(view, unit) : undefined;
@@ -337,7 +336,7 @@ export function chooseStandby(
   const { state, catalog } = view;
   const newest = state.newestData.get(unit);
   const placement = state.placements.get(unit);
-  if (!supports(state, "standby") || !newest?.isMarked || !placement || !specOf(catalog, unit).standby) {
+  if (!newest?.isMarked || !placement || !specOf(catalog, unit).standby) {
     return undefined;
   }
 

@@ -1,6 +1,5 @@
 // Dates the runs of backup units for the cluster's records, which are on the leader's clock.
 
-import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { ObservedRun } from "../../../core/reconcile/observed-units.ts";
 import type { BackupSucceeded } from "../state/backups.ts";
@@ -9,10 +8,6 @@ import type { BackupSucceeded } from "../state/backups.ts";
 export const startOf = ({ nowMs, wallMs }: Situation, run: ObservedRun | undefined): number =>
   run ? Math.round(wallMs - nowMs + run.beganMs) : 0;
 
-/** Before format 18, one date must serve on both clocks, and the earlier one is safe. */
 export function datesOf(now: Situation, run: ObservedRun): Pick<BackupSucceeded, "startedAt" | "ownAt"> {
-  const [startedAt, ownAt] = [startOf(now, run), run.startedAtMs];
-  return supports(now.view.state, "measured-ages")
-    ? { startedAt, ownAt }
-    : { startedAt: Math.min(startedAt, ownAt) };
+  return { startedAt: startOf(now, run), ownAt: run.startedAtMs };
 }

@@ -2,7 +2,7 @@
 // snapshots go, and how often. It also has the names of the units that the cluster derives from them. hooks.ts
 // documents each option.
 
-import { firstFormat, introducedIn } from "../../../core/format.ts";
+import { firstFormat } from "../../../core/format.ts";
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import {
   assignmentsIn,
@@ -93,8 +93,8 @@ export const archivedBy = (unit: string): string | undefined =>
 
 /** Members of earlier formats would refuse the declaration. */
 export function formatOfData(data: DataOptions): number {
-  if (data.volumeBytes !== undefined) return introducedIn["sync-volumes"];
-  return data.standby === "yes" || data.archiveMs !== undefined ? introducedIn.archives : firstFormat;
+  if (data.volumeBytes !== undefined) return 12;
+  return data.standby === "yes" || data.archiveMs !== undefined ? 8 : firstFormat;
 }
 
 /** @throws FlotillaError `flotilla-option-invalid` */

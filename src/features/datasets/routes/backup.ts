@@ -8,7 +8,6 @@ import { confirmed, type Leading, machineRefOf } from "../../../api/routes/leadi
 import { route } from "../../../api/server/route.ts";
 import { viewBackup } from "../../../api/views/unit.ts";
 import { hooksOf } from "../../../core/feature.ts";
-import { supports } from "../../../core/format.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import type { RequestContext } from "../../../core/leader/requests/requests.ts";
@@ -289,7 +288,7 @@ export const backupRoutes = [
         await adoptStaged(requests, { template: unit, machine: home.id, snapshot: origin }, key);
       }
 
-      if (body.do === "keep" && supports(leader.view.state, "datasets")) {
+      if (body.do === "keep") {
         const event = { kind: "data-rewound", unit, machine: home.id, snapshot: origin } as const;
         resultOf(await leader.propose(event, `restored/${unit}/${attempt}`));
       }
@@ -337,7 +336,7 @@ async function reportRestore(
   machine: string,
   snapshot: string,
 ): Promise<void> {
-  if (snapshot === "none" || !supports(view.state, "datasets")) return;
+  if (snapshot === "none") return;
   const key = `restored/${unit}/${view.state.placements.get(unit)?.generation}`;
   resultOf(await propose({ kind: "data-rewound", unit, machine, snapshot }, key));
 }

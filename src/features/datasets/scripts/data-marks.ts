@@ -9,7 +9,6 @@
 import type { Command } from "../../../core/cluster/command.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { MachineRecord, Placement } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { lastGatePath, ranPath, restoreDirectory } from "../../../core/lease/paths.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
@@ -231,11 +230,7 @@ export async function noteLastPlacement(
   const placement = view.state.placements.get(unit);
   const known = view.state.newestData.get(unit);
 
-  if (
-    !supports(view.state, "newest-data") ||
-    by === undefined ||
-    placement?.machine !== link.inventory.machineId
-  ) {
+  if (by === undefined || placement?.machine !== link.inventory.machineId) {
     return;
   }
 
@@ -261,7 +256,7 @@ export async function noteLastPlacement(
 
 /** The command that records which data a service has found in a placement. */
 export function newestDataCommand(
-  { state, catalog }: View,
+  { catalog }: View,
   placement: Placement,
   origin: DataOrigin,
   isMarked: boolean,
@@ -277,7 +272,7 @@ export function newestDataCommand(
   } as const;
 
   const left = directoriesLostInFailover(catalog, unit).map(describeDirectory);
-  return supports(state, "left-directories") && left.length > 0 ? { ...command, left } : command;
+  return left.length > 0 ? { ...command, left } : command;
 }
 
 interface DataOwner {

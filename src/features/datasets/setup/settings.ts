@@ -6,7 +6,6 @@ const BYTES_PER_MEGABIT = 125_000;
 
 export const poolInterval = clusterSetting({
   key: "pool_interval",
-  since: "pool-interval",
 
   async read(client) {
     const { intervalMs } = await client.call("GET /v1/pool-interval");
@@ -19,7 +18,6 @@ export const poolInterval = clusterSetting({
 
 export const transferRate = clusterSetting({
   key: "transfer_rate",
-  since: "transfer-rate",
   initial: "unlimited",
 
   async read(client) {

@@ -3,8 +3,8 @@
 // make an event only when something changes. `by` is the backup unit.
 
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
+import { inForce } from "../../../core/cluster/replay.ts";
 import type { Answer, ClusterState } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { archivedBy, isDerived } from "../options/data.ts";
 import { noteRecoveryPoint } from "./dataset.ts";
@@ -136,7 +136,7 @@ function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
   // After its clock was set back, no file of the machine is known to be older than the previous run.
   const previousAt = formerAt ?? before?.at ?? 0;
   const previous = before?.at &&
-    supports(ctx.state, "partial-comparisons") && {
+    inForce(ctx.state, "partial-comparisons") && {
       previousAt: previousAt > (ownAt ?? Infinity) ? 0 : previousAt,
     };
   ctx.state.backups.set(unit, {

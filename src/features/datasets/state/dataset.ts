@@ -7,6 +7,7 @@
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import { leaseDelayMs } from "../../../core/cluster/leases.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
+import { inForce } from "../../../core/cluster/replay.ts";
 import { fencedAt } from "../../../core/cluster/returns.ts";
 import {
   type Answer,
@@ -15,7 +16,6 @@ import {
   type Placement,
 } from "../../../core/cluster/state.ts";
 import { hooksOf } from "../../../core/feature.ts";
-import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
 import type { KeyPair } from "../../../core/machine/ssh/keys.ts";
 import type { BackupSucceeded } from "./backups.ts";
@@ -106,7 +106,7 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
 
   // A replica on the same machine as the data would be lost with them.
   const copy = before?.copy && before.copy.machine !== machine ? { copy: before.copy } : {};
-  const dataset = supports(ctx.state, "datasets") ? before : undefined;
+  const dataset = inForce(ctx.state, "datasets") ? before : undefined;
   const fields = dataset && {
     ...carryOver(ctx.state, dataset, command, placement.since),
     ...withLostWrites(ctx, dataset, command),
@@ -128,7 +128,7 @@ function noteData(ctx: ApplyContext, command: NewestDataFound): Answer {
       machine,
       missingMs,
       latest: dataset ? locationOf(dataset) : null,
-      ...(supports(ctx.state, "compared-writes") && { isEstimate: true }),
+      ...(inForce(ctx.state, "compared-writes") && { isEstimate: true }),
     });
   }
 
@@ -186,13 +186,13 @@ function withLostWrites(
   const { lostWrites, machine, stay, paths, isMarked, copy } = before;
   const ms = recordedLossMs(state, before, departureOf(state, found.unit, before));
   const isLoss = found.origin === "restored" && found.machine !== machine && ms > 0;
-  if (!supports(state, "lost-writes") || !isLoss || !paths || !isMarked) {
+  if (!inForce(state, "lost-writes") || !isLoss || !paths || !isMarked) {
     return lostWrites ? { lostWrites } : {};
   }
 
   const { directory } = paths;
   const lost = { machine, stay, at, directory, path: directory, missingMs: Number.isFinite(ms) ? ms : null };
-  const source = copy && supports(state, "compared-writes") ? { standby: copy.machine } : {};
+  const source = copy && inForce(state, "compared-writes") ? { standby: copy.machine } : {};
   const evidence = before.departure?.evidence;
 
   return {
@@ -234,7 +234,7 @@ function noteStandby(ctx: ApplyContext, command: { unit: string; stay: number; m
   const backup = backups.get(unit);
   if (backup) {
     const { failingSince: _earlier, isUndated: _undated, ...withoutFailure } = backup;
-    const carried = supports(ctx.state, "failures-per-standby") ? withoutFailure : backup;
+    const carried = inForce(ctx.state, "failures-per-standby") ? withoutFailure : backup;
     backups.set(unit, { ...carried, at: null, machine: null });
   }
 
@@ -416,7 +416,7 @@ export function lastOwnBackup(state: ClusterState, unit: string): { savedAt?: nu
   const savedAt = departure?.savedAt;
   const backup = state.backups.get(unit);
   const isOwn = backup?.machine === machine && savedAt !== copy?.endsAt;
-  return savedAt && isOwn && supports(state, "restored-disks") ? { savedAt: backup?.ownAt ?? savedAt } : {};
+  return savedAt && isOwn && inForce(state, "restored-disks") ? { savedAt: backup?.ownAt ?? savedAt } : {};
 }
 
 /** The least loss that timestamps can show. Clocks differ between machines, so they never prove that a snapshot is complete. */
@@ -442,7 +442,7 @@ export function unsavedMs(dataset: DatasetFields, until: Omit<Departure, "isFail
 export function recordedLossMs(state: ClusterState, dataset: DatasetFields, until: Departure): number {
   const { at, savedAt, isSaved } = until;
   const isFuture = !isSaved && savedAt !== null && Math.max(savedAt, dataset.restoredAt ?? 0) > at;
-  return isFuture && !supports(state, "measured-ages") ? UNSAVED_MS_MIN : unsavedMs(dataset, until);
+  return isFuture && !inForce(state, "measured-ages") ? UNSAVED_MS_MIN : unsavedMs(dataset, until);
 }
 
 export type DataLocation = Pick<NewestData, "paths" | "machine" | "address">;
@@ -460,7 +460,7 @@ export function updateDataset(
   next: (dataset: NewestData) => Partial<NewestData>,
 ): Answer {
   const dataset = ctx.state.newestData.get(unit);
-  if (!dataset || !supports(ctx.state, "datasets")) return notFound(unit);
+  if (!dataset || !inForce(ctx.state, "datasets")) return notFound(unit);
 
   ctx.state.newestData.set(unit, { ...dataset, ...next(dataset) });
   ctx.changes.units.add(unit);
@@ -475,7 +475,7 @@ const notFound = (unit: string): Answer => refused("dataset-not-found", `no such
  */
 function servedUntil(state: ClusterState, placement: Placement, silentAt: number): number {
   const { hold, granted = null, leaseInForce = state.lease } = state.machines.get(placement.machine) ?? {};
-  const [termMs, graceMs] = supports(state, "loss-during-lease")
+  const [termMs, graceMs] = inForce(state, "loss-during-lease")
     ? [longestTermMs({ leaseInForce, granted }), leaseInForce.graceMs]
     : [0, 0];
   return Math.max(silentAt + termMs, hold?.until ?? 0) + leaseDelayMs(state, placement) + graceMs;
@@ -497,9 +497,9 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
 
   // The dates of the machine may be from before a step of the clock.
   const { forwardMs = 0 } = backups.get(unit) ?? {};
-  const at = supports(ctx.state, "measured-ages") ? Math.min(endedAt + forwardMs, ctx.at) : endedAt;
+  const at = inForce(ctx.state, "measured-ages") ? Math.min(endedAt + forwardMs, ctx.at) : endedAt;
   const evidence = { bootId, previousBackupAt: backups.get(unit)?.previousAt ?? null };
-  const isWaitOver = proof.kind === "fence-device" && supports(ctx.state, "return-order");
+  const isWaitOver = proof.kind === "fence-device" && inForce(ctx.state, "return-order");
 
   updateDataset(ctx, unit, ({ fallback }) => {
     const savedAt = fallback ? fallback.savedAt : (backups.get(unit)?.at ?? null);
@@ -508,7 +508,7 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
       savedAt,
       isFailover: !isStopped || status !== "up",
       ...(isWaitOver && { isWaitOver }),
-      ...(supports(ctx.state, "partial-comparisons") && { evidence }),
+      ...(inForce(ctx.state, "partial-comparisons") && { evidence }),
     };
 
     return { departure, ...(fallback ? { copy: fallback.copy } : {}) };

@@ -2,7 +2,7 @@
 // submitted, placed or destroyed. dataset.ts has the types of the records.
 
 import type { StateHooks } from "../../../core/cluster/hooks.ts";
-import { supports } from "../../../core/format.ts";
+import { inForce } from "../../../core/cluster/replay.ts";
 import { isDerived } from "../options/data.ts";
 import { backupCommands, forgetBackups } from "./backups.ts";
 import { comparisonCommands } from "./comparisons.ts";
@@ -74,7 +74,7 @@ export const hooks: StateHooks = {
   }),
   destroyed: ({ state }, unit) => {
     forgetBackups(state, unit);
-    if (!supports(state, "datasets")) state.newestData.delete(unit);
+    if (!inForce(state, "datasets")) state.newestData.delete(unit);
   },
   placed: withdrawConsent,
   released: noteDeparture,

@@ -7,7 +7,6 @@ import type { Leading } from "../../../api/routes/leading.ts";
 import { parseJson, validate } from "../../../api/server/body.ts";
 import type { MetadataChange } from "../../../core/cluster/machines.ts";
 import type { Desired } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import { parseUnitFile } from "../../../core/unit/file.ts";
@@ -127,7 +126,7 @@ async function setDesired(
 
   // A unit whose requirements have returned by other means was left down on purpose.
   const isWaiting = (unit: string): boolean =>
-    supports(state, "other-stops") && (users.includes(unit) || isJob(unit) || !causesOf(unit).every(isBack));
+    users.includes(unit) || isJob(unit) || !causesOf(unit).every(isBack);
 
   const reached = requirers.filter((unit) => users.includes(unit) || causesOf(unit).length > 0);
   const waiting = reached.filter(isWaiting);

@@ -2,7 +2,6 @@
 // runs of each service, and records it as unhealthy after several short ones in a row, until a run lasts. It also
 // records each crash as an event.
 
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { proposeUntilTaken } from "../../../core/leader/propose.ts";
@@ -57,8 +56,7 @@ export function createCrashLoopDetector(context: LeaderContext): LeaderComponent
     const placed = { machine, bootId, units: [{ unit, generation }] };
     const decision = { kind: "health", held: placed, isHealthy, reason, counts, isRestarting: true } as const;
 
-    const steady = !isHealthy &&
-      supports(view.state, "steady-runs") && { steadyMs: Math.ceil(steadyMs(shortRuns)) };
+    const steady = !isHealthy && { steadyMs: Math.ceil(steadyMs(shortRuns)) };
     const answer = await proposeUntilTaken(context, { ...decision, ...steady });
     if (!answer.ok) log("info", `could not record the unit's failures: ${answer.message}`, { unit, machine });
   };
@@ -151,7 +149,7 @@ export function createCrashLoopDetector(context: LeaderContext): LeaderComponent
 
   return {
     look: (units) => {
-      if (!isOver && supports(view.state, "restart-generations")) for (const unit of units) look(unit);
+      if (!isOver) for (const unit of units) look(unit);
     },
     end: () => {
       isOver = true;
@@ -263,7 +261,7 @@ export function recordCrashes(context: Leader): Crashes {
 
   return {
     look: (units) => {
-      if (supports(view.state, "crash-events")) for (const unit of units) look(unit);
+      for (const unit of units) look(unit);
     },
     isCrashing: (unit, machine) => {
       const last = recent.get(`${unit} ${machine}`);

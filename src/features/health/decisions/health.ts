@@ -4,7 +4,6 @@
 
 import type { Decision, PlacementRefs } from "../../../core/cluster/command.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
@@ -68,14 +67,8 @@ export function decideHealth(
   const health = currentHealth(now, unit, answers);
   const failure = healthFailureOf(now.view.state, unit);
 
-  // In an older format, the record of a slow start would trigger OnUnhealthy=.
-  const isRecordable = (): boolean =>
-    supports(now.view.state, "slow-starts") ||
-    !(isStarting(now.view, unit, answers) && hasData(now.view.catalog, unit));
-
   const hasChanged =
-    (health === "unhealthy" && !failure && isRecordable()) ||
-    (health === "healthy" && hasFailedChecks(failure));
+    (health === "unhealthy" && !failure) || (health === "healthy" && hasFailedChecks(failure));
   if (hasChanged && !isOutdated) {
     return { task: { do: "agree", command: newHealth(now, placement, answers, health === "healthy") } };
   }
@@ -132,7 +125,7 @@ function newHealth(
   isHealthy: boolean,
 ): Decision {
   const { unit } = placement;
-  const isLate = isStarting(view, unit, answers) && supports(view.state, "slow-starts");
+  const isLate = isStarting(view, unit, answers);
   const hasRemedy = answers.options.onUnhealthy !== "none" && !(isLate && hasData(view.catalog, unit));
 
   return {

@@ -5,7 +5,6 @@ import { STANDARD_RESERVE_BYTES } from "../decisions/room.ts";
 
 export const memoryReserve = clusterSetting({
   key: "memory_reserve",
-  since: "memory",
 
   async read(client) {
     const { bytes } = await client.call("GET /v1/memory-reserve");

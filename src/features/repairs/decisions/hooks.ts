@@ -4,7 +4,6 @@
 
 import type { CommandOf } from "../../../core/cluster/command.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { servingStatusOn, startOn } from "../../../core/leader/decisions/status.ts";
 import { isRunning, plan } from "../../../core/reconcile/plan.ts";
@@ -32,7 +31,7 @@ export function needsRepair(now: Situation, name: string): boolean | undefined {
   const observed = now.machines.get(placement?.machine ?? "")?.units;
 
   // The data of a replica set change only through its primary.
-  if (!supports(state, "repairs") || !unit || !placement || !observed || unit.flotilla.primary) return false;
+  if (!unit || !placement || !observed || unit.flotilla.primary) return false;
 
   const { machine, exclusive } = placement;
   const { code } = servingStatusOn(now, name, machine);

@@ -15,7 +15,6 @@ import type { Decision } from "../../../core/cluster/command.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import { isEmptied, restartDecision } from "../../../core/cluster/placements.ts";
 import type { Placement } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { defaultLease, waitFor } from "../../../core/lease/bound.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
@@ -598,7 +597,7 @@ const PROGRESS_MS = 10_000;
 export function decideProgress(now: SetSituation, recordedMs: number | undefined): Verdict<Decision> {
   const { set, template } = now;
   const primary = primaryReport(now);
-  if (!set || !primary || !supports(now.view.state, "replica-progress")) return {};
+  if (!set || !primary) return {};
 
   const { epoch, seats } = set;
   const standbys = othersOf(now, set.primary).flatMap((unit) => {

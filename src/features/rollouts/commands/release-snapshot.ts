@@ -1,12 +1,10 @@
 // A new revision may migrate its data, and returning to the old definition does not undo that. flotillactl therefore
 // has a snapshot taken before it releases such a revision, and says afterwards how to restore it.
 
-import { readFormat } from "../../../api/client/format.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { supports } from "../../../core/format.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { every } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
@@ -77,7 +75,6 @@ function explainWait(session: Session, released: readonly ReleasedUnit[]): () =>
 export async function snapshotBeforeRelease(session: Session, units: readonly Unit[]): Promise<void> {
   const { client } = session;
   if (units.length === 0) return;
-  if (!supports(await readFormat(client), "restore-points")) return;
 
   showProgress("taking snapshots of the data that the release may change");
   const release = describeRelease(units);

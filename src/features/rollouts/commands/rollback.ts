@@ -24,7 +24,6 @@ import { otherMembersOf } from "../../containers/commands/compose-project.ts";
 import { isProject } from "../../containers/decisions/project-units.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/hooks.ts";
 import { revisionNotFound } from "../state/revisions.ts";
-import { canRoll } from "./earlier-members.ts";
 import { completeReversal, completeRollout, rolloutsOver } from "./follow.ts";
 import { differenceOfRevisions, isCurrent, revisionIn } from "./revision.ts";
 import { type RollbackOptions, rollBackWithData } from "./rollback-data.ts";
@@ -59,12 +58,9 @@ async function rollback(
   const named = await selectUnits(client, [given]);
   const isOfProject = named.length === 1 && revision === undefined && named.some(isProject);
   const units = isOfProject ? await lastReleaseOf(client, named) : named;
-  const isRolling = await canRoll(client);
-  const isReverted = isRolling && revision === undefined && (await revertRollouts(session, units, options));
+  const isReverted = revision === undefined && (await revertRollouts(session, units, options));
 
-  const found = isReverted
-    ? []
-    : await planRollbacks(client, units, revision, { isRolling, withText: dryRun });
+  const found = isReverted ? [] : await planRollbacks(client, units, revision, { withText: dryRun });
 
   for (const { unit, from, to } of found) {
     if (from === to) print(`Unit ${unit.name} is already at revision ${from.number}`);
@@ -72,7 +68,7 @@ async function rollback(
 
   const rollbacks = found.filter(({ from, to }) => from !== to);
   if (dryRun) for (const each of rollbacks) showRollback(each);
-  else if (rollbacks.length > 0) await performRollbacks(session, rollbacks, isRolling, options);
+  else if (rollbacks.length > 0) await performRollbacks(session, rollbacks, options);
 
   if (!json) return;
 
@@ -136,7 +132,6 @@ async function lastReleaseOf(client: Client, project: readonly UnitView[]): Prom
 async function performRollbacks(
   session: Session,
   rollbacks: readonly UnitRollback[],
-  isRolling: boolean,
   options: RollbackOptions,
 ): Promise<void> {
   const { client } = session;
@@ -144,8 +139,7 @@ async function performRollbacks(
   const units = rollbacks.map(({ unit, to, of }) => ({ name: unit.name, to: to.number, ...(of && { of }) }));
 
   const isRolled =
-    isRolling &&
-    (rollbacks.length > 1 || rollbacks.some(({ unit }) => unit.isGlobal && unit.type === "service"));
+    rollbacks.length > 1 || rollbacks.some(({ unit }) => unit.isGlobal && unit.type === "service");
 
   const request = async () =>
     isRolled
@@ -198,12 +192,12 @@ async function performRollbacks(
 
 const nameOf = ({ name }: UnitView): string => name;
 
-/** With `isRolling`, the instances of a template are rolled back as one release. */
+/** The instances of a template are rolled back as one release. */
 async function planRollbacks(
   client: Client,
   units: readonly UnitView[],
   revision: number | undefined,
-  { isRolling, withText }: { readonly isRolling: boolean; readonly withText: boolean },
+  { withText }: { readonly withText: boolean },
 ): Promise<UnitRollback[]> {
   const historyOf = async (unit: UnitView): Promise<UnitHistory> => ({
     ...(await client.call("GET /v1/units/:name/revisions", {
@@ -213,7 +207,7 @@ async function planRollbacks(
     unit,
   });
 
-  const releases = isRolling ? releasesIn(units, (await client.units()).units) : units.map((unit) => [unit]);
+  const releases = releasesIn(units, (await client.units()).units);
   const rollbacks = releases.map(async (members) =>
     releaseRollbacks(await Promise.all(members.map(historyOf)), revision),
   );

@@ -10,7 +10,6 @@ import { openSession, type Session } from "../../../cli/session.ts";
 import { expandProjects, unitsToCheck } from "../../../cli/units/selection.ts";
 import { hasCode } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/hooks.ts";
-import { expectRollouts } from "./earlier-members.ts";
 import { completeReversal, describeActivity, followRollout, isInProgress } from "./follow.ts";
 
 interface StatusOptions {
@@ -20,7 +19,6 @@ interface StatusOptions {
 
 /** `web`, `web@` and `web@1` all name the rollout of `web@.service`. */
 async function findRollouts({ client }: Session, given: string | undefined): Promise<RolloutView[]> {
-  await expectRollouts(client);
   const { rollouts } = await client.call("GET /v1/rollouts");
   if (given === undefined) return [...rollouts];
 

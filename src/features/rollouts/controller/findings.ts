@@ -2,7 +2,6 @@
 // for the user.
 
 import type { UnitRecord } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { isUnobserved } from "../../../core/leader/decisions/situation.ts";
 import { startingPeer } from "../../../core/leader/decisions/slow-starts.ts";
@@ -51,7 +50,6 @@ export function findingOn(
   const why = hasExited
     ? `${unit} failed on ${address}: systemd reports load=${load}, active=${active}, sub=${sub}`
     : `${unit} ${inTermsOf(view.catalog.get(unit), describeFailedStart(status, address))}`;
-  if (!supports(view.state, "reason-fields")) return { ...status, why };
 
   const failedOn = hasExited || status.code === "step-failed" ? machine : undefined;
   return { ...status, why, cause: { unit, ...(failedOn !== undefined && { failedOn }) } };

@@ -6,7 +6,6 @@ import { instant, type Of, unitName } from "../../../api/contract/common.ts";
 import { confirmed } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { hooksOf } from "../../../core/feature.ts";
-import { supports } from "../../../core/format.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import { refuseUnstartable } from "../../../core/leader/requests/checks.ts";
 import { proposeRequest, requestSubmission } from "../../../core/leader/requests/requests.ts";
@@ -77,7 +76,6 @@ export const restorePointRoutes = [
       await confirmed(leading);
       const { leader } = leading;
       const { view } = leader;
-      if (!supports(view.state, "restore-points")) return { datasets: [] };
 
       const isDown = (unit: string): boolean =>
         !["ready", "completed"].includes(statusOn(leader.situation(), unit, view.homeOf(unit), leader).state);
@@ -138,13 +136,11 @@ export const restorePointRoutes = [
       if (body.release === undefined) await refuseUnstartable(leader, given, plan.start);
 
       if (body.isUnfinished) {
-        if (supports(leader.view.state, "unfinished-rollbacks")) {
-          await proposeRequest(
-            leader,
-            { kind: "unfinished-rollback", release: plan.release, units: plan.start },
-            key,
-          );
-        }
+        await proposeRequest(
+          leader,
+          { kind: "unfinished-rollback", release: plan.release, units: plan.start },
+          key,
+        );
       } else if (given.length > 0 && body.release !== undefined) {
         await requestSubmission(requests, given, options, key);
       } else if (given.length > 0) {

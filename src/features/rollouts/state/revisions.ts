@@ -5,15 +5,13 @@
 import { createHash } from "node:crypto";
 import type { ApplyContext } from "../../../core/cluster/command.ts";
 import { earlierTexts } from "../../../core/cluster/hooks.ts";
+import { inForce } from "../../../core/cluster/replay.ts";
 import type { ClusterState, Definition, Desired, UnitRecord } from "../../../core/cluster/state.ts";
 import { isSameDefinition } from "../../../core/cluster/state.ts";
 import { FlotillaError } from "../../../util/error.ts";
 
 /** The maximum number of revisions of one unit, including the current one. */
 export const REVISIONS_MAX = 10;
-
-/** In earlier formats, the same log entries record no revisions. */
-const REVISIONS_FORMAT = 6;
 
 /** A definition that a unit was asked to run with. */
 export interface Revision {
@@ -93,7 +91,7 @@ function startedRevision(state: ClusterState, { name, revision, desired }: Known
 
 /** The revision of a unit whose definition does not change. */
 export function sameRevision({ state, at }: ApplyContext, known: Known, desired: Desired): RevisionField {
-  if (state.format < REVISIONS_FORMAT) return {};
+  if (!inForce(state, "revisions")) return {};
 
   const present = startedRevision(state, known);
   if (present) return { revision: present };
@@ -106,7 +104,7 @@ export function newRevision(
   known: UnitRecord | undefined,
   next: Definition & Pick<UnitRecord, "desired">,
 ): RevisionField {
-  if (state.format < REVISIONS_FORMAT) return {};
+  if (!inForce(state, "revisions")) return {};
 
   const notKept = known?.trial && (earlierTexts(state).superseded ?? "replaced before it was verified");
   const { number, restored } = known
@@ -122,7 +120,7 @@ export function formerRevision(
   former: Definition,
   reason: string,
 ): RevisionField {
-  const { restored } = state.format < REVISIONS_FORMAT ? {} : switchRevision(state, known, former, reason);
+  const { restored } = inForce(state, "revisions") ? switchRevision(state, known, former, reason) : {};
   return restored ? { revision: { number: restored.number, at: restored.at } } : {};
 }
 

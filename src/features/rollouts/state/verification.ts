@@ -6,11 +6,11 @@ import { type ApplyContext, done, type PlacementRefs, refused } from "../../../c
 import { forgetFailures } from "../../../core/cluster/failures.ts";
 import type { UnitSubmission } from "../../../core/cluster/hooks.ts";
 import { startAgain } from "../../../core/cluster/placements.ts";
+import { inForce } from "../../../core/cluster/replay.ts";
 import type { Answer, ClusterState, Definition, Desired, UnitRecord } from "../../../core/cluster/state.ts";
 import { isSameDefinition } from "../../../core/cluster/state.ts";
 import { withRequest } from "../../../core/cluster/unit-requests.ts";
 import type { Submit } from "../../../core/cluster/units.ts";
-import { supports } from "../../../core/format.ts";
 import { dataDelayFields } from "../../datasets/state/delay.ts";
 import { hasPrimaryHook } from "../../replica-sets/options.ts";
 import { formerRevision, newRevision, sameRevision } from "./revisions.ts";
@@ -83,7 +83,7 @@ function recordUnverifiedStart({ state }: ApplyContext, unit: string, former: nu
   const [record, tried] = [state.units.get(unit), state.placements.get(unit)?.generation];
   if (!record?.trial || former === undefined || tried === undefined || tried === former) return;
 
-  if (supports(state, "kept-starts") && hasPrimaryHook(record.text)) {
+  if (inForce(state, "kept-starts") && hasPrimaryHook(record.text)) {
     state.units.set(unit, { ...record, trial: { ...record.trial, starts: { former, tried } } });
   }
 }

@@ -3,7 +3,6 @@
 // dead machine delays no other.
 
 import type { ClusterState } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
@@ -190,15 +189,12 @@ async function sendOrder(
 
   try {
     const seen = leader.syncVolumes.observe(name);
-    const canNotice = supports(view.state, "restored-disks");
-    const ticks = canNotice
-      ? tickFields(order.peer && currentReport(volume, order.peer, seen), turn.count > 1)
-      : {};
+    const ticks = tickFields(order.peer && currentReport(volume, order.peer, seen), turn.count > 1);
     const input = encodeOrder(view.state, volume, order, canGrowAhead(name, volume, seen), ticks);
     const output = await run(leader, session, ["apply", name], input);
 
     // If the record is still the latest, the members have gone back in time. The machines' records then replace it.
-    if (canNotice && Number(valuesOfKey(output, "epoch")[0]) > epoch) {
+    if (Number(valuesOfKey(output, "epoch")[0]) > epoch) {
       await leader.syncVolumes.change(name, volume, { isUnconfirmed: true });
     }
 

@@ -17,10 +17,11 @@ import type { VolumeStatus } from "../../datasets/routes/volume-status.ts";
 import { establish, mustEstablish } from "../decisions/establish.ts";
 import { declaredBytes, declaredVolume, useOf, usesInGroup, volumeNameOf } from "../decisions/hooks.ts";
 import type { Observations } from "../decisions/observations.ts";
+import { TUNNEL_PREFIX } from "../decisions/ports.ts";
 import { describeVolume, whyWaiting } from "../decisions/status.ts";
 import { mayUseSurvivor } from "../decisions/survivor.ts";
 import { forcePromotion, type Transition } from "../decisions/transitions.ts";
-import { decideVolume, needsEncryption, newTunnel } from "../decisions/volume.ts";
+import { decideVolume, needsEncryption } from "../decisions/volume.ts";
 import { homeOf, type SyncVolume } from "../state.ts";
 import { followMachines, type Machines } from "./machines.ts";
 import { createVolumeReboots, type VolumeReboots } from "./reboots.ts";
@@ -222,7 +223,7 @@ async function commit(
   const link = isNewLink && {
     secret: randomBytes(32).toString("hex"),
     isEncrypted: needsEncryption(next, syncVolumes.observe(name)),
-    ...newTunnel(view),
+    tunnelPrefix: TUNNEL_PREFIX,
   };
 
   const isInside = contents === "inside" && declaredVolume(view, unit) === name;

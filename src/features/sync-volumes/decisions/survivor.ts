@@ -4,7 +4,6 @@
 // failed one cannot record that. The leader records it soon afterwards, which limits what the copy can lack.
 
 import { longestTermMs } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import { isEndless } from "../../../core/lease/bound.ts";
 import { failoverDelayMs } from "../../../core/schedule/exclusive.ts";
 import type { View } from "../../../core/schedule/view.ts";
@@ -14,13 +13,9 @@ import type { Observations } from "./observations.ts";
 import { currentReport, isMirroring, isUnreadable, type Transition } from "./transitions.ts";
 
 /** The failure of a secondary's disk needs no such record, because it ends the phase `mirrored`. */
-export function recordDiskError(
-  { state }: View,
-  volume: SyncVolume,
-  seen: Observations,
-): Transition | undefined {
+export function recordDiskError(volume: SyncVolume, seen: Observations): Transition | undefined {
   const own = currentReport(volume, volume.primary, seen);
-  if (volume.isUnconfirmed || !supports(state, "volume-disk-errors")) return undefined;
+  if (volume.isUnconfirmed) return undefined;
   if (volume.hasDiskError) return own && isMirroring(own) ? { hasDiskError: false } : undefined;
 
   const witness = currentReport(volume, volume.secondary, seen);
@@ -41,7 +36,7 @@ export function survivorRiskMs(view: View, volume: SyncVolume, seen: Observation
   const { state } = view;
   const { unit, phase, contents, primary, secondary } = volume;
   if (phase !== "mirrored" || contents !== "inside" || volume.isUnconfirmed) return undefined;
-  if (volume.hasDiskError || state.maintenance || !supports(state, "volume-disk-errors")) return undefined;
+  if (volume.hasDiskError || state.maintenance) return undefined;
   if (currentReport(volume, primary, seen)?.disk !== "unverified") return undefined;
 
   // The survivor has had a new lease since its return, so only the other machine's record may still show a longer one.

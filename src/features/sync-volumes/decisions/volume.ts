@@ -5,7 +5,6 @@
 import { isObeying } from "../../../core/cluster/machines.ts";
 import { isRebooting } from "../../../core/cluster/placements.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { refusals } from "../../../core/schedule/constraint.ts";
 import { unmatchedMetadata } from "../../../core/schedule/fleet-rules.ts";
@@ -36,7 +35,7 @@ export function decideVolume(
 ): Transition | undefined {
   const facts = factsOf(now, volume, seen);
   const transition =
-    recordDiskError(now.view, volume, seen) ??
+    recordDiskError(volume, seen) ??
     dropRestoredCopy(volume, seen) ??
     changeContents(now, volume) ??
     nextTransition(volume, facts);
@@ -55,17 +54,13 @@ export function decideVolume(
   const isEncrypted = needsEncryption(volume, seen);
   if (isEncrypted !== volume.isEncrypted) return { isEncrypted };
 
-  const tunnel = isOldTunnelDown(volume, seen) && newTunnel(now.view);
-  if (tunnel) return tunnel;
+  if (isOldTunnelDown(volume, seen)) return { tunnelPrefix: TUNNEL_PREFIX };
 
   return changeSize(name, volume, declaredBytes(now.view, volume.unit), seen, (bytes) => {
     const machine = largerSecondary(now.view, volume, bytes, seen);
     return machine === undefined ? undefined : replaceSecondary(volume, facts, machine);
   });
 }
-
-export const newTunnel = ({ state }: View): Pick<SyncVolume, "tunnelPrefix"> | undefined =>
-  supports(state, "tunnel-prefix") ? { tunnelPrefix: TUNNEL_PREFIX } : undefined;
 
 const TUNNEL_DOWN_MS = 30_000;
 

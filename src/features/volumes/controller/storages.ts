@@ -2,7 +2,6 @@
 // the machines what they have at each bound path, and has a marker file written into storage that is new.
 // ../decisions.ts compares the answers, and ../state/shared-directories.ts records the result.
 
-import { supports } from "../../../core/format.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { proposeUntilTaken, resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
@@ -293,7 +292,6 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
 
   return {
     look: (units) => {
-      if (!supports(state, "shared-storage")) return;
       for (const unit of units) reconsider(unit);
       queue.look([...state.storages.keys()].filter((what) => !watches.at(what)));
     },

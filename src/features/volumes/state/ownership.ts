@@ -7,9 +7,9 @@
 // *holder* is the cluster's own record: the machine that was last given the volume, and may still have it attached.
 
 import { type ApplyContext, done, refused } from "../../../core/cluster/command.ts";
+import { inForce } from "../../../core/cluster/replay.ts";
 import { awaitedMachines } from "../../../core/cluster/restore.ts";
 import type { Answer, ClusterState, Placement } from "../../../core/cluster/state.ts";
-import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
 import { attachUnitName, volumeOfUnit } from "../options.ts";
 import { machineNamed } from "./replicas.ts";
@@ -66,7 +66,7 @@ export function volumesOfOldCluster(old: ClusterState): Map<string, VolumeRecord
 
 export const volumeOf = (state: ClusterState, volume: string): VolumeRecord =>
   state.volumes.get(volume) ??
-  (supports(state, "volume-creation") ? { ...emptyRecord, isNew: true } : emptyRecord);
+  (inForce(state, "volume-creation") ? { ...emptyRecord, isNew: true } : emptyRecord);
 
 /** Whether the volume may be created. Its record outlives the mount unit, so this never becomes true again. */
 export const isNewVolume = (state: ClusterState, volume: string): boolean =>
@@ -155,7 +155,7 @@ export function noteRestarted({ state }: ApplyContext, unit: string, machine: st
   const volume = volumeOfUnit(unit);
 
   // Older members apply the same entry without a holder.
-  const holder = supports(state, "volume-holder") ? { holder: machine } : {};
+  const holder = inForce(state, "volume-holder") ? { holder: machine } : {};
   if (volume !== undefined) {
     updateVolume(state, volume, (record) => ({ ...record, ...holder, confirmed: [] }));
   }

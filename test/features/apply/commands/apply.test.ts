@@ -66,6 +66,7 @@ async function scene(...machines: readonly string[]) {
     const stages = stagesOf(
       [...plan.prerequisites, ...plan.changes],
       units.map(({ unit }) => unit),
+      false,
     );
 
     await execute(session, plan, stages, 10_000);

@@ -22,8 +22,8 @@ export const storageMutants: Readonly<Record<string, Mutant>> = {
     "sharing",
     edit("a missing source is not made", violations.wrongStorage, [
       "features/volumes/decisions.ts",
-      'if (!supports(state, "shared-storage") || ',
-      'if (supports(state, "shared-storage") || ',
+      "if (!unit?.mount || !isBind(unit.mount)) return [];",
+      "if (!unit?.mount || unit.mount) return [];",
     ]),
   ),
 };
