@@ -114,6 +114,8 @@ const changedLater = {
   "1bcc66e": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt)):/,
   b14e1eca: /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt)):/,
   "1eddae50": /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt)|incidents\/0):/,
+  "0bf53f7a":
+    /^\/(machines\/\d\/granted|backups\/\d\/1\/(at|previousAt|ownAt)|leaderClock\/readAt|replicaSets\/.*\/reached\/position):/,
 };
 
 async function expectWhole({ commit, listed, text, state }: Release, member: Member): Promise<void> {

@@ -21,7 +21,8 @@ const release080 = recorded("91beda8", "0.8.0", "8ce01e4f-3b5c-4973-be49-2544533
 export const release090 = recorded("ed57340", "0.9.0", "39888ad8-d303-4a68-84a5-7bf748ece676", 522, 6);
 const release0100 = recorded("1bcc66e", "0.10.0", "8fb55f91-b857-4d17-9465-8dc9c91b7958", 207, 4);
 const release0110 = recorded("b14e1eca", "0.11.0", "8861a29c-5d3e-410f-86e4-607d4059a094", 312, 6);
-export const latest = recorded("1eddae50", "0.12.0", "d078e035-e6cb-40d5-a0d0-de806bf93171", 295, 4);
+export const release0120 = recorded("1eddae50", "0.12.0", "d078e035-e6cb-40d5-a0d0-de806bf93171", 295, 4);
+export const latest = recorded("0bf53f7a", "0.13.0", "9d356cc2-af43-4cee-9c27-755ae0f8cef1", 1153, 8);
 
 export const releases = [
   first,
@@ -33,6 +34,7 @@ export const releases = [
   release090,
   release0100,
   release0110,
+  release0120,
   latest,
 ];
 
@@ -54,6 +56,7 @@ export const scripted = [
   recorded("1bcc66e-scripted", "0.10.0", "b8217c34-db2c-4fb7-9369-333b0fe9c739", 18, 2),
   recorded("b14e1eca-scripted", "0.11.0", "442a975f-c79a-4baa-aac2-16d745c37eee", 40, 2),
   recorded("1eddae50-scripted", "0.12.0", "23e15376-3c11-4cef-88da-5ed7fa84ac42", 46, 2),
+  recorded("0bf53f7a-scripted", "0.13.0", "98ccdfdf-6e27-4f4c-a86d-b1fcfcb92e84", 15, 2),
 ];
 
 /** The releases of which this file was recorded. */
