@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import { wholeProgram } from "../../src/cli/command.ts";
 import { programArguments } from "../runner/compiled.ts";
 import { promisesOf } from "./help.ts";
-import { latest, type Release, releasesWith } from "./release.ts";
+import { latest } from "./release.ts";
 
 const helpOf = (command: Command): string[] => [
   command.helpInformation(),
@@ -18,27 +18,23 @@ const overview = execFileSync(process.execPath, [...programArguments("src/cli/ma
   encoding: "utf8",
 });
 
-const promised = (release: Release) =>
-  release
-    .text("help.txt")
-    .split(/^(?=Usage: )/m)
-    .slice(1)
-    .flatMap(promisesOf);
+const promised = latest
+  .text("help.txt")
+  .split(/^(?=Usage: )/m)
+  .slice(1)
+  .flatMap(promisesOf);
 
-const missingIn = (texts: readonly string[], before = promised(latest)): string[] => {
+const missingIn = (texts: readonly string[]): string[] => {
   const now = new Set(texts.flatMap(promisesOf));
-  return before.filter((promise) => !now.has(promise));
+  return promised.filter((promise) => !now.has(promise));
 };
 
 const today = [overview, ...helpOf(await wholeProgram())];
 
-for (const release of releasesWith("help.txt")) {
-  test(`every command, argument and flag of ${release.commit} is there, with its values and defaults`, () => {
-    const before = promised(release);
-    assert.ok(before.length > 400, String(before.length));
-    assert.equal(missingIn(today, before), []);
-  });
-}
+test(`every command, argument and flag of ${latest.version} is there, with its values and defaults`, () => {
+  assert.ok(promised.length > 400, String(promised.length));
+  assert.equal(missingIn(today), []);
+});
 
 test("what is missing is named", () => {
   const changed = (from: string, to: string) => missingIn(today.map((text) => text.replace(from, to)));

@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generate, seed, values } from "../template/grammar.ts";
-import { latest, releases } from "./release.ts";
+import { latest } from "./release.ts";
 import { checkOut, root } from "./source.ts";
 
 const PROGRAM = "test/released/read-inputs.ts";
@@ -185,28 +185,25 @@ const candidates = templates.filter(
   (input, index) => !isSame(formerly.get(input), today[index]) || mayBeExpanded(input) || index % 20 === 0,
 );
 
-// A unit keeps its text through upgrades, so the cluster may also have those of the release before.
-for (const earlier of releases.slice(-2)) {
-  test(`an unchanged apply accepts and keeps the units that ${earlier.version} has deployed`, () => {
-    const first = outcomesIn(
-      earlier === latest ? release : checkOut(earlier, PROGRAM),
-      candidates.map((input) => ({ ...input, deployed: null })),
-    );
+test(`an unchanged apply accepts and keeps the units that ${latest.version} has deployed`, () => {
+  const first = outcomesIn(
+    release,
+    candidates.map((input) => ({ ...input, deployed: null })),
+  );
 
-    const deployed = candidates
-      .map((input, index) => ({ ...input, deployed: first[index].result }))
-      .filter((input) => input.deployed);
-    assert.ok(deployed.length > candidates.length / 2);
+  const deployed = candidates
+    .map((input, index) => ({ ...input, deployed: first[index].result }))
+    .filter((input) => input.deployed);
+  assert.ok(deployed.length > candidates.length / 2);
 
-    const changed = outcomesIn(root, deployed)
-      .map((now, index) => ({ ...deployed[index], now: now.result ?? now.error }))
-      .filter((one) => one.now !== one.deployed);
-    assert.equal(
-      changed.map((one) => JSON.stringify(one)),
-      [],
-    );
-  });
-}
+  const changed = outcomesIn(root, deployed)
+    .map((now, index) => ({ ...deployed[index], now: now.result ?? now.error }))
+    .filter((one) => one.now !== one.deployed);
+  assert.equal(
+    changed.map((one) => JSON.stringify(one)),
+    [],
+  );
+});
 
 test("an edited file of the release's init keeps its meaning", () => {
   for (const [index, input] of accepted.entries()) {

@@ -13,7 +13,7 @@ import { systemClock } from "../../src/util/clock.ts";
 import { silentLog } from "../../src/util/log.ts";
 import { routes } from "../api/leader-routes.ts";
 import { broken, type OpenApi } from "./openapi.ts";
-import { latest, type Release, releasesWith } from "./release.ts";
+import { latest } from "./release.ts";
 
 /** Every route of a member; none of them is asked anything here. */
 function allRoutes() {
@@ -45,15 +45,13 @@ function allRoutes() {
   return [...others, ...localRoutes(local, others)];
 }
 
-const offered = (release: Release) => JSON.parse(release.text("openapi.json")) as OpenApi;
+const offered = JSON.parse(latest.text("openapi.json")) as OpenApi;
 const text = JSON.stringify(openApi(allRoutes()));
 const today = () => JSON.parse(text);
 
-for (const release of releasesWith("openapi.json")) {
-  test(`the requests and answers of ${release.commit} are still valid`, () => {
-    assert.equal(broken(offered(release), today()), []);
-  });
-}
+test(`the requests and answers of ${latest.version} are still valid`, () => {
+  assert.equal(broken(offered, today()), []);
+});
 
 test("what is broken is named", () => {
   const now = today();
@@ -74,7 +72,7 @@ test("what is broken is named", () => {
 
   // New ones are welcome.
   unit.properties.more = { type: "string" };
-  assert.equal(broken(offered(latest), now).sort(), [
+  assert.equal(broken(offered, now).sort(), [
     "GET /v1/units answers 200 application/json.units[].description may be null now",
     "GET /v1/units answers 200 application/json.units[].hash is missing",
     "GET /v1/units answers 200 application/json.units[].type may be left out now",

@@ -190,7 +190,6 @@ export const tiers: Readonly<Record<string, Tier>> = {
     stages: () => [
       ...fileStages(filesOf.all),
       inTurn(
-        { ...onMachines("test/e2e/cluster/upgrade-compose.test.ts 0.6.0"), kind: "tests" },
         { ...onMachines(`test/e2e/cluster/upgrade-init.test.ts ${releases.at(-2)?.version}`), kind: "tests" },
         onMachines("test/tools/demo/demo.ts --leader"),
         onMachines(

@@ -3,18 +3,17 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { formats } from "../../../src/core/format.ts";
-import { releases } from "../../released/release.ts";
+import { release0120 } from "../../released/release.ts";
 import { setLeading } from "../../tools/rig/cluster.ts";
 import { makeClockSettable, setClockError } from "../../tools/rig/wall-clock.ts";
 import { openFormerRelease } from "../fixtures/former-release.ts";
 import { poolPackages } from "../fixtures/pool.ts";
 import { eventually, forEach, installRecorder, recorderUnit } from "../fixtures/recorder.ts";
 
-// Release 0.12.0 stores snapshots and records while the leader's clock is a year ahead, and is then upgraded.
+// Release 0.12.0 stores snapshots and records while the leader's clock is a year ahead, and is then upgraded in two steps.
 
-const release = releases.find(({ version }) => version === "0.12.0");
-const former = await openFormerRelease(import.meta.url, poolPackages, undefined, release);
-const { rig, operator, old, current, clusterFile, cluster } = former;
+const former = await openFormerRelease(import.meta.url, poolPackages, undefined, release0120);
+const { rig, operator, old, current, upgrade, clusterFile, cluster } = former;
 const [home] = rig.machines;
 const { acknowledged, startsOf } = installRecorder(rig);
 
@@ -99,7 +98,7 @@ step("0.12.0 stores dates from the future", async () => {
 });
 
 step("the upgrade gives them the right order without a command", async () => {
-  await current("bootstrap", clusterFile, "--yes");
+  await upgrade();
   await eventually("the newest format is in force", async () =>
     assert.is((await cluster.client().call("GET /v1/version")).formats.inForce, formats.max),
   );

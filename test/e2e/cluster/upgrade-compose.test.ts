@@ -2,23 +2,20 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
-import { latest, release060, releases } from "../../released/release.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
 import { start } from "../../tools/rig/run-client.ts";
 import { openFormerRelease } from "../fixtures/former-release.ts";
 
-// A Compose project of the latest release, or of the version in the argument, runs through the upgrade.
+// A Compose project of the latest release runs through the upgrade.
 
 skipFileIf(rigAvailable());
-const former = releases.find(({ version }) => version === process.argv[2]) ?? latest;
 
-const { rig, release, old, current, clusterFile, cluster } = await openFormerRelease(
+const { rig, release, old, upgrade, clusterFile, cluster } = await openFormerRelease(
   import.meta.url,
   [],
-  () => openPodmanRig({ name: "test-upgrade-compose", machines: 3, packages: ["busybox-static", "ufw"] }),
-  former,
+  () => openPodmanRig({ name: "test-upgrade-compose", machines: 3, packages: ["busybox-static"] }),
 );
 
 useOwnPodmanStorage(rig);
@@ -70,7 +67,7 @@ test("the upgrade restores the rules of a running container, and neither it nor 
   assert.is(exitCode, 0, stderr);
 
   const container = await onHome("systemctl restart nftables; podman ps -aq");
-  await current("bootstrap", clusterFile);
+  await upgrade();
   await expectServed();
   await expectRunning(container);
 
@@ -80,20 +77,6 @@ test("the upgrade restores the rules of a running container, and neither it nor 
   await cluster.expect("apply", project);
   await expectRunning(container);
 });
-
-// Later releases open the published ports of their projects.
-if (former === release060) {
-  test("ufw keeps the port closed until a rule allows it", async () => {
-    await onHome("ufw allow 22,7400,7401/tcp; ufw --force enable");
-    await waitUntil(30_000, "the repair", async () =>
-      (await onHome("iptables -S")).includes("-j FLOTILLA-INPUT"),
-    );
-
-    assert.match(await page(), "TimeoutError");
-    await onHome(`ufw allow from ${rig.hostAddress} to any port 8080`);
-    await expectServed();
-  });
-}
 
 test("it starts after a prune", async () => {
   await cluster.expect("stop", "shop-web");

@@ -1,5 +1,6 @@
 // The latest release, or the version in the argument, sets up a cluster with its own init: a mesh, a pool and the example.
 // A Compose project runs beside the example. Both are upgraded while clients on other machines write through the mesh.
+// An older release is refused, and is then upgraded in two steps.
 
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -24,7 +25,7 @@ skipFileIf(rigAvailable());
 await installPackages(console.log, [hostPodman]);
 const former = releases.find(({ version }) => version === process.argv[2]) ?? latest;
 
-const { rig, release } = await openFormerRelease(
+const { rig, release, buildLatest } = await openFormerRelease(
   import.meta.url,
   [],
   () => openPodmanRig({ name: "test-upgrade-init", machines: 3, packages: poolPackages, profile: ["mesh"] }),
@@ -37,7 +38,7 @@ const step = stepsOn(rig);
 
 const clientOf =
   (program: string) =>
-  async (words: string, more: { expect?: string; until?: string } = {}) => {
+  async (words: string, more = {}) => {
     const output = await reader.run({ at: "upgrade-init", text: `${program} ${words}`, ...more });
     if (process.env["FLOTILLA_TRANSCRIPT"]) {
       console.log(`[${Math.round(process.uptime())} s] $ ${program} ${words}\n${output}`);
@@ -47,6 +48,7 @@ const clientOf =
   };
 
 const [old, current] = [clientOf(`${release}/bin/flotillactl`), clientOf(flotillactl)];
+const previous = former === latest ? old : clientOf(buildLatest());
 
 const composeFile = `services:
   db:
@@ -149,6 +151,31 @@ step(`${former.version} runs the example of its init and a Compose project in a 
   await old("apply shop");
 });
 
+if (former !== latest) {
+  step(
+    `bootstrap refuses ${former.version} without a change, and ${latest.version} upgrades it`,
+    async () => {
+      const installations = () =>
+        Promise.all(
+          rig.machines.map((machine) =>
+            machine.exec(
+              "sh",
+              "-c",
+              "ls -lR --full-time /opt/flotilla /etc/flotilla; systemctl show -p MainPID flotillad",
+            ),
+          ),
+        );
+
+      await undisturbed(async () => {
+        const before = await installations();
+        await current("bootstrap cluster.toml --yes", { status: 1, expect: latest.commit });
+        assert.equal(await installations(), before);
+        await previous("bootstrap cluster.toml");
+      });
+    },
+  );
+}
+
 step("the upgrade restarts nothing, and every write is acknowledged and kept", async () => {
   await undisturbed(async () => {
     await current("bootstrap cluster.toml");
@@ -161,7 +188,7 @@ step("the upgrade restarts nothing, and every write is acknowledged and kept", a
 
 step("neither client's apply of the unchanged directories changes anything, nor does bootstrap", async () => {
   await undisturbed(async () => {
-    for (const client of [current, old]) {
+    for (const client of [current, previous]) {
       for (const directory of ["app", "shop"]) {
         await client(`diff ${directory}`);
         await client(`apply ${directory}`, { expect: "^\\d+ unchanged" });

@@ -17,7 +17,7 @@ import { createVolumeImage } from "../fixtures/volume-image.ts";
 // It is upgraded under writes.
 
 const former = await openFormerRelease(import.meta.url);
-const { rig, release, operator, old, current, write, clusterFile, cluster } = former;
+const { rig, release, operator, old, current, upgrade, write, clusterFile, cluster } = former;
 
 const [shared, local, onVolume, declared] = [
   "app-redis.service",
@@ -119,7 +119,7 @@ test("the upgrade starts, stops and moves nothing, and loses no write", async ()
   const files = await listFiles();
   assert.match(files, `flotilla-backup@${declared}`);
 
-  await current("bootstrap", clusterFile);
+  await upgrade();
   await waitUntil(
     30_000,
     "the newest format is in force",
@@ -136,6 +136,16 @@ test("the upgrade starts, stops and moves nothing, and loses no write", async ()
   assert.equal(await observeDependentUnits(rig), dependentUnits);
   assert.is(await listFiles(), files);
   upgradedMs = Date.now();
+});
+
+test("bootstrap's connection test leaves no complaint in the journal", async () => {
+  await current("bootstrap", clusterFile);
+
+  for (const machine of rig.machines) {
+    const id = await machine.exec("systemctl", "show", "--value", "-p", "InvocationID", "flotillad");
+    const journal = await machine.exec("journalctl", `_SYSTEMD_INVOCATION_ID=${id.trim()}`);
+    assert.not.match(journal, "rejected a peer");
+  }
 });
 
 test("the old client saves a snapshot of the new format, and the datasets are still known", async () => {

@@ -13,7 +13,7 @@ import { startOf } from "../fixtures/scene.ts";
 
 skipFileIf(hasBtrfs() ? undefined : "the kernel has no btrfs");
 
-const { rig, old, current, write, clusterFile, cluster } = await openFormerRelease(
+const { rig, old, current, upgrade, write, clusterFile, cluster } = await openFormerRelease(
   import.meta.url,
   ["btrfs-progs"],
   undefined,
@@ -123,7 +123,7 @@ test("the upgrade rebuilds replicas that were damaged under release 0.6.0, and r
 
   const processes = () => each(async ({ unit }) => startOf(await home(), unit));
   const before = await processes();
-  await current("bootstrap", clusterFile);
+  await upgrade();
   await expectRebuilt(2);
   assert.equal(await processes(), before);
   assert.is((await current("data", "list")).match(/set-aside.*\.damaged-/g).length, 2);

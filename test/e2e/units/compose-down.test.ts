@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
-import { releases } from "../../released/release.ts";
+import { release0120 } from "../../released/release.ts";
 import { areAllReady, flotillactl } from "../../tools/rig/cluster.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
@@ -13,11 +13,11 @@ import { openFormerRelease } from "../fixtures/former-release.ts";
 // In a project that release 0.12.0 has deployed, a server that ends is down, and a stopped service holds back no other.
 
 skipFileIf(rigAvailable());
-const { rig, release, old, current, clusterFile, cluster } = await openFormerRelease(
+const { rig, release, old, upgrade, clusterFile, cluster } = await openFormerRelease(
   import.meta.url,
   [],
   () => openPodmanRig({ name: "test-compose-down", machines: 3, packages: ["busybox-static", "restic"] }),
-  releases.find(({ version }) => version === "0.12.0"),
+  release0120,
 );
 
 useOwnPodmanStorage(rig);
@@ -103,7 +103,7 @@ test("the upgrade finds a server that has ended, and neither it nor apply restar
   const before = [await containers(), await jobs()];
   assert.is(await stateOf("web"), "active");
 
-  await current("bootstrap", clusterFile);
+  await upgrade();
   await expectDown("web");
 
   const unchanged = await apply(flotillactl);

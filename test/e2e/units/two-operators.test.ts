@@ -4,7 +4,6 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
-import { release060 } from "../../released/release.ts";
 import { flotillactl } from "../../tools/rig/cluster.ts";
 import { ownConfig } from "../../tools/rig/own-config.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
@@ -16,11 +15,8 @@ import { openFormerRelease } from "../fixtures/former-release.ts";
 
 skipFileIf(rigAvailable());
 
-const { rig, cluster, old, current, clusterFile } = await openFormerRelease(
-  import.meta.url,
-  [],
-  () => openPodmanRig({ name: "test-operators", machines: 3, packages: ["busybox-static"] }),
-  release060,
+const { rig, cluster, old, current, clusterFile } = await openFormerRelease(import.meta.url, [], () =>
+  openPodmanRig({ name: "test-operators", machines: 3, packages: ["busybox-static"] }),
 );
 
 useOwnPodmanStorage(rig);

@@ -1,8 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { hasFailed } from "../report.ts";
-import { daemon, job, parseStep, type Step, unit } from "../scenario.ts";
-import { changesSince } from "./changes.ts";
+import { daemon, job, parseStep, type Step } from "../scenario.ts";
 import { generateDeployment } from "./graphs.ts";
 import { comparePlays } from "./judge.ts";
 import type { Observation } from "./recording.ts";
@@ -11,10 +10,7 @@ const units = {
   "app.service": daemon("Wants=address migrate"),
   address: daemon("[X-Fleet]", "Global=true"),
   migrate: job(),
-  "batch.target": unit("Wants=migrate"),
 };
-
-const hostUnits = { own: daemon("Requires=address") };
 
 const seen = (running: string, ...events: string[]): Observation => ({
   isSuccess: true,
@@ -30,17 +26,23 @@ const started = seen("m1/address m1/app.service");
 const moved = seen("m2/address m2/app.service", "m1/address SIGTERM");
 const leftBehind = seen("m1/address m2/address m2/app.service");
 
+const leavesWithUser = {
+  row: "What ran only for a unit leaves a machine with it",
+  explains: ({ step, candidate }, { unit }) =>
+    step.startsWith("move ") && candidate.events.includes(`${unit} SIGTERM`),
+};
+
 /** Judges steps that follow the start of the application. */
 function isAccepted(
   steps: Step[],
   reference: Observation[],
   candidate: Observation[],
-  commit = "b14e1eca",
+  changes = [],
 ): boolean {
-  const deployment = { name: "shop", units, hostUnits, loaded: [], steps: ["apply", ...steps] };
+  const deployment = { name: "shop", units, hostUnits: {}, loaded: [], steps: ["apply", ...steps] };
   const playOf = (observations: Observation[]) => ({ deployment, observations: [started, ...observations] });
 
-  return !hasFailed(comparePlays(changesSince(commit), playOf(reference), playOf(candidate)));
+  return !hasFailed(comparePlays(changes, playOf(reference), playOf(candidate)));
 }
 
 test("another exit status or machine is a difference, and restless units never pass", () => {
@@ -52,55 +54,23 @@ test("another exit status or machine is a difference, and restless units never p
   assert.not.ok(isAccepted(["apply"], [restless], [restless]));
 });
 
-test("a reason accepts a correction, but not its opposite, and only for its release", () => {
-  const repeated = seen("m1/address m1/app.service", "m1/migrate start 1", "m1/migrate success");
-
-  assert.ok(isAccepted(["move app.service m2"], [leftBehind], [moved]));
-  assert.not.ok(isAccepted(["move app.service m2"], [moved], [leftBehind]));
-  assert.not.ok(isAccepted(["move app.service m2"], [leftBehind], [moved], "1bcc66e"));
-
-  assert.ok(isAccepted(["start app.service"], [repeated], [started]));
-  assert.not.ok(isAccepted(["start app.service"], [started], [repeated]));
-  assert.not.ok(isAccepted(["restart app.service"], [repeated], [started]));
+test("a difference passes only with a reason that explains it", () => {
+  assert.ok(isAccepted(["move app.service m2"], [leftBehind], [moved], [leavesWithUser]));
+  assert.not.ok(isAccepted(["move app.service m2"], [moved], [leftBehind], [leavesWithUser]));
+  assert.not.ok(isAccepted(["move app.service m2"], [leftBehind], [moved]));
 });
 
 test("a unit that the reference has left behind must start again when its user returns", () => {
   const isReturnAccepted = (returned: Observation): boolean =>
-    isAccepted(["move app.service m2", "power-cut m2"], [leftBehind, started], [moved, returned]);
+    isAccepted(
+      ["move app.service m2", "power-cut m2"],
+      [leftBehind, started],
+      [moved, returned],
+      [leavesWithUser],
+    );
 
   assert.ok(isReturnAccepted(seen("m1/address m1/app.service", "m1/address start 1")));
   assert.not.ok(isReturnAccepted(seen("m1/app.service")));
-});
-
-test("only a service may skip its job at a second start", () => {
-  const idle = seen("m1/address m1/app.service m1/batch.target");
-  const repeated = { ...idle, events: ["m1/migrate start 1", "m1/migrate success"] };
-  const steps = ["start batch.target", "start batch.target"];
-
-  assert.not.ok(isAccepted(steps, [repeated, repeated], [repeated, idle]));
-  assert.ok(isAccepted(steps, [repeated, idle], [repeated, repeated], "1eddae50"));
-  assert.not.ok(isAccepted(steps, [repeated, repeated], [repeated, idle], "1eddae50"));
-});
-
-test("a pulled-in unit stays if, and only if, it has another purpose", () => {
-  const steps = ["systemctl start own", "move app.service m2"];
-  const shared = seen("m1/address m1/app.service m1/own");
-  const kept = seen("m1/address m1/own m2/address m2/app.service");
-  const stopped = { ...moved, events: ["m1/own SIGTERM", "m1/address SIGTERM"] };
-
-  assert.not.ok(isAccepted(steps, [shared, kept], [shared, stopped]));
-  assert.ok(isAccepted(steps, [shared, stopped], [shared, kept], "1eddae50"));
-  assert.not.ok(isAccepted(["move app.service m2"], [moved], [leftBehind], "1eddae50"));
-});
-
-test("a reason for a status accepts only its own command and values", () => {
-  const isChangeAccepted = (step: Step, from: number, to: number): boolean =>
-    isAccepted([step], [{ ...started, status: from }], [{ ...started, status: to }], "1eddae50");
-
-  assert.ok(isChangeAccepted("rollout status --wait new.service", 1, 0));
-  assert.not.ok(isChangeAccepted("rollout status --wait new.service", 1, 2));
-  assert.not.ok(isChangeAccepted("rollout status --wait app.service", 1, 0));
-  assert.not.ok(isChangeAccepted("unload app.service", 1, 0));
 });
 
 test("all deployments are upgraded, drained and lose power in the same rounds", () => {

@@ -1,5 +1,5 @@
-// `just oracle-releases` plays generated deployments twice: with one release, and with an upgrade from it to
-// another. It fails if they differ in a way that changes.ts does not list.
+// `just oracle-releases` plays generated deployments twice: with the latest release, and with an upgrade from it to
+// the working tree. It fails if they differ in a way that changes.ts does not list.
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { parseCommandLine } from "../../command-line.ts";
 import { buildCommit, checkout } from "../../rig/release.ts";
 import { describeReport, describeScore, hasFailed } from "../report.ts";
 import { breaks, FIRST_BREAK_SEED } from "./breaks.ts";
-import { changesSince } from "./changes.ts";
+import { changes } from "./changes.ts";
 import { type Deployment, generateDeployment } from "./graphs.ts";
 import { comparePlays } from "./judge.ts";
 import { play } from "./play.ts";
@@ -19,21 +19,21 @@ const DEFAULT_SEEDS = ["1-48", `${FIRST_BREAK_SEED}-${FIRST_BREAK_SEED + Object.
 
 const usage = `usage: just oracle-releases [OPTION]... [SEED | FIRST-LAST]...
 
-Compares two releases on three machines, with a generated graph for each seed (default ${DEFAULT_SEEDS.join(" ")}).
-The candidate takes over from the reference after the second step.
-A RELEASE is a commit, or a recording (*.json) that an earlier run has saved.
+Compares the latest release, ${latest.commit}, with the working tree on three machines, with a generated graph for each seed
+(default ${DEFAULT_SEEDS.join(" ")}). The candidate takes over from the reference after the second step.
+A RECORDING is a file (*.json) that an earlier run has saved.
 
-  --reference RELEASE  default: the latest release, ${latest.commit}
-  --candidate RELEASE  default: the working tree
-  --save DIRECTORY     where to save reference.json and candidate.json (default .test-results/oracle)
-  --verbose            print every step of every graph`;
+  --reference RECORDING         instead of playing the release again
+  --candidate COMMIT|RECORDING  instead of the working tree; the release's own commit shows what depends on timing
+  --save DIRECTORY              where to save reference.json and candidate.json (default .test-results/oracle)
+  --verbose                     print every step of every graph`;
 
 const BATCH_SIZE = 56;
 
 const { values, positionals } = parseCommandLine(usage, {
   allowPositionals: true,
   options: {
-    reference: { type: "string", default: latest.commit },
+    reference: { type: "string" },
     candidate: { type: "string" },
     save: { type: "string", default: ".test-results/oracle" },
     verbose: { type: "boolean", default: false },
@@ -118,9 +118,10 @@ const deployments = (positionals.length > 0 ? positionals : DEFAULT_SEEDS)
   .map(generateDeployment);
 
 // Both arguments are checked first, so that no machine boots in vain.
-const reference = parseSide(values.reference, deployments);
+const from = resolveCommit(latest.commit);
+const reference: Side = values.reference ? selectPlays(values.reference, deployments) : { commit: from };
 const candidate = parseSide(values.candidate, deployments);
-const from = reference.commit ?? refuse(`${values.reference} is a recording of the working tree`);
+if (reference.commit !== from) refuse(`${values.reference} is not a recording of ${latest.commit}`);
 
 for (const side of [reference, candidate]) {
   if (side.from !== undefined && side.from !== from) {
@@ -131,8 +132,6 @@ for (const side of [reference, candidate]) {
 const referencePlays = reference.plays ?? (await record("reference", from, reference));
 const candidatePlays = candidate.plays ?? (await record("candidate", from, candidate));
 
-// A release that is compared with itself shows what depends on timing.
-const changes = from === candidate.commit ? [] : changesSince(from);
 const reports = referencePlays.map((each, index) => comparePlays(changes, each, candidatePlays[index]!));
 
 for (const report of reports.filter((each) => values.verbose || hasFailed(each))) {
