@@ -1,5 +1,7 @@
 // Finds the word that a user probably meant, for hints such as "did you mean".
 
+import editDistance from "damerau-levenshtein";
+
 /** The most similar word of `known`, if the difference is small enough for a typing error. */
 export function mostSimilar(given: string, known: Iterable<string>): string | undefined {
   // Up to a third of the letters may be wrong, but at most three, and never all.
@@ -8,7 +10,7 @@ export function mostSimilar(given: string, known: Iterable<string>): string | un
   for (const word of known) {
     if (Math.abs(word.length - given.length) >= least) continue;
 
-    const distance = editDistance(given, word);
+    const distance = editDistance(given, word).steps;
     if (distance >= least) continue;
 
     least = distance;
@@ -16,25 +18,4 @@ export function mostSimilar(given: string, known: Iterable<string>): string | un
   }
 
   return found;
-}
-
-/** The number of letters to insert, delete, change or swap with the next one (Damerau-Levenshtein distance). */
-export function editDistance(a: string, b: string): number {
-  let beforeLast: number[] = [];
-  let last = Array.from({ length: b.length + 1 }, (_, j) => j);
-  for (let i = 1; i <= a.length; i++) {
-    const row = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const isSame = a[i - 1] === b[j - 1];
-      const choices = [(row[j - 1] ?? 0) + 1, (last[j] ?? 0) + 1, (last[j - 1] ?? 0) + (isSame ? 0 : 1)];
-      const isSwap = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
-      if (isSwap) choices.push((beforeLast[j - 2] ?? 0) + 1);
-      row.push(Math.min(...choices));
-    }
-
-    beforeLast = last;
-    last = row;
-  }
-
-  return last[b.length] ?? 0;
 }

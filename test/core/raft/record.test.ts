@@ -1,7 +1,8 @@
+import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { crc32, crc32ByTable, decodeRecords, encodeRecord } from "../../../src/core/raft/record.ts";
+import { crc32, decodeRecords, encodeRecord } from "../../../src/core/raft/record.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 
 /** A file of records, as text and as bytes, and where each record ends. */
@@ -67,11 +68,12 @@ test("a record that is missing in the middle is refused, and so is one that is t
   assert.throws(() => textsIn(Buffer.concat([file.subarray(0, second), file.subarray(first)])), refused);
 });
 
-test("both ways to sum agree", () => {
+test("the checksum is gzip's, also when it continues another", () => {
   fc.assert(
-    fc.property(fc.uint8Array(), fc.nat(), (bytes, seed) =>
-      assert.is(crc32(bytes, seed), crc32ByTable(bytes, seed)),
-    ),
+    fc.property(fc.uint8Array({ maxLength: 99 }), fc.uint8Array({ maxLength: 99 }), (first, second) => {
+      const packed = gzipSync(Buffer.concat([first, second]));
+      assert.is(crc32(second, crc32(first)), packed.readUInt32LE(packed.length - 8));
+    }),
   );
 });
 
