@@ -1,6 +1,5 @@
 // Files that people write come from many editors, with byte-order marks, carriage returns or another encoding than
-// UTF-8. All such files are read through this module. It removes what is harmless, and refuses the rest with an error
-// that names the probable encoding.
+// UTF-8. All such files are read through this module. It removes what is harmless, and refuses the rest.
 
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
 import { FlotillaError } from "./error.ts";
@@ -46,26 +45,23 @@ export function readBytes(path: string, bytesMax: number): Buffer {
   }
 }
 
+const notText = (path: string): FlotillaError =>
+  new FlotillaError("file-not-text", `${path} is not UTF-8 text`, {
+    hint: "save it as UTF-8, or convert it with iconv; encode binary data, for example as base64",
+  });
+
 /**
  * Decodes a text file that a person wrote. Only UTF-8 is accepted, because other encodings cannot be told apart for certain, and a
  * wrong letter in a password or a path is found late. Throws "file-not-text"; `path` names the file.
  */
 export function decodeText(bytes: Uint8Array, path: string): string {
+  // UTF-16 without a byte-order mark can be valid UTF-8, full of zeros.
+  if (bytes.includes(0)) throw notText(path);
+
   try {
-    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-
-    // English in UTF-16 is valid UTF-8, full of zeros.
-    if (!isUtf16(bytes)) return text;
-    throw new TypeError("every other byte is zero");
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
-    const encoding = guessEncoding(bytes);
-    const hint =
-      encoding === undefined
-        ? "the file is binary; encode it, for example as base64, and decode it in ExecStartPre="
-        : `save it as UTF-8, for example with iconv -f ${encoding} -t UTF-8 ${path === STDIN ? "-" : path}`;
-
-    const looks = encoding === undefined ? "" : ` (it looks like ${encoding})`;
-    throw new FlotillaError("file-not-text", `${path} is not UTF-8 text${looks}`, { hint });
+    throw notText(path);
   }
 }
 
@@ -106,35 +102,11 @@ export function readNamed(path: string, reader: (path: string) => string = readS
 }
 
 /**
- * Reads a key or certificates in PEM. Bundles may also contain comments in any encoding, which do no harm. Only UTF-16 is refused.
+ * Reads a key or certificates in PEM. Bundles may also contain comments in any encoding, which do no harm.
  * Throws "file-not-text" and the errors of reading.
  */
 export function readPem(path: string): string {
   const bytes = readBytes(path, SETTINGS_BYTES_MAX);
-  if (isUtf16(bytes)) return decodeSettings(bytes, path);
+  if (bytes.includes(0)) throw notText(path);
   return bytes.toString("utf8").replace(/^\uFEFF/, "");
-}
-
-/** Checks only the beginning, because text from the API may be long. */
-const isUtf16 = (bytes: Uint8Array): boolean =>
-  guessEncoding(bytes.subarray(0, 4_096))?.startsWith("UTF-16") === true;
-
-/** Guesses the encoding, under iconv's name. Undefined: these bytes are no text. */
-function guessEncoding(bytes: Uint8Array): string | undefined {
-  const [first, second] = bytes;
-  if (first === 0xff && second === 0xfe) return "UTF-16LE";
-  if (first === 0xfe && second === 0xff) return "UTF-16BE";
-
-  const start = bytes.subarray(0, 4_096);
-  const zerosAt = (parity: number) => start.filter((byte, at) => byte === 0 && at % 2 === parity).length;
-  const [even, odd] = [zerosAt(0), zerosAt(1)];
-
-  if (even + odd > 0) {
-    if (odd > start.length / 4 && even === 0) return "UTF-16LE";
-    return even > start.length / 4 && odd === 0 ? "UTF-16BE" : undefined;
-  }
-
-  const isControl = (byte: number) => byte < 0x20 && ![0x09, 0x0a, 0x0c, 0x0d, 0x1b].includes(byte);
-  if (start.some(isControl)) return undefined;
-  return bytes.some((byte) => byte >= 0x80 && byte < 0xa0) ? "WINDOWS-1252" : "ISO-8859-1";
 }

@@ -1,8 +1,4 @@
 import { parse, TomlError } from "smol-toml";
-import { describeLookalike } from "./lookalike.ts";
-
-/** Characters that web pages and word processors put in place of blanks, quotes and hyphens. */
-const lookalike = /^[\u00a0\u2000-\u201f\u2028-\u202f\u205f\u3000«»]/u;
 
 /** An error quotes the lines around its place. The URL and the headers of a webhook are credentials. */
 const secretValue =
@@ -12,7 +8,7 @@ const secretValue =
 const anyValue = /^(\d+: +[^=\n]*=).*$/gm;
 const headersTable = /^\s*\[.*\bheaders\b.*\]/m;
 
-/** Parses TOML that a person wrote. Throws a TomlError, which shows the place, and names a character that only looks right. */
+/** Parses TOML that a person wrote. Throws a TomlError, which shows the place. */
 export function parseToml(text: string): Record<string, unknown> {
   try {
     return parse(text);
@@ -20,10 +16,6 @@ export function parseToml(text: string): Record<string, unknown> {
     if (!(error instanceof TomlError)) throw error;
 
     error.message = error.message.replace(headersTable.test(text) ? anyValue : secretValue, "$1 ***");
-    const [found] = lookalike.exec(text.split("\n")[error.line - 1]?.slice(error.column - 1) ?? "") ?? [];
-    if (found === undefined) throw error;
-
-    error.message = `${describeLookalike(found)}. ${error.message}`;
     throw error;
   }
 }

@@ -41,8 +41,8 @@ test("one in another encoding is refused: keys encrypted with it would not open 
     return `${error.message}; ${error.hint}`;
   };
 
-  assert.match(await refusal(Buffer.from("Öffne dich\n", "latin1")), `iconv -f ISO-8859-1 -t UTF-8 ${file}`);
-  assert.match(await refusal(Buffer.from("\uFEFFopen\r\n", "utf16le")), `iconv -f UTF-16LE -t UTF-8 ${file}`);
+  assert.match(await refusal(Buffer.from("Öffne dich\n", "latin1")), `${file} is not UTF-8 text`);
+  assert.match(await refusal(Buffer.from("\uFEFFopen\r\n", "utf16le")), `${file} is not UTF-8 text`);
   assert.match(await refusal(Buffer.from("\n")), "the first line of the passphrase file is empty");
 });
 

@@ -30,15 +30,18 @@ test("UTF-8 is taken; its byte-order mark belongs to a file that is passed on, n
   assert.is(decodeSettings(Buffer.from("a\r\nb\rc\n"), "a"), "a\nb\nc\n");
 });
 
-test("another encoding is named, with the command that mends it", () => {
+test("another encoding is refused, with the file and the remedy", () => {
   const utf16 = Buffer.from(text, "utf16le");
-  assert.match(refusal(utf16), /UTF-16LE.*iconv -f UTF-16LE -t UTF-8 a\.toml/s);
-  assert.match(refusal(Buffer.concat([Buffer.from([0xff, 0xfe]), utf16])), "UTF-16LE");
-  assert.match(refusal(Buffer.from(utf16).swap16()), "UTF-16BE");
-  assert.match(refusal(Buffer.from("port = 1", "utf16le")), "UTF-16LE");
-  assert.match(refusal(Buffer.from(text, "latin1")), "ISO-8859-1");
-  assert.match(refusal(Buffer.from('price = "\x80 5"', "latin1")), "WINDOWS-1252");
-  assert.match(refusal(Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 0, 1, 0xff, 0])), "the file is binary");
+  for (const bytes of [
+    utf16,
+    Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]),
+    Buffer.from(utf16).swap16(),
+    Buffer.from("port = 1", "utf16le"),
+    Buffer.from(text, "latin1"),
+    Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0, 0, 1, 0xff, 0]),
+  ]) {
+    assert.match(refusal(bytes), /^a\.toml is not UTF-8 text save it as UTF-8/);
+  }
 });
 
 test("a key is read whatever the comments around it are in, but not as UTF-16", () => {
@@ -54,10 +57,7 @@ test("a key is read whatever the comments around it are in, but not as UTF-16", 
   try {
     assert.is(read(Buffer.from(`\uFEFF${pem}`)), pem);
     assert.match(read(Buffer.from(`# Agência\n${pem}`, "latin1")), pem);
-    assert.throws(
-      () => read(Buffer.from(pem, "utf16le")),
-      new RegExp(`${path} is not UTF-8 text \\(it looks like UTF-16LE\\)`),
-    );
+    assert.throws(() => read(Buffer.from(pem, "utf16le")), new RegExp(`${path} is not UTF-8 text`));
   } finally {
     rmSync(directory, { recursive: true });
   }

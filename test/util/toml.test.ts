@@ -2,14 +2,9 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseToml } from "../../src/util/toml.ts";
 
-test("a character that only looks like another one is named", () => {
-  assert.is(parseToml('name = "a\u00a0“b”"\n')["name"], "a\u00a0“b”");
-  assert.throws(
-    () => parseToml('port = 1\nname =\u00a0"m1"\n'),
-    /^U\+00A0 is a Unicode lookalike.*\n\n1: .*\n2: /s,
-  );
-  assert.throws(() => parseToml("name = “m1”\n"), /^U\+201C is a Unicode lookalike/);
-  assert.throws(() => parseToml("name = é\n"), /^Invalid TOML/);
+test("an error shows its place, but no secret beside it", () => {
+  assert.throws(() => parseToml("port = 1\nname = “m1”\n"), /^Invalid TOML.*\n2: +name = “m1”\n +\^/s);
+  assert.throws(() => parseToml('token = "hunter2"\nname =\n'), /\n1: +token = \*\*\*\n/);
 });
 
 test.run();

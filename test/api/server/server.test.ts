@@ -71,7 +71,7 @@ test("what is wrong with a request is said with its status and a code", async ()
 
   const latin1 = { raw: Buffer.from(JSON.stringify({ units: [{ name: "ä.service", text: "" }] }), "latin1") };
   const { json } = await cluster.ask("POST", "/v1/units", latin1);
-  assert.match(json.error.message, "the request is not UTF-8 text (it looks like ISO-8859-1)");
+  assert.match(json.error.message, "the request is not UTF-8 text");
   assert.is(await codeOf("PUT", "/fleet/v1/units/a.service", latin1), "400 400");
   assert.is(await codeOf("POST", "/v1/units", { body: { units: [] } }), "400 request-invalid");
 

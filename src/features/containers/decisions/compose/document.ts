@@ -2,7 +2,6 @@
 // expanded, within limits, because a small file can expand to an enormous one. values.ts reads the tree.
 
 import { type Document, isAlias, isMap, isScalar, isSeq, type ParsedNode, visit } from "yaml";
-import { describeLookalike } from "../../../../util/lookalike.ts";
 import { parseYamlDocument } from "../../../../util/yaml.ts";
 import type { Findings } from "./findings.ts";
 
@@ -79,7 +78,13 @@ function warnOfLookalikes(
 
       // The colon of a key follows its range.
       const space = falseSpace.exec(text.slice(range[0], range[1] + 1))?.[1];
-      if (space) findings.warn({ at: placeOf(range[0]) }, describeLookalike(space));
+      if (!space) return;
+
+      const code = space.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
+      findings.warn(
+        { at: placeOf(range[0]) },
+        `U+${code} is a Unicode lookalike of the expected character; retype it`,
+      );
     },
   });
 }
