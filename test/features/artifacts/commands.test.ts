@@ -135,7 +135,7 @@ test("a machine must have the interpreter, unless the unit may provide it", asyn
   assert.match(foreign, /interpreter \/lib.*ld-other/);
 });
 
-test("a download sends the password to its origin only, and keeps the file that has the checksum", async () => {
+test("a download sends the password to its origin only, and decodes nothing", async () => {
   const [file, logins] = [gzipSync("program"), []];
 
   const listen = async (answer) => {
@@ -159,19 +159,14 @@ test("a download sends the password to its origin only, and keeps the file that 
 
   const path = join(directory, "download");
 
-  const fetched = (name, bytes) =>
-    download(`http://ci:hunter2%40@${origin}/${name}`, hashOf(bytes), path, new AbortController().signal);
+  const fetched = (name) =>
+    download(`http://ci:hunter2%40@${origin}/${name}`, path, new AbortController().signal);
 
-  for (const bytes of [file, Buffer.from("program")]) {
-    await fetched("a", bytes);
-    assert.equal(readFileSync(path), bytes);
-    assert.equal(logins.splice(0), ["ci:hunter2@", "ci:hunter2@", undefined]);
-  }
+  await fetched("a");
+  assert.equal(readFileSync(path), file);
+  assert.equal(logins, ["ci:hunter2@", "ci:hunter2@", undefined]);
 
-  assert.is(
-    await outcomeOf(fetched("d?token=1", file)),
-    `cannot download http://${origin}/d: HTTP status 403`,
-  );
+  assert.is(await outcomeOf(fetched("d?token=1")), `cannot download http://${origin}/d: HTTP status 403`);
 });
 
 test("a failed download says that it did not use the proxy of the environment", async () => {
@@ -179,7 +174,7 @@ test("a failed download says that it did not use the proxy of the environment", 
 
   const hintWith = (variables) => {
     process.env = variables;
-    return download("http://127.0.0.1:1/a", "", join(directory, "none"), new AbortController().signal)
+    return download("http://127.0.0.1:1/a", join(directory, "none"), new AbortController().signal)
       .catch(({ hint }) => hint)
       .finally(() => (process.env = env));
   };

@@ -150,7 +150,7 @@ async function withFile(
   try {
     const path = join(directory, "download");
     showProgress(`downloading ${describeUrl(artifact.source)}`);
-    await download(artifact.source, artifact.hash, path, session.signal);
+    await download(artifact.source, path, session.signal);
     expectChecksum(describeUrl(artifact.source), await checksumOf(path), artifact.hash, source);
 
     const users = shipped.flatMap(

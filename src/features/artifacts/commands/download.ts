@@ -1,15 +1,12 @@
 // A unit may name an artifact by its URL and checksum. flotillactl then downloads it to this host with the function
 // below, and upload.ts sends it to the cluster.
 
-import { createReadStream, createWriteStream } from "node:fs";
-import { rename } from "node:fs/promises";
+import { createWriteStream } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
 import { unescape as decode } from "node:querystring";
 import { pipeline } from "node:stream/promises";
-import { createBrotliDecompress, createUnzip } from "node:zlib";
 import { FlotillaError, withoutUrlCredentials } from "../../../util/error.ts";
-import { checksumOf } from "./checksum.ts";
 
 const REDIRECTS_MAX = 20;
 const SILENCE_MS = 300_000;
@@ -17,10 +14,9 @@ const SILENCE_MS = 300_000;
 /** A URL for messages. The query may hold a token or a signature. */
 export const describeUrl = (url: string): string => withoutUrlCredentials(url).replace(/[?#].*/s, "");
 
-/** Saves the file at the URL, which should have the SHA-256 `hash`. @throws FlotillaError `artifact-download`, `interrupted` */
+/** Saves the bytes that the server sends, because some call a .tar.gz file encoded. @throws FlotillaError `artifact-download`, `interrupted` */
 export async function download(
   url: string,
-  hash: string,
   path: string,
   signal: AbortSignal,
   silenceMs = SILENCE_MS,
@@ -28,14 +24,6 @@ export async function download(
   try {
     const response = await get(new URL(url), signal, silenceMs);
     await pipeline(response, createWriteStream(path));
-
-    // Some servers call a .tar.gz file encoded. Others do encode a file, although the request forbids it.
-    const encoding = response.headers["content-encoding"] ?? "";
-    if (!/^((x-)?gzip|deflate|br)$/i.test(encoding) || (await checksumOf(path)) === hash) return;
-
-    const decoder = /^br$/i.test(encoding) ? createBrotliDecompress() : createUnzip();
-    await pipeline(createReadStream(path), decoder, createWriteStream(`${path}.decoded`), { signal });
-    if ((await checksumOf(`${path}.decoded`)) === hash) await rename(`${path}.decoded`, path);
   } catch (cause) {
     if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
 
