@@ -5,6 +5,7 @@
 import { clockErrorPpm, timesyncdSlewPpm } from "../core/lease/clock-error.ts";
 import { type MachineFacts, sudoHint } from "../core/machine/probes/check.ts";
 import { sessionsMin } from "../core/machine/ssh/channel.ts";
+import { isOlder } from "../util/version.ts";
 import type { ListedMachine } from "./cluster-file.ts";
 import type { Survey } from "./survey.ts";
 
@@ -21,7 +22,7 @@ const systemdMin = 249;
 
 /** Leaves a session free while two long commands run. */
 const sessionsAdvised = sessionsMin + 2;
-const nodeMin = [20, 10] as const;
+const NODE_MIN = "20.10";
 
 /** The clock error with the usual systemd-timesyncd, which needs no warning. */
 const usualClockPpm = clockErrorPpm(undefined, timesyncdSlewPpm(32));
@@ -83,10 +84,8 @@ export function judgeMachine(
 }
 
 /** Whether the machine's Node is new enough for a member. `version` is undefined if there is no Node. */
-export function isNodeEnough(version: string | undefined): boolean {
-  const [major = 0, minor = 0] = (version ?? "").split(".").map(Number);
-  return major > nodeMin[0] || (major === nodeMin[0] && minor >= nodeMin[1]);
-}
+export const isNodeEnough = (version: string | undefined): boolean =>
+  version !== undefined && !isOlder(version, NODE_MIN);
 
 function warningsOf(machine: ListedMachine, facts: MachineFacts): MachineProblem[] {
   const warnings: MachineProblem[] = [];

@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { BlockList, connect, isIP, isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
+import { cutFrames } from "../../../util/cut-frames.ts";
 import { familyOf } from "../../../util/networks.ts";
 import { readSettings } from "../../../util/text-file.ts";
 import { containerBridge } from "../../containers/scripts/bridges.ts";
@@ -115,16 +116,16 @@ async function askOverTcp(
   const socket = connect({ ...upstream, signal });
   socket.write(withLength(query));
 
-  let bytes = Buffer.alloc(0);
+  const replies: Buffer[] = [];
+  const receive = cutMessages((reply) => replies.push(reply));
 
   // Leaving the loop closes the socket.
   for await (const chunk of socket) {
-    bytes = Buffer.concat([bytes, chunk]);
-    const end = bytes.length < 2 ? Number.POSITIVE_INFINITY : 2 + bytes.readUInt16BE(0);
-    if (bytes.length >= end) return bytes.subarray(2, end);
+    receive(chunk);
+    if (replies.length > 0) break;
   }
 
-  return undefined;
+  return replies[0];
 }
 
 /** Over TCP the length precedes each message (RFC 1035, 4.2.2). */
@@ -133,3 +134,10 @@ export function withLength(message: Buffer): Buffer {
   length.writeUInt16BE(message.length);
   return Buffer.concat([length, message]);
 }
+
+/** The reverse of `withLength`, for a stream that arrives in chunks. */
+export const cutMessages = (onMessage: (message: Buffer) => void): ((chunk: Buffer) => void) =>
+  cutFrames(
+    (bytes) => (bytes.length < 2 ? undefined : 2 + bytes.readUInt16BE(0)),
+    (frame) => onMessage(frame.subarray(2)),
+  );

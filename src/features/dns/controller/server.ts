@@ -5,7 +5,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { createServer, isIPv6, type Socket } from "node:net";
 import { type Query, type Reply, rcodes, readQuery, writeError, writeReply } from "../decisions/wire.ts";
-import { forward, type Upstream, withLength } from "./forward.ts";
+import { cutMessages, forward, type Upstream, withLength } from "./forward.ts";
 
 /** How many queries may wait for an answer. Others are dropped. */
 const QUERIES_MAX = 4_096;
@@ -124,7 +124,7 @@ const failed: Reply = { rcode: rcodes.failed, isOurs: false, answers: [], author
 /** Queries over TCP are answered in order. */
 function serveStream(socket: Socket, respond: Respond): void {
   const client = socket.remoteAddress ?? "";
-  let rest = Buffer.alloc(0);
+  let unreadBytes = 0;
   let work = Promise.resolve();
   let waiting = 0;
 
@@ -139,19 +139,15 @@ function serveStream(socket: Socket, respond: Respond): void {
     socket.write(withLength(bytes));
   };
 
+  const receive = cutMessages((message) => {
+    unreadBytes -= 2 + message.length;
+    if (++waiting > PIPELINED_MAX) socket.destroy();
+    else work = work.then(() => reply(message));
+  });
+
   socket.on("data", (chunk: Buffer) => {
-    rest = Buffer.concat([rest, chunk]);
-    if (rest.length + socket.writableLength > BACKLOG_BYTES_MAX) return void socket.destroy();
-
-    for (;;) {
-      const length = rest.length < 2 ? Number.POSITIVE_INFINITY : rest.readUInt16BE(0);
-      if (rest.length < 2 + length) return;
-
-      const message = rest.subarray(2, 2 + length);
-      rest = rest.subarray(2 + length);
-      if (++waiting > PIPELINED_MAX) return void socket.destroy();
-
-      work = work.then(() => reply(message));
-    }
+    unreadBytes += chunk.length;
+    if (unreadBytes + socket.writableLength > BACKLOG_BYTES_MAX) socket.destroy();
+    else receive(chunk);
   });
 }
