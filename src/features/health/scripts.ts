@@ -12,6 +12,7 @@ import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
 import { asRoot, quote } from "../../core/machine/ssh/shell.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
+import { withSuppliedFiles } from "../../core/reconcile/supplied-files.ts";
 import { definitionOn } from "../../core/schedule/view.ts";
 import { type Attachment, dropInMode } from "../../core/unit/attachment.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
@@ -431,8 +432,8 @@ const noStartTimeout: Attachment = {
 export const hooks: ScriptHooks = {
   operations,
   extendUnit: (view, record, machine) => {
-    const { name, files = [], filesVersion = 0 } = record;
+    const { name } = record;
     if (!definitionOn(view, name, machine)?.hasDefaultTimeout || !hasData(view.catalog, name)) return {};
-    return { record: { ...record, files: [...files, noStartTimeout], filesVersion: filesVersion + 1 } };
+    return { record: withSuppliedFiles(record, [noStartTimeout], 1) };
   },
 };

@@ -7,8 +7,8 @@ import type { BindOperation } from "../../core/machine/link.ts";
 import { runScript } from "../../core/machine/script.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
-import type { Attachment } from "../../core/unit/attachment.ts";
-import { scriptVersion, shellScript } from "../../util/shell-script.ts";
+import { withSuppliedFiles } from "../../core/reconcile/supplied-files.ts";
+import { shellScript } from "../../util/shell-script.ts";
 import { siteOperations } from "./scripts/sites.ts";
 
 /** Writes a proxy's environment file, and reloads the proxy if it runs with another. `authority` is the shared CA. Rejects with "reload-failed". */
@@ -47,9 +47,7 @@ function withSuppliedScript(record: UnitRecord): UnitRecord {
   if (name === undefined) return record;
 
   const text = shellScript(`features/proxy/scripts/${source}.sh`);
-  const script: Attachment = { kind: "file", name, text, mode: 0o644, isSecret: false };
-  const { files = [], filesVersion = 0 } = record;
-  return { ...record, files: [...files, script], filesVersion: filesVersion + scriptVersion(text) };
+  return withSuppliedFiles(record, [{ kind: "file", name, text, mode: 0o644, isSecret: false }]);
 }
 
 export const hooks: ScriptHooks = {

@@ -10,6 +10,7 @@ import { killedAfter, runScript } from "../../core/machine/script.ts";
 import { runAsRoot } from "../../core/machine/ssh/exec.ts";
 import type { Connection } from "../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../core/reconcile/hooks.ts";
+import { withSuppliedFiles } from "../../core/reconcile/supplied-files.ts";
 import type { View } from "../../core/schedule/view.ts";
 import { parseUnitWith, type Unit } from "../../core/unit/unit.ts";
 import { formatFailoverDelay } from "../../core/unit/values.ts";
@@ -277,9 +278,9 @@ function withBuiltInHook({ catalog, state }: View, record: UnitRecord, machine: 
   const files = [{ name: HOOK_FILE, text }, ...pooled.map((text) => ({ name: "pool-dataset", text }))].map(
     (file) => ({ kind: "file", ...file, mode: 0o600, isSecret: false }) as const,
   );
-  const filesVersion = (record.filesVersion ?? 0) + version + pooled.length;
 
-  return { ...record, files: [...(record.files ?? []), ...files], filesVersion };
+  // The version also changes when the second file comes or goes.
+  return withSuppliedFiles(record, files, version + pooled.length);
 }
 
 /** The shell command to which the cluster appends a verb and its arguments. */

@@ -3,7 +3,8 @@
 
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { filesDirectory } from "../../../core/lease/paths.ts";
-import { dropInMode } from "../../../core/unit/attachment.ts";
+import { withSuppliedFiles } from "../../../core/reconcile/supplied-files.ts";
+import { type Attachment, dropInMode } from "../../../core/unit/attachment.ts";
 import { scriptVersion } from "../../../util/shell-script.ts";
 
 /** Commands that the leader adds to a service. They are not stored, so its definition does not change and it does not restart. */
@@ -24,13 +25,10 @@ export function withAddedSteps(record: UnitRecord, steps: AddedSteps | undefined
   const file = `flotilla-${name}.sh`;
   const dropIn = `[Service]\n${lines(`${filesDirectory}/%n/${file}`).join("\n")}\n`;
 
-  return {
-    ...record,
-    files: [
-      ...(record.files ?? []),
-      { kind: "file", name: file, text: script, mode: 0o600, isSecret: false },
-      { kind: "drop-in", name: dropInOf(name), text: dropIn, mode: dropInMode, isSecret: false },
-    ],
-    filesVersion: (record.filesVersion ?? 0) + scriptVersion(script + dropIn),
-  };
+  const files: Attachment[] = [
+    { kind: "file", name: file, text: script, mode: 0o600, isSecret: false },
+    { kind: "drop-in", name: dropInOf(name), text: dropIn, mode: dropInMode, isSecret: false },
+  ];
+
+  return withSuppliedFiles(record, files, scriptVersion(script + dropIn));
 }

@@ -1,7 +1,7 @@
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { withConditionalRemoval } from "../../../core/lease/drop-in.ts";
+import { withSuppliedFiles } from "../../../core/reconcile/supplied-files.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
-import { scriptVersion } from "../../../util/shell-script.ts";
 import type { Image } from "../options.ts";
 import { composeScript, isShippedScript } from "./compose.ts";
 import { upgradeComposeUnit } from "./compose-generations.ts";
@@ -11,8 +11,7 @@ import { upgradeComposeUnit } from "./compose-generations.ts";
  * restarts nothing. The script's functions must therefore accept the arguments of every generation.
  */
 export function withSuppliedScript(record: UnitRecord, image: Image | undefined): UnitRecord {
-  const { files = [], filesVersion = 0 } = record;
-  const stored = files.find(({ name }) => name.endsWith(".prepare.sh"));
+  const stored = record.files?.find(({ name }) => name.endsWith(".prepare.sh"));
   if (!stored) return record;
 
   const isShipped = isShippedScript(stored.text);
@@ -26,10 +25,5 @@ export function withSuppliedScript(record: UnitRecord, image: Image | undefined)
     supplied.push({ ...stored, name: `${image.id}.volumes`, text: `${image.volumes?.join("\n") ?? ""}\n` });
   }
 
-  return {
-    ...record,
-    text,
-    files: [...files.filter((file) => file !== stored), ...supplied],
-    filesVersion: filesVersion + scriptVersion(supplied.map((file) => file.text).join()),
-  };
+  return withSuppliedFiles({ ...record, text }, supplied);
 }

@@ -11,6 +11,7 @@ import type { MachineRecord, UnitRecord } from "../../../core/cluster/state.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
+import { withSuppliedFiles } from "../../../core/reconcile/supplied-files.ts";
 import { isClaimRefusal } from "../../../core/schedule/collisions.ts";
 import { refusals } from "../../../core/schedule/constraint.ts";
 import { rank } from "../../../core/schedule/schedule.ts";
@@ -390,11 +391,7 @@ export function withReplicationKey(view: View, record: UnitRecord): UnitRecord {
     isSecret: true,
   };
 
-  return {
-    ...record,
-    files: [...(record.files ?? []), key],
-    filesVersion: (record.filesVersion ?? 0) + keys.version,
-  };
+  return withSuppliedFiles(record, [key], keys.version);
 }
 
 /** The grants that `machine` must have at `wallMs`. `readers` are services that read their former replica there. */

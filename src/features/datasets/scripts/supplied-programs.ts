@@ -5,9 +5,9 @@
 // with the new program, so the functions that units call must keep their names and arguments.
 
 import type { ClusterState, UnitRecord } from "../../../core/cluster/state.ts";
+import { withSuppliedFiles } from "../../../core/reconcile/supplied-files.ts";
 import { type Attachment, wholeText } from "../../../core/unit/attachment.ts";
 import { parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
-import { scriptVersion } from "../../../util/shell-script.ts";
 import { isDerived } from "../options/data.ts";
 import { dataKinds } from "../options/kinds.ts";
 import { btrfsScript, programLines, programText } from "./program.ts";
@@ -70,7 +70,7 @@ export function withSuppliedPrograms(record: UnitRecord): SuppliedUnit {
 }
 
 function supply(record: UnitRecord): SuppliedUnit {
-  const { name, text, files = [], filesVersion = 0 } = record;
+  const { name, text, files = [] } = record;
   const replacement = replacementOf(embeddedProgram(wholeText(text, files)));
   const input = replacement ?? requestedProgram(name, text);
   const stored = files.find((file) => file.name === BTRFS_SCRIPT);
@@ -82,14 +82,8 @@ function supply(record: UnitRecord): SuppliedUnit {
   const names = [...(input ? [input] : []), ...(needsScript ? [BTRFS_SCRIPT] : [])];
   if (names.length === 0) return { record, steps: [] };
 
-  const programs = names.map(programFile);
-  const version = scriptVersion(programs.map((file) => file.text).join());
   return {
-    record: {
-      ...record,
-      files: [...files.filter((file) => !names.includes(file.name)), ...programs],
-      filesVersion: filesVersion + version,
-    },
+    record: withSuppliedFiles(record, names.map(programFile)),
     steps: replacement ? [inputFrom(replacement)] : [],
   };
 }

@@ -6,11 +6,12 @@ import { z } from "zod";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { MachineLink } from "../../../core/machine/link.ts";
 import type { ConnectedMachine } from "../../../core/reconcile/hooks.ts";
+import { withSuppliedFiles } from "../../../core/reconcile/supplied-files.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isNetworkMount } from "../../../core/unit/mount.ts";
 import { type GivenFile, parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { scriptVersion, shellScript } from "../../../util/shell-script.ts";
+import { shellScript } from "../../../util/shell-script.ts";
 import { mountOfVolume } from "../decisions.ts";
 import { attachUnitName, type Driver, volumeDirectory, volumeOfUnit } from "../options.ts";
 import { releasedOwners, type VolumeProblem } from "../state/ownership.ts";
@@ -41,18 +42,14 @@ export function attachUnitFor(mount: Unit): Unit | undefined {
 
 /** Replaces the included driver that an earlier release stored. The definition is unchanged, so nothing restarts. */
 export function withCurrentDriver(record: UnitRecord): UnitRecord {
-  const { name, text, files = [], filesVersion = 0 } = record;
+  const { name, text, files = [] } = record;
   if (volumeOfUnit(name) === undefined) return record;
 
   const stored = files.find((file) => file.name === DRIVER_FILE);
   const current = drivers[/attach\.sh attach (\S+)/.exec(text)?.[1] ?? ""];
   if (!stored || !current || current === stored.text) return record;
 
-  return {
-    ...record,
-    files: files.map((file) => (file === stored ? { ...file, text: current } : file)),
-    filesVersion: filesVersion + scriptVersion(current),
-  };
+  return withSuppliedFiles(record, [{ ...stored, text: current }]);
 }
 
 /** By default services start after all local mounts. Only without default dependencies can this one start before its mount. */
