@@ -66,7 +66,7 @@ const roleOf = (file: string): string => /^features\/[^/]+\/([a-z]+)/.exec(file)
 
 test("every feature is listed, and has the same file names", () => {
   const names = readdirSync(join(src, "features")).filter((name) => name !== "list.ts");
-  assert.equal(features.map(({ name }) => name).sort(), [...names, "compat"].sort());
+  assert.equal(features.map(({ name }) => name).sort(), names.sort());
 
   const others = names.flatMap((name) =>
     readdirSync(join(src, "features", name))
@@ -85,7 +85,7 @@ test("the roles of features import one way", () => {
 });
 
 const layerOf = (file: string): number =>
-  features.findIndex(({ name }) => file.startsWith(name === "compat" ? "compat/" : `features/${name}/`));
+  features.findIndex(({ name }) => file.startsWith(`features/${name}/`));
 
 test("a feature imports values only from the features before it, also on demand", () => {
   const loadedBy = (file: string): string[] => {
@@ -112,8 +112,7 @@ test("no feature imports the daemon", () => {
 });
 
 test("only the handlers of the log know the formats below the floor", () => {
-  const hasHandlers = (file: string): boolean =>
-    file.startsWith("core/cluster/") || roleOf(file) === "state" || file === "compat/state.ts";
+  const hasHandlers = (file: string): boolean => file.startsWith("core/cluster/") || roleOf(file) === "state";
 
   assert.equal(
     wrongImports(importsOf, (file, target) => target === "core/cluster/replay.ts" && !hasHandlers(file)),

@@ -1,7 +1,7 @@
 // Enrols the machines of cluster.toml in the running cluster, with their fencing devices, and waits until the leader has
 // reached them.
 
-import { type Client, knowsNames } from "../api/client/client.ts";
+import type { Client } from "../api/client/client.ts";
 import type { MachineView } from "../api/contract/machine.ts";
 import { nameOfAddress } from "../core/cluster/machine-names.ts";
 import { describeDevice } from "../core/lease/fence-device.ts";
@@ -50,10 +50,7 @@ async function enrol(
   view: MachineView | undefined,
 ): Promise<void> {
   const { client, move } = pass;
-  const { address, port, user, metadata, clockPpm } = machine;
-
-  // Older members refuse these fields.
-  const name = (await knowsNames(client)) ? machine.name : undefined;
+  const { name, address, port, user, metadata, clockPpm } = machine;
   const isWitness = machine.isWitness ?? (view?.isWitness ? false : undefined);
 
   const body = { address, port, user, hostKey, metadata, clockPpm, name, isWitness };

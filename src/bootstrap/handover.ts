@@ -19,7 +19,7 @@ export interface RunningCluster {
 const QUORUM_LIMIT_MS = 15_000;
 const READY_LIMIT_MS = 30_000;
 
-/** Leaders of earlier releases take part in an upgrade, and they give their reasons only as text. */
+/** A leader gives the reason for a machine's status only as text. */
 const SLOWNESS = /timed out|respon[sd]|ready|expired|hangs|was closed/;
 
 const SLOW_HINT =
@@ -93,12 +93,8 @@ export async function handOver(
   others: readonly MemberView[],
 ): Promise<boolean> {
   const { client } = cluster;
-  const endMaintenance = await maintenanceForOlderLeader(run, cluster, own);
   const successor = await transfer(client, own, others);
-  if (successor === undefined) {
-    await endMaintenance?.();
-    return false;
-  }
+  if (successor === undefined) return false;
 
   let refusedSinceMs = new Map<string, number>();
   let isRefused = false;
@@ -114,53 +110,7 @@ export async function handOver(
     throw error;
   }
 
-  await endMaintenance?.();
   return true;
-}
-
-/** Leaders before this format (0.8.0) extend the leases for a handover to 10 s, or not at all. */
-const LONG_HANDOVER_FORMAT = 13;
-const SHORT_HANDOVER_MS = 10_000;
-
-/**
- * Gives the handover of an older leader three TTLs, by a maintenance. Unlike a longer TTL, that disconnects no machine, and ends by
- * itself if bootstrap fails. Returns the function that ends it earlier, unless none was needed.
- */
-async function maintenanceForOlderLeader(
-  run: Run,
-  { client, ready }: RunningCluster,
-  own: string,
-): Promise<(() => Promise<void>) | undefined> {
-  const { members } = await client.call("GET /v1/members");
-  const leader = members.find(({ id, role }) => id === own && role === "leader");
-  if (!leader?.format || leader.format >= LONG_HANDOVER_FORMAT || members.length === 1) return undefined;
-  if (members.some(({ format }) => format && format < 8)) return undefined;
-
-  const { ttlMs } = await client.call("GET /v1/lease");
-  if (3 * ttlMs <= SHORT_HANDOVER_MS || (await client.call("GET /v1/maintenance")).isOn) return undefined;
-
-  // The fourth TTL is for the machines' confirmations.
-  const { until } = await client.call("POST /v1/maintenance", { body: { durationMs: 4 * ttlMs } });
-  const limit = {
-    ms: ttlMs,
-    message: "some machines did not extend their leases for the handover",
-    hint: SLOW_HINT,
-  };
-
-  await waitFor({ ...run, patienceMs: 0 }, limit, async () => {
-    const { machines } = await client.machines();
-    return (
-      machines.every(({ id, maintenance }) => !ready.has(id) || maintenance?.isConfirmed !== false) ||
-      undefined
-    );
-  });
-
-  return async () => {
-    // An operator may have begun a maintenance meanwhile.
-    if ((await client.call("GET /v1/maintenance")).until === until) {
-      await client.call("DELETE /v1/maintenance");
-    }
-  };
 }
 
 /** Tries the others in turn, beginning with those that can log in everywhere. Returns the new leader, if one was needed. */

@@ -3,7 +3,6 @@
 import type { Client } from "../api/client/client.ts";
 import { recommendEarlyoom } from "../features/memory/setup/earlyoom.ts";
 import { clientOf } from "./authority.ts";
-import { warnOfChainedCommands } from "./chained-commands.ts";
 import { withoutFailed } from "./run.ts";
 import { warnIfUnstable } from "./stability.ts";
 import type { Pass } from "./step.ts";
@@ -23,6 +22,5 @@ export async function warnBeforeUpgrade(pass: Pass, targets: readonly TargetMach
   if (!client) return;
 
   await warnIfUnstable(pass, client);
-  await warnOfChainedCommands(pass, client);
   recommendEarlyoom(pass);
 }

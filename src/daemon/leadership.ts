@@ -10,6 +10,7 @@ import type { WatchOptions } from "../api/watch.ts";
 import { isOutage } from "../core/cluster/returns.ts";
 import type { LeaderOptions } from "../core/leader/context.ts";
 import { lead } from "../core/leader/leader.ts";
+import { raiseToFloor } from "../core/leader/members.ts";
 import { createRequests } from "../core/leader/requests/requests.ts";
 import type { Consensus } from "../core/raft/consensus.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
@@ -68,8 +69,13 @@ export function followLeadership(
     const { term } = await consensus.confirmLeadership();
     if (wanted !== epoch || term !== epoch) return;
 
+    // This reads the time of the last event, so it precedes the event of a raised format.
+    const leaderlessSince = lastLedAt(options, heardMs);
+    await raiseToFloor({ ...options, epoch }, () => wanted === epoch);
+    if (wanted !== epoch) return;
+
     try {
-      const leader = lead({ ...options, epoch, leaderlessSince: lastLedAt(options, heardMs) });
+      const leader = lead({ ...options, epoch, leaderlessSince });
 
       // This precedes every `machine-up` of the term. It is not retried, because it would then undo them.
       if (heardMs === undefined || isOutage(options.replica.state, options.clock.now() - heardMs)) {

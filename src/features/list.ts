@@ -1,7 +1,6 @@
 // The features of this build, in their layers. `order` fixes two sequences that must not depend on that list: the one
 // in which the leader creates its controllers, and the one in which unit options are read and documented.
 
-import { compat } from "../compat/feature.ts";
 import type { Feature, Order } from "../core/feature.ts";
 import { addresses } from "./addresses/feature.ts";
 import { apply } from "./apply/feature.ts";
@@ -50,7 +49,6 @@ export const features: readonly Feature[] = [
   readiness,
   apply,
   fleet,
-  compat,
 ];
 
 export const order: Order = {

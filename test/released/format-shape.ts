@@ -1,6 +1,7 @@
 import "../features.ts";
 import { readdirSync } from "node:fs";
 import { API, isIntersectionType, isObjectType, isUnionType, type Type } from "typescript/sync";
+import { floorFormat } from "../../src/core/format.ts";
 import { flotillaOptions } from "../../src/core/unit/flotilla.ts";
 
 /**
@@ -9,7 +10,7 @@ import { flotillaOptions } from "../../src/core/unit/flotilla.ts";
  */
 export async function formatShape(root: string): Promise<string[]> {
   const options = [...flotillaOptions().values()].map(
-    ({ name, format = 1 }) => `option ${name}: format ${format}`,
+    ({ name, format = floorFormat }) => `option ${name}: format ${format}`,
   );
 
   const api = new API({ cwd: root });

@@ -2,16 +2,21 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formats } from "../../src/core/format.ts";
+import { floorFormat, formats } from "../../src/core/format.ts";
 import { formatShape } from "./format-shape.ts";
+import { latest } from "./release.ts";
 
 // Two versions that announce the same format must understand the same entries, or their states diverge in a mixed cluster.
 
 const directory = fileURLToPath(new URL("formats", import.meta.url));
 
+/** An option does not declare a format below the floor. */
+const atFloor = (line: string) =>
+  line.replace(/^(option \w+: format )(\d+)$/, (_, option, format) => option + Math.max(format, floorFormat));
+
 const recorded = () =>
   readdirSync(directory).flatMap((file) =>
-    readFileSync(`${directory}/${file}`, "utf8").split("\n").filter(Boolean),
+    readFileSync(`${directory}/${file}`, "utf8").split("\n").filter(Boolean).map(atFloor),
   );
 
 const without = (lines: string[], others: string[]) => lines.filter((line) => !others.includes(line));
@@ -19,7 +24,8 @@ const shape = await formatShape(fileURLToPath(new URL("../..", import.meta.url))
 
 const newest = `${directory}/${formats.max}.txt`;
 
-if (process.env["FLOTILLA_UPDATE"] && !existsSync(newest)) {
+if (process.env["FLOTILLA_UPDATE"] && formats.max > latest.state().format) {
+  writeFileSync(newest, "");
   writeFileSync(newest, `${without(shape, recorded()).join("\n")}\n`);
 }
 

@@ -4,7 +4,7 @@
 // Only the types of the routes are imported, because loading zod takes longer than a `list-units` request.
 
 import type { z } from "zod";
-import { FlotillaError, hasCode } from "../../util/error.ts";
+import { FlotillaError } from "../../util/error.ts";
 import type { DeepReadonly, Of, Stale } from "../contract/common.ts";
 import { inParts, unitsInParts } from "../contract/parts.ts";
 import type { RouteLists } from "../hooks.ts";
@@ -202,14 +202,6 @@ function changesInParts({ call }: Calls) {
     return answer;
   };
 
-  // Members before 0.11.0 refuse the field `stop`, and stop every unused unit without it. Those before 0.13.0 refuse `keepsJobs`.
-  const desire = ({ names, desired, ...more }: BodyOf<"POST /v1/desired">): Promise<Answer> =>
-    call("POST /v1/desired", { body: { names, desired, ...more } }).catch((error) =>
-      hasCode(error, "request-invalid") && Object.keys(more).length > 0
-        ? call("POST /v1/desired", { body: { names, desired } })
-        : Promise.reject(error),
-    );
-
   return {
     submit: async (request: BodyOf<"POST /v1/units">): Promise<AnswerOf<"POST /v1/units">> => {
       const answers: AnswerOf<"POST /v1/units">[] = [];
@@ -227,16 +219,18 @@ function changesInParts({ call }: Calls) {
     },
     desire: ({ names: all, desired, keepsJobs }: Omit<BodyOf<"POST /v1/desired">, "stop">) =>
       forNames(all, (names) =>
-        desire({
-          names,
-          desired,
-          ...(desired === "loaded" && { stop: false }),
-          ...(keepsJobs && { keepsJobs }),
+        call("POST /v1/desired", {
+          body: {
+            names,
+            desired,
+            ...(desired === "loaded" && { stop: false }),
+            ...(keepsJobs && { keepsJobs }),
+          },
         }),
       ),
     /** Stops units, whatever started them. */
     stop: (all: readonly string[]) =>
-      forNames(all, (names) => desire({ names, desired: "loaded", stop: true })),
+      forNames(all, (names) => call("POST /v1/desired", { body: { names, desired: "loaded", stop: true } })),
     /** Restarts launched units on their machines. */
     restart: (request: BodyOf<"POST /v1/restart">) =>
       forNames(request.names, (names) => call("POST /v1/restart", { body: { names } })),
@@ -244,12 +238,6 @@ function changesInParts({ call }: Calls) {
       forNames(request.names, (names) => call("POST /v1/destroy", { body: { names } })),
   };
 }
-
-/** Members with this format know names of machines. Others refuse them. */
-const FORMAT_WITH_NAMES = 5;
-
-export const knowsNames = async (client: Pick<Client, "call">): Promise<boolean> =>
-  (await client.call("GET /v1/version")).formats.max >= FORMAT_WITH_NAMES;
 
 /** Answers at once. Without a leader, most other requests would wait for one. */
 export const hasLeader = async (client: Pick<Client, "call">): Promise<boolean> =>

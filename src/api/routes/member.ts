@@ -1,8 +1,8 @@
 // The endpoints about the cluster itself: its members, its lease settings, its events, snapshots of its state, and the
 // progress of a restore. ../contract/member.ts has most of their schemas.
 
-import { encodeForAnyClient } from "../../compat/snapshot-file.ts";
 import { includes, type Role, revokedSshKeys } from "../../core/cluster/credentials.ts";
+import { encodeBackup } from "../../core/cluster/snapshot-file.ts";
 import type { ClusterState, RestoreStatus } from "../../core/cluster/state.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { readAddress } from "../../core/raft/address.ts";
@@ -150,7 +150,7 @@ export const memberRoutes = [
 async function* backup({ leader, consensus }: Leading): AsyncGenerator<Buffer> {
   const { applied: index, term } = consensus.status();
   const taken = { index, term, savedAt: systemClock.wall(), version };
-  yield Buffer.from(encodeForAnyClient({ state: leader.view.state, ...taken }));
+  yield Buffer.from(encodeBackup({ state: leader.view.state, ...taken }));
 }
 
 async function restoreOf(leading: Leading, role: Role): Promise<RestoreAnswer> {

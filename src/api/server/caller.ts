@@ -30,7 +30,7 @@ export interface Caller {
  */
 export type Entrance = "socket" | "loopback" | "certificate" | "anybody";
 
-/** Header of a request that a member forwards to the leader: the sender's role, or `anybody`. Earlier versions send `1`. */
+/** Header of a request that a member forwards to the leader: the sender's role, or `anybody`. */
 export const forwardedHeader = "flotilla-forwarded";
 
 /**

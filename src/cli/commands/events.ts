@@ -23,7 +23,6 @@ interface Options {
 
 const everything: Since = { kind: "moment", atMs: 0 };
 
-/** Members of older versions send no `text` with names of machines. */
 const lineOf = ({ id, at, message, text = message }: EventView) =>
   `${new Date(at).toISOString()} ${(id ?? "-").padEnd(8)} ${text}`;
 

@@ -216,7 +216,7 @@ them.`,
   addWaitOptions(command).action(move);
 }
 
-/** Warns of the directories that planned moves do not take along. A member of an older version names none. */
+/** Warns of the directories that planned moves do not take along. */
 export function tellLeftBehind(leftBehind: readonly LeftBehind[] = []): void {
   for (const { unit, directory, description = directory, machine } of leftBehind) {
     tell(`Warning: when ${unit} moves, ${description} is left behind on ${callMachine(machine)}`);

@@ -4,7 +4,6 @@
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { type Command, InvalidArgumentError } from "commander";
-import { knowsNames } from "../../api/client/client.ts";
 import type { MachineView, ProbeRequest } from "../../api/contract/machine.ts";
 import { MESH_INTERFACE, subnetOf } from "../../bootstrap/subnet.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -60,7 +59,6 @@ async function enrol(given: string, options: EnrolOptions, command: Command): Pr
   }
 
   if (options.name !== undefined) {
-    if (!(await knowsNames(session.client))) throw namesUnknown();
     expectFreeName(options.name, machines, known);
   }
 
@@ -94,11 +92,6 @@ export function isOutsideMesh(
     subnetOf(address) !== subnetOf(own)
   );
 }
-
-const namesUnknown = () =>
-  new FlotillaError("names-unknown", "the members' version does not support machine names", {
-    hint: "omit --name, or upgrade the members with flotillactl bootstrap",
-  });
 
 /** @throws FlotillaError `machine-name-taken` if that word already finds another machine */
 function expectFreeName(name: string, machines: readonly MachineView[], own: MachineView | undefined): void {

@@ -5,7 +5,7 @@ import type { Client } from "../../api/client/client.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { describeCheck } from "../../features/diagnosis/commands/service-state.ts";
 import type { CheckAnswer } from "../../features/diagnosis/routes/contract.ts";
-import { describeError, FlotillaError } from "../../util/error.ts";
+import { describeError, hasCode } from "../../util/error.ts";
 import { tell } from "../output/terminal.ts";
 
 export const awaitsCheck = ({ health, observed }: UnitView): boolean =>
@@ -18,7 +18,7 @@ export async function runCheck(client: Client, name: string): Promise<CheckAnswe
   try {
     return await client.call("GET /v1/units/:name/check", { path: { name } });
   } catch (error) {
-    if (!(error instanceof FlotillaError && ["version-too-old", "interrupted"].includes(error.code))) {
+    if (!hasCode(error, "interrupted")) {
       tell(`Warning: cannot run the health check of ${name}: ${describeError(error)}`);
     }
 

@@ -166,7 +166,6 @@ function judgeReplaced(unit: UnitView, on: Observed): Verdict {
 }
 
 function judgeLaunched(unit: UnitView, on: Observed): Verdict {
-  // Older members do not send `start`. For a global unit they do not report at all whether its start was requested.
   if (unit.current !== "launched" && !unit.isGlobal) return waiting;
 
   const { state, code } = statusOn(unit, on);

@@ -5,7 +5,7 @@
 import type { Clock } from "../../util/clock.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { hooksOf } from "../feature.ts";
-import { expectFormat, type Formats, firstFormat, releasedFormat } from "../format.ts";
+import { expectFormat, type Formats, firstFormat } from "../format.ts";
 import { defaultLease, type LeaseParameters } from "../lease/bound.ts";
 import { forgetParsedUnit } from "../unit/unit.ts";
 import {
@@ -20,9 +20,9 @@ import {
   request,
 } from "./command.ts";
 import { credentialCommands } from "./credentials.ts";
-import { type ClusterEvent, record, type StructuredEvent } from "./events.ts";
+import { record } from "./events.ts";
 import { failureCommands } from "./failures.ts";
-import { formatOfLease, leaseCommands } from "./leases.ts";
+import { leaseCommands } from "./leases.ts";
 import { machineCommands } from "./machines.ts";
 import { placementCommands } from "./placements.ts";
 import { restoreCommands } from "./restore.ts";
@@ -33,7 +33,7 @@ import { unitCommands } from "./units.ts";
 const ANSWERS_MAX = 1000;
 
 export const coreCommands = {
-  found: request(found, { format: formatOfLease }),
+  found: request(found),
   "hand-over": decision(handOver),
   "raise-format": decision(raiseFormat, { format: ({ to }) => to }),
   ...unitCommands,
@@ -53,17 +53,18 @@ function definitionOf(kind: Command["kind"]): CommandDefinition<string, Command>
   return (commands as Record<string, CommandDefinition<string, Command>> | undefined)?.[kind];
 }
 
-/** The format that a member has to understand to apply the command. */
-export function neededFormat(command: Command): number {
+/** The format that a member has to understand to apply the command. Undefined: every member does. */
+export function neededFormat(command: Command): number | undefined {
   const format = definitionOf(command.kind)?.format;
-  const own = (typeof format === "function" ? format(command) : format) || releasedFormat;
-  return Math.max(own, ...hooksOf("state").map((hooks) => hooks.formatOf?.(command) ?? own));
+  const own = typeof format === "function" ? format(command) : format;
+  const ofFeatures = hooksOf("state").map((hooks) => hooks.formatOf?.(command) ?? 0);
+  return Math.max(own || 0, ...ofFeatures) || undefined;
 }
 
 /** Refuses a command that some member does not support yet. Returns undefined if all of them do. */
 export function refuseTooNew({ format }: ClusterState, command: Command): Answer | undefined {
   const needed = neededFormat(command);
-  if (command.kind === "raise-format" || needed <= format) return undefined;
+  if (command.kind === "raise-format" || needed === undefined || needed <= format) return undefined;
 
   return refused(
     "format-too-low",
@@ -110,8 +111,7 @@ export function apply(
     };
   }
 
-  const tell: ApplyContext["tell"] = (event) =>
-    record(state, storedForm(state, { index: entry.index, at, ...event }));
+  const tell: ApplyContext["tell"] = (event) => record(state, { index: entry.index, at, ...event });
 
   const answer =
     refuseTooNew(state, command) ??
@@ -124,14 +124,6 @@ export function apply(
 
 const refuseByFeatures = (state: ClusterState, command: Command): Answer | undefined =>
   hooksOf("state").flatMap((hooks) => hooks.refuseCommand?.(state, command) ?? [])[0];
-
-function storedForm(state: ClusterState, event: StructuredEvent): ClusterEvent {
-  return (
-    hooksOf("state")
-      .find((hooks) => hooks.storedEvent)
-      ?.storedEvent?.(state, event) ?? event
-  );
-}
 
 function found(ctx: ApplyContext, { cluster, lease }: { cluster: string; lease: LeaseParameters }): Answer {
   if (ctx.state.cluster !== "") {

@@ -33,7 +33,7 @@ export const refused = (code: string, message: string): Answer => ({ ok: false, 
 
 /**
  * The format that a member must understand to apply a command: see ../format.ts. A function returns the format that
- * introduced the newest field that the command uses. No number means that the first release understands it.
+ * introduced the newest field that the command uses. No number means that the floor has all of them.
  */
 type NeededFormat<Fields> = number | ((command: Fields) => number | false | undefined);
 
@@ -51,7 +51,7 @@ const definer =
   <Origin extends string>(origin: Origin) =>
   <Fields>(
     handler: (ctx: ApplyContext, command: Fields) => Answer,
-    options?: { readonly format: NeededFormat<NoInfer<Fields>>; readonly isRoutine?: true },
+    options?: { readonly format?: NeededFormat<NoInfer<Fields>>; readonly isRoutine?: true },
   ): CommandDefinition<Origin, Fields> => ({ origin, handler, ...options });
 
 /** Declares a command that a user may ask for. */
@@ -87,7 +87,7 @@ export interface PlacementRefs {
 
 /** A command as it is stored in the log. */
 export interface Envelope {
-  /** The format that a member must understand to apply it; absent: the first release does. */
+  /** The format that a member must understand to apply it; absent: every member does. */
   readonly format?: number;
   /** The term of the leader that validated the command. The entry takes effect only in that term (lease.md, rule 16). */
   readonly epoch: number;

@@ -37,10 +37,10 @@ export const tokensToDrop = (tokens: ReadonlyMap<string, TokenRecord>, nowMs: nu
     .filter((name) => tokens.size >= TOKENS_MAX || /^ui-[0-9a-f]{8}$/.test(name));
 
 export const credentialCommands = {
-  "create-token": request(createToken, { format: ({ token }) => token.role === "reboot" && 6 }),
+  "create-token": request(createToken),
   "revoke-token": request(revokeToken),
-  "member-keys": decision(noteKeys, { format: 5 }),
-  "revoke-member": request(revokeMember, { format: 5 }),
+  "member-keys": decision(noteKeys),
+  "revoke-member": request(revokeMember),
 };
 
 function createToken(ctx: ApplyContext, { token }: { token: Omit<TokenRecord, "createdAt"> }): Answer {

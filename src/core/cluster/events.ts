@@ -23,10 +23,10 @@ interface EventHeader {
   readonly unit?: string;
 }
 
-/** An event as it is stored from format 11 on. */
+/** An event as a handler records it. */
 export type StructuredEvent = EventHeader & Occurrence;
 
-/** An event with its message, as users see it and as earlier formats stored it. */
+/** An event with its message, as users see it. A snapshot may contain events in this form too. */
 interface WordedEvent extends EventHeader {
   readonly kind: string;
   readonly message: string;
@@ -120,7 +120,6 @@ export type Wording<Kinds extends EventKind = EventKind> = {
   readonly [Kind in Kinds]: (fields: Readonly<EventFields[Kind]>) => string;
 };
 
-/** Earlier formats store these messages, and those of the features. Before you change one, see src/compat/state.ts. */
 export const coreWording: Wording<keyof CoreEvents> = {
   founded: ({ cluster }) => `cluster ${cluster} created`,
   "hand-over": ({ to, gains }) => `transferring leadership to ${to}, which can reach ${gains.join(", ")}`,
@@ -189,11 +188,11 @@ export const coreWording: Wording<keyof CoreEvents> = {
 /** Adds the message to an event. One that was stored with a message keeps it. */
 export const worded = (event: ClusterEvent): WordedEvent => ("message" in event ? event : withWording(event));
 
-/** Replaces the fields of an event with its message. `overrides` take precedence over the current wording. */
-export function withWording(event: StructuredEvent, overrides: Partial<Wording> = {}): WordedEvent {
+/** Replaces the fields of an event with its message. */
+function withWording(event: StructuredEvent): WordedEvent {
   const { index, at, kind, unit, machine } = event;
   const subject = { ...(unit !== undefined && { unit }), ...(machine !== undefined && { machine }) };
-  const wordings = [overrides, coreWording, ...hooksOf("state").flatMap((hooks) => hooks.wording ?? [])];
+  const wordings = [coreWording, ...hooksOf("state").flatMap((hooks) => hooks.wording ?? [])];
   return { index, at, kind, message: messageOf(event, wordings), ...subject };
 }
 

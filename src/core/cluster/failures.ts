@@ -1,7 +1,6 @@
 // The results of units that have ended: completed jobs, and failures that count for OnFailure=.
 
 import { type ApplyContext, decision, done, type PlacementRefs } from "./command.ts";
-import { earlierTexts } from "./hooks.ts";
 import { arePlacementsCurrent, placementsChanged } from "./placements.ts";
 import type { Answer } from "./state.ts";
 
@@ -32,9 +31,7 @@ export const failureCommands = {
 function noteDone(ctx: ApplyContext, { held: placed }: { held: PlacementRefs }): Answer {
   if (!arePlacementsCurrent(ctx.state, placed)) return placementsChanged(placed);
 
-  const reason =
-    earlierTexts(ctx.state).completedOn?.(placed.machine) ??
-    `completed successfully on machine ${placed.machine}`;
+  const reason = `completed successfully on machine ${placed.machine}`;
 
   for (const { unit } of placed.units) {
     ctx.state.rests.set(unit, { kind: "done", reason });

@@ -1,10 +1,9 @@
 // Features keep their own fields in the replicated state, and must update them when a unit is submitted, placed or
 // destroyed. These interfaces are the points at which the core's commands call them.
 
-import { hooksOf } from "../feature.ts";
 import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext, Command, CommandDefinition } from "./command.ts";
-import type { ClusterEvent, StructuredEvent, Wording } from "./events.ts";
+import type { Wording } from "./events.ts";
 import type { Move } from "./placements.ts";
 import type { Answer, ClusterState, Desired, Placement, UnitRecord } from "./state.ts";
 import type { Submit, SubmittedUnit } from "./units.ts";
@@ -13,7 +12,7 @@ import type { Submit, SubmittedUnit } from "./units.ts";
  * How a feature extends the replicated state. Every member calls these hooks for the same log entries, so they must be
  * deterministic. A feature declares the types by extending `ClusterState`, `Commands` and `EventFields`.
  */
-export interface StateHooks extends Declarations, UnitHooks, PlacementHooks, ClusterHooks, EarlierFormats {}
+export interface StateHooks extends Declarations, UnitHooks, PlacementHooks, ClusterHooks {}
 
 /** The feature's own fields, commands and events. */
 interface Declarations {
@@ -77,14 +76,6 @@ interface ClusterHooks {
   restored?(old: ClusterState): Partial<ClusterState>;
 }
 
-/** While the cluster has members of an earlier release, all members must store what that release stores. */
-interface EarlierFormats {
-  /** The form in which the format in force stores an event. At most one feature provides this. */
-  storedEvent?(state: ClusterState, event: StructuredEvent): ClusterEvent;
-  /** The texts that the format in force words differently from the current one. */
-  storedTexts?(state: ClusterState): StoredTexts;
-}
-
 /** A feature's part in one `submit`. */
 export interface UnitSubmission {
   /** The feature's fields for a record that replaces `known`. `isNew` means that the definition differs. */
@@ -97,13 +88,3 @@ export interface UnitSubmission {
   /** Called when all records are stored and all restarts have their generations. */
   finish?(): void;
 }
-
-/** Texts that handlers write into records. All members must derive the same text from an entry, whatever their release. */
-export interface StoredTexts {
-  readonly completedOn?: (machine: string) => string;
-  readonly constraintsChanged?: string;
-  readonly proof?: (proof: Proof) => string;
-}
-
-export const earlierTexts = (state: ClusterState): StoredTexts =>
-  Object.assign({}, ...hooksOf("state").map((hooks) => hooks.storedTexts?.(state)));

@@ -10,19 +10,14 @@ import { type ApplyContext, decision, done, refused, request } from "./command.t
 import { isObeying } from "./machines.ts";
 import type { Answer, ClusterState, MachineRecord, Placement } from "./state.ts";
 
-const formatOfSpan = (ms: number): number => (isEndless(ms) ? 15 : 8);
-
-export const formatOfLease = ({ lease }: { lease: LeaseParameters }): number | undefined =>
-  lease.failoverDelayMs === undefined ? undefined : formatOfSpan(lease.failoverDelayMs);
-
 export const leaseCommands = {
-  "set-lease": request(setLease, { format: formatOfLease }),
-  "lease-acknowledged": decision(acknowledgeLease, { format: formatOfLease }),
+  "set-lease": request(setLease),
+  "lease-acknowledged": decision(acknowledgeLease),
   pause: decision(pause),
-  maintenance: request(setMaintenance, { format: 8 }),
-  "maintenance-over": decision(expireMaintenance, { format: 8 }),
-  hold: decision(grantHold, { format: ({ terms }) => formatOfSpan(terms.termMs) }),
-  "hold-acknowledged": decision(acknowledgeHold, { format: 8 }),
+  maintenance: request(setMaintenance),
+  "maintenance-over": decision(expireMaintenance),
+  hold: decision(grantHold),
+  "hold-acknowledged": decision(acknowledgeHold),
 };
 
 /** Until a machine has acknowledged the new parameters, the larger of each pair of values applies (lease.md, rule 17). */

@@ -31,41 +31,23 @@ import type {
 } from "./state.ts";
 
 export const machineCommands = {
-  enrol: request(setMachine, {
-    format: ({ machine, hasMoved }) => (hasMoved ? 18 : "isWitness" in machine && 15),
-  }),
+  enrol: request(setMachine),
   "set-metadata": request(setMetadata),
-  "set-network": request(setNetwork, { format: 17 }),
+  "set-network": request(setNetwork),
   "adopt-machine": request(adoptMachine),
-  "begin-removal": request(beginRemoval, { format: 16 }),
-  "cancel-removal": request(cancelRemoval, { format: 16 }),
-  "evict-machine": decision(evictMachine, { format: 16 }),
+  "begin-removal": request(beginRemoval),
+  "cancel-removal": request(cancelRemoval),
+  "evict-machine": decision(evictMachine),
   "remove-machine": request(removeMachine),
   "forget-machine": decision(forgetMachine),
-  "machine-up": decision(machineUp, {
-    format: (command) => {
-      if ("silentSince" in command) {
-        return 14;
-      }
-
-      return command.isLeaving ? 8 : undefined;
-    },
-  }),
+  "machine-up": decision(machineUp),
   capacity: decision(setCapacity),
-  "set-drained": request(setDrained, { format: (command) => "acceptsDataLoss" in command && 7 }),
+  "set-drained": request(setDrained),
   drain: decision(drain),
-  suspect: decision(suspect, { format: (command) => "silentSince" in command && 14 }),
-  "cluster-returned": decision(noteClusterReturn, { format: 15 }),
+  suspect: decision(suspect),
+  "cluster-returned": decision(noteClusterReturn),
   reached: decision(reached),
-  lose: decision(lose, {
-    format: (command) => {
-      if ("isPartial" in command) {
-        return 8;
-      }
-
-      return command.globals ? 4 : undefined;
-    },
-  }),
+  lose: decision(lose),
   "set-fence": request(setFence),
   fence: decision(fence),
   "fence-ended": decision(fenceEnded),

@@ -4,7 +4,6 @@
 
 import type { Proof } from "../lease/proof.ts";
 import type { ApplyContext } from "./command.ts";
-import { earlierTexts } from "./hooks.ts";
 import type { Move } from "./placements.ts";
 import { inForce } from "./replay.ts";
 import { mayHaveStoppedEarlier } from "./returns.ts";
@@ -189,7 +188,7 @@ export function recordRelease({ state, at }: ApplyContext, placement: Placement,
     const wasToRun = state.units.get(unit)?.desired === "launched";
     const awayFrom = wasToRun ? awayFromOf(state, placement, entry, at) : null;
     const why = whyLeft(state, placement, entry, proof);
-    const proven = earlierTexts(state).proof?.(proof) ?? describeProof(proof, state);
+    const proven = describeProof(proof, state);
     const isUncertain = proof.kind !== "stopped" && mayHaveStoppedEarlier(state, placement);
     const bound = isUncertain && inForce(state, "uncertain-outages") && { isLowerBound: true as const };
     const left = { at, why, proof: proof.kind, proven, awayFrom, ...bound };
@@ -259,7 +258,7 @@ function whyLeft(
       if (machine?.status === "draining") return "its machine shut down";
       if (machine?.isRemoving) return "its machine is being removed";
 
-      return earlierTexts(state).constraintsChanged ?? "its placement constraints changed";
+      return "its placement constraints changed";
   }
 }
 

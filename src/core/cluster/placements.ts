@@ -46,40 +46,12 @@ interface Place {
 }
 
 export const placementCommands = {
-  place: decision(place, {
-    format: (command) => {
-      if (command.basis) {
-        return 12;
-      }
-
-      if ("isSeated" in command) {
-        return 9;
-      }
-
-      return command.units.some((unit) => unit.delayS !== undefined) ? 8 : undefined;
-    },
-  }),
-  release: decision(releaseStopped, {
-    format: (command) => {
-      if ("isLoose" in command) {
-        return 9;
-      }
-
-      return command.again ? 4 : undefined;
-    },
-  }),
-  move: request(move, {
-    format: (command) => {
-      if (command.isManual || command.failure) {
-        return 12;
-      }
-
-      return "lossy" in command ? 7 : undefined;
-    },
-  }),
+  place: decision(place),
+  release: decision(releaseStopped),
+  move: request(move),
   // The log has this name for the cancellation of a move.
-  stay: decision(cancelMove, { format: 4 }),
-  "renew-generation": decision(renewGeneration, { format: (command) => "fencedAt" in command && 15 }),
+  stay: decision(cancelMove),
+  "renew-generation": decision(renewGeneration),
   // The log has this name for the end of an unfenced copy.
   caught: decision(forgetUnfencedCopy),
 };

@@ -69,7 +69,7 @@ const unreached = ({ hold: _, leaseGap: _gap, ...machine }: MachineRecord): Mach
 export const restoreCommands = {
   account: decision(accountFor),
   // The log has this name for the end of the attempts to clean a removed machine.
-  "end-pursuit": decision(endLaterCleanup, { format: 16 }),
+  "end-pursuit": decision(endLaterCleanup),
 };
 
 /** Machines of a restored state on which units of the old cluster may still run. */

@@ -96,6 +96,7 @@ export function verifyBackup(text: string, at: string): VerifiedBackup {
     });
   }
 
+  // A stored snapshot may declare a lower format and no events, and have the true values in `actual`.
   const { actual, ...declared } = JSON.parse(state);
   const saved = { ...declared, ...actual };
   return {

@@ -15,16 +15,11 @@ import { type RequestKind, withRequest } from "./unit-requests.ts";
 export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 
 export const unitCommands = {
-  submit: request(submit, { format: (command) => "lossy" in command && 7 }),
-  "set-desired": request(setDesired, {
-    format: ({ requested, stoppedWith, interrupted, keepsJobs }) => {
-      if (stoppedWith || interrupted || keepsJobs) return 18;
-      return requested && (requested.kind === "stop-pulled-in" ? 17 : 16);
-    },
-  }),
+  submit: request(submit),
+  "set-desired": request(setDesired),
   destroy: request(destroy),
-  "timer-stamp": decision(noteStamp, { format: 8 }),
-  "also-stopped": decision(noteOtherStop, { format: 18 }),
+  "timer-stamp": decision(noteStamp),
+  "also-stopped": decision(noteOtherStop),
 };
 
 function noteOtherStop(ctx: ApplyContext, { unit, machine, reason }: UnitOnMachine & WithReason): Answer {

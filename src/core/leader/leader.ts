@@ -103,7 +103,7 @@ const coreControllers: readonly ControllerDefinition[] = [
   { label: "removedMachines", create: (leader) => cleanRemovedMachines(leader, leader.replica) },
 ];
 
-/** Starts the work of a leader. Call it after an entry of its own term was committed and applied here. */
+/** Starts the work of a leader. Call it after an entry of its own term was committed and applied here, and after `raiseToFloor`. */
 export function lead(options: LeaderOptions): Leader {
   const { replica, consensus, epoch, log } = options;
   const { state } = replica;

@@ -3,12 +3,13 @@
 
 import { describeError } from "../../util/error.ts";
 import { type MemberKeys, revokedSshKeys } from "../cluster/credentials.ts";
+import { floorFormat } from "../format.ts";
 import type { Consensus } from "../raft/consensus.ts";
-import type { LeaderContext } from "./context.ts";
+import type { LeaderContext, LeaderOptions } from "./context.ts";
 import { decideFormat } from "./decisions/reports.ts";
 import type { Leader } from "./leader.ts";
 import type { Renewals } from "./machines/renewals.ts";
-import { proposeUntilTaken, resultOf } from "./propose.ts";
+import { createPropose, proposeUntilTaken, resultOf } from "./propose.ts";
 import { agreeOn, createQueue, type LeaderComponent } from "./queue.ts";
 
 /** Length of leases during a handover, in milliseconds: the next leader needs time to reach all machines, also busy ones. */
@@ -107,6 +108,25 @@ export function followMemberKeys(context: Leader): LeaderComponent {
       removals.end();
     },
   };
+}
+
+/**
+ * Raises the format of an old data directory to the floor, before a leader begins its work. It does not wait for absent members:
+ * one that lacks the format cannot join anyway. Resolves without a change once `isLeading` is false.
+ */
+export async function raiseToFloor(
+  { consensus, replica, clock, epoch }: Pick<LeaderOptions, "consensus" | "replica" | "clock" | "epoch">,
+  isLeading: () => boolean,
+): Promise<void> {
+  if (replica.state.format >= floorFormat) return;
+
+  const propose = createPropose(consensus, replica.state, clock, epoch);
+  const answer = await proposeUntilTaken(
+    { clock, propose },
+    { kind: "raise-format", to: floorFormat },
+    isLeading,
+  );
+  if (isLeading()) resultOf(answer);
 }
 
 /** Raises the format of the replicated state when all members understand a newer one. */

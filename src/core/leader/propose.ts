@@ -6,7 +6,6 @@ import { FlotillaError } from "../../util/error.ts";
 import { neededFormat, refuseTooNew } from "../cluster/apply.ts";
 import { type Command, type Envelope, refused } from "../cluster/command.ts";
 import type { Answer, ClusterState } from "../cluster/state.ts";
-import { releasedFormat } from "../format.ts";
 import type { Consensus } from "../raft/consensus.ts";
 
 /** Proposes a command in the leader's term. No member applies it in another term. */
@@ -25,7 +24,7 @@ export function createPropose(
 
     const format = neededFormat(command);
     const envelope: Envelope = {
-      ...(format === releasedFormat ? {} : { format }),
+      ...(format === undefined ? {} : { format }),
       epoch,
       at: clock.wall(),
       command,

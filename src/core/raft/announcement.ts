@@ -3,34 +3,25 @@
 
 import { z } from "zod";
 import { version } from "../../util/version.ts";
-import { type Formats, firstFormat, formats } from "../format.ts";
+import { type Formats, floorFormat, formats } from "../format.ts";
 
-const schema = z.object({
+export const announcementSchema = z.object({
   /** Of its program. */
   version: z.string(),
   formats: z.object({ min: z.int(), max: z.int() }),
   /** When its certificate ends, in milliseconds since the epoch; null: it has none. */
   certificateEndsMs: z.int().nullable(),
-  /** The certificate's fingerprint, and the SSH key for machines. Members before format 5 do not tell. */
+  /** The certificate's fingerprint, and the SSH key for machines. */
   certificate: z.string().max(128).nullable().default(null),
   sshKey: z.string().max(2_048).nullable().default(null),
 });
 
 /** What a member tells each of the others about itself when it connects. */
-export type Announcement = Readonly<z.infer<typeof schema>>;
+export type Announcement = Readonly<z.infer<typeof announcementSchema>>;
 
-/** Members of the first format tell nothing. */
-export const announcementSchema = schema.default({
-  version: "",
-  formats: { min: firstFormat, max: firstFormat },
-  certificateEndsMs: null,
-  certificate: null,
-  sshKey: null,
-});
-
-/** Whether two members can work side by side, as those of neighbouring versions do. */
+/** Whether two members can work side by side. A format below the floor does not count, because no cluster runs in it. */
 export const haveCommonFormat = (one: Formats, other: Formats): boolean =>
-  one.min <= other.max && other.min <= one.max;
+  Math.max(floorFormat, one.min, other.min) <= Math.min(one.max, other.max);
 
 /** What this program tells about itself. */
 export const announce = (own: Partial<Announcement> = {}): Announcement => ({

@@ -13,7 +13,7 @@ export interface FormerLeaders {
   recordConfirmation(): void;
   sending(message: Message): void;
   received(message: Message): void;
-  /** For the winner of `term`. Undefined if a voter does not know its time, or has an earlier release. */
+  /** For the winner of `term`. Undefined if a voter does not know its time. */
   confirmedUntil(term: number): number | undefined;
 }
 

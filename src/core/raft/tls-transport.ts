@@ -8,6 +8,7 @@ import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Clock } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
+import { floorFormat } from "../format.ts";
 import { readAddress } from "./address.ts";
 import { type Announcement, haveCommonFormat } from "./announcement.ts";
 import { answerMs, answers, type Credentials, type Hello, helloSchema, speaksFor } from "./connection.ts";
@@ -170,6 +171,16 @@ function listenTls({ credentials, log }: TlsTransportOptions, onSocket: (socket:
   return server;
 }
 
+/** The first format whose members understand the answer `superseded`. */
+const FORMAT_WITH_RETIREMENT = 15;
+
+/**
+ * The answer to a member that a rescue has removed. A rescue opens any data directory, so that member may be below the floor,
+ * and must not go on running exclusive units. If it understands only `removed`, it exits, and its leases expire.
+ */
+const retirementAnswer = ({ formats }: Announcement): number =>
+  formats.max >= FORMAT_WITH_RETIREMENT ? answers.superseded : answers.removed;
+
 /** Reads the hello and then messages. A sender that breaks the protocol is disconnected. */
 function readMessages(
   socket: TLSSocket,
@@ -191,7 +202,7 @@ function readMessages(
     const greeting = helloSchema.parse(JSON.parse(text));
     const certificate = socket.getPeerCertificate();
     if (greeting.cluster !== cluster && isSuperseded?.(greeting.from, certificate.fingerprint256)) {
-      return void socket.end(Buffer.of(answers.superseded));
+      return void socket.end(Buffer.of(retirementAnswer(greeting.announced)));
     }
 
     if (isRevoked(certificate.fingerprint256)) {
@@ -215,7 +226,7 @@ function readMessages(
         "peer-refused",
         `${greeting.from} runs incompatible version ${greeting.announced.version}`,
         {
-          hint: "members must have a storage format in common",
+          hint: `members must have a storage format in common, ${floorFormat} or later`,
         },
       );
     }

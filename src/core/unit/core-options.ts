@@ -2,8 +2,6 @@
 // text for the manual.
 
 import { FlotillaError } from "../../util/error.ts";
-import { firstFormat } from "../format.ts";
-import { endlessMs } from "../lease/bound.ts";
 import { fileMode, isFileName } from "./attachment.ts";
 import type { WantedFile } from "./flotilla.ts";
 import { parseUnitName } from "./name.ts";
@@ -36,10 +34,6 @@ const wholeNumber = (text: string): number | undefined =>
 const portKeysOf = (text: string): string[] =>
   (splitWords(text.toLowerCase(), "keep") ?? []).map((word) => word.replace(/:\d+(\/tcp)?/, ""));
 
-/** A hidden file, or a mode of three digits. */
-const hasNewFileSpelling = (values: readonly string[]): boolean =>
-  values.some((value) => /(^|\s)\.|:[0-7]{3}(\s|$)/.test(value.replace(/["']/g, "")));
-
 export const coreOptions: readonly FlotillaOption[] = [
   {
     name: "Exclusive",
@@ -55,7 +49,6 @@ export const coreOptions: readonly FlotillaOption[] = [
     name: "FailoverDelay",
     value: "TIME",
     example: "FailoverDelay=30s (at most 1h, or infinity)",
-    format: 8,
     isForPlacement: true,
     meaning:
       "The unit keeps running, with its mounts and addresses, through a network partition or a loss of quorum of up to this " +
@@ -64,11 +57,7 @@ export const coreOptions: readonly FlotillaOption[] = [
       "uses the longest delay among its units; its exclusive units restart when that changes. Default: failover_delay in " +
       "cluster.toml; if that is not set, up to 30s for a service with Data= (22s with the standard lease), and 0 for " +
       "DataStandby=sync and all others.",
-    read: (ctx) => {
-      const failoverDelayS = readOption(ctx, "FailoverDelay", parseFailoverDelay);
-      const format = failoverDelayS === endlessMs / 1000 ? 15 : firstFormat;
-      return { failoverDelayS, format };
-    },
+    read: (ctx) => ({ failoverDelayS: readOption(ctx, "FailoverDelay", parseFailoverDelay) }),
   },
   {
     name: "After",
@@ -143,7 +132,6 @@ export const coreOptions: readonly FlotillaOption[] = [
       "machine, they are in /run/flotilla-files/UNIT/; refer to them in the unit file as " +
       "%t/flotilla-files/%n/NAME. Only root can read a file unless a mode such as 0644 is specified. The " +
       "files are part of the unit's definition, so changing a file requires --replace.",
-    hasNewSpelling: hasNewFileSpelling,
   },
   {
     name: "Secret",
@@ -152,7 +140,6 @@ export const coreOptions: readonly FlotillaOption[] = [
     meaning:
       "Like File=, but the contents never appear in listings, diffs, hashes, events or logs. They are " +
       "stored in the members' data directories and in cluster snapshots.",
-    hasNewSpelling: hasNewFileSpelling,
   },
   {
     name: "Port",

@@ -5,11 +5,11 @@
 import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
 import { hooksOf, indexInOrder } from "../feature.ts";
-import { firstFormat } from "../format.ts";
+import { floorFormat } from "../format.ts";
 import { coreOptions, readFiles } from "./core-options.ts";
 import type { Assignment } from "./file.ts";
 import type { OptionHooks } from "./hooks.ts";
-import { type FlotillaOption, formatOf, invalidOption, type OptionContext, section } from "./option.ts";
+import { type FlotillaOption, invalidOption, type OptionContext, section } from "./option.ts";
 import { assignmentsIn, placeOf } from "./parse-context.ts";
 import type { NamedPort } from "./values.ts";
 
@@ -83,7 +83,7 @@ function withRanks(options: readonly FlotillaOption[]): { option: FlotillaOption
  */
 export function readFlotillaOptions(ctx: OptionContext): FlotillaOptions {
   const used = new Set(assignmentsIn(ctx, section).map((assignment) => optionOf(ctx, assignment)));
-  let format = Math.max(firstFormat, ...[...used].map((option) => formatOf(ctx, option)));
+  let format = Math.max(floorFormat, ...[...used].map((option) => option.format ?? floorFormat));
   const fields: Partial<FlotillaOptions> = {};
   const implied: WantedFile[] = [];
 

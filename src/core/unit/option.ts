@@ -2,13 +2,11 @@
 // read a value or a list, and give every option the same kind of error. flotilla.ts collects the declarations.
 
 import { FlotillaError } from "../../util/error.ts";
-import { firstFormat } from "../format.ts";
 import { fileMode } from "./attachment.ts";
 import type { Assignment } from "./file.ts";
 import type { FlotillaOptions, WantedFile } from "./flotilla.ts";
-import { expandSpecifiers } from "./name.ts";
-import { assignmentsIn, type Item, lastOf, listOf, type ParseContext, placeOf } from "./parse-context.ts";
-import { parseEarlierSpan, splitWords } from "./values.ts";
+import { assignmentsIn, type Item, lastOf, type ParseContext, placeOf } from "./parse-context.ts";
+import { splitWords } from "./values.ts";
 
 export const section = "X-Flotilla";
 
@@ -43,8 +41,6 @@ export interface FlotillaOption extends DocumentedOption {
   changesLive?(before: string, after: string): boolean;
   /** A warning for a value that does not mean what its author probably thinks. */
   describeMisread?(value: string): string | undefined;
-  /** Whether the values have a spelling that release 0.5.0 refused. */
-  hasNewSpelling?(values: readonly string[]): boolean;
   /**
    * Returns fields of `FlotillaOptions`. It is called for every unit, also without the option, and may read related options,
    * which then have no `read`. It may override `earlier` fields, except that `files` add up and the highest `format` counts.
@@ -155,26 +151,6 @@ export const namesBefore =
 
 export const takesTimeSpan = (option: FlotillaOption | undefined): boolean =>
   /\bTIME\b/.test(option?.value ?? "");
-
-/**
- * The format that an option needs. A member that does not know the option, or the spelling of its value, could not parse
- * the unit.
- */
-export function formatOf(ctx: ParseContext, option: FlotillaOption): number {
-  const values = listOf(ctx, section, option.name).flatMap(
-    ({ value }) => expandSpecifiers(value, ctx.name) ?? [],
-  );
-
-  const last = values.at(-1);
-  const isNewSpan =
-    last !== undefined &&
-    takesTimeSpan(option) &&
-    last !== "infinity" &&
-    parseEarlierSpan(last) === undefined;
-
-  const isNewSpelling = isNewSpan || option.hasNewSpelling?.(values);
-  return Math.max(option.format ?? firstFormat, isNewSpelling ? 11 : firstFormat);
-}
 
 /** A file that an option implies, for `files`. */
 export const impliedFile = (name: string | undefined, kind: "file" | "secret"): WantedFile[] =>

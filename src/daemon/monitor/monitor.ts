@@ -73,7 +73,7 @@ export function createMonitor(
   async function poll(member: string): Promise<void> {
     const call = findMember(member);
 
-    // Raft reports members that are down. An older version has no such route, or forwards the request to the leader.
+    // Raft reports members that are down.
     const answer = call
       ? await askMember({ ...call, path: "/v1/member-report" }, REPORT_MS).catch(() => undefined)
       : ownReport();

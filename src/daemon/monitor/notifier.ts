@@ -106,8 +106,6 @@ export async function openNotifier(
     lastAlertId: null,
   });
 
-  /** Used while members of an earlier release cannot store the ledger. */
-  let unreplicated = storeInMemory();
   let position: EventId = { index: 0, place: 0 };
 
   const skipTo = (text: string | undefined): void => {
@@ -160,7 +158,6 @@ export async function openNotifier(
       const here = leading();
       if (!here) {
         trackCluster = createIncidentTracker(consensus.id);
-        unreplicated = storeInMemory();
         return;
       }
 
@@ -193,7 +190,7 @@ export async function openNotifier(
       }
 
       const here = leading();
-      return sender.flush([quorum, unreplicated, ...(here ? [replicated(here)] : [])]);
+      return sender.flush([quorum, ...(here ? [replicated(here)] : [])]);
     },
     save: () => inTurn(save),
   };

@@ -209,7 +209,6 @@ const options: readonly FlotillaOption[] = [
     value: "IP[/LENGTH] [INTERFACE]",
     repeat: { per: "address", keysOf: (text) => [parseAddress(text)?.ip ?? text] },
     example: "Address=192.0.2.50/24",
-    format: 6,
     isForPlacement: true,
     meaning:
       "A virtual IP address that follows this service or socket. It is configured on the unit's machine " +
@@ -226,7 +225,6 @@ const options: readonly FlotillaOption[] = [
     name: "AddressHook",
     value: "[PROVIDER:]FILE",
     example: "AddressHook=move-ip.sh, or AddressHook=hetzner:cloud.env (also digitalocean: and aws:)",
-    format: 10,
     isForPlacement: true,
     meaning:
       "With Address=: has the hosting provider route the address to this machine before the unit starts. FILE is in the unit " +
@@ -237,7 +235,6 @@ const options: readonly FlotillaOption[] = [
       return {
         addressHook,
         files: impliedFile(addressHook?.file, "secret"),
-        ...(addressHook?.provider && { format: 12 }),
       };
     },
   },

@@ -67,9 +67,9 @@ function endApply({ state, changes }: ApplyContext, { id }: { id: string }): Ans
 }
 
 const commands = {
-  "apply-begin": request(beginApply, { format: 12 }),
-  "apply-keep": request(keepDefinitions, { format: 14 }),
-  "apply-end": request(endApply, { format: 12 }),
+  "apply-begin": request(beginApply),
+  "apply-keep": request(keepDefinitions),
+  "apply-end": request(endApply),
 };
 
 declare module "../../core/cluster/command.ts" {

@@ -159,7 +159,6 @@ const options: readonly FlotillaOption[] = [
     name: "Artifact",
     value: "PATH|URL [sha256:CHECKSUM]",
     example: "Artifact=dist/app.tar.gz, or Artifact=https://example.org/app sha256:CHECKSUM",
-    format: 10,
     meaning:
       "A program or tar archive that the cluster copies to every eligible machine before the unit changes. PATH is relative to " +
       `the unit file, and a URL requires the checksum. In the options of systemd, \${ARTIFACT} is replaced by the path of the ` +

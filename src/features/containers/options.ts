@@ -170,7 +170,6 @@ const options: readonly FlotillaOption[] = [
     name: "PinnedImage",
     value: "NAME sha256:ID sha256:LAYER... [/VOLUME...]",
     example: "PinnedImage=docker.io/library/nginx:1 sha256:ID sha256:LAYER",
-    format: 11,
     meaning:
       "A container image that the cluster copies to every eligible machine, and loads into Podman, before the unit changes. " +
       "flotillactl writes this option into the service that it generates from a .container file; do not write it yourself.",

@@ -35,8 +35,8 @@ function setDefaultStorage({ state }: ApplyContext, { storage }: { storage: Stor
 }
 
 const commands = {
-  "set-pull-policy": request(setPullPolicy, { format: 12 }),
-  "set-default-storage": request(setDefaultStorage, { format: 13 }),
+  "set-pull-policy": request(setPullPolicy),
+  "set-default-storage": request(setDefaultStorage),
 };
 
 declare module "../../core/cluster/command.ts" {

@@ -21,8 +21,6 @@ declare module "../../core/cluster/state.ts" {
   }
 }
 
-const FORMAT_OF_CRASH_LOOPS = 4;
-
 /** A unit that is unhealthy where it is placed: its health check fails, or the unit itself keeps failing. */
 export interface HealthFailure {
   readonly machine: string;
@@ -140,16 +138,9 @@ const wording: Wording<keyof HealthEvents> = {
   unhealthy: ({ unit, machine, reason }) => `${unit} is unhealthy on machine ${machine}: ${reason}`,
 };
 
-/** Each optional field came with a later storage format, so the newest field that is present decides. */
-function formatOfHealthChange({ isRestarting, isStarting, steadyMs }: HealthChange): number | undefined {
-  if (steadyMs) return 14;
-  if (isStarting) return 12;
-  return isRestarting ? FORMAT_OF_CRASH_LOOPS : undefined;
-}
-
 const commands = {
-  crashed: decision(noteCrash, { format: 12 }),
-  health: decision(noteHealth, { format: formatOfHealthChange }),
+  crashed: decision(noteCrash),
+  health: decision(noteHealth),
 };
 
 declare module "../../core/cluster/command.ts" {

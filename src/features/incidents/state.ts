@@ -178,11 +178,9 @@ function noteFenceReboot(ctx: ApplyContext, { machine, cause }: OfMachine & { ca
 }
 
 const commands = {
-  "fence-rebooted": decision(noteFenceReboot, { format: 16 }),
-  "outage-ended": decision(endOutage, { format: 13 }),
-  "incidents-changed": decision(({ state }, update: LedgerUpdate) => updateLedger(state, update), {
-    format: 13,
-  }),
+  "fence-rebooted": decision(noteFenceReboot),
+  "outage-ended": decision(endOutage),
+  "incidents-changed": decision(({ state }, update: LedgerUpdate) => updateLedger(state, update)),
 };
 
 declare module "../../core/cluster/command.ts" {

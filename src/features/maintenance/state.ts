@@ -4,7 +4,7 @@
 
 import { type ApplyContext, decision, done, refused, request } from "../../core/cluster/command.ts";
 import type { EventFields, OfMachine, Wording } from "../../core/cluster/events.ts";
-import { earlierTexts, type StateHooks } from "../../core/cluster/hooks.ts";
+import type { StateHooks } from "../../core/cluster/hooks.ts";
 import type { Answer, ClusterState } from "../../core/cluster/state.ts";
 
 declare module "../../core/cluster/state.ts" {
@@ -13,12 +13,6 @@ declare module "../../core/cluster/state.ts" {
     rebootTurn: RebootSlot | null;
     /** The current or last rolling reboot. */
     rebootRound: RollingReboot | null;
-  }
-}
-
-declare module "../../core/cluster/hooks.ts" {
-  interface StoredTexts {
-    readonly cancelled?: string;
   }
 }
 
@@ -57,11 +51,11 @@ interface RollingReboot {
 }
 
 const commands = {
-  reboot: request(startReboots, { format: (command) => ("acceptsDataLoss" in command ? 7 : 6) }),
-  "cancel-reboots": request(cancelReboots, { format: 6 }),
-  "reboot-turn": decision(grantSlot, { format: 6 }),
-  "reboot-over": decision(recordReboot, { format: 6 }),
-  "reboots-stopped": decision(stopReboots, { format: 6 }),
+  reboot: request(startReboots),
+  "cancel-reboots": request(cancelReboots),
+  "reboot-turn": decision(grantSlot),
+  "reboot-over": decision(recordReboot),
+  "reboots-stopped": decision(stopReboots),
 };
 
 /** Whether the rolling reboot has machines left, or is waiting for one. */
@@ -114,7 +108,7 @@ function cancelReboots(ctx: ApplyContext): Answer {
     ctx.state.rebootRound = {
       ...round,
       left: [],
-      stopped: earlierTexts(ctx.state).cancelled ?? "cancelled by an operator",
+      stopped: "cancelled by an operator",
     };
 
     ctx.tell({ kind: "reboots-stopped", reason: null });

@@ -108,11 +108,11 @@ function endShortage(ctx: ApplyContext, { machine }: OfMachine): Answer {
 }
 
 const commands = {
-  "set-memory-reserve": request(setReserve, { format: 16 }),
-  "memory-use": decision(recordUse, { format: 16 }),
-  "out-of-memory": decision(recordKill, { format: 16 }),
-  "memory-low": decision(beginShortage, { format: 16 }),
-  "memory-recovered": decision(endShortage, { format: 16 }),
+  "set-memory-reserve": request(setReserve),
+  "memory-use": decision(recordUse),
+  "out-of-memory": decision(recordKill),
+  "memory-low": decision(beginShortage),
+  "memory-recovered": decision(endShortage),
 };
 
 declare module "../../core/cluster/command.ts" {

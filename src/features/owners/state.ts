@@ -34,7 +34,7 @@ function setOwner(
   return done();
 }
 
-const commands = { "data-owner": decision(setOwner, { format: 14 }) };
+const commands = { "data-owner": decision(setOwner) };
 
 declare module "../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}

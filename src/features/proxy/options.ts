@@ -231,7 +231,6 @@ const options: readonly FlotillaOption[] = [
     value: "VARIABLE=UNIT[:PORT_NAME]...",
     repeat: { per: "variable", keysOf: namesBefore("=") },
     example: "Upstream=WEB=web@.service:http",
-    format: 10,
     meaning:
       "For a proxy: sets VARIABLE in the environment file %t/flotilla-files/%n.upstreams to the addresses (HOST:PORT, separated " +
       "by spaces) at which UNIT, or the instances of that template, are healthy. PORT_NAME selects among their Port= options; " +
@@ -244,7 +243,6 @@ const options: readonly FlotillaOption[] = [
     name: "UpstreamTTL",
     value: "TIME",
     example: "UpstreamTTL=30s (at most 1h)",
-    format: 15,
     meaning:
       "Set by the template dns-records.service: how long clients may still use an address that has left the list of Upstream=. " +
       "A planned reboot waits this long after the unit has received the list without the machine.",
@@ -258,7 +256,6 @@ const options: readonly FlotillaOption[] = [
     value: "[http://]HOST[/PREFIX][=PORT_NAME]...",
     repeat: "adds",
     example: "Route=www.example.org, or Route=http://example.org/api=http",
-    format: 11,
     meaning:
       "Has the proxies of the template caddy.service send the requests for HOST to this service. With PREFIX, only that path " +
       "and those below it are sent, and the longest prefix wins. HOST is served over TLS unless it begins with http://. " +
@@ -269,7 +266,6 @@ const options: readonly FlotillaOption[] = [
     name: "Proxy",
     value: "shared|private",
     example: "Proxy=shared",
-    format: 11,
     meaning:
       "Set by the template caddy.service. The cluster writes parts of a Caddyfile to variables named CADDY_* in the environment " +
       "file of Upstream=: the proxy's own routes, redirections to TLS, an error for unknown hosts and, with shared, the Route= options of all services.",
@@ -283,7 +279,6 @@ const options: readonly FlotillaOption[] = [
     value: "HOST=UNIT[:PORT_NAME]...",
     repeat: "adds",
     example: "ProxyRoute=www.example.org=web@.service",
-    format: 11,
     meaning:
       "With Proxy=: a route that the proxy's own configuration contains. No other service can declare its host.",
   },
@@ -291,7 +286,6 @@ const options: readonly FlotillaOption[] = [
     name: "ProxyCertificate",
     value: "FILE",
     example: "ProxyCertificate=site.pem",
-    format: 11,
     meaning:
       "With Proxy=: a secret PEM file with the proxy's certificate chain and key. The cluster refuses a certificate that has " +
       "expired or lacks one of the proxy's hosts, and reports its coming expiry.",

@@ -18,7 +18,7 @@ function recordAuthority({ state }: ApplyContext, { pem }: { readonly pem: strin
   return done();
 }
 
-const commands = { "proxy-authority": decision(recordAuthority, { format: 13 }) };
+const commands = { "proxy-authority": decision(recordAuthority) };
 
 declare module "../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}

@@ -124,9 +124,9 @@ function interferes(command: Command, unit: string, { phase, units }: Repair): b
 }
 
 const commands = {
-  "repair-begin": request(begin, { format: 13 }),
-  "repair-save": request(save, { format: 13 }),
-  "repair-end": decision(end, { format: 13 }),
+  "repair-begin": request(begin),
+  "repair-save": request(save),
+  "repair-end": decision(end),
 };
 
 declare module "../../core/cluster/command.ts" {

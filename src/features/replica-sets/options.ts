@@ -88,7 +88,6 @@ const options: readonly FlotillaOption[] = [
     name: "PrimaryHook",
     value: "COMMAND|postgresql",
     example: "PrimaryHook=/usr/local/bin/db-hook",
-    format: 9,
     isForPlacement: true,
     meaning:
       "Makes the instances 1, 2 and 3 of this template a replica set. Each instance stays on its machine with the directory in " +
@@ -110,7 +109,6 @@ const options: readonly FlotillaOption[] = [
     name: "PrimaryFencing",
     value: "lease|standbys",
     example: "PrimaryFencing=lease or PrimaryFencing=standbys",
-    format: 9,
     isForPlacement: true,
     meaning:
       "What a failover waits for. lease: the former primary has provably stopped; the instances are exclusive units. standbys: " +

@@ -22,7 +22,6 @@ const options: readonly FlotillaOption[] = [
     name: "MinHealthyTime",
     value: "TIME",
     example: "MinHealthyTime=30s (at most 1h)",
-    format: 9,
     meaning:
       "How long a new revision of a running unit must stay ready before it is accepted, at most 1h. If it fails earlier, it is " +
       "rolled back; in a rollout, so are the template and all instances that have changed. Default: 5s for the first instance of a " +
@@ -33,7 +32,6 @@ const options: readonly FlotillaOption[] = [
     name: "AutoRollback",
     value: "BOOLEAN",
     example: "AutoRollback=no",
-    format: 12,
     meaning:
       "With no, a new revision that fails is kept, as are the units that changed with it, and its rollout ends there. Use it if the " +
       "previous revision must not run on migrated data. The rollout of a global service is always reverted. Default: yes.",

@@ -188,8 +188,8 @@ const wording: Wording<"sync-volume"> = {
 };
 
 const commands = {
-  "sync-volume": decision(change, { format: 12 }),
-  "accept-volume-loss": request(acceptLoss, { format: 12 }),
+  "sync-volume": decision(change),
+  "accept-volume-loss": request(acceptLoss),
 };
 
 declare module "../../core/cluster/command.ts" {

@@ -254,7 +254,6 @@ const options: readonly FlotillaOption[] = [
   {
     name: "VolumeSize",
     value: "SIZE",
-    format: 13,
     meaning:
       "With Driver=loop or Driver=ebs: create the volume with this size, such as 20G, at its first use, and " +
       "format it with ext4. An existing volume is neither formatted nor resized. A volume that the cluster " +

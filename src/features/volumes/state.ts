@@ -121,9 +121,9 @@ const commands = {
   "release-volume": request(releaseVolume),
   "volume-detaching": decision(beginDetachment),
   "volume-detached": decision(endDetachment),
-  "volume-provisioned": decision(noteProvisioned, { format: 13 }),
+  "volume-provisioned": decision(noteProvisioned),
   copies: decision(noteCopies),
-  storage: decision(noteStorage, { format: 4 }),
+  storage: decision(noteStorage),
 };
 
 declare module "../../core/cluster/command.ts" {

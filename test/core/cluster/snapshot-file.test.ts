@@ -2,9 +2,12 @@ import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { encodeForAnyClient } from "../../../src/compat/snapshot-file.ts";
-import { restoreState } from "../../../src/core/cluster/restore.ts";
-import { decodeBackup, encodeBackup, verifyBackup } from "../../../src/core/cluster/snapshot-file.ts";
-import { loadState } from "../../../src/core/cluster/state.ts";
+import {
+  decodeBackup,
+  encodeBackup,
+  verifyBackup,
+  withChecksum,
+} from "../../../src/core/cluster/snapshot-file.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 import { testCluster } from "./state.ts";
 
@@ -48,13 +51,11 @@ test("a snapshot of a future format is saved whole, but not read", () => {
   assert.throws(() => decodeBackup(saved.text, "f"), /this version supports formats up to/);
 });
 
-test("a client that decodes before it saves accepts the answer, and cannot restore a part of it", () => {
-  const current = { ...backup, state: { ...backup.state, format: 7 } };
-  const answer = encodeForAnyClient(current);
-  const seen = loadState(answer.split("\n")[1], { min: 1, max: 3 });
-  assert.is(seen.units.size, 1);
-  assert.throws(() => restoreState(seen, "new", { savedAt: 0, at: 0 }), /not iterable/);
-  assert.equal(decodeBackup(answer, "f"), current);
+test("a stored snapshot that has its format and events in `actual` opens whole", () => {
+  const [head, state] = text.split("\n");
+  const { format, events, ...rest } = JSON.parse(state);
+  const wrapped = JSON.stringify({ ...rest, format: 3, events: false, actual: { format, events } });
+  assert.equal(decodeBackup(withChecksum(head, wrapped), "f"), backup);
 });
 
 test.run();

@@ -1,6 +1,7 @@
 import "../../member-features.ts";
 import type { Replica } from "../../../src/core/cluster/apply.ts";
 import { type Leader, lead } from "../../../src/core/leader/leader.ts";
+import { raiseToFloor } from "../../../src/core/leader/members.ts";
 import type { Consensus } from "../../../src/core/raft/consensus.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { silentLog } from "../../../src/util/log.ts";
@@ -26,6 +27,7 @@ export function workWhenElected(
     const options = { consensus, replica, epoch: term, clock: systemClock, random: Math.random };
     const work = { log: silentLog, clockRatePpm: 1_500, connect, operate, reach: async () => ({}) };
 
+    await raiseToFloor(options, () => consensus.status().term === term);
     leader = lead({ ...options, ...work });
     onChange(leader);
   });

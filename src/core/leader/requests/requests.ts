@@ -487,8 +487,8 @@ export function desireCommand(
 }
 
 /**
- * With `isStop`, units that are loaded already are stopped too, because systemd may have started them. fleet's clients and
- * those before 0.11.0 leave it undefined. They cannot stop such units, and rely on these to stop with their users.
+ * With `isStop`, units that are loaded already are stopped too, because systemd may have started them. fleet's clients
+ * leave it undefined. They cannot stop such units, and rely on these to stop with their users.
  */
 function stopRequest(
   view: View,

@@ -31,7 +31,7 @@ export interface Admission {
   awaitMigrations(): Promise<boolean>;
 }
 
-/** For a cluster that cannot admit applies yet, and for a caller who may not change anything. */
+/** For a caller who may not change anything. */
 const withoutAdmission = (session: Session): Admission => ({
   session,
   hasWaited: false,

@@ -45,9 +45,7 @@ export async function upload(
     const { size } = await file.stat();
     const buffer = Buffer.allocUnsafe(Math.min(size, PIECE_BYTES));
 
-    /** Returns false if the pieces that were sent are lost. */
-    const send = async (id: string | undefined): Promise<boolean> => {
-      let wasStreamed = false;
+    const send = async (id: string | undefined): Promise<void> => {
       for (let offset = 0; offset === 0 || offset < size; offset += PIECE_BYTES) {
         showProgress(`uploading ${name}: ${Math.floor((100 * offset) / (size || 1))}%`);
         const body = buffer.subarray(0, size - offset);
@@ -56,24 +54,18 @@ export async function upload(
         }
 
         const query = { machine: machine.id, size, offset, upload: id };
-        const answer = await client.call("POST /v1/artifacts/:hash", {
+        await client.call("POST /v1/artifacts/:hash", {
           path: { hash },
           query,
           body,
           serverWaitMs,
         });
-
-        // Version 0.5.0 stores each piece by itself, so it cannot continue the stream of an earlier leader.
-        if (wasStreamed && answer.upload === undefined) return false;
-        wasStreamed = answer.upload !== undefined;
       }
-
-      return true;
     };
 
     let isSent = false;
     for (let count = 0; count < STREAMS_MAX && !isSent; count++) {
-      isSent = await send(crypto.randomUUID()).catch(unlessLost);
+      isSent = await send(crypto.randomUUID()).then(() => true, unlessLost);
     }
 
     if (!isSent) await send(undefined);

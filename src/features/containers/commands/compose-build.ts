@@ -101,7 +101,7 @@ function readDockerfile({ inline, dockerfile, context }: Build, { directory }: D
 const explicitPlatform = ({ options }: Build): string | undefined =>
   options.find((option) => option.startsWith("--platform="))?.split("=")[1];
 
-/** The machines that may run the project. None are known while a member runs an earlier release. */
+/** The machines that may run the project. */
 async function askPlatforms(
   client: Client,
   { name, files }: Conversion,

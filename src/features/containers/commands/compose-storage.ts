@@ -1,7 +1,7 @@
 import type { Client } from "../../../api/client/client.ts";
 import type { StorageSurvey } from "../routes/storage.ts";
 
-/** What the machines have at these paths. Undefined while a member runs an earlier release. */
+/** What the machines have at these paths. */
 export async function surveyStorage(
   client: Client,
   name: string,

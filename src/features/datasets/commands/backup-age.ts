@@ -12,8 +12,7 @@ export const backupAgeS = ({ at }: Pick<BackupView, "at">, nowMs: number): numbe
 export function formatVerified(backup: BackupView | undefined, nowMs: number): string {
   if (backup === undefined) return "";
 
-  // A member of the first release does not send these fields.
-  const { verifiedAt: at = null, problem = null } = backup;
+  const { verifiedAt: at, problem } = backup;
   const ageS = backupAgeS({ at }, nowMs);
   const failure = problem === null ? "" : ageS === null ? " (failed)" : " (last attempt failed)";
   return `${ageS === null ? "never" : formatTimeSpan(ageS * 1000)}${failure}`;

@@ -101,7 +101,7 @@ function isUnknown(view: View, unit: string, machine: string): boolean {
 
 /**
  * Whether the newest data of a service are only on this machine, and its next start restores a snapshot. If the service failed
- * here, its data may be the cause, and the previous backup is the better one. From format 7 on, the move itself states this,
+ * here, its data may be the cause, and the previous backup is the better one. The move itself states this,
  * because an old failure must not make a planned move lose writes.
  */
 function needsBackup(view: View, unit: string, machine: string): boolean {

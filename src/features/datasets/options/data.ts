@@ -2,7 +2,6 @@
 // snapshots go, and how often. It also has the names of the units that the cluster derives from them. hooks.ts
 // documents each option.
 
-import { firstFormat } from "../../../core/format.ts";
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import {
   assignmentsIn,
@@ -90,12 +89,6 @@ export const isDerived = (unit: string): boolean => /^flotilla-(backup|restore|a
 /** The service of an archive unit, which backs up a service with a standby; undefined for any other unit. */
 export const archivedBy = (unit: string): string | undefined =>
   /^flotilla-archive@(.+\.service)$/.exec(unit)?.[1];
-
-/** Members of earlier formats would refuse the declaration. */
-export function formatOfData(data: DataOptions): number {
-  if (data.volumeBytes !== undefined) return 12;
-  return data.standby === "yes" || data.archiveMs !== undefined ? 8 : firstFormat;
-}
 
 /** @throws FlotillaError `flotilla-option-invalid` */
 export const readData = (ctx: OptionContext): DataOptions | undefined => readDeclaration(ctx, false);

@@ -21,7 +21,7 @@ import {
   warnOfRepositoryPassword,
 } from "./backup.ts";
 import type { VolumeDefinition } from "./container-commands.ts";
-import { type DataOptions, derivedNames, formatOfData, hasSnapshots, isDerived, readData } from "./data.ts";
+import { type DataOptions, derivedNames, hasSnapshots, isDerived, readData } from "./data.ts";
 import { describeKinds, kindNames } from "./kinds.ts";
 import {
   readExemptPaths,
@@ -59,8 +59,6 @@ declare module "../../../core/unit/unit.ts" {
   }
 }
 
-const isOff = (values: readonly string[]): boolean => parseBoolean(values.at(-1) ?? "") === false;
-
 /** The options with which a service declares its data. */
 const dataOptions: readonly FlotillaOption[] = [
   {
@@ -83,7 +81,7 @@ const dataOptions: readonly FlotillaOption[] = [
       // The data of a replica set belong to its primary.
       const data = hasOption(ctx, "PrimaryHook") ? undefined : readData(ctx);
       if (!data) return { data };
-      return { data, exclusive: true, format: formatOfData(data), files: impliedFile(data.secret, "secret") };
+      return { data, exclusive: true, files: impliedFile(data.secret, "secret") };
     },
   },
   {
@@ -100,7 +98,6 @@ const dataOptions: readonly FlotillaOption[] = [
       "The restic repository for Data=. Every machine must be able to reach it, and no other service may " +
       "use it. The cluster initializes it. With yes, the repository is RESTIC_REPOSITORY from the secret " +
       "file.",
-    hasNewSpelling: isOff,
     // The repository is not quoted, because it may contain a password.
     describeMisread: (value) =>
       /\s/.test(value)
@@ -114,7 +111,6 @@ const dataOptions: readonly FlotillaOption[] = [
     meaning:
       "Replicates Data= to the disk of the failover target. yes uses btrfs if the directory is in the pool or on btrfs on every eligible machine, and " +
       "otherwise restic. sync mirrors every write, on a volume of at least SIZE (default: 2G). It can be combined with DataBackup=.",
-    hasNewSpelling: isOff,
     changesLive: (...values) => values.every((value) => /^sync\b/.test(value)),
   },
   {
@@ -137,7 +133,6 @@ const dataOptions: readonly FlotillaOption[] = [
     name: "DataBackupInterval",
     value: "TIME",
     example: "DataBackupInterval=1h",
-    format: 8,
     meaning:
       "With both DataBackup= and DataStandby=: the time between backups, while DataInterval= applies to replication. Default: 15min.",
   },
@@ -163,7 +158,7 @@ const dataOptions: readonly FlotillaOption[] = [
 ];
 
 const options: readonly FlotillaOption[] = [
-  ...dataOptions.map((option): FlotillaOption => ({ format: 7, ...option, isForPlacement: true })),
+  ...dataOptions.map((option): FlotillaOption => ({ ...option, isForPlacement: true })),
   {
     name: "Backup",
     value: "UNIT",
@@ -193,7 +188,6 @@ const options: readonly FlotillaOption[] = [
     name: "BackupVerify",
     value: "TIME",
     example: "BackupVerify=7d",
-    format: 6,
     meaning:
       "With Backup=: the interval between automatic verifications, such as 12h or 7d. The latest snapshot " +
       "is restored into a scratch directory on this unit's machine and checked as by flotillactl backup " +
@@ -205,7 +199,6 @@ const options: readonly FlotillaOption[] = [
     name: "MaxDataLoss",
     value: "TIME|infinity",
     example: "MaxDataLoss=30s",
-    format: 7,
     isForPlacement: true,
     meaning:
       "For a service with data on a local disk: the longest period of writes that a failover may lose " +
@@ -222,7 +215,6 @@ const options: readonly FlotillaOption[] = [
     name: "ReplicationKey",
     value: "BOOLEAN",
     example: "ReplicationKey=yes",
-    format: 7,
     meaning:
       "With Backup= or Restore=: the cluster provides the SSH key %t/flotilla-files/%n/replication.key. Only the standby " +
       "accepts it, and only for this service's snapshots. The templates set this option with follow=cluster.",

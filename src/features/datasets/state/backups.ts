@@ -71,18 +71,13 @@ export interface BackupSucceeded {
 }
 
 export const backupCommands = {
-  saved: decision(noteSaved, {
-    format: ({ ownAt, last }) => (ownAt !== undefined ? 18 : last !== undefined && 4),
-  }),
-  "saved-batch": decision(noteBatch, {
-    format: ({ runs }) => (runs.some(({ ownAt }) => ownAt !== undefined) ? 18 : 13),
-    isRoutine: true,
-  }),
-  "set-pool-interval": request(setPoolInterval, { format: 13 }),
-  "set-transfer-rate": request(setTransferRate, { format: 14 }),
-  "backup-failed": decision(noteBackupFailed, { format: 7 }),
+  saved: decision(noteSaved),
+  "saved-batch": decision(noteBatch, { isRoutine: true }),
+  "set-pool-interval": request(setPoolInterval),
+  "set-transfer-rate": request(setTransferRate),
+  "backup-failed": decision(noteBackupFailed),
   "backup-late": decision(noteLate),
-  verified: decision(noteVerified, { format: 6 }),
+  verified: decision(noteVerified),
 };
 
 function setTransferRate(

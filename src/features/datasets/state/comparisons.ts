@@ -6,10 +6,8 @@ import type { Answer } from "../../../core/cluster/state.ts";
 import { type Changes, type LostWrites, updateLostWrites } from "./dataset.ts";
 
 export const comparisonCommands = {
-  "lost-writes-snapshot": decision(noteSnapshot, { format: 14 }),
-  "lost-writes-compared": decision(noteCompared, {
-    format: ({ outcome }) => ("isPartial" in outcome ? 15 : 14),
-  }),
+  "lost-writes-snapshot": decision(noteSnapshot),
+  "lost-writes-compared": decision(noteCompared),
 };
 
 interface OfLoss {

@@ -84,8 +84,8 @@ interface NewestDataFound {
 }
 
 export const newestDataCommands = {
-  "newest-data": decision(noteData, { format: 4 }),
-  "copy-place": decision(noteStandby, { format: 6 }),
+  "newest-data": decision(noteData),
+  "copy-place": decision(noteStandby),
 };
 
 /** Records that a service with data runs in a new placement. */
@@ -380,17 +380,17 @@ interface Fallback {
 }
 
 export const datasetCommands = {
-  "accept-data-loss": request(acceptDataLoss, { format: 7 }),
-  "forget-dataset": request(forgetDataset, { format: 7 }),
-  "import-dataset": request(importDataset, { format: 12 }),
-  "dataset-paths": decision(notePaths, { format: 7 }),
-  "replication-keys": decision(setKeys, { format: 7 }),
-  "data-rewound": decision(noteRewound, { format: 7 }),
-  "data-waiting": decision(noteWaiting, { format: 7 }),
-  "data-wait-over": decision(endWait, { format: 15 }),
-  "data-cleaned": decision(noteCleaned, { format: 7 }),
-  "lost-writes-located": decision(noteLocated, { format: 13 }),
-  "replace-standby": decision(replaceStandby, { format: ({ isForSpace }) => (isForSpace ? 13 : 7) }),
+  "accept-data-loss": request(acceptDataLoss),
+  "forget-dataset": request(forgetDataset),
+  "import-dataset": request(importDataset),
+  "dataset-paths": decision(notePaths),
+  "replication-keys": decision(setKeys),
+  "data-rewound": decision(noteRewound),
+  "data-waiting": decision(noteWaiting),
+  "data-wait-over": decision(endWait),
+  "data-cleaned": decision(noteCleaned),
+  "lost-writes-located": decision(noteLocated),
+  "replace-standby": decision(replaceStandby),
 };
 
 export const isLossAccepted = ({ acceptedIn, stay }: NewestData): boolean => (acceptedIn ?? -1) >= stay;

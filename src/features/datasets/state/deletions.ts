@@ -14,8 +14,8 @@ declare module "../../../core/cluster/hooks.ts" {
 }
 
 export const deletionCommands = {
-  "pin-deleted": decision(notePinDeleted, { format: 14 }),
-  "history-shortened": decision(noteShortened, { format: 14 }),
+  "pin-deleted": decision(notePinDeleted),
+  "history-shortened": decision(noteShortened),
 };
 
 interface Deletion {

@@ -63,10 +63,6 @@ export const hooks: StateHooks = {
   }),
   commands,
   wording: datasetWording,
-  formatOf: (command) => {
-    if (command.kind !== "submit" || !command.units.some((unit) => unit.hasDataDelay)) return undefined;
-    return command.units.some((unit) => unit.delayReductionS) ? 14 : 8;
-  },
   isOnDemand: isDerived,
   submitting: (ctx, { lossy }) => ({
     fieldsOf: ({ unit, known }) => dataDelayFields(unit.hasDataDelay ? unit : known),

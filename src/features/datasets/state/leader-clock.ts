@@ -39,7 +39,7 @@ export interface Boot {
   readonly at: number;
 }
 
-export const leaderClockCommands = { "clock-read": decision(noteClock, { format: 18, isRoutine: true }) };
+export const leaderClockCommands = { "clock-read": decision(noteClock, { isRoutine: true }) };
 
 /** A restored cluster counts its terms anew. */
 export const isClockOf = ({ cluster, leaderClock }: ClusterState, term: number): boolean =>

@@ -6,8 +6,8 @@ import type { Answer } from "../../../core/cluster/state.ts";
 import type { Standby } from "./dataset.ts";
 
 export const replicaCheckCommands = {
-  "replica-checked": decision(recordCheck, { format: 12 }),
-  "replica-set-aside": decision(renewStandby, { format: 12 }),
+  "replica-checked": decision(recordCheck),
+  "replica-set-aside": decision(renewStandby),
 };
 
 /** The replica of `unit` on the standby that has this number. */

@@ -7,9 +7,9 @@ import type { Answer } from "../../../core/cluster/state.ts";
 import { departureOf, type LostWrites, recordedLossMs, updateDataset } from "./dataset.ts";
 
 export const restoredDiskCommands = {
-  "data-outdated": decision(noteOlderData, { format: 17 }),
-  "copy-outdated": decision(noteOlderReplica, { format: 17 }),
-  "renumber-placement": decision(renumberPlacement, { format: 17 }),
+  "data-outdated": decision(noteOlderData),
+  "copy-outdated": decision(noteOlderReplica),
+  "renumber-placement": decision(renumberPlacement),
 };
 
 /**

@@ -3,8 +3,6 @@
 
 import type { Client, RequestArgument } from "../../../api/client/client.ts";
 import type { Session } from "../../../cli/session.ts";
-import { journalTailOf } from "../../../cli/units/failures.ts";
-import { hasCode } from "../../../util/error.ts";
 import { createLineSplitter } from "../../../util/journal-entry.ts";
 import type { LogLine } from "../routes/contract.ts";
 
@@ -27,9 +25,6 @@ export async function readLogs(client: Client, query: LogsQuery): Promise<LogLin
   return lines.reverse();
 }
 
-/** A leader of release 0.7.0 or earlier serves only the whole journal. */
-export const isLeaderTooOld = (error: unknown): boolean => hasCode(error, "version-too-old");
-
 const LAST_LINES = 15;
 
 /** What a failing service wrote last, and how it ended. A line that each attempt repeats appears once. */
@@ -38,13 +33,8 @@ export async function lastOutputOf(
   unit: string,
   machine: string,
 ): Promise<readonly string[]> {
-  try {
-    const lines = await readLogs(session.client, { unit, machine, lines: LAST_LINES, failures: true });
-    return lines
-      .flatMap(({ message }) => message.split("\n"))
-      .filter((text, index, all) => text.trim() !== "" && all.lastIndexOf(text) === index);
-  } catch (error) {
-    if (isLeaderTooOld(error)) return journalTailOf(session, unit, machine);
-    throw error;
-  }
+  const lines = await readLogs(session.client, { unit, machine, lines: LAST_LINES, failures: true });
+  return lines
+    .flatMap(({ message }) => message.split("\n"))
+    .filter((text, index, all) => text.trim() !== "" && all.lastIndexOf(text) === index);
 }

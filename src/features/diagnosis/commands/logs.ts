@@ -21,7 +21,7 @@ import { expectNamed, shortUnitName, unitsNamed } from "../../../cli/units/selec
 import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import type { LogLine } from "../routes/contract.ts";
-import { isLeaderTooOld, readLogs, streamLogs } from "./log-reader.ts";
+import { readLogs, streamLogs } from "./log-reader.ts";
 
 interface Options {
   readonly lines: number;
@@ -136,7 +136,7 @@ async function readRecent(
         lines.map((line) => ({ ...line, machine })),
       );
     } catch (error) {
-      if (signal.aborted || isLeaderTooOld(error) || hasCode(error, "forbidden")) throw error;
+      if (signal.aborted || hasCode(error, "forbidden")) throw error;
       warnOf(machine, error);
     }
   };
@@ -309,17 +309,12 @@ async function logs(given: readonly string[], options: Options, command: Command
     throw usageError("no units given", "name a service or a project; flotillactl ps lists them");
   }
 
-  const { since, json, output, follow = false } = options;
+  const { since, output, follow = false } = options;
   const isGiven = (option: string): boolean => command.getOptionValueSource(option) !== "default";
   const lines = options.tail ?? (since === undefined || isGiven("lines") ? options.lines : LOG_LINES_MAX);
   if (isGiven("output")) return showJournals(given, { lines, follow, output }, command);
 
-  try {
-    await showLogs(await openSession(command), given, lines, options);
-  } catch (error) {
-    if (!isLeaderTooOld(error) || since !== undefined || json) throw error;
-    await showJournals(given, { lines, follow, output }, command);
-  }
+  await showLogs(await openSession(command), given, lines, options);
 }
 
 function parseLines(text: string): number {

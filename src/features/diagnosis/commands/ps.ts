@@ -17,7 +17,6 @@ import { membershipOf } from "../../containers/options/compose.ts";
 import { isDerived } from "../../datasets/options/data.ts";
 import { isRecentKill } from "../../memory/routes/problems.ts";
 import type { UsageAnswer } from "../routes/contract.ts";
-import { isLeaderTooOld } from "./log-reader.ts";
 import { type ServiceState, serviceStateOn } from "./service-state.ts";
 
 /** A service on one machine, as `--json` prints it. Null means that a value is unknown, or does not apply. */
@@ -41,7 +40,7 @@ interface Row {
 
 interface Listing {
   readonly units: readonly UnitView[];
-  /** Undefined if the leader is too old to measure it, or there is none. */
+  /** Undefined if there is no leader to measure it. */
   readonly usage?: UsageAnswer | undefined;
   readonly isStale?: true;
 }
@@ -51,12 +50,7 @@ const LEADER_WAIT_MS = 1_300;
 const LEADER_SILENCE_MS = 1_000;
 
 async function askLeader(client: Client): Promise<Listing> {
-  const measuring = client.call("GET /v1/usage").catch((error) => {
-    if (isLeaderTooOld(error)) return undefined;
-    throw error;
-  });
-
-  const [{ units }, usage] = await Promise.all([client.units(), measuring]);
+  const [{ units }, usage] = await Promise.all([client.units(), client.call("GET /v1/usage")]);
   return { units, usage };
 }
 

@@ -21,9 +21,6 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** Defaults for fields that older members do not send. */
-const olderMemberDefaults: Partial<ReadyAnswer> = { failing: [], badBackups: [], problems: [] };
-
 /** Restricts the report to these units. */
 function restrictTo(answer: ReadyAnswer, patterns: readonly string[]): ReadyAnswer {
   const isMeant = (unit: string) => patterns.some((pattern) => matchesUnit(pattern, unit));
@@ -49,11 +46,7 @@ async function ready(given: string | undefined, { unit, look, json }: Options, s
   const patterns = unit && (await unitsToCheck(client, unit));
   showProgress("simulating machine failures");
 
-  const whole = {
-    ...olderMemberDefaults,
-    ...(await client.call("GET /v1/ready", { query: { machine: machine?.id, look } })),
-  };
-
+  const whole = await client.call("GET /v1/ready", { query: { machine: machine?.id, look } });
   const answer = patterns ? restrictTo(whole, patterns) : whole;
   output({ json }, answer, () => describeReady(answer, clock.wall(), unit !== undefined));
 

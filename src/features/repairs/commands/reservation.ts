@@ -44,8 +44,8 @@ async function begin(session: Session, body: Repair): Promise<boolean> {
   } catch (error) {
     const code = error instanceof FlotillaError ? error.code : undefined;
 
-    // With an older cluster or a read-only role, the machine still permits what needs no reservation.
-    if (code === "version-too-old" || code === "forbidden") return false;
+    // With a read-only role, the machine still permits what needs no reservation.
+    if (code === "forbidden") return false;
 
     // This only saves time, because an unused reservation expires.
     if (code === "interrupted" || code === "repair-failed") {

@@ -80,12 +80,12 @@ interface Election extends ElectionRequest {
 }
 
 export const replicaSetCommands = {
-  "replica-seat": decision(assignDisk, { format: 9 }),
-  "replica-elect": decision(elect, { format: 9 }),
-  "replica-choose": decision(choose, { format: 9 }),
-  "replica-promoted": decision(notePromoted, { format: 9 }),
-  "replica-progress": decision(noteProgress, { format: 11 }),
-  "replica-rebuilding": decision(noteRebuilding, { format: 9 }),
+  "replica-seat": decision(assignDisk),
+  "replica-elect": decision(elect),
+  "replica-choose": decision(choose),
+  "replica-promoted": decision(notePromoted),
+  "replica-progress": decision(noteProgress),
+  "replica-rebuilding": decision(noteRebuilding),
 };
 
 const outdated = (template: string): Answer =>

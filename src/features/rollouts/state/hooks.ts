@@ -62,12 +62,6 @@ declare module "../../../core/cluster/units.ts" {
   }
 }
 
-declare module "../../../core/cluster/hooks.ts" {
-  interface StoredTexts {
-    readonly superseded?: string;
-  }
-}
-
 declare module "../../../core/cluster/events.ts" {
   interface EventFields extends RolloutEvents {}
 }
@@ -96,19 +90,11 @@ const nameRollout = ({ unit, isRestart }: EventFields["rollout-started"]): strin
   `${isRestart ? "rolling restart" : "rollout"} of ${unit}`;
 
 const commands = {
-  "rollout-begin": request(beginRollout, { format: 10 }),
-  "rollout-advance": request(advanceRollout, {
-    format: ({ progress, order }) => {
-      if (order && "requested" in order) {
-        return 16;
-      }
-
-      return progress.cause ? 12 : 10;
-    },
-  }),
-  "restore-points": request(recordRestorePoints, { format: 12 }),
-  "unfinished-rollback": request(recordUnfinishedRollback, { format: 13 }),
-  "end-trial": decision(endVerification, { format: ({ cause }) => cause && 12 }),
+  "rollout-begin": request(beginRollout),
+  "rollout-advance": request(advanceRollout),
+  "restore-points": request(recordRestorePoints),
+  "unfinished-rollback": request(recordUnfinishedRollback),
+  "end-trial": decision(endVerification),
 };
 
 declare module "../../../core/cluster/command.ts" {

@@ -4,7 +4,6 @@
 
 import { createHash } from "node:crypto";
 import type { ApplyContext } from "../../../core/cluster/command.ts";
-import { earlierTexts } from "../../../core/cluster/hooks.ts";
 import { inForce } from "../../../core/cluster/replay.ts";
 import type { ClusterState, Definition, Desired, UnitRecord } from "../../../core/cluster/state.ts";
 import { isSameDefinition } from "../../../core/cluster/state.ts";
@@ -106,7 +105,7 @@ export function newRevision(
 ): RevisionField {
   if (!inForce(state, "revisions")) return {};
 
-  const notKept = known?.trial && (earlierTexts(state).superseded ?? "replaced before it was verified");
+  const notKept = known?.trial && "replaced before it was verified";
   const { number, restored } = known
     ? switchRevision(state, known, next, notKept)
     : { number: 1, restored: undefined };

@@ -16,7 +16,6 @@ function formatCopies({ copies }: VolumeView): string {
   return [`${whole}/${copies.each.length}`, ...[...new Set(others)].sort()].join(" ");
 }
 
-/** A member of an older version does not send `sharing`. */
 const formatAccess = ({ access, sharing }: VolumeView): string =>
   access !== "shared" || !sharing || sharing === "proven" ? access : sharing;
 
