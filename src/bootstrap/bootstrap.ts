@@ -23,7 +23,7 @@ import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.t
 import { listMachines, type Pass, takeSteps } from "./step.ts";
 import { clusterSteps, machineSteps, networkSteps, softwareSteps } from "./steps.ts";
 import { asSeen, inspectMachines, membersAmong, type TargetMachine } from "./survey.ts";
-import { clientOfOutdated, warnBeforeUpgrade } from "./upgrade.ts";
+import { clientOfOutdated, expectUpgradable, warnBeforeUpgrade } from "./upgrade.ts";
 
 /** The machines as the cluster sees them, or undefined if there is no cluster to ask. Failures are in the report. */
 type Outcome = readonly MachineView[] | undefined;
@@ -38,6 +38,9 @@ export const bootstrap = (run: Run, release: Release): Promise<Outcome> =>
 async function bringUpAndRotate(run: BootstrapRun, logins: readonly Login[]): Promise<Outcome> {
   const inspect = (): Promise<readonly TargetMachine[]> => inspectMachines(run, logins);
   const inspected = await inspect();
+
+  // A rescue stops the survivors, and opens their data directories directly.
+  if (!isRescue(run)) await expectUpgradable(run, inspected);
   await expectSameMesh(run, inspected);
 
   const targets = await resetReturned(run, inspected, inspect);

@@ -18,7 +18,7 @@ const MARGIN_MS = 600_000;
 const LEADER_LIMIT_MS = 60_000;
 const trustedFile = `${configuration}/ca.crt`;
 
-const isRunningMember = ({ machine, survey }: TargetMachine): boolean =>
+export const isRunningMember = ({ machine, survey }: TargetMachine): boolean =>
   machine.isMember && survey.isActive && survey.logBytes > 0;
 
 const parseCertificates = (pem: string): X509Certificate[] =>
@@ -43,7 +43,7 @@ const runLocally = ({ connection, survey }: TargetMachine, ...args: readonly str
   );
 
 /** Undefined if the member does not answer, or needs a quorum that it lacks. */
-const askLocally = <T>(
+export const askLocally = <T>(
   target: TargetMachine,
   schema: z.ZodType<T>,
   ...args: readonly string[]

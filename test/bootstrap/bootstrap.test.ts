@@ -6,7 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Report } from "../../src/bootstrap/run.ts";
 import { emptyState } from "../../src/core/cluster/state.ts";
-import { FORMER_RELEASE } from "./fake/cluster.ts";
+import { FORMER_RELEASE, RELEASE_BELOW_FLOOR } from "./fake/cluster.ts";
 import { createFleet, type Fleet, listed } from "./fake/fleet.ts";
 import { INJECTED } from "./fake/machine.ts";
 
@@ -150,12 +150,56 @@ test("a mesh keeps its filter, or does without, until cluster.toml chooses", asy
   assert.is(filtered(), 4);
 });
 
-/** Makes the members run a release that has none of the settings. */
-function downgrade(fleet: Fleet): void {
+function downgrade(fleet: Fleet, release = FORMER_RELEASE): void {
   for (const name of ["m1", "m2", "m3"]) {
-    Object.assign(fleet.machine(name).state, { release: FORMER_RELEASE, running: FORMER_RELEASE });
+    Object.assign(fleet.machine(name).state, { release, running: release });
   }
 }
+
+test("a running cluster below the floor is refused before anything changes, also in a dry run", async () => {
+  const fleet = openFleet();
+  await fleet.run(plainFile(1, 2, 3));
+  downgrade(fleet, RELEASE_BELOW_FLOOR);
+
+  const expectRefusal = async (reason: RegExp) => {
+    const before = [fleet.snapshot(), readState(fleet)];
+    for (const isDry of [true, false]) {
+      const error = await fleet
+        .run({ ...plainFile(1, 2, 3), earlyoom: true }, { isDry })
+        .catch((error) => error);
+      assert.is(error.code, "cluster-too-old");
+      assert.match(error.message, reason);
+      assert.match(error.hint, /two steps.*0\.13\.0 \(commit 0bf53f7a\)/);
+      assert.equal([fleet.snapshot(), readState(fleet)], before);
+    }
+  };
+
+  await expectRefusal(/uses storage format 17/);
+
+  // One old member holds the format back.
+  for (const name of ["m1", "m2"]) {
+    Object.assign(fleet.machine(name).state, { release: FORMER_RELEASE, running: FORMER_RELEASE });
+  }
+  await expectRefusal(/uses storage format 17/);
+
+  for (const name of ["m1", "m2", "m3"]) fleet.machine(name).failing = "flotillactl";
+  await expectRefusal(/runs release 0\.12\.0/);
+});
+
+test("a stopped cluster below the floor is upgraded directly", async () => {
+  const fleet = openFleet();
+  await fleet.run(plainFile(1, 2, 3));
+  const { release } = fleet.machine("m1").state;
+  for (const name of ["m1", "m2", "m3"]) {
+    Object.assign(fleet.machine(name).state, { release: RELEASE_BELOW_FLOOR, running: "" });
+  }
+
+  assert.equal((await fleet.run(plainFile(1, 2, 3))).failures, []);
+  assert.equal(
+    fleet.snapshot().machines.map(({ running }) => running),
+    [release, release, release, ""],
+  );
+});
 
 test("an upgrade restarts each member once, the leader last, and then makes the new settings", async () => {
   const fleet = openFleet();

@@ -10,7 +10,7 @@ import { movedMembersFile } from "../../../src/bootstrap/member-files.ts";
 import { newMachineRecord } from "../../../src/core/cluster/machines.ts";
 import { encodeBackup } from "../../../src/core/cluster/snapshot-file.ts";
 import { emptyState } from "../../../src/core/cluster/state.ts";
-import { formats } from "../../../src/core/format.ts";
+import { floorFormat, formats } from "../../../src/core/format.ts";
 import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { clockErrorPpm, ntpdSlewPpm } from "../../../src/core/lease/clock-error.ts";
 import { parseHostKey } from "../../../src/core/machine/ssh/host-key.ts";
@@ -22,7 +22,10 @@ import type { FakeMachine } from "./machine.ts";
 tls.connect = ({ socket }) => socket.once("connect", () => socket.emit("secureConnect"));
 syncBuiltinESMExports();
 
-export const FORMER_RELEASE = "0.1.0-000000000000";
+export const FORMER_RELEASE = "0.13.0-000000000000";
+export const RELEASE_BELOW_FLOOR = "0.12.0-000000000000";
+
+const formatOfRelease = { [FORMER_RELEASE]: floorFormat, [RELEASE_BELOW_FLOOR]: floorFormat - 1 };
 
 export type FakeCluster = ReturnType<typeof createCluster>;
 
@@ -44,7 +47,7 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
   };
 
   const releaseOf = (id: string): string => machines.get(nameOf(id))!.state.running;
-  const formatOf = (id: string): number => (releaseOf(id) === FORMER_RELEASE ? 10 : formats.max);
+  const formatOf = (id: string): number => formatOfRelease[releaseOf(id)] ?? formats.max;
 
   /** Whether the others know where the member listens, from the log or from their files. */
   const isFound = (id: string): boolean => {

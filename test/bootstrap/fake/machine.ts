@@ -48,6 +48,8 @@ const inlineCommands = Object.entries({
 
 /** Returns the name of a command, the text of its script, and the script's arguments. */
 function identify(argv: readonly string[]): { name: string; text: string; args: string[] } {
+  if (argv.includes("/usr/local/bin/flotillactl")) return { name: "flotillactl", text: "", args: [] };
+
   for (const [index, text] of argv.entries()) {
     const known = [...scripts, ...inlineCommands].find(({ parts }) =>
       parts.every((part) => text.includes(part)),
@@ -209,6 +211,8 @@ export function createMachine(number: number, cluster: FakeCluster) {
     "read-boot-id": () => machine.bootIdAtFormerAddress,
     "ssh-connection": () => machine.reachedAt && `192.0.2.99 50000 ${machine.reachedAt} 22`,
     "scan-host-keys": () => machine.scanned,
+    /** Only `version --json`. */
+    flotillactl: () => JSON.stringify(cluster.routes["GET version"]()),
     rescue: () => cluster.encodeState(state.member!.cluster),
     "read-keys": () => Buffer.from(state.authorizedKeys).toString("base64"),
 
