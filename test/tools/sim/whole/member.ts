@@ -3,7 +3,9 @@ import "../../../member-features.ts";
 import { createReplica, type Replica } from "../../../../src/core/cluster/apply.ts";
 import type { Envelope } from "../../../../src/core/cluster/command.ts";
 import { emptyState, type MachineRecord, saveState } from "../../../../src/core/cluster/state.ts";
+import { floorFormat, formats } from "../../../../src/core/format.ts";
 import type { LeaseParameters } from "../../../../src/core/lease/bound.ts";
+import { announce } from "../../../../src/core/raft/announcement.ts";
 import type { Consensus } from "../../../../src/core/raft/consensus.ts";
 import { foundMember } from "../../../../src/core/raft/log-file.ts";
 import { openMember } from "../../../../src/core/raft/member.ts";
@@ -51,6 +53,8 @@ export interface SimulatedMember {
   running: Running | undefined;
   /** When its last process ended, by its wall clock. */
   endedBy?: number;
+  /** Its next process understands no format above the floor. The one after that is upgraded. */
+  isOutdated?: boolean;
   /** Removed, and stopped for good. */
   isGone: boolean;
 }
@@ -66,8 +70,8 @@ export function createSimulatedMember(
   return { id, history, disk, timeDaemon, course, running: undefined, isGone: false };
 }
 
-export const emptyCluster = (cluster: string, lease: LeaseParameters): string =>
-  saveState({ ...emptyState(lease), cluster });
+export const emptyCluster = (cluster: string, lease: LeaseParameters, format = formats.max): string =>
+  saveState({ ...emptyState(lease), cluster, format });
 
 export async function foundCluster(
   members: readonly SimulatedMember[],
@@ -92,7 +96,10 @@ export async function startMember(
   const { random, judge, trace, network } = world;
   const life = createLife(world.clock);
   const clock = suspendable(onCourse(life.clock, course, random() * 1e6));
-  const replica = history.watch(id, createReplica(clock));
+  const understood = member.isOutdated ? { ...formats, max: floorFormat } : formats;
+  member.isOutdated = false;
+
+  const replica = history.watch(id, createReplica(clock, understood));
   const running: Running = { life, clock, connections: new Set(), replica };
   const loginsUsedAtMs = new Map<string, number>();
 
@@ -105,7 +112,7 @@ export async function startMember(
       slowdown: () => electionSlowdown(replica.state.lease),
       endedBy: member.endedBy,
       disk: disk.mount(life),
-      transport: network.attach(id, life),
+      transport: network.attach(id, life, announce({ formats: understood })),
       log: () => {},
       onFatal: (error) => judge.object(`${id} failed: ${error} ${String(error.cause)}`),
       onRemoved: () => {

@@ -1,4 +1,5 @@
 import { enabledFeatures } from "../../../../src/core/feature.ts";
+import { floorFormat } from "../../../../src/core/format.ts";
 import { createRandom, createVirtualClock } from "../clock.ts";
 import { createSimulatedMachine } from "../machine/machine.ts";
 import { type Outcome, overBudget, programmingError } from "../outcome.ts";
@@ -23,6 +24,9 @@ const traceMax = 200_000;
 /** The event budget of a seed, for each member and machine. */
 const eventsPerHost = 60_000;
 
+/** Lower seeds are recorded as those that catch mutants, and keep their course. */
+const upgradesFrom = 1_000;
+
 /** One run of a whole cluster under one seed. */
 export async function simulate(
   seed: number,
@@ -43,7 +47,11 @@ export async function simulate(
     }
   };
 
-  void foundCluster(members, emptyCluster(clusterId, theme.lease(world.random)), world).then(() => {
+  const isUpgrade = !theme.script && seed >= upgradesFrom && seed % 4 === 1;
+  for (const member of members) member.isOutdated = isUpgrade;
+
+  const state = emptyCluster(clusterId, theme.lease(world.random), isUpgrade ? floorFormat : undefined);
+  void foundCluster(members, state, world).then(() => {
     for (const member of members) void startMember(member, machines, world);
   });
 
