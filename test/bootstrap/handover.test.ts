@@ -12,9 +12,6 @@ function scene({
   patienceMs = 10_000,
   failing = "",
   isLate = false,
-  format = 13,
-  ttlMs = 8_000,
-  isInMaintenance = false,
   b = {},
   machine = {},
   events = [],
@@ -34,7 +31,6 @@ function scene({
     [{ id: "a" }, { id: "b", ...b }, { id: "c" }].map((one) => ({
       status: "up",
       isVoter: true,
-      format,
       certificateEnds: null,
       role: one.id === leader ? "leader" : "follower",
       ...one,
@@ -48,12 +44,7 @@ function scene({
       ],
     }),
     call: async (route, request) => {
-      if (route.endsWith("/maintenance")) {
-        if (!route.startsWith("GET")) transfers.push(request ? `hold ${request.body.durationMs}` : "end");
-        return { isOn: isInMaintenance };
-      }
-
-      if (route.startsWith("GET")) return { members: members(), events, ttlMs };
+      if (route.startsWith("GET")) return { members: members(), events };
 
       const { id } = request.path;
       transfers.push(id);
@@ -97,15 +88,6 @@ test("a member that cannot log in or does not take over is passed over", async (
   assert.is(await scene({ b: { loginFailures: { m1: "rejected" } } }).handOver(), "c");
   assert.is(await scene({ failing: "b" }).handOver(), "b,c");
   assert.is(await scene({ failing: "bc" }).handOver(), "b,c transfer-failed");
-});
-
-test("a leader before 0.8.0 hands over in maintenance mode, unless the leases are long enough", async () => {
-  assert.is(await scene({ format: 12 }).handOver(), "hold 32000,b,end");
-  assert.is(await scene({ format: 12, ttlMs: 2_400 }).handOver(), "b");
-  assert.is(await scene({ format: 12, isInMaintenance: true }).handOver(), "b");
-
-  const machine = { maintenance: { isConfirmed: false } };
-  assert.is(await scene({ format: 12, machine }).handOver(), "hold 32000 timed-out");
 });
 
 test("a member is not restarted if the quorum would depend on members that have failed", async () => {

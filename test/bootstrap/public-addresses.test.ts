@@ -61,19 +61,4 @@ test("a machine that was not reached keeps its address, but gets a missing one",
   assert.equal(planPublicAddresses(unlisted, [m1])[0].network, { publicAddress: "192.0.2.11", mesh });
 });
 
-test("a member that was not upgraded causes a warning", async () => {
-  const run = runWith({ machines: [{ ...m1, publicAddress: "192.0.2.11" }] });
-  const answers = {
-    "GET /v1/version": { formats: { inForce: 16 } },
-    "GET /v1/members": { members: [{ id: "m2", format: 16 }] },
-  };
-
-  await recordPublicAddresses(run, {
-    machines: async () => ({ machines: [m1] }),
-    call: async (route) => answers[route],
-  });
-  assert.equal(run.report.changes, []);
-  assert.match(run.report.warnings[0].message, "not recorded yet");
-});
-
 test.run();

@@ -328,6 +328,16 @@ export class FakeCluster {
             ],
           },
         };
+      case "GET /v1/rollouts":
+        return { status: 200, body: { revision: this.#revision, rollouts: [] } };
+      case "GET /v1/pull-policy":
+        return { status: 200, body: { policy: "always" } };
+      case "POST /v1/applies":
+        return { status: 200, body: { rival: null } };
+      case "POST /v1/dry-run":
+        return { status: 200, body: { units: [], missingArtifacts: [] } };
+      case "POST /v1/restore-points":
+        return { status: 200, body: { datasets: [] } };
       case "GET /v1/volumes":
         return { status: 200, body: { revision: this.#revision, volumes } };
       case "POST /v1/volumes/vol-1/release":
@@ -344,6 +354,8 @@ export class FakeCluster {
           },
         };
     }
+
+    if (route.includes(" /v1/applies/")) return { status: 200, body: { migrations: [] } };
 
     const unit = /^GET \/v1\/units\/(.+)\/history$/.exec(route)?.[1];
     if (unit !== undefined) return { status: 200, body: pastOf(decodeURIComponent(unit), this.#revision) };

@@ -97,18 +97,12 @@ test("a rollout that adds Data= does not warn of that directory", () =>
     );
   }));
 
-test("a restored service reports the directory that its snapshot lacks, once every member can", async () => {
-  for (const [format, count] of [
-    [10, 0],
-    [11, 1],
-  ]) {
-    const { move, told, state, home } = await database({ options: "[Service]\nStateDirectory=db uploads" });
-    state.format = format;
-    assert.is(await move("m2"), "ok");
-    assert.is(home(unit), "m2");
-    assert.is(told("data-restored").length, 1);
-    assert.is(told("data-left").filter((message) => message.includes("in /var/lib/uploads:")).length, count);
-  }
+test("a restored service reports the directory that its snapshot lacks", async () => {
+  const { move, told, home } = await database({ options: "[Service]\nStateDirectory=db uploads" });
+  assert.is(await move("m2"), "ok");
+  assert.is(home(unit), "m2");
+  assert.is(told("data-restored").length, 1);
+  assert.is(told("data-left").filter((message) => message.includes("in /var/lib/uploads:")).length, 1);
 });
 
 test.run();

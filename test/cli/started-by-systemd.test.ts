@@ -246,14 +246,6 @@ test("scale brings back a target's failed service, but does not repeat its jobs"
 
   await run(0, "start site@1.target");
   assert.equal(starts(), ["start web@1.service", "start site@1.target"]);
-
-  // The same holds during an upgrade.
-  cluster.replica.state.format = 17;
-  become("setup@1.service", "inactive");
-  become("web@1.service", "failed");
-  done.length = 0;
-  await run(0, "scale site@.target 2");
-  assert.equal(starts(), ["start web@1.service"]);
 });
 
 test("apply of a reverted target does not repeat its jobs", async ({ write, run, cluster }) => {

@@ -126,9 +126,6 @@ test("a fence is reported as an outage from the end of the lease", async () => {
   assert.equal(kinds(/db/), ["failover occurred", "recovered resolved"]);
   assert.match(received(/db/)[1].message, /^db.service was down for 2 ?min/);
   assert.equal(await findFenced(cluster, 150), [120, 0], "the same fence does not count twice");
-
-  cluster.replica.state.format = 14;
-  assert.equal(await findFenced(cluster, 15), [120, 0], "older members must reach the same state");
 });
 
 test("a member logs a loss of quorum and its end, but no election", () => {
@@ -302,32 +299,29 @@ test("a move after a failure is a failover, and a planned move is not", async ()
   );
 });
 
-for (const format of [12, 13]) {
-  test(`a delivery is retried with backoff, and by a new leader only if it failed (format ${format})`, async () => {
-    const cluster = await leading("m1", "m2");
-    cluster.replica.state.format = format;
-    await cluster.start({ [unit]: service });
-    cluster.cutOff("m1");
-    await cluster.pass(20_000);
-    await (await notifierOf(cluster, diskOf(cluster.clock.wall()))).run(2);
-    assert.equal(kinds(), [], "the event is older than the webhook");
+test("a delivery is retried with backoff, and by a new leader only if it failed", async () => {
+  const cluster = await leading("m1", "m2");
+  await cluster.start({ [unit]: service });
+  cluster.cutOff("m1");
+  await cluster.pass(20_000);
+  await (await notifierOf(cluster, diskOf(cluster.clock.wall()))).run(2);
+  assert.equal(kinds(), [], "the event is older than the webhook");
 
-    const [first, second, third] = await Promise.all([1, 2, 3].map(() => notifierOf(cluster)));
-    receiver.status = 503;
-    await first.run(8);
-    assert.is(receiver.requests.length, 3);
-    assert.is(first.report().webhookError, "the receiver responded with status 503");
+  const [first, second, third] = await Promise.all([1, 2, 3].map(() => notifierOf(cluster)));
+  receiver.status = 503;
+  await first.run(8);
+  assert.is(receiver.requests.length, 3);
+  assert.is(first.report().webhookError, "the receiver responded with status 503");
 
-    receiver.status = 200;
-    second.skipTo(first.report().notifiedUpTo);
-    await second.run(4);
-    third.skipTo(second.report().notifiedUpTo);
-    await third.run(2);
-    assert.equal(receiver.requests.slice(3), [receiver.requests[0]]);
-    assert.match(receiver.requests[0].text, /^\[harbour\] warning: failing over db.service/);
-    assert.is(cluster.replica.state.incidents.size, format === 13 ? 1 : 0);
-  });
-}
+  receiver.status = 200;
+  second.skipTo(first.report().notifiedUpTo);
+  await second.run(4);
+  third.skipTo(second.report().notifiedUpTo);
+  await third.run(2);
+  assert.equal(receiver.requests.slice(3), [receiver.requests[0]]);
+  assert.match(receiver.requests[0].text, /^\[harbour\] warning: failing over db.service/);
+  assert.is(cluster.replica.state.incidents.size, 1);
+});
 
 test("a member reports the loss of quorum, but not an election or its own start", async () => {
   const cluster = await leading("m1");

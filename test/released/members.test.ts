@@ -103,8 +103,10 @@ async function shown({ consensus, replica }: Member) {
 /** What is the leader's alone: it is not in the log. */
 const seenByLeader = ["state", "reasons", "pending", "status", "reason", "member", "role", "drain"];
 
-const withoutSeen = (rows: readonly object[]) =>
-  rows.map((row) => Object.fromEntries(Object.entries(row).filter(([name]) => !seenByLeader.includes(name))));
+const without = (names: readonly string[], row: object) =>
+  Object.fromEntries(Object.entries(row).filter(([name]) => !names.includes(name)));
+
+const withoutSeen = (rows: readonly object[]) => rows.map((row) => without(seenByLeader, row));
 
 /** These logs continue after the snapshot, with suspected machines, handovers, backups and a resolved incident. */
 const changedLater = {
@@ -134,9 +136,12 @@ async function expectWhole({ commit, listed, text, state }: Release, member: Mem
     commit === "1bcc66e" ? recorded.replaceAll(", 0.0 s before the failover delay ended", "") : recorded;
 
   const before = corrected.trim().split("\n");
+
+  // This release worded some events differently.
+  const ignored = commit === "1601904" ? ["id", "message"] : ["id"];
   assert.equal(
     lacking(
-      before.map((line) => ({ ...JSON.parse(line), id: undefined })),
+      before.map((line) => without(ignored, JSON.parse(line))),
       events,
     ),
     [],
@@ -144,6 +149,9 @@ async function expectWhole({ commit, listed, text, state }: Release, member: Mem
 
   // Everything else: texts, drop-ins, files, secrets, tokens, stays, homes, the lease, what is drained.
   const saved = state();
+
+  // A replayed event has fields instead of a sentence. Its wording was compared above.
+  saved.events = saved.events.map((event) => without(["message"], event));
 
   // After the snapshot these members handed over leadership as they stopped, which granted a longer lease.
   if (commit === "1601904") for (const machine of saved.machines) machine.granted = { termMs: 10_000 };

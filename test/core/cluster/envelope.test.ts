@@ -1,10 +1,10 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { apply, readEnvelope } from "../../../src/core/cluster/apply.ts";
+import { apply, coreCommands, readEnvelope } from "../../../src/core/cluster/apply.ts";
 import type { Command } from "../../../src/core/cluster/command.ts";
 import { emptyState, loadState, saveState } from "../../../src/core/cluster/state.ts";
-import { formats } from "../../../src/core/format.ts";
+import { floorFormat, formats } from "../../../src/core/format.ts";
 import { defaultLease } from "../../../src/core/lease/bound.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 
@@ -42,18 +42,22 @@ test("what a newer version wrote is refused, and what nobody knows", () => {
 });
 
 test("a command of a format that is not in force is refused by all alike; the format only grows", () => {
-  const state = { ...emptyState(defaultLease), cluster: "c", format: 3 };
+  const state = { ...emptyState(defaultLease), cluster: "c", format: floorFormat };
 
   const order = (command: Command) =>
     apply(state, { index: 1, term: 1 }, { epoch: 1, at: 0, command }).answer;
 
-  const revoke: Command = { kind: "revoke-member", member: "m1" };
-  const refusal = order(revoke);
-  assert.is(!refusal.ok && refusal.code, "format-too-low");
+  const handOver: Command = { kind: "hand-over", to: "m1", gains: [] };
+  Object.assign(coreCommands["hand-over"], { format: formats.max });
 
-  for (const to of [5, 4]) assert.ok(order({ kind: "raise-format", to }).ok);
-  assert.is(state.format, 5);
-  assert.ok(order(revoke).ok);
+  try {
+    assert.is(order(handOver).code, "format-too-low");
+    for (const to of [formats.max, floorFormat]) assert.ok(order({ kind: "raise-format", to }).ok);
+    assert.is(state.format, formats.max);
+    assert.ok(order(handOver).ok);
+  } finally {
+    delete coreCommands["hand-over"].format;
+  }
 });
 
 test.run();

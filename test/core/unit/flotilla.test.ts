@@ -55,7 +55,7 @@ test("what a unit saves, and how old that may get", () => {
   });
 
   const verified = optionsOf("Backup=app.service\nBackupVerify=7d");
-  assert.equal([verified.backup?.verifyMs, verified.format], [7 * 86_400_000, 6]);
+  assert.is(verified.backup?.verifyMs, 7 * 86_400_000);
   assert.is(optionsOf("").backup, undefined);
   assert.throws(() => optionsOf("Backup=app"), /invalid value: Backup=app/);
   assert.throws(() => optionsOf("Backup=a.service\nBackupMaxAge=soon"), /BackupMaxAge=soon/);

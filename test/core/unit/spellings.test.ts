@@ -1,14 +1,13 @@
 import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { checkUnit } from "../../../src/core/leader/requests/checks.ts";
 import { parseUnit, parseUnitWith } from "../../../src/core/unit/unit.ts";
 
 const textOf = (lines) => `[Service]\nExecStart=/bin/true\n[X-Flotilla]\n${lines}\n`;
 const unitOf = (lines) => parseUnit("a.service", textOf(lines));
 
-test("a spelling that 0.5.0 refuses waits until all members are upgraded, and means the same", () => {
-  for (const [earlier, newer] of [
+test("systemd's other spellings mean the same", () => {
+  for (const [plain, other] of [
     ["FailoverDelay=30s", "FailoverDelay=30seconds"],
     ["MaxDataLoss=7d", "MaxDataLoss=1w"],
     ["MaxDataLoss=infinity\nMinHealthyTime=500ms", "MaxDataLoss=infinity\nMinHealthyTime=.5s"],
@@ -18,9 +17,7 @@ test("a spelling that 0.5.0 refuses waits until all members are upgraded, and me
     ["Data=/a\nDataStandby=yes", "Data=/a\nDataStandby=on\nDataBackup=off"],
     ["File=run.sh:0755", "File=run.sh:755"],
   ]) {
-    checkUnit(unitOf(earlier), undefined, 10);
-    assert.throws(() => checkUnit(unitOf(newer), undefined, 10), /storage format 11/);
-    assert.equal(unitOf(newer).flotilla, { ...unitOf(earlier).flotilla, format: 11 });
+    assert.equal(unitOf(other).flotilla, unitOf(plain).flotilla);
   }
 });
 
@@ -42,7 +39,7 @@ test("a hidden file can be attached", () => {
   const attach = (name) =>
     parseUnitWith("a.service", textOf(`Secret=${name}`), [{ kind: "file", name, text: "" }]);
 
-  assert.equal([attach(".env").attachments[0].isSecret, attach(".env").flotilla.format], [true, 11]);
+  assert.is(attach(".env").attachments[0].isSecret, true);
 
   for (const name of [".", "..", "../a", ".a.new"]) {
     assert.throws(() => attach(name), /not a valid file name/);

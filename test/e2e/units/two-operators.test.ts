@@ -139,7 +139,7 @@ for (const kind of ["plain", "template", "compose"]) {
   });
 }
 
-test("an admission outlasts its leader but not a suspended client, and a client of 0.6.0 still works", async () => {
+test("an admission outlasts its leader but not a suspended client, and a client of the latest release still works", async () => {
   const { log, finish, apply, checkout } = await deploy("lost");
   const second = apply(2);
   await second.migrates();

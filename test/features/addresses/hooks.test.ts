@@ -45,9 +45,8 @@ function answerChecks(isObstacle: boolean): void {
   }
 }
 
-test("a provider needs format 12, and its credentials stay a secret", () => {
+test("a provider's credentials stay a secret", () => {
   const unit = parse(service("hetzner:cloud.env"));
-  assert.is(unit.flotilla.format, 12);
 
   for (const { attachments } of [unit, ...addressUnitsFor(unit)]) {
     assert.equal(
@@ -59,7 +58,6 @@ test("a provider needs format 12, and its credentials stay a secret", () => {
 
 test("a script may have the name of a provider", () => {
   const unit = parseUnitWith("app.service", service("aws"), [{ ...files[0], name: "aws" }]);
-  assert.is(unit.flotilla.format, 10);
   assert.match(addressUnitsFor(unit)[0].text, "\nFile=address.sh\nSecret=hook.sh\n");
 });
 

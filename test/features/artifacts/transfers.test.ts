@@ -278,27 +278,10 @@ test("an upload begins again under a new leader, and at last goes piece by piece
   expectStored([members[0]]);
 });
 
-test("a client or a leader of version 0.5.0 stores each piece by itself", async ({
-  members: [named],
-  send,
-}) => {
+test("without an upload ID, each piece is stored by itself", async ({ members: [named], send }) => {
   await send({ intercept: (request, call) => call(released(request)) });
   expectStored([named]);
   assert.equal(transfersOf(named), ["write", "write", "write", "seal"]);
-});
-
-test("leadership can pass to version 0.5.0 during an upload", async ({ cluster, members: [named], send }) => {
-  let isOld = false;
-
-  const intercept = (request, call) => {
-    isOld ||= request.query.offset > 0;
-    if (isOld) cluster.leader.uploads.end();
-    return call(isOld ? released(request) : request);
-  };
-
-  await send({ intercept });
-  await untilIdle([named]);
-  expectStored([named]);
 });
 
 test.run();

@@ -21,7 +21,6 @@ const ctl = (line: string, more = {}) =>
 
 const db = "shop-db.service";
 const silent = new FlotillaError("machine-silent", "the SSH connection timed out");
-const tooOld = () => new FlotillaError("not-found", "no such resource: x");
 
 /** The database ran on m3 before. `seconds` has the times of each machine's lines; any other machine is silent. */
 function serveLogs(seconds, onQuery = (_query) => {}) {
@@ -173,14 +172,6 @@ test("why shows the last lines of a service that is between two crashes", async 
     assert.match(stdout, `| output of ${name}`);
     assert.not.match(stdout, "is running");
   }
-});
-
-test("the commands work with a leader of release 0.7.0", async () => {
-  cluster.routes.set("GET /v1/logs", tooOld).set("GET /v1/usage", tooOld);
-  crash(cluster, db);
-  assert.is((await ctl("logs -n 1 plain")).stdout, "line 0\n");
-  assert.match((await ctl("why shop")).stdout, "| line 199");
-  assert.match((await ctl("ps")).stdout, /shop-db .* crashing/);
 });
 
 /** Follows lines that all have one timestamp. Each stream breaks, and the journal then has the next of these contents. */

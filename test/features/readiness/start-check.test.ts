@@ -50,7 +50,7 @@ test("a mount behind a forbidden link on the current machine is an obstacle", ()
   };
 
   const catalog = { get: (name) => units[name], group: () => Object.keys(units) };
-  const [{ paths }] = nestedMountsOf({ state: { format: 14 }, catalog }, "web");
+  const [{ paths }] = nestedMountsOf({ catalog }, "web");
   const name = paths.replaceAll("/var/lib", directory);
   const check = { unit: "web", needs: [{ kind: "link", name }] };
   const local = data.replace("/var/lib", directory);

@@ -69,7 +69,7 @@ const decide = (seen, volume = mirrored, standby = "sync") =>
 
 const filled = (share) => `used ${share * 2 * GIB}\navailable ${(1 - share) * 2 * GIB}`;
 
-test("a bad size is refused, and the option needs format 12", () => {
+test("a bad size is refused", () => {
   for (const value of ["sync 10", "sync 0", "sync big", "sync 1G 2G", "sync -1G"]) {
     assert.throws(
       () => service(value),
@@ -79,7 +79,6 @@ test("a bad size is refused, and the option needs format 12", () => {
   }
 
   assert.is(service("sync 1.5T").flotilla.data.volumeBytes, 1536 * GIB);
-  assert.is(service("sync").flotilla.format, 12);
 });
 
 test("a volume grows when it fills, when it is declared larger, and for a restore", () => {
@@ -155,15 +154,14 @@ test("it does not grow without a measurement, or fill the disk of either machine
 });
 
 test("a tunnel of release 0.7.0 gets new addresses only if it does not connect", () => {
-  const change = (phase, peerDisk, format = 13, stalledMs = 40_000) => {
+  const change = (phase, peerDisk, stalledMs = 40_000) => {
     const volume = { ...mirrored, phase };
     const now = situation(volume);
-    now.view.state.format = format;
     return decideVolume(now, name, volume, { ...observed({ report: `peer_disk ${peerDisk}` }), stalledMs });
   };
 
   assert.equal(change("alone", "unknown"), { tunnelPrefix: "198.18" });
-  assert.is(change("alone", "unknown", 12) ?? change("alone", "unknown", 13, 0), undefined);
+  assert.is(change("alone", "unknown", 0), undefined);
   assert.is(change("mirrored", "current") ?? change("alone", "partial"), undefined);
 });
 

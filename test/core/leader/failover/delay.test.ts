@@ -49,18 +49,12 @@ test("an endless default also covers data that were declared before, but not a u
   assert.is(failoverDelayMs(leader.view, "own.service"), 5_000);
 });
 
-test("nothing is endless until every member is upgraded", async () => {
-  const { start, leader, requests, replica } = await leading("m1");
+test("only the machine of a member that the quorum needs gets an endless hold", async () => {
+  const { leader, replica } = await leading("m1");
   const link = leader.controllers.get("m1").link;
   const voters = [{ address: `${replica.state.machines.get("m1").address}:7400` }];
-  const { task } = decideHold(leader.situation(), "m1", link, voters);
+  assert.is(decideHold(leader.situation(), "m1", link, voters).task.kind, "hold");
   assert.equal(decideHold(leader.situation(), "m1", link, [{ address: "elsewhere:7400" }]), {});
-
-  replica.state.format = 14;
-  assert.equal(decideHold(leader.situation(), "m1", link, voters), {});
-  assert.is((await leader.propose(task)).code, "format-too-low");
-  assert.match(await requests.setLease({ failoverDelayMs: endlessMs }, "endless").catch(String), "format 15");
-  assert.match(await start({ "a.service": service("FailoverDelay=infinity") }).catch(String), "format 15");
 });
 
 test("a longer lease shortens the delay of new data by as much, and no later lease changes that", async () => {
@@ -83,16 +77,13 @@ test("a longer lease shortens the delay of new data by as much, and no later lea
   await requests.setLease({ ttlMs: 45_000 }, "longest");
   assert.is(await delayOf("new.service"), 22);
   assert.is(await delayOf("newest.service"), 0);
-
-  replica.state.format = 13;
-  assert.is(await delayOf("mixed.service"), 30);
 });
 
-test("data that were declared before the upgrade get no delay, even when their unit changes", async () => {
+test("data that are stored without a delay get none, even when their unit changes", async () => {
   const { start, leader, replica } = await leading("m1", "m2");
-  replica.state.format = 7;
   await start({ "db.service": withData() });
-  replica.state.format = 8;
+  const { hasDataDelay, delayReductionS, ...stored } = replica.state.units.get("db.service")!;
+  replica.state.units.set("db.service", stored);
   await start({ "db.service": withData("DataInterval=5s") });
   assert.is(failoverDelayMs(leader.view, "db.service"), 0);
 });
@@ -228,7 +219,7 @@ test("the writes of the lease and the delay count as lost, up to the proof", asy
   assert.is(departureAt(200_000), 130_500);
 
   state.format = 12;
-  assert.is(departureAt(200_000), 130_000, "members of 0.7.0 must reach the same state");
+  assert.is(departureAt(200_000), 130_000, "an old entry is replayed as it was applied");
 });
 
 test("a maintenance names the machines that have not confirmed it, holds failovers back, and ends by itself", async () => {

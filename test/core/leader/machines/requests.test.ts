@@ -283,24 +283,16 @@ test("a wanted unit that cannot be installed or may not run holds up no start", 
   ]);
 });
 
-test("a stop before format 16 reaches a wanted unit, and a machine that returns after the upgrade", async () => {
+test("a stop that is stored without a request reaches a machine that returns", async () => {
   const cluster = await leading("m1");
   const { requests, replica } = cluster;
   replica.state.format = 15;
 
-  await cluster.start({
-    "app.service": service("Wants=db.service"),
-    "db.service": service("", besideApp + exclusive),
-    "agent.service": service("", "[X-Fleet]\nGlobal=true\n"),
-  });
-
-  assert.equal(await jobsAfter(cluster, (key) => requests.desire(["db.service"], "loaded", key)), [
-    "stop db.service",
-  ]);
+  await cluster.start({ "agent.service": service("", "[X-Fleet]\nGlobal=true\n") });
 
   const comeBack = cluster.cutOff("m1");
   await requests.desire(["agent.service"], "loaded", "stop");
-  replica.state.format = 16;
+  replica.state.format = 18;
 
   const machine = comeBack();
   await cluster.pass(5000);

@@ -1,15 +1,18 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { coreCommands } from "../../../../src/core/cluster/apply.ts";
 import type { Envelope } from "../../../../src/core/cluster/command.ts";
+import { floorFormat, formats } from "../../../../src/core/format.ts";
+import { checkUnit } from "../../../../src/core/leader/requests/checks.ts";
 import { leading } from "../leading.ts";
 
-// One member still runs the first release, which knows format 3: whatever it does not know stays out of the log.
+// One member still runs the release at the floor: whatever it does not know stays out of the log.
 
 const service = "[Service]\nExecStart=/bin/x\n";
 
 async function scene() {
   const cluster = await leading("m1", "m2");
-  cluster.replica.state.format = 3;
+  cluster.replica.state.format = floorFormat;
 
   const { consensus } = cluster;
   const written: Envelope[] = [];
@@ -43,17 +46,23 @@ test("what it knows goes on: start, replace, restart, move, stop, destroy", asyn
   await requests.destroy(["db.service", "app.service"], "d");
   await pass(1_000);
   assert.is(replica.state.placements.has("app.service"), false);
-  assert.ok(newest() <= 3);
+  assert.ok(newest() <= floorFormat);
 });
 
 test("what it does not know is refused, and the refusal says until when", async () => {
   const { leader, newest } = await scene();
-  const answer = await leader.propose({ kind: "revoke-member", member: "m1" });
-  assert.match(
-    answer.ok ? "taken" : answer.message,
-    /^this operation requires storage format 5, but the cluster uses format 3 until/,
+  Object.assign(coreCommands["hand-over"], { format: formats.max });
+  const answer = await leader
+    .propose({ kind: "hand-over", to: "m1", gains: [] })
+    .finally(() => delete coreCommands["hand-over"].format);
+
+  const needs = `storage format ${formats.max}, but the cluster uses format ${floorFormat}`;
+  assert.match(answer.message, `${needs} until every member is upgraded`);
+  assert.throws(
+    () => checkUnit({ flotilla: { format: formats.max } }, undefined, floorFormat),
+    new RegExp(needs),
   );
-  assert.ok(newest() <= 3);
+  assert.ok(newest() <= floorFormat);
 });
 
 test.run();

@@ -32,12 +32,11 @@ const [one, two] = ["1", "2"].map((digit) => ({ id: hashOf(digit), layers: [hash
 const failure = (more = {}) => ({ message: "no", isUnreachable: false, isOnMachine: false, ...more });
 
 /** `result` is what a machine answers when it is asked to pull. `refusal` is the code with which the delivery fails. */
-async function pin(units, result, { format = 11, policy = "always", refusal, ...options } = {}) {
+async function pin(units, result, { policy = "always", refusal, ...options } = {}) {
   const warnings: string[] = [];
   let pulls = 0;
 
   const call = async (resource: string) => {
-    if (resource === "GET /v1/version") return { formats: { inForce: format } };
     if (resource === "GET /v1/pull-policy") return { policy };
     if (resource === "POST /v1/artifacts" && !refusal) return { artifacts: [] };
     if (resource === "POST /v1/artifacts") {
@@ -152,7 +151,7 @@ test("pull_policy keeps an image until its reference changes, or the user asks",
 
 test("the cluster's pull policy applies to units that have none", async () => {
   const known = (await pin([web], one)).pinned;
-  const idsWith = async (options: object) => (await pin([web], two, { known, format: 12, ...options })).ids;
+  const idsWith = async (options: object) => (await pin([web], two, { known, ...options })).ids;
   assert.equal(await idsWith({}), [two.id]);
   assert.equal(await idsWith({ policy: "missing" }), [one.id]);
   assert.equal(await idsWith({ policy: "missing", pullPolicies: { [web.name]: "always" } }), [two.id]);
@@ -223,7 +222,6 @@ test("what an earlier release ran keeps running as it is", async () => {
   assert.equal([earlier.ids, earlier.pulls], [[undefined], 0]);
   assert.equal((await pin([web], one, { known: [web], repinWith: undefined })).ids, [one.id]);
   assert.equal((await pin([generated("r.test/web", "User=1")], one, { known: [web] })).ids, [one.id]);
-  assert.equal((await pin([web], one, { format: 10 })).ids, [undefined]);
 
   for (const [unit, result] of [[web, failure({ isOnMachine: true })], [generated("localhost/web")]]) {
     const { ids, warning } = await pin([unit], result);

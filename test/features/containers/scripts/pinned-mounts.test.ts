@@ -6,7 +6,7 @@ import { withPinnedMounts } from "../../../../src/features/containers/scripts/pi
 const data = "/var/lib/flotilla-compose/shop/directories";
 
 /** The pins and the options of a container whose neighbour has the options `other`. `~` is the project's directory. */
-function installed(own: string, other: string, script = composeScript(), format = 14) {
+function installed(own: string, other: string, script = composeScript()) {
   const records = [own, other].map((options, index) => ({
     name: String(index),
     text: `ExecStartPre=sh shop.prepare.sh step\nExecStart=podman run ${options.replaceAll("~", data)}\n`,
@@ -14,10 +14,7 @@ function installed(own: string, other: string, script = composeScript(), format 
   }));
 
   const units = new Map(records.map((record) => [record.name, record]));
-  const { text } = withPinnedMounts(
-    { state: { units, format }, catalog: { group: () => ["0", "1"] } },
-    records[0],
-  );
+  const { text } = withPinnedMounts({ state: { units }, catalog: { group: () => ["0", "1"] } }, records[0]);
 
   return [
     ...text
@@ -58,10 +55,6 @@ test("links may lead to what all writers of the directory can reach with the sam
   );
   assert.is(installed("-v ~/a/x:/x", writer)[0], '"~/b" pin_mount PIN0 "~/a" "~/a/x"');
   assert.is(installed("-v ~/a/x:/x -v ~/a:/a", writer)[0], 'PIN0 "~/a" "~/a/x"');
-});
-
-test("nothing is pinned while a member of 0.8.0 could lead", () => {
-  assert.equal(installed("-v ~/a/b:/b", "-v ~/a:/a", composeScript(), 13), ["-v ~/a/b:/b"]);
 });
 
 test.run();

@@ -193,13 +193,6 @@ test("pool_interval sets the timers of new definitions, whose runs share Raft en
   leader.end();
 });
 
-test("the new declarations wait for format 8", () => {
-  const formatOf = (...lines) => parseUnit("app.service", service(...lines)).flotilla.format;
-  assert.is(formatOf(...declared), 7);
-  assert.is(formatOf(...declared, "DataStandby=restic"), 8);
-  assert.is(formatOf("Data=/var/lib/app", "DataStandby=yes"), 8);
-});
-
 test("a declaration that cannot work is refused", () => {
   for (const [line, message] of [
     ["Data=", /requires a data directory/],

@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { loadState, saveState } from "../../../../src/core/cluster/state.ts";
+import { floorFormat, formats } from "../../../../src/core/format.ts";
 import { roleOf, userOf } from "../../../../src/features/datasets/decisions/layout.ts";
 import { acceptDataLoss, forgetDataset } from "../../../../src/features/datasets/requests.ts";
 import { rebootMachines } from "../../../../src/features/maintenance/requests.ts";
@@ -36,21 +37,16 @@ test("a resubmitted service waits for the machine with its data until the datase
   assert.is(home(unit), "m2");
 });
 
-test("a record of format 6 gains nothing until format 7 is in force, and then protects its data", async () => {
+test("a stored record without paths gains them, and then protects its data", async () => {
   const { state, leader, requests, outcome, key, home, move } = await database();
-  state.format = 6;
+  state.format = floorFormat;
   await move("m2");
   await outcome(requests.desire([unit, saver, restorer], "inactive", key()));
 
-  assert.equal(Object.keys(state.newestData.get(unit) ?? {}), [
-    "stay",
-    "machine",
-    "address",
-    "isMarked",
-    "staleStay",
-  ]);
+  const { stay, machine, address, isMarked, staleStay } = state.newestData.get(unit)!;
+  state.newestData.set(unit, { stay, machine, address, isMarked, staleStay });
 
-  await outcome(leader.propose({ kind: "raise-format", to: 7 }));
+  await outcome(leader.propose({ kind: "raise-format", to: formats.max }));
   assert.is(state.newestData.get(unit)?.paths?.directory, "/var/lib/db");
 
   await outcome(requests.setDrained("m2", true, key()));

@@ -161,12 +161,8 @@ test("another choice makes earlier copies worthless: only a run after it counts"
   assert.is(state.backups.get(unit)?.at, 6_000);
 });
 
-test("nothing is chosen while the service moves, nor for one that is saved to a store, nor in an older format", () => {
+test("nothing is chosen while the service moves, nor for one that is saved to a store", () => {
   const { choose, state, ...cluster } = scene();
-  state.format = 5;
-  assert.is(choose(), undefined);
-
-  state.format = 6;
   state.moves.set(unit, "m2");
   assert.is(choose(), undefined);
 

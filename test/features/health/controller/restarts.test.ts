@@ -5,6 +5,7 @@ import { serviceStateOn } from "../../../../src/features/diagnosis/commands/serv
 import { createCrashLoopDetector } from "../../../../src/features/health/controller/crashes.ts";
 import type { HealthCheck } from "../../../../src/features/health/options.ts";
 import { failuresCheck } from "../../../../src/features/health/scripts.ts";
+import { healthFailureOf } from "../../../../src/features/health/state.ts";
 import { silentLog } from "../../../../src/util/log.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
@@ -187,15 +188,14 @@ test("a global unit that keeps failing on one machine is told with that, until i
   assert.is(replica.state.ailments.size, 0);
 });
 
-for (const [format, steadyMs] of [
-  [13, 300_000],
-  [14, 30_000],
-]) {
-  test(`the next leader ends a crash loop after a run of ${steadyMs} ms (format ${format})`, async () => {
+for (const isRecorded of [false, true]) {
+  const steadyMs = isRecorded ? 30_000 : 300_000;
+
+  test(`the next leader ends a crash loop after a run of ${steadyMs} ms`, async () => {
     const { die, leader, clock, pass, health, events, replica } = await dying("", ["m1"], ["m1"]);
-    replica.state.format = format;
     await die(8, 6_000);
     leader.restarts.end();
+    if (!isRecorded) delete healthFailureOf(replica.state, unit).steadyMs;
 
     const next = createCrashLoopDetector({ ...leader, clock, log: silentLog });
     next.look([unit]);

@@ -28,8 +28,8 @@ const [client, cluster, server] = await Promise.all([buildClient(), FakeCluster.
 cluster.machines = [{ ...m1!, address: "127.0.0.1", port: server.port, hostKey: server.hostKey }];
 cluster.add("blog-db.service", "[Service]\nExecStart=/bin/db\n");
 
-// A leader of release 0.7.0 answers like this, and commands must still run.
-cluster.routes.set("POST /v1/repairs", () => new FlotillaError("not-found", "no such resource: /v1/repairs"));
+// A read-only role gets this answer, and commands must still run.
+cluster.routes.set("POST /v1/repairs", () => new FlotillaError("forbidden", "the role may only read"));
 
 const ctl = (...args: string[]) =>
   runClient(client.file, ["--ssh-identity-file", server.identity, ...args], {

@@ -266,41 +266,6 @@ test("a mark that somebody removed is written again where the storage is in use,
   );
 });
 
-test("an upgraded cluster is compared on the fly: what runs goes on, also on a directory of its own", async () => {
-  const cluster = await sharing("m1", "m2");
-  const { replica, machines, leader } = cluster;
-  for (const name of ["m1", "m2"]) cluster.put(name, directory());
-  replica.state.format = 3;
-
-  await cluster.start({
-    ...cluster.units,
-    "other.service": "[Unit]\nRequiresMountsFor=/mnt/data\n[Service]\nExecStart=/bin/other\n",
-  });
-
-  const homes = [redis, "other.service"].map(cluster.home);
-  assert.equal(homes.sort(), ["m1", "m2"]);
-  assert.is(cluster.record(), undefined);
-
-  for (const { become, done } of Object.values(machines)) {
-    become(mount, "active");
-    done.length = 0;
-  }
-
-  await leader.propose({ kind: "raise-format", to: 4 });
-  await cluster.pass(60_000);
-  assert.equal(cluster.record()?.machines, { m1: "same", m2: "apart" });
-
-  for (const { done } of Object.values(machines)) {
-    assert.equal(
-      done.filter((step) => /^(stop|start|restart) /.test(step)),
-      [],
-    );
-  }
-
-  assert.equal([redis, "other.service"].map(cluster.home).sort(), homes);
-  assert.throws(() => leader.plannedMoves.plan(redis, undefined), /is not the same directory on/);
-});
-
 test("when its mount is destroyed, another directory may take the place of this one", async () => {
   const cluster = await sharing("m1", "m2");
   await cluster.start(cluster.units);
