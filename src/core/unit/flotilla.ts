@@ -5,7 +5,7 @@
 import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
 import { hooksOf, indexInOrder } from "../feature.ts";
-import { floorFormat } from "../format.ts";
+import { firstFormat } from "../format.ts";
 import { coreOptions, readFiles } from "./core-options.ts";
 import type { Assignment } from "./file.ts";
 import type { OptionHooks } from "./hooks.ts";
@@ -83,7 +83,7 @@ function withRanks(options: readonly FlotillaOption[]): { option: FlotillaOption
  */
 export function readFlotillaOptions(ctx: OptionContext): FlotillaOptions {
   const used = new Set(assignmentsIn(ctx, section).map((assignment) => optionOf(ctx, assignment)));
-  let format = Math.max(floorFormat, ...[...used].map((option) => option.format ?? floorFormat));
+  let format = Math.max(firstFormat, ...[...used].map((option) => option.format ?? firstFormat));
   const fields: Partial<FlotillaOptions> = {};
   const implied: WantedFile[] = [];
 

@@ -1,7 +1,6 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { encodeForAnyClient } from "../../../src/compat/snapshot-file.ts";
 import {
   decodeBackup,
   encodeBackup,
@@ -46,7 +45,6 @@ test("another format names the version that reads it", () => {
 
 test("a snapshot of a future format is saved whole, but not read", () => {
   const future = { ...backup, state: { ...backup.state, format: 99, unknown: [1] } };
-  const saved = verifyBackup(encodeForAnyClient(future), "f");
   assert.equal([saved.text, saved.format, saved.units], [encodeBackup(future), 99, 1]);
   assert.throws(() => decodeBackup(saved.text, "f"), /this version supports formats up to/);
 });

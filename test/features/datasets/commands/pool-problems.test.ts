@@ -30,7 +30,6 @@ async function outputOf(full, command) {
   let output = "";
 
   const answers = {
-    "GET /v1/version": () => ({ formats: { inForce: 13 } }),
     "POST /v1/restore-points": () => sleep(clock, 20_000).then(() => ({ datasets: [] })),
     "POST /v1/restore-points/rollback": () => ({
       snapshots,
