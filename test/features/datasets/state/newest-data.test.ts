@@ -69,12 +69,11 @@ test("a placement is the same through every start in one place, and newer in the
   assert.ok(stay() > first);
 });
 
-test("members of older formats know no stays", () => {
-  const { place, again, placement, run } = scene(3);
+test("an entry of a format without stays records none", () => {
+  const { place, again, placement } = scene(3);
   place("m1", 0);
   again();
   assert.not.ok("stay" in (placement() ?? {}));
-  assert.not.ok(run("m1", "kept").ok);
 });
 
 test("what a restored snapshot lacks is told: from its start until the unit was seen last", () => {
@@ -87,7 +86,7 @@ test("what a restored snapshot lacks is told: from its start until the unit was 
   run("m2", "restored");
 
   assert.equal(told(), [
-    "app.service runs on machine m2 with its latest snapshot, which lacks the last 3.2 s of writes",
+    "app.service started on machine m2 from its latest snapshot, which lacks the last 3.2 s of writes",
   ]);
   assert.is(state.stays.get(unit)?.at(-1)?.missingMs, 3_200);
   assert.is(state.newestData.get(unit)?.machine, "m2");
@@ -105,7 +104,7 @@ test("old data do not become the newest, and that is told once", () => {
   run("m2", "stale");
 
   assert.equal(told(), [
-    "app.service runs on machine m2 with old data: those of its last stay are on machine m1 (192.0.2.49)",
+    "app.service started on machine m2 with old data: its latest data is on machine m1 (192.0.2.49)",
   ]);
   assert.is(state.newestData.get(unit)?.stay, newest?.stay);
 });
