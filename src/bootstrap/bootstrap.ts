@@ -23,7 +23,7 @@ import { forEachMachine, problemOfError, type Run, withoutFailed } from "./run.t
 import { listMachines, type Pass, takeSteps } from "./step.ts";
 import { clusterSteps, machineSteps, networkSteps, softwareSteps } from "./steps.ts";
 import { asSeen, inspectMachines, membersAmong, type TargetMachine } from "./survey.ts";
-import { clientOfOutdated, expectUpgradable, warnBeforeUpgrade } from "./upgrade.ts";
+import { checkBeforeUpgrade, clientOfOutdated, expectUpgradable } from "./upgrade.ts";
 
 /** The machines as the cluster sees them, or undefined if there is no cluster to ask. Failures are in the report. */
 type Outcome = readonly MachineView[] | undefined;
@@ -105,7 +105,7 @@ async function bringUp(run: BootstrapRun, targets: readonly TargetMachine[]): Pr
     await forEachMachine(run, withoutFailed(run, admitted), nodes.check);
     if (isBlocked(withoutFailed(run, admitted))) return undefined;
 
-    await warnBeforeUpgrade(pass, admitted);
+    await checkBeforeUpgrade(pass, admitted);
     await takeSteps(pass, admitted, networkSteps);
     const connected = await reuniteMembers(pass, withoutFailed(run, admitted));
     if (isBlocked(connected)) return undefined;

@@ -15,6 +15,7 @@ import { type FenceDevice, fenceDeviceSchema } from "../core/lease/fence-device.
 import { parseHostKey } from "../core/machine/ssh/host-key.ts";
 import { parseFailoverDelay, parseSize, parseTimeSpan } from "../core/unit/values.ts";
 import { pullPolicies, storageMethods } from "../features/containers/state.ts";
+import { isLossLimit, lossLimitForms } from "../features/datasets/options/loss-limit.ts";
 import { describeError, FlotillaError } from "../util/error.ts";
 import { describeFault } from "../util/faults.ts";
 import { MIB } from "../util/sizes.ts";
@@ -211,6 +212,13 @@ const poolInterval = z
   )
   .transform((seconds) => `${seconds}s`);
 
+const lossLimitFault = `must be ${lossLimitForms}`;
+
+const lossLimit = z
+  .union([z.string(), z.number()], lossLimitFault)
+  .transform(String)
+  .refine(isLossLimit, lossLimitFault);
+
 const reserveFault = 'must be a size such as "320M", or "0"';
 
 const meshFault = 'must be a private IPv4 subnet of 16 bits, such as "10.77.0.0/16"';
@@ -236,6 +244,7 @@ const schema = z
     packages,
     pool: poolSettings.optional(),
     pool_interval: poolInterval.optional(),
+    max_data_loss: lossLimit.optional(),
     transfer_rate: z
       .string()
       .regex(/^([1-9]\d{0,3}Mbit|unlimited)$/, 'must be "1Mbit" to "9999Mbit", or "unlimited"')

@@ -19,6 +19,10 @@ name = "harbour"
 # service adopts it with its next change. Default: every minute, whether or not the data have changed.
 # pool_interval = "10s"
 
+# How much a failover from a copy or a backup may lose without asking, unless a service sets MaxDataLoss=. With "0", or without the
+# key, such a service waits for its failed machine. "infinity" accepts any loss. Default: none.
+# max_data_loss = "5min"
+
 # The bandwidth of each replication or backup of a running service with Data=. On a slow link, half of its speed leaves room for the
 # services' own traffic. To remove a limit, write "unlimited", which is the default.
 # transfer_rate = "10Mbit"

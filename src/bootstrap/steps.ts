@@ -2,6 +2,7 @@
 
 import { defaultStorage, pullPolicy } from "../features/containers/setup.ts";
 import { guestAgent } from "../features/datasets/setup/guest-agent.ts";
+import { lossLimit } from "../features/datasets/setup/loss-limit.ts";
 import { pool } from "../features/datasets/setup/pool.ts";
 import { poolInterval, transferRate } from "../features/datasets/setup/settings.ts";
 import { earlyoom } from "../features/memory/setup/earlyoom.ts";
@@ -31,6 +32,7 @@ export const machineSteps: readonly Step[] = [pool, syncVolumes, guestAgent, ear
 /** These need the running members. */
 export const clusterSteps: readonly Step<ClusterPass>[] = [
   endOfReunion,
+  lossLimit,
   lease,
   enrolment,
   publicAddresses,
@@ -50,6 +52,7 @@ export const suggestingSteps: readonly Pick<Step, "suggest">[] = [
   packages,
   pool,
   syncVolumes,
+  lossLimit,
   lease,
   memoryReserve,
   earlyoom,

@@ -1,5 +1,5 @@
-// What bootstrap checks before it upgrades the members. Only a cluster below the floor is refused. For other problems
-// it warns, because the upgrade may be the remedy.
+// What bootstrap checks before it upgrades the members. It refuses a cluster below the floor, and one that needs a loss
+// limit. For other problems it warns, because the upgrade may be the remedy.
 
 import { z } from "zod";
 import type { Client } from "../api/client/client.ts";
@@ -13,6 +13,7 @@ import { type Run, withoutFailed } from "./run.ts";
 import { warnIfUnstable } from "./stability.ts";
 import type { Pass } from "./step.ts";
 import { membersAmong, type TargetMachine } from "./survey.ts";
+import { expectStatedLimits, warnOfUnstatedLimits } from "./unstated-limits.ts";
 
 /** The release that takes any older cluster to `floorFormat`. */
 const floorRelease = { version: "0.13.0", commit: "0bf53f7a" };
@@ -70,10 +71,13 @@ export function clientOfOutdated(pass: Pass, targets: readonly TargetMachine[]):
   return first && clientOf(pass, pass.credentials, first, others);
 }
 
-export async function warnBeforeUpgrade(pass: Pass, targets: readonly TargetMachine[]): Promise<void> {
+export async function checkBeforeUpgrade(pass: Pass, targets: readonly TargetMachine[]): Promise<void> {
+  warnOfUnstatedLimits(pass);
+
   const client = pass.isFirst && clientOfOutdated(pass, targets);
   if (!client) return;
 
+  await expectStatedLimits(pass, client);
   await warnIfUnstable(pass, client);
   recommendEarlyoom(pass);
 }

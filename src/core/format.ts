@@ -17,7 +17,9 @@ export const formats: Formats = { min: 1, max: 19 };
 export const floorFormat = 18;
 
 /** The format that introduced each feature above the floor, as in `"feature-name": 19`. A released format never gains a feature. */
-export const introducedIn = {} as const satisfies Record<string, number>;
+export const introducedIn = {
+  "loss-limit": 19,
+} as const satisfies Record<string, number>;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */
 export const supports = (state: { readonly format: number }, feature: keyof typeof introducedIn): boolean =>

@@ -41,6 +41,7 @@ const fullFile = (...numbers: number[]) => ({
   pool_interval: "10s",
   memory_reserve: "320M",
   transfer_rate: "20Mbit",
+  max_data_loss: "5min",
   machine: numbers.map((number) =>
     listed(number, { address: `10.77.0.${number}`, public_address: `192.0.2.${number}` }),
   ),
@@ -112,6 +113,7 @@ test("every key of the cluster file takes effect", async () => {
     { intervalMs: 10_000 },
     { bytes: 320 * 2 ** 20 },
     { bytesPerSecond: 2_500_000 },
+    { limit: "5min" },
   ]);
 });
 
@@ -240,6 +242,58 @@ test("keys that are switched off or changed take effect too", async () => {
     "m4: encrypt the traffic of synchronous volumes",
     "m4: stop earlyoom",
   ]);
+});
+
+test("the loss limit ends when its key is deleted", async () => {
+  const fleet = openFleet();
+  await fleet.run({ ...plainFile(1), max_data_loss: "5min" });
+  assert.equal(await converge(fleet, plainFile(1)), ["cluster: remove max_data_loss"]);
+});
+
+const withSnapshots = (name: string, options = "") => [
+  {
+    name: `${name}.service`,
+    text: `[Unit]\nRequires=${name}-restore.service\n[Service]\nExecStart=/bin/x\n[X-Flotilla]\n${options}`,
+  },
+  {
+    name: `${name}-restore.service`,
+    text: `[Service]\nType=oneshot\nExecStart=/bin/x\n[X-Fleet]\nMachineOf=${name}.service\n[X-Flotilla]\nRestore=${name}.service\n`,
+  },
+];
+
+test("an upgrade does not begin while a service relies on a loss limit that nobody has written", async () => {
+  const fleet = openFleet();
+  await fleet.run(plainFile(1, 2, 3));
+  downgrade(fleet);
+
+  const byTemplate =
+    "# A certificate that is missing from the replica is simply issued again.\nMaxDataLoss=infinity\n";
+  const units = [
+    withSnapshots("db"),
+    withSnapshots("own", "MaxDataLoss=1h\n"),
+    withSnapshots("ingress", byTemplate),
+  ];
+  fleet.cluster.units.push(...units.flat().map((unit) => ({ ...unit, observed: [], reasons: [] })));
+
+  const before = fleet.snapshot();
+  for (const isDry of [true, false]) {
+    const { failures, changes } = await fleet.run(plainFile(1, 2, 3), { isDry });
+    assert.match(failures[0].message, /no limit is stated: db.service, ingress.service$/);
+    assert.equal([changes, fleet.snapshot()], [[], before]);
+  }
+
+  const changes = await converge(fleet, { ...plainFile(1, 2, 3), max_data_loss: 0 });
+  assert.is(changes.at(-1), "cluster: set max_data_loss to 0");
+});
+
+test("the restore of a snapshot without a loss limit goes on, and names the services that will wait", async () => {
+  const state = { ...emptyState({ ttlMs: 30_000, graceMs: 2000 }), format: 18 };
+  for (const unit of withSnapshots("db")) state.units.set(unit.name, unit);
+  const restore = { cluster: "former", index: 1, term: 1, savedAt: new Date().toISOString(), state };
+
+  const { failures, warnings } = await openFleet().run(plainFile(1), { isDry: true, restore });
+  assert.equal(failures, []);
+  assert.ok(warnings.some(({ message }) => message.endsWith("no limit is stated: db.service")));
 });
 
 test("a rotation replaces the mesh's keys on both sides", async () => {

@@ -18,6 +18,7 @@ import { parseDescription } from "../../src/bootstrap/init/description.ts";
 import {
   clusterNameOf,
   draftMachines,
+  explainDraft,
   type FoundMachine,
   formatClusterFile,
 } from "../../src/bootstrap/init/draft.ts";
@@ -36,7 +37,12 @@ import type { GlobalOptions } from "../../src/cli/arguments/global-options.ts";
 import { chooseApplication, describeProjects, runInit } from "../../src/cli/machines/init-run.ts";
 import { leaseForRoundTrip } from "../../src/core/lease/tolerance.ts";
 import { choosePool } from "../../src/features/datasets/setup/pool-size.ts";
-import { explainSync, syncObstacles, withSync } from "../../src/features/sync-volumes/setup/suggestion.ts";
+import {
+  explainSync,
+  syncObstacles,
+  syncWarningsOn,
+  withSync,
+} from "../../src/features/sync-volumes/setup/suggestion.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import { systemClock } from "../../src/util/clock.ts";
@@ -513,6 +519,27 @@ test("synchronous volumes need the modules and the room on every machine", () =>
   assert.match(obstacles("disk ext4 9000000000 1048576")[0], "has 1M free");
 });
 
+test("cluster.toml has a loss limit only if the user has chosen one, and init says what follows", () => {
+  for (const [maxDataLoss, note] of [
+    [undefined, /wait for it.*\nTo fail over automatically, set max_data_loss/],
+    ["0", /wait for it, or for flotillactl data accept-loss/],
+    ["1min 30s", /limits that to 1min 30s/],
+  ] as const) {
+    const machines = draftMachines(onLan(3));
+    const draft = { name: "a", machines, maxDataLoss, pool: { size: "8G" }, packagesOf: () => [] };
+    assert.is(
+      parseClusterFile(parseToml(formatClusterFile(draft)), "cluster.toml").max_data_loss,
+      maxDataLoss,
+    );
+    assert.match(explainDraft(draft).join("\n"), note);
+  }
+
+  for (const max_data_loss of ["soon", "", -1, true]) {
+    const file = { name: "a", max_data_loss, machine: [{ address: "10.0.0.1" }] };
+    assert.throws(() => parseClusterFile(file, "cluster.toml"), /max_data_loss: must be a time/);
+  }
+});
+
 test("--storage sync writes the packages and the default, and no pool", () => {
   const application = withSync(exampleApplication(true));
   const machines = draftMachines(onLan(3, "package-manager apt-get", "absent-module wireguard"));
@@ -529,7 +556,7 @@ test("--storage sync writes the packages and the default, and no pool", () => {
     ["sync", true, false],
   );
   assert.match(application.files.at(-1).text, /^ExecStart=.*--appendfsync always[\s\S]*^DataStandby=sync$/m);
-  assert.match(warningsOn(application, machines[0])[0].hint, "private_network");
+  assert.match(syncWarningsOn(machines[0])[0].hint, "private_network");
 });
 
 test.run();

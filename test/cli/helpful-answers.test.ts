@@ -59,7 +59,12 @@ test("apply names a mistake in the files although the cluster is unreachable", a
   assert.match(await apply("nosuch", null), /^Error: .*nosuch/);
 });
 
-test("a long DataInterval= draws a warning until MaxDataLoss= is set", async ({ write, run }) => {
+test("apply says how a service with snapshots can fail over, unless it has a limit", async ({
+  cluster,
+  write,
+  run,
+}) => {
+  await cluster.leader.propose({ kind: "set-max-data-loss", limit: null });
   const declare = (options: string) =>
     write({
       "d/db.service": service(`Data=/var/lib/db\nDataBackup=/srv/db\n${options}`),
@@ -68,15 +73,14 @@ test("a long DataInterval= draws a warning until MaxDataLoss= is set", async ({ 
     });
 
   declare("DataInterval=1d");
-  for (const outcome of ["1 new", "1 unchanged"]) {
-    const output = await run(0, "apply d");
-    assert.match(output, outcome);
-    assert.is(output.match(/lose up to 5 d of writes.*DataBackupInterval=/g)?.length, 1, output);
+  for (const command of ["apply d --dry-run", "apply d"]) {
+    const output = await run(command === "apply d" ? 0 : 7, command);
+    assert.is(output.match(/the service waits for it.*max_data_loss = "5min"/g)?.length, 1, output);
   }
 
-  for (const options of ["DataInterval=1d\nMaxDataLoss=2d", "DataInterval=1min", ""]) {
+  for (const options of ["MaxDataLoss=2d", "MaxDataLoss=0"]) {
     declare(options);
-    assert.not.match(await run(0, "apply d"), "lose up to");
+    assert.not.match(await run(0, "apply d"), "the service waits");
   }
 });
 

@@ -16,6 +16,8 @@ import type { Consensus } from "../../src/core/raft/consensus.ts";
 import { openDisk } from "../../src/core/raft/disk.ts";
 import { readIdentity } from "../../src/core/raft/identity.ts";
 import { openMember } from "../../src/core/raft/member.ts";
+import { ownLimitMs } from "../../src/features/datasets/decisions/loss-limit.ts";
+import { isRestored } from "../../src/features/datasets/decisions/spec.ts";
 import { isDerived } from "../../src/features/datasets/options/data.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { silentLog } from "../../src/util/log.ts";
@@ -181,6 +183,10 @@ async function expectLeaderListings({ text }: Release, leader: Leader): Promise<
   const describe = ({ name, state, waiting, maxDataLossMs, role, machine, path }) =>
     [name, state, waiting, maxDataLossMs, role, machine.name, path].join(" ");
 
+  // The releases listed the limit that an interval implied.
+  const isImplied = (name: string) =>
+    isRestored(leader.view, name) && ownLimitMs(leader.view.catalog, name) === undefined;
+
   const { datasets } = await get("/v1/datasets");
   assert.equal(
     datasets
@@ -189,6 +195,7 @@ async function expectLeaderListings({ text }: Release, leader: Leader): Promise<
     JSON.parse(text("data-list.json"))
       .filter(({ role }) => role !== "snapshots" && role !== "set-aside")
       .map((each) => (each.path?.endsWith(".copies") ? { ...each, path: "" } : each))
+      .map((each) => (isImplied(each.name) ? { ...each, maxDataLossMs: 0 } : each))
       .map(describe)
       .sort(),
   );

@@ -20,7 +20,8 @@ export interface Application {
   problemsOn(machine: Description): MachineProblem[];
 }
 
-const snapshotOptions = `# It copies this directory to a second machine. A failover loses the writes since the last copy.
+const snapshotOptions = `# It copies this directory to a second machine. A failover loses the writes since the last copy, so it is automatic
+# only within max_data_loss of cluster.toml.
 Data=/var/lib/store
 DataStandby=yes
 # To lose no synced write, replace the line above with this one, and add the packages that cluster.toml names for it.

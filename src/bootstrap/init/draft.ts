@@ -42,6 +42,8 @@ export interface Draft {
   readonly machines: readonly DraftMachine[];
   readonly pool: PoolChoice;
   readonly isSync: boolean;
+  /** The limit that the user has chosen, as a value of MaxDataLoss=. */
+  readonly maxDataLoss?: string | undefined;
   readonly lease?: LeaseParameters;
   readonly roundTripMs?: number | null;
   /** The subnet of the mesh. */

@@ -4,6 +4,7 @@
 import { renameSync } from "node:fs";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type Rotation, rotations } from "../../bootstrap/run.ts";
+import { isLossLimit, lossLimitForms } from "../../features/datasets/options/loss-limit.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
 import { forgetContexts } from "../connection/contexts.ts";
 import { exitCodes, usageError } from "../exit.ts";
@@ -144,6 +145,11 @@ once; they no longer fail over. See docs/guides/adopt-and-leave.md.`,
     .action(uninstallCluster);
 }
 
+function parseLimit(text: string): string {
+  if (!isLossLimit(text)) throw new InvalidArgumentError(`Expected ${lossLimitForms}.`);
+  return text;
+}
+
 function defineInit(command: Command): void {
   command
     .argument(
@@ -153,8 +159,13 @@ function defineInit(command: Command): void {
     .addOption(
       new Option("--storage <method>", "how data reach a second machine").choices(["snapshots", "sync"]),
     )
+    .option(
+      "--max-data-loss <span>",
+      "let a failover from a copy lose up to this period of writes, such as 5min; with 0, services wait",
+      parseLimit,
+    )
     .option("--jump <host>", "reach the machines through this SSH host, as [USER@]HOST[:PORT]")
-    .option("-y, --yes", "accept the host keys of unknown machines")
+    .option("-y, --yes", "accept the host keys of unknown machines, and ask no questions")
     .option("--json", "print the result as JSON")
     .addHelpText(
       "after",
@@ -165,6 +176,11 @@ example application into app/. If the directory or its subdirectories have
 Compose files, those are the application; if they build images, the cluster's
 files are added to .dockerignore. No file is replaced. The lease rides out a
 network failure of 5 s, and grows if the measured round trip exceeds 200 ms.
+
+In a terminal, it asks what a service with data should do when its machine
+dies: fail over without loss, fail over and lose the last writes, or wait.
+--storage sync and --max-data-loss give the answer beforehand. With --yes and
+neither of them, or without a terminal, nothing may be lost, so services wait.
 
 If the machines share no private network and all have WireGuard, cluster.toml
 gives them an encrypted mesh; see docs/guides/mesh.md.

@@ -179,7 +179,11 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "cluster",
     summary: "write a cluster file and a first application",
     success: "the machines have passed the checks, and cluster.toml is written",
-    examples: ["192.0.2.11 192.0.2.12 192.0.2.13", "ops@m1.example.org:2222 --jump gate.example.org"],
+    examples: [
+      "192.0.2.11 192.0.2.12 192.0.2.13",
+      "192.0.2.11 192.0.2.12 192.0.2.13 --max-data-loss 5min --yes",
+      "ops@m1.example.org:2222 --jump gate.example.org",
+    ],
     isLocal: true,
     roles: ["options", "state", "decisions"],
     load: () => import("./bootstrap.ts"),

@@ -21,7 +21,7 @@ import {
   formatClusterFile,
 } from "../../bootstrap/init/draft.ts";
 import { createFiles, excludeFromImages, findComposeFiles, isTaken } from "../../bootstrap/init/files.ts";
-import { inspectForDraft } from "../../bootstrap/init/inspect.ts";
+import { type Inspection, inspectForDraft } from "../../bootstrap/init/inspect.ts";
 import {
   dnsRecords,
   explainRecords,
@@ -36,9 +36,8 @@ import { defaultStateDirectory, openStateDirectory } from "../../bootstrap/state
 import { leaseForRoundTrip } from "../../core/lease/tolerance.ts";
 import { commandLine } from "../../core/machine/ssh/shell.ts";
 import { formatAddress } from "../../core/raft/address.ts";
-import type { StorageMethod } from "../../features/containers/state.ts";
 import { choosePool } from "../../features/datasets/setup/pool-size.ts";
-import { syncObstacles, withSync } from "../../features/sync-volumes/setup/suggestion.ts";
+import { syncObstacles, syncWarningsOn, withSync } from "../../features/sync-volumes/setup/suggestion.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
 import type { GlobalOptions } from "../arguments/global-options.ts";
@@ -48,11 +47,10 @@ import { usageError } from "../exit.ts";
 import { formatTable } from "../output/table.ts";
 import { output, printJson } from "../output/terminal.ts";
 import { withMachines } from "./bootstrap-run.ts";
+import { chooseFailover, type FailoverChoice, type FailoverOptions } from "./init-failover.ts";
 
-export interface InitOptions {
+export interface InitOptions extends FailoverOptions {
   readonly jump?: string;
-  readonly storage?: StorageMethod;
-  readonly yes?: boolean;
   readonly json?: boolean;
 }
 
@@ -237,14 +235,40 @@ const cannotUse = (machines: readonly string[]): FlotillaError =>
     hint: "nothing was written; correct the errors above, and run the command again",
   });
 
-/** @throws FlotillaError `init-failed` */
-function refuseObstacles(obstacles: readonly string[]): void {
-  if (obstacles.length > 0) {
+/** `obstacles` says why the machines cannot have synchronous volumes. @throws FlotillaError `init-failed` */
+async function chooseStorage(
+  run: Run,
+  machines: readonly DraftMachine[],
+  options: InitOptions,
+): Promise<FailoverChoice & { readonly obstacles: readonly string[] }> {
+  const withUnits = machines.filter(({ isWitness }) => !isWitness);
+  const obstacles = syncObstacles(withUnits);
+  const cluster = { hasStandby: withUnits.length > 1, canSync: obstacles.length === 0 };
+  const { isSync, maxDataLoss } = await chooseFailover(options, cluster, run.signal);
+
+  if (isSync && obstacles.length > 0) {
     throw new FlotillaError("init-failed", `cannot use --storage sync: ${obstacles.join("; ")}`, {
       hint: "nothing was written; correct that, or run the command without --storage",
     });
   }
+
+  for (const machine of isSync ? machines : []) {
+    for (const warning of syncWarningsOn(machine)) run.report.warn(machine.name, warning);
+  }
+
+  return { isSync, maxDataLoss, obstacles };
 }
+
+const withChoices = async (
+  run: Run,
+  inspection: Inspection,
+  logins: readonly ConfiguredLogin[],
+  options: InitOptions,
+) => ({
+  ...inspection,
+  ...(await chooseRoute(run, inspection.machines, logins)),
+  ...(await chooseStorage(run, inspection.machines, options)),
+});
 
 /** @throws FlotillaError `file-exists` */
 export function chooseApplication(
@@ -300,9 +324,10 @@ export async function runInit(
 
   const composeFiles = findComposeFiles(".");
   const avoided = subnetsIn(composeFiles);
-  const isSync = options.storage === "sync";
   const proxy = planProxy(".", composeFiles);
-  const application = chooseApplication(composeFiles, proxy, isSync);
+
+  // The user may still choose synchronous volumes, once it is known whether the machines can have them.
+  const proposed = chooseApplication(composeFiles, proxy, options.storage === "sync");
 
   const statePath = defaultStateDirectory(clusterFileName, file);
 
@@ -316,8 +341,8 @@ export async function runInit(
   };
 
   const { found, warnings, failures } = await withMachines(file, state, how, async (run) => {
-    const inspection = await inspectForDraft(run, application, avoided);
-    const found = inspection && { ...inspection, ...(await chooseRoute(run, inspection.machines, logins)) };
+    const inspection = await inspectForDraft(run, proposed, avoided);
+    const found = inspection && (await withChoices(run, inspection, logins, options));
     run.signal.throwIfAborted();
     return { ...run.report, found };
   });
@@ -333,9 +358,8 @@ export async function runInit(
   const { mesh, machines } = chooseMesh(found.machines, found.inCluster, avoided);
   const lease = leaseForRoundTrip(found.roundTripMs ?? 0);
   const withUnits = machines.filter(({ isWitness }) => !isWitness);
-  const obstacles = syncObstacles(withUnits);
-
-  if (isSync) refuseObstacles(obstacles);
+  const { isSync, maxDataLoss, obstacles } = found;
+  const application = chooseApplication(composeFiles, proxy, isSync);
 
   // With an identity in the file, bootstrap tries no other key. A key of `Host *` may not be the one that was accepted.
   const isKeyUsed =
@@ -349,6 +373,7 @@ export async function runInit(
     machines,
     pool,
     isSync,
+    maxDataLoss,
     lease,
     roundTripMs: found.roundTripMs,
     mesh: mesh.subnet,
@@ -369,6 +394,7 @@ export async function runInit(
     mesh,
     pool,
     sync: { isChosen: isSync, obstacles },
+    maxDataLoss: maxDataLoss ?? null,
     lease: { ttlMs: lease.ttlMs, graceMs: lease.graceMs, roundTripMs: found.roundTripMs },
     dns: dnsRecords(proxy.hosts, withUnits),
     created,

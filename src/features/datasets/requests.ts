@@ -38,7 +38,7 @@ import { refuseMissingPassword } from "./options/backup.ts";
 import { archivedBy, isDerived } from "./options/data.ts";
 import { instancesOf } from "./options/replica-set.ts";
 import { chooseDataStorage, warningsOfExistingFiles } from "./requests/storage.ts";
-import { warningsOfDelay, warningsOfInterval, warningsOfState } from "./requests/warnings.ts";
+import { warningsOfDelay, warningsOfMissingLimit, warningsOfState } from "./requests/warnings.ts";
 import { derivedUnitsFor } from "./scripts/derived-units.ts";
 import { dataDelayFields } from "./state/delay.ts";
 
@@ -264,7 +264,7 @@ export const hooks: RequestHooks = {
   warnings: (view, unit, isPlanned) => [
     ...warningsOfState(view.catalog, unit, isPlanned),
     ...warningsOfDelay(view, unit),
-    ...warningsOfInterval(unit),
+    ...warningsOfMissingLimit(view, unit),
   ],
   checkSeparate: (part, owner) => {
     if (owner !== undefined && isDerived(part)) {

@@ -83,6 +83,8 @@ operate  POST   /v1/datasets/:name/import
 operate  POST   /v1/datasets/:name/upgrade
 admin    POST   /v1/datasets/:name/delete-directory
 admin    DELETE /v1/datasets/:name
+read     GET    /v1/max-data-loss
+admin    POST   /v1/max-data-loss
 read     GET    /v1/pool-interval
 admin    POST   /v1/pool-interval
 read     GET    /v1/transfer-rate

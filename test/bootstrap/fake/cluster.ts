@@ -44,6 +44,7 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
     "pool-interval": { intervalMs: null },
     "memory-reserve": { bytes: null },
     "transfer-rate": { bytesPerSecond: null },
+    "max-data-loss": { limit: null },
   };
 
   const releaseOf = (id: string): string => machines.get(nameOf(id))!.state.running;

@@ -48,6 +48,8 @@ export async function leading(...enrolled: readonly (string | Enrolment)[]): Pro
   const command = (command: Command) => append(JSON.stringify({ epoch: term, at: 0, command }));
 
   command({ kind: "found", cluster: "test", lease: defaultLease });
+  // As `init --max-data-loss 5min` and bootstrap leave it. A command would shift the revisions that tests compare.
+  replica.state.maxDataLoss = "5min";
   for (const enrolment of enrolments) command({ kind: "enrol", machine: enrolment });
   for (const { active } of Object.values(machines)) active.set(leaseTarget, "active");
 

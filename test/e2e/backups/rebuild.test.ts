@@ -74,6 +74,7 @@ function writeClusterFile(hasPool: boolean): void {
 
   const lines = [
     'name = "harbour"',
+    'max_data_loss = "5min"',
     hasPool ? 'pool = { size = "1G" }' : "",
     "lease.ttl_ms = 15000",
     ...machines,

@@ -57,7 +57,7 @@ test("a tunnel uses sudo, and says so if that is refused", async () => {
 });
 
 test("the manual sets up a colleague and a pipeline", async () => {
-  await run("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes");
+  await run("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --max-data-loss 5min --yes");
   assert.match(readFileSync(`${reader.home}/cluster.toml`, "utf8"), /^mesh = /m);
   await run("flotillactl bootstrap cluster.toml", { expect: "record the public address" });
 

@@ -14,7 +14,7 @@ const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPack
 const reader = await openReader(rig);
 const run = (text: string, more = {}) => reader.run({ at: "distant machines", text, ...more });
 const shape = (link) => Promise.all(rig.machines.map((machine) => machine.link.shape(link)));
-const init = "flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes";
+const init = "flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --max-data-loss 5min --yes";
 
 const onAll = (script: string) =>
   Promise.all(rig.machines.map((machine) => machine.exec("sh", "-c", script)));

@@ -9,7 +9,7 @@ const reader = await openReader(rig);
 const run = (text: string, more = {}) => reader.run({ at: "a second cluster", text, ...more });
 const [m1, m2] = rig.machines;
 
-const init = "flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes";
+const init = "flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --max-data-loss 5min --yes";
 const unit = "[Service]\nExecStart=/bin/sleep infinity\n[X-Flotilla]\nData=/var/lib/notes\nDataStandby=yes";
 const append = (machine, text: string) => machine.exec("sh", "-c", `printf ${text} >>/var/lib/notes/file`);
 const save = () => run("flotillactl backup run notes && echo saved", { until: "saved" });

@@ -44,7 +44,7 @@ test("bootstrap and apply finish on machines with a fifth of a core each", async
 
   writeFileSync(
     `${directory}/cluster.toml`,
-    clusterFile(rig, {}, 'lease.ttl_ms = 30000\npool.size = "1G"\n'),
+    clusterFile(rig, {}, 'max_data_loss = "5min"\nlease.ttl_ms = 30000\npool.size = "1G"\n'),
   );
 
   await cluster.expect("bootstrap", `${directory}/cluster.toml`, "--yes");

@@ -29,7 +29,9 @@ async function run(
 
 const statusShows = (until: string) => run("flotillactl cluster status || true", { until });
 
-await run(`flotillactl init ${m1.address} ${m2.address} --yes`, { expect: "bootstrap --rescue" });
+await run(`flotillactl init ${m1.address} ${m2.address} --max-data-loss 5min --yes`, {
+  expect: "bootstrap --rescue",
+});
 
 const [settings, first, second] = readFileSync(clusterFile, "utf8")
   .replace(/size = "\d+G"/, 'size = "2G"')

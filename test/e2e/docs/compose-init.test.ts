@@ -53,7 +53,7 @@ test("a Compose project survives a power cut after init, bootstrap and apply", a
   // The directory is also the reader's home.
   writeFileSync(`${home}/.dockerignore`, "agent\n.*\n");
 
-  await step("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes");
+  await step("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --max-data-loss 5min --yes");
   assert.not.ok(existsSync(`${home}/app`));
 
   await step("flotillactl bootstrap cluster.toml");

@@ -31,7 +31,7 @@ const receiver = createServer(async (request, response) => {
 
 await once(receiver.listen(0, rig.hostAddress), "listening");
 
-await run("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes");
+await run("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --max-data-loss 5min --yes");
 
 appendFileSync(
   `${reader.home}/cluster.toml`,

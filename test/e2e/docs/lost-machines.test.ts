@@ -43,7 +43,7 @@ function listMachines(...machines: Machine[]): void {
 
   writeFileSync(
     `${reader.home}/cluster.toml`,
-    `name = "harbour"\n${formatLease()}[ssh]\nuser = "root"\n${entries.join("")}`,
+    `name = "harbour"\nmax_data_loss = "5min"\n${formatLease()}[ssh]\nuser = "root"\n${entries.join("")}`,
   );
 }
 

@@ -11,7 +11,7 @@ const reader = await openReader(rig);
 const run = (text: string, more = {}) => reader.run({ at: "machines", text, ...more });
 
 test("the commands of guides/machines.md work as written, and the service keeps its data", async () => {
-  await run("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes");
+  await run("flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --max-data-loss 5min --yes");
   await run(`sed -i -E 's/size = "[0-9]+G"/size = "1G"/' cluster.toml`);
   await run("flotillactl bootstrap cluster.toml");
 

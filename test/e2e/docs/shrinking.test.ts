@@ -76,7 +76,7 @@ const step = (name: string, work: () => Promise<void>) =>
     });
   });
 
-await run(`flotillactl init ${m1.address} ${m2.address} ${m3.address} --yes`);
+await run(`flotillactl init ${m1.address} ${m2.address} ${m3.address} --max-data-loss 5min --yes`);
 writeFileSync(clusterFile, readFileSync(clusterFile, "utf8").replace(/size = "\d+G"/, 'size = "2G"'));
 await run("flotillactl bootstrap cluster.toml --yes");
 writeFileSync(`${reader.home}/notes.service`, notes);

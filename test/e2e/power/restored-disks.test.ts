@@ -80,7 +80,8 @@ function step(name: string, body: () => Promise<void>): void {
 
 async function deploy(): Promise<void> {
   const directory = `${rig.directory}/operator`;
-  const settings = 'pool = { size = "1G" }\npool_interval = "10s"\n[lease]\nttl_ms = 60000\n';
+  const settings =
+    'max_data_loss = "5min"\npool = { size = "1G" }\npool_interval = "10s"\n[lease]\nttl_ms = 60000\n';
   const file = clusterFile(rig, {}, settings).replace(/(?<=name = "m[23]"\n.*\nmember = )true/g, "false");
   mkdirSync(directory);
   writeFileSync(`${directory}/cluster.toml`, file);

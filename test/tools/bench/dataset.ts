@@ -177,7 +177,8 @@ async function measure(sizesGb: readonly number[], bed: Bed): Promise<void> {
     say,
   });
 
-  const init = "flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --yes --json 2>/dev/null";
+  const init =
+    "flotillactl init 192.0.2.11 192.0.2.12 192.0.2.13 --max-data-loss 5min --yes --json 2>/dev/null";
   const { pool } = JSON.parse(await (await openReader(rig)).run({ at: "init", text: init }));
   say(pool.size ? `init chose a pool of ${pool.size}` : `init chose no pool: ${pool.reason}`);
   await (pool.size ? bootstrapWithPool(rig, pool.size) : bootstrapCluster(rig));

@@ -58,7 +58,7 @@ export async function bootstrapCluster(
   mkdirSync(directory, { recursive: true });
 
   const file = `${directory}/cluster.toml`;
-  writeFileSync(file, clusterFile(rig, metadata, more));
+  writeFileSync(file, clusterFile(rig, metadata, lossLimitLine + more));
 
   const operate = (args: readonly string[]) => run(args, {}, COMMAND_LIMIT_MS, rig.workstation);
   await prepareBootstrap(rig, file, operate, { heedsWarnings: false });
@@ -161,6 +161,9 @@ export async function setLeading(cluster: Cluster, machine: Machine, isLeading: 
   await waitUntil(TRANSFER_LIMIT_MS, "leadership has moved", isRight);
   return true;
 }
+
+/** Lets services with snapshots fail over. A test of another limit sets MaxDataLoss=. */
+export const lossLimitLine = 'max_data_loss = "5min"\n';
 
 export function clusterFile(rig: Rig, metadata: Readonly<Record<string, string>>, top: string): string {
   const more = Object.entries(metadata).map(([key, value]) => `, ${key} = "${value}"`);

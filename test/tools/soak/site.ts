@@ -14,7 +14,7 @@ import { engines } from "./engines.ts";
 import type { Neighbour } from "./neighbours.ts";
 import { createOperator, type Operator } from "./operator.ts";
 import type { Rule } from "./rules.ts";
-import { POOL_SETTING, type Setup, SMALL_POOL_SETTING, type Storage } from "./setup.ts";
+import { MAX_LOSS_S, POOL_SETTING, type Setup, SMALL_POOL_SETTING, type Storage } from "./setup.ts";
 import type { Traffic } from "./traffic.ts";
 
 /** The machines of a walk, and the operator's knowledge of them. */
@@ -181,11 +181,12 @@ export async function closeSite({ rig, database, traffic, alerts }: Site) {
 
 const clusterFile = (
   { machines, keyFile }: Rig,
-  { hasPool, hasNeighbours, hasMesh }: Setup,
+  { data, hasPool, hasNeighbours, hasMesh }: Setup,
   ttlS: number,
 ) => [
   'name = "soak"',
   'pool_interval = "10s"',
+  `max_data_loss = "${data === "copied" ? `${MAX_LOSS_S}s` : "1h"}"`,
   'transfer_rate = "1000Mbit"',
   ...(hasPool ? [hasNeighbours ? SMALL_POOL_SETTING : POOL_SETTING] : []),
   ...(hasMesh ? [`mesh = "${MESH_SUBNET}"`] : []),

@@ -30,7 +30,7 @@ async function initProject(rig: Rig, directory: string, repository: string): Pro
   copyFileSync(`${rig.directory}/busybox/usr/bin/busybox`, `${directory}/web/busybox`);
 
   const logins = rig.machines.map(({ address }) => `root@${address}`).join(" ");
-  const init = `flotillactl --ssh-identity-file ${rig.keyFile} init ${logins} --yes`;
+  const init = `flotillactl --ssh-identity-file ${rig.keyFile} init ${logins} --max-data-loss 5min --yes`;
   const output = await (await openReader(rig)).run({ at: "init", text: `cd ${directory}; ${init}` });
   say(`$ ${init}\n${output}`);
 

@@ -23,7 +23,7 @@ import { headline, say, show, until } from "./telling.ts";
 const PROJECT = "blog.service";
 const SIDECAR = "blog-exporter.service";
 
-/** The default of MaxDataLoss=. */
+/** The limit that the story gives to init. */
 const MAX_LOSS_S = 300;
 
 /** Each step begins with posts that no snapshot has yet. */
@@ -36,7 +36,7 @@ async function prepareDirectory(rig: Rig, directory: string, password: string): 
   for (const machine of rig.machines) await machine.exec("apt-get", "update");
 
   const logins = rig.machines.map(({ address }) => `${rig.login.user}@${address}`).join(" ");
-  const init = `flotillactl --ssh-identity-file ${rig.keyFile} init ${logins} --yes`;
+  const init = `flotillactl --ssh-identity-file ${rig.keyFile} init ${logins} --max-data-loss 5min --yes`;
   say(`$ ${init}`);
   say(await (await openReader(rig)).run({ at: "init", text: `cd ${directory}; ${init}` }));
 

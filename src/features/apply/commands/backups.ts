@@ -1,12 +1,8 @@
 import type { UnitView } from "../../../api/contract/unit.ts";
-import type { Warning } from "../../../cli/units/resolve.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
 import { parseWithDropIns } from "../../../core/unit/file.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
-import { inTermsOf } from "../../containers/decisions/compose/hints.ts";
 import { projectOf } from "../../containers/options/compose.ts";
-import { describeRaisedLoss } from "../../datasets/decisions/raised-loss.ts";
-import type { SourceUnit } from "./directory-units.ts";
 import type { Change } from "./plan.ts";
 
 function lacksBackup(text: string, files: UnitView["files"] | readonly Attachment[] = []): boolean {
@@ -29,12 +25,4 @@ export function describeMissingBackups(changes: readonly Pick<Change, "local" | 
   });
 
   return [...new Set(notes)];
-}
-
-/** The cluster warns only of the units that are submitted, but one that was deployed long ago can lose as much. */
-export function warningsOfRaisedLoss(unchanged: readonly SourceUnit[]): Warning[] {
-  return unchanged.flatMap(({ unit, source }) => {
-    const message = describeRaisedLoss(unit);
-    return message === undefined ? [] : { at: source, message: inTermsOf(unit, message) };
-  });
 }

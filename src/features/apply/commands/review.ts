@@ -9,7 +9,6 @@ import type { FlotillaError } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { projectsAmong } from "../../containers/options/compose.ts";
-import { warningsOfRaisedLoss } from "./backups.ts";
 import { describeMissedRename } from "./describe.ts";
 import { requestDryRun } from "./dry-run.ts";
 import { requestsOf } from "./planned-requests.ts";
@@ -35,12 +34,10 @@ export async function review(
   const all = units.map(({ unit }) => unit);
   const stages = stagesOf([...plan.prerequisites, ...plan.changes], all);
   const submitted = plan.changes.filter(({ contents }) => contents !== "same");
-  const submittedUnits = new Set(submitted.map(({ local }) => local));
 
   const warnings = [
     ...survey.warnings,
     ...localWarningsOf(submitted),
-    ...warningsOfRaisedLoss(units.filter((unit) => !submittedUnits.has(unit))),
     ...projectsAmong(plan.ofOtherProjects.filter((unit) => plan.removed.includes(unit))).map(({ name }) => ({
       at: null,
       message: `--prune removes the project ${name}; to keep it, list this directory's units under owns in flotilla.toml`,

@@ -2,13 +2,13 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { sleep } from "../../../util/clock.ts";
-import { maxDataLossMs } from "../decisions/data-loss.ts";
+import { maxDataLossMs } from "../decisions/loss-limit.ts";
 import type { BackupSucceeded, RoutineRun } from "../state/backups.ts";
 
 /** The shortest time between two batches, in milliseconds. A replica can seem this much older than it is. */
 const BATCH_MS = 5_000;
 
-/** With a lower MaxDataLoss=, that error could hold up a failover. */
+/** With a lower limit, that error could hold up a failover, unless the limit allows none anyway. */
 const LOSS_LIMIT_MS_MIN = 120_000;
 
 /** The run, if its record can wait because it only advances a time. */
@@ -22,7 +22,8 @@ export function asRoutineRun(
 
   const isSteady =
     last?.machine === machine && last.at !== null && !last.isLate && last.failingSince === undefined;
-  return copy && isFrequent && isSteady && maxDataLossMs(view, unit) >= LOSS_LIMIT_MS_MIN
+  const limitMs = maxDataLossMs(view, unit);
+  return copy && isFrequent && isSteady && (limitMs === 0 || limitMs >= LOSS_LIMIT_MS_MIN)
     ? { unit, by, machine, startedAt, ...(ownAt !== undefined && { ownAt }), number: number ?? copy.number }
     : undefined;
 }

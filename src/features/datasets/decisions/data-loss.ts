@@ -204,10 +204,6 @@ export function isProtected(view: View, unit: string): boolean {
   return spec.directory !== undefined && !isMounted();
 }
 
-/** How many milliseconds of writes a failover may lose without consent. */
-export const maxDataLossMs = ({ catalog }: View, unit: string): number =>
-  catalog.get(unit)?.flotilla.maxDataLossMs ?? specOf(catalog, unit).defaultMaxDataLossMs;
-
 /** Where a service keeps its data according to the unit files. */
 export function declaredPaths({ catalog }: View, unit: string): DatasetPaths | undefined {
   const { directory: saved, mounts, standbyRepository: repository } = specOf(catalog, unit);

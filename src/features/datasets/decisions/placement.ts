@@ -1,4 +1,4 @@
-// A service whose newest data are on one machine may start on another only if the loss is within its MaxDataLoss=, or a
+// A service whose newest data are on one machine may start on another only if the loss is within its limit, or a
 // person has accepted it. `dataRefusals` is that rule.
 //
 // Every placement passes this rule, whatever made the service leave its machine. The checks of planned operations only
@@ -17,13 +17,13 @@ import { reasonToLeave } from "../../../core/schedule/eviction.ts";
 import type { Refusal } from "../../../core/schedule/refusal.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
-import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { departureOf, isLossAccepted, unsavedMs } from "../state/dataset.ts";
 import { describeLocation, describeWrites } from "../state/events.ts";
-import { declaredPaths, isProtected, maxDataLossMs } from "./data-loss.ts";
+import { declaredPaths, isProtected } from "./data-loss.ts";
 import { futureBackupUnit } from "./final-backup.ts";
 import { shareDirectory } from "./layout.ts";
+import { describeLimit, maxDataLossMs } from "./loss-limit.ts";
 import { directoriesOf } from "./saved-directories.ts";
 import { isRestored } from "./spec.ts";
 
@@ -173,7 +173,7 @@ function requiredMachineOf(view: View, unit: string): RequiredMachine | undefine
   if (mayFailOver && !awaitsReturn(view, unit)) return undefined;
 
   const loss = hasRestore ? describeWrites(lossMs) : "all of its data";
-  const limit = isFailover && lossMs > limitMs ? ` (the limit is ${formatTimeSpan(limitMs)})` : "";
+  const limit = isFailover && lossMs > limitMs ? ` (${describeLimit(view, unit)})` : "";
   const place = `the latest data of ${unit} is on machine ${machine} (${dataset.address})`;
 
   if (mayFailOver) {
@@ -263,7 +263,7 @@ export function lossesOfEviction(view: View, units: Iterable<string>, machine: M
   });
 }
 
-/** Whether a failover of a placed service at `wallMs` would stay within its MaxDataLoss=. */
+/** Whether a failover of a placed service at `wallMs` would stay within its limit. */
 export function isWithinLimit(view: View, unit: string, wallMs: number): boolean {
   const { backups, newestData } = view.state;
   const savedAt = isRestored(view, unit) ? (backups.get(unit)?.at ?? null) : null;

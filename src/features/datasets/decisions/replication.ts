@@ -20,7 +20,8 @@ import { type Attachment, fileMode } from "../../../core/unit/attachment.ts";
 import { archivedBy, volumeNameIn } from "../options/data.ts";
 import type { DatasetPaths, NewestData, Superseded } from "../state/dataset.ts";
 import { machinesWithPins } from "../state/pins.ts";
-import { declaredPaths, maxDataLossMs } from "./data-loss.ts";
+import { declaredPaths } from "./data-loss.ts";
+import { statedLimitMs } from "./loss-limit.ts";
 import { whyWaiting } from "./placement.ts";
 import { lacksRoom, type Pools } from "./pool-space.ts";
 import { datesOf, startOf } from "./runs.ts";
@@ -298,7 +299,7 @@ const REBOOT_MS = 60_000;
 
 /**
  * Replaces a standby that is gone. A rebooting standby returns with a usable replica, whereas a new one may need hours, so the
- * decision waits for as long as BackupMaxAge= and MaxDataLoss= allow the replica to age.
+ * decision waits for as long as BackupMaxAge= and a stated loss limit allow the replica to age.
  */
 export function decideStandby(now: Situation, unit: string): Verdict<Command> {
   const task = chooseStandby(now.view, unit, now.machines);
@@ -317,7 +318,7 @@ function remainingWaitMs(now: Situation, unit: string): number {
 
   const { maxAgeMs = AWAY_MS_MAX } = specOf(view.catalog, unit).standby ?? {};
   const awayMs = nowMs - (suspectedSinceMs(host.id) ?? nowMs);
-  const usableMs = Math.min(maxAgeMs, Math.max(REBOOT_MS, maxDataLossMs(view, unit)));
+  const usableMs = Math.min(maxAgeMs, Math.max(REBOOT_MS, statedLimitMs(view, unit) ?? Infinity));
   const forReplicaMs = savedAt === null ? 0 : Math.min(AWAY_MS_MAX - awayMs, savedAt + usableMs - wallMs);
 
   // A transfer continues after a blackout, whereas another standby would begin with nothing.

@@ -29,8 +29,8 @@ export interface DatasetSpec {
   readonly standby: BackupOptions | undefined;
   /** The restic repository on the standby; undefined with btrfs. */
   readonly standbyRepository: string | undefined;
-  /** Applies if the service has no MaxDataLoss= of its own. Infinite for no limit. */
-  readonly defaultMaxDataLossMs: number;
+  /** The lowest MaxDataLoss= of its backup and restore units. */
+  readonly maxDataLossMs: number | undefined;
 }
 
 /** The backup and restore units in a unit's group, whichever service they belong to. */
@@ -50,7 +50,7 @@ const unmanaged: DatasetSpec = {
   mounts: undefined,
   standby: undefined,
   standbyRepository: undefined,
-  defaultMaxDataLossMs: Number.POSITIVE_INFINITY,
+  maxDataLossMs: undefined,
 };
 
 export function specOf(catalog: Catalog, service: string): DatasetSpec {
@@ -87,10 +87,7 @@ function readSpec(catalog: Catalog, service: string, names: readonly string[]): 
     protection = "mount";
   }
 
-  const limitsMs =
-    protection === "snapshots"
-      ? settings.flatMap((one) => one.maxDataLossMs ?? one.backup?.maxAgeMs ?? [])
-      : [];
+  const limitsMs = protection === "snapshots" ? settings.flatMap((one) => one.maxDataLossMs ?? []) : [];
 
   return {
     isManaged: settings.length > 0,
@@ -105,7 +102,7 @@ function readSpec(catalog: Catalog, service: string, names: readonly string[]): 
     mounts: settings.find((one) => one.backupMounts)?.backupMounts,
     standby: backups.find(({ flotilla }) => flotilla.backup?.isForMachine)?.flotilla.backup,
     standbyRepository: settings.find(({ backup }) => backup?.isForMachine)?.backup?.repository,
-    defaultMaxDataLossMs: Math.min(...limitsMs),
+    maxDataLossMs: limitsMs.length > 0 ? Math.min(...limitsMs) : undefined,
   };
 }
 

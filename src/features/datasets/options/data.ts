@@ -61,7 +61,7 @@ export const DEFAULT_VOLUME_BYTES = 2 * 2 ** 30;
 export const DEFAULT_INTERVAL_MS = 60_000;
 const ARCHIVE_MS = 900_000;
 
-/** The age at which a snapshot is overdue. It is also the default of MaxDataLoss=. */
+/** The age at which a snapshot is overdue. */
 export const maxSnapshotAgeMs = (intervalMs: number): number => Math.max(60_000, 5 * intervalMs);
 
 const section = "X-Flotilla";

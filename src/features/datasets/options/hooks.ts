@@ -12,7 +12,7 @@ import {
   namesBefore,
   readOption,
 } from "../../../core/unit/option.ts";
-import { normalizePath, parseBoolean, parseTimeSpan } from "../../../core/unit/values.ts";
+import { normalizePath, parseBoolean } from "../../../core/unit/values.ts";
 import {
   type BackupOptions,
   dataSecretOf,
@@ -23,6 +23,7 @@ import {
 import type { VolumeDefinition } from "./container-commands.ts";
 import { type DataOptions, derivedNames, hasSnapshots, isDerived, readData } from "./data.ts";
 import { describeKinds, kindNames } from "./kinds.ts";
+import { parseLossLimit } from "./loss-limit.ts";
 import {
   readExemptPaths,
   readOwnState,
@@ -126,8 +127,7 @@ const dataOptions: readonly FlotillaOption[] = [
     value: "TIME",
     example: "DataInterval=30s",
     meaning:
-      "The time between snapshots, at least 1s. Default: 1min, or pool_interval of the cluster file for a standby in the pool. " +
-      "MaxDataLoss= defaults to 5min; with this option, to five intervals, and at least 1min.",
+      "The time between snapshots, at least 1s. Default: 1min, or pool_interval of the cluster file for a standby in the pool.",
   },
   {
     name: "DataBackupInterval",
@@ -203,13 +203,9 @@ const options: readonly FlotillaOption[] = [
     meaning:
       "For a service with data on a local disk: the longest period of writes that a failover may lose " +
       "(RPO). If the latest snapshot is older, the service waits for its machine or for flotillactl data " +
-      "accept-loss. 0 allows no loss. Default: with Data=, see DataInterval=; otherwise MaxDataLoss= " +
-      "of the backup unit, or else its BackupMaxAge=, or else no limit.",
-    read: (ctx) => ({
-      maxDataLossMs: readOption(ctx, "MaxDataLoss", (text) =>
-        text === "infinity" ? Number.POSITIVE_INFINITY : parseTimeSpan(text),
-      ),
-    }),
+      "accept-loss. 0 allows no loss. Default for a service with snapshots: MaxDataLoss= " +
+      "of the backup unit, or else max_data_loss of the cluster file, or else 0.",
+    read: (ctx) => ({ maxDataLossMs: readOption(ctx, "MaxDataLoss", parseLossLimit) }),
   },
   {
     name: "ReplicationKey",

@@ -16,9 +16,8 @@ import {
   directoriesLostInFailover,
   isDisposable,
   isWithin,
-  maxDataLossMs,
 } from "../decisions/data-loss.ts";
-import { describeRaisedLoss } from "../decisions/raised-loss.ts";
+import { maxDataLossMs, statedLimitMs } from "../decisions/loss-limit.ts";
 import { remedyForUnsaved } from "../decisions/saved-directories.ts";
 import { isRestored, requiredRestoreUnitOf } from "../decisions/spec.ts";
 import type { StateDirectory } from "../options/state-directories.ts";
@@ -99,9 +98,16 @@ export function warningsOfDelay(view: View, { name }: Unit): UnitWarning[] {
   return [{ line: 1, message }];
 }
 
-export function warningsOfInterval(unit: Unit): UnitWarning[] {
-  const message = describeRaisedLoss(unit);
-  if (message === undefined) return [];
+/** A dry run has no derived units yet, so Data= counts too. With one machine, there is no failover to choose. */
+export function warningsOfMissingLimit(view: View, unit: Unit): UnitWarning[] {
+  const { data } = unit.flotilla;
+  const hasSnapshots = data ? data.volumeBytes === undefined : isRestored(view, unit.name);
+  if (!hasSnapshots || view.state.machines.size < 2 || statedLimitMs(view, unit.name) !== undefined)
+    return [];
 
-  return [{ line: lastOf(contextOf(unit), "X-Flotilla", "DataInterval")?.line ?? 1, message }];
+  const message =
+    "if its machine dies, the service waits for it, because a failover would lose the writes since the last snapshot; " +
+    'to fail over automatically, set MaxDataLoss=, or max_data_loss = "5min" in cluster.toml and run flotillactl bootstrap; ' +
+    'max_data_loss = "0" confirms the wait';
+  return [{ line: lastOf(contextOf(unit), "X-Flotilla", "Data")?.line ?? 1, message }];
 }

@@ -7,10 +7,11 @@ import { doBackup, transferSnapshot } from "../scripts/backup.ts";
 import type { BackupOperation, Transfer } from "../scripts/backup-commands.ts";
 import { backupRoutes } from "./backup.ts";
 import { dataRoutes } from "./data.ts";
+import { lossLimitRoutes } from "./loss-limit.ts";
 import { poolIntervalRoutes } from "./pool-interval.ts";
 import { transferRoutes } from "./transfers.ts";
 
-const routes = [...backupRoutes, ...dataRoutes, ...poolIntervalRoutes, ...transferRoutes];
+const routes = [...backupRoutes, ...dataRoutes, ...lossLimitRoutes, ...poolIntervalRoutes, ...transferRoutes];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
   /** Runs an action on the backups that `unit` makes on this machine, and returns its output. */

@@ -18,6 +18,7 @@ import { dataDelayFields } from "./delay.ts";
 import { deletionCommands } from "./deletions.ts";
 import { datasetWording } from "./events.ts";
 import { leaderClockCommands, ledUntil } from "./leader-clock.ts";
+import { lossLimitCommands } from "./loss-limit.ts";
 import { replicaCheckCommands } from "./replica-checks.ts";
 import { restoredDiskCommands } from "./restored-disks.ts";
 
@@ -30,6 +31,7 @@ const commands = {
   ...comparisonCommands,
   ...restoredDiskCommands,
   ...leaderClockCommands,
+  ...lossLimitCommands,
 };
 
 declare module "../../../core/cluster/command.ts" {
@@ -59,6 +61,7 @@ export const hooks: StateHooks = {
     pinnedSnapshots: new Map(),
     poolIntervalMs: null,
     transferRate: null,
+    maxDataLoss: null,
     leaderClock: null,
   }),
   commands,

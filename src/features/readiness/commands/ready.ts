@@ -382,7 +382,7 @@ const describeData = (group: GroupLossView): string[] =>
       return `    ${loss.unit} would start without its data: there is no ${snapshot} yet`;
     }
 
-    const age = `${formatTimeSpan(loss.missingMs)} old${loss.isLate ? ", which exceeds its limit" : ""}`;
+    const age = `${formatTimeSpan(loss.missingMs)} old${loss.isLate ? ", and overdue" : ""}`;
     const where = group.afterRescue && loss.standby ? `, on ${loss.standby},` : "";
     return `    ${loss.unit} would lose recent writes: its latest ${snapshot}${where} is ${age}`;
   });

@@ -5,7 +5,7 @@ import type { Refusal } from "../../../core/schedule/refusal.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart } from "../../../core/unit/unit.ts";
-import { maxDataLossMs } from "../../datasets/decisions/data-loss.ts";
+import { maxDataLossMs } from "../../datasets/decisions/loss-limit.ts";
 import type { GroupLoss } from "./loss.ts";
 
 /** Why the failover of a service would fail. */

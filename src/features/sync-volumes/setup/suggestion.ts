@@ -50,13 +50,11 @@ const noWireGuard: MachineProblem = {
   hint: "install another kernel, or set private_network = true in cluster.toml if only these machines can use their network",
 };
 
-export const withSync = (application: Application): Application => ({
-  ...extend(application, [], { "apt-get": syncPackages, dnf: syncPackages }),
-  problemsOn: (machine) => [
-    ...application.problemsOn(machine),
-    ...(machine.absentModules.includes("wireguard") ? [noWireGuard] : []),
-  ],
-});
+export const syncWarningsOn = ({ absentModules }: Description): MachineProblem[] =>
+  absentModules.includes("wireguard") ? [noWireGuard] : [];
+
+export const withSync = (application: Application): Application =>
+  extend(application, [], { "apt-get": syncPackages, dnf: syncPackages });
 
 const tradeOff = "a failover loses no synced write, but each commit waits for a second machine";
 

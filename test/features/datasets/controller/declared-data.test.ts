@@ -3,7 +3,6 @@ import * as assert from "uvu/assert";
 import { dataProblems } from "../../../../src/api/contract/data-problems.ts";
 import { viewAgreedUnit } from "../../../../src/api/views/unit.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { maxDataLossMs } from "../../../../src/features/datasets/decisions/data-loss.ts";
 import { backupRolesOf } from "../../../../src/features/datasets/decisions/spec.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
@@ -159,9 +158,14 @@ test("pool_interval sets the timers of new definitions, whose runs share Raft en
   const scheduleOf = async (name, ...lines) => {
     await submit(`${name}.service`, service(`Data=/var/lib/${name}`, "DataStandby=yes", ...lines));
     const [, ms] = /OnUnitActiveSec=(\d+)/.exec(state.units.get(`flotilla-backup@${name}.timer`).text);
-    return [ms / 1000, maxDataLossMs(leader.view, `${name}.service`) / 1000];
+    return [
+      ms / 1000,
+      leader.view.catalog.get(`flotilla-backup@${name}.service`).flotilla.backup.maxAgeMs / 1000,
+    ];
   };
 
+  // Without a loss limit, no failover depends on the exact time of a run.
+  await leader.propose({ kind: "set-max-data-loss", limit: null });
   assert.equal(await scheduleOf("old"), [60, 300]);
   await leader.propose({ kind: "set-pool-interval", intervalMs: 10_000 });
   assert.equal(await scheduleOf("old"), [60, 300]);

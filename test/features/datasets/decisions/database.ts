@@ -14,6 +14,8 @@ interface Setup {
   readonly helperOptions?: string;
   /** Further lines there, for the backup unit alone. */
   readonly backupOptions?: string;
+  /** max_data_loss of the cluster file; null for none. Default: 1min. */
+  readonly limit?: string | null;
   /** Whether a first backup is taken. Default: true. */
   readonly isSaved?: boolean;
 }
@@ -91,6 +93,8 @@ export async function database(setup: Setup = {}) {
   };
 
   const save = () => outcome(machines[home(saver) ?? ""]?.link.start(saver));
+  const { limit = "1min" } = setup;
+  await cluster.leader.propose({ kind: "set-max-data-loss", limit });
   await submit();
   if (setup.isSaved !== false) await save();
 

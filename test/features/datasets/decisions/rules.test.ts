@@ -148,19 +148,59 @@ test("a service whose backups fail moves only with consent, which covers no late
   assert.is(home(unit), undefined);
 });
 
-test("a failover happens only within MaxDataLoss=, which defaults to BackupMaxAge=", async () => {
-  for (const [options, ageMs, expected] of [
-    ["", 40_000, "m2"],
-    ["", 70_000, undefined],
-    ["MaxDataLoss=0", 0, undefined],
-    ["MaxDataLoss=infinity", 70_000, "m2"],
+test("a failover happens only within a limit that the user has written", async () => {
+  for (const [setup, ageMs, expected] of [
+    [{ limit: null }, 0, undefined],
+    [{ limit: "0" }, 0, undefined],
+    [{ limit: "1min" }, 40_000, "m2"],
+    [{ limit: "1min" }, 70_000, undefined],
+    [{ limit: "infinity" }, 70_000, "m2"],
+    [{ limit: "infinity", options: "MaxDataLoss=0" }, 0, undefined],
+    [{ limit: "1h", backupOptions: "MaxDataLoss=10s" }, 40_000, undefined],
+    [{ limit: null, backupOptions: "MaxDataLoss=1min" }, 40_000, "m2"],
+    [{ limit: null, options: "MaxDataLoss=infinity" }, 70_000, "m2"],
   ] as const) {
-    const { pass, cutOff, home } = await database({ options });
+    const { pass, cutOff, home } = await database(setup);
     await pass(ageMs);
     cutOff("m1");
     await pass(10_000);
-    assert.is(home(unit), expected, `${options} after ${ageMs} ms`);
+    assert.is(home(unit), expected, `${JSON.stringify(setup)} after ${ageMs} ms`);
   }
+});
+
+test("without a limit, the alert has the loss and the command, and any consent ends the wait", async () => {
+  for (const consent of ["accept-loss", "max_data_loss"]) {
+    const { pass, cutOff, home, told, requests, leader, key } = await database({ limit: null });
+    cutOff("m1");
+    await pass(20_000);
+    assert.match(
+      told("data-waiting")[0] ?? "",
+      /would lose .*\d+ s.*neither MaxDataLoss= nor max_data_loss.* flotillactl data accept-loss db.service$/,
+    );
+
+    if (consent === "accept-loss") await acceptDataLoss(requests, unit, key());
+    else await leader.propose({ kind: "set-max-data-loss", limit: "5min" });
+
+    await pass(5_000);
+    assert.is(home(unit), "m2", consent);
+  }
+});
+
+test("a planned move needs no limit", async () => {
+  const { move, home } = await database({ limit: null });
+  assert.equal([await move("m3"), home(unit)], ["ok", "m3"]);
+});
+
+test("until an upgrade has stored the limit, a service waits, and says why", async () => {
+  const { pass, cutOff, home, told, state, consensus } = await database({ limit: null });
+  const members = consensus.members().map((one) => ({ ...one, announced: { formats: { min: 1, max: 18 } } }));
+  consensus.members = () => members;
+  state.format = 18;
+
+  cutOff("m1");
+  await pass(20_000);
+  assert.is(home(unit), undefined);
+  assert.match(told("data-waiting")[0] ?? "", /only when every member has been upgraded.*accept-loss/);
 });
 
 test("a service without a completed backup is advised to take one before it accepts the loss", async () => {

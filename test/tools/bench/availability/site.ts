@@ -185,7 +185,8 @@ export async function openSite(
   const { cluster, flotillactl, read, write } = operator;
   const addresses = rig.machines.map(({ address }) => address);
 
-  await flotillactl("--ssh-identity-file", rig.keyFile, "init", ...addresses, "--yes");
+  const limit = scenario.release === undefined ? ["--max-data-loss", "5min"] : [];
+  await flotillactl("--ssh-identity-file", rig.keyFile, "init", ...addresses, ...limit, "--yes");
   const settings = parse(read("cluster.toml"));
   const lease = { ...(settings["lease"] as object), ...(scenario.ttlS && { ttl_ms: scenario.ttlS * 1000 }) };
 

@@ -125,7 +125,7 @@ export function createCopies({
     weight: snapshots.weight,
     save: (machine, source) => {
       serve(machine);
-      allowedLossMs = 1_000 * Number(/BackupMaxAge=(\d+)s/.exec(source)?.[1] ?? Infinity);
+      allowedLossMs = 1_000 * Number(/MaxDataLoss=(\d+)s/.exec(source)?.[1] ?? Infinity);
 
       const [isSaved, nowMs] = [snapshots.save(machine, source, disks.get(machine)), clock.now()];
       const continues = isSaved && nowMs - succeeding.untilMs < PAUSE_MS_MAX;

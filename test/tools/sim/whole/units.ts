@@ -69,7 +69,7 @@ export const kept: readonly UnitText[] = [
   {
     name: keeping.saver,
     isStartedByOthers: true,
-    text: `[Service]\nType=oneshot\nEnvironment=BACKUP_STOPPED=no\nExecStart=/bin/save\n[X-Fleet]\nMachineOf=${keeping.unit}\n[X-Flotilla]\nExclusive=yes\nBackup=${keeping.unit}\nBackupVerify=20s\n`,
+    text: `[Service]\nType=oneshot\nEnvironment=BACKUP_STOPPED=no\nExecStart=/bin/save\n[X-Fleet]\nMachineOf=${keeping.unit}\n[X-Flotilla]\nExclusive=yes\nBackup=${keeping.unit}\nMaxDataLoss=infinity\nBackupVerify=20s\n`,
   },
   {
     name: keeping.unit,
@@ -78,13 +78,19 @@ export const kept: readonly UnitText[] = [
   { name: "keep-backup.timer", text: "[Timer]\nOnUnitInactiveSec=1\n" },
 ];
 
+const limitLines = (seconds: number): string => `MaxDataLoss=${seconds}s\nBackupMaxAge=${seconds}s`;
+
 /** The same, with its copies on the disk of another machine. */
 export const followed: readonly UnitText[] = kept.map(({ text, ...unit }) => ({
   ...unit,
   text: text
     .replace(/ExecStart=.bin.(restore|save)/, "Environment=BACKUP_COPY=\n$&")
-    .replace("BackupVerify=20s", "BackupMaxAge=5s"),
+    .replace("MaxDataLoss=infinity\nBackupVerify=20s", limitLines(5)),
 }));
+
+/** `followed`, with another limit for the loss in a failover and for the age of its copy. */
+export const withLossLimit = (seconds: number): UnitText[] =>
+  followed.map((unit) => ({ ...unit, text: unit.text.replace(limitLines(5), limitLines(seconds)) }));
 
 /** Its address goes with it. */
 export const reachable: UnitText = {

@@ -7,17 +7,11 @@ import { keeping } from "../copies.ts";
 import { crashMember, cutPowerOfMember, type SimulatedMember, startMember } from "../member.ts";
 import { createOutageOperator, type OutageOperator, type Side, WORKSTATION } from "../outage-operator.ts";
 import { isLeading } from "../stage.ts";
-import { disk, followed, lonely, type UnitText } from "../units.ts";
+import { disk, lonely, type UnitText, withLossLimit } from "../units.ts";
 import { undisturbed, withDelay } from "./delays.ts";
 import { database, scripted, type Tools } from "./script.ts";
 
 const endless = withDelay(database(), Infinity);
-
-const withLossLimit = (seconds: number): UnitText[] =>
-  followed.map((unit) => ({
-    ...unit,
-    text: unit.text.replace("BackupMaxAge=5s", `BackupMaxAge=${seconds}s`),
-  }));
 
 const dataServiceIn = (units: readonly UnitText[]): UnitText =>
   units.find(({ name }) => name === keeping.unit)!;

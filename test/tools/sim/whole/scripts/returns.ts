@@ -7,13 +7,10 @@ import { stopPid1 } from "../accidents.ts";
 import { keeping } from "../copies.ts";
 import { cutPowerOfMember, type SimulatedMember, startMember } from "../member.ts";
 import { isLeading } from "../stage.ts";
-import { followed } from "../units.ts";
+import { withLossLimit } from "../units.ts";
 import { scripted, type Tools } from "./script.ts";
 
-const units = followed.map((unit) => ({
-  ...unit,
-  text: unit.text.replace("BackupMaxAge=5s", "BackupMaxAge=60s"),
-}));
+const units = withLossLimit(60);
 
 const service = units.find(({ name }) => name === keeping.unit)!;
 

@@ -4,7 +4,7 @@ import { keeping } from "../copies.ts";
 import { suspendMember } from "../member.ts";
 import { isLeading } from "../stage.ts";
 import type { Theme } from "../theme.ts";
-import { followed } from "../units.ts";
+import { withLossLimit } from "../units.ts";
 import { follow } from "./follow.ts";
 
 const HOUR_MS = 3_600_000;
@@ -14,8 +14,7 @@ const errorsMs = [8_000, HOUR_MS, 365 * 24 * HOUR_MS].flatMap((ms) => [ms, -ms])
 export const clocks: Theme = {
   ...follow,
   faultsMs: 120_000,
-  units: () =>
-    followed.map((unit) => ({ ...unit, text: unit.text.replace("BackupMaxAge=5s", "BackupMaxAge=15s") })),
+  units: () => withLossLimit(15),
   faults: (stage, _twin, untilMs) => {
     const { members, machines, operators, world } = stage;
     const { clock, random, trace, full, judge } = world;
