@@ -11,14 +11,14 @@ const inFolder = (folder: string, names: string): string[] =>
 export const costlyFiles = inFolder(
   "test",
   `template/caddy-certificates features/proxy/dns-records features/proxy/dns-recipes
-  compat/earlier-rendering features/apply/commands/compose cli/project-names features/apply/commands/dry-run
+  features/apply/commands/renderings features/apply/commands/compose cli/project-names features/apply/commands/dry-run
   features/apply/commands/compose-output features/repairs/commands/exec cli/releases
   cli/helpful-answers cli/superseded cli/new-leader cli/selected-units features/maintenance/superseded features/apply/commands/fallback-proxy
   features/artifacts/transfers api/views/unit-cache cli/shells bootstrap/run bootstrap/bootstrap
-  features/apply/commands/apply-guards features/apply/commands/build compat/released-templates
+  features/apply/commands/apply-guards features/apply/commands/build
   features/diagnosis/commands cli/inputs core/leader/failover/sidecars template/own-templates tools/soak/log
   cli/overview features/containers/scripts/project-files cli/machine-names features/volumes/scripts/ebs
-  features/apply/commands/images cli/left-behind released/compose features/readiness/commands
+  features/apply/commands/images cli/left-behind released/renderings features/readiness/commands
   template/backup template/caddy-traffic features/artifacts/commands
   features/rollouts/unfinished-rollbacks features/apply/commands/admission core/raft/tls-transport
   core/leader/large-group runner/run features/apply/commands/renames features/apply/commands/apply

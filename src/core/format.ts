@@ -19,6 +19,7 @@ export const floorFormat = 18;
 /** The format that introduced each feature above the floor, as in `"feature-name": 19`. A released format never gains a feature. */
 export const introducedIn = {
   "loss-limit": 19,
+  "rendering-digests": 19,
 } as const satisfies Record<string, number>;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

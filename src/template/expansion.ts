@@ -51,8 +51,7 @@ export function parseValue({ text }: TaggedText): Node | undefined {
 }
 
 /** Such text is more likely a password, or the shell's ${#A}, than a template. */
-export const hasOnlyComments = ({ text }: TaggedText): boolean =>
-  !/\{[{%]/.test(text.replace(/\{#.*?#\}/gs, ""));
+const hasOnlyComments = ({ text }: TaggedText): boolean => !/\{[{%]/.test(text.replace(/\{#.*?#\}/gs, ""));
 
 /** These names, and all that their values refer to. */
 export const withReferences = (names: readonly string[], settings: Settings): string[] =>
@@ -67,14 +66,9 @@ export const withReferences = (names: readonly string[], settings: Settings): st
     return [...found];
   });
 
-export interface ExpansionRules {
+interface Options {
   /** Whether a value stays text if its tags may be meant for another program. */
   readonly keepsForeignTags: boolean;
-  /** Whether a value that has no other tags loses its comments, as in Ansible and 0.10.0. */
-  readonly cutsComments: boolean;
-}
-
-interface Options extends ExpansionRules {
   /** The part of the settings that comes from --set, and so has no types. */
   readonly set: Settings;
   readonly warn: (message: string) => void;
@@ -193,10 +187,8 @@ class Expander {
     if (!root) return text;
 
     const warn = (message: string): void => this.options.warn(`in ${name} (${at}): ${message}`);
-    if (hasOnlyComments(tagged) && !this.options.cutsComments) {
-      warn(
-        "{# ... #} is kept, whereas Ansible and Flotilla 0.10.0 remove it; write !unsafe before the value to confirm that",
-      );
+    if (hasOnlyComments(tagged)) {
+      warn("{# ... #} is kept, whereas Ansible removes it; write !unsafe before the value to confirm that");
       return text;
     }
 

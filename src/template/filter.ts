@@ -2,18 +2,11 @@
 // quotes. This file has the filters with which templates escape and check such values.
 
 import { dirname } from "node:path/posix";
-import type { ReleasedFiles } from "../compat/released-templates.ts";
 import { isFileName } from "../core/unit/attachment.ts";
 import { escapeName, escapePath, mountUnitName } from "../core/unit/name.ts";
 import { programLines } from "../features/datasets/scripts/program.ts";
 import { resticFunction } from "../features/datasets/scripts/transport.ts";
 import { FlotillaError } from "../util/error.ts";
-
-/** The filter `dataProgram`. With `release` it embeds the scripts of that release. */
-export const dataProgramOf =
-  (release?: ReleasedFiles) =>
-  (input: unknown, kind: unknown = "files"): string =>
-    programLines(textOf(input), textOf(kind), release);
 
 /** Filters for templates, beside those of nunjucks. */
 export const filters: Readonly<Record<string, (input: unknown, option?: unknown) => string>> = {
@@ -26,7 +19,7 @@ export const filters: Readonly<Record<string, (input: unknown, option?: unknown)
   directory: (input) => dirname(textOf(input)),
   fileName: (input) => fileName(textOf(input)),
   resticFunction: (input, key = "") => resticFunction(listOf(input), textOf(key)),
-  dataProgram: dataProgramOf(),
+  dataProgram: (input, kind = "files") => programLines(textOf(input), textOf(kind)),
   environment: (input) => listOf(input).map(assignment).join(" "),
   fail: (message) => {
     throw new FlotillaError("template-filter", textOf(message));

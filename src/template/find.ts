@@ -48,7 +48,7 @@ export async function readShipped(name: string): Promise<string | undefined> {
   return readIfThere(join(await shippedDirectory(), name));
 }
 
-/** Whether this release ships the text under the given path, such as `units/app-redis.service`. */
+/** Whether Flotilla ships the text under the given path, such as `templates/redis.service.njk`. */
 export async function isShippedFile(path: string, text: string): Promise<boolean> {
   const directory = await findShippedDirectory();
   return directory !== undefined && (await readIfThere(join(directory, "..", path))) === text;

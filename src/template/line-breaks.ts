@@ -24,19 +24,17 @@ export function renderKeepingLines(
   syntax: Syntax,
   render: (text: string) => string,
   warn: (message: string) => void,
-  isRelease8 = false,
 ): string {
-  const everywhere = withMarkers(text, syntax, true, isRelease8);
-  const outsideCaptures = withMarkers(text, syntax, false, isRelease8);
+  const everywhere = withMarkers(text, syntax, true);
+  const outsideCaptures = withMarkers(text, syntax, false);
   const output = render(outsideCaptures);
-  if (everywhere === outsideCaptures) return resolveMarkers(output, warn, isRelease8);
+  if (everywhere === outsideCaptures) return resolveMarkers(output, warn);
 
   // A template can quote, measure or compare the text of a macro, and markers must not change the result.
   const complete = render(everywhere);
   return resolveMarkers(
     complete.replace(markers, "") === output.replace(markers, "") ? complete : output,
     warn,
-    isRelease8,
   );
 }
 
@@ -69,7 +67,7 @@ export const renderJoiningLines: typeof renderKeepingLines = (text, syntax, rend
 };
 
 /** Adds tags that print markers. Line numbers and all other output stay the same. */
-function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean, isRelease8 = false): string {
+function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): string {
   let result = "";
   let copied = 0;
   let captures = 0;
@@ -110,7 +108,7 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean, is
 
     // The first line of a block that follows a backslash is meant to continue the setting.
     const isContinued = /^(for|if)$/.test(tag) && /\\\r?\n[ \t]*$/.test(tokens[opening - 1]?.value ?? "");
-    const marker = isItem || (isContinued && !isRelease8) ? ITEM : BREAK;
+    const marker = isItem || isContinued ? ITEM : BREAK;
     if (tag === "switch" || value === "+%}") continue;
 
     if (tag === "raw" || tag === "verbatim") {
@@ -127,8 +125,7 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean, is
   return result + text.slice(copied);
 }
 
-function resolveMarkers(output: string, warn: (message: string) => void, isRelease8 = false): string {
-  const endsCommand = isRelease8 ? isOption : isServiceOption;
+function resolveMarkers(output: string, warn: (message: string) => void): string {
   const newline = output.includes("\r\n") ? "\r\n" : "\n";
   const pieces = output.split(markers);
   let rest = output.replace(markers, "");
@@ -151,10 +148,10 @@ function resolveMarkers(output: string, warn: (message: string) => void, isRelea
 
     if (piece.includes(BREAK) || piece.includes(ITEM)) {
       // After a backslash, it takes a second line break to end the setting.
-      while (needsBreak(position, rest, !piece.includes(BREAK), endsCommand)) append(newline);
+      while (needsBreak(position, rest, !piece.includes(BREAK))) append(newline);
 
       // `User=nobody` can also be an environment variable, or an argument of ssh.
-      if (needsBreak(position, rest, false, endsCommand)) {
+      if (needsBreak(position, rest, false)) {
         warn(
           `line ${result.split("\n").length} continues with a value that looks like a line of its own; put an empty line before the tag to separate them, or the value on the tag's line to join them`,
         );
@@ -170,7 +167,7 @@ function resolveMarkers(output: string, warn: (message: string) => void, isRelea
     if (piece.includes(COMMENT) && position.continued !== "" && position.line.trim() === "") {
       // An empty line in place of the comment would cut the setting short.
       const { length } = /^\r?\n(?=[ \t]*\S)/.exec(rest)?.[0] ?? "";
-      if (!needsBreak(position, rest.slice(length), false, endsCommand)) skipped = length;
+      if (!needsBreak(position, rest.slice(length), false)) skipped = length;
     }
   }
 
@@ -227,19 +224,13 @@ const takesNoAssignments = (key: string): boolean =>
   );
 
 /** Whether `rest` must begin on a new line. */
-function needsBreak(
-  { continued, line }: Position,
-  rest: string,
-  isItem: boolean,
-  endsCommand: typeof isOption,
-): boolean {
+function needsBreak({ continued, line }: Position, rest: string, isItem: boolean): boolean {
   const blank = /^[ \t]*(\r?\n|$)/.exec(rest)?.[0];
 
   // An empty line ends a setting after a backslash, but not if it takes the place of the removed line break.
   if (blank !== undefined) {
     return (
-      continues(line) &&
-      needsBreak(advance({ continued, line }, "\n"), rest.slice(blank.length), isItem, endsCommand)
+      continues(line) && needsBreak(advance({ continued, line }, "\n"), rest.slice(blank.length), isItem)
     );
   }
 
@@ -260,7 +251,7 @@ function needsBreak(
   if (line.trim() === "") {
     const next = rest.replace(/^([ \t]*[#;].*\r?\n)+/, "");
     const isIndented = (line + next).search(/\S/) > continued.search(/\S/);
-    const isNextOption = /^(Exec|Environment$)/.test(ownKey) ? endsCommand : isOption;
+    const isNextOption = /^(Exec|Environment$)/.test(ownKey) ? isServiceOption : isOption;
     return isSection(next) || (isNextOption(keyOf(next)) && !isIndented && !isItem);
   }
 

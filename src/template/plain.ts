@@ -24,10 +24,6 @@ interface Options {
   /** The settings that come from values files. Their text was quoted. */
   readonly typed: readonly string[];
   readonly warn: (message: string) => void;
-  /** Release 0.8.0 converted more values. */
-  readonly isRelease8?: boolean;
-  /** Release 0.9.0 converted fewer quoted flags. */
-  readonly isRelease9?: boolean;
 }
 
 interface Context extends Options {
@@ -112,7 +108,7 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
     }
 
     // `--set name=` is the only way to give an empty list.
-    if (isEmpty) return context.isRelease8 || usesAs(variable, "text").length > 0 ? "" : [];
+    if (isEmpty) return usesAs(variable, "text").length > 0 ? "" : [];
 
     if (context.typed.includes(context.name)) {
       context.warn(
@@ -148,9 +144,7 @@ function asQuoted(value: string, variable: Variable, context: Context): unknown 
   const [test] = usesAs(variable, "flag", "test");
   const truth = value === "" ? undefined : parseBoolean(value);
   if (test && truth !== undefined) {
-    const isConvertible = context.isRelease9
-      ? variable.uses.every(({ kind }) => kind === "flag")
-      : usesAs(variable, "typeTest", "arithmetic").length === 0;
+    const isConvertible = usesAs(variable, "typeTest", "arithmetic").length === 0;
 
     const flag = isConvertible ? asCondition(value, variable, { ...context, warn: () => {} }) : undefined;
     if (flag === undefined && test.others.includes("boolean")) report(test, "text");
@@ -189,21 +183,14 @@ const usesAsText = (variable: Variable): Use[] =>
   usesAs(variable, "text", "sequence").filter(({ operator }) => !/^[=!]=$/.test(operator));
 
 /** The test that asks whether there is a value to print, as in `{% if nice %}Nice={{ nice }}{% endif %}` or `{{ nice or 5 }}`. */
-function presenceTest(variable: Variable, { isRelease8 }: Context): Use | undefined {
+function presenceTest(variable: Variable): Use | undefined {
   const [test] = usesAs(variable, "flag", "test");
   const outputs = usesAs(variable, "print", "arithmetic");
-  if (
-    test &&
-    outputs.some(({ kind, guards }) => guards.includes(variable) || (kind === "print" && !isRelease8))
-  ) {
+  if (test && outputs.some(({ kind, guards }) => guards.includes(variable) || kind === "print")) {
     return test;
   }
 
-  return test && outputs.length === 0
-    ? undefined
-    : usesAs(variable, "selected", "alternative").find(
-        ({ operator }) => !isRelease8 || operator !== "default",
-      );
+  return test && outputs.length === 0 ? undefined : usesAs(variable, "selected", "alternative")[0];
 }
 
 /** Whether the operation gives another result for the text of a number. */
@@ -242,7 +229,7 @@ function asNumber(value: string, variable: Variable, context: Context): number |
   }
 
   // As a number, 0 would count as absent.
-  const presence = Number(value) === 0 ? presenceTest(variable, context) : undefined;
+  const presence = Number(value) === 0 ? presenceTest(variable) : undefined;
 
   // A .j2 file does not compute with text.
   if (presence && !isJinjaFile(context.source) && ![...arithmetic, ...related].some(needsNumber)) {
@@ -317,7 +304,7 @@ function asCondition(value: string, variable: Variable, context: Context): boole
   }
 
   // These spellings are printed unchanged. In a mere test, 0 may well be a value, such as the number of a database.
-  const spellings = isCompared || context.isRelease8 ? /^(true|false|0|1)$/ : /^false$/;
+  const spellings = isCompared ? /^(true|false|0|1)$/ : /^false$/;
   if (isOnlyPrinted && spellings.test(value)) return JSON.parse(value);
 
   if (isCompared) {

@@ -1,9 +1,6 @@
-// Renders a template with given values, and checks that the result is a valid unit. It can also render as earlier
-// releases did, so that their units are recognized. settings.ts collects the values, and language/ implements the
-// template language.
+// Renders a template with given values, and checks that the result is a valid unit. settings.ts collects the
+// values, and language/ implements the template language.
 
-import { renderAsReleased } from "../compat/nunjucks-expressions.ts";
-import type { ReleasedFiles } from "../compat/released-templates.ts";
 import { parseUnitFile } from "../core/unit/file.ts";
 import { escapePath } from "../core/unit/name.ts";
 import { parseUnit } from "../core/unit/unit.ts";
@@ -19,14 +16,7 @@ import { type Host, Runtime } from "./language/runtime.ts";
 import { renderJoiningLines, renderKeepingLines } from "./line-breaks.ts";
 import { inferValues, namesUsedAs } from "./plain.ts";
 import { bounded, withTimeLimit } from "./sandbox.ts";
-import {
-  resolveParameters,
-  type Settings,
-  type Template,
-  textsIn,
-  withEarlierCommands,
-  withoutNulls,
-} from "./template.ts";
+import { resolveParameters, type Settings, type Template, textsIn, withoutNulls } from "./template.ts";
 import { findVariables, isOptional } from "./uses.ts";
 
 export interface RenderedUnit {
@@ -42,30 +32,24 @@ interface Options {
   readonly warn?: Warn;
   /** Is called with the text of each `{{ }}`. */
   readonly onOutput?: Host["onOutput"];
-  readonly isRelease9?: boolean;
 }
 
 /**
- * Renders a template with these settings into a valid unit. With `release` it embeds the scripts of that release, and
- * computes, joins lines and drops backslashes as releases up to 0.7.0 did, so that their units are recognized.
+ * Renders a template with these settings into a valid unit.
  * @throws FlotillaError of the parameters, or of the rendered unit; `template-variable-undefined` or `template-render`, with
  *   the template's file and line
  */
 export function renderTemplate(
   template: Template,
   settings: Settings,
-  release?: ReleasedFiles,
-  { typed = [], warn = () => {}, onOutput, isRelease9 = false }: Options = {},
+  { typed = [], warn = () => {}, onOutput }: Options = {},
 ): RenderedUnit {
   const { parameters, source } = template;
   const values = template.isPlain
-    ? inferValues(template, settings, { typed, warn, isRelease9 })
-    : resolveParameters(parameters, release ? withEarlierCommands(parameters, settings) : settings, source);
+    ? inferValues(template, settings, { typed, warn })
+    : resolveParameters(parameters, settings, source);
 
-  const render = (text: string): string =>
-    release
-      ? renderAsReleased(text, values, source, release)
-      : renderText(text, values, template, warn, onOutput);
+  const render = (text: string): string => renderText(text, values, template, warn, onOutput);
 
   const renderLines = isJinjaFile(source) ? renderJoiningLines : renderKeepingLines;
   const declared = render(template.unit);
@@ -76,27 +60,11 @@ export function renderTemplate(
     });
   }
 
-  const text = release
-    ? render(template.text)
-    : renderLines(template.text, parseSyntax(template.text, source), render, warn);
+  const text = renderLines(template.text, parseSyntax(template.text, source), render, warn);
 
   const name = template.unit === template.name ? nameAfterPath(declared, text, source) : declared;
   parseUnit(name, text, `${name} (from ${source})`);
   return { name, text };
-}
-
-/** The text that release 0.8.0 rendered. Throws the errors of `renderTemplate`. */
-export function renderAsRelease8(template: Template, settings: Settings, release: ReleasedFiles): string {
-  const { parameters, source } = template;
-  const warn = (): void => {};
-  const values = template.isPlain
-    ? inferValues(template, settings, { typed: [], warn, isRelease8: true })
-    : resolveParameters(parameters, settings, source);
-
-  const render = (text: string): string => renderAsReleased(text, values, source, release);
-  const text = renderKeepingLines(template.text, parseSyntax(template.text, source), render, warn, true);
-  parseUnitFile(text, source);
-  return text;
 }
 
 /** systemd requires a mount or automount unit to be named after its Where=. */

@@ -1,9 +1,8 @@
 // nunjucks compiles a template to JavaScript, and by itself would let it run any code, for any time. This file confines
-// it: a template cannot reach JavaScript, and its size, iterations and CPU time are limited. Start at
-// `compileRestricted`.
+// it: a template cannot reach JavaScript, and its size, iterations and CPU time are limited.
 
 import { createContext, Script } from "node:vm";
-import nunjucks from "nunjucks";
+import type nunjucks from "nunjucks";
 import { FlotillaError } from "../util/error.ts";
 
 /** In characters, for the output and for each intermediate value. No unit file may be larger. */
@@ -114,15 +113,9 @@ export function withTimeLimit<Result>(work: () => Result): Result {
 
 export type Callable = (...args: unknown[]) => unknown;
 
-/** The functions that compiled templates call. The type declarations of nunjucks omit them. */
-type Runtime = Record<"callWrap" | "contextOrFrameLookup" | "fromIterator" | "suppressValue", Callable>;
-
 const prototypes: readonly object[] = [String, Number, Boolean, Array, RegExp].map(
   ({ prototype }) => prototype,
 );
-
-/** Compiling costs far more than rendering, and a directory may render the same template hundreds of times. */
-const compiledTemplates = new Map<string, nunjucks.Template>();
 
 /** Returns an own property, or a standard method of a plain value. `constructor` would lead to arbitrary JavaScript. */
 export function lookUp(target: unknown, key: unknown): unknown {
@@ -138,56 +131,4 @@ export function lookUp(target: unknown, key: unknown): unknown {
   return isStandard && name !== "constructor" && typeof holder[name] === "function"
     ? (...args: unknown[]) => boundedCall(name, [target, ...args], () => holder[name](...args))
     : undefined;
-}
-
-/**
- * Compiles a template for one rendering by unmodified nunjucks, with restricted member lookup and the size limits. Compiled templates receive
- * their runtime as an argument, which this replaces.
- */
-export function compileRestricted(
-  text: string,
-  environment: nunjucks.Environment,
-  source: string,
-): nunjucks.Template {
-  const standard = nunjucks.runtime as unknown as Runtime;
-  let iterations = 0;
-  let printed = 0;
-
-  const runtime = {
-    ...standard,
-    memberLookup: lookUp,
-    // nunjucks keeps variables in an ordinary object, and would also find its inherited properties.
-    contextOrFrameLookup: (context: unknown, frame: unknown, name: string) =>
-      name in Object.prototype ? undefined : bounded(standard.contextOrFrameLookup(context, frame, name)),
-    callWrap: (callee: unknown, name: string, context: unknown, args: unknown[]) =>
-      bounded(standard.callWrap(callee, name, context, args.map(bounded))),
-    fromIterator: (items: { readonly length?: number }) => {
-      iterations += bounded(items).length ?? 1;
-      expectIterations(iterations);
-      return standard.fromIterator(items);
-    },
-    suppressValue: (value: unknown, isEscaped: boolean) => {
-      // The text of a macro was counted while the macro ran.
-      if (!(value instanceof String)) printed += sizeOf(value);
-      expectSize(printed);
-      return standard.suppressValue(value, isEscaped);
-    },
-  };
-
-  const getFilter = environment.getFilter.bind(environment);
-  environment.getFilter = (name) =>
-    function (this: unknown, ...args: unknown[]) {
-      return boundedCall(name, args, () => getFilter(name).apply(this, args));
-    };
-
-  const shared = compiledTemplates.get(text) ?? new nunjucks.Template(text, environment, source, true);
-  compiledTemplates.set(text, shared);
-
-  const template: nunjucks.Template = Object.assign(Object.create(shared), { env: environment });
-  const compiled = template as unknown as { rootRenderFunc: Callable };
-  const render = compiled.rootRenderFunc;
-
-  compiled.rootRenderFunc = (_environment, context, frame, _runtime, done) =>
-    render(environment, context, frame, runtime, done);
-  return template;
 }

@@ -1,28 +1,22 @@
 // The values for a template come from its defaults, from values files and from --set. This file reads and merges these
-// layers, and renders the unit with the result. It can also render as earlier releases did, so that a unit from one of
-// them is recognized as unchanged. Start at `renderArgument`.
+// layers, and renders the unit with the result. Start at `renderArgument`.
 
 import { basename, dirname, join } from "node:path";
-import { readRelease, readReleases } from "../compat/released-templates.ts";
+import { digestOf } from "../util/digest.ts";
 import { describeError, FlotillaError, hasCode } from "../util/error.ts";
 import { mostSimilar } from "../util/similar.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
-import {
-  type ExpansionRules,
-  expandValues,
-  hasOnlyComments,
-  parseValue,
-  withReferences,
-} from "./expansion.ts";
+import { expandValues, parseValue, withReferences } from "./expansion.ts";
 import { isJinjaFile } from "./file-name.ts";
-import { taggedTextsIn, withoutExpansion } from "./file-values.ts";
+import { mapLeaves, TaggedText, taggedTextsIn, withoutExpansion } from "./file-values.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
 import { required } from "./language/values.ts";
 import { inexactKeys, type ParsedValues, quoteInexactNumbers, withWholeFloats } from "./numbers.ts";
 import { variablesOf } from "./plain.ts";
-import { type RenderedUnit, renderAsRelease8, renderTemplate } from "./render.ts";
-import { isTable, parseTemplate, type Settings, splitWarnings, type Template, textsIn } from "./template.ts";
+import { type RenderedUnit, renderTemplate } from "./render.ts";
+import { renderingRevisions } from "./revisions.ts";
+import { isTable, type Settings, splitWarnings, type Template, textsIn } from "./template.ts";
 import { computedTextWarnings, escapingWarnings, literalWarnings } from "./warnings.ts";
 
 export interface Rendering extends RenderedUnit {
@@ -31,10 +25,10 @@ export interface Rendering extends RenderedUnit {
   /** The paths of the files that belong beside the unit. */
   readonly files: readonly string[];
   readonly warnings: readonly string[];
+  /** The digest of all that the user has given. It stays the same when a shipped template or hook changes. */
+  readonly inputs: string;
   /** Why the values were not expanded, if that failed. */
   readonly expansionError?: FlotillaError;
-  /** The texts that earlier releases rendered from the same arguments. `since` is the oldest release of interest. */
-  earlier(since?: "0.9" | "0.10"): Promise<string[]>;
 }
 
 /**
@@ -59,47 +53,35 @@ export async function renderArgument(
     return render("none");
   }
 
-  let rendering: Rendering;
   try {
-    rendering = renderExpanded(render, { cutsComments: false });
+    return renderExpanded(render);
   } catch (error) {
-    if (!(error instanceof FlotillaError)) {
-      throw error;
-    }
-
-    rendering = renderUnexpanded(render, error);
+    if (!(error instanceof FlotillaError)) throw error;
+    return renderUnexpanded(render, error);
   }
-
-  const hasComments = files.some(({ values }) => taggedTextsIn(values).some(hasOnlyComments));
-  const asRelease10 = (): string => renderExpanded(render, { cutsComments: true }).text;
-  return {
-    ...rendering,
-    earlier: async (since) => [
-      ...(await rendering.earlier(since)),
-      ...(hasComments ? unlessRefused(asRelease10) : []),
-    ],
-  };
 }
 
-type Expansion = ExpansionRules | "none";
+type Expansion = { readonly keepsForeignTags: boolean } | "none";
 type Render = (expansion: Expansion) => Rendering;
 
-function renderExpanded(render: Render, { cutsComments }: Pick<ExpansionRules, "cutsComments">): Rendering {
+function renderExpanded(render: Render): Rendering {
   try {
-    return render({ cutsComments, keepsForeignTags: false });
+    return render({ keepsForeignTags: false });
   } catch (error) {
     if (!hasCode(error, "template-variable-undefined")) throw error;
 
-    // Ansible refuses tags that are meant for another program, but 0.9.0 printed them.
-    return render({ cutsComments, keepsForeignTags: true });
+    // The tags may be meant for another program, as in a command for Consul.
+    return render({ keepsForeignTags: true });
   }
 }
 
-/** 0.9.0 expanded no values, and what it accepted must still render. @throws `expansionError` if that fails too */
+/** Renders with the tags of all values as text. @throws `expansionError` if that fails too */
 function renderUnexpanded(render: Render, expansionError: FlotillaError): Rendering {
-  const [rendering] = unlessRefused(() => render("none"));
-  if (!rendering) {
-    throw expansionError;
+  let rendering: Rendering;
+  try {
+    rendering = render("none");
+  } catch (error) {
+    throw error instanceof FlotillaError ? expansionError : error;
   }
 
   const warning = `${describeError(expansionError)}, so no value is expanded; correct that, or write !unsafe before a value whose tags are meant for another program`;
@@ -137,20 +119,28 @@ function renderLayers(
   const typed = Object.keys(settings).filter((name) => !Object.hasOwn(set, name));
   const printed = new Map<string, number>();
 
-  const rendered = renderTemplate(template, settings, undefined, {
+  const rendered = renderTemplate(template, settings, {
     typed,
     warn,
     onOutput: (text, line) => printed.set(text, line),
   });
 
-  const asRelease9 = (): string =>
-    renderTemplate(template, withoutExpansion(mergeLayers(layers, set)), undefined, {
-      typed,
-      isRelease9: true,
-    }).text;
-
   return {
     ...rendered,
+    inputs: digestOf([
+      basename(template.source),
+      renderingRevisions[isShipped ? template.name : "own"] ?? 0,
+      isShipped || template.text,
+      files.map(
+        ({ hook, values }) =>
+          hook ??
+          mapLeaves(
+            pick(values, (name) => used.includes(name)),
+            describeLeaf,
+          ),
+      ),
+      mapLeaves(set, describeLeaf),
+    ]),
     shipped: isShipped ? template : undefined,
     files: template.files.map((name) => join(dirname(template.source), name)),
     warnings: [
@@ -161,11 +151,13 @@ function renderLayers(
       ...(isShipped && template.name === "instance@.service" ? literalWarnings(rendered.text) : []),
       ...splitWarnings(template.parameters, settings),
     ],
-    earlier: async (since) => [
-      ...(isJinja || since ? [] : await renderEarlier(template, isShipped, layers, set, typed)),
-      ...(isShipped || since === "0.10" ? [] : unlessRefused(asRelease9)),
-    ],
   };
+}
+
+/** JSON alone would confuse 2.0 with 2, and a text with tags with one that is marked as !unsafe. */
+function describeLeaf(leaf: unknown): unknown {
+  if (leaf instanceof TaggedText) return ["tagged", leaf.text];
+  return [typeof leaf, leaf instanceof Date ? leaf.toISOString() : String(leaf)];
 }
 
 /** Tables are merged key by key. Any other value is replaced. */
@@ -192,15 +184,13 @@ interface Layer {
   readonly values: Settings;
   /** With strings in place of inexact numbers. */
   readonly quoted: Settings;
-  /** Its path in a release, if it is a shipped hook. */
+  /** Its path in the program, if it is a shipped hook. */
   readonly hook?: string;
 }
 
 async function readLayer(template: Template, file: string): Promise<Layer> {
   const { values: given, quoted } = await readValues(file);
-  const values = isJinjaFile(template.source)
-    ? (withWholeFloats(given, quoted) as Settings)
-    : await valuesFor(template, file, given);
+  const values = isJinjaFile(template.source) ? (withWholeFloats(given, quoted) as Settings) : given;
 
   const hook = `templates/hooks/${basename(file)}`;
   const isHook = await isShippedFile(hook, (await readShipped(file)) ?? readSettings(file));
@@ -255,39 +245,6 @@ function fileWarnings(
   return warnings;
 }
 
-/** A release that refuses the parameters cannot have rendered the unit. */
-function unlessRefused<Result>(render: () => Result): Result[] {
-  try {
-    return [render()];
-  } catch (error) {
-    if (error instanceof FlotillaError) return [];
-    throw error;
-  }
-}
-
-/** Renders with each release's version of the shipped template and hooks. The user's own files are used as they are now. */
-async function renderEarlier(
-  template: Template,
-  isShipped: boolean,
-  layers: readonly Layer[],
-  set: Settings,
-  typed: readonly string[],
-): Promise<string[]> {
-  const release8 = await readRelease("91beda8");
-  return (await readReleases()).flatMap((release) => {
-    const text = isShipped ? release[`templates/${template.name}.njk`] : template.text;
-    if (text === undefined || layers.some(({ hook }) => hook && release[hook] === undefined)) return [];
-
-    const earlier = parseTemplate(template.source, text);
-    const values = layers.map(({ hook, values }) => (hook ? parseToml(release[hook] ?? "") : values));
-    return unlessRefused(() => {
-      const settings = withoutExpansion([...values, set].reduce(merge, {}));
-      if (release === release8) return renderAsRelease8(earlier, settings, release);
-      return renderTemplate(earlier, settings, release, { typed }).text;
-    });
-  });
-}
-
 /** `name=value` of every --set; the value may be empty and may contain `=`. */
 export function parseSets(sets: readonly string[]): Settings {
   const settings = new Map<string, string | string[]>();
@@ -304,15 +261,6 @@ export function parseSets(sets: readonly string[]): Settings {
   }
 
   return Object.fromEntries(settings);
-}
-
-/** A private copy of an earlier template lacks the parameters that today's hooks set, so it gets an earlier hook. */
-async function valuesFor({ parameters }: Template, file: string, values: Settings): Promise<Settings> {
-  const fits = (settings: Settings): boolean => Object.keys(settings).every((name) => name in parameters);
-  if (fits(values) || (await readShipped(file)) === undefined) return values;
-
-  const hooks = (await readReleases()).flatMap((release) => release[`templates/${file}`] ?? []);
-  return hooks.map((text) => parseToml(text)).find(fits) ?? values;
 }
 
 /** Some of Node's messages quote the text around a mistake, which may be a password. */

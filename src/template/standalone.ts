@@ -88,19 +88,6 @@ export function withBootSettings(unit: RenderedUnit, directory = ""): string {
   return (needsNetwork ? withUnitLines(text, NETWORK) : text) + install;
 }
 
-/** The same settings in sections of their own, as release 0.8.0 wrote them. */
-export function withAppendedBootSettings(unit: RenderedUnit, directory = ""): string {
-  if (hasInstall(unit.text)) return unit.text;
-
-  const { needsNetwork, install } = bootSettingsOf(unit, directory);
-  return [
-    unit.text.replace(/\n?$/, "\n"),
-    needsNetwork ? `\n[Unit]\n${NETWORK.join("")}` : "",
-    /^Options=bind$/m.test(unit.text) ? "\n[Mount]\nOptions=bind,_netdev\n" : "",
-    install,
-  ].join("");
-}
-
 /** What will not work without a cluster. `shipped` is the unit's template, if it comes with Flotilla. */
 export function standaloneWarnings(unit: RenderedUnit, shipped: Template | undefined): string[] {
   const clusterOptions = (text: string): string[] =>

@@ -133,15 +133,6 @@ const splitCommand = (line: string): string[] | undefined =>
     "drop",
   );
 
-/** Splits the commands as releases up to 0.7.0 did, which dropped every backslash. */
-export const withEarlierCommands = (parameters: Parameters, given: Settings): Settings =>
-  Object.fromEntries(
-    Object.entries(given).map(([name, input]) => [
-      name,
-      parameters[name]?.type === COMMAND && isLine(input) ? splitWords(input, "drop") : input,
-    ]),
-  );
-
 export const isTable = (input: unknown): input is Settings =>
   typeof input === "object" &&
   input !== null &&

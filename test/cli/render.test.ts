@@ -175,12 +175,9 @@ test("only a unit for plain systemd can be enabled, and it warns of cluster sett
   assert.is(readFileSync(join(system, "a.service"), "utf8"), text);
 });
 
-test("a new standalone unit has each section once, and the files of earlier releases are unchanged", async ({
-  directory,
-}) => {
+test("a new standalone unit has each section once", async ({ directory }) => {
   const system = join(directory, "systemd/system");
   const install = "\n[Install]\nWantedBy=multi-user.target\n";
-  const hashes = "# Flotilla rendering 0123456789ab supersedes ba9876543210\n";
 
   for (const [name, args, section] of [
     [
@@ -190,17 +187,11 @@ test("a new standalone unit has each section once, and the files of earlier rele
     ],
     ["mnt-data.mount", ["bind.mount", "--set", "what=/srv/a"], "[Mount]\nOptions=bind,_netdev\n"],
   ]) {
-    const plain = (await run("render", ...args)).out;
     await run("render", ...args, "-o", system);
 
     const fresh = readFileSync(join(system, name), "utf8");
     for (const line of section.trim().split("\n")) assert.is(fresh.split(`${line}\n`).length, 2, line);
     assert.ok(fresh.endsWith(install));
-
-    for (const earlier of [`${plain}\n${section}${install}${hashes}`, plain + hashes]) {
-      writeFileSync(join(system, name), earlier);
-      assert.is((await run("render", ...args, "-o", system, "--diff")).status, 0);
-    }
 
     await run("render", ...args, "-o", system, "--standalone");
     assert.is(readFileSync(join(system, name), "utf8"), fresh);

@@ -60,8 +60,8 @@ const files = {
   "site/.env": "A=1\n",
 };
 
-/** Writes the project `shop`, whose units are recorded in `*-compose-units.json.gz`. It must not change. */
-export function writeRecordedProject(place: (path: string) => string): void {
+/** Writes the project `shop`, which uses much of the conversion. */
+export function writeProject(place: (path: string) => string): void {
   for (const [name, text] of Object.entries(files)) {
     writeFileSync(place(`shop/${name}`), text);
     chmodSync(place(`shop/${name}`), name.endsWith(".key") ? 0o600 : 0o644);

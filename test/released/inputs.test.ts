@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { withoutStamp } from "../../src/features/apply/commands/renderings.ts";
 import { generate, seed, values } from "../template/grammar.ts";
 import { latest } from "./release.ts";
 import { checkOut, root } from "./source.ts";
@@ -198,7 +199,7 @@ test(`an unchanged apply accepts and keeps the units that ${latest.version} has 
 
   const changed = outcomesIn(root, deployed)
     .map((now, index) => ({ ...deployed[index], now: now.result ?? now.error }))
-    .filter((one) => one.now !== one.deployed);
+    .filter((one) => withoutStamp(one.now) !== withoutStamp(one.deployed));
   assert.equal(
     changed.map((one) => JSON.stringify(one)),
     [],

@@ -7,6 +7,13 @@ import type { Release } from "./release.ts";
 
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
+/** The text of a file in the source of a release. */
+export function releasedFile({ commit }: Release, path: string): string {
+  const { status, stdout } = spawnSync("git", ["show", `${commit}:${path}`], { cwd: root, encoding: "utf8" });
+  skipFileIf(status === 0 ? undefined : `the git history lacks commit ${commit}`);
+  return stdout;
+}
+
 /** Returns a temporary checkout of a release, with today's libraries and today's version of `program`. */
 export function checkOut({ commit }: Release, program: string): string {
   const source = spawnSync("git", ["archive", commit], { cwd: root, maxBuffer: 2 ** 27 });

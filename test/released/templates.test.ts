@@ -10,10 +10,6 @@ interface Recorded {
   parameters: { name: string; default: unknown; example: unknown; required: boolean }[];
 }
 
-// An empty `programs` still selects PostgreSQL 15 wherever the earlier default worked; postgresql-scripts.test.ts checks that.
-const presentDefault = ({ name, default: released }: Recorded["parameters"][number]) =>
-  name === "programs" && released === "/usr/lib/postgresql/15/bin" ? "" : released;
-
 for (const { commit, text } of releasesWith("templates.json")) {
   for (const { name, unit, parameters } of JSON.parse(text("templates.json")) as Recorded[]) {
     test(`${name} of ${commit} keeps its unit name, parameters and defaults`, async () => {
@@ -21,11 +17,7 @@ for (const { commit, text } of releasesWith("templates.json")) {
       assert.is(template.unit, unit);
 
       for (const each of parameters.filter(({ required }) => !required)) {
-        assert.equal(
-          template.parameters[each.name]?.default,
-          presentDefault(each),
-          `the default of ${each.name}`,
-        );
+        assert.equal(template.parameters[each.name]?.default, each.default, `the default of ${each.name}`);
       }
 
       const given = Object.fromEntries(parameters.map((each) => [each.name, each.example ?? each.default]));

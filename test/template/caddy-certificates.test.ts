@@ -4,11 +4,12 @@ import { appendFileSync, readdirSync, truncateSync, writeFileSync } from "node:f
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { readRelease } from "../../src/compat/released-templates.ts";
 import { issuanceError } from "../../src/features/proxy/decisions/caddy-text.ts";
 import { parseTemplate } from "../../src/template/template.ts";
 import { shellScript } from "../../src/util/shell-script.ts";
 import { missing, skipFileIf } from "../needs.ts";
+import { release090 } from "../released/release.ts";
+import { releasedFile } from "../released/source.ts";
 import { startAcmeServer } from "../tools/rig/acme-server.ts";
 import { startNameServer, ZONE } from "../tools/rig/name-server.ts";
 import { waitUntil } from "../tools/rig/process.ts";
@@ -130,9 +131,11 @@ test("a proxy that does not know the name relays its challenge, past a peer that
   }
 });
 
+const storedTemplate = releasedFile(release090, "templates/caddy.service.njk");
+
 test("proxies of 0.9.0 obtain their certificates without a new definition", async () => {
   const { hosts, names, ca, start } = await openSite(1);
-  const template = parseTemplate("x.njk", (await readRelease("ed57340"))["templates/caddy.service.njk"]);
+  const template = parseTemplate("x.njk", storedTemplate);
   const proxies = await Promise.all(hosts.map((host) => start(host, [], template)));
   for (const proxy of proxies) await proxy.reload({}, routesOf(names));
 

@@ -5,10 +5,9 @@ import fc from "fast-check";
 import nunjucks from "nunjucks";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { readReleases } from "../../src/compat/released-templates.ts";
 import { parseUnitFile } from "../../src/core/unit/file.ts";
 import { parseDirectorySettings } from "../../src/features/apply/commands/settings.ts";
-import { exampleSettings, renderTemplate } from "../../src/template/render.ts";
+import { renderTemplate } from "../../src/template/render.ts";
 import { parseSets, renderArgument } from "../../src/template/settings.ts";
 import { withBootSettings } from "../../src/template/standalone.ts";
 import { parseTemplate } from "../../src/template/template.ts";
@@ -87,30 +86,6 @@ for (const body of [
     assert.is(await textOf(body), trimming.renderString(body, {}));
   });
 }
-
-test("private copies of released templates keep their text", async () => {
-  const withoutPrograms = (text) => text.replace(/\| dataProgram(\(kind\))?/g, "| replace(r/^/, '#')");
-  const seen = new Set();
-  for (const release of await readReleases()) {
-    for (const [path, text] of Object.entries(release)) {
-      if (!path.endsWith(".njk") || seen.has(text)) continue;
-
-      seen.add(text);
-      const template = parseTemplate(path, withoutPrograms(text));
-      const settings = exampleSettings(template);
-      assert.is(
-        renderTemplate(template, settings).text,
-        renderTemplate(template, settings, release).text,
-        path,
-      );
-    }
-  }
-});
-
-test("a unit whose lines 0.7.0 joined is recognized, but a changed value is not mistaken for one", async () => {
-  const earlier = await (await render("Nice=1{% if a and a %}0{% endif %}\nUser=u\n", ["a=no"])).earlier();
-  assert.equal([...new Set(earlier)], [`${head}Nice=1User=u\n`, `${head}Nice=1\nUser=u\n`]);
-});
 
 for (const [body, sets, expected] of [
   ["{{ 1 if a | default(false) else 0 }}", "a=no", "0"],

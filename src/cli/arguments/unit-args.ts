@@ -16,10 +16,8 @@ export interface UnitArgument {
   readonly template: { readonly name: string; readonly path: string } | undefined;
   /** The unit that a unit template (.njk) was rendered to. */
   readonly rendered?: string;
-  /** The template is the user's own file. */
-  readonly isOwnTemplate?: boolean;
-  /** The texts that earlier releases rendered from the same arguments. `since` is the oldest release of interest. */
-  readonly earlier?: (since?: "0.9" | "0.10") => Promise<string[]>;
+  /** The digest of the template and its values. */
+  readonly inputs?: string | undefined;
   /** Why the template's values were not expanded, if that failed. */
   readonly expansionError?: Error | undefined;
 }
@@ -91,11 +89,7 @@ export async function renderUnitArgument(
   if (!isTemplateArgument(argument)) return parseUnitArgument(argument);
 
   const { renderArgument } = await import("../../template/settings.ts");
-  const { name, text, files, warnings, earlier, shipped, expansionError } = await renderArgument(
-    argument,
-    set,
-    values,
-  );
+  const { name, text, files, warnings, inputs, expansionError } = await renderArgument(argument, set, values);
 
   for (const warning of warnings) warn(`${name}: ${warning}`);
   if (files.length > 0) {
@@ -110,9 +104,8 @@ export async function renderUnitArgument(
     path: argument,
     template: undefined,
     rendered: text,
-    earlier,
+    inputs,
     expansionError,
-    isOwnTemplate: !shipped,
   };
 }
 

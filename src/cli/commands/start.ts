@@ -100,6 +100,14 @@ export async function runStartVerb(
     );
   }
 
+  const locals = found.flatMap(({ local }) => local ?? []);
+  if (locals.some(({ inputs }) => inputs)) {
+    await (await import("../../features/apply/commands/renderings.ts")).recordRenderings(
+      session.client,
+      locals,
+    );
+  }
+
   const replaced = found.filter((one) => isDifferent(one) || mayDifferInSecrets(one));
   const failedBefore = await failedDependents(
     session,

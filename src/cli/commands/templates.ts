@@ -16,7 +16,6 @@ import { FlotillaError } from "../../util/error.ts";
 import { exitCodes, usageError } from "../exit.ts";
 import { addShowValuesOption, unifiedDiff } from "../output/diff.ts";
 import { print, printJson, printLines, tell } from "../output/terminal.ts";
-import { withEarlierHashes, withoutEarlierHashes } from "../units/earlier-rendering.ts";
 import { readText } from "../units/local-unit.ts";
 
 const filterHelp = `
@@ -180,16 +179,13 @@ async function prepare(unit: Rendering, options: RenderOptions): Promise<Renderi
     });
   }
 
-  const { isSystemdDirectory, standaloneWarnings } = await import("../../template/standalone.ts");
+  const { isSystemdDirectory, standaloneWarnings, withBootSettings } = await import(
+    "../../template/standalone.ts"
+  );
   const isStandalone = standalone || (output !== undefined && isSystemdDirectory(output));
-  const before = output === undefined ? undefined : await readText(join(output, name));
-  let { text } = unit;
 
-  if (isStandalone) {
-    text = await standaloneText(unit, before ?? "", options);
-  } else if (output !== undefined && (shipped || (before !== undefined && before !== text))) {
-    text = withEarlierHashes(text, await unit.earlier());
-  }
+  // The user's own template is extended only on request.
+  const text = standalone || (isStandalone && shipped) ? withBootSettings(unit, output) : unit.text;
 
   const ofUnit = parseUnit(name, text)
     // Plain systemd does act on [Install].
@@ -198,21 +194,6 @@ async function prepare(unit: Rendering, options: RenderOptions): Promise<Renderi
 
   const ofDestination = isStandalone ? standaloneWarnings({ name, text }, shipped) : [];
   return { ...unit, text, warnings: [...unit.warnings, ...ofUnit, ...ofDestination] };
-}
-
-/** The text for plain systemd. A file that an earlier release wrote for the same command is kept. */
-async function standaloneText(
-  unit: Rendering,
-  before: string,
-  { standalone, output }: RenderOptions,
-): Promise<string> {
-  const { withAppendedBootSettings, withBootSettings } = await import("../../template/standalone.ts");
-  const present = withoutEarlierHashes(before);
-  if (!standalone && present === unit.text) return before;
-
-  // The user's own template is extended only on request. So is a file of 0.7.0, which added nothing.
-  if (!standalone && (!unit.shipped || (await unit.earlier()).includes(present))) return unit.text;
-  return present === withAppendedBootSettings(unit, output) ? before : withBootSettings(unit, output);
 }
 
 function collect(value: string, before: readonly string[] = []): string[] {

@@ -22,6 +22,8 @@ export interface LocalUnit {
   readonly filesOf?: string;
   /** Secrets that are not on this host stay as this unit of the cluster has them. */
   readonly secretsOf?: string;
+  /** The digest of what it was rendered from, if it comes from a template or a Compose project. */
+  readonly inputs?: string | undefined;
   /** Services that are pruned once this unit has taken over their routes. */
   readonly routesOf?: readonly string[];
 }

@@ -11,7 +11,6 @@ import { checkSwitchedVolumes } from "../../features/containers/decisions/switch
 import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
-import { newerRenderingNote, readAsEarlier, withKeptStamp } from "./earlier-rendering.ts";
 import { instanceOf, type LocalUnit, readLocalUnit, readText, warningsOfTypeDropIns } from "./local-unit.ts";
 import { hintFor } from "./selection.ts";
 
@@ -61,10 +60,32 @@ export async function resolveUnits(
   ];
   for (const warning of warnings) tell(describeWarning(warning));
 
-  return candidates;
+  return isReplacing ? candidates : withKeptRenderings(client, candidates);
 }
 
 const replacingVerb = { inactive: "submit", loaded: "load", launched: "start" } as const;
+
+/** Without --replace, a unit that this version renders differently is no difference. */
+async function withKeptRenderings(client: Client, candidates: Candidate[]): Promise<Candidate[]> {
+  const locals = candidates.flatMap(({ known, local }) =>
+    known && local && known.hash !== local.unit.hash ? local : [],
+  );
+  if (locals.length === 0) return candidates;
+
+  const { keepRenderings } = await import("../../features/apply/commands/renderings.ts");
+  const deployed = candidates.flatMap(({ known }) => known ?? []);
+  const kept = await keepRenderings(
+    client,
+    locals,
+    deployed,
+    ({ desired }) => `${replacingVerb[desired]} --replace`,
+  );
+
+  return candidates.map((one) => ({
+    ...one,
+    local: kept.find(({ unit }) => unit.name === one.name) ?? one.local,
+  }));
+}
 
 async function resolve(
   argument: UnitArgument,
@@ -73,25 +94,19 @@ async function resolve(
 ): Promise<Candidate | undefined> {
   const { name, path } = argument;
   const own = known.get(name);
-  const text = withKeptStamp(argument, own?.text) ?? (await readText(path));
+  const text = argument.rendered ?? (await readText(path));
   if (own !== undefined && text === undefined) await expectFile(argument);
 
   const isOpen = own === undefined || isReplacing;
   const local =
     text !== undefined
-      ? await readLocalUnit(argument, { text, source: path })
+      ? { ...(await readLocalUnit(argument, { text, source: path })), inputs: argument.inputs }
       : isOpen
         ? await fromTemplate(argument, known, isReplacing)
         : undefined;
 
   const message = isReplacing && local && checkReplacedOrigin(local.unit, own);
   if (message) tell(describeWarning({ at: null, message }));
-
-  const earlier = !isOpen && local && (await readAsEarlier(argument, local, own));
-  if (own && earlier) {
-    tell(newerRenderingNote(name, `${replacingVerb[own.desired]} --replace`));
-    return { name, known: own, local: earlier };
-  }
 
   return own === undefined && local === undefined ? undefined : { name, known: own, local };
 }

@@ -1,15 +1,19 @@
 // Records which applies are in progress and which units each has claimed, so that a new leader knows them too. An apply
-// can also keep the definitions of units that it removes, to restore them after a failure.
+// can also keep the definitions of units that it removes, to restore them after a failure. The digests of rendered units
+// are here too; see commands/renderings.ts.
 
 import { type ApplyContext, done, refused, request } from "../../core/cluster/command.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
-import type { Answer, UnitRecord } from "../../core/cluster/state.ts";
+import type { Answer, ClusterState, UnitRecord } from "../../core/cluster/state.ts";
+import { introducedIn } from "../../core/format.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
 
 declare module "../../core/cluster/state.ts" {
   interface ClusterState {
     /** The applies in progress, by ID. No two of them have a unit in common. */
     readonly applies: Map<string, AdmittedApply>;
+    /** The latest digests of each rendered unit, the newest last. No client can read them. */
+    readonly renderings: Map<string, readonly string[]>;
   }
 }
 
@@ -66,10 +70,38 @@ function endApply({ state, changes }: ApplyContext, { id }: { id: string }): Ans
   return done();
 }
 
+interface Rendering {
+  readonly name: string;
+  readonly digest: string;
+}
+
+/** A release may fail or be rolled back, so the deployed text is not always the one that was rendered last. */
+const DIGESTS_MAX = 4;
+
+export const isRecorded = (state: Pick<ClusterState, "renderings">, { name, digest }: Rendering): boolean =>
+  state.renderings.get(name)?.includes(digest) ?? false;
+
+function recordRenderings(
+  { state }: ApplyContext,
+  { renderings }: { renderings: readonly Rendering[] },
+): Answer {
+  for (const name of state.renderings.keys()) {
+    if (!state.units.has(name)) state.renderings.delete(name);
+  }
+
+  for (const { name, digest } of renderings) {
+    const others = (state.renderings.get(name) ?? []).filter((one) => one !== digest);
+    state.renderings.set(name, [...others, digest].slice(-DIGESTS_MAX));
+  }
+
+  return done();
+}
+
 const commands = {
   "apply-begin": request(beginApply),
   "apply-keep": request(keepDefinitions),
   "apply-end": request(endApply),
+  "record-renderings": request(recordRenderings, { format: introducedIn["rendering-digests"] }),
 };
 
 declare module "../../core/cluster/command.ts" {
@@ -77,7 +109,7 @@ declare module "../../core/cluster/command.ts" {
 }
 
 export const hooks: StateHooks = {
-  initial: () => ({ applies: new Map() }),
+  initial: () => ({ applies: new Map(), renderings: new Map() }),
   commands,
   restored: () => ({ applies: new Map() }),
 };

@@ -26,7 +26,7 @@ interface Lexer {
 const { lexer } = nunjucks as unknown as { lexer: { lex(text: string, options: object): Lexer } };
 
 /** A tag on a line of its own leaves no empty line. line-breaks.ts keeps these options from joining settings. */
-export const whitespaceOptions = { trimBlocks: true, lstripBlocks: true } as const;
+const whitespaceOptions = { trimBlocks: true, lstripBlocks: true } as const;
 
 const escapes: Readonly<Record<string, string>> = {
   a: "\x07",

@@ -1,9 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { convertIn } from "../../../src/features/containers/commands/compose-files.ts";
-import { withoutMembership } from "../../../src/features/containers/options/compose.ts";
 import { skipFileIf } from "../../needs.ts";
 import { releasedComposeScript } from "../../released/compose-script.ts";
+import { release060 } from "../../released/release.ts";
 import { bootstrapCluster, openCluster } from "../../tools/rig/cluster.ts";
 import { installPackages } from "../../tools/rig/install.ts";
 import { hostPodman, openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
@@ -108,15 +107,9 @@ test("a slow release is not rolled back, and an image's check survives a pull in
 });
 
 test("a container with the unit and the script of release 0.6.0 is not killed either", async () => {
-  writeShared(rig, {
-    "old/compose.yaml": `services:
-  db: { image: localhost/probe, healthcheck: { interval: 2s } }
-  app: { image: localhost/probe, depends_on: { db: { condition: service_healthy } } }\n`,
-  });
-
-  const deployed = new Map(["old-db.service", "old-app.service"].map((name) => [name, "[Unit]\n"]));
-  for (const { name, text } of convertIn(`${shared}/old`, "compose.yaml", undefined, { deployed }).files) {
-    writeShared(rig, { [`former/${name}`]: withoutMembership(text) });
+  // The project `old`, in which `app` waits for the health of `db`.
+  for (const [name, text] of Object.entries(JSON.parse(release060.text("compose-slow-start.json")))) {
+    writeShared(rig, { [`former/${name}`]: text });
   }
 
   writeShared(rig, { "former/old.prepare.sh": releasedComposeScript() });

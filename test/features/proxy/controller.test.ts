@@ -7,12 +7,15 @@ import { cachedUnitView } from "../../../src/api/views/unit-cache.ts";
 import { planRelease, requestRollout } from "../../../src/features/rollouts/requests.ts";
 import { findTemplate } from "../../../src/template/find.ts";
 import { renderTemplate } from "../../../src/template/render.ts";
-import { renderArgument } from "../../../src/template/settings.ts";
+import { parseTemplate } from "../../../src/template/template.ts";
 import { describeError, FlotillaError } from "../../../src/util/error.ts";
 import { leading } from "../../core/leader/leading.ts";
+import { release050 } from "../../released/release.ts";
+import { releasedFile } from "../../released/source.ts";
 import { DAY_MS, pemFor } from "./pem.ts";
 
 const template = await findTemplate("caddy.service");
+const storedTemplate = parseTemplate("x.njk", releasedFile(release050, "templates/caddy.service.njk"));
 
 const proxy = (settings = {}, pem = undefined) => ({
   ...renderTemplate(template, { ...settings, ...(pem !== undefined && { certificate: "site.pem" }) }),
@@ -254,11 +257,9 @@ test("a host in the proxy's routes belongs to its service, and can move into the
 test("a proxy of release 0.5.0 gets the file that it knows", async () => {
   const { submit, files } = await scene();
 
-  // The archives are in the order of their commits' names: 0.5.0 is the last.
-  const text = (await (await renderArgument("caddy.service", ["routes=a.test=a.service"])).earlier()).at(-1);
+  const { text } = renderTemplate(storedTemplate, { routes: ["a.test=a.service"] });
   await submit({ name: "ingress.service", text }, service("a.service", 8000, "b.test"));
   assert.match(files.at(-1), /^UPSTREAM_1="\S+:8000"\n$/);
-  assert.is((await (await renderArgument("caddy.service", [])).earlier()).length, 7, "0.5.0 requires routes");
 });
 
 test("an instance that is down is not listed, although no other runs", async () => {

@@ -33,6 +33,7 @@ import { execute } from "./execute.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
 import type { Plan } from "./plan.ts";
 import { type PruneConsent, refuseBlocked } from "./prune-guards.ts";
+import { recordRenderings } from "./renderings.ts";
 import { driftOf, repair } from "./repair.ts";
 import { review } from "./review.ts";
 import { describeReview, printAsJson, refuseSurvey, tellWarnings } from "./review-output.ts";
@@ -130,6 +131,7 @@ async function applySurvey(
     released.map(({ local }) => local.unit),
   );
 
+  await recordRenderings(session.client, units);
   await tryEach([
     () => {
       const work = execute(session, plan, stages, timeoutMs, warnings);

@@ -10,13 +10,15 @@ import type { Session } from "../../../cli/session.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { convertIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
+import { convertIn, filesIn, type StagedProject, stageProject } from "../../containers/commands/compose.ts";
+import { digestProject } from "../../containers/commands/compose-inputs.ts";
 import { surveyStorage } from "../../containers/commands/compose-storage.ts";
 import { readDefaultStorage } from "../../containers/commands/default-storage.ts";
+import type { Conversion } from "../../containers/decisions/compose/convert.ts";
 import { imagesToPull } from "../../containers/decisions/compose/images.ts";
 import type { ProjectFiles } from "../../containers/decisions/compose/load.ts";
 import type { Warning } from "../../containers/decisions/compose/warnings.ts";
-import { projectOf } from "../../containers/options/compose.ts";
+import { CURRENT_GENERATION, projectOf, recordedGeneration } from "../../containers/options/compose.ts";
 import { isQuadlet, serviceOf } from "../../containers/options.ts";
 import type { PullPolicy } from "../../containers/state.ts";
 import { createBoundary, readTree, type Tree } from "./directory.ts";
@@ -35,6 +37,8 @@ export interface ComposeTree {
   readonly buildable?: readonly string[];
   /** The project with mounts for the VOLUMEs of the images to which these units are pinned. Undefined: it needs no further one. */
   withImageVolumes(units: readonly SourceUnit[]): ComposeTree | undefined;
+  /** Gives the project's units the digest of its inputs. */
+  withInputs(units: readonly SourceUnit[]): readonly SourceUnit[];
   /** Adds the project's instances. */
   withInstances(settings: DirectorySettings): DirectorySettings;
   /** Adds the project's units to `owns`. Without that list, the directory owns only the units that it has, not the cluster. */
@@ -71,20 +75,13 @@ export async function readComposeTree(
   const isPlain = !conversion.hasExtension;
 
   // If the file were ignored, --prune would remove the project.
-  if (isPlain && hasUnits(own) && members.length > 0) {
-    throw new FlotillaError(
-      "compose-invalid",
-      "a Compose file beside units or flotilla.toml needs x-flotilla",
-      {
-        at,
-        hint: "nothing was changed; add the line x-flotilla: {}",
-      },
-    );
-  }
+  if (isPlain && hasUnits(own) && members.length > 0) throw lacksExtension(at);
 
   if (isPlain && members.length === 0 && (hasUnits(own) || (await isApplied(directory, allowed, present)))) {
     return ignoring(at, await readTree(directory, allowed));
   }
+
+  if (!isRerendering) refuseEarlierGenerations(conversion, present, at);
 
   const { name, questions } = conversion;
   const survey =
@@ -109,7 +106,11 @@ export async function readComposeTree(
 
   const instances = conversion.units.filter((name) => /@\d+\.service$/.test(name));
 
-  const treeOf = ({ warnings }: StagedProject): ComposeTree => ({
+  const treeOf = (
+    { warnings }: StagedProject,
+    converted: Conversion,
+    imageVolumes?: ProjectFiles["imageVolumes"],
+  ): ComposeTree => ({
     tree: {
       ...own,
       units: [...own.units, ...units],
@@ -142,17 +143,14 @@ export async function readComposeTree(
       });
 
       const isSame = isDeepStrictEqual([next.files, next.findings], [conversion.files, conversion.findings]);
-      return isSame ? undefined : treeOf(staged.revise(next));
+      return isSame ? undefined : treeOf(staged.revise(next), next, volumes);
     },
-    withInstances: (settings) => ({
-      ...settings,
-      states: [
-        ...settings.states,
-        ...instances
-          .filter((name) => !settings.states.some(({ pattern }) => matchesUnit(pattern, name)))
-          .map((pattern) => ({ pattern, desired: "launched" as const, at })),
-      ],
-    }),
+    withInputs: (all) => {
+      const files = { ...filesIn(directory, boundary), pulledImages, imageVolumes };
+      const inputs = digestProject(file, files, converted);
+      return all.map((one) => (isStaged(one.source) ? { ...one, inputs } : one));
+    },
+    withInstances: (settings) => withLaunched(settings, instances, at),
     ownsOf: ({ owns }, all) => [
       ...(owns ?? all.map(({ unit }) => unit.name)),
       ...conversion.units,
@@ -164,8 +162,19 @@ export async function readComposeTree(
       ),
   });
 
-  return treeOf(staged);
+  return treeOf(staged, conversion);
 }
+
+/** Launches those of `instances` whose state the settings leave open. */
+const withLaunched = (settings: DirectorySettings, instances: string[], at: string): DirectorySettings => ({
+  ...settings,
+  states: [
+    ...settings.states,
+    ...instances
+      .filter((name) => !settings.states.some(({ pattern }) => matchesUnit(pattern, name)))
+      .map((pattern) => ({ pattern, desired: "launched" as const, at })),
+  ],
+});
 
 async function readCluster(
   client: Session["client"],
@@ -182,6 +191,12 @@ const deploymentOf = (units: readonly UnitView[]): Pick<ProjectFiles, "deployed"
   members: new Map(units.map((unit) => [unit.name, { project: projectOf(unit), machine: unit.machine }])),
 });
 
+const lacksExtension = (at: string): FlotillaError =>
+  new FlotillaError("compose-invalid", "a Compose file beside units or flotilla.toml needs x-flotilla", {
+    at,
+    hint: "nothing was changed; add the line x-flotilla: {}",
+  });
+
 /** A directory whose Compose file `at` does not count. */
 function ignoring(at: string, tree: Tree): ComposeTree {
   const message =
@@ -191,10 +206,38 @@ function ignoring(at: string, tree: Tree): ComposeTree {
     tree,
     warnings: [{ at, message }],
     withImageVolumes: () => undefined,
+    withInputs: (same) => same,
     withInstances: (same) => same,
     ownsOf: ({ owns }) => owns,
     withoutTemporaryPaths: (same) => same,
   };
+}
+
+/**
+ * Such units have no digest, and differ from every conversion, so it is unknown whether the user has changed them. Their new
+ * definitions would restart them with other host names, and those of the first generation would have their ports opened in the firewall.
+ */
+function refuseEarlierGenerations(
+  { name, units }: Conversion,
+  present: readonly UnitView[],
+  at: string,
+): void {
+  const isEarlier = (unit: UnitView): boolean =>
+    projectOf(unit) === name &&
+    units.includes(unit.name) &&
+    recordedGeneration(unit.text ?? "") < CURRENT_GENERATION;
+
+  const earlier = present.filter(isEarlier).map((unit) => unit.name);
+  if (earlier.length === 0) return;
+
+  throw new FlotillaError(
+    "compose-invalid",
+    `these units are from an earlier conversion, which cannot be compared with the project: ${earlier.join(", ")}`,
+    {
+      at,
+      hint: "nothing was changed; diff --rerender shows the changes, and apply --rerender makes them, which restarts the project and keeps its data",
+    },
+  );
 }
 
 function refuseDuplicateUnits(own: Tree, units: readonly string[], at: string): void {

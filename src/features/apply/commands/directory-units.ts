@@ -11,11 +11,6 @@ import {
   type UnitArgument,
 } from "../../../cli/arguments/unit-args.ts";
 import {
-  isEarlierRendering,
-  withEarlierMembership,
-  withStamp,
-} from "../../../cli/units/earlier-rendering.ts";
-import {
   type LocalUnit,
   readDropIns,
   readLocalUnit,
@@ -23,7 +18,6 @@ import {
 } from "../../../cli/units/local-unit.ts";
 import type { KnownUnit, Warning } from "../../../cli/units/resolve.ts";
 import { isGlob } from "../../../cli/units/selection.ts";
-import { parseUnitName } from "../../../core/unit/name.ts";
 import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { checkReplacedOrigin } from "../../containers/decisions/names.ts";
@@ -33,6 +27,7 @@ import { instancesOf } from "../../datasets/options/replica-set.ts";
 import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
 import { givenTwice, locate, settingsName, type Tree } from "./directory.ts";
 import { isFallback, rivalOf } from "./fallback-proxy.ts";
+import { withoutStamp } from "./renderings.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 
 /** A unit of a directory, with its drop-ins and files. */
@@ -42,19 +37,16 @@ export interface SourceUnit extends LocalUnit {
 }
 
 /**
- * The units that a directory holds or names. `known` are those of the cluster. `outdated` names the units that keep the
- * rendering of an earlier release.
- * @throws FlotillaError forevery mistake in a file, `unit-given-twice`, `unit-not-found`, `drop-in-alone`
+ * The units that a directory holds or names. `known` are those of the cluster.
+ * @throws FlotillaError for every mistake in a file, `unit-given-twice`, `unit-not-found`, `drop-in-alone`
  */
 export async function readUnits(
   client: Client,
   tree: Tree,
   settings: DirectorySettings,
   known: readonly KnownUnit[],
-  isRerendering: boolean,
 ): Promise<{
   readonly units: readonly SourceUnit[];
-  readonly outdated: readonly string[];
   readonly warnings: readonly Warning[];
 }> {
   const parents = tree.paths.filter((path) => path.endsWith(".conf")).map((path) => dirname(dirname(path)));
@@ -86,23 +78,13 @@ export async function readUnits(
     byName.set(unit.name, unit);
   }
 
-  // `byName` now has every unit with a source of its own. The next two loops replace renderings, so that an upgrade of
-  // Flotilla restarts no service, and the two after them add instances.
   const units = new Map(known.map((unit) => [unit.name, unit]));
 
-  // A new rendering of the user's own template ends with a comment, so that it cannot pass for that of an earlier release.
-  for (const unit of rendered.filter(({ isOwnTemplate }) => isOwnTemplate)) {
-    byName.set(unit.name, { ...unit, rendered: withStamp(unit, units.get(unit.name)?.text) });
-  }
-
-  // If the cluster has what an earlier release rendered from the same template and values, that text stays.
-  const outdated: string[] = [];
-  for (const unit of isRerendering ? [] : rendered) {
-    const text = units.get(unit.name)?.text;
-    if (!text || !(await isEarlierRendering(unit, unit.rendered ?? "", text))) continue;
-
-    byName.set(unit.name, { ...unit, rendered: text });
-    outdated.push(unit.name);
+  // A typing error in one value must not give a deployed service the tags of all values as text.
+  for (const { name, rendered: text, expansionError } of rendered) {
+    const deployed = units.get(name)?.text;
+    if (expansionError && deployed !== undefined && withoutStamp(deployed) !== withoutStamp(text))
+      throw expansionError;
   }
 
   // Instances have no files. They come from flotilla.toml, as in start = ["web@1"], or from a replica set, which always has three.
@@ -125,11 +107,6 @@ export async function readUnits(
     ...followers.map((unit) => read(tree, unit, true, units)),
   ]);
 
-  const keep = (local: SourceUnit): SourceUnit => {
-    const { name } = local.unit;
-    return withEarlierMembership(local, units.get(parseUnitName(name).template ?? name));
-  };
-
   const applied = withoutNeedlessFallback(all, known, warnings);
   const definitions = applied.map(({ unit }) => unit);
   const messages = [
@@ -138,7 +115,7 @@ export async function readUnits(
   ];
   warnings.push(...messages.map((message) => ({ at: null, message })));
 
-  return { units: isRerendering ? applied : applied.map(keep), outdated, warnings };
+  return { units: applied, warnings };
 }
 
 function withoutNeedlessFallback(
@@ -191,7 +168,7 @@ async function read(
   const contents = text ?? (await tree.read(source)) ?? "";
   const local = await readLocalUnit(unit, { text: contents, source }, ownerOf, tree.read, tree.expectInside);
 
-  return { ...local, isFollower };
+  return { ...local, isFollower, inputs: unit.inputs };
 }
 
 /** Each .njk file is rendered once, unless flotilla.toml has entries for it. A .j2 file needs an entry: it may serve another tool. */
@@ -280,6 +257,7 @@ const instanceOf = (name: string, template: UnitArgument): UnitArgument => ({
   name,
   path: join(dirname(template.path), name),
   template: { name: template.name, path: template.path },
+  inputs: template.inputs,
   ...(template.rendered === undefined ? {} : { rendered: template.rendered }),
 });
 

@@ -33,7 +33,7 @@ export const addReadOptions = (command: Command): Command =>
     .option("--pull", "look up every image in its registry, whatever its pull_policy")
     .option(
       "--rerender",
-      "update units that an earlier release rendered from a shipped template, or whose images it did not pin",
+      "update units that an earlier release rendered or converted differently, or whose images it did not pin",
     );
 
 export interface ReadRequest extends ReadOptions {
@@ -51,8 +51,6 @@ export interface Sources {
   readonly settings: DirectorySettings;
   /** The units of the cluster. */
   readonly known: readonly KnownUnit[];
-  /** The units that keep the rendering of an earlier release. */
-  readonly outdated: readonly string[];
   readonly warnings: readonly Warning[];
   /** The names of the images of which the machines may run an older one. */
   readonly staleImages?: readonly string[];
@@ -85,7 +83,7 @@ async function readDefinitions(session: Session, request: ReadRequest): Promise<
   const { known, tree, compose } = files;
   const stated = tree.settings === undefined ? noSettings : await readSettingsIn(tree.settings, tree, known);
   const settings = compose?.withInstances(stated) ?? stated;
-  const definitions = await readUnits(session.client, tree, settings, known, request.rerender ?? false);
+  const definitions = await readUnits(session.client, tree, settings, known);
 
   return { ...files, ...definitions, settings };
 }
@@ -158,7 +156,7 @@ async function withPinnedImages(
         if (!conversion) return undefined;
 
         conversions.push(conversion);
-        return (await readUnits(session.client, conversion.tree, settings, known, rerender)).units;
+        return (await readUnits(session.client, conversion.tree, settings, known)).units;
       },
       onPullFailure: (reference, { message }) => {
         if (!compose?.buildable?.includes(reference)) return;

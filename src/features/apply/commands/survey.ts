@@ -2,22 +2,20 @@
 // the cluster validate the definitions, and returns the plan.
 
 import { parseKnown } from "../../../api/client/known-unit.ts";
-import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
-import { newerRenderingNote, withEarlierScripts } from "../../../cli/units/earlier-rendering.ts";
 import { type KnownUnit, submissionOf } from "../../../cli/units/resolve.ts";
-import { parseUnitName } from "../../../core/unit/name.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import type { Warning } from "../../containers/decisions/compose/warnings.ts";
 import { refusePartialReplacement } from "../../containers/decisions/names.ts";
-import { ordersOnEachMachine, serviceOf } from "../../proxy/options.ts";
+import { serviceOf } from "../../proxy/options.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { Tree } from "./directory.ts";
 import type { SourceUnit } from "./directory-units.ts";
 import { requestCheck } from "./dry-run.ts";
 import { isOwned, type Plan, planApply, toCheck } from "./plan.ts";
-import { type ReadOptions, readSources, type Sources } from "./sources.ts";
+import { keepRenderings } from "./renderings.ts";
+import { type ReadOptions, readSources } from "./sources.ts";
 import { inherits } from "./succession.ts";
 
 export interface DirectorySurvey {
@@ -41,8 +39,9 @@ export async function survey(
   const sources = await readSources(session, { ...options, directory, isPruning: how.isPruning });
   const { known, tree, compose } = sources;
   const owns = compose?.ownsOf(sources.settings, sources.units) ?? sources.settings.owns;
-  let units = options.rerender ? sources.units : await withEarlierRenderings(sources);
+  let units = compose?.withInputs(sources.units) ?? sources.units;
 
+  if (!options.rerender) units = await keepRenderings(session.client, units, known, () => "apply --rerender");
   if (compose) units = compose.withoutTemporaryPaths(units);
   if (how.isPruning) units = withPrunedRoutes(units, known, owns);
 
@@ -62,35 +61,6 @@ export async function survey(
     staleImages: sources.staleImages ?? [],
     plan: planApply(units, known, { ...sources.settings, owns }, checked, how),
   };
-}
-
-/** Keeps the scripts that an earlier release rendered, so that an upgrade restarts nothing, and says so. */
-async function withEarlierRenderings({ units, known, outdated }: Sources): Promise<readonly SourceUnit[]> {
-  const byName = new Map(known.map((unit) => [unit.name, unit]));
-
-  // A new instance must not differ from its template.
-  const knownAs = (name: string): KnownUnit | undefined =>
-    byName.get(name) ?? byName.get(parseUnitName(name).template ?? "");
-
-  const result = await Promise.all(units.map((local) => withEarlierScripts(local, knownAs(local.unit.name))));
-  const withOldScripts = result.filter((local, index) => local !== units[index]).map(({ unit }) => unit.name);
-  for (const name of new Set([...outdated, ...withOldScripts])) {
-    tell(newerRenderingNote(name, "apply --rerender"));
-  }
-
-  for (const { unit } of result) {
-    if (
-      ordersOnEachMachine(unit) &&
-      !unit.text.includes("flotilla-certificates.sh") &&
-      [...outdated].includes(unit.name)
-    ) {
-      tell(
-        `Until then, ${unit.name} may fail some of the CA's validations, and a power cut can stop it from obtaining certificates.`,
-      );
-    }
-  }
-
-  return result;
 }
 
 /** Checks the artifacts on this host, and has the cluster validate and compare the definitions. */

@@ -28,6 +28,7 @@ import { findDrift, surveyedUnit } from "../decisions/drift.ts";
 import { checkUnits, dryRun } from "../requests.ts";
 import { type SurveyedUnit, surveyUnits, type UnitSurvey } from "../scripts.ts";
 import { admissionRoutes, aroundChange } from "./admission.ts";
+import { renderingRoutes } from "./renderings.ts";
 
 export const checkRequest = submitRequest.pick({ units: true });
 
@@ -279,7 +280,7 @@ const driftRoutes = [
   }),
 ];
 
-const routes = [...checkRoutes, ...driftRoutes, ...admissionRoutes];
+const routes = [...checkRoutes, ...driftRoutes, ...admissionRoutes, ...renderingRoutes];
 
 const machineRequests = (to: ConnectOptionsOf) => ({
   /** Reads the actual state of units on the machine. */

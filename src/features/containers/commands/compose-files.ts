@@ -79,6 +79,25 @@ function inspect(path: string): Entry | undefined {
   return { kind: "directory", realPath, bytes: 0, isExecutable: false, isEmpty };
 }
 
+/** The files and variables of the project in `directory`. */
+export function filesIn(directory: string, expectInside: Boundary): ProjectFiles {
+  const label = (path: string): string => pathIn(directory, path);
+
+  const checked = <T>(path: string, read: (path: string) => T): T => {
+    expectInside(label(path));
+    return reading(label(path), () => read(label(path)));
+  };
+
+  return {
+    name: basename(resolve(directory)),
+    environment: process.env,
+    label,
+    inspect: (path) => checked(path, inspect),
+    read: (path, bytesMax) => checked(path, (found) => readBytes(found, bytesMax)),
+    privateFiles: (path, excluded) => checked(path, (found) => findPrivateFiles(found, excluded.map(label))),
+  };
+}
+
 /** Converts the Compose file `file` in `directory`. */
 export function convertIn(
   directory: string,
@@ -96,23 +115,7 @@ export function convertIn(
     | "survey"
   > & { readonly suppliesScript?: boolean } = {},
 ): Conversion {
-  const label = (path: string): string => pathIn(directory, path);
-
-  const checked = <T>(path: string, read: (path: string) => T): T => {
-    expectInside(label(path));
-    return reading(label(path), () => read(label(path)));
-  };
-
-  const files: ProjectFiles = {
-    name: basename(resolve(directory)),
-    environment: process.env,
-    label,
-    inspect: (path) => checked(path, inspect),
-    read: (path, bytesMax) => checked(path, (found) => readBytes(found, bytesMax)),
-    privateFiles: (path, excluded) => checked(path, (found) => findPrivateFiles(found, excluded.map(label))),
-    ...cluster,
-  };
-
+  const files = { ...filesIn(directory, expectInside), ...cluster };
   return convertProject(file, files, cluster.suppliesScript ? placeholderScript() : composeScript());
 }
 
@@ -180,9 +183,7 @@ export function listArchives(
       bytes += size;
       if (type === "File" && !stats.isFile()) throw new Error(`${path} is not a regular file`);
       if (isPrivate && type === "File" && !isAttached) {
-        throw new Error(
-          `${path} is private, and only a few small private files can ship, as secrets (in a writable directory of an older deployment, after apply --rerender)`,
-        );
+        throw new Error(`${path} is private, and only a few small private files can ship, as secrets`);
       }
 
       if (/[\\\n\r]/.test(name)) throw new Error("a file name contains a backslash or a line break");

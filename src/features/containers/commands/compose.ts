@@ -16,7 +16,7 @@ import { findKeysInContext, findKeysInOtherContexts } from "./cluster-keys.ts";
 import { buildImages } from "./compose-build.ts";
 import { listArchives, refuseFindings, writeArchive } from "./compose-files.ts";
 
-export { convertIn } from "./compose-files.ts";
+export { convertIn, filesIn } from "./compose-files.ts";
 
 /** A project whose images are built, and whose files are in a temporary directory until the process ends. */
 export interface StagedProject {

@@ -34,16 +34,12 @@ export const isNamedAfter = (project: string, unit: string): boolean =>
 /** The project to which a unit belongs, if any. */
 export const projectOf = (unit: Described): string | undefined => membershipOf(unit)?.project;
 
-/** The version of the conversion's output. Release 0.6.0 wrote generation 1, and 0.7.0 generation 2. A released one never changes. */
+/** The value of X-ComposeGeneration=. Stored units with a lower one lack lines: see scripts/compose-generations.ts. */
 export const CURRENT_GENERATION = 3;
 
 /** The generation of a converted unit or Quadlet file. The first two did not record their number. */
 export const recordedGeneration = (text: string): number =>
   Number(/^X-ComposeGeneration=(\d+)$/m.exec(text)?.[1] ?? (/^X-ComposeProject=/m.test(text) ? 2 : 1));
-
-/** The text of a unit or Quadlet file as release 0.6.0 wrote it. */
-export const withoutMembership = (text: string): string =>
-  text.replace(/^X-Compose(Project|Service|Generation)=.*\n/gm, "");
 
 export interface ProjectUnits<Unit> {
   readonly name: string;

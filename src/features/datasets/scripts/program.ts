@@ -78,27 +78,21 @@ function lookUp<T>(table: ReadonlyMap<string, T>, key: string, noun: string): T 
   );
 }
 
-/** The files of an earlier release, by path: `src/backup/save.sh`. */
-type Release = Readonly<Record<string, string>>;
-
-/** The first releases had no such scripts. A script that a later release lacks was added after that release. */
-const scriptOf = (name: string, release: Release): string =>
-  "src/backup/common.sh" in release
-    ? (release[name === "durable" ? "src/util/durable.sh" : `src/backup/${name}.sh`] ?? "")
-    : shellScript(name === "durable" ? "util/durable.sh" : `features/datasets/scripts/${name}.sh`);
+const scriptOf = (name: string): string =>
+  shellScript(name === "durable" ? "util/durable.sh" : `features/datasets/scripts/${name}.sh`);
 
 /** The scripts that define the functions of a program. */
-export const programScripts = (program: string, kind = "files", release: Release = {}): string[] =>
+export const programScripts = (program: string, kind = "files"): string[] =>
   [
     "common",
     "durable",
     ...lookUp(programs, program, "program"),
     ...lookUp(dataKinds, kind, "kind").scripts,
-  ].map((name) => scriptOf(name, release));
+  ].map(scriptOf);
 
 /** A program for `sh -e`, without comments. Its first argument names the function to call. */
-export function programText(program: string, kind = "files", release: Release = {}): string {
-  const lines = programScripts(program, kind, release)
+export function programText(program: string, kind = "files"): string {
+  const lines = programScripts(program, kind)
     .flatMap((script) => script.split("\n"))
     .filter((line) => !/^\s*(#|$)/.test(line));
   return [...lines, '"$@" </dev/null'].join("\n");
@@ -111,14 +105,14 @@ export const programWithInput = (program: string): string => `exec 5<&0\n${progr
  * Lines for [Service] that feed a program to each `/bin/sh -es FUNCTION` of the unit. The unit then needs no other file, so it
  * also works with plain systemctl.
  */
-export function programLines(program: string, kind?: string, release?: Release): string {
-  const escaped = programText(program, kind, release).replaceAll("\\", "\\\\").replaceAll("%", "%%");
+export function programLines(program: string, kind?: string): string {
+  const escaped = programText(program, kind).replaceAll("\\", "\\\\").replaceAll("%", "%%");
   const head =
     "# The functions that the commands above call, from Flotilla's src/backup.\nStandardInput=data";
   return `${head}\n${escaped.replace(/^/gm, "StandardInputText=")}`;
 }
 
-const joinScripts = (...names: string[]): string => names.map((name) => scriptOf(name, {})).join("\n");
+const joinScripts = (...names: string[]): string => names.map(scriptOf).join("\n");
 
 /** The script of btrfs units. The build writes it to templates/btrfs-copy.sh. */
 export const btrfsScript = (): string =>

@@ -1,9 +1,5 @@
-import { execFileSync } from "node:child_process";
 import { chmodSync, readdirSync, readFileSync, statSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import * as assert from "uvu/assert";
-import { convertIn } from "../../../../src/features/containers/commands/compose-files.ts";
-import { withoutMembership } from "../../../../src/features/containers/options/compose.ts";
 import { placeholderScript } from "../../../../src/features/containers/scripts/compose.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
 import { releasedComposeScript } from "../../../released/compose-script.ts";
@@ -278,64 +274,47 @@ test("a container keeps the script of an earlier release until it changes", asyn
   assert.is(scriptOf("web"), placeholderScript());
 });
 
-/** The files of a project whose units release 0.6.0 has deployed, without its script and the fields that name it. */
-function earlierFiles(directory: string): [name: string, text: string][] {
-  const deployed = new Map(convertIn(directory, "compose.yaml").units.map((name) => [name, "[Unit]\n"]));
-  return convertIn(directory, "compose.yaml", undefined, { deployed })
-    .files.filter(({ name }) => name !== "shop.prepare.sh")
-    .map(({ name, text }) => [name, withoutMembership(text)]);
+for (const [generation, lacking] of [
+  [1, /^X-Compose\w+=.*\n/gm],
+  [2, /^X-ComposeGeneration=.*\n/gm],
+]) {
+  test(`a project of generation ${generation} changes only with --rerender, and keeps its paths and names`, async ({
+    write,
+    run,
+    units,
+    place,
+  }) => {
+    write({
+      "shop/compose.yaml": project("  db: { image: db, volumes: ['data:/data'] }\nvolumes: { data: }\n"),
+    });
+    await run(0, "render shop/compose.yaml -o former");
+
+    for (const name of readdirSync(place("former"))) {
+      const text = readFileSync(place(`former/${name}`), "utf8");
+      write({ [`former/${name}`]: text.replace(lacking, "").replaceAll("shop_default", "shop-default") });
+    }
+
+    await run(
+      0,
+      "submit",
+      ...readdirSync(place("former")).flatMap((name) =>
+        /\.(container|service)$/.test(name) ? `former/${name}` : [],
+      ),
+    );
+
+    const before = structuredClone(units);
+    assert.match(await run(1, "apply shop"), /earlier conversion.*shop-db.service.*apply --rerender/s);
+    assert.equal(units, before);
+
+    assert.match(await run(7, "diff shop --rerender"), "+X-ComposeGeneration=3");
+    await run(0, "apply shop --rerender --no-block");
+    assert.match(units.get("shop-default-network.service").text, "NetworkName=shop-default\n");
+
+    const mountOf = (all) => /^Volume=.*/m.exec(all.get("shop-db.service").text)[0];
+    assert.is(mountOf(units), mountOf(before));
+    assert.match(units.get("shop-db.service").text, "X-ComposeGeneration=3");
+  });
 }
-
-test("a project that 0.6.0 deployed converts as it did then", ({ place }) => {
-  const archive = fileURLToPath(new URL("../../../released/7967a7f-compose-render.tar.gz", import.meta.url));
-  execFileSync("tar", ["-xpf", archive, "--strip-components=1", "-C", place(".")]);
-
-  const rendered = readdirSync(place("rendered"))
-    .filter((name) => !/\.(prepare\.sh|tar|toml)$/.test(name))
-    .map((name) => [name, readFileSync(place(`rendered/${name}`), "utf8")]);
-  assert.equal(earlierFiles(place("shop")).sort(), rendered.sort());
-});
-
-test("a project of 0.7.0 converts as it did then", async ({ place, run }) => {
-  const archive = fileURLToPath(new URL("../../../released/ece27a8-compose-render.tar.gz", import.meta.url));
-  execFileSync("tar", ["-xpf", archive, "--strip-components=1", "-C", place(".")]);
-
-  const lines = (await run(0, "render shop/compose.yaml -o rendered")).split("\n");
-  const changed = lines.filter((line) => / (updated|created)$/.test(line) && !line.includes("prepare.sh"));
-  assert.equal(changed, []);
-  assert.match(lines.join("\n"), "shop-db.container unchanged");
-  assert.match(await run(0, "render shop/compose.yaml"), "X-ComposeGeneration=3\n");
-});
-
-test("a project that 0.6.0 deployed is recognized, and does not restart", async ({
-  write,
-  run,
-  units,
-  place,
-}) => {
-  const jobs = (scale: number) =>
-    write({ "shop/compose.yaml": project(`  job: { image: j, scale: ${scale} }\n`) });
-
-  jobs(2);
-  await run(0, "render shop/compose.yaml -o former");
-  for (const [name, text] of earlierFiles(place("shop"))) write({ [`former/${name}`]: text });
-  write({ "former/shop.prepare.sh": releasedComposeScript() });
-  await run(0, "apply former");
-
-  const before = structuredClone(units);
-  for (const command of ["apply shop", "apply former"]) await run(0, command);
-  assert.equal(units, before);
-
-  jobs(3);
-  await run(0, "apply shop");
-  assert.is(units.get("shop-job@3.service").text, before.get("shop-job@.service").text);
-
-  await run(0, "stop shop");
-  assert.is(units.get("shop-web.service").desired, "loaded");
-
-  await run(0, "apply shop --rerender");
-  assert.match(units.get("shop-web.service").text, "X-ComposeProject=shop\nX-ComposeService=web\n");
-});
 
 test("replicas start after a slow dependency, although apply has stopped waiting", async ({
   write,

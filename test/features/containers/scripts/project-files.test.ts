@@ -243,28 +243,18 @@ test("a private file that two users share stays readable for both", () => {
   assert.match(convert().reports, "different users");
 });
 
-test("earlier generations, replicas and secrets keep their copies, with a warning", () => {
+test("replicas and secrets keep their copies, with a warning", () => {
   const volumes = "volumes: [./a/f:/f:ro, ./k:/k:ro]";
   define(
-    { writer: "volumes: [./a:/a], configs: [c]", old: volumes, many: `scale: 2, ${volumes}` },
+    { writer: "volumes: [./a:/a], configs: [c]", many: `scale: 2, ${volumes}` },
     "configs: { c: { file: a/f } }",
   );
 
   write({ "a/f": "first" });
   write({ k: "key" }, 0o600);
 
-  const { units, reports } = convert(new Map([["shop-old.service", "X-ComposeProject=shop\n"]]));
-  assert.equal(units.get("shop-old.service")!.match(/(?<=install_file .* )\d+$|own_file|as_reader/gm), [
-    "0444",
-    "0444",
-  ]);
-
-  for (const pattern of [
-    /old.*does not show.*--rerender/,
-    /old.*private.*--rerender/,
-    /many.*does not show.*replicas/,
-    /configs.*does not show/,
-  ]) {
+  const { reports } = convert();
+  for (const pattern of [/many.*does not show.*replicas/, /configs.*does not show/]) {
     assert.match(reports, pattern);
   }
 

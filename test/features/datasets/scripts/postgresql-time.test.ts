@@ -4,7 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { knownFault } from "../../../../src/features/datasets/decisions/known-faults.ts";
 import { programScripts } from "../../../../src/features/datasets/scripts/program.ts";
-import { renderArgument } from "../../../../src/template/settings.ts";
+import { release050 } from "../../../released/release.ts";
 
 /** The date of uutils drops the leading zeros of nanoseconds with a width, and fills up on the right. */
 const uutilsDate = String.raw`date() {
@@ -49,9 +49,9 @@ postgresql_before`;
   }
 });
 
-test("the released restore units with that format are named as outdated", async () => {
-  const today = await renderArgument("restore.service", { directory: "/d" }, "hooks/postgresql-restore.toml");
-  const affected = (await today.earlier()).filter((text) => text.includes("%6N"));
+test("stored restore units with that format are named as outdated", () => {
+  const texts = release050.state().units.map((entry) => [entry].flat().at(-1).text);
+  const affected = texts.filter((text) => text.includes("%6N"));
   assert.ok(affected.length > 0 && affected.every(knownFault));
 });
 

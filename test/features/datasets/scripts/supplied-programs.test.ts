@@ -2,7 +2,6 @@ import "../../../features.ts";
 import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { parseUnitWith } from "../../../../src/core/unit/unit.ts";
 import { kindNames } from "../../../../src/features/datasets/options/kinds.ts";
 import { derivedUnitsFor } from "../../../../src/features/datasets/scripts/derived-units.ts";
@@ -20,6 +19,9 @@ import {
   withEmbeddedPrograms,
   withSuppliedPrograms,
 } from "../../../../src/features/datasets/scripts/supplied-programs.ts";
+import { releasedPrograms } from "../../../released/programs.ts";
+
+const released = releasedPrograms();
 
 const service = parseUnitWith(
   "a.service",
@@ -47,25 +49,16 @@ for (const [method, program] of [
   });
 }
 
-test("every program since release 0.6.0 has a replacement", async () => {
-  const releases = (await readReleases()).filter((release) => "src/backup/mirror.sh" in release);
-  assert.ok(releases.length > 0);
+test("every program of the latest release has a replacement", () => {
+  const { btrfs, embedded } = released;
+  assert.is(replacementOf(btrfs), "btrfs-copy.sh", programHash(btrfs));
+  assert.ok(embedded.length > 0);
 
-  for (const release of releases) {
-    assert.is(
-      replacementOf(release["templates/btrfs-copy.sh"]),
-      "btrfs-copy.sh",
-      programHash(release["templates/btrfs-copy.sh"]),
-    );
-
-    for (const program of ["save", "archive", "restore", "restore-archive", "mount"]) {
-      for (const kind of kindNames) {
-        const text = programLines(program, kind, release);
-        const hint = `${program}.${kind}.sh has the hash ${programHash(embeddedProgram(text))}`;
-        assert.equal(filesOf({ name: "a.service", text }), [programText(program, kind)], hint);
-        assert.equal(filesOf({ name: "a.service", text: `${text}\nStandardInputText=edited` }), []);
-      }
-    }
+  for (const { program, kind, text } of embedded) {
+    const hint = `${program}.${kind}.sh has the hash ${programHash(embeddedProgram(text))}`;
+    assert.ok(replacementOf(embeddedProgram(text)), hint);
+    assert.equal(filesOf({ name: "a.service", text }), [programText(program, kind)], hint);
+    assert.equal(filesOf({ name: "a.service", text: `${text}\nStandardInputText=edited` }), []);
   }
 });
 

@@ -4,8 +4,10 @@ import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { readReleases } from "../../../../src/compat/released-templates.ts";
 import { btrfsScript } from "../../../../src/features/datasets/scripts/program.ts";
+import { releasedPrograms } from "../../../released/programs.ts";
+
+const released = releasedPrograms().btrfs;
 
 // test/e2e/storage/pool-scripts.test.ts checks that a real btrfs raises the generation for every change.
 
@@ -57,9 +59,7 @@ test("a run is skipped only if the standby already has what it would send", () =
   assert.is(replicate({ BACKUP_COPY: "2", BACKUP_STOPPED: "yes" }), "bbb", "a final run");
 });
 
-test("either machine may still have the script of release 0.8.0", async () => {
-  const scripts = (await readReleases()).map((release) => release["templates/btrfs-copy.sh"]);
-  const released = scripts.find((text) => text?.includes("is_history_negligible"));
+test("either machine may still have the script of the latest release", () => {
   install(btrfsScript(), released);
   write("c", 11);
   assert.match(replicate({ BACKUP_PINNED: "abcd" }), /c$/);

@@ -6,7 +6,6 @@ import { isUnitName } from "../../../../core/unit/name.ts";
 import { isBelow } from "../../../../core/unit/values.ts";
 import { pauseLockOf } from "../../../datasets/options/data.ts";
 import type { Dependency } from "./dependencies.ts";
-import { deployedTextOf } from "./generation.ts";
 import { imageOf } from "./images.ts";
 import { type Project, readSource } from "./load.ts";
 import { type Mount, targetsOf } from "./mounts.ts";
@@ -102,8 +101,6 @@ export function convertService(around: Surroundings, name: string, service: Valu
   warnOfProxySettings(project, service, environment, ports);
 
   const mounts = around.mounts.get(name) ?? [];
-  if (networks.length > 0 && unit.generation < 3) unit.run("ExecStartPre", "expect_dns");
-
   const isReplicated = replicas !== undefined;
   const storage = writeStorage(
     { project, unit, name, service, image, writers, allMounts, isReplicated },
@@ -111,10 +108,9 @@ export function convertService(around: Surroundings, name: string, service: Valu
   );
 
   writeSettings(unit, service);
-  if (unit.generation >= 3) writeWorkingDirectory(unit, service, image, mounts);
+  writeWorkingDirectory(unit, service, image, mounts);
 
-  const isEarlier = unit.generation === 1;
-  if (!isEarlier) unit.add("Container", "HostName", defaultHostName(around, name, service));
+  unit.add("Container", "HostName", defaultHostName(around, name, service));
 
   const pauseLock = pauseLockOf(`${project.name}.service`);
   const isJob = isAwaitedAs("service_completed_successfully");
@@ -126,7 +122,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
 
   for (const line of hooks("post_start")) unit.add("Service", "ExecStartPost", line);
   if (!isJob) {
-    writeHealth(unit, service, container, isAwaitedAs("service_healthy"), isEarlier ? [pauseLock] : []);
+    writeHealth(unit, service, container, isAwaitedAs("service_healthy"));
   } else if (service.get("healthcheck").isSet) {
     service.get("healthcheck").warn("is ignored for a job");
   }
@@ -151,10 +147,11 @@ function writeCredentials(unit: UnitWriter, project: Project, service: Value): v
   const credentials = readSource(project, "auth.json", service);
   if (credentials === undefined) return;
 
-  const isForCluster = project.files.members !== undefined;
-  if (!isForCluster) {
+  const { members, deployed, isRerendering } = project.files;
+  const stored = deployed?.get(`${unit.stem}.service`) ?? deployed?.get(`${unit.stem}@.service`);
+  if (members === undefined) {
     unit.attach("auth.json", credentials);
-  } else if (deployedTextOf(project, unit.stem)?.includes(`\nSecret=${unit.stem}.auth.json\n`)) {
+  } else if (!isRerendering && stored?.includes(`\nSecret=${unit.stem}.auth.json\n`)) {
     unit.attach("auth.json", undefined);
   }
 }
@@ -208,7 +205,6 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
   const { project, dependencies, replicas } = around;
   const group = `${project.name}.service`;
   const isInGroup = !replicas.has(name);
-  const isEarlier = unit.generation === 1;
 
   if (isInGroup) {
     unit.add("Unit", "Requires", group);
@@ -231,7 +227,7 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
     if (!isOptional) unit.add("X-Flotilla", "After", other);
     const awaiting = dependencies.filter((one) => one.on === on && one.condition !== "service_started");
     const own = awaiting.find(({ of }) => of === name);
-    if (!isEarlier && !own) unit.add("Unit", "X-ComposeAfterStart", other);
+    if (!own) unit.add("Unit", "X-ComposeAfterStart", other);
 
     if (!isInGroup) {
       if (condition !== "service_completed_successfully") {
@@ -244,8 +240,7 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
     }
 
     // The other unit's start then lasts until it is healthy, which may be never.
-    const lasts =
-      !isEarlier && awaiting.length > 0 && awaiting.every((one) => one.condition === "service_healthy");
+    const lasts = awaiting.length > 0 && awaiting.every((one) => one.condition === "service_healthy");
 
     if (lasts && !own) unit.run("ExecStartPre", "await_start", other);
     else if (lasts && own?.isOptional) unit.run("ExecStartPre", "await_optional", other);

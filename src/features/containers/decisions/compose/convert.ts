@@ -238,10 +238,7 @@ function convertGroup(
   unit.add("X-Fleet", "MachineID", requiredMachineOf(project) ?? machineOfPaths);
 
   // A new container's image is delivered before the cluster knows its group, so it needs the constraint itself.
-  const placed = [
-    unit,
-    ...containers.flatMap((one) => (one.replicas === undefined && one.unit.generation === 1 ? [] : one.unit)),
-  ];
+  const placed = [unit, ...containers.map((one) => one.unit)];
 
   for (const pair of extension.get("metadata").texts([/^[\w.-]+=[\w./:-]+$/, "a list of KEY=VALUE"])) {
     for (const one of placed) one.add("X-Fleet", "MachineMetadata", pair);

@@ -50,7 +50,7 @@ export interface ProjectFiles {
   readonly survey?: StorageSurvey | undefined;
   /** cluster.toml has `storage = "sync"`. */
   readonly prefersSync?: boolean;
-  /** Units of earlier releases are to be converted like new ones. */
+  /** Registry credentials that the deployed units have stored are dropped. */
   readonly isRerendering?: boolean | undefined;
   /** The images that are pulled although their services have `build`. */
   readonly pulledImages?: readonly string[];
@@ -134,8 +134,12 @@ function parse(loader: Loader, path: string, place = { at: loader.files.label(pa
 /** Reads a Compose file with its override file and `.env`. Undefined if a file cannot be parsed. */
 export function loadProject(file: string, files: ProjectFiles, findings: Findings): Project | undefined {
   // An absolute path would mean a directory of the machines.
-  const known = new Map([...Object.entries(files.environment), ["PWD", "."]]);
-  const source = { interpolate: createInterpolate(findings), lookup: (name: string) => known.get(name) };
+  const known = new Map([["PWD", "."]]);
+
+  const lookup = (name: string): string | undefined =>
+    known.get(name) ?? (Object.hasOwn(files.environment, name) ? files.environment[name] : undefined);
+
+  const source = { interpolate: createInterpolate(findings), lookup };
   const top = withVariables({ ...loaderOf(files, findings), ...source }, [".env"]);
   const listed = composeFileNames.includes(file) ? top.lookup("COMPOSE_FILE") : undefined;
 

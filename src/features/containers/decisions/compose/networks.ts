@@ -3,7 +3,6 @@
 // other users of it off the machine.
 
 import { isTranslated, parseAddress, parseAddressHook } from "../../../addresses/options.ts";
-import { generationOf } from "./generation.ts";
 import type { Project } from "./load.ts";
 import { literal, quote } from "./quoting.ts";
 import { definedSettings, NOT_ISOLATED, networkNameOf } from "./shared-networks.ts";
@@ -67,7 +66,6 @@ export function writeNetworks(
   ]);
 
   const names = joined.map(([key]) => networkNameOf(whole, key));
-  const isEarlier = unit.generation === 1;
   const composeName = service.get("container_name").isSet ? container : `${unit.stem}-1`;
 
   for (const [index, [key, settings]] of joined.entries()) {
@@ -82,7 +80,7 @@ export function writeNetworks(
     ]);
 
     const options = [
-      ...option("alias", isEarlier ? own : all),
+      ...option("alias", all),
       ...option("ip", settings.get("ipv4_address").texts(address)),
       ...option("ip6", omitsIpv6(whole, key) ? [] : settings.get("ipv6_address").texts(address)),
       ...option("mac", settings.get("mac_address").texts(address)),
@@ -98,15 +96,12 @@ export function writeNetworks(
   unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@addresses");
   unit.run("ExecStartPost", "note_addresses", container);
 
-  // This option replaces the aliases of each network.
-  if (isEarlier) for (const alias of aliases) unit.option("NetworkAlias", "network-alias", alias);
   return joined.map(([key]) => key);
 }
 
 /** Podman enables IPv6 for any such subnet, whereas Docker ignores the subnet. */
 const omitsIpv6 = (project: Project, key: string): boolean =>
-  project.root.get("networks").get(key).get("enable_ipv6").boolean() === false &&
-  generationOf(project, `${project.name}-${key}-network`) >= 3;
+  project.root.get("networks").get(key).get("enable_ipv6").boolean() === false;
 
 /** With `isGrouping`, the project runs on one machine with the other users of the network. */
 export function convertNetwork(whole: Project, key: string, isGrouping: boolean): OutputFile[] {
@@ -124,7 +119,7 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   unit.add("Network", "NetworkName", name);
   if (isGrouping) unit.add("Unit", "X-ComposeNetwork", name);
 
-  if (isExternal && unit.generation >= 2) {
+  if (isExternal) {
     unit.add("Unit", "X-ComposeExternal", "yes");
     for (const [option, value] of definedSettings(whole, name)) unit.add("Network", option, value);
   }
@@ -137,7 +132,7 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   if (network.get("driver").text() === "macvlan") writeMacvlan(unit, network);
   else writeDriverOptions(unit, network.get("driver_opts"));
 
-  if (unit.generation >= 3 && !isMacvlan(whole, key)) unit.add("Network", "Options", NOT_ISOLATED);
+  if (!isMacvlan(whole, key)) unit.add("Network", "Options", NOT_ISOLATED);
   const ipam = network.get("ipam").check("network.ipam");
   ipam.get("driver").oneOf("default");
 
@@ -152,7 +147,7 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
 
   for (const [label, value] of network.get("labels").entries()) {
     const scalar = value.scalar();
-    const text = scalar && unit.generation >= 3 ? unit.protect(scalar) : literal(scalar?.text ?? "");
+    const text = scalar ? unit.protect(scalar) : "";
     unit.add("Network", "Label", quote(`${literal(label)}=${text}`));
   }
 

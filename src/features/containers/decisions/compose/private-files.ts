@@ -1,18 +1,10 @@
 // Programs such as OpenSSH and PostgreSQL refuse a key that others can read. A file's owner on the client means nothing in a
 // container, so a private file is given to the container's user.
 
-import { generationOf } from "./generation.ts";
 import { isWithin, type Mount } from "./mounts.ts";
 import { literal } from "./quoting.ts";
 import { environmentOf } from "./runtime.ts";
-import { rerenderAdvice } from "./shared-files.ts";
 import type { StorageContext } from "./storage.ts";
-
-/**
- * Earlier generations of the conversion made every file readable. Giving a file to its user adds lines to the unit, and an
- * unchanged `apply` would then restart a deployed service, so such a service keeps the readable file until `--rerender`.
- */
-const PRIVATE_FILES_GENERATION = 3;
 
 /**
  * Decides whether a file keeps a private mode in the container, and attaches a warning to the mount if the user may be
@@ -33,15 +25,10 @@ export function staysPrivate(
     .flatMap((key) => project.services.get(key)?.get("user").text()?.split(":")[0] ?? [])
     .filter((user) => user !== "0" && user !== "root");
 
-  const obstacle = names.some(
-    (key) => generationOf(project, `${project.name}-${key}`) < PRIVATE_FILES_GENERATION,
-  )
-    ? rerenderAdvice
-    : new Set(users).size > 1 && "services with different users mount it, so give each its own file";
-
-  if (obstacle) {
+  const isShared = new Set(users).size > 1;
+  if (isShared) {
     value.warn(
-      `lets every user of the container read the private file ./${source}, which some programs refuse; ${obstacle}`,
+      `lets every user of the container read the private file ./${source}, which some programs refuse; services with different users mount it, so give each its own file`,
     );
   } else if (!service.get("user").isSet) {
     value.warn(
@@ -49,7 +36,7 @@ export function staysPrivate(
     );
   }
 
-  return !obstacle;
+  return !isShared;
 }
 
 /** The arguments of the script's `own_file` that select the owner. */

@@ -150,7 +150,7 @@ export class ReleaseFiles {
     const isEmpty = this.isEmptyDirectory(mount);
     const name = this.#uniqueName(posix.basename(source)) + (isEmpty ? MISSING_SUFFIX : "");
 
-    const mountPoints = (isEmpty || (isMounted && unit.generation >= 3) ? this.#mounts : [])
+    const mountPoints = (isEmpty || isMounted ? this.#mounts : [])
       .filter((one) => one.kind === "project" && isWithin(one.target, target))
       .map((one) => ({ name: posix.relative(target, one.target), isFile: isFile(one) }));
 

@@ -190,7 +190,6 @@ export function writeHealth(
   service: Value,
   container: string,
   isAwaited: boolean,
-  earlierArguments: readonly string[],
 ): undefined {
   const check = service.get("healthcheck").check("service.healthcheck");
   const test = testOf(check);
@@ -227,13 +226,7 @@ export function writeHealth(
   unit.add("X-Flotilla", "HealthStartPeriod", span(startMs));
   if (!isAwaited) return;
 
-  unit.run(
-    "ExecStartPost",
-    "await_health",
-    container,
-    String(Math.ceil(startMs / 1_000)),
-    ...earlierArguments,
-  );
+  unit.run("ExecStartPost", "await_health", container, String(Math.ceil(startMs / 1_000)));
 }
 
 const signals: Readonly<Record<string, number>> = { HUP: 1, INT: 2, QUIT: 3, USR1: 10, USR2: 12 };
@@ -263,7 +256,6 @@ function restartOf(service: Value): Restart {
 
 /** `isJob`: another service waits for this one to complete. */
 export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean): void {
-  const isEarlier = unit.generation === 1;
   const { restart, policy, attempts } = restartOf(service);
   const signal = service.get("stop_signal").text([/^[A-Za-z\d+-]+$/, "a signal such as SIGINT"]);
   const graceMs = service.get("stop_grace_period").duration();
@@ -274,14 +266,12 @@ export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean)
 
   // The stop may first have to wait a minute for a snapshot.
   if (graceS !== undefined) unit.add("Service", "TimeoutStopSec", Math.max(70, graceS + 30));
-  unit.add("Service", "TimeoutStartSec", isEarlier && !isJob ? "2h" : "infinity");
+  unit.add("Service", "TimeoutStartSec", "infinity");
 
   const update = service.get("deploy").get("update_config").check("service.deploy.update_config");
   const [monitor, action] = [update.get("monitor"), update.get("failure_action")];
   if (action.isSet && !["rollback", "pause", "continue"].includes(action.text() ?? "")) {
     action.warn("is ignored; write rollback or pause");
-  } else if (action.isSet && isEarlier) {
-    action.warn("is ignored until apply --rerender");
   } else if (action.isSet && action.text() !== "rollback") {
     unit.add("X-Flotilla", "AutoRollback", "no");
   } else {
@@ -305,9 +295,8 @@ export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean)
     // A container that is ended by a signal exits with 128 plus its number. That is no failure if the unit was being stopped.
     const number = Number(signal) || signals[signal?.toUpperCase().replace(/^SIG/, "") ?? ""] || 15;
     const statuses = [...new Set([137, 143, 128 + clamp(number, 1, 64)])].map(String);
-    if (isAlways || isEarlier) {
+    if (isAlways) {
       unit.add("Service", "SuccessExitStatus", statuses.join(" "));
-      if (policy === "on-failure") unit.add("Service", "RestartForceExitStatus", statuses.join(" "));
     } else {
       // Status 0 completes the service. Its unit stays active, so its dependants can start, and it does not run twice.
       unit.add("Service", "RemainAfterExit", "yes");

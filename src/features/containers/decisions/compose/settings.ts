@@ -66,7 +66,7 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
   const memoryOptions: string[] = [];
 
   const set = (key: string | undefined, flag: string, value: string | undefined): void => {
-    if (unit.generation < 3 || !flag.startsWith("memory")) unit.option(key, flag, value);
+    if (!flag.startsWith("memory")) unit.option(key, flag, value);
     else if (value !== undefined) memoryOptions.push(`--${flag}=${value}`);
   };
 
@@ -106,7 +106,7 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
   given.check("service.deploy.resources.limits");
   for (const [key, quadlet, flag, form] of limits) set(quadlet, flag, given.get(key).text(form));
 
-  if (unit.generation >= 3 && !service.get("pids_limit").isSet && !given.get("pids").isSet) {
+  if (!service.get("pids_limit").isSet && !given.get("pids").isSet) {
     unit.run("ExecStartPre", "lift_task_limit");
     unit.add("Service", "EnvironmentFile", "-%t/flotilla-compose/%N/@tasks");
     unit.add("Container", "PodmanArgs", "$TASK_LIMIT");

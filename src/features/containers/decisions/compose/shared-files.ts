@@ -9,8 +9,6 @@ import type { Project } from "./load.ts";
 import { isFile, isWithin, type Mount, targetsOf } from "./mounts.ts";
 import type { DataMount, StorageContext } from "./storage.ts";
 
-export const rerenderAdvice = "run flotillactl apply --rerender, which restarts the project";
-
 /** The mounts through which containers write to relative paths. The longest source comes first. */
 export const writersAmong = (mounts: Layout["mounts"]): Mount[] =>
   [...mounts.values()]
@@ -38,23 +36,22 @@ export const isBehindLink = (mount: Mount, writer: Mount): boolean =>
 
 /** Sets `writer` in the mounts of a container, and adds mounts for the writable parts of its read-only directories. */
 export function shareMounts(
-  { unit, service, writers, isReplicated }: StorageContext,
+  { service, writers, isReplicated }: StorageContext,
   mounts: readonly Mount[],
 ): Mount[] {
   const targets = targetsOf(service, mounts);
-  const obstacle = isReplicated
-    ? "replicas get the release's copy, so run the service once"
-    : unit.generation < 3 && rerenderAdvice;
 
   return mounts.flatMap((mount) => {
     if (mount.kind !== "project" || !mount.isReadOnly) return mount;
 
     const writer = writerOf(writers, mount);
     const parts = writer ? [] : writableParts(mount, writers, targets);
-    if (!obstacle) return [{ ...mount, writer }, ...parts];
+    if (!isReplicated) return [{ ...mount, writer }, ...parts];
 
     for (const { source } of writer && isFile(mount) && !mount.location ? [mount] : parts) {
-      mount.value.warn(`does not show what containers write to ./${source}; ${obstacle}`);
+      mount.value.warn(
+        `does not show what containers write to ./${source}; replicas get the release's copy, so run the service once`,
+      );
     }
 
     return mount;

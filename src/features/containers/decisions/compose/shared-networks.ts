@@ -5,7 +5,6 @@ import { type Claim, commonPort, overlap, portClaim } from "../../../../core/uni
 import { contextOf } from "../../../../core/unit/parse-context.ts";
 import { readClaims, subnetClaims } from "../../options/claims.ts";
 import { valuesOf } from "./deployed-storage.ts";
-import { generationOf } from "./generation.ts";
 import type { Project } from "./load.ts";
 import { forms } from "./values.ts";
 
@@ -34,8 +33,7 @@ export function networkNameOf(project: Project, key: string): string {
   const network = project.root.get("networks").get(key);
   const given = network.get("name").text(forms.name);
   const stem = `${project.name}-${key}`;
-  const isEarlier = generationOf(project, `${stem}-network`) === 1;
-  const peers = isEarlier ? [] : peersOf(project);
+  const peers = peersOf(project);
   const [present] = valuesOf(project.files.deployed?.get(`${stem}-network.service`) ?? "", "NetworkName");
 
   if (network.get("external").boolean()) {
@@ -45,7 +43,7 @@ export function networkNameOf(project: Project, key: string): string {
 
   // After a change of the name, the former network would still hold its subnet.
   const hasEarlierName = present ? present === stem : peers.some((peer) => peer.network === stem);
-  return given ?? (isEarlier || hasEarlierName ? stem : `${project.name}_${key}`);
+  return given ?? (hasEarlierName ? stem : `${project.name}_${key}`);
 }
 
 /** Both spellings of a network that is named after its project. */
@@ -75,7 +73,7 @@ export function definedSettings(project: Project, name: string): (readonly [key:
   return (
     settingKeys
       .flatMap((key) => valuesOf(owner?.text ?? "", key).map((value) => [key, value] as const))
-      // That depends on the generation of each unit.
+      // Each unit adds that itself.
       .filter(([, value]) => value !== NOT_ISOLATED)
   );
 }
@@ -157,10 +155,8 @@ export function groupingNetworks(project: Project, keys: readonly string[], text
         `the network ${network} works only on one machine, but the project is not kept with ${peer.project}: ${remedy}`,
       );
 
-    const isEarlier = generationOf(project, stem) === 1;
-    const apart = peers.find((peer) => isEarlier || !isGrouped(peer.text));
+    const apart = peers.find((peer) => !isGrouped(peer.text));
     if (apart) warn(apart, "move them to one machine, and apply both with --rerender");
-    if (isEarlier) continue;
 
     const grouped = peers.filter((peer) => isGrouped(peer.text));
     const isJoined =

@@ -2,8 +2,6 @@
 // has none of them. This file converts each mount of one container into lines of its unit: a bind mount, and the steps
 // that prepare its source before the start. The source is in the project's dataset, travels with the release
 // (release-files.ts), or is a path of the machine, as layout.ts has decided. Start at `StorageWriter.mount`.
-//
-// `unit.generation` is the version of the conversion: see generation.ts.
 
 import { posix } from "node:path";
 import { pauseLockOf } from "../../../datasets/options/data.ts";
@@ -136,8 +134,7 @@ class StorageWriter {
   ): void {
     // An SELinux label on a path of the user could lock other services out.
     const isOwn = source.startsWith(runtime) || source.startsWith(dataDirectoryOf(""));
-    const needsLabel =
-      this.#context.unit.generation >= 3 && isOwn && !options.some((one) => /^z$/i.test(one));
+    const needsLabel = isOwn && !options.some((one) => /^z$/i.test(one));
 
     const all = [...(isReadOnly ? ["ro"] : []), ...options, ...(needsLabel ? ["z"] : [])].join(",");
 
@@ -219,12 +216,12 @@ class StorageWriter {
     const { unit, image, service } = this.#context;
     const { entry, writer } = mount;
 
-    // An empty file, such as Traefik's acme.json, is private in every generation.
+    // An empty file, such as Traefik's acme.json, stays private.
     const isBlank = entry?.isPrivate && entry.bytes === 0 && !entry.isExecutable;
-    const isPrivate = isBlank ? unit.generation >= 3 : staysPrivate(this.#context, mount, true);
+    const isPrivate = isBlank || staysPrivate(this.#context, mount, true);
     const [open, closed] = entry?.isExecutable ? ["0755", "0700"] : ["0644", "0600"];
     const shipped = entry ? this.#release.add(mount) : "/dev/null";
-    const mode = isPrivate || isBlank ? closed : open;
+    const mode = isPrivate ? closed : open;
     const user = service.get("user").texts().map(literal);
 
     this.#prepareFor(
@@ -375,10 +372,9 @@ class StorageWriter {
     const path = mount.source.replace(/(?<=^|\/)\.\.(?=\/|$)/g, "_parent");
     const record = literal(`${dataDirectoryOf(project.name)}/shipped/${flatten(path)}.sha256`);
 
-    const secrets =
-      unit.generation < 3
-        ? []
-        : this.#release.shipPrivateFiles(mount, (file) => this.#updateDatasetFile(file, this.#copyOf(file)));
+    const secrets = this.#release.shipPrivateFiles(mount, (file) =>
+      this.#updateDatasetFile(file, this.#copyOf(file)),
+    );
     unit.prepare("merge", this.#release.addToArchive(mount, secrets, false), directory, record);
   }
 
@@ -429,7 +425,7 @@ class StorageWriter {
 
     const given = setting("target", [/^[^:\p{Cc}]+$/u, "a path without a colon"]) ?? name;
     const target = posix.resolve(kind === "secrets" ? "/run/secrets" : "/", given);
-    const { unit, service, writers } = this.#context;
+    const { service, writers } = this.#context;
     const entry = file !== undefined && bytes ? files.inspect(file) : undefined;
 
     if (
@@ -444,7 +440,6 @@ class StorageWriter {
 
     // Passwords are often read by a worker whose user is unknown, and programs check the mode only of keys.
     const isPrivate =
-      unit.generation >= 3 &&
       entry?.isPrivate &&
       (service.get("user").isSet || Buffer.from(bytes ?? []).includes("PRIVATE KEY-----"));
 
@@ -456,7 +451,7 @@ class StorageWriter {
       mode,
       ...((uid ?? gid) ? [`${uid ?? 0}:${gid ?? 0}`] : []),
     );
-    if (unit.generation >= 3 && mode.endsWith("0") && uid === undefined) this.#release.giveToUser(path);
+    if (mode.endsWith("0") && uid === undefined) this.#release.giveToUser(path);
     this.#bind(path, { target, isReadOnly: true, options: /[1357]/.test(mode.slice(-3)) ? ["exec"] : [] });
   }
 }

@@ -1,9 +1,9 @@
 // Many keys of a Compose file contribute to the same unit. They all write to a `UnitWriter`, which collects the lines
 // of each section and the attached files, and finally produces the text.
 
+import { CURRENT_GENERATION } from "../../options/compose.ts";
 import { quadletDirectory } from "../../options.ts";
 import type { Text } from "./document.ts";
-import { generationOf } from "./generation.ts";
 import type { Project } from "./load.ts";
 import { environmentLine, isPlain, literal, quote } from "./quoting.ts";
 
@@ -55,8 +55,6 @@ export type MountStep =
 export class UnitWriter {
   /** The file's name without its type and without the `@` of a template. */
   readonly stem: string;
-  /** See `generationOf`. */
-  readonly generation: number;
   readonly #project: string;
   readonly #valuesFile: string;
   readonly #lines = new Map<Section, Set<string>>();
@@ -66,7 +64,6 @@ export class UnitWriter {
   /** Quadlet appends `suffix` to the name of the service. */
   constructor(project: Project, stem: string, suffix: "" | "-network" | "-volume" = "") {
     this.#project = project.name;
-    this.generation = generationOf(project, stem + suffix);
     this.stem = stem;
 
     // A network may have the name of a service.
@@ -85,7 +82,7 @@ export class UnitWriter {
     this.add("Unit", "Description", `${kind ? `${kind} ${key} of ` : ""}Compose project ${this.#project}`);
     this.add("Unit", "X-ComposeProject", this.#project);
     if (kind === "Service") this.add("Unit", "X-ComposeService", key);
-    if (this.generation >= 3) this.add("Unit", "X-ComposeGeneration", this.generation);
+    this.add("Unit", "X-ComposeGeneration", CURRENT_GENERATION);
   }
 
   /** Sets an option of `podman run`, with Quadlet's key for it if there is one and it can hold the value. */

@@ -65,7 +65,7 @@ test("a project that cannot run with the others stays apart, with the remedy", (
   }
 });
 
-test("a network of release 0.6.0 keeps its name, also when it is rendered again", () => {
+test("a deployed network with a hyphen in its name keeps that name", () => {
   const { apply, deployed } = createCluster();
   apply("front", "m1", web());
   deployed.set("front-default-network.service", "NetworkName=front-default\n");
@@ -73,9 +73,8 @@ test("a network of release 0.6.0 keeps its name, also when it is rendered again"
   const { values, reports } = apply("back", "m1", joining("front_default"));
   assert.equal(values("back-shared.network", "NetworkName"), ["front-default"]);
   assert.match(reports.join(), "--rerender");
-  assert.equal(apply("front", "m1", web()).values("front-default.network", "X-ComposeNetwork"), []);
 
-  const again = apply("front", "m1", web(), { isRerendering: true });
+  const again = apply("front", "m1", web());
   assert.equal(
     [again.values("front-default.network", "X-ComposeNetwork"), again.reports],
     [["front-default"], []],

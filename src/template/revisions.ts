@@ -1,0 +1,9 @@
+// `apply` keeps a deployed unit as long as its inputs are the same, even if it would be rendered differently today. A
+// rendering that loses data or opens something must not be kept. A revision counts as an input, so raising it makes the
+// next `apply` install the present rendering.
+
+/**
+ * The keys are the names of shipped templates, such as `redis.service`, `compose` for the conversion of projects, and `own` for
+ * users' templates. Say beside each entry what was unsafe.
+ */
+export const renderingRevisions: Readonly<Record<string, number>> = {};
