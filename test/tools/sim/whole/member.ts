@@ -97,6 +97,7 @@ export async function startMember(
   const life = createLife(world.clock);
   const clock = suspendable(onCourse(life.clock, course, random() * 1e6));
   const understood = member.isOutdated ? { ...formats, max: floorFormat } : formats;
+  const announced = announce({ formats: understood });
   member.isOutdated = false;
 
   const replica = history.watch(id, createReplica(clock, understood));
@@ -108,11 +109,11 @@ export async function startMember(
 
   try {
     const consensus = await openMember({
-      ...{ id, clock, random, stateMachine: replica, compactBytes: 20_000 },
+      ...{ id, announced, clock, random, stateMachine: replica, compactBytes: 20_000 },
       slowdown: () => electionSlowdown(replica.state.lease),
       endedBy: member.endedBy,
       disk: disk.mount(life),
-      transport: network.attach(id, life, announce({ formats: understood })),
+      transport: network.attach(id, life, announced),
       log: () => {},
       onFatal: (error) => judge.object(`${id} failed: ${error} ${String(error.cause)}`),
       onRemoved: () => {
