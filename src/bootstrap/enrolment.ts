@@ -87,10 +87,7 @@ function differences(
   return [
     ...differs("address", `${view.address}:${view.port}`, `${machine.address}:${machine.port}`),
     ...differs("user", view.user, machine.user),
-    // Members of older versions do not send names.
-    ...(view.name === undefined
-      ? []
-      : differs("name", view.name ?? nameOfAddress(view.address), machine.name)),
+    ...differs("name", view.name ?? nameOfAddress(view.address), machine.name),
     ...differs("host key", view.fingerprint, parseHostKey(hostKey).fingerprint),
     ...differs("metadata", formatMetadata(view.metadata), formatMetadata(machine.metadata)),
     ...differs("witness", String(view.isWitness ?? false), String(machine.isWitness ?? false)),
