@@ -412,7 +412,7 @@ function describeUnknownKey(fault: z.core.$ZodIssue, key: string): string {
   return describeFault({ ...fault, message: `Unrecognized key: "${key}"${advice}` });
 }
 
-/** Release 0.5.0 looked in the current directory, so a key that is only there is still found. */
+/** The key beside the cluster file, or else the one in the current directory. */
 function findIdentity(directory: string, path: string): string {
   const [beside, here] = [resolvePath(directory, path), resolvePath(".", path)];
   return !existsSync(beside) && existsSync(here) ? here : beside;

@@ -208,7 +208,7 @@ export interface KnownHosts {
   refuseRevoked(key: HostKey): FlotillaError | undefined;
 }
 
-/** Expects a key that ssh's configuration leads to. Another key draws only a warning, because 0.9.0 accepted it. */
+/** Expects a key that ssh's configuration leads to. Another key draws only a warning, because the machine may have been reinstalled. */
 async function logInUnpinned(
   run: Run,
   machine: ListedMachine,
@@ -306,8 +306,8 @@ function* systemLogins(
 }
 
 /**
- * Tries the system's ssh, and then ssh2. That serves a workstation without ssh, and logins that worked before 0.10.0 although ssh
- * refuses them, such as with a key file that others can read. A refusal of the host key is final. Without a host key in `target`,
+ * Tries the system's ssh, and then ssh2. That serves a workstation without ssh, and logins that only ssh
+ * refuses, such as with a key file that others can read. A refusal of the host key is final. Without a host key in `target`,
  * any key is accepted that is not revoked.
  */
 async function logIn(run: Run, target: SystemLogin["target"]): Promise<Omit<Login, "machine">> {

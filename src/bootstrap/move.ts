@@ -154,8 +154,8 @@ function mayLeadItself(
 }
 
 /**
- * Scripts pass --yes to accept host keys, so it must not start a copy that 0.12.0 would have left idle. It answers only for the moves
- * that 0.12.0 made without a question: those in a mesh in which a member is stopped, or keeps its `public_address`.
+ * Scripts pass --yes to accept host keys, so it must not start a copy of a cluster that may still run. It answers only for
+ * the moves in a mesh in which a member is stopped, or keeps its `public_address`.
  */
 function isYesEnough(run: Run, targets: readonly TargetMachine[], moved: readonly MovedMachine[]): boolean {
   const keepsAddress = (listed: ListedMachine): boolean =>

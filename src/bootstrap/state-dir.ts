@@ -45,7 +45,7 @@ const schema = z.object({
   founding: z.enum(["none", "begun", "done"]),
   hostKeys: z.record(z.string(), z.string()),
   clocksPpm: z.record(z.string(), z.number()).default({}),
-  /** Written by version 0.1.0: whether each member had a good clock. */
+  /** Whether each member had a good clock. Only old state files have it. */
   boundedClocks: z.record(z.string(), z.boolean()),
 });
 

@@ -22,7 +22,7 @@ export function readSshIdentity(config: Config): Identity {
 
   const file = config.ssh_key ?? join(config.data_dir, "ssh_key");
 
-  // Up to 0.6.0, a power cut could leave the file empty.
+  // A data directory may have an empty file from a power cut.
   if (config.ssh_key === undefined && !statSync(file, { throwIfNoEntry: false })?.size) {
     makeSshKey(file, config.name);
   }

@@ -60,7 +60,7 @@ interface Arrival {
   /** A `recovered` event is due. */
   readonly awaitsRecovery?: boolean | undefined;
   isUnhealthy?: boolean;
-  /** When it became ready. Before format 13, an event says so only if it was unhealthy at first. */
+  /** When it became ready. Some stored events say so only if it was unhealthy at first. */
   healthyMs?: number;
   /** The unit was started again or moved since, so its present state says nothing about this outage. */
   isPast?: boolean;

@@ -7,7 +7,7 @@ import { parseDestination } from "./system-ssh.ts";
 
 type Addresses = Pick<MachineView, "address" | "publicAddress">;
 
-/** Members before format 17 serve none, so bootstrap also saves them in the context. */
+/** A machine's record may lack it, so bootstrap also saves it in the context. */
 export const publicAddressOf = (options: GlobalOptions, machine: Addresses): string | undefined =>
   machine.publicAddress ?? options.publicAddresses?.[machine.address];
 

@@ -287,7 +287,7 @@ export function chooseApplication(
 
   let application: Application = { ...composeApplication, directories: composeFiles.map(dirname) };
 
-  // Scripts for 0.8.0, which did not look into subdirectories, go on to apply the example.
+  // A script that runs init goes on to apply the example, whatever the subdirectories hold.
   if (!application.directories.includes(".") && !example.directories.some(isTaken)) {
     application = extend(application, example.files, example.packages);
   }

@@ -9,8 +9,8 @@ interface UnitRows {
 }
 
 /**
- * Omits a unit that only its project's name has selected, if its rows repeat those of another unit of that project. Up to release
- * 0.7.0 the name selected one unit, so scripts compare the output with a single value.
+ * Omits a unit that only its project's name has selected, if its rows repeat those of another unit of that project. Scripts
+ * compare the output with a single value.
  */
 export function withoutRepeatedRows(all: readonly UnitRows[], given: readonly string[]): string[][] {
   const printed = new Set<string>();

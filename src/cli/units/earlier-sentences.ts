@@ -1,4 +1,4 @@
-// Up to release 0.6.0, members stored and sent only a sentence for these facts. Its wording is frozen here.
+// Some stored records lack the fields for these facts, and have only a sentence. Its wording is frozen here.
 
 import type { HistoryEntryView, UnitView } from "../../api/contract/unit.ts";
 import type { PlacementBasis } from "../../core/cluster/placement-history.ts";

@@ -50,10 +50,10 @@ export type UnitOnMachine = OfUnit & OfMachine;
 /** Text from the command. Every member reads the same text in the log, so its wording is no part of the format. */
 export type WithReason = { reason: string };
 
-/** Format 14: when a machine stopped answering, in ms since the epoch. It dates outages, and no proof rests on it. */
+/** When a machine stopped answering, in ms since the epoch. It dates outages, and no proof rests on it. */
 export type Silence = { silentSince?: number };
 
-/** Format 15: when the lease of a unit expired, in ms since the epoch. It too only dates outages. */
+/** When the lease of a unit expired, in ms since the epoch. It too only dates outages. */
 export type Fence = { fencedAt?: number };
 
 /** The fields of each kind of event. They are part of the storage format, and must hold no secret. Features extend this. */
@@ -105,7 +105,7 @@ interface CoreEvents {
   done: UnitOnMachine;
   failed: UnitOnMachine;
   "given-up": UnitOnMachine & WithReason;
-  /** Format 18: a unit that no request has named stops because another one leaves. */
+  /** A unit that no request has named stops because another one leaves. */
   "also-stopped": UnitOnMachine & WithReason;
 }
 

@@ -57,7 +57,7 @@ export const machineCommands = {
 interface Enrol {
   readonly machine: Enrolment;
   /**
-   * Format 18: an operator vouches that the machine no longer runs at its former address. Its units stay placed until a leader reaches
+   * An operator vouches that the machine no longer runs at its former address. Its units stay placed until a leader reaches
    * it. `confirm-dead` would release them, and a service would then fail over to an older copy although its own disk is intact.
    */
   readonly hasMoved?: true;
@@ -95,7 +95,7 @@ function setMachine(ctx: ApplyContext, { machine, hasMoved }: Enrol): Answer {
     ...metadataOf(machine.metadata, known?.dynamicMetadata ?? {}),
   };
 
-  // Older members copy the former record along with the lease, and all members must reach the same state.
+  // Stored logs rely on the former record being copied along with the lease.
   if (inForce(ctx.state, "plain-enrolment")) delete record.machine;
 
   ctx.state.machines.set(machine.id, record);
@@ -243,7 +243,7 @@ function evictMachine(ctx: ApplyContext, command: { machine: string; status: Mac
   return updateMachine(ctx, known.id, (machine) => ({ ...machine, isRemoving: true }));
 }
 
-/** The removal of formats before 16, which evicts the units without a drain. */
+/** Evicts the units without a drain. Only stored logs contain this command. */
 function removeMachine(ctx: ApplyContext, { machine: id }: { machine: string }): Answer {
   if (isAwaited(ctx.state, id)) return stillAwaited(ctx.state, id);
 

@@ -29,7 +29,7 @@ export interface HistoryEntry {
   readonly machine: string;
   /** The machine's address at that time, because the machine may have been removed since. */
   readonly address: string;
-  /** See `placementNumberOf`. Absent if an older member recorded the entry. */
+  /** See `placementNumberOf`. Stored entries may lack it. */
   readonly generation?: number;
   /** As in its placement. */
   readonly delayS?: number;
@@ -37,7 +37,7 @@ export interface HistoryEntry {
   readonly since: number;
   /** Why it was placed there. */
   readonly reason: string;
-  /** Absent if an older format recorded the entry. */
+  /** Stored entries may lack it. */
   readonly basis?: PlacementBasis;
   /** The planned move that ends this placement, if one has begun. */
   readonly leaving: {
@@ -54,7 +54,7 @@ type LeavingCause = "outage" | "failed-start" | "planned";
 
 interface Leaving {
   readonly at: number;
-  /** Absent if an older format recorded it. Read it with `causeOf`. */
+  /** Stored entries may lack it. Read it with `causeOf`. */
   readonly cause?: LeavingCause;
   readonly why: string;
   readonly proof: Proof["kind"];
@@ -65,7 +65,7 @@ interface Leaving {
    * Null if the unit was not launched.
    */
   readonly awayFrom: number | null;
-  /** Format 16: the downtime may have begun before `awayFrom`. */
+  /** The downtime may have begun before `awayFrom`. */
   readonly isLowerBound?: true;
   /** The unit was in a crash loop when it left. */
   readonly wasFailing?: true;
@@ -128,7 +128,7 @@ export function noteLeaving(
   updateCurrent(state, unit, (entry) => ({ ...entry, leaving }));
 }
 
-/** Formats before "leaving-causes" stored only a sentence, whose wording is frozen here. */
+/** A stored entry without `cause` has only a sentence, whose wording is frozen here. */
 export function causeOf({ cause, proof, why }: Leaving): LeavingCause {
   if (cause) return cause;
   if (why.includes("the failover continues")) return "failed-start";
@@ -139,7 +139,7 @@ export function causeOf({ cause, proof, why }: Leaving): LeavingCause {
 export const cancelledMovePrefix = (unit: string, machine: string): string =>
   `${unit} stays on machine ${machine}: `;
 
-/** A stored event, which has a `reason` from format 11 on, or one from the API. */
+/** A stored event, which may lack `reason`, or one from the API. */
 interface MoveEvent {
   readonly kind: string;
   readonly unit?: string | undefined;
@@ -171,7 +171,7 @@ export function failureOfMove(
   const last = lastOfMove(events, units);
   if (last?.failure) return last.failure;
 
-  // Formats before "reason-fields" stored only a sentence, whose wording is frozen here.
+  // A stored event without `failure` has only a sentence, whose wording is frozen here.
   const text = last?.kind === "moving" ? (last.reason ?? last.message ?? "") : "";
   const [, unit, why] = /(?:^|: )(\S+) did not become active there: (.*)$/s.exec(text) ?? [];
   return unit === undefined || why === undefined ? undefined : { unit, why };

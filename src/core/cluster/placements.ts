@@ -268,7 +268,7 @@ export function startAgain(ctx: ApplyContext, units: readonly string[]): void {
     const placement = state.placements.get(unit);
     if (!placement) continue;
 
-    // Older members do not record the placement number.
+    // Stored logs replay without the placement number.
     const number = inForce(state, "newest-data") ? { stay: placementNumberOf(placement) } : {};
     const { keptStart: _, ...rest } = placement;
     state.placements.set(unit, { ...rest, ...number, generation: ++state.generation });

@@ -16,11 +16,11 @@ import {
 
 declare module "./state.ts" {
   interface MachineRecord {
-    /** Format 15: the machines that have come back from an outage since a leader last reached this one. */
+    /** The machines that have come back from an outage since a leader last reached this one. */
     readonly returnedEarlier?: readonly string[];
-    /** Format 15: the longest time for which it is known to have had no lease since then. */
+    /** The longest time for which it is known to have had no lease since then. */
     readonly leaseGap?: LeaseGap;
-    /** Format 16: when the cluster last returned from an outage, in ms since the epoch. */
+    /** When the cluster last returned from an outage, in ms since the epoch. */
     readonly clusterReturnedAt?: number;
   }
 }

@@ -31,11 +31,11 @@ export interface UnitRecord {
   readonly desired: Desired;
   /** Changes whenever the unit must be started or restarted. It is used for global units, which have no placement. */
   readonly generation: number;
-  /** Format 16: the last stop, restart and start that an operator has asked for. */
+  /** The last stop, restart and start that an operator has asked for. */
   readonly requests?: UnitRequests;
-  /** Format 18: the requirements whose stop through fleet's API has stopped this unit. It returns with them. */
+  /** The requirements whose stop through fleet's API has stopped this unit. It returns with them. */
   readonly stoppedWith?: readonly string[];
-  /** Format 18: a unit names it as a handler, and it was stopped before it had finished. `apply` takes it for an application. */
+  /** A unit names it as a handler, and it was stopped before it had finished. `apply` takes it for an application. */
   readonly isInterrupted?: true;
   /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
   readonly completedUntil?: number;
@@ -69,11 +69,11 @@ export interface Enrolment {
   readonly clockRatePpm: number;
   /** The name that is shown to users. */
   readonly name?: string;
-  /** Format 15: the machine only hosts a member. It stays drained, and runs no global units either. */
+  /** The machine only hosts a member. It stays drained, and runs no global units either. */
   readonly isWitness?: boolean;
 }
 
-/** Format 17: what the cluster file says about a machine's network. */
+/** What the cluster file says about a machine's network. */
 export interface MachineNetwork {
   /** Where operators reach the machine, if not at its address in the cluster. */
   readonly publicAddress?: string | undefined;
@@ -92,9 +92,9 @@ export interface MachineRecord extends Enrolment, MachineNetwork {
   readonly suspected: Suspicion | null;
   /** The boot that a leader last registered in; null before the first time. */
   readonly bootId: string | null;
-  /** Format 16: an operator has asked for the removal, which begins with a drain. */
+  /** An operator has asked for the removal, which begins with a drain. */
   readonly isDrainedForRemoval?: true | undefined;
-  /** Format 16: the machine has answered since that request, so the operator has not given up its data. */
+  /** The machine has answered since that request, so the operator has not given up its data. */
   readonly wasReachedInRemoval?: boolean;
   /** The last step of a removal: all remaining units stop, and then the machine is forgotten. */
   readonly isRemoving: boolean;
@@ -121,7 +121,7 @@ export interface MachineRecord extends Enrolment, MachineNetwork {
 interface Suspicion {
   /** When it was recorded, in ms since the epoch. No later renewal was sent, so the bound on lost writes rests on it. */
   readonly at: number;
-  /** Format 14: when the machine fell silent. This estimate may be too early, and only dates the outage. */
+  /** When the machine fell silent. This estimate may be too early, and only dates the outage. */
   readonly silentSince?: number;
   readonly bootId: string;
   /** An operator has since confirmed that the machine is off. */

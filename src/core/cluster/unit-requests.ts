@@ -7,10 +7,10 @@ import type { ClusterState, UnitRecord } from "./state.ts";
 
 /**
  * - `stop`: stop the unit, whatever started it.
- * - `stop-pulled-in`: also stop what ran only for it, as if it had left its machine. Format 17.
+ * - `stop-pulled-in`: also stop what ran only for it, as if it had left its machine.
  * - `restart`: replace its process, if it has one.
  * - `start`: start it although it runs, so that systemd starts the units that it wants or requires.
- * - `keep-jobs`: the start of the same generation does not run a target's jobs again. Format 18.
+ * - `keep-jobs`: the start of the same generation does not run a target's jobs again.
  */
 export type RequestKind = "start" | "keep-jobs" | "stop" | "stop-pulled-in" | "restart";
 

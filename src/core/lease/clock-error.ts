@@ -36,7 +36,7 @@ export function clockErrorPpm(wordPpm: number | undefined, slewPpmMax: number | 
 }
 
 /**
- * What a noted clock error counts as. Version 0.1.0 noted 1,000 for every clock that seemed to be a good one, also under
+ * What a noted clock error counts as. A stored 1,000 is no measurement: it stands for any clock that seemed to be a good one, also under
  * systemd-timesyncd.
  */
 export const countedClockPpm = (notedPpm: number): number =>

@@ -2,7 +2,7 @@ import { shellScript } from "../../util/shell-script.ts";
 import { endlessMs } from "./bound.ts";
 import { furthestDeadlineCs, leaseSlice, runDirectory } from "./paths.ts";
 
-/** In a `deadline` file, this addition means that the lease does not end. It is the largest that guards of 0.9.0 accept. */
+/** In a `deadline` file, this addition means that the lease does not end. It is the largest that every running guard accepts. */
 const NEVER = 9_999_999;
 
 /** What the guards and the session share. Times are centiseconds of CLOCK_BOOTTIME. */

@@ -27,7 +27,7 @@ export const helloSchema = z.object({
   to: z.string(),
   address: z.string(),
   announced: announcementSchema,
-  /** The connection carries entries and snapshots, and no heartbeats. Members before 0.9.0 ignore this. */
+  /** The connection carries entries and snapshots, and no heartbeats. */
   isForLog: z.boolean().optional(),
 });
 

@@ -100,7 +100,7 @@ const unitMs: ReadonlyMap<string, number> = new Map(
 const systemdPart =
   /[ \t\r\n]*(\+?\d+(?:\.\d+)?|\.\d+)(?:[ \t\r\n]*([a-zM\u00b5\u03bc]+)|(?=[ \t\r\n]|$))[ \t\r\n]*/gy;
 
-/** The syntax up to release 0.5.0. It ends a number after nine digits or three decimals, and takes the rest for another one. */
+/** The syntax that stored units may rely on. It ends a number after nine digits or three decimals, and takes the rest for another one. */
 const earlierPart = /(\d{1,9}(?:\.\d{1,3})?)\s*(ms|msec|s|sec|m|min|h|hr|d|day|)(?![a-z])\s*/gy;
 
 function sumOf(part: RegExp, text: string): number | undefined {
@@ -116,7 +116,7 @@ function sumOf(part: RegExp, text: string): number | undefined {
 /** A finite time span as systemd reads it (systemd.time(7)). In milliseconds; undefined if invalid. */
 export const parseSystemdSpan = (text: string): number | undefined => sumOf(systemdPart, text);
 
-/** A time span as release 0.5.0 read it; undefined if it refused the text. */
+/** A time span in the syntax of `earlierPart`; undefined if invalid there. */
 export const parseEarlierSpan = (text: string): number | undefined => sumOf(earlierPart, text);
 
 /**

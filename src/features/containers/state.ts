@@ -9,7 +9,7 @@ import type { Answer } from "../../core/cluster/state.ts";
 export const pullPolicies = ["always", "missing"] as const;
 export type PullPolicy = (typeof pullPolicies)[number];
 
-/** Release 0.6.0 followed tags, and its clusters may rely on that. */
+/** A cluster that stores no policy may rely on following tags. */
 export const DEFAULT_PULL_POLICY: PullPolicy = "always";
 
 export const storageMethods = ["snapshots", "sync"] as const;

@@ -16,7 +16,7 @@ declare module "../../core/cluster/state.ts" {
   interface ClusterState {
     /** The health failures of running units, by unit. The key is stored under this name. */
     readonly ailments: Map<string, HealthFailure>;
-    /** The hashes that units with Port= had at the upgrade to format 12, by unit. */
+    /** The hashes that units with Port= had when the cluster began to check ports, by unit. */
     readonly earlierDefinitions: Map<string, string>;
   }
 }
@@ -31,7 +31,7 @@ export interface HealthFailure {
   readonly reason: string;
   /** The unit is in a crash loop, which a successful check does not end. */
   readonly isRestarting?: true;
-  /** Format 14: how long a run must last to end the crash loop, for a leader that has not seen the earlier runs. */
+  /** How long a run must last to end the crash loop, for a leader that has not seen the earlier runs. */
   readonly steadyMs?: number;
   /** No check has succeeded since the start, and the unit sets no limit for that. */
   readonly isStarting?: true;

@@ -1,5 +1,5 @@
 // The facts about memory that must outlast a leader. A machine that runs out of memory often takes the leader with it, and can no
-// longer be asked. All of them need storage format 16.
+// longer be asked.
 
 import { type ApplyContext, decision, done, request } from "../../core/cluster/command.ts";
 import type { OfMachine } from "../../core/cluster/events.ts";

@@ -21,8 +21,8 @@ const ABSENCE_MS_MAX = 20_000;
 const MARGIN_MS = 3_000;
 
 /**
- * Finds the longest recent one under the present lease. It reads the events, because a blackout often changes the leader too. Before
- * format 15 they do not tell how long the quorum was lost, so the suggestion is then only the next step. `hasOtherCause`
+ * Finds the longest recent one under the present lease. It reads the events, because a blackout often changes the leader too. If they
+ * do not tell how long the quorum was lost, the suggestion is only the next step. `hasOtherCause`
  * excludes the fences that a longer lease would not cure.
  */
 export function findNeedlessFence(

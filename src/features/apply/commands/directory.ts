@@ -220,8 +220,8 @@ export function createBoundary(roots: readonly string[]): (path: string) => void
 }
 
 /**
- * The template or values file that flotilla.toml names: relative to that file, or else a shipped one. Releases up to 0.5.0 also
- * looked in the current directory. What they found there still counts, with a warning.
+ * The template or values file that flotilla.toml names: relative to that file, or else a shipped one. A file that is only in the
+ * current directory counts too, with a warning.
  * @throws FlotillaError `path-outside`
  */
 export async function locate(tree: Tree, name: string, warn: (message: string) => void): Promise<string> {

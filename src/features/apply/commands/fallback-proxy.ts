@@ -1,4 +1,4 @@
-// The proxy that init writes yields to the user's own, because scripts for release 0.9.0 deploy one after init.
+// The proxy that init writes yields to the user's own, because a script may deploy one after init.
 
 import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";

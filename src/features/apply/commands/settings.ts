@@ -41,7 +41,7 @@ export interface DirectorySettings {
 /** Whether an earlier release has created `earlier`, such as `w@1`, where the file says `name`, such as `w@01`. */
 type IsCreatedAs = (earlier: string, name: string) => boolean;
 
-/** A name in a list, and the one that releases up to 0.5.0 read in its place. */
+/** A name in a list, and the one without leading zeros that a deployed instance may have instead. */
 interface Expanded {
   readonly name: string;
   readonly earlier: string;
@@ -123,7 +123,7 @@ export function parseDirectorySettings(
 
   const patternOf = (one: Expanded): string => (keepsName(one) ? one.earlier : one.name);
 
-  // Such a pattern matched nothing in release 0.5.0. Expanding it now would let --prune destroy units.
+  // Expanding such a pattern would let --prune destroy units that were deployed while it matched nothing.
   const ignored = (owns ?? []).filter(hasNestedBraces).map((pattern) => ({
     at: placeOf(["owns"]),
     message: `${pattern} is ignored, because braces cannot be nested; write a separate entry for each group`,
@@ -219,6 +219,6 @@ export function expandBraces(text: string, at?: string, room = NAMES_MAX): strin
   return names.length > 0 ? names : [""];
 }
 
-/** The text with the ranges that releases up to 0.5.0 read in it: `{01..03}` was `{1..3}`. */
+/** Turns `{01..03}` into `{1..3}`. */
 const withoutLeadingZeros = (text: string): string =>
   text.replace(/\{0*(\d{1,15})\.\.0*(\d{1,15})\}/g, "{$1..$2}");

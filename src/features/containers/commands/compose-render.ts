@@ -182,7 +182,7 @@ async function warnOfFormerUnits({ name: project, files }: Conversion, output: s
 
     const text = (await readText(join(output, name))) ?? "";
 
-    // Release 0.6.0 wrote only the description.
+    // A file that lacks X-ComposeProject= names its project in the description.
     if (
       [`\nX-ComposeProject=${project}\n`, ` of Compose project ${project}\n`].some((line) =>
         text.includes(line),

@@ -242,7 +242,7 @@ async function deliver(session: Session, local: LocalUnit): Promise<void> {
   await deliverArtifacts(session, candidates);
 }
 
-/** Version 0.5.0 pinned nothing, so a Quadlet file ran as long as its own machine could get the image. That has to keep working. */
+/** A Quadlet file without a pinned image runs as long as its own machine can get the image. That has to keep working. */
 function mayStayUnpinned(
   unit: Unit,
   earlier: UnitView | undefined,

@@ -14,7 +14,7 @@ interface Definition extends Described {
 const suffixOf = ({ text = "" }: Pick<Definition, "text">): string | undefined =>
   /^\[X-(Volume|Network|Image)\]/m.exec(text)?.[1]?.toLowerCase();
 
-/** A drop-in may override the description, by which the units of release 0.6.0 are recognized. */
+/** A drop-in may override the description, which names the project of a unit that lacks X-ComposeProject=. */
 const ownerOf = (unit: Definition): string | undefined =>
   projectOf({ ...unit, description: /^Description=(.*)/m.exec(unit.text ?? "")?.[1] ?? "" });
 

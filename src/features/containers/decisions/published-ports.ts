@@ -50,7 +50,7 @@ export const privatePortOf = ({ compose, flotilla }: Unit): number | undefined =
 
 export interface FirewallSettings {
   readonly publicPorts: readonly PortRange[];
-  /** Those of units from release 0.6.0. An upgrade must expose nothing, so ufw's rules for incoming connections apply. */
+  /** Those of Compose units that lack X-ComposeProject=. An upgrade must expose nothing, so ufw's rules for incoming connections apply. */
   readonly filteredPorts: readonly PortRange[];
   readonly privatePorts: readonly number[];
   /** The addresses that may connect to the private ports. */

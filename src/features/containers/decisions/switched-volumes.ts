@@ -75,7 +75,7 @@ export function checkSwitchedVolumes(
       const message = `${unit.name} has the volume ${former} at ${target}, and would get ${next} instead`;
       const file = volumeFileAt(unit, target);
 
-      // Podman 4 assumes the default name if it does not see the .volume file. Releases up to 0.12.0 did not always send it.
+      // Podman 4 assumes the default name if it does not see the .volume file. A deployed container may have run without it.
       const isAssumed = [former, next].some((name) => `${name}.volume` === `systemd-${file}`);
       if (file && isAssumed && file === volumeFileAt(before, target) && !isRenamed(file)) {
         throw new FlotillaError("volume-changed", message, {

@@ -20,7 +20,7 @@ function withUnlimitedWait(text: string): string {
   const unlimited = text.replace("\nTimeoutStartSec=2h\n", "\nTimeoutStartSec=infinity\n");
   if (text.includes("--health-cmd")) return unlimited;
 
-  // The podman.sh that 0.6.0 installed does not restore the HEALTHCHECK of an image that was pulled in OCI format.
+  // The podman.sh that such a unit stores does not restore the HEALTHCHECK of an image that was pulled in OCI format.
   return unlimited.replace(
     /^ExecStartPre=\S+ (\S+)\/podman\.sh load\n/m,
     "$&ExecStartPre=-podman pull --quiet dir:$1\n",

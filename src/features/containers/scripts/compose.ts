@@ -30,11 +30,11 @@ export const placeholderScript = (): string =>
   shellScript("features/containers/scripts/compose-placeholder.sh");
 
 const releasedScripts = [
-  "3983ceb743feabfd", // 0.6.0
-  "534023738694739d", // 0.7.0
-  "c2e59e3e5e6ce553", // 0.8.0
-  "ac3a575bb118a461", // 0.9.0
-  "12618e1d145443c1", // 0.10.0
+  "3983ceb743feabfd",
+  "534023738694739d",
+  "c2e59e3e5e6ce553",
+  "ac3a575bb118a461",
+  "12618e1d145443c1",
 ];
 
 /** Whether this is the script of some release, or the placeholder, as opposed to one that the user has edited. */

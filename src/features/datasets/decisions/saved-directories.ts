@@ -1,5 +1,5 @@
 // A service may have several Data= lines, and their directories may be nested. This file decides which of them form the
-// dataset. Up to release 0.5.0 only the last line counted, so a drop-in replaced the directory.
+// dataset. A stored unit may rely on only its last line counting, so that a drop-in replaces the directory.
 
 import type { Catalog } from "../../../core/schedule/catalog.ts";
 import { parseWithDropIns, positionIn } from "../../../core/unit/file.ts";

@@ -22,7 +22,7 @@ interface DatasetEvents {
   "backup-late": OfUnit & { maxAgeMs: number };
   "backup-unproven": UnitOnMachine & WithReason;
   "backup-proven": UnitOnMachine;
-  /** `missingMs` is null if the loss is unknown. Events before format 14 lack `isEstimate`, and keep their sentence. */
+  /** `missingMs` is null if the loss is unknown. Stored events may lack `isEstimate`. */
   "data-restored": UnitOnMachine & {
     missingMs: number | null;
     latest: DataLocation | null;

@@ -40,7 +40,7 @@ declare module "../../../core/cluster/command.ts" {
 
 declare module "../../../core/cluster/state.ts" {
   interface UnitRecord {
-    /** Its Data= was declared under format 8 or later, while the cluster had no default for FailoverDelay=. */
+    /** Its Data= was declared while the cluster had no default for FailoverDelay=. Stored units that lack it keep their delay. */
     readonly hasDataDelay?: true;
     /** By how much the lease of that time shortened the delay. It is stored, because another delay restarts the service. */
     readonly delayReductionS?: number;

@@ -12,7 +12,7 @@ import { isAfter, type NewestData, STEP_MS_MIN, type Standby } from "./dataset.t
 
 declare module "../../../core/cluster/state.ts" {
   interface ClusterState {
-    /** Format 18: the clock that the dates of datasets refer to; null if no leader has read its clock yet. */
+    /** The clock that the dates of datasets refer to; null if no leader has read its clock yet. */
     leaderClock: LeaderClock | null;
   }
 }

@@ -30,7 +30,7 @@ export interface LogLine {
   /** Microseconds since the epoch, on the machine's clock. */
   readonly timeUs: number;
   readonly message: string;
-  /** Its position in the journal. Absent where a reader cannot resume, and from leaders up to release 0.8.0. */
+  /** Its position in the journal. Absent where a reader cannot resume. */
   readonly cursor?: string | undefined;
 }
 

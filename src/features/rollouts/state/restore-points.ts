@@ -25,7 +25,7 @@ export interface RestorePoint {
   readonly release: number;
   /** Null if none could be taken. The point then keeps a rollback from going back further than the user expects. */
   readonly snapshot: PinnedSnapshot | null;
-  /** Format 14: it had a snapshot, of which no copy remains. */
+  /** It had a snapshot, of which no copy remains. */
   readonly isDeleted?: true;
   readonly units: readonly RecordedUnit[];
 }

@@ -33,7 +33,7 @@ export interface FailureCause {
 
 export interface Failure {
   readonly reason: string;
-  /** Absent if no unit failed, or if an older format recorded the reason. */
+  /** Absent if no unit failed, or if only the sentence was stored. */
   readonly cause?: FailureCause;
 }
 

@@ -64,7 +64,7 @@ export function decideVolume(
 
 const TUNNEL_DOWN_MS = 30_000;
 
-/** New addresses break the connection, so a tunnel of release 0.7.0 keeps its own while it works. */
+/** New addresses break the connection, so a volume that lacks `tunnelPrefix` keeps its link-local ones while it works. */
 function isOldTunnelDown(volume: SyncVolume, seen: Observations): boolean {
   const { phase, isEncrypted, tunnelPrefix, primary, secondary } = volume;
   if (phase !== "alone" || !isEncrypted || tunnelPrefix || seen.stalledMs < TUNNEL_DOWN_MS) return false;

@@ -31,7 +31,7 @@ export interface VolumeRecord {
   readonly detaching: Detachment | null;
   /** False after the state was restored from another cluster, until this cluster has attached the volume. */
   readonly isOurs: boolean;
-  /** It has been neither created nor attached yet, so it holds no data. Records of earlier formats never have this. */
+  /** It has been neither created nor attached yet, so it holds no data. A record that lacks this may hold data. */
   readonly isNew?: true;
 }
 
@@ -154,7 +154,7 @@ export function noteReleased({ state }: ApplyContext, { unit, machine }: Placeme
 export function noteRestarted({ state }: ApplyContext, unit: string, machine: string): void {
   const volume = volumeOfUnit(unit);
 
-  // Older members apply the same entry without a holder.
+  // Stored logs replay this entry without a holder.
   const holder = inForce(state, "volume-holder") ? { holder: machine } : {};
   if (volume !== undefined) {
     updateVolume(state, volume, (record) => ({ ...record, ...holder, confirmed: [] }));

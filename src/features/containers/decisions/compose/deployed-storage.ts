@@ -8,7 +8,7 @@ import { membershipOf } from "../../options/compose.ts";
 export interface DeployedStorage {
   readonly unit: string;
   readonly project: string;
-  /** Release 0.6.0 recorded none. */
+  /** Empty for a stored unit that records none. */
   readonly locations: readonly Location[];
   readonly binds: readonly { readonly path: string; readonly target: string }[];
 }

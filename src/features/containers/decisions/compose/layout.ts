@@ -3,7 +3,7 @@
 // every mount, and storage.ts writes it into the units.
 //
 // The order of authority is: x-flotilla.paths, the project's units in the cluster, the contents of its dataset, other
-// projects, and what the machines have at the path. A mount without a location is converted as in release 0.6.0.
+// projects, and what the machines have at the path. storage.ts has the rule for a mount without a location.
 
 import { isBelow } from "../../../../core/unit/values.ts";
 import { type Location, machinePathOf, type Policy, policies } from "../../../datasets/options/location.ts";

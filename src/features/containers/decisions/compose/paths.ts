@@ -57,7 +57,7 @@ export interface RelocatedFiles extends ProjectFiles {
 
 /**
  * The files as the first entry of COMPOSE_FILE sees them from `directory`. Its paths are not rewritten, because they name the
- * directories of the dataset. Release 0.6.0 read them from the applied directory, so that remains the second choice.
+ * directories of the dataset. The applied directory is the second choice, because deployed projects may have their files there.
  */
 export function relocate(files: ProjectFiles, directory: string, findings: Findings): RelocatedFiles {
   const locate = (path: string): string => {
