@@ -40,7 +40,7 @@ export const costlyFiles = inFolder(
   features/repairs/controller features/addresses/hooks core/leader/placement/ports features/repairs/commands/cp
   api/watch api/contract/health cli/contexts features/datasets/routes/missing-copy
   features/datasets/controller/declared-data features/datasets/scripts/stamps features/containers/objects
-  tools/demo/demo`,
+  tools/demo/demo released/removed-templates`,
 );
 
 /** Likewise, but these only compute, so `just ci` can run them at a low priority beside the rigs. */

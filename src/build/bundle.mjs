@@ -153,18 +153,6 @@ writeFileSync(
   licences([...Object.keys(metafile.inputs), ...pageInputs]).join(`\n\n${"-".repeat(80)}\n\n`),
 );
 
-// The btrfs templates attach the same script that the leader supplies to derived units.
-const {
-  outputFiles: [program],
-} = await build({
-  entryPoints: ["src/features/datasets/scripts/program.ts"],
-  ...{ bundle: true, write: false, format: "esm", platform: "node", plugins: [embedScripts] },
-});
-
-const { btrfsScript } = await import(`data:text/javascript,${encodeURIComponent(program.text)}`);
-writeFileSync("dist.new/btrfs-copy.sh", btrfsScript());
-await rename("dist.new/btrfs-copy.sh", "templates/btrfs-copy.sh");
-
 // Whoever runs the old bundle right now goes on with it.
 await rm("dist.old", { recursive: true, force: true });
 await rename("dist", "dist.old").catch(() => {});

@@ -9,6 +9,15 @@ import { readSettings } from "../util/text-file.ts";
 import { isTemplateFile } from "./file-name.ts";
 import { parseTemplate, type Template } from "./template.ts";
 
+/** A directory may still name a template that is no longer shipped, so the error says what replaces it. */
+const successors: ReadonlyMap<string, string> = new Map([
+  ["btrfs-backup.service", "DataStandby=btrfs"],
+  ["btrfs-restore.service", "DataStandby=btrfs"],
+  ["drbd.service", "DataStandby=sync"],
+  ["drbd.mount", "DataStandby=sync"],
+  ["drbd-primary.service", "DataStandby=sync"],
+]);
+
 /**
  * The template at a path, or the shipped one of that name, with or without `.njk`.
  * @throws FlotillaError `template-not-found`, `template-front-matter`
@@ -22,6 +31,17 @@ export async function findTemplate(argument: string): Promise<Template> {
   const file = join(directory, `${name}.njk`);
   const shipped = /[/\\]/.test(argument) ? undefined : await readIfThere(file);
   if (shipped !== undefined) return parseTemplate(file, shipped);
+
+  const successor = successors.get(name);
+  if (successor) {
+    throw new FlotillaError(
+      "template-not-found",
+      `the template ${name} was removed; Data= with ${successor} replaces it`,
+      {
+        hint: "deployed units keep running: use the files of flotillactl export in place of the template, or convert the service (docs/reference/upgrades.md#removed-templates)",
+      },
+    );
+  }
 
   const names = (await shippedFiles(directory)).map((one) => one.replace(/\.njk$/, ""));
   throw new FlotillaError("template-not-found", `no such template: ${argument}`, {

@@ -67,18 +67,17 @@ test("without -o the unit goes to the standard output", async () => {
 });
 
 test("the files of a template are written beside its unit, and compared with it", async ({ directory }) => {
-  const args = ["render", "btrfs-backup.service", "--set", "directory=/srv/a"];
-  assert.match(
-    (await run(...args)).out,
-    "Note: app-redis-backup.service needs btrfs-copy.sh in the same directory",
-  );
+  const [template, output] = [join(directory, "a.service.njk"), join(directory, "out")];
+  writeFileSync(template, '{#---\nsummary = "s"\nfiles = ["a.sh"]\n---#}\n[Service]\nExecStart=/bin/a\n');
+  writeFileSync(join(directory, "a.sh"), "true\n");
+  assert.match((await run("render", template)).out, "Note: a.service needs a.sh in the same directory");
 
-  await run(...args, "-o", directory);
-  assert.equal(readdirSync(directory), ["app-redis-backup.service", "btrfs-copy.sh"]);
-  assert.is((await run(...args, "-o", directory, "--diff")).status, 0);
+  await run("render", template, "-o", output);
+  assert.equal(readdirSync(output), ["a.service", "a.sh"]);
+  assert.is((await run("render", template, "-o", output, "--diff")).status, 0);
 
-  writeFileSync(join(directory, "btrfs-copy.sh"), "older\n");
-  assert.is((await run(...args, "-o", directory, "--diff")).status, 1);
+  writeFileSync(join(output, "a.sh"), "older\n");
+  assert.is((await run("render", template, "-o", output, "--diff")).status, 1);
 });
 
 test("a template whose file is missing or elsewhere writes nothing", async ({ directory }) => {
@@ -167,7 +166,9 @@ test("only a unit for plain systemd can be enabled, and it warns of cluster sett
     "only a cluster provides",
   );
   assert.match((await run("render", "backup.timer", "--standalone")).out, "WantedBy=timers.target");
-  assert.match((await run("templates", "drbd.mount")).out, "systemctl start mnt-drbd.mount  # not at boot");
+
+  const exclusive = ["render", "gluster.mount", "--set", "access=exclusive", "--standalone"];
+  assert.not.match((await run(...exclusive)).out, "[Install]");
 
   const text = "[Service]\nExecStart=/bin/a\n";
   writeFileSync(join(directory, "a.service.njk"), text);

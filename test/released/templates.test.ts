@@ -10,8 +10,19 @@ interface Recorded {
   parameters: { name: string; default: unknown; example: unknown; required: boolean }[];
 }
 
+/** The changelog gives the upgrade step for these, and removed-templates.test.ts checks it. */
+const removed = [
+  "btrfs-backup.service",
+  "btrfs-restore.service",
+  "drbd.service",
+  "drbd.mount",
+  "drbd-primary.service",
+];
+
 for (const { commit, text } of releasesWith("templates.json")) {
   for (const { name, unit, parameters } of JSON.parse(text("templates.json")) as Recorded[]) {
+    if (removed.includes(name)) continue;
+
     test(`${name} of ${commit} keeps its unit name, parameters and defaults`, async () => {
       const template = await findTemplate(name);
       assert.is(template.unit, unit);

@@ -53,7 +53,7 @@ export const filesOf = {
 
 const hostedFiles = [...longFiles, ...costlyFiles, ...filesOf.plain];
 
-const scripts = ["docs/examples", "src", "templates", "test"]
+const scripts = ["docs/examples", "src", "test"]
   .flatMap((folder) => filesBelow(folder, ".sh"))
   .filter((file) => !uncheckedScripts.includes(file));
 

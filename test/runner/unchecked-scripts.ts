@@ -15,8 +15,8 @@ const names: Readonly<Record<string, string>> = {
   "src/features/maintenance/scripts": "needs-reboot reboot",
   "src/features/volumes/scripts": "ask attach find-driver mount-check storage-look",
   "src/features/volumes/scripts/drivers": "drbd ebs gluster loop",
-  templates: "btrfs-copy",
   "test/e2e/fixtures": "standin-daemon",
+  "test/released/removed-templates/btrfs": "btrfs-copy",
   "test/tools/rig": "fence_rig supervise-uml",
 };
 

@@ -17,7 +17,6 @@ import { join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnit } from "../../src/core/unit/unit.ts";
-import { btrfsScript } from "../../src/features/datasets/scripts/program.ts";
 import { findTemplate } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
 import type { Settings } from "../../src/template/template.ts";
@@ -269,18 +268,18 @@ test("on another machine the repository is made when it is missing, and looked a
   mkdirSync(join(directory, "data"));
   writeFileSync(join(directory, "data", "f"), "1");
 
-  const { text, unit } = await rendered("backup.service", { directory: "/d", follow: "copy.key" });
+  const { text, unit } = await rendered("backup.service", { directory: "/d", follow: "cluster" });
   assert.ok(unit.flotilla.backup?.isForMachine);
   assert.equal(
     unit.flotilla.files.map(({ name }) => name),
-    ["restic.env", "copy.key"],
+    ["restic.env"],
   );
   assert.match(text, "RESTIC_REPOSITORY=/var/backups/app-redis\n");
 
   const save = async (copy: string) => {
     rmSync(join(directory, "asked"), { force: true });
     const missing = "[ $1 != cat ] || { echo Is there a repository; exit 1; }";
-    const more = { BACKUP_COPY: copy, follow: "copy.key" };
+    const more = { BACKUP_COPY: copy, follow: "cluster" };
     const { status, asked } = await run(directory, "backup.service", "ExecStart", missing, more);
     assert.is(status, 0);
 
@@ -506,11 +505,6 @@ esac`;
 
   const own = await run(directory, "restore.service", "ExecStart", restic("unchecked/app-redis"));
   assert.match(own.said, "has no snapshot yet");
-});
-
-test("the shipped btrfs-copy.sh is the script of derived units", () => {
-  const path = new URL("../../templates/btrfs-copy.sh", import.meta.url);
-  assert.is(readFileSync(path, "utf8"), btrfsScript());
 });
 
 test("a symbolic link is not saved in place of the data", async ({ directory }) => {

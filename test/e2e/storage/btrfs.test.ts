@@ -1,12 +1,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { requestBackup } from "../../../src/features/datasets/commands/backup-requests.ts";
+import { writeStoredFiles } from "../../released/removed-templates.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { addBtrfsDisks, hasBtrfs, nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
 import { openScene } from "../fixtures/scene.ts";
 
-// A btrfs standby as in docs/reference/backup-units.md, on Debian 12 and 13.
+// A btrfs standby with the stored units of the removed templates, on Debian 12 and 13.
 
 if (!hasBtrfs()) {
   console.log("SKIP test/e2e/storage/btrfs.test.ts: this kernel has no btrfs (modprobe btrfs)");
@@ -39,8 +40,9 @@ test.before(async () => {
     expect("render", template, ...sets.flatMap((set) => ["--set", set]), "-o", directory);
 
   await make("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
-  await make("btrfs-restore.service", `directory=${data}`);
-  await make("btrfs-backup.service", `directory=${data}`, "keep=3", "verify=grep -rq delta appendonlydir");
+  writeStoredFiles(directory, "btrfs", {
+    "BACKUP_KEEP=20": 'BACKUP_KEEP=3 "BACKUP_VERIFY=grep -rq delta appendonlydir"',
+  });
   await make("backup.timer", "every_s=2");
   await expect("submit", `${directory}/app-redis-restore.service`, `${directory}/app-redis-backup.service`);
   await expect("start", `${directory}/${service}`, `${directory}/${timer}`);

@@ -3,6 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { requestDataDeletion } from "../../../src/features/datasets/commands/data.ts";
 import { skipFileIf } from "../../needs.ts";
+import { writeStoredFiles } from "../../released/removed-templates.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { addBtrfsDisks, hasBtrfs, nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
@@ -61,8 +62,7 @@ test.before(async () => {
     expect("render", template, ...sets.map((set) => `--set=${set}`), "-o", directory);
 
   await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
-  await render("btrfs-restore.service", `directory=${data}`);
-  await render("btrfs-backup.service", `directory=${data}`, "keep=2");
+  writeStoredFiles(directory, "btrfs", { "BACKUP_KEEP=20": "BACKUP_KEEP=2" });
   await render("backup.timer", "every_s=3");
   appendFileSync(`${directory}/${service}`, "\n[X-Flotilla]\nMaxDataLoss=0\n");
   await submit();

@@ -2,13 +2,14 @@ import { writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
+import { writeStoredFiles } from "../../released/removed-templates.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { type Machine, rigAvailable } from "../../tools/rig/rig.ts";
 import { nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
 import { openScene, type Scene } from "../fixtures/scene.ts";
 
-// A restic standby as in docs/reference/backup-units.md: redis is copied to the disk of another machine, and
-// follows its copy.
+// A restic standby with stored units that use a key for all machines: redis is copied to the disk of another machine,
+// and follows its copy.
 
 const service = "app-redis.service";
 const data = "/var/lib/app-redis-data";
@@ -30,14 +31,11 @@ test.before(async () => {
   writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-the-test\n");
   await shareCopyKey(scene.rig, directory, 'restrict,command="internal-sftp"');
 
-  const where = ["--set", `directory=${data}`, "--set", "follow=copy.key"];
-
   const make = (template: string, ...sets: string[]) =>
     scene.expect("render", template, ...sets, "-o", directory);
 
   await make("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
-  await make("restore.service", ...where);
-  await make("backup.service", ...where);
+  writeStoredFiles(directory, "restic", { "/srv/local/app-redis-data": data });
   await make("backup.timer", "--set", "every_s=5");
 
   const files = (...names: string[]) => names.map((name) => `${directory}/app-redis${name}`);

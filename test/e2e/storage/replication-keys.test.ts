@@ -2,12 +2,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { skipFileIf } from "../../needs.ts";
+import { writeStoredFiles } from "../../released/removed-templates.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { addBtrfsDisks, hasBtrfs, nextCopy, shareCopyKey } from "../fixtures/local-disks.ts";
 import { openScene } from "../fixtures/scene.ts";
 
-// Replication with follow=cluster, on Debian 12 and 13. Only the last test installs a key.
+// Replication with a managed key, on Debian 12 and 13. Only the tests of conversions install a key.
 
 skipFileIf(hasBtrfs() ? undefined : "this kernel has no btrfs (modprobe btrfs)");
 const scene = await openScene(import.meta.url, "", ["btrfs-progs"], { releases: ["bookworm", "trixie"] });
@@ -25,10 +26,7 @@ test.before(async () => {
   writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-the-test\n");
 });
 
-for (const [name, prefix] of [
-  ["btrfs", "btrfs-"],
-  ["restic", ""],
-]) {
+for (const name of ["btrfs", "restic"]) {
   test(`${name}: the key reaches only the replica, and is revoked after a move and a destroy`, async () => {
     const [service, data] = [`${name}.service`, `/srv/local/${name}-data`];
 
@@ -36,8 +34,12 @@ for (const [name, prefix] of [
       expect("render", template, ...[`name=${name}`, ...sets].map((set) => `--set=${set}`), "-o", directory);
 
     await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
-    for (const part of ["restore", "backup"]) {
-      await render(`${prefix}${part}.service`, `directory=${data}`, "follow=cluster");
+    if (name === "btrfs") {
+      const managedKey = { "Secret=copy.key": "ReplicationKey=yes", "copy.key": "replication.key" };
+      writeStoredFiles(directory, "btrfs", { "app-redis": name, ...managedKey });
+    } else {
+      for (const part of ["restore", "backup"])
+        await render(`${part}.service`, `directory=${data}`, "follow=cluster");
     }
 
     await render("backup.timer", "every_s=5");
@@ -109,17 +111,16 @@ for (const [name, prefix] of [
 
 test("backup upgrade replaces a key for all machines, and keeps the snapshots", async () => {
   await shareCopyKey(rig, directory, "restrict");
-  for (const [name, prefix, port] of [
-    ["old-btrfs", "btrfs-", 6380],
-    ["old-restic", "", 6381],
+  for (const [kind, port] of [
+    ["btrfs", 6380],
+    ["restic", 6381],
   ]) {
+    const name = `old-${kind}`;
     const render = (template: string, ...sets: string[]) =>
       expect("render", template, ...[`name=${name}`, ...sets].map((set) => `--set=${set}`), "-o", directory);
 
     await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes", `port=${port}`);
-    for (const part of ["restore", "backup"]) {
-      await render(`${prefix}${part}.service`, `directory=/srv/local/${name}-data`, "follow=copy.key");
-    }
+    writeStoredFiles(directory, kind, { "app-redis": name });
 
     await expect("load", ...["", "-restore", "-backup"].map((part) => `${directory}/${name}${part}.service`));
     await expect("start", name);
@@ -150,6 +151,27 @@ test("backup upgrade replaces a key for all machines, and keeps the snapshots", 
   for (const name of names) await backUp(name);
   assert.equal(await Promise.all(names.map(firstSnapshot)), before);
   assert.equal(JSON.parse(await expect("backup", "upgrade", "--dry-run", "--json")), []);
+});
+
+test("a service with btrfs units changes to Data= with its data and snapshots", async () => {
+  const redis = async (command: string) =>
+    shell(await scene.home("old-btrfs.service"), `redis-cli -p 6380 ${command}`);
+  const snapshots = async () =>
+    JSON.parse(await expect("backup", "list", "old-btrfs", "--json")).snapshots.map(({ id }) => id);
+
+  assert.is(await redis("SET k kept"), "OK");
+  const [first] = await snapshots();
+  await expect("stop", "old-btrfs");
+  await expect("destroy", "old-btrfs-backup", "old-btrfs-restore");
+
+  const sets = ["name=old-btrfs", "mount=/srv/local", "local=yes", "port=6380", "standby=btrfs"];
+  await expect("start", "--replace", "redis.service.njk", ...sets.map((set) => `--set=${set}`));
+  assert.is(await redis("GET k"), "kept");
+
+  const standby = await nextCopy(scene, "old-btrfs.service", 90_000);
+  assert.ok((await snapshots()).includes(first));
+  await expect("move", "old-btrfs", standby.address);
+  assert.is(await redis("GET k"), "kept");
 });
 
 test.run();

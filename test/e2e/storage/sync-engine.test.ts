@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { engineFile } from "../../../src/features/sync-volumes/scripts.ts";
 import { drbdDriver } from "../../../src/features/volumes/scripts/drivers.ts";
-import { renderArgument } from "../../../src/template/settings.ts";
+import { onDrbdMachines, storedFiles } from "../../released/removed-templates.ts";
 import type { Machine } from "../../tools/rig/rig.ts";
 import { openTestRig } from "../../tools/rig/test-rig.ts";
 import { until } from "../../tools/story/telling.ts";
@@ -550,43 +550,49 @@ scenario("a suspended primary shuts down, and its copy can be mounted or forced"
   await expectNoLoss(m1);
 });
 
-scenario("a resource of drbd.service works beside a volume, with its secret and its driver", async () => {
-  const machines = [m1, m2].map(({ name, address }) => `${name}=${address}`);
-  const settings = { name: "own", disk: "/dev/ubdb", secret: "/etc/own.secret", machines };
-  const { text } = await renderArgument("drbd.service.njk", settings);
+scenario(
+  "a resource that is set up by hand works beside a volume, with its secret and its driver",
+  async () => {
+    const { "drbd-db.service": text } = storedFiles("drbd", {
+      ...onDrbdMachines([m1, m2]),
+      "%t/flotilla-files/%n/db.secret": "/etc/own.secret",
+      " db": " own",
+      ".db.held": ".own.held",
+    });
 
-  for (const machine of [m1, m2]) {
-    writeFileSync(`${machine.directory}/seen/drbd-own.service`, text);
-    await shell(
-      machine,
-      `cp /run/rig/drbd-own.service /run/systemd/system; echo ${machine.name} >/etc/own.secret
+    for (const machine of [m1, m2]) {
+      writeFileSync(`${machine.directory}/seen/drbd-own.service`, text);
+      await shell(
+        machine,
+        `cp /run/rig/drbd-own.service /run/systemd/system; echo ${machine.name} >/etc/own.secret
       drbdmeta --force 0 v08 /dev/ubdb internal create-md; systemctl start drbd-own`,
+      );
+    }
+
+    await shell(m1, "until dmesg | grep -q 'own: Authentication of peer failed'; do sleep 0.5; done");
+    await shell(m1, "systemctl stop drbd-own");
+    await shell(m2, "echo m1 >/etc/own.secret; systemctl restart drbd-own");
+
+    await shell(
+      m1,
+      `systemctl start drbd-own; drbdsetup wait-connect 0; drbdsetup new-current-uuid 0 --clear-bitmap; drbdadm primary own`,
     );
-  }
 
-  await shell(m1, "until dmesg | grep -q 'own: Authentication of peer failed'; do sleep 0.5; done");
-  await shell(m1, "systemctl stop drbd-own");
-  await shell(m2, "echo m1 >/etc/own.secret; systemctl restart drbd-own");
+    // As after a disk error: the primary writes alone, and then fails.
+    await shell(m2, "drbdsetup detach 0 --force");
+    await shell(m1, "echo acknowledged | dd of=/dev/drbd0 conv=fsync");
+    await shell(m2, "systemctl stop drbd-own");
+    await shell(m1, "systemctl stop drbd-own");
+    writeFileSync(`${m2.directory}/seen/driver.sh`, drbdDriver);
 
-  await shell(
-    m1,
-    `systemctl start drbd-own; drbdsetup wait-connect 0; drbdsetup new-current-uuid 0 --clear-bitmap; drbdadm primary own`,
-  );
+    const attach = "mkdir -p /run/flotilla-volumes; bash /run/rig/driver.sh attach own";
+    assert.match(await shell(m2, attach).catch(String), "may lack acknowledged writes");
+    assert.is(await shell(m2, `drbdadm primary own; ${attach}; drbdadm down own`), "/dev/drbd0");
 
-  // As after a disk error: the primary writes alone, and then fails.
-  await shell(m2, "drbdsetup detach 0 --force");
-  await shell(m1, "echo acknowledged | dd of=/dev/drbd0 conv=fsync");
-  await shell(m2, "systemctl stop drbd-own");
-  await shell(m1, "systemctl stop drbd-own");
-  writeFileSync(`${m2.directory}/seen/driver.sh`, drbdDriver);
-
-  const attach = "mkdir -p /run/flotilla-volumes; bash /run/rig/driver.sh attach own";
-  assert.match(await shell(m2, attach).catch(String), "may lack acknowledged writes");
-  assert.is(await shell(m2, `drbdadm primary own; ${attach}; drbdadm down own`), "/dev/drbd0");
-
-  for (const machine of [m1, m2]) await shell(machine, "rm /etc/drbd.d/own.res");
-  await untilWriting(m1);
-});
+    for (const machine of [m1, m2]) await shell(machine, "rm /etc/drbd.d/own.res");
+    await untilWriting(m1);
+  },
+);
 
 test.after(() => rig.down());
 test.run();

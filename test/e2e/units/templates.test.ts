@@ -107,12 +107,8 @@ const cases = [
     write: "echo gluster >/mnt/gluster/it",
     read: "grep gluster /mnt/gluster/it && cmp /mnt/gluster/it /srv/nas/brick/it",
   },
-  // These deploy to a cluster or need DRBD in the kernel, so they are only installed.
-  ...["apply.service", "drbd.service", "drbd-primary.service", "drbd.mount"].map((name) => ({
-    name,
-    on: m2,
-    edit: [/&&.*/, ""],
-  })),
+  // This deploys to a cluster, so it is only installed.
+  { name: "apply.service", on: m2, edit: [/&&.*/, ""] },
   { name: "apply.timer", on: m2, read: "journalctl -b -u apply.service | grep Starting" },
 ];
 

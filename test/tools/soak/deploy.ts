@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { addDisks, shareCopyKey } from "../../e2e/fixtures/local-disks.ts";
 import { detachLeftDevices } from "../../e2e/fixtures/volume-image.ts";
+import { onDrbdMachines, storedFiles, writeStoredFiles } from "../../released/removed-templates.ts";
 import { waitUntil } from "../rig/process.ts";
 import { urlOf } from "./clients.ts";
 import { importImage } from "./compose.ts";
@@ -57,9 +58,10 @@ export const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
   },
   drbd: async (site) => {
     const { operator, hosts, patienceS } = site;
-    const resource = sets("name=db");
-    const disks = sets(...hosts.map(({ name, address }) => `machines=${name}=${address}`), "disk=/dev/ubdb");
-    await operator.expect("start", "--no-block", "drbd.service.njk", ...resource, ...disks);
+    const stored = storedFiles("drbd", onDrbdMachines(hosts));
+    operator.write("drbd-db.service", stored["drbd-db.service"]);
+    operator.write("db.secret", "secret-1");
+    await operator.expect("start", "--no-block", "drbd-db.service");
 
     // The unit writes the configuration, and then fails because the disk has no metadata yet.
     await waitUntil(patienceS * 1000, "DRBD is configured", async () => {
@@ -83,7 +85,12 @@ export const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
       await operator.on(hosts[0]!, ...line.split(" "));
     }
 
-    await render(site, "drbd.mount", ...resource, ...sets(WHERE, "metadata=kernel=own"));
+    operator.write(
+      "units/db/mnt-db.mount",
+      stored["mnt-db.mount"],
+      "[X-Fleet]",
+      "MachineMetadata=kernel=own",
+    );
   },
   pinned: async (site) => {
     await localDisks(site);
@@ -98,7 +105,7 @@ export const prepareStorage: Record<Storage, (site: Site) => Promise<void>> = {
 
 /** The settings that tell restic where the repository is. */
 function repository({ setup, rig, operator }: Site) {
-  if (setup.storage === "restic") return sets("follow=copy.key", "repository=/srv/local/copies");
+  if (setup.storage === "restic") return sets("follow=cluster", "repository=/srv/local/copies");
   if (setup.storage !== "drbd") return sets(`repository=${STORE}`);
 
   // Machines with kernels of their own do not see the shared directory.
@@ -114,12 +121,16 @@ async function renderBackups(site: Site) {
   const isCopied = setup.data === "copied";
   const maxAge = isCopied ? sets(`max_age=${MAX_LOSS_S}s`) : [];
 
-  if (!hasStore(setup)) await shareCopyKey(rig, `${operator.home}/units/db`, "restrict");
   await render(site, "backup.timer", ...sets("name=db", `every_s=${isCopied ? COPY_INTERVAL_S : 60}`));
 
   if (setup.storage === "btrfs") {
-    await render(site, "btrfs-backup.service", ...common, ...maxAge);
-    return render(site, "btrfs-restore.service", ...common);
+    const directory = `${operator.home}/units/db`;
+    await shareCopyKey(rig, directory, "restrict");
+    return writeStoredFiles(directory, "btrfs", {
+      "/srv/local/app-redis-data": dataDirectory(setup),
+      "app-redis": "db",
+      "BackupMaxAge=1h": `BackupMaxAge=${MAX_LOSS_S}s`,
+    });
   }
 
   const restic = [...common, ...repository(site)];

@@ -1,5 +1,6 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
+import { onDrbdMachines, writeStoredFiles } from "../../released/removed-templates.ts";
 import { areAllReady, bootstrapCluster, type Cluster } from "../rig/cluster.ts";
 import { type Machine, openRig } from "../rig/rig.ts";
 import type { Outcome } from "./main.ts";
@@ -91,15 +92,15 @@ async function untilWhole({ cluster, workers }: Stage): Promise<void> {
   });
 }
 
-/** As docs/guides/replicated-volumes.md has it. */
+/** With the stored units of the removed templates. */
 async function startUnits(stage: Stage): Promise<void> {
   const { cluster, workers } = stage;
   const own = cluster.rig.directory;
   await show(cluster, own, "machine", "drain", cluster.rig.machines[0]?.address ?? "");
 
-  const machines = workers.map(({ name, address }) => `--set=machines=${name}=${address}`);
-  const resource = ["drbd.service.njk", "--set=name=db", ...machines, "--set=disk=/dev/ubdb"];
-  await show(cluster, own, "start", "--no-block", ...resource);
+  writeStoredFiles(own, "drbd", onDrbdMachines(workers));
+  writeFileSync(`${own}/db.secret`, "of-the-story");
+  await show(cluster, own, "start", "--no-block", `${own}/drbd-db.service`);
 
   const make = `printf %s "$1" >/usr/local/bin/writer; chmod 755 /usr/local/bin/writer; sync -f /usr/local/bin
     drbdadm create-md --force db; systemctl restart drbd-db`;
@@ -120,7 +121,7 @@ async function startUnits(stage: Stage): Promise<void> {
     `drbdadm wait-connect db; drbdadm primary --force db; ${mkfs}; drbdadm secondary db`,
   );
 
-  await show(cluster, own, "submit", "drbd.mount.njk", "--set=name=db", "--set=where=/mnt/db");
+  await show(cluster, own, "submit", `${own}/mnt-db.mount`);
   writeFileSync(`${own}/writer.service`, SERVICE);
   await show(cluster, own, "start", `${own}/writer.service`);
   await untilWhole(stage);

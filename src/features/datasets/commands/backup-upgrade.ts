@@ -182,7 +182,7 @@ function upgrade({ name, service, text: stored, files }: Faulty) {
       `${name} has a script of its own, which cannot be replaced automatically`,
       {
         hint: hasOwnScript
-          ? "convert the service to Data= (docs/reference/backup-units.md#removed-templates)"
+          ? "convert the service to Data= (docs/reference/upgrades.md#removed-templates)"
           : "render the unit again from its template, reapply any edits, and load it with --replace",
       },
     );

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Replicates snapshots of a btrfs subvolume to a standby machine, for Flotilla's templates btrfs-backup.service and btrfs-restore.service.
+# Replicates snapshots of a btrfs subvolume to a standby machine.
 #
 #   btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY | trim PERCENT [NAME]
 #   btrfs-copy.sh serve KEEP FUNCTION [NAME [PARENT]]   on the standby, for a restricted key

@@ -114,7 +114,7 @@ export function programLines(program: string, kind?: string): string {
 
 const joinScripts = (...names: string[]): string => names.map(scriptOf).join("\n");
 
-/** The script of btrfs units. The build writes it to templates/btrfs-copy.sh. */
+/** The script of btrfs units. */
 export const btrfsScript = (): string =>
   shellScript("features/datasets/scripts/btrfs-copy.sh", {
     UNCHANGED: joinScripts("stamp", "btrfs-unchanged"),

@@ -36,7 +36,7 @@ export const glusterDriver = shellScript("features/volumes/scripts/drivers/glust
  *
  * No write is lost: a machine writes alone only after the cluster has agreed that the peer's copy is old, and the peer then
  * does not get the volume. A primary that loses its peer waits for that agreement (`fence-peer` of
- * templates/drbd.service.njk), and so does `attach` while there is no peer.
+ * the resource, in docs/reference/drivers.md), and so does `attach` while there is no peer.
  */
 export const drbdDriver = shellScript("features/volumes/scripts/drivers/drbd.sh", {
   TIME_LIMIT: shellScript("core/machine/time-limit.sh"),

@@ -60,7 +60,7 @@ case $program-$verb in
     # Once fence-peer has succeeded, DRBD takes a Consistent disk to be up to date.
     [ "$disk" != Consistent ] || disk=UpToDate
     [ "$disk" = UpToDate ] || refuse -2 "Need access to UpToDate data"
-    # As fence-peer of templates/drbd.service.njk has it.
+    # As fence-peer of test/released/removed-templates/drbd/drbd-db.service has it.
     [ "$link" = Connected ] || [ ! -e "$DRBD_NOTES/.db.held" ] || refuse -7 "Refusing to be Primary while peer is not outdated"
     keep Primary "$disk"
     ;;
