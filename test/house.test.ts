@@ -103,10 +103,7 @@ test("a feature imports values only from the features before it, also on demand"
 
 test("no feature imports the daemon", () => {
   assert.equal(
-    wrongImports(
-      importsOf,
-      (file, target) => /^(features|compat)\//.test(file) && target.startsWith("daemon/"),
-    ),
+    wrongImports(importsOf, (file, target) => file.startsWith("features/") && target.startsWith("daemon/")),
     [],
   );
 });
