@@ -2,20 +2,24 @@
 // must then change no unit, unless src/template/revisions.ts says that the release's rendering is unsafe.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
-import { stringify } from "smol-toml";
 import * as assert from "uvu/assert";
+import { proposeRequest } from "../../src/core/leader/requests/requests.ts";
+import { submitUnits } from "../../src/core/leader/requests/submit.ts";
+import { parseUnit } from "../../src/core/unit/unit.ts";
 import { listTemplates } from "../../src/template/find.ts";
-import { exampleSettings } from "../../src/template/render.ts";
+import { renderTemplate } from "../../src/template/render.ts";
 import { renderingRevisions } from "../../src/template/revisions.ts";
 import { runClient } from "../cli/flotillactl.ts";
 import { workspaceSuite } from "../cli/workspace.ts";
+import { findEverything } from "../features/apply/commands/generator.ts";
 import { fakeRegistry } from "../features/apply/commands/registry.ts";
 import { writeProject } from "./compose-project.ts";
 import { latest } from "./release.ts";
 import { checkOut } from "./source.ts";
 
 const test = workspaceSuite(`apply after ${latest.version}`);
-const release = checkOut(latest, "test/released/compose-project.ts");
+const PRINTER = "test/released/print-renderings.ts";
+const release = checkOut(latest, PRINTER);
 execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: release });
 
 const revisionsFile = `${release}/src/template/revisions.ts`;
@@ -25,10 +29,10 @@ const isCorrected = (key: string): boolean =>
   key in renderingRevisions &&
   !new RegExp(`\\b${key}"?: ${renderingRevisions[key]}\\b`).test(releasedRevisions);
 
-async function runReleased({ cluster, place }, ...args: string[]): Promise<void> {
+async function runReleased({ cluster, place }, status: number, ...args: string[]): Promise<void> {
   const options = { endpoint: `unix://${cluster.socket}`, cwd: place(".") };
   const { exitCode, stdout, stderr } = await runClient(`${release}/bin/flotillactl`, args, options);
-  assert.is(exitCode, 0, stdout + stderr);
+  assert.is(exitCode, status, stdout + stderr);
 }
 
 async function expectUnchanged(context, directory: string): Promise<void> {
@@ -36,37 +40,28 @@ async function expectUnchanged(context, directory: string): Promise<void> {
   const stored = () => structuredClone([units, cluster.replica.state.placements]);
   const before = stored();
 
-  const advice = "if the former rendering is unsafe, raise its revision in src/template/revisions.ts";
-  assert.match(await run(null, `diff ${directory}`), /^\d+ unchanged$/m, advice);
+  await run(0, `diff ${directory}`);
   assert.not.match(await run(0, `apply ${directory}`), /earlier release|only comments/);
   assert.equal(stored(), before);
 }
 
 test.before.each(({ cluster }) => {
   fakeRegistry(cluster);
-
-  for (const { link } of Object.values(cluster.machines)) {
-    link.lookAhead = async (_mounts, _units, questions = []) => ({
-      answers: new Map(questions.map((question) => [question, "found"])),
-    });
-  }
+  findEverything(cluster);
 });
 
-test("keeps the units of shipped templates", async (context) => {
-  const templates = (await listTemplates()).filter(
-    ({ name, files }) =>
-      files.length === 0 && !isCorrected(name) && existsSync(`${release}/templates/${name}.njk`),
-  );
+// The latest release records no digests, so its units are kept only if they are rendered alike.
+test("renders every shipped template as the release does, unless it is corrected", async () => {
+  const output = execFileSync(process.execPath, ["--import", "tsx", PRINTER], { cwd: release });
+  const templates = new Map((await listTemplates()).map((template) => [template.name, template]));
+  const examples = JSON.parse(output.toString()).filter(({ template }) => templates.has(template));
+  assert.ok(examples.length > 0);
 
-  const render = templates.map((template) => ({ template: template.name, set: exampleSettings(template) }));
-  context.write({
-    "d/flotilla.toml": stringify({ submit: ["*"], render }),
-    "d/restic.env": "RESTIC_PASSWORD=a\n",
-  });
-
-  await runReleased(context, "apply", "d");
-  assert.ok(context.units.size >= templates.length);
-  await expectUnchanged(context, "d");
+  for (const { template, settings, name, text } of examples.filter((one) => !isCorrected(one.template))) {
+    const present = renderTemplate(templates.get(template), settings);
+    const advice = `${template} has changed; if it was unsafe, raise its revision in src/template/revisions.ts`;
+    assert.is(parseUnit(present.name, present.text).hash, parseUnit(name, text).hash, advice);
+  }
 });
 
 test("keeps running instances of the user's template, and a Quadlet", async (context) => {
@@ -76,18 +71,34 @@ test("keeps running instances of the user's template, and a Quadlet", async (con
     "d/flotilla.toml": 'start = ["web@{1..2}"]\n[[render]]\ntemplate = "web@.service"\nset = { port = 80 }',
   });
 
-  await runReleased(context, "apply", "d");
+  await runReleased(context, 0, "apply", "d");
   await expectUnchanged(context, "d");
 });
 
-test("keeps a Compose project, or else installs its corrected units", async (context) => {
-  writeProject(context.place);
-  context.write({ "shop/flotilla.toml": 'submit = ["*"]' });
-  await runReleased(context, "apply", "shop");
+test("keeps a Compose project, unless its conversion is corrected", async (context) => {
+  const { cluster, place, run, write } = context;
+  writeProject(place);
 
-  context.write({ "shop/auth.json": '{"auths":{"example.test":{"auth":"renewed"}}}' });
-  if (isCorrected("compose")) assert.not.match(await context.run(0, "apply shop"), "earlier release");
-  await expectUnchanged(context, "shop");
+  // A real apply would upload archives, so the definitions are taken from the dry run.
+  const route = cluster.routes.find(({ method, path }) => `${method} ${path}` === "POST /v1/dry-run");
+  const { handle } = route;
+  let units = [];
+  route.handle = (call) => {
+    units = call.body.units;
+    return handle(call);
+  };
+
+  await runReleased(context, 7, "apply", "shop", "--dry-run");
+  await submitUnits(cluster.leader, units, { desired: undefined, replace: false }, (command) =>
+    proposeRequest(cluster.leader, command, "released"),
+  );
+
+  write({ "shop/auth.json": '{"auths":{"example.test":{"auth":"renewed"}}}' });
+
+  // The units are only submitted, so the plan is to start them.
+  const plan = await run(7, "apply shop --prune --dry-run");
+  assert.not.match(plan, "earlier release");
+  if (!isCorrected("compose")) assert.ok(/^\d+ with a state change, \d+ unchanged$/m.test(plan), plan);
 });
 
 test.run();

@@ -4,7 +4,7 @@ import { placeholderScript } from "../../../../src/features/containers/scripts/c
 import { workspaceSuite } from "../../../cli/workspace.ts";
 import { releasedComposeScript } from "../../../released/compose-script.ts";
 import { release070 } from "../../../released/release.ts";
-import { fakeGenerator } from "./generator.ts";
+import { fakeGenerator, findEverything } from "./generator.ts";
 
 const test = workspaceSuite("apply a Compose directory");
 const service = "[Service]\nExecStart=/bin/sleep 9\n";
@@ -283,7 +283,9 @@ for (const [generation, lacking] of [
     run,
     units,
     place,
+    cluster,
   }) => {
+    findEverything(cluster);
     write({
       "shop/compose.yaml": project("  db: { image: db, volumes: ['data:/data'] }\nvolumes: { data: }\n"),
     });

@@ -15,3 +15,12 @@ export function fakeGenerator({ cluster }: { readonly cluster: ServedCluster }):
     messages: [],
   });
 }
+
+/** Lets the machines find every path and program that the leader asks for. */
+export function findEverything({ machines }: ServedCluster): void {
+  for (const { link } of Object.values(machines)) {
+    link.lookAhead = async (_mounts, _units, questions = []) => ({
+      answers: new Map(questions.map((question) => [question, "found"])),
+    });
+  }
+}
