@@ -40,7 +40,7 @@ async function expectUnchanged(context, directory: string): Promise<void> {
   const stored = () => structuredClone([units, cluster.replica.state.placements]);
   const before = stored();
 
-  await run(0, `diff ${directory}`);
+  await run(0, `apply ${directory} --dry-run`);
   assert.not.match(await run(0, `apply ${directory}`), /earlier release|only comments/);
   assert.equal(stored(), before);
 }

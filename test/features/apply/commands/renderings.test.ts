@@ -33,7 +33,7 @@ const instances = (count: number, command = "/bin/web") => ({
   "d/flotilla.toml": `start = ["web@{1..${count}}"]\n[[render]]\ntemplate = "instance@.service"\nset = { name = "web", command = "${command}", spread = false }`,
 });
 
-const webSettings = { name: "web", command: "/bin/web", spread: false };
+const webSettings = { name: "web", command: "/bin/web", spread: "false" };
 
 test("another version's rendering stays, also in new instances, until --rerender", async (context) => {
   const { run, write, units } = context;
@@ -45,7 +45,7 @@ test("another version's rendering stays, also in new instances, until --rerender
   assert.match(await run(0, "apply d"), `web@1.service ${note}`);
   assert.equal(units.get("web@1.service"), running);
   assert.equal([units.get(name).text, units.get("web@2.service").text], [text, text]);
-  await run(0, "diff d");
+  await run(0, "apply d --dry-run");
 
   await run(0, "apply d --rerender");
   assert.is(units.get("web@1.service").text, present);
