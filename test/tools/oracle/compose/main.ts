@@ -1,7 +1,6 @@
 // `just oracle-compose` plays generated projects with Docker Compose and with Flotilla. It fails if they differ in a way
 // that the manual does not list, or if Flotilla's reports disagree with the machines.
-import { spawnSync } from "node:child_process";
-import { parseCommandLine } from "../../command-line.ts";
+import { argumentReaders, parseCommandLine } from "../../command-line.ts";
 import { openContainerRig, podmanPackages } from "../../rig/podman.ts";
 import type { Machine, Rig } from "../../rig/rig.ts";
 import { describeReport, describeScore, hasFailed } from "../report.ts";
@@ -36,26 +35,7 @@ const { values, positionals } = parseCommandLine(usage, {
   },
 });
 
-function refuse(message: string): never {
-  console.error(`${message}\n${usage}`);
-  process.exit(2);
-}
-
-function seedsOf(range: string): number[] {
-  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(range) ?? [];
-  const length = Number(last) - Number(first) + 1;
-
-  return length > 0
-    ? Array.from({ length }, (_, index) => Number(first) + index)
-    : refuse(`"${range}" is neither a seed nor a range of seeds`);
-}
-
-function resolveCommit(name: string): string {
-  const { status, stdout } = spawnSync("git", ["rev-parse", "--verify", `${name}^{commit}`], {
-    encoding: "utf8",
-  });
-  return status === 0 ? stdout.trim() : refuse(`the git history lacks commit ${name}`);
-}
+const { refuse, seedsOf, resolveCommit } = argumentReaders(usage);
 
 if (!["1", "3"].includes(values.machines)) {
   refuse(`--machines must be 1 or 3, not "${values.machines}"`);

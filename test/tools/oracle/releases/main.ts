@@ -1,11 +1,10 @@
 // `just oracle-releases` plays generated deployments twice: with the latest release, and with an upgrade from it to
 // the working tree. It fails if they differ in a way that changes.ts does not list.
-import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { isDeepStrictEqual } from "node:util";
 import { latest } from "../../../released/release.ts";
-import { parseCommandLine } from "../../command-line.ts";
+import { argumentReaders, parseCommandLine } from "../../command-line.ts";
 import { buildCommit, checkout } from "../../rig/release.ts";
 import { describeReport, describeScore, hasFailed } from "../report.ts";
 import { breaks, FIRST_BREAK_SEED } from "./breaks.ts";
@@ -40,26 +39,7 @@ const { values, positionals } = parseCommandLine(usage, {
   },
 });
 
-function refuse(message: string): never {
-  console.error(`${message}\n${usage}`);
-  process.exit(2);
-}
-
-function seedsOf(range: string): number[] {
-  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(range) ?? [];
-  const length = Number(last) - Number(first) + 1;
-
-  return length > 0
-    ? Array.from({ length }, (_, index) => Number(first) + index)
-    : refuse(`"${range}" is neither a seed nor a range of seeds`);
-}
-
-function resolveCommit(name: string): string {
-  const { status, stdout } = spawnSync("git", ["rev-parse", "--verify", `${name}^{commit}`], {
-    encoding: "utf8",
-  });
-  return status === 0 ? stdout.trim() : refuse(`the git history lacks commit ${name}`);
-}
+const { refuse, seedsOf, resolveCommit } = argumentReaders(usage);
 
 function selectPlays(file: string, deployments: readonly Deployment[]): Recording {
   const { plays, ...releases } = existsSync(file) ? readRecording(file) : refuse(`${file} does not exist`);
