@@ -78,6 +78,11 @@ chaos *ARGS: build
 soak *ARGS: build
     @node --import tsx test/tools/soak/main.ts {{ARGS}}
 
+# Live with generated services, and look for lost writes and needless waits
+[no-exit-message]
+life *ARGS: build
+    @node --import tsx test/tools/life/main.ts {{ARGS}}
+
 # Inject random faults into a synchronous volume, and look for lost writes
 sync-faults *ARGS: build
     @node --import tsx test/tools/sync-faults/main.ts {{ARGS}}

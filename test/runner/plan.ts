@@ -219,6 +219,7 @@ export const tiers: Readonly<Record<string, Tier>> = {
         onMachines("test/tools/oracle/releases/main.ts"),
         onMachines("test/tools/oracle/compose/main.ts 1-12"),
         onMachines("test/tools/oracle/compose/main.ts --machines 3 1-5"),
+        onMachines("test/tools/life/main.ts 1-16"),
         onMachines("test/tools/attacks/attacks.ts"),
         onMachines("test/tools/chaos/main.ts --rounds 20"),
         program("test/tools/model/main.ts"),
