@@ -253,7 +253,14 @@ const differencesOf = (site: typeof wanted, known: readonly MachineView[]) =>
   planEnrolment([site] as never, known).map(({ because }) => because);
 
 const known: MachineView = {
-  ...{ id: "id1", address: "192.0.2.1", port: 22, user: "root", metadata: { a: "b", disk: "ssd" } },
+  ...{
+    id: "id1",
+    name: machine.name,
+    address: "192.0.2.1",
+    port: 22,
+    user: "root",
+    metadata: { a: "b", disk: "ssd" },
+  },
   ...{
     status: "ready",
     statusReason: null,
