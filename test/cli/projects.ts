@@ -41,7 +41,8 @@ export async function startProjects(): Promise<FakeCluster> {
   routes.set("GET /v1/rollouts", () => ({ rollouts: names.map((name) => ({ name, units: [name] })) }));
 
   const failing = names.map((unit) => ({ units: [unit] }));
-  routes.set("GET /v1/ready", () => ({ machines: [], waiting: [], lateBackups: [], failing }));
+  const nothing = { machines: [], waiting: [], lateBackups: [], badBackups: [], problems: [] };
+  routes.set("GET /v1/ready", () => ({ ...nothing, failing }));
   routes.set("GET /v1/usage", () => ({ services: [], unreached: [] }));
 
   routes.set("GET /v1/logs", ({ unit }) =>

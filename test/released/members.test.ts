@@ -140,7 +140,7 @@ async function expectWhole({ commit, listed, text, state }: Release, member: Mem
   const before = corrected.trim().split("\n");
 
   // This release worded some events differently.
-  const ignored = commit === "1601904" ? ["id", "message"] : ["id"];
+  const ignored = commit === "1601904" ? ["id", "message", "text"] : ["id"];
   assert.equal(
     lacking(
       before.map((line) => without(ignored, JSON.parse(line))),
