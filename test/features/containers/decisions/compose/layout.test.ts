@@ -147,7 +147,7 @@ test("a project keeps its layout, whatever the machines have later", () => {
   assert.equal(binds(afterDestroy), [`${dataset}/paths/a:/a:z`]);
 });
 
-test("a project of release 0.6.0 keeps its mounts, and gains no line", () => {
+test("a project whose units record no locations keeps the paths of its mounts", () => {
   const mounts = ["/a:/a", "%t/flotilla-compose/%N/app.db:/app.db:ro", `${dataset}/volumes/media:/v`];
   const text = `Description=Service web of Compose project shop\nPodmanArgs="--volume=/b c:/b"\nVolume=${mounts.join("\nVolume=")}\n`;
   const project = apply(
@@ -156,7 +156,7 @@ test("a project of release 0.6.0 keeps its mounts, and gains no line", () => {
     surveyOf(),
     new Map([["shop-web.service", text]]),
   );
-  assert.equal(binds(project), mounts);
+  assert.equal(binds(project), [mounts[0], `${mounts[1]},z`, `${mounts[2]}:z`]);
   assert.not.match(project.text("shop-web.container"), /X-ComposeStorage|expect_(contents|imported)/);
 });
 

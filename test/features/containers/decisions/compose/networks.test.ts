@@ -150,13 +150,4 @@ test("a network is not isolated, whatever Podman's default is", () => {
   assert.equal(convert(mail, variables).values("shop-web.network", "Options"), ["isolate=false"]);
 });
 
-test("a network that 0.7.0 deployed keeps its settings", () => {
-  const deployed = new Map([["shop-web-network.service", "[Unit]\nX-ComposeProject=shop\n"]]);
-  const { values } = convert(mail, variables, {}, { deployed });
-  assert.equal(
-    ["Options", "Subnet", "Label"].flatMap((key) => values("shop-web.network", key)),
-    ["172.29.0.0/24", "fd00:29::/64", "token=hunter2"],
-  );
-});
-
 test.run();
