@@ -2,12 +2,12 @@
 // failures. A failure on one machine is reported, and the run goes on with the others; `forEachMachine` implements
 // that.
 
+import pLimit from "p-limit";
 import type { Dial } from "../api/client/sender.ts";
 import type { Workstation } from "../core/absence/workstation.ts";
 import type { Backup } from "../core/cluster/snapshot-file.ts";
 import { scaleTimeout } from "../core/machine/ssh/lifetime.ts";
 import { type Clock, sleep } from "../util/clock.ts";
-import { limitConcurrency } from "../util/concurrency.ts";
 import { describeError, FlotillaError, hasCode } from "../util/error.ts";
 import type { ClusterFile } from "./cluster-file.ts";
 import type { KnownHosts, Login, NamedKeys, SystemLogin } from "./login.ts";
@@ -142,7 +142,7 @@ export async function forEachMachine<Item extends { readonly machine: { readonly
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
-  const inTurn = limitConcurrency(AT_ONCE_MAX);
+  const inTurn = pLimit(AT_ONCE_MAX);
   const results = items.map((item) =>
     inTurn(async () => {
       signal.throwIfAborted();

@@ -1,22 +1,3 @@
-/** Runs at most `max` tasks at once. The others wait in order. */
-export function limitConcurrency(max: number): <T>(work: () => Promise<T>) => Promise<T> {
-  let running = 0;
-  const waiting: (() => void)[] = [];
-  return async (work) => {
-    if (running >= max) await new Promise<void>((resolve) => waiting.push(resolve));
-    else running++;
-
-    try {
-      return await work();
-    } finally {
-      // The next task inherits the slot.
-      const next = waiting.shift();
-      if (next) next();
-      else running--;
-    }
-  };
-}
-
 /** Lets at most `max` callers proceed in one turn of the event loop, in order. Timers and I/O are served in between. */
 export function limitPerTurn(max: number): () => Promise<void> {
   const waiting: (() => void)[] = [];

@@ -2,12 +2,12 @@
 // knows, such as their health.
 
 import type { Command } from "commander";
+import pLimit from "p-limit";
 import type { StatusAnswer, UnitView } from "../../api/contract/unit.ts";
 import { formatFailoverDelay } from "../../core/unit/values.ts";
 import { isProjectService } from "../../features/containers/decisions/project-units.ts";
 import { formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { systemClock } from "../../util/clock.ts";
-import { limitConcurrency } from "../../util/concurrency.ts";
 import { exitCodes } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
 import { print, show, tell } from "../output/terminal.ts";
@@ -79,7 +79,7 @@ export function define(command: Command): void {
       const session = await openSession(self);
       const names = await expandProjects(session.client, given, isProjectService);
       const units = await selectUnits(session.client, names, { withDestroyed: true });
-      const inTurn = limitConcurrency(REQUESTS_AT_ONCE);
+      const inTurn = pLimit(REQUESTS_AT_ONCE);
 
       const answers = units.map(async (unit) => ({
         unit,

@@ -2,7 +2,7 @@
 // and tells each about the units, machines or members that change. Nothing in their memory survives the term: the next
 // leader starts again from the replicated state. context.ts has what the controllers share.
 
-import { limitConcurrency } from "../../util/concurrency.ts";
+import pLimit, { type LimitFunction } from "p-limit";
 import type { Command } from "../cluster/command.ts";
 import type { Answer } from "../cluster/state.ts";
 import { hooksOf, indexInOrder } from "../feature.ts";
@@ -36,7 +36,7 @@ export interface Leader
     Handover,
     Pick<LeaderOptions, "consensus" | "replica" | "operate"> {
   /** Runs requests one at a time, so that each check holds until its command is applied. */
-  readonly inTurn: ReturnType<typeof limitConcurrency>;
+  readonly inTurn: LimitFunction;
   readonly clients: Clients;
   readonly watchers: Watchers;
   readonly startOrder: StartOrder;
@@ -247,7 +247,7 @@ function createLeader(
     propose: (command, key) =>
       key === undefined || view.state.answers.has(key) ? propose(command, key) : proposeChecked(command, key),
     watchers: createWatchers(epoch),
-    inTurn: limitConcurrency(1),
+    inTurn: pLimit(1),
     signOfLife: async (machine) =>
       view.state.machines.has(machine) ? findSignOfLife(leader, machine) : undefined,
     takeoverInMs: (machine, unit) => takeoverInMs(leader.situation(), machine, unit),

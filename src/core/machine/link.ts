@@ -2,7 +2,7 @@
 // systemd (systemd/), files (files/), and the scripts of the core and the features. If any part fails, the whole link
 // ends, and the machine's controller makes a new one.
 
-import { limitConcurrency } from "../../util/concurrency.ts";
+import pLimit from "p-limit";
 import { FlotillaError, hasCode } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import { hooksOf } from "../feature.ts";
@@ -164,7 +164,7 @@ function unlessRefused(error: unknown): undefined {
 /** How many health checks run at once on a connection, which also renews the lease. */
 const CHECKS_AT_ONCE = 4;
 
-type Limit = ReturnType<typeof limitConcurrency>;
+type Limit = <T>(work: () => Promise<T>) => Promise<T>;
 
 /** The concurrency limits that operations of several features share on one connection. */
 export interface SharedLimits {
@@ -194,11 +194,11 @@ export interface MachineOperations extends ReturnType<typeof coreOperations> {}
 /** Their concurrency is limited, so that the lease is renewed in time. */
 function operationsOver(connection: Connection): MachineOperations {
   const bind: BindOperation = (run, limit = (work) => work()) => {
-    const inTurn = typeof limit === "number" ? limitConcurrency(limit) : limit;
+    const inTurn: Limit = typeof limit === "number" ? pLimit(limit) : limit;
     return (...args) => inTurn(() => run(connection, ...args));
   };
 
-  const shared = { checks: limitConcurrency(CHECKS_AT_ONCE), keyEdits: limitConcurrency(1) };
+  const shared = { checks: pLimit(CHECKS_AT_ONCE), keyEdits: pLimit(1) };
   const operations = coreOperations(bind, shared);
   for (const hooks of hooksOf("scripts")) Object.assign(operations, hooks.operations?.(bind, shared));
   return operations as MachineOperations;

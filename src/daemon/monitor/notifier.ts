@@ -5,6 +5,7 @@
 import * as http from "node:http";
 import * as https from "node:https";
 import { stripVTControlCharacters } from "node:util";
+import pLimit from "p-limit";
 import { z } from "zod";
 import { findProblems } from "../../api/contract/health.ts";
 import { inTurns, type Leading } from "../../api/routes/leading.ts";
@@ -24,7 +25,6 @@ import {
   updateLedger,
 } from "../../features/incidents/state.ts";
 import { type Clock, sleep } from "../../util/clock.ts";
-import { limitConcurrency } from "../../util/concurrency.ts";
 import { describeError } from "../../util/error.ts";
 import type { Log } from "../../util/log.ts";
 import type { Config } from "../config.ts";
@@ -93,7 +93,7 @@ export async function openNotifier(
   const alerts = stored ?? (await readProgress(disk, rescuedProgressFile, log));
   const sinceMs = stored?.sinceMs ?? clock.wall();
   let saved = JSON.stringify(stored);
-  const inTurn = limitConcurrency(1);
+  const inTurn = pLimit(1);
   const { state } = replica;
   const observeQuorum = createQuorumObserver(consensus, clock);
   const trackQuorum = createIncidentTracker(consensus.id);

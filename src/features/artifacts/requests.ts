@@ -2,12 +2,12 @@
 // file tells the client which files it must upload, has them copied to every eligible machine, and refuses a definition
 // whose artifact is missing or cannot run there.
 
+import pLimit from "p-limit";
 import { untilAnyReachable } from "../../core/leader/first-observation.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { type GivenUnit, mapInTurns, readGiven } from "../../core/leader/requests/given-unit.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import { sleep } from "../../util/clock.ts";
-import { limitConcurrency } from "../../util/concurrency.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import {
   type ArtifactUse,
@@ -65,7 +65,7 @@ export async function expectRunnableOn(
 
   if (interpreters.size === 0) return;
 
-  const inTurn = limitConcurrency(MACHINES_AT_ONCE);
+  const inTurn = pLimit(MACHINES_AT_ONCE);
 
   const expectInterpreters = async ([machine, store]: readonly [string, ArtifactStore]): Promise<void> => {
     const [name] = await store.absent([...interpreters.keys()]);

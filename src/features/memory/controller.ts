@@ -1,6 +1,7 @@
 // Reads the memory of every machine at intervals, and soon after a unit has failed. Exact figures stay in the leader's view;
 // decisions/readings.ts chooses what the members record.
 
+import pLimit from "p-limit";
 import type { Controller, ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
@@ -8,7 +9,6 @@ import { createQueue } from "../../core/leader/queue.ts";
 import type { MachineLink, UnitState } from "../../core/machine/link.ts";
 import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
 import type { View } from "../../core/schedule/view.ts";
-import { limitConcurrency } from "../../util/concurrency.ts";
 import { describeError } from "../../util/error.ts";
 import {
   decideKills,
@@ -152,7 +152,7 @@ function monitorMemory(leader: Leader): MemoryMonitor {
 
   const refresh = async (): Promise<ReadonlyMap<string, string>> => {
     const problems = new Map<string, string>();
-    const inTurn = limitConcurrency(REFRESHES_AT_ONCE);
+    const inTurn = pLimit(REFRESHES_AT_ONCE);
     const deadline = { clock, limitMs: REFRESH_MS_MAX, what: "measuring" };
 
     const work = [...controllers].map(

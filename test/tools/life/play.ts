@@ -1,7 +1,7 @@
 // Plays a batch of lives on one cluster. The services take their own steps side by side, and meet for the shared ones.
 import { setTimeout as sleep } from "node:timers/promises";
+import pLimit from "p-limit";
 import type { UnitView } from "../../../src/api/contract/unit.ts";
-import { limitConcurrency } from "../../../src/util/concurrency.ts";
 import { areAllReady } from "../rig/cluster.ts";
 import { waitUntil } from "../rig/process.ts";
 import type { Machine } from "../rig/rig.ts";
@@ -204,7 +204,7 @@ export async function play(
   );
 
   const stage = { site, visitor, players, report };
-  const limited = limitConcurrency(STEPS_AT_ONCE);
+  const limited = pLimit(STEPS_AT_ONCE);
 
   for (const [period, shared] of [...sharedSteps, undefined].entries()) {
     say(`the own steps of ${players.size} services`);

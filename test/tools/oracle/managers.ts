@@ -1,9 +1,10 @@
 // Carries out the steps of a scenario, either with systemctl or with flotillactl. scenario.ts has the correspondence.
+
 import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
+import pLimit from "p-limit";
 import type { Client } from "../../../src/api/client/client.ts";
 import type { UnitView } from "../../../src/api/contract/unit.ts";
-import { limitConcurrency } from "../../../src/util/concurrency.ts";
 import type { Machine } from "../rig/rig.ts";
 import type { Flotillactl, Result } from "./client.ts";
 import type { Copy } from "./copy.ts";
@@ -20,7 +21,7 @@ const LIST_ATTEMPTS = 5;
 const done: Result = { isSuccess: true, output: "" };
 
 /** systemd sends every signal to every waiting systemctl, so many at once would overwhelm it. */
-const inTurn = limitConcurrency(8);
+const inTurn = pLimit(8);
 
 /** The default of 25 s is too short when all scenarios share one busy systemd. */
 const BUS_TIMEOUT = "SYSTEMD_BUS_TIMEOUT=60";

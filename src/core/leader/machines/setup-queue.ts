@@ -1,5 +1,5 @@
+import pLimit from "p-limit";
 import type { Clock } from "../../../util/clock.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 
 /**
  * Lets a new leader set up only a few machines at a time. A setup costs both sides as much as hundreds of renewals, so all at
@@ -26,7 +26,7 @@ export const setupWaitMsMax = (machines: number): number =>
   Math.floor((machines - 1) / concurrencyFor(machines)) * TURN_MS;
 
 export function createSetupQueue(clock: Clock, machines: number): SetupQueue {
-  const inTurn = limitConcurrency(concurrencyFor(machines));
+  const inTurn = pLimit(concurrencyFor(machines));
   return () => {
     let leave = () => {};
     const left = new Promise<void>((resolve) => {

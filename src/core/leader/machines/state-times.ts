@@ -1,7 +1,7 @@
 // Listings show since when a unit has been in its state. A new leader has not seen that change, so this file asks the
 // unit's machine when somebody wants to know.
 
-import { limitConcurrency } from "../../../util/concurrency.ts";
+import pLimit from "p-limit";
 import type { Leader } from "../leader.ts";
 import type { MachineController } from "./controller.ts";
 
@@ -25,7 +25,7 @@ export async function dateUnits(leader: Leader, names: Iterable<string>): Promis
     }
   }
 
-  const inTurn = limitConcurrency(MACHINES_AT_ONCE);
+  const inTurn = pLimit(MACHINES_AT_ONCE);
   await Promise.all([...undated].map(([home, units]) => inTurn(() => dateOn(leader, home, units))));
 }
 

@@ -3,8 +3,9 @@
 // trips. files.ts has the interface, and the variant for users other than root.
 
 import { posix } from "node:path";
+import pLimit from "p-limit";
 import type { SFTPWrapper } from "ssh2";
-import { limitConcurrency, limitPerTurn } from "../../../util/concurrency.ts";
+import { limitPerTurn } from "../../../util/concurrency.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { MachineFile } from "../../lease/machine-files.ts";
 import { filesDirectory } from "../../lease/paths.ts";
@@ -48,7 +49,7 @@ export function sftpFiles(sftp: SFTPWrapper, at: string): Files {
   };
 
   // Each unit's files come in their own call, and there may be a thousand calls.
-  const inTurn = limitConcurrency(concurrencyMax);
+  const inTurn = pLimit(concurrencyMax);
 
   /** Works on all items, and settles when no work is under way any more. After a failure it starts no other item. */
   const each = async <T>(items: readonly T[], work: (item: T) => Promise<void>) => {

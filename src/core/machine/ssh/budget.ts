@@ -1,8 +1,8 @@
 // A leader that reconnects too eagerly can be locked out by a machine's firewall or sshd, which would prolong the
 // outage. This file paces the connections to each machine, so that they stay below the common rate limits.
 
+import pLimit from "p-limit";
 import type { Clock } from "../../../util/clock.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import type { ReachResult } from "../probes/ssh-port.ts";
 import type { Target } from "./ssh.ts";
@@ -69,7 +69,7 @@ export function createBudget(clock: Clock): Budget {
   const accountOf = ({ address, port }: Endpoint): Account => {
     const key = `${address} ${port}`;
     const account = accounts.get(key) ?? {
-      inTurn: limitConcurrency(SIMULTANEOUS_MAX),
+      inTurn: pLimit(SIMULTANEOUS_MAX),
       counted: [],
       answer: undefined,
       failing: undefined,

@@ -1,7 +1,8 @@
 // Before a unit is installed or started, the leader asks whether the machine already runs one of that name. This file puts
 // that question to systemd without loading any unit, and in few calls even for a thousand instances.
 
-import { combinePerTurn, limitConcurrency } from "../../../util/concurrency.ts";
+import pLimit from "p-limit";
+import { combinePerTurn } from "../../../util/concurrency.ts";
 import { hasCode } from "../../../util/error.ts";
 import type { Bus } from "../dbus/bus.ts";
 import type { Value } from "../dbus/value.ts";
@@ -19,7 +20,7 @@ export function createRunningSearch(
   bus: Bus,
   call: CallManager,
 ): (units: readonly string[]) => Promise<RunningUnit[]> {
-  const inTurn = limitConcurrency(CALLS_AT_ONCE);
+  const inTurn = pLimit(CALLS_AT_ONCE);
 
   const runningEndings = combinePerTurn(async (endings: string[]) => {
     const patterns = endings.map((ending) => `*${ending}`);

@@ -2,8 +2,8 @@
 // it reports each change of a unit's state as systemd signals it. unit-state.ts reads the properties, and ../dbus/ has
 // the protocol.
 
+import pLimit from "p-limit";
 import { z } from "zod";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { type FlotillaError, hasCode } from "../../../util/error.ts";
 import type { LoadedUnit } from "../../lease/loaded-unit.ts";
 import type { Bus } from "../dbus/bus.ts";
@@ -122,7 +122,7 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
       for (const state of states) known.set(state.name, state);
       if (!isDated) return states;
 
-      const inTurn = limitConcurrency(DATES_AT_ONCE);
+      const inTurn = pLimit(DATES_AT_ONCE);
       return Promise.all(
         states.map((state) =>
           state.active === "inactive"

@@ -2,6 +2,7 @@
 // starts units, and waits for the result. After a failure, whatever depends on the failed unit is left as it is, and
 // nothing is removed.
 
+import pLimit from "p-limit";
 import type { SubmitAnswer, UnitView } from "../../../api/contract/unit.ts";
 import { statusOn } from "../../../api/contract/unit-status.ts";
 import { isRefusal } from "../../../cli/exit.ts";
@@ -13,7 +14,6 @@ import { confirmInForce, type Definitions, definitionsOf, localUnitsOf } from ".
 import { describeWarning, submissionOf, type Warning, warningsIn } from "../../../cli/units/resolve.ts";
 import type { Goal } from "../../../cli/units/verdict.ts";
 import { failuresAmong, type UnitFailure, waitForUnits } from "../../../cli/units/wait.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { failuresOf, followRollout, rolloutFailed } from "../../rollouts/commands/follow.ts";
 import type { RolloutView } from "../../rollouts/routes/hooks.ts";
 import { describeEnd } from "./describe.ts";
@@ -206,7 +206,7 @@ async function change(session: Session, steps: Stage, answers: Answers): Promise
   const submit = async (group: readonly Change[]): Promise<void> =>
     answers.add(await session.client.submit({ units: group.map(submissionOf), replace: true }), group);
 
-  const inTurn = limitConcurrency(REQUESTS_MAX);
+  const inTurn = pLimit(REQUESTS_MAX);
 
   // A request may depend on an earlier one, as when it takes over a route. The dry run has checked them in order.
   const early = await Promise.all(

@@ -2,6 +2,7 @@
 // whole sequence of requests, and they find drift: files on a machine that differ from what the leader installed.
 // ../requests.ts makes the predictions.
 
+import pLimit from "p-limit";
 import { z } from "zod";
 import { machineRef, type Of, revision, unitName } from "../../../api/contract/common.ts";
 import { UNITS_PER_REQUEST_MAX } from "../../../api/contract/parts.ts";
@@ -19,7 +20,6 @@ import { reinstall } from "../../../core/leader/requests/missing-files.ts";
 import { overSsh } from "../../../core/machine/ssh/ssh.ts";
 import { plan } from "../../../core/reconcile/plan.ts";
 import { pushedFilesOf, type Wanted, wantedOn } from "../../../core/reconcile/wanted.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError } from "../../../util/error.ts";
 import { missingArtifacts } from "../../artifacts/requests.ts";
 import { withoutSubnets } from "../../containers/scripts/bridges.ts";
@@ -132,7 +132,7 @@ async function driftIn(
   leader: Leader,
   survey: SurveyUnits,
 ): Promise<Pick<DriftAnswer, "drifts" | "unreached">> {
-  const inTurn = limitConcurrency(MACHINES_AT_ONCE);
+  const inTurn = pLimit(MACHINES_AT_ONCE);
   const machines = [...leader.view.state.machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const found = await Promise.all(
     machines.map((machine) =>

@@ -1,6 +1,7 @@
 // An artifact may have gigabytes, and must not share the connection that renews a machine's lease. This file opens a
 // second connection to a machine's store when it is needed, limits the work on it, and closes it when it is idle.
 
+import pLimit, { type LimitFunction } from "p-limit";
 import type { Budget } from "../../../core/machine/ssh/budget.ts";
 import { sessionsMin } from "../../../core/machine/ssh/channel.ts";
 import { runAsRoot } from "../../../core/machine/ssh/exec.ts";
@@ -16,7 +17,6 @@ import {
 } from "../../../core/machine/ssh/ssh.ts";
 import { feedCommand, readCommand } from "../../../core/machine/ssh/stream.ts";
 import type { Clock } from "../../../util/clock.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { type ArtifactStore, openArtifactStore, PIECE_BYTES } from "../scripts/store.ts";
 
 /** All work on the store of a machine shares a connection, which is closed this long after its last use. */
@@ -34,7 +34,7 @@ const STREAMS_MAX = sessionsMin - 2;
 interface Shared {
   readonly connection: Promise<Connection>;
   readonly users: Set<Use>;
-  readonly inTurn: ReturnType<typeof limitConcurrency>;
+  readonly inTurn: LimitFunction;
   cancelClose(): void;
 }
 
@@ -62,7 +62,7 @@ export function createArtifactStores(
 
     const forget = (): void => void open.delete(key);
     void connection.then(({ life }) => life.onEnd(forget), forget);
-    return { connection, users: new Set(), inTurn: limitConcurrency(1), cancelClose: () => {} };
+    return { connection, users: new Set(), inTurn: pLimit(1), cancelClose: () => {} };
   };
 
   const begin = (target: Target, isStream: boolean): Use => {

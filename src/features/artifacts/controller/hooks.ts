@@ -1,12 +1,12 @@
 // The controller that keeps each machine's store in step with the units: it lists the store, copies missing artifacts
 // from another machine, installs them, and removes unused ones. ../decisions/delivery.ts chooses each step.
 
+import pLimit from "p-limit";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { ControllerHooks, WatchSubject } from "../../../core/leader/hooks.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import { definitionOn } from "../../../core/schedule/view.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import {
   type ArtifactFacts,
   type ArtifactUse,
@@ -55,9 +55,9 @@ export function createArtifacts(context: LeaderContext, onProgress: () => void):
 
   // A start may wait for a listing, a removal and its own artifacts, so these never wait for other transfers.
   const lanes = {
-    list: limitConcurrency(TASKS_AT_ONCE),
-    urgent: limitConcurrency(TASKS_AT_ONCE),
-    other: limitConcurrency(TASKS_AT_ONCE),
+    list: pLimit(TASKS_AT_ONCE),
+    urgent: pLimit(TASKS_AT_ONCE),
+    other: pLimit(TASKS_AT_ONCE),
   };
 
   const electedMs = clock.now();

@@ -2,6 +2,7 @@
 // endpoint finds that out for the client's conversion (../decisions/compose/layout.ts). The others read and set the
 // cluster's default storage for new projects.
 
+import pLimit from "p-limit";
 import { z } from "zod";
 import { machineRef, type Of } from "../../../api/contract/common.ts";
 import { type Leading, machineRefOf } from "../../../api/routes/leading.ts";
@@ -9,7 +10,6 @@ import { route } from "../../../api/server/route.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { proposeRequest } from "../../../core/leader/requests/requests.ts";
 import { isBelow } from "../../../core/unit/values.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError } from "../../../util/error.ts";
 import { volumeNameIn } from "../../datasets/options/data.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
@@ -112,7 +112,7 @@ async function surveyStorage(
     }
   };
 
-  const inTurn = limitConcurrency(LOGINS_MAX);
+  const inTurn = pLimit(LOGINS_MAX);
   const inOrder = [...machines.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   const found = (await Promise.all(inOrder.map((machine) => inTurn(() => ask(machine))))).flat();
   const placed = [...placements.values()].filter(({ unit }) => view.catalog.get(unit)?.compose);

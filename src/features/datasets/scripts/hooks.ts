@@ -1,9 +1,9 @@
 // Registers what datasets do on a machine: the operations that the leader can call there, and the additions to the
 // files, starts and stops of units. The other files of this directory implement them.
 
+import pLimit from "p-limit";
 import type { BindOperation, SharedLimits } from "../../../core/machine/link.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { finalBackupBy, finalBackupUnitsOf, isBackupLeaving } from "../decisions/final-backup.ts";
 import { withReplicationKey } from "../decisions/replication.ts";
 import { archivedBy, isDerived } from "../options/data.ts";
@@ -28,7 +28,7 @@ import {
 import { withSuppliedPrograms } from "./supplied-programs.ts";
 
 const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => {
-  const deletions = limitConcurrency(1);
+  const deletions = pLimit(1);
   return {
     markData: bind(markData, checks),
     measureData: bind(measureData, 1),

@@ -5,6 +5,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { stripVTControlCharacters } from "node:util";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import pLimit from "p-limit";
 import type { Client } from "../../../api/client/client.ts";
 import { isTransient } from "../../../api/client/sender.ts";
 import type { MachineRef } from "../../../api/contract/common.ts";
@@ -18,7 +19,6 @@ import { callMachine } from "../../../cli/machines/names.ts";
 import { printLines, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { expectNamed, shortUnitName, unitsNamed } from "../../../cli/units/selection.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import type { LogLine } from "../routes/contract.ts";
 import { readLogs, streamLogs } from "./log-reader.ts";
@@ -61,7 +61,7 @@ const presentPlaces = (units: readonly UnitView[]): Place[] =>
   );
 
 async function formerPlaces(client: Client, units: readonly UnitView[], sinceMs: number): Promise<Place[]> {
-  const inTurn = limitConcurrency(REQUESTS_AT_ONCE);
+  const inTurn = pLimit(REQUESTS_AT_ONCE);
   const histories = await Promise.all(
     units.map(({ name }) => inTurn(() => client.call("GET /v1/units/:name/history", { path: { name } }))),
   );

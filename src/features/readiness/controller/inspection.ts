@@ -2,11 +2,11 @@
 // could really start there: whether they have the programs and mounts, and could receive the addresses. Each machine is
 // asked once. ../decisions/start.ts judges the answers.
 
+import pLimit from "p-limit";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
 import { type Catalog, closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import type { RoutingFinding } from "../../addresses/scripts.ts";
 import { nestedMountsOf } from "../../containers/scripts/pinned-mounts.ts";
 import { instancesOf } from "../../datasets/options/replica-set.ts";
@@ -80,7 +80,7 @@ export async function inspectTargets(
     }
   }
 
-  const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
+  const inTurn = pLimit(INSPECTIONS_AT_ONCE);
   const found = new Map<string, Inspection>();
 
   const ask = async (id: string): Promise<void> => {
@@ -124,7 +124,7 @@ export async function askMachines(
   machines: Iterable<string>,
   checksOn: (machine: string) => readonly StartCheck[],
 ): Promise<ReadonlyMap<string, Answers>> {
-  const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
+  const inTurn = pLimit(INSPECTIONS_AT_ONCE);
   const found = new Map<string, Answers>();
 
   const ask = async (id: string): Promise<void> => {
@@ -162,7 +162,7 @@ async function inspectRouting(
     }
   }
 
-  const inTurn = limitConcurrency(INSPECTIONS_AT_ONCE);
+  const inTurn = pLimit(INSPECTIONS_AT_ONCE);
   const asked = [...coming].map(async ([machine, units]) => {
     const findings = await inTurn(async () => controllers.get(machine)?.link?.checkRouting(units));
     const message = "addresses: the machine did not respond";

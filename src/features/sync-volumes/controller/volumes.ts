@@ -2,6 +2,7 @@
 // ../decisions/volume.ts for the next change, and commits that. machines.ts then sends the new record to the machines.
 
 import { randomBytes } from "node:crypto";
+import pLimit from "p-limit";
 import type { Command } from "../../../core/cluster/command.ts";
 import { nameMachines } from "../../../core/cluster/machine-names.ts";
 import { awaitedMachines } from "../../../core/cluster/restore.ts";
@@ -10,7 +11,6 @@ import type { Controller, Delivery } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type Verdict } from "../../../core/leader/queue.ts";
-import { limitConcurrency } from "../../../util/concurrency.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { derivedLayoutOf } from "../../datasets/decisions/spec.ts";
 import type { VolumeStatus } from "../../datasets/routes/volume-status.ts";
@@ -85,7 +85,7 @@ export function followVolumes(leader: Leader): SyncVolumes {
     commit(leader, name, volume, { ...volume, ...transition, epoch: volume.epoch + 1 });
 
   /** One at a time, so that two volumes do not choose the same number. */
-  const inTurn = limitConcurrency(1);
+  const inTurn = pLimit(1);
 
   const decide = (name: string): Verdict<() => Promise<void>> => {
     const volume = state.syncVolumes.get(name);

@@ -152,6 +152,7 @@ test("a burst of requests stays below sshd's MaxStartups, and delays neither a l
   const logIn = () => new Promise((resolve) => pending.push(resolve));
 
   const burst = Promise.all(Array.from({ length: 22 }, () => budget.attempt(to, logIn)));
+  await new Promise(setImmediate);
   assert.is(pending.length, 5);
 
   assert.is(await budget.attempt(to, async () => "leader", 1), "leader");

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
+import pLimit from "p-limit";
 import type { Client } from "ssh2";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -14,7 +15,6 @@ import {
   judgeAnswer,
   questionOf,
 } from "../../../../src/features/health/scripts.ts";
-import { limitConcurrency } from "../../../../src/util/concurrency.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { localLogin } from "../../../core/machine/ssh/local-login.ts";
 import { createVirtualClock } from "../../../tools/sim/clock.ts";
@@ -161,7 +161,7 @@ test("a login shell that exits is no answer of the unit", async () => {
 });
 
 test("no more at once than the limit, in order, whatever fails", async () => {
-  const inTurn = limitConcurrency(2);
+  const inTurn = pLimit(2);
   const began: number[] = [];
   let running = 0;
   let most = 0;

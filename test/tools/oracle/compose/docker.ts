@@ -1,5 +1,5 @@
 // The reference: Debian 13's Docker and Docker Compose on one plain machine. It pulls nothing, and has no name server.
-import { limitConcurrency } from "../../../../src/util/concurrency.ts";
+import pLimit from "p-limit";
 import type { Rig } from "../../rig/rig.ts";
 import type { Result } from "../client.ts";
 import { parseStep } from "../scenario.ts";
@@ -8,7 +8,7 @@ import { directoryOf, NOTHING, reboot, resultOf, type Side } from "./play.ts";
 import { APPLIES, IMAGE, type Project } from "./projects.ts";
 
 /** The rig ends a program after a minute, so the commands must not slow each other down much. */
-const inTurn = limitConcurrency(5);
+const inTurn = pLimit(5);
 
 export const dockerPackages = ["docker.io", "docker-cli", "docker-compose"];
 

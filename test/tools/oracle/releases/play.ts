@@ -1,9 +1,10 @@
 // Plays deployments side by side on a cluster. In each round, every deployment takes one step, and the
 // machines then come to rest.
+
 import { writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import pLimit from "p-limit";
 import type { UnitView } from "../../../../src/api/contract/unit.ts";
-import { limitConcurrency } from "../../../../src/util/concurrency.ts";
 import { type Copy, createCopy } from "../copy.ts";
 import { listUnits, writeUnits } from "../managers.ts";
 import { isBusy, outcomeOf, POLL_MS, RESTLESS_EVENTS, readStates, type States } from "../observe.ts";
@@ -36,7 +37,7 @@ const QUIET_POLLS = 5;
 const PATIENT_POLLS = 16;
 
 /** The clients share this process, so more at once would time out. */
-const inTurn = limitConcurrency(34);
+const inTurn = pLimit(34);
 
 function createRun({ rig }: Cluster, deployment: Deployment, number: number): Run {
   const copy = createCopy(rig, deployment, `f${number}_`);
