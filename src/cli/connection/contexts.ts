@@ -4,6 +4,7 @@
 import { accessSync, constants, existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import type { Command } from "commander";
 import { LOCAL_SOCKET } from "../../api/client/endpoint.ts";
 import { writeDurably } from "../../util/durable-file.ts";
@@ -73,7 +74,7 @@ export function noteContext(name: string, context: Context, isSuccessor = false)
   )?.[0];
 
   const here = known ?? (clusters[name] ? `${name}-${context.cluster.slice(0, 4)}` : name);
-  const isSame = JSON.stringify(clusters[here]) === JSON.stringify(context);
+  const isSame = isDeepStrictEqual(clusters[here], context);
   if (!isSame || current === null) {
     writeContexts({
       current: known === undefined ? here : (current ?? here),

@@ -8,7 +8,7 @@ import { hooksOf } from "../feature.ts";
 import { expectFormat, type Formats, formats, releasedFormat } from "../format.ts";
 import { defaultLease, type LeaseParameters } from "../lease/bound.ts";
 import type { FenceDevice } from "../lease/fence-device.ts";
-import type { Attachment } from "../unit/attachment.ts";
+import { type Attachment, isSameFiles } from "../unit/attachment.ts";
 import type { MemberKeys, TokenRecord } from "./credentials.ts";
 import type { ClusterEvent } from "./events.ts";
 import type { Failure, Rest } from "./failures.ts";
@@ -318,4 +318,4 @@ export const longestTermMs = ({
   Math.max(leaseInForce.ttlMs, granted?.termMs ?? 0);
 
 export const isSameDefinition = (one: Definition, other: Definition): boolean =>
-  one.text === other.text && JSON.stringify(one.files ?? []) === JSON.stringify(other.files ?? []);
+  one.text === other.text && isSameFiles(one.files ?? [], other.files ?? []);

@@ -2,7 +2,7 @@
 // desired state. The leader then places or stops the unit accordingly. Start at `submit`.
 
 import { hooksOf } from "../feature.ts";
-import type { Attachment } from "../unit/attachment.ts";
+import { type Attachment, isSameFiles } from "../unit/attachment.ts";
 import { type ApplyContext, decision, done, refused, request } from "./command.ts";
 import type { UnitOnMachine, WithReason } from "./events.ts";
 import { forgetFailures } from "./failures.ts";
@@ -137,9 +137,6 @@ function requestsOf(
 
 const stopIfLowered = (known: UnitRecord, desired: Desired): RequestKind[] =>
   desires.indexOf(desired) < desires.indexOf(known.desired) ? ["stop"] : [];
-
-const isSameFiles = (one: readonly Attachment[], other: readonly Attachment[]): boolean =>
-  JSON.stringify(one) === JSON.stringify(other);
 
 /** Unchanged files keep their identity in memory, because the view compares them by reference to avoid parsing again. */
 function filesOf(

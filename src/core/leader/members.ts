@@ -1,6 +1,7 @@
 // The leader's duties that concern the members themselves. It extends the leases before a planned stop or a change of
 // leader, records the members' SSH keys, and raises the format of the state once all members are upgraded.
 
+import { isDeepStrictEqual } from "node:util";
 import { describeError } from "../../util/error.ts";
 import { type MemberKeys, revokedSshKeys } from "../cluster/credentials.ts";
 import { floorFormat } from "../format.ts";
@@ -69,7 +70,7 @@ export function followMemberKeys(context: Leader): LeaderComponent {
     for (const { id, announced } of consensus.members()) {
       const { certificate = null, sshKey = null } = announced ?? {};
       const keys: MemberKeys = { certificate, sshKey };
-      const isKnown = JSON.stringify(view.state.memberKeys.get(id)?.at(-1)) === JSON.stringify(keys);
+      const isKnown = isDeepStrictEqual(view.state.memberKeys.get(id)?.at(-1), keys);
       if (isKnown || (certificate === null && sshKey === null)) continue;
 
       proposeUntilTaken(context, { kind: "member-keys", member: id, keys }).catch((error) =>

@@ -26,6 +26,10 @@ export const attachmentsMax = 64;
 /** In bytes, of all attachments of one unit together. */
 export const attachmentBytesMax = 256 * 1024;
 
+/** Handlers of the log call this, so the order of keys must go on counting. */
+export const isSameFiles = (one: readonly Attachment[], other: readonly Attachment[]): boolean =>
+  JSON.stringify(one) === JSON.stringify(other);
+
 /** Whether a file can be attached under this name. */
 export const isFileName = (name: string): boolean => /^\.?[\w@+-][\w.@+-]*$/.test(name);
 

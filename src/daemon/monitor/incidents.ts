@@ -2,6 +2,7 @@
 // problems of one project, service or machine. This file decides when an incident begins, gets worse and ends.
 // subjects.ts assigns the problems, and notifications.ts words the result.
 
+import { isDeepStrictEqual } from "node:util";
 import { describeProblem, needsAttention, type Problem, subjectOf } from "../../api/contract/problem.ts";
 import type { Alert, Incident, Ledger, LedgerUpdate, Notification } from "../../features/incidents/state.ts";
 import { announce, conclude, DETAILS_MAX, inTimeOrder, isLoss, type Occasion } from "./notifications.ts";
@@ -177,7 +178,7 @@ export function createIncidentTracker(
       }
 
       notifications.push(...send);
-      if (JSON.stringify(incident) !== JSON.stringify(before)) incidents.push({ key, incident });
+      if (!isDeepStrictEqual(incident, before)) incidents.push({ key, incident });
     }
 
     for (const [id, { lastMs }] of sightings) if (nowMs - lastMs >= RESOLVE_AFTER_MS) sightings.delete(id);

@@ -2,6 +2,7 @@
 // on each machine with containers that maintains their firewall rules, and it connects to published ports from other
 // machines. A failed connection leads only to a warning.
 
+import { isDeepStrictEqual } from "node:util";
 import { givenName } from "../../core/cluster/machine-names.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Controller, ControllerHooks } from "../../core/leader/hooks.ts";
@@ -67,7 +68,7 @@ function createFirewalls(leader: Leader): Firewalls {
   const containers = new Map<string, string | undefined>();
   const sent = new Map<
     string,
-    { link: MachineLink; text: string; dueMs: number; error: string | undefined }
+    { link: MachineLink; settings: FirewallSettings; dueMs: number; error: string | undefined }
   >();
 
   const queue = createQueue<{ link: MachineLink; settings: FirewallSettings | undefined }>(leader, {
@@ -76,14 +77,14 @@ function createFirewalls(leader: Leader): Firewalls {
       const settings = settingsOn(view, containers.keys(), machine);
       if (!link || (!settings && !last)) return {};
 
-      const isCurrent = last?.link === link && last.text === JSON.stringify(settings);
+      const isCurrent = last?.link === link && isDeepStrictEqual(last.settings, settings);
       const againMs = isCurrent ? last.dueMs - clock.now() : 0;
       return againMs > 0 ? { againMs } : { task: { link, settings } };
     },
     perform: async (machine, { link, settings }) => {
       const error = await link.maintainFirewall(settings ?? firewallSettings([], []));
       const dueMs = clock.now() + (error ? RECHECK_MS / 2 : INTERVAL_MS);
-      if (settings) sent.set(machine, { link, text: JSON.stringify(settings), dueMs, error });
+      if (settings) sent.set(machine, { link, settings, dueMs, error });
       else sent.delete(machine);
     },
   });

@@ -5,6 +5,7 @@
 // Units with the same FailoverDelay= form a delay class, which has its own guards on the machine (guards.ts). Names
 // that end in Cs are centiseconds on the machine's clock.
 
+import { isDeepStrictEqual } from "node:util";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision } from "../../cluster/command.ts";
 import { currentHold } from "../../cluster/leases.ts";
@@ -87,7 +88,7 @@ export function createMachineLease(
     if (!guardSettings || !machine || guardSettings.lease !== view.state.lease) return;
 
     const { lease, atMs } = guardSettings;
-    const isNew = JSON.stringify(machine.leaseInForce) !== JSON.stringify(lease);
+    const isNew = !isDeepStrictEqual(machine.leaseInForce, lease);
     const isGranted = machine.granted !== null && machine.granted.epoch < epoch;
     if (isNew ? clock.now() - atMs < GUARDS_TAKE_UP_MS : !isGranted) return;
 

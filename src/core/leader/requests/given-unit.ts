@@ -3,7 +3,7 @@
 
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
-import { type Attachment, dropInMode } from "../../unit/attachment.ts";
+import { type Attachment, dropInMode, isSameFiles } from "../../unit/attachment.ts";
 import { hasSameValues } from "../../unit/file.ts";
 import { isLiveChange } from "../../unit/live-change.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
@@ -56,7 +56,7 @@ const filesOfUnit = ({ state }: View, name: string): readonly Attachment[] =>
 /** Whether only comments have changed. systemd then reloads the file, and the unit keeps running. */
 function isReworded({ state }: View, { name, hash, text, attachments }: Unit): boolean {
   const known = state.units.get(name);
-  const isSame = JSON.stringify(known?.files ?? []) === JSON.stringify(attachments);
+  const isSame = isSameFiles(known?.files ?? [], attachments);
   return (
     known !== undefined &&
     known.hash === hash &&
@@ -73,7 +73,7 @@ export const changesInPlace = (view: View, unit: Unit): boolean =>
 /** Whether the unit is new to the cluster, or has a different definition there. */
 export function isChange({ state }: View, { name, text, attachments }: Unit): boolean {
   const known = state.units.get(name);
-  return known?.text !== text || JSON.stringify(known.files ?? []) !== JSON.stringify(attachments);
+  return known?.text !== text || !isSameFiles(known.files ?? [], attachments);
 }
 
 /** How many units are parsed in one turn of the event loop. */

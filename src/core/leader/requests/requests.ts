@@ -3,6 +3,7 @@
 // are applied, so that no other request can invalidate its checks. submit.ts handles new definitions, and features add
 // their checks through hooks.ts.
 
+import { isDeepStrictEqual } from "node:util";
 import { FlotillaError } from "../../../util/error.ts";
 import { expectSilence, notDead } from "../../absence/members.ts";
 import type { Command, CommandOf } from "../../cluster/command.ts";
@@ -237,8 +238,7 @@ function requestsOnMachines(leader: Leader) {
       key: string,
     ): Promise<boolean> =>
       inTurn(async () => {
-        const isChange =
-          JSON.stringify(device) !== JSON.stringify(view.state.machines.get(machine)?.fence ?? null);
+        const isChange = !isDeepStrictEqual(device, view.state.machines.get(machine)?.fence ?? null);
         if (!isChange) return false;
 
         if (device && !isUnchecked) await checkDevice(leader, machine, device);

@@ -1,6 +1,7 @@
 // A service's machine sends its snapshots to the standby over SSH, with a key that the cluster manages. This file
 // creates those keys, and installs on each standby the grants that admit them.
 
+import { isDeepStrictEqual } from "node:util";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
@@ -70,7 +71,7 @@ export function installGrants(context: LeaderContext): Grants {
 
       const wallMs = clock.wall();
       const grants = dueOn(machine);
-      if (before?.link !== link || JSON.stringify(before.grants) !== JSON.stringify(grants)) {
+      if (before?.link !== link || !isDeepStrictEqual(before.grants, grants)) {
         return { task: { link, grants } };
       }
 

@@ -4,6 +4,7 @@
 //
 // Throughout, `unit` is the service and `by` its backup unit. In the record of a dataset, `copy` is the standby.
 
+import { isDeepStrictEqual } from "node:util";
 import type { Command, CommandOf } from "../../../core/cluster/command.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
@@ -167,7 +168,7 @@ export function decideDataset(now: Situation, unit: string): Verdict<Command> {
 
   // A synchronous volume records its own paths, when the data have arrived.
   const isRecordable = paths && !(dataset.paths && volumeNameIn(paths.directory));
-  if (isRecordable && JSON.stringify({ ...dataset.paths, ...paths }) !== JSON.stringify(dataset.paths)) {
+  if (isRecordable && !isDeepStrictEqual({ ...dataset.paths, ...paths }, dataset.paths)) {
     return { task: { kind: "dataset-paths", unit, paths } };
   }
 

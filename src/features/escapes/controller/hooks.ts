@@ -1,6 +1,7 @@
 // A process that uses a unit's data or ports from outside its cgroup is not stopped with the unit. The leader therefore
 // searches the machines for such processes from time to time, and refuses a move that one would block.
 
+import { isDeepStrictEqual } from "node:util";
 import type { ControllerHooks } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { MovingUnits } from "../../../core/leader/planned-moves.ts";
@@ -61,7 +62,7 @@ function watchEscapes(leader: Leader): EscapeWatch {
       if (claiming.length > 0) searches.set(machine, { nextMs, found, confirmed });
       else searches.delete(machine);
 
-      if (JSON.stringify(confirmed) !== JSON.stringify(last.confirmed)) {
+      if (!isDeepStrictEqual(confirmed, last.confirmed)) {
         watchers.touch([...last.confirmed, ...confirmed].map(({ unit }) => unit));
       }
     },

@@ -1,6 +1,7 @@
 // The lease cannot keep a machine's owner from starting a unit of the same name from their own file. The leader therefore
 // asks every machine from time to time.
 
+import { isDeepStrictEqual } from "node:util";
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
@@ -41,7 +42,7 @@ export function watchSecondRuns(leader: Leader): SecondRunWatch {
       // A machine may have joined without a change of any unit.
       look(state.placements.keys());
 
-      if (JSON.stringify(found) !== JSON.stringify(last)) {
+      if (!isDeepStrictEqual(found, last)) {
         watchers.touch([...last, ...found].map(({ name }) => name));
       }
     },

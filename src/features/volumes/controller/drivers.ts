@@ -2,6 +2,7 @@
 // life: it records each step as an event, and detaches an unused volume that a lost machine still has. creation.ts
 // creates new volumes, and ../state/ownership.ts keeps the record.
 
+import { isDeepStrictEqual } from "node:util";
 import { awaitedMachines } from "../../../core/cluster/restore.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
@@ -71,7 +72,7 @@ function detachLeftovers(context: LeaderContext): Concern<string> {
       answer.kind === "failed" ? { code: answer.code, message: answer.message, owner: null } : null;
 
     const { detaching, problem: known } = volumeOf(state, volume);
-    const isKnown = detaching === null && JSON.stringify(known) === JSON.stringify(problem);
+    const isKnown = detaching === null && isDeepStrictEqual(known, problem);
     const owner = detaching?.owner ?? null;
 
     if (problem === null || !isKnown) {
@@ -187,7 +188,7 @@ export function createVolumes(context: LeaderContext): LeaderComponent {
     const isFailed = volumeOfUnit(unit) !== undefined && active === "failed";
     const link = isFailed ? controllers.get(machine)?.link : undefined;
     const problem = (link && (await readVolumeProblem(link, volume))) ?? null;
-    if (isSame && (!isFailed || JSON.stringify(problem) === JSON.stringify(known))) return;
+    if (isSame && (!isFailed || isDeepStrictEqual(problem, known))) return;
 
     const step = { kind: "volume-step", volume, unit, machine, what, problem } as const;
     await proposeUntilTaken(context, step, () => seen.get(`${unit} ${machine}`) === active);

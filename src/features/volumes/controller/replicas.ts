@@ -1,6 +1,7 @@
 // Only its driver knows whether the replicas of a volume are in sync. The leader therefore asks at intervals, more
 // often while something is wrong, and proposes each change that lasts. ../state/replicas.ts records it.
 
+import { isDeepStrictEqual } from "node:util";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
@@ -41,7 +42,7 @@ export function createCopyWatch(context: LeaderContext): CopyWatch {
   /** Undefined if the driver has not been queried, or the mount has another driver now. */
   const watchOf = (mount: string, driver: Driver): Watch | undefined => {
     const watch = watches.get(mount);
-    return JSON.stringify(watch?.driver) === JSON.stringify(driver) ? watch : undefined;
+    return isDeepStrictEqual(watch?.driver, driver) ? watch : undefined;
   };
 
   const delayMs = ({ known, driver }: Watch, isAnswered: boolean): number => {

@@ -2,6 +2,7 @@
 // the machines what they have at each bound path, and has a marker file written into storage that is new.
 // ../decisions.ts compares the answers, and ../state/shared-directories.ts records the result.
 
+import { isDeepStrictEqual } from "node:util";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { proposeUntilTaken, resultOf } from "../../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
@@ -249,7 +250,7 @@ export function createStorageWatch(context: LeaderContext): StorageWatch {
     }
 
     const record = await survey(what, mounts, machines);
-    const hasChanged = record && JSON.stringify(record) !== JSON.stringify(state.storages.get(what));
+    const hasChanged = record && !isDeepStrictEqual(record, state.storages.get(what));
     watch.delayMs = hasChanged ? AGAIN_MS_FIRST : Math.min(2 * watch.delayMs, AGAIN_MS_MAX);
     if (hasChanged && watches.at(what) === watch) await agree(what, mounts, record);
   };
