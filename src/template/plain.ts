@@ -39,7 +39,7 @@ export function inferValues(template: Template, settings: Settings, options: Opt
   const variables = variablesOf(template);
   const unused = Object.keys(settings).filter((name) => !variables.has(name));
 
-  // Release 0.7.0 accepted any word that occurs in a tag.
+  // A name is unknown only if it occurs as no word in any tag.
   const words = parseSyntax(text, source).tokens.filter(({ type }) => type === "symbol" || type === "string");
   const unknown = unused.filter((name) => !words.some(({ value }) => value.split(/\W+/).includes(name)));
   if (unknown.length > 0) {

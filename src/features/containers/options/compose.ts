@@ -18,7 +18,7 @@ export interface Described {
   readonly compose?: Membership | undefined;
 }
 
-/** Units and members of release 0.6.0 have only a description, whose wording is frozen here. */
+/** A stored unit that lacks X-ComposeProject= has only a description, whose wording is frozen here. */
 export function membershipOf({ name, description, compose }: Described): Membership | undefined {
   if (compose) return compose;
 

@@ -5,11 +5,10 @@
 import { createHash } from "node:crypto";
 
 /**
- * The backup programs that releases from 0.6.0 on have stored in units, by hash, each with the file that replaces it. The units of
- * earlier releases lack settings that the present programs need: see decisions/known-faults.ts.
+ * The backup programs that stored units contain, by hash, each with the file that replaces it. Units with other
+ * programs lack settings that the present programs need: see decisions/known-faults.ts.
  */
 const replacements: ReadonlyMap<string, string> = new Map([
-  // 0.6.0
   ["9a8cc08bbe2bfbee", "save.files.sh"],
   ["31bebf65487f4bab", "save.redis.sh"],
   ["c8e9f9bee346235c", "save.postgresql.sh"],
@@ -36,7 +35,6 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ["ada0312c8080bf1f", "mount.mariadb.sh"],
   ["74a913f73edf23e7", "mount.freeze.sh"],
   ["abd3a6c8437fb43c", "btrfs-copy.sh"],
-  // 0.7.0
   ["fe6b61cd95642c2c", "save.files.sh"],
   ["ff4696beb27fd9c8", "save.redis.sh"],
   ["ff4696beb27fd9c8", "save.redis-rdb.sh"],
@@ -68,7 +66,6 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ["f89b632b021dbb52", "mount.mariadb.sh"],
   ["cb7909b5c0b0263e", "mount.freeze.sh"],
   ["2fd667412e004473", "btrfs-copy.sh"],
-  // 0.8.0
   ["96c3bc3cdd41510a", "save.files.sh"],
   ["b40cdab72a9886d7", "save.redis.sh"],
   ["b40cdab72a9886d7", "save.redis-rdb.sh"],
@@ -100,7 +97,6 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ["7e26d1fabf32ad6a", "mount.mariadb.sh"],
   ["a2087bca781a4a35", "mount.freeze.sh"],
   ["3c79e39cf1479cd3", "btrfs-copy.sh"],
-  // 0.9.0
   ["9136716adc5793ef", "save.files.sh"],
   ["615ee9a75c2fee3c", "save.redis.sh"],
   ["615ee9a75c2fee3c", "save.redis-rdb.sh"],
@@ -132,7 +128,6 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ["3dab362f14e8a1fa", "mount.mariadb.sh"],
   ["aad07372cb624216", "mount.freeze.sh"],
   ["bdecedfdcc160568", "btrfs-copy.sh"],
-  // 0.10.0
   ["1068a22fe4a39746", "save.files.sh"],
   ["7a56cfb7c4e0f04a", "save.redis.sh"],
   ["7a56cfb7c4e0f04a", "save.redis-rdb.sh"],
@@ -145,7 +140,6 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ["dcab21fefb7e578b", "archive.postgresql.sh"],
   ["1fe3f984431861d6", "archive.mariadb.sh"],
   ["cfe6c048205e9356", "archive.freeze.sh"],
-  // 0.12.0
   ["d6ff5207890cc2dd", "save.files.sh"],
   ["35b34d3600143aa0", "save.redis.sh"],
   ["35b34d3600143aa0", "save.redis-rdb.sh"],
@@ -177,7 +171,6 @@ const replacements: ReadonlyMap<string, string> = new Map([
   ["bc5d93cf95da54da", "mount.mariadb.sh"],
   ["66378322ee18d97e", "mount.freeze.sh"],
   ["f8e84d8dfa5fe860", "btrfs-copy.sh"],
-  // 0.13.0
   ["58a88ebf56a7daec", "save.files.sh"],
   ["eba8e55cfa296117", "save.redis.sh"],
   ["eba8e55cfa296117", "save.redis-rdb.sh"],

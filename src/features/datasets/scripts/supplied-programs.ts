@@ -26,7 +26,7 @@ const requestedProgram = (name: string, text: string): string | undefined =>
 
 const callsBtrfsScript = (text: string): boolean => text.includes(`%n/${BTRFS_SCRIPT}`);
 
-/** A derived unit that also works under a leader of release 0.6.0, which supplies nothing. */
+/** A derived unit that contains its programs, and so needs none supplied. */
 export function withEmbeddedPrograms({ name, text, attachments }: Unit): Unit {
   const embedded = text.replace(INPUT, (_line, _file, program, kind) => programLines(program, kind));
   if (!callsBtrfsScript(text)) return parseUnitWith(name, embedded, attachments);

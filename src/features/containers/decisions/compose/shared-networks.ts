@@ -28,7 +28,7 @@ function peersOf({ name, files }: Project): Peer[] {
 
 const isGrouped = (text = ""): boolean => valuesOf(text, "X-ComposeNetwork").length > 0;
 
-/** A network's name in Podman. Release 0.6.0 wrote PROJECT-KEY, by which other projects may refer to it. */
+/** A network's name in Podman. A deployed one may be named PROJECT-KEY, by which other projects may refer to it. */
 export function networkNameOf(project: Project, key: string): string {
   const network = project.root.get("networks").get(key);
   const given = network.get("name").text(forms.name);
