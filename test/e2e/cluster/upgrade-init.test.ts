@@ -17,7 +17,7 @@ import { hostPodman, openPodmanRig, packRedis, useOwnPodmanStorage } from "../..
 import { waitUntil } from "../../tools/rig/process.ts";
 import { currentVersion } from "../../tools/rig/release.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
-import { openFormerRelease } from "../fixtures/former-release.ts";
+import { openFormerRelease, stateLossLimit } from "../fixtures/former-release.ts";
 import { poolPackages } from "../fixtures/pool.ts";
 import { stepsOn } from "../fixtures/steps.ts";
 
@@ -178,6 +178,8 @@ if (former !== latest) {
 
 step("the upgrade restarts nothing, and every write is acknowledged and kept", async () => {
   await undisturbed(async () => {
+    await current("bootstrap cluster.toml", { status: 1, expect: "max_data_loss" });
+    stateLossLimit(`${reader.home}/cluster.toml`);
     await current("bootstrap cluster.toml");
     await current("version --server", { until: `^log format ${formats.max} ` });
   });
