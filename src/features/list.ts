@@ -78,6 +78,8 @@ export const order: Order = {
     "roles",
     "departures",
     "dataWatch",
+    "localState",
+    "firstStarts",
     "storages",
     "dataReturn",
     "syncVolumes",

@@ -35,9 +35,12 @@ async function withCluster(units, check) {
   }
 }
 
-function expectWarnings({ stderr, exitCode }) {
-  assert.is(exitCode, 0, stderr);
-  for (const what of ["/var/lib/a", volume]) assert.match(stderr, `${what} is left behind on m1/192.0.2.49`);
+/** The refusal names every directory, the lines that make it follow, and the one that gives it up. */
+function expectRefusal({ stderr, exitCode }) {
+  assert.is(exitCode, 1, stderr);
+  for (const what of [volume, "Data=/var/lib/a and DataStandby=yes", "MaxDataLoss=infinity"]) {
+    assert.match(stderr, what);
+  }
 }
 
 const directoriesIn = ({ leftBehind }) => leftBehind.map(({ directory, machine }) => [directory, machine.id]);
@@ -54,9 +57,10 @@ test("ready and move name every directory, and so does an event", () =>
     const ready = await ctl("ready", "--no-look");
     assert.is(ready.exitCode, 1);
 
-    for (const what of ["/var/lib/a", volume]) assert.match(ready.stdout, `would start without ${what},`);
-    const moved = await ctl("move", "vault.service", "--json");
-    expectWarnings(moved);
+    assert.match(ready.stdout, `keeps /var/lib/a and ${volume} only on`);
+    expectRefusal(await ctl("move", "vault.service"));
+
+    const moved = await ctl("move", "vault.service", "--json", "--accept-data-loss");
     assert.equal(directoriesIn(JSON.parse(moved.stdout)), both);
 
     const [event, another] = eventsOf(cluster);
@@ -64,26 +68,24 @@ test("ready and move name every directory, and so does an event", () =>
     assert.is(another, undefined);
   }));
 
-test("a drain, a rebalance and a reboot say what they leave behind", () =>
+test("a drain and a reboot are refused, and a rebalance moves nothing", () =>
   withCluster({ "a.service": vault, "b.service": vault }, async (ctl) => {
-    const balance = await ctl("rebalance", "--dry-run", "--json");
-    expectWarnings(balance);
-    assert.equal(directoriesIn(JSON.parse(balance.stdout)[0]), both);
+    assert.equal(JSON.parse((await ctl("rebalance", "--dry-run", "--json")).stdout), []);
 
     const reboot = await ctl("machine", "reboot", "m1", "--dry-run", "--json");
-    expectWarnings(reboot);
     assert.equal(directoriesIn(JSON.parse(reboot.stdout).machines[0].groups[0]), both);
-    expectWarnings(await ctl("machine", "drain", "m1"));
+    expectRefusal(await ctl("machine", "reboot", "m1"));
+    expectRefusal(await ctl("machine", "drain", "m1"));
   }));
 
-test("disposable state passes ready, and a move still names it", () =>
+test("disposable state passes ready, and moves", () =>
   withCluster({ "vault.service": `${vault}[X-Flotilla]\nMaxDataLoss=infinity\n` }, async (ctl) => {
     const { stdout } = await ctl("ready", "--no-look");
     assert.match(stdout, /^The only service would survive.*MaxDataLoss=infinity allows that/s);
-    expectWarnings(await ctl("move", "vault.service"));
+    assert.is((await ctl("move", "vault.service")).exitCode, 0);
   }));
 
-test("a rollout that adds Data= does not warn of that directory", () =>
+test("a rollout that adds Data= does not warn that the directory is not saved", () =>
   withCluster({ "a.service": "[Service]\nStateDirectory=a b\nExecStart=/bin/x\n" }, async (_, cluster) => {
     const text =
       "[Service]\nStateDirectory=a b\nExecStart=/bin/x\n[X-Flotilla]\nData=/var/lib/a\nDataStandby=btrfs\n";
@@ -91,15 +93,12 @@ test("a rollout that adds Data= does not warn of that directory", () =>
     const { json } = await cluster.ask("POST", "/v1/rollouts", {
       body: { units: [{ name: "a.service", text }] },
     });
-    assert.equal(
-      json.units[0].warnings.map(({ message }) => message.split(" ")[0]),
-      ["/var/lib/b"],
-    );
+    assert.equal(json.units[0].warnings, []);
   }));
 
 test("a restored service reports the directory that its snapshot lacks", async () => {
   const { move, told, home } = await database({ options: "[Service]\nStateDirectory=db uploads" });
-  assert.is(await move("m2"), "ok");
+  assert.is(await move("m2", true), "ok");
   assert.is(home(unit), "m2");
   assert.is(told("data-restored").length, 1);
   assert.is(told("data-left").filter((message) => message.includes("in /var/lib/uploads:")).length, 1);

@@ -30,7 +30,7 @@ function protectionProblem(
   }
 
   if (unprotected !== undefined && canFailOver) {
-    return problem("data-unprotected", "would lose its data in a failover", { unit, detail: unprotected });
+    return problem("data-unprotected", "has data on only one machine", { unit, detail: unprotected });
   }
 
   const isMissing = hasBackupUnit && !backup?.at && !view.archive?.at;

@@ -63,7 +63,7 @@ export const problemKinds = {
   "backup-missing": "warning",
   "backup-late": "warning",
   "backup-invalid": "critical",
-  "volume-failed": "warning",
+  "volume-failed": "critical",
   "volume-degraded": "warning",
   "volume-full": "critical",
   "backup-shared": "warning",

@@ -52,6 +52,7 @@ const statuses: Readonly<Record<string, number>> = {
   "start-impossible": 409,
   "not-well": 409,
   "data-loss": 409,
+  "data-ambiguous": 409,
   "data-not-waiting": 409,
   "dataset-in-use": 409,
   "dataset-not-found": 404,

@@ -33,6 +33,7 @@ import { dataLossOf, isAcceptableLoss } from "../../features/datasets/decisions/
 import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { remedyForMissingCopy } from "../../features/datasets/decisions/missing-copy.ts";
 import { upgradableFault } from "../../features/datasets/decisions/shared-key.ts";
+import { describeLocalState } from "../../features/datasets/decisions/state-remedies.ts";
 import { archivedBy, derivedNames, isDerived } from "../../features/datasets/options/data.ts";
 import { templateOfPrimaryUnit } from "../../features/datasets/options/replica-set.ts";
 import { usableFallbackOf } from "../../features/datasets/state/dataset.ts";
@@ -134,7 +135,8 @@ function whyUnprotected(view: View, name: string): string | undefined {
     return loss.missingMs === null ? `there is no ${snapshot} yet` : undefined;
   }
 
-  const { directory, description = directory, remedy } = loss;
+  const { directory, description = directory } = loss;
+  const remedy = loss.remedy ?? describeLocalState(view.catalog, name)?.remedy;
   return `${description} is on a local disk and is neither replicated nor backed up${remedy ? `; ${remedy}` : ""}`;
 }
 

@@ -4,7 +4,6 @@
 
 import type { Command } from "commander";
 import type { BodyOf } from "../../api/client/client.ts";
-import type { LeftBehind } from "../../api/contract/common.ts";
 import type { MoveAnswer, MoveProgress, UnitView } from "../../api/contract/unit.ts";
 import { failureOfMove, whyMoveCancelled } from "../../core/cluster/placement-history.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
@@ -46,7 +45,6 @@ async function move(
   const answer = await tellingOtherStops(client, async () => {
     const begun = await requestMove(session, body, options);
 
-    tellLeftBehind(begun.leftBehind);
     if (options.block && begun.units.length > 0) {
       await tellIfUnfinished(
         `the move of ${name} continues in the background`,
@@ -214,11 +212,4 @@ them.`,
     );
 
   addWaitOptions(command).action(move);
-}
-
-/** Warns of the directories that planned moves do not take along. */
-export function tellLeftBehind(leftBehind: readonly LeftBehind[] = []): void {
-  for (const { unit, directory, description = directory, machine } of leftBehind) {
-    tell(`Warning: when ${unit} moves, ${description} is left behind on ${callMachine(machine)}`);
-  }
 }

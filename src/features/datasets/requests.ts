@@ -37,7 +37,7 @@ import {
 import { refuseMissingPassword } from "./options/backup.ts";
 import { archivedBy, isDerived } from "./options/data.ts";
 import { instancesOf } from "./options/replica-set.ts";
-import { chooseDataStorage, warningsOfExistingFiles } from "./requests/storage.ts";
+import { checkExistingFiles, chooseDataStorage } from "./requests/storage.ts";
 import { warningsOfDelay, warningsOfMissingLimit, warningsOfState } from "./requests/warnings.ts";
 import { derivedUnitsFor } from "./scripts/derived-units.ts";
 import { dataDelayFields } from "./state/delay.ts";
@@ -289,7 +289,7 @@ async function prepare(
     renewal?.intoPool ?? false,
   );
 
-  const warnings = new Map(await warningsOfExistingFiles(leader, units));
+  const warnings = await checkExistingFiles(leader, units, storages);
   for (const [name, { warning }] of storages) {
     if (warning) warnings.set(name, [warning, warnings.get(name) ?? []].flat().join("; "));
   }

@@ -150,25 +150,27 @@ test("a plain mount and its service move together", async () => {
   assert.equal(await whereActive("mnt-hold.mount"), [next.name]);
 });
 
-test("state on a machine's own disk: said when it is submitted, and told when that machine is lost", async () => {
+test("state on a machine's own disk: the service waits for that machine, until its loss is accepted", async () => {
   const notes = ["[Service]", "StateDirectory=notes", "ExecStart=/bin/sleep infinity"];
   const { code, stderr } = await scene.ctl(["start", write("notes.service", ...notes)]);
   assert.is(code, 0, stderr);
-  assert.match(stderr, /\/var\/lib\/notes/);
+  assert.match((await scene.ctl(["move", "notes.service"])).stderr, "Data=/var/lib/notes");
 
   const home = await scene.home("notes.service");
   const known = (await scene.client().call("GET /v1/events")).events.length;
   await home.vanish();
-  await untilElsewhere("notes.service", home);
 
   const via = others(home)[0] as Machine;
 
-  const isTold = async () =>
+  const isTold = (wanted: string) => async () =>
     (await scene.client(via).call("GET /v1/events")).events
       .slice(known)
-      .some(({ kind, message }) => kind === "data-left" && message.includes(home.address));
+      .some(({ kind, message }) => kind === wanted && message.includes(home.address));
 
-  await waitUntil(WAIT_MS_MAX, "an event says where its data are", isTold);
+  await waitUntil(WAIT_MS_MAX, "the service waits", isTold("data-waiting"));
+  await scene.client(via).call("POST /v1/datasets/:name/accept-loss", { path: { name: "notes.service" } });
+  await untilElsewhere("notes.service", home);
+  await waitUntil(WAIT_MS_MAX, "an event says where its data are", isTold("data-left"));
   await home.boot();
   await scene.untilWhole();
   await expect("destroy", "notes.service");

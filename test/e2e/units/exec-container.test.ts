@@ -180,7 +180,7 @@ test("commands are dead before an exclusive container moves", async () => {
     "writer.container",
     ...[...image, "Volume=/srv/nas:/srv/nas", "Environment=HOST=%H"],
     "Exec=sh -c 'while :; do echo $$HOST >>/srv/nas/writes; sleep 0.05; done'",
-    ...["[Service]", "SuccessExitStatus=137", "[X-Flotilla]", "Exclusive=yes"],
+    ...["[Service]", "SuccessExitStatus=137", "[X-Flotilla]", "Exclusive=yes", "MaxDataLoss=infinity"],
   );
   await expect("start", file);
 

@@ -23,7 +23,6 @@ const shared = rig.storage.directory;
 const write = (name: string, ...lines: string[]) =>
   writeFileSync(`${shared}/${name}`, `${lines.join("\n")}\n`);
 
-const cacheVolume = "volume systemd-cache (/var/lib/containers/storage/volumes/systemd-cache/_data)";
 const writers = () => readFileSync(`${shared}/writes`, "utf8").trim().split("\n");
 
 // The machines are containers themselves: no overlay on an overlay, no keyring, no cgroup controllers, no higher limits.
@@ -80,15 +79,12 @@ test("the generator's service runs a container with its volume and drop-in", asy
     "Volume=/srv/nas:/shared",
     "[X-Flotilla]",
     "Exclusive=yes",
+    "MaxDataLoss=infinity",
   );
 
   const { code, stderr } = await ctl(["start", `${shared}/web.container`]);
   assert.is(code, 0, stderr);
-
-  const warned = [...stderr.matchAll(/^Warning: \S+ (.*?)( is on a local disk.*)?$/gm)].map(
-    ([, what]) => what,
-  );
-  assert.equal(warned, [cacheVolume, "/srv/nas"]);
+  assert.not.match(stderr, "Warning");
 
   const machine = await home("web.service");
   await waitUntil(30_000, "the container writes", () => writers().at(-1) === machine.name);
@@ -97,7 +93,7 @@ test("the generator's service runs a container with its volume and drop-in", asy
   assert.not.match(await expect("cat", "web.service"), "[Install]");
 });
 
-test("a move says that it leaves a named volume behind, and takes it along once it is converted", async () => {
+test("a move is refused for a named volume, and takes the data along once it is converted", async () => {
   const container = (...lines: string[]) =>
     write(
       "vault.container",
@@ -124,18 +120,13 @@ test("a move says that it leaves a named volume behind, and takes it along once 
   const path = "/var/lib/containers/storage/volumes/systemd-vault-data/_data";
   const started = await ctl(["start", `${shared}/vault.container`]);
   assert.is(started.code, 0, started.stderr);
-  assert.is(started.stderr.match(/^Warning/gm)?.length, 1, started.stderr);
-  assert.match(started.stderr, "Volume=/var/lib/vault-data:/data");
 
   await inside("sh", "-c", "echo kept >/data/file");
   const first = await home("vault.service");
 
-  assert.match(
-    (await ctl(["ready", "--unit=vault.service"])).stdout,
-    "would start without volume systemd-vault-data",
-  );
-  assert.match((await ctl(["move", "vault.service"])).stderr, `(${path}) is left behind on ${first.name}`);
-  await expect("move", "vault.service", first.name);
+  assert.match((await ctl(["ready", "--unit=vault.service"])).stdout, "keeps volume systemd-vault-data");
+  assert.match((await ctl(["move", "vault.service"])).stderr, "Volume=/var/lib/vault-data:/data");
+  assert.is(await home("vault.service"), first);
 
   await expect("stop", "vault.service");
   await first.exec("cp", "-a", path, "/var/lib/vault-data");

@@ -185,20 +185,13 @@ function adviceOnSurplus(plan: Plan): string {
   return plan.hasOwns ? "see the warning" : "list its own units under owns in flotilla.toml";
 }
 
-export function describeMissedRename(
-  { former, successor: { name, known } }: MissedRename,
-  { hasOwns, surplus }: Plan,
-): string {
-  const rename =
-    hasOwns || surplus.length === 0
-      ? "apply --prune --prune-data"
-      : `flotillactl destroy ${former} and apply`;
+export const howToRename = (former: string, { hasOwns, surplus }: Plan): string =>
+  hasOwns || surplus.length === 0 ? "apply --prune --prune-data" : `flotillactl destroy ${former} and apply`;
 
+/** For a successor that exists already. A new one is refused. */
+export function describeMissedRename({ former, successor: { name } }: MissedRename, plan: Plan): string {
   const undo = `flotillactl destroy ${name} and flotillactl data forget ${name}`;
-  const loss = `what ${name} has written is not carried over`;
-  return known
-    ? `${name} does not have the data of ${former}, and pruning does not transfer them; if this is a rename, run ${undo}, then ${rename}; ${loss}`
-    : `${name} will start without the data of ${former}; to rename the service with its data, run ${rename} instead; once ${name} exists, first run ${undo}; ${loss}`;
+  return `${name} does not have the data of ${former}, and pruning does not transfer them; if this is a rename, run ${undo}, then ${howToRename(former, plan)}; what ${name} has written is not carried over`;
 }
 
 function describeSurplus(plan: Plan): string {

@@ -1,16 +1,19 @@
 // Between making a plan (survey.ts) and carrying it out, `apply` reviews it. Every warning or refusal that precedes the
 // first change belongs here or in the survey, because the real run, the dry run and `diff` share both.
 
+import type { Client } from "../../../api/client/client.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import type { Session } from "../../../cli/session.ts";
 import { describeWarning, localWarningsOf, submissionOf, warningsIn } from "../../../cli/units/resolve.ts";
 import { refuseIncomplete } from "../../../core/unit/unit.ts";
-import type { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { projectsAmong } from "../../containers/options/compose.ts";
-import { describeMissedRename } from "./describe.ts";
+import { requestDatasets } from "../../datasets/commands/data.ts";
+import { describeMissedRename, howToRename } from "./describe.ts";
 import { requestDryRun } from "./dry-run.ts";
+import type { Plan } from "./plan.ts";
 import { requestsOf } from "./planned-requests.ts";
 import { type BlockedRemoval, blockedRemovals, type PruneConsent } from "./prune-guards.ts";
 import { type Stage, stagesOf } from "./stages.ts";
@@ -42,7 +45,9 @@ export async function review(
       at: null,
       message: `--prune removes the project ${name}; to keep it, list this directory's units under owns in flotilla.toml`,
     })),
-    ...plan.missedRenames.map((rename) => ({ at: null, message: describeMissedRename(rename, plan) })),
+    ...plan.missedRenames
+      .filter(({ successor }) => successor.known)
+      .map((rename) => ({ at: null, message: describeMissedRename(rename, plan) })),
     ...plan.possibleHandlers.map(({ name, cause }) => ({
       at: null,
       message: `${name} stays loaded, because it may be a handler of ${cause}; to launch it, run flotillactl start ${name}, or list it under start in flotilla.toml; to silence this warning, list it under load`,
@@ -54,6 +59,7 @@ export async function review(
   ];
 
   const check = async (): Promise<undefined> => {
+    await refuseMissedRenames(client, plan);
     for (const { local, contents, desired } of submitted) {
       const differsOnlyInComments = contents === "reworded";
       if (!differsOnlyInComments && desired !== "inactive") refuseIncomplete(local.unit, local.source);
@@ -79,4 +85,22 @@ export async function review(
   // The instances of a template repeat its warnings.
   const distinct = new Map(warnings.map((warning) => [describeWarning(warning), warning]));
   return { ...survey, stages, warnings: [...distinct.values()], blocked, refusal };
+}
+
+/** Refuses a new service that would start empty beside its former name, unless it has a dataset of its own. */
+async function refuseMissedRenames(client: Client, plan: Plan): Promise<void> {
+  for (const { former, successor } of plan.missedRenames.filter(({ successor }) => !successor.known)) {
+    const { name } = successor;
+    await requestDatasets(client, name).catch((error: unknown) => {
+      if (!hasCode(error, "dataset-not-found")) throw error;
+
+      throw new FlotillaError(
+        "data-ambiguous",
+        `${name} would start without the data of ${former}; nothing was changed`,
+        {
+          hint: `to rename the service with its data, run ${howToRename(former, plan)}; if it is another service, first choose its machine: flotillactl data import ${name} --from MACHINE`,
+        },
+      );
+    });
+  }
 }

@@ -1,7 +1,8 @@
 import type { Command } from "commander";
 import { usageError } from "../../../cli/exit.ts";
 import { openSession } from "../../../cli/session.ts";
-import { importData } from "../../datasets/commands/data.ts";
+import { isUnitName } from "../../../core/unit/name.ts";
+import { chooseData, importData } from "../../datasets/commands/data.ts";
 
 /** Adds `--from` to `data import`. */
 export function define(data: Command): void {
@@ -9,7 +10,7 @@ export function define(data: Command): void {
     .find((command) => command.name() === "import")
     ?.option(
       "--from <machine[:directory]>",
-      "copy the data of a stopped Docker Compose project on this machine; <unit> is the project's directory, as for apply",
+      "start a new NAME.service with the files that this machine has; if <unit> is the directory of a Compose project, copy its data from Docker there",
     )
     .option(
       "--keep-local <path>",
@@ -22,6 +23,8 @@ export function define(data: Command): void {
       }
 
       if (from === undefined) return importData(given, command.opts(), command);
+      if (isUnitName(given)) return chooseData(given, from, command);
+
       const { importProject } = await import("./compose-import.ts");
       return importProject(await openSession(command), given, command.optsWithGlobals());
     });

@@ -25,7 +25,7 @@ import { requestBackup } from "./backup-requests.ts";
 /** Machines may need this long to measure or delete large directories. */
 const directoriesMs = 600_000;
 
-const requestDatasets = (client: Client, name?: string) =>
+export const requestDatasets = (client: Client, name?: string) =>
   client.call("GET /v1/datasets", { query: { name }, serverWaitMs: directoriesMs });
 
 export const requestDataUpgrade = (
@@ -157,6 +157,14 @@ async function awaitStart(session: Session, name: string, options: WaitOptions):
   });
 
   await tellOnInterrupt(`the start of ${name} continues in the background`, started);
+}
+
+/** Records that the files on a machine are the data of a service that has not run yet. */
+export async function chooseData(name: string, given: string, command: Command): Promise<void> {
+  const { client } = await openSession(command);
+  const machine = await askForMachine(client, given);
+  await client.call("POST /v1/datasets/:name/import", { path: { name }, body: { machine: machine.id } });
+  print(`${name} will start on ${callMachine(machine)}, with the files that are there`);
 }
 
 export async function importData(

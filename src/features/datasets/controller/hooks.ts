@@ -13,8 +13,10 @@ import { machinesWithPins } from "../state/pins.ts";
 import { followBackups } from "./backups.ts";
 import { compareLostWrites, identifySnapshots } from "./comparisons.ts";
 import { followDeletions } from "./deletions.ts";
+import { followFirstStarts } from "./first-starts.ts";
 import { type ClockWatch, watchClock } from "./leader-clock.ts";
 import { linkTo } from "./link.ts";
+import { watchLocalState } from "./local-state.ts";
 import { followLostWrites } from "./lost-writes.ts";
 import { secureData } from "./moves.ts";
 import { createDataWatch } from "./newest-data.ts";
@@ -115,6 +117,8 @@ export const hooks: ControllerHooks = {
     { name: "walArchives", watches: ["units"], create: followWalArchives },
     { label: "standbys", watches: ["units", "machines"], create: followStandbys },
     { label: "dataWatch", watches: ["units"], create: createDataWatch },
+    { label: "localState", watches: ["units", "machines"], create: watchLocalState },
+    { label: "firstStarts", watches: ["units"], create: followFirstStarts },
     {
       name: "dataReturn",
       watches: ["units"],

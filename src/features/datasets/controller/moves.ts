@@ -17,8 +17,10 @@ import { closureOf } from "../../../core/schedule/catalog.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import type { Clock } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
+import { declaredPaths } from "../decisions/data-loss.ts";
 import { finalBackupBy, futureBackupUnit } from "../decisions/final-backup.ts";
 import { isWithinLimit, lossesOfMove, refuseLosses, unitsWithData } from "../decisions/placement.ts";
+import { directoriesOf } from "../decisions/saved-directories.ts";
 import { nextSnapshotLimitMs, PREPARATORY_MS_MAX } from "../decisions/snapshot-cost.ts";
 import { backupUnitsInGroup, specOf } from "../decisions/spec.ts";
 import { skipWithoutStandby } from "../scripts/data-marks.ts";
@@ -53,10 +55,12 @@ export async function secureData(
     (!futureBackupUnit(view, unit) || (hasFailed(unit) && backups.get(unit)?.at != null)) &&
     isWithinLimit(view, unit, clock.wall());
 
-  const losses = lossesOfMove(view, units).filter(({ unit }) => !failsOver(unit));
+  const losses = lossesOfMove(view, units).filter(({ unit, isOfState }) => isOfState || !failsOver(unit));
   if (allowed !== "any") refuseLosses(losses);
 
-  const lossy = new Set([...withData.filter(failsOver), ...losses.map(({ unit }) => unit)]);
+  // The consent to leave a directory behind does not waive the final backup of the others.
+  const unsaved = losses.map(({ unit }) => unit).filter((unit) => !futureBackupUnit(view, unit));
+  const lossy = new Set([...withData.filter(failsOver), ...unsaved]);
 
   for (const unit of units) {
     const { by: lastBy, at, failingSince } = backups.get(unit) ?? {};
@@ -81,6 +85,9 @@ export async function secureData(
     // A service that keeps crashing is never seen running. Its data are marked after its stop, in time for the final backup.
     if (!(await awaitChange(preparation, [unit], limitMs, isNoted)) && allowed === "failover") continue;
 
+    // An empty dataset has no standby. If a file appears before the stop, the final backup fails and cancels the move.
+    if (!view.state.newestData.has(unit) && (await isEmpty(context, unit))) continue;
+
     const isFresh = clock.wall() - (at ?? 0) < FRESH_MS && failingSince === undefined;
     if (isFresh && allowed !== "any") continue;
 
@@ -94,6 +101,15 @@ export async function secureData(
   }
 
   return lossy.size > 0 ? { lossy: [...lossy] } : {};
+}
+
+async function isEmpty({ view, controllers }: Leader, unit: string): Promise<boolean> {
+  const paths = declaredPaths(view, unit);
+  if (!paths) return false;
+
+  const questions = directoriesOf(paths).map((directory) => `contents ${directory}`);
+  const inspection = await controllers.get(view.homeOf(unit) ?? "")?.link?.lookAhead([], [], questions);
+  return questions.every((question) => inspection?.answers?.get(question) === "missing");
 }
 
 /** Backs up a running service; with `mustFit`, until a snapshot is short. Returns why a final snapshot would not succeed. */

@@ -23,6 +23,7 @@ const QUESTIONS_MAX = 50;
 
 /** With these limits, the leader still responds within the 30 s that a client waits. */
 const PATIENT_LIMIT_S = 15;
+const FILES_LIMIT_S = 10;
 const CONNECT_LIMIT_MS = 5_000;
 
 export const eligibleFor = ({ view }: Leader, unit: Unit): MachineRecord[] =>
@@ -43,7 +44,7 @@ export async function untilConnected(
 }
 
 /** Many services are submitted at once, so a machine gets each question only once, together with the next `expected` ones. */
-export function createAsk(leader: Leader, expected: readonly string[], limitS?: number): Ask {
+function createAsk(leader: Leader, expected: readonly string[], limitS?: number): Ask {
   const known = new Map<string, Promise<ReadonlyMap<string, string> | undefined>>();
 
   const askMachine = async (id: string, question: string): Promise<string | undefined> => {
@@ -67,6 +68,34 @@ export function createAsk(leader: Leader, expected: readonly string[], limitS?: 
     const machinesAnswering = (answer: string) => eligible.filter((_, index) => answers[index] === answer);
     return { found: machinesAnswering("found"), missing: machinesAnswering("missing") };
   };
+}
+
+/** The answers of each machine that has answered every question, by its ID. */
+export async function askEveryMachine(
+  leader: Leader,
+  questions: readonly string[],
+): Promise<ReadonlyMap<string, ReadonlyMap<string, string>>> {
+  const machines = (): MachineRecord[] => [...leader.view.state.machines.values()];
+  const expected = (): MachineRecord[] =>
+    machines().filter(({ status }) => status === "up" || status === "enrolled");
+  await untilConnected(leader, expected, leader.clock.now() + CONNECT_LIMIT_MS);
+
+  const all = new Map<string, ReadonlyMap<string, string>>();
+  const ask = async ({ id }: MachineRecord): Promise<void> => {
+    const answers = new Map<string, string>();
+    for (let index = 0; index < questions.length; index += QUESTIONS_MAX) {
+      const some = questions.slice(index, index + QUESTIONS_MAX);
+      const inspection = await leader.controllers.get(id)?.link?.lookAhead([], [], some, FILES_LIMIT_S);
+      if (!inspection?.answers) return;
+
+      for (const [question, answer] of inspection.answers) answers.set(question, answer);
+    }
+
+    all.set(id, answers);
+  };
+
+  await Promise.all(expected().map(ask));
+  return all;
 }
 
 /** For a choice that lasts. If no machine answers, because all are busy or the leader is new, it asks again and waits longer. */

@@ -1,6 +1,6 @@
 // A service may keep data on its machine's disk, and a failover starts it on another machine. This file works out what
 // the service would then lack: the writes since its last snapshot, and the directories that nothing copies.
-// placement.ts uses the answers to decide whether a failover may proceed.
+// placement.ts uses the answers to decide whether the service may leave its machine.
 
 import { givenName } from "../../../core/cluster/machine-names.ts";
 import type { ClusterState, MachineRecord } from "../../../core/cluster/state.ts";
@@ -125,10 +125,20 @@ export function directoriesLeftByMove(catalog: Catalog, name: string): StateDire
 export const directoriesLostInFailover = (catalog: Catalog, name: string): StateDirectory[] =>
   isLocalByDesign(catalog.get(name)) ? [] : directoriesLeftByMove(catalog, name);
 
+/**
+ * The directories that keep a service on its machine: nothing brings them along, and they are not disposable. A container's
+ * own files do not count, because every start creates a new container.
+ */
+export function localStateOf(catalog: Catalog, name: string): StateDirectory[] {
+  const unit = catalog.get(name);
+  if (!unit?.ownState.length || isDisposable(catalog, name) || replicatesItself(unit)) return [];
+  return directoriesLeftByMove(catalog, name).filter(({ kind }) => kind !== "container");
+}
+
 /** The directory that is the dataset of a service that nothing restores or replicates. */
 export function localDatasetDirectoryOf(catalog: Catalog, name: string): StateDirectory | undefined {
   const unit = catalog.get(name);
-  if (!unit?.ownState.length || isLocalByDesign(unit) || hasCopies(catalog, unit)) return undefined;
+  if (!unit?.ownState.length || replicatesItself(unit) || hasCopies(catalog, unit)) return undefined;
   return unreplicatedDirectoriesOf(catalog, name).find(({ isStated }) => isStated);
 }
 
@@ -149,20 +159,22 @@ export function descriptionOf(directory: StateDirectory): { description?: string
   return description === directory.text ? {} : { description };
 }
 
-const hasCopies = (catalog: Catalog, { name, flotilla }: Unit): boolean =>
+export const hasCopies = (catalog: Catalog, { name, flotilla }: Unit): boolean =>
   (flotilla.primary ?? flotilla.data ?? requiredRestoreUnitOf(catalog, name)) !== undefined;
 
-/** It never runs elsewhere, or is one of several instances that each have a copy of their own. */
-function isLocalByDesign(unit: Unit | undefined): boolean {
-  if (!unit || unit.flotilla.primary) return false;
+/** It never runs elsewhere, or the other instances carry on without it. */
+const isLocalByDesign = (unit: Unit | undefined): boolean =>
+  unit !== undefined && !unit.flotilla.primary && (unit.fleet.machineId !== undefined || isOneOfMany(unit));
 
-  const { name, fleet, flotilla } = unit;
+function isOneOfMany({ name, fleet, flotilla }: Unit): boolean {
   const { template, prefix } = parseUnitName(name);
   const isSibling = (glob: string): boolean => matchGlob(glob, name) || glob.startsWith(`${prefix}@`);
-  const isOneOfMany = template !== undefined && fleet.conflicts.some(isSibling);
-
-  return fleet.machineId !== undefined || isOneOfMany || flotilla.maxPerMachine !== undefined;
+  return (template !== undefined && fleet.conflicts.some(isSibling)) || flotilla.maxPerMachine !== undefined;
 }
+
+/** A new instance of a replica set or a Redis group copies the data from the others. Without roles, instances may be shards. */
+const replicatesItself = (unit: Unit): boolean =>
+  unit.flotilla.primary !== undefined || (isOneOfMany(unit) && unit.flotilla.roles.length > 0);
 
 /** Another unit may define where a named volume is. */
 function locate(directory: StateDirectory, needed: readonly Unit[]): StateDirectory[] {
@@ -174,32 +186,19 @@ function locate(directory: StateDirectory, needed: readonly Unit[]): StateDirect
   return [{ ...rest, kind: "bind", text: normalizePath(source.path) ?? source.path }];
 }
 
-export const isWithin = ({ kind, text, privatePath = text }: StateDirectory, path: string): boolean =>
+const isWithin = ({ kind, text, privatePath = text }: StateDirectory, path: string): boolean =>
   kind !== "container" && (isBelow(text, path) || isBelow(privatePath, path));
 
-/**
- * Whether the rules against data loss apply: the service's data are on its machine's disk, and its units show that they
- * matter. StateDirectory= alone does not, because many services keep only caches there.
- */
+/** Whether the rules against data loss apply: some of the service's data are on its machine's disk, and are not disposable. */
 export function isProtected(view: View, unit: string): boolean {
   const { catalog } = view;
   const spec = specOf(catalog, unit);
-  if (spec.protection === "snapshots") return true;
+  if (spec.protection === "snapshots" || localStateOf(catalog, unit).length > 0) return true;
 
   // A synchronous volume has rules of its own.
   if (spec.protection === "sync") return false;
+  if (catalog.get(unit)?.flotilla.maxDataLossMs === Number.POSITIVE_INFINITY) return false;
 
-  const { exclusive, maxDataLossMs, primary } = catalog.get(unit)?.flotilla ?? {};
-  if (maxDataLossMs === Number.POSITIVE_INFINITY) return false;
-  if (localDatasetDirectoryOf(catalog, unit)) {
-    return exclusive === true || maxDataLossMs !== undefined || spec.isManaged;
-  }
-
-  // Containers are exclusive for other reasons, and their volumes are often caches or on a NAS. Only a limit shows that they matter.
-  const hasVolume = () =>
-    directoriesLostInFailover(catalog, unit).some(({ kind }) => kind === "bind" || kind === "volume");
-
-  if (maxDataLossMs !== undefined && !primary && hasVolume()) return true;
   const isMounted = () => closureOf(unit, catalog.requirements).some((name) => catalog.get(name)?.mount);
   return spec.directory !== undefined && !isMounted();
 }

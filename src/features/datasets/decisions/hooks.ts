@@ -5,6 +5,7 @@ import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { decideFinalBackup, FINAL_BACKUP_MS_MAX } from "./final-backup.ts";
+import { awaitedFirstStart } from "./first-start.ts";
 import { dataRefusals, hasUnsavedDataOn, lossesOfMove, whyReplicaIsTooOld } from "./placement.ts";
 import { requiredRestoreUnitOf } from "./spec.ts";
 
@@ -22,6 +23,7 @@ export const hooks: DecisionHooks = {
       ? Math.max(0, dataDelayS(flotilla) - delayReductionS)
       : undefined,
   checkPlacement: dataRefusals,
+  delayPlacement: awaitedFirstStart,
   whyEvicted: whyReplicaIsTooOld,
   scoreMachines: preferData,
   dataMachine: ({ state }, unit) => state.newestData.get(unit)?.machine,

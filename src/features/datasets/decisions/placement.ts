@@ -1,5 +1,5 @@
 // A service whose newest data are on one machine may start on another only if the loss is within its limit, or a
-// person has accepted it. `dataRefusals` is that rule.
+// person has accepted it. No limit covers a directory that nothing copies. `dataRefusals` is that rule.
 //
 // Every placement passes this rule, whatever made the service leave its machine. The checks of planned operations only
 // predict its result, so that they can refuse before anything stops.
@@ -20,12 +20,13 @@ import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { departureOf, isLossAccepted, unsavedMs } from "../state/dataset.ts";
 import { describeLocation, describeWrites } from "../state/events.ts";
-import { declaredPaths, isProtected } from "./data-loss.ts";
+import { declaredPaths, isProtected, localStateOf } from "./data-loss.ts";
 import { futureBackupUnit } from "./final-backup.ts";
 import { shareDirectory } from "./layout.ts";
 import { describeLimit, maxDataLossMs } from "./loss-limit.ts";
 import { directoriesOf } from "./saved-directories.ts";
 import { isRestored } from "./spec.ts";
+import { describeLocalState } from "./state-remedies.ts";
 
 /** A service may start only on `machine`. */
 interface RequiredMachine {
@@ -133,6 +134,14 @@ export function decideReturnWait({ view }: Situation, unit: string): Verdict<Dec
   return lateMachineOf(view, unit) ? { againMs: TARGET_POLL_MS } : {};
 }
 
+/** Whether a directory keeps the service on its machine. A move with a final backup records no consent, but has needed one. */
+function staysWithState(view: View, unit: string): boolean {
+  const { state, catalog } = view;
+  const to = state.moves.get(unit);
+  const isMoving = to !== undefined && to !== state.newestData.get(unit)?.machine && isRestored(view, unit);
+  return !isMoving && localStateOf(catalog, unit).length > 0;
+}
+
 /** The period of writes that an unplaced service would lose on another machine without consent, in milliseconds. */
 function pendingLossMs(view: View, unit: string): number {
   const { state } = view;
@@ -141,7 +150,7 @@ function pendingLossMs(view: View, unit: string): number {
     return 0;
   }
 
-  return isRestored(view, unit)
+  return isRestored(view, unit) && !staysWithState(view, unit)
     ? unsavedMs(dataset, departureOf(state, unit, dataset))
     : Number.POSITIVE_INFINITY;
 }
@@ -163,6 +172,12 @@ function requiredMachineOf(view: View, unit: string): RequiredMachine | undefine
   if (!dataset || lossMs === 0) return undefined;
 
   const { machine } = dataset;
+  const local = staysWithState(view, unit) && describeLocalState(view.catalog, unit);
+  if (local) {
+    const place = `${unit} keeps ${local.directories} only on machine ${machine} (${dataset.address}), and can start only there`;
+    return { machine, reason: `${place}${describeWayOut(view, unit, machine)}; ${local.remedy}` };
+  }
+
   const departure = departureOf(state, unit, dataset);
   const hasRestore = isRestored(view, unit);
   const limitMs = maxDataLossMs(view, unit);
@@ -195,18 +210,20 @@ function requiredMachineOf(view: View, unit: string): RequiredMachine | undefine
       ? `no backup has completed yet; while that machine is up, wait for one, or run: flotillactl backup run ${unit}`
       : `starting elsewhere would lose ${loss}${limit}; the service can start only on that machine`;
 
+  return { machine, reason: `${place}, and ${problem}${describeWayOut(view, unit, machine)}` };
+}
+
+function describeWayOut({ state }: View, unit: string, machine: string): string {
   const comeBack = state.machines.has(machine)
     ? ""
     : "; that machine was removed, so if it still works, list it in cluster.toml and run flotillactl bootstrap";
-  const reason = `${place}, and ${problem}${comeBack}; if it is gone for good, run: flotillactl data accept-loss ${unit}`;
-
-  return { machine, reason };
+  return `${comeBack}; if it is gone for good, run: flotillactl data accept-loss ${unit}`;
 }
 
 /** A new service that uses the directory of a destroyed service is probably that service under another name. */
-function inheritedMachineOf(view: View, unit: string): RequiredMachine | undefined {
+export function inheritedMachineOf(view: View, unit: string): RequiredMachine | undefined {
   const { newestData, units, placements } = view.state;
-  if (newestData.has(unit) || placements.has(unit) || !isRestored(view, unit)) return undefined;
+  if (newestData.has(unit) || placements.has(unit) || !isProtected(view, unit)) return undefined;
 
   const paths = declaredPaths(view, unit);
   const directories = paths ? directoriesOf(paths) : [];
@@ -226,6 +243,8 @@ function inheritedMachineOf(view: View, unit: string): RequiredMachine | undefin
 interface PlannedLoss {
   readonly unit: string;
   readonly reason: string;
+  /** It would leave a directory behind. The reason says what to do. */
+  readonly isOfState?: true;
 }
 
 /** The protected services among `units` that are placed where their newest data are, or may be. */
@@ -242,9 +261,21 @@ export function unitsWithData(view: View, units: Iterable<string>): string[] {
   });
 }
 
+export const isPinned = ({ catalog }: View, unit: string): boolean =>
+  catalog.group(unit).some((name) => catalog.get(name)?.fleet.machineId !== undefined);
+
 /** Returns the losses that a planned move of these units would cause. */
 export function lossesOfMove(view: View, units: Iterable<string>): PlannedLoss[] {
-  return unitsWithData(view, units).flatMap((unit) => {
+  return unitsWithData(view, units).flatMap((unit): PlannedLoss[] => {
+    const local = describeLocalState(view.catalog, unit);
+    if (local) {
+      // A pinned service does not move at all, so it must not keep a drain from moving the others.
+      if (isPinned(view, unit)) return [];
+
+      const reason = `${unit} would start without its data, because ${local.directories} would stay behind on a local disk; ${local.remedy}`;
+      return [{ unit, reason, isOfState: true }];
+    }
+
     if (futureBackupUnit(view, unit)) return [];
 
     const reason = isRestored(view, unit)
@@ -258,8 +289,11 @@ export function lossesOfMove(view: View, units: Iterable<string>): PlannedLoss[]
 export function lossesOfEviction(view: View, units: Iterable<string>, machine: MachineRecord): PlannedLoss[] {
   return unitsWithData(view, units).flatMap((unit) => {
     const why = reasonToLeave(view, unit, machine);
+    if (why === undefined) return [];
+
+    const remedy = describeLocalState(view.catalog, unit)?.remedy;
     const reason = `${unit} would leave its latest data behind on machine ${machine.id} (${why})`;
-    return why === undefined ? [] : [{ unit, reason }];
+    return [{ unit, reason: remedy ? `${reason}; ${remedy}` : reason }];
   });
 }
 
@@ -270,11 +304,13 @@ export function isWithinLimit(view: View, unit: string, wallMs: number): boolean
   return unsavedMs(newestData.get(unit) ?? {}, { at: wallMs, savedAt }) <= maxDataLossMs(view, unit);
 }
 
-const moveHint =
-  "render the backup and restore units from the current templates and load them with --replace, or use --accept-data-loss";
+const moveHint = (losses: readonly PlannedLoss[]): string =>
+  losses.every(({ isOfState }) => isOfState)
+    ? "change the unit as described, or use --accept-data-loss to start it without these files"
+    : "render the backup and restore units from the current templates and load them with --replace, or use --accept-data-loss";
 
 /** @throws FlotillaError `data-loss` unless `losses` is empty */
-export function refuseLosses(losses: readonly PlannedLoss[], hint: string = moveHint): void {
+export function refuseLosses(losses: readonly PlannedLoss[], hint: string = moveHint(losses)): void {
   if (losses.length === 0) return;
   const reasons = losses.map(({ reason }) => reason).join("; ");
   throw new FlotillaError("data-loss", `${reasons}; nothing was stopped`, { hint });

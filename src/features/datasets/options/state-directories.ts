@@ -232,10 +232,16 @@ function readDeclared(ctx: ParseContext): StateDirectory[] {
   });
 }
 
+/** `-D` means something else to other programs. The template postgresql.service starts the server through `exec_postgres`. */
+const postgresProgram = /(^|[/_])(postgres|postmaster|pg_ctl)$/;
+const postgresOption = /^(-D|--pgdata)$/;
+
 const dataDirectoriesIn = (words: readonly string[]): string[] =>
   words.flatMap((word, at) => {
     const [, option = word, value = words[at + 1] ?? ""] = /^([^=]+)=(.*)$/.exec(word) ?? [];
-    return dataOption.test(option) ? [value] : [];
+    const isOfPostgres =
+      postgresOption.test(option) && words.slice(0, at).some((one) => postgresProgram.test(one));
+    return dataOption.test(option) || isOfPostgres ? [value] : [];
   });
 
 const lastWordOf = (ctx: ParseContext, key: string): string | undefined => readWords(ctx, key).at(-1)?.text;

@@ -5,19 +5,21 @@
 
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { TURN_UNITS } from "../../../core/leader/requests/given-unit.ts";
+import { asIf } from "../../../core/leader/requests/checks.ts";
+import { isChange, TURN_UNITS } from "../../../core/leader/requests/given-unit.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { findFiles } from "../controller/first-starts.ts";
 import {
   type Answers,
   type Ask,
   areAllFound,
-  createAsk,
   createPatientAsk,
   isUnanswered,
 } from "../controller/storage-questions.ts";
+import { decideFirstStart, searchFor } from "../decisions/first-start.ts";
 import {
   formerLayout,
   isInPool,
@@ -25,7 +27,6 @@ import {
   layoutWithoutPool,
   poolLayout,
   refuseRelocation,
-  shareDirectory,
   whyNotMounted,
 } from "../decisions/layout.ts";
 import { savedDirectories } from "../decisions/saved-directories.ts";
@@ -137,45 +138,46 @@ async function whyPoolIsNeeded(
   );
 }
 
-/** A service starts with the files that it finds, and the scheduler does not know where a new service has some. */
-export async function warningsOfExistingFiles(
+/**
+ * Refuses a new service whose files the first start could not choose. Returns a warning for each whose files may be on a machine
+ * that does not answer; a machine that is down must not prevent every new service.
+ * @throws FlotillaError `data-ambiguous`
+ */
+export async function checkExistingFiles(
   leader: Leader,
   units: readonly Unit[],
-): Promise<ReadonlyMap<string, string>> {
+  storages: ReadonlyMap<string, Choice>,
+): Promise<Map<string, string>> {
   const { view } = leader;
-  const questions = units.flatMap((unit) => {
-    const { name, fleet, flotilla } = unit;
-    if (!flotilla.data || fleet.machineId !== undefined || view.state.units.has(name)) return [];
 
-    const { directories } = flotilla.data;
-    return view.state.newestData.get(name)?.stay === 0 || formerLayout(view, name, directories)
-      ? []
-      : directories.map((directory) => ({ unit, directory }));
-  });
+  const isNew = (unit: Unit): boolean =>
+    unit.ownState.length > 0 &&
+    isChange(view, unit) &&
+    !formerLayout(view, unit.name, unit.flotilla.data?.directories ?? []);
 
-  const ask = createAsk(
-    leader,
-    questions.map(({ directory }) => `contents ${directory}`),
+  const names = units.filter(isNew).map(({ name }) => name);
+  if (names.length === 0) return new Map();
+
+  const searches = asIf(view, units, () =>
+    names.flatMap((name) => searchFor(view, name, storages.get(name)?.paths) ?? []),
+  );
+  if (searches.length === 0) return new Map();
+
+  const { hasFiles, silent } = await findFiles(leader, searches);
+  const starts = asIf(view, units, () =>
+    searches.map((search) => ({ ...search, ...decideFirstStart(view, search, hasFiles) })),
   );
 
   const warnings = new Map<string, string>();
-  for (const { unit, directory } of questions) {
-    const { name } = unit;
-    const { found, missing } = await ask(unit, `contents ${directory}`);
-    const [machine] = found;
-    if (!machine || missing.length === 0 || warnings.has(name)) continue;
+  for (const { unit, directories, machine, conflict } of starts) {
+    if (conflict)
+      throw new FlotillaError("data-ambiguous", conflict.message, { at: unit, hint: conflict.hint });
+    if (machine !== undefined || silent.length === 0) continue;
 
-    const [holder] =
-      [...view.state.newestData].find(
-        ([, { machine: home, paths }]) =>
-          paths && shareDirectory(paths, [directory]) && found.some(({ id }) => id === home),
-      ) ?? [];
-
+    const where = silent.map(callByAddress).join(", ");
     warnings.set(
-      name,
-      holder
-        ? `the files in ${directory} belong to ${holder}; a new service gets them only if ${holder} is destroyed first`
-        : `${directory} has files on ${callByAddress(machine)}, but the service may start on a machine without them; to import them, start it with MachineID=${machine.id} in [X-Fleet], after flotillactl destroy and data forget if it has run elsewhere`,
+      unit,
+      `the service starts without any files that ${where} may have in ${directories.join(", ")}: no response`,
     );
   }
 

@@ -12,7 +12,7 @@ export function* syncVolumeProblems(unit: string, volume: VolumeStatus | undefin
   if (state === "waiting") {
     yield problem("volume-failed", "has no usable copy of its volume", { unit, detail });
   } else if (volume.hasDeletedCopy) {
-    yield problem("volume-failed", "has lost a copy of its volume", { unit, detail, severity: "critical" });
+    yield problem("volume-failed", "has lost a copy of its volume", { unit, detail });
   } else if (state === "degraded" || state === "rebuilding") {
     yield problem("volume-degraded", "has only one good copy of its volume", {
       unit,

@@ -19,7 +19,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { describeError } from "../../../util/error.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import { describeDirectory, directoriesLostInFailover } from "../decisions/data-loss.ts";
+import { describeDirectory, directoriesLostInFailover, localStateOf } from "../decisions/data-loss.ts";
 import { requiredRestoreUnitOf, specOf } from "../decisions/spec.ts";
 import { archivedBy } from "../options/data.ts";
 import { type DataOrigin, lastOwnBackup, type NewestData } from "../state/dataset.ts";
@@ -294,9 +294,8 @@ export function dataOf({ catalog }: View, name: string): DataOwner | undefined {
   const restoreUnit = requiredRestoreUnitOf(catalog, name);
   if (restoreUnit !== undefined) return { unit: name, by: restoreUnit };
   if (catalog.get(name)?.volume?.access === "local") return { unit: name, by: undefined };
-  if (catalog.get(name)?.flotilla.primary || directoriesLostInFailover(catalog, name).length === 0) {
-    return undefined;
-  }
+  if (catalog.get(name)?.flotilla.primary) return undefined;
 
-  return { unit: name, by: specOf(catalog, name).backupUnit };
+  const hasState = directoriesLostInFailover(catalog, name).length + localStateOf(catalog, name).length > 0;
+  return hasState ? { unit: name, by: specOf(catalog, name).backupUnit } : undefined;
 }

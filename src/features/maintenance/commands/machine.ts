@@ -13,7 +13,6 @@ import {
   timeoutMsOf,
   type WaitOptions,
 } from "../../../cli/arguments/change-options.ts";
-import { tellLeftBehind } from "../../../cli/commands/move.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { follow } from "../../../cli/follow.ts";
 import { askForMachine, callMachine, findMachine } from "../../../cli/machines/names.ts";
@@ -40,13 +39,12 @@ async function drainMachine(
 ): Promise<void> {
   const { acceptDataLoss } = options;
 
-  const { leftBehind } = await session.client
+  await session.client
     .call("POST /v1/machines/:id/drain", {
       path: { id: machine.id },
       body: { isDrained: true, acceptDataLoss },
     })
     .catch(suggestUnload);
-  tellLeftBehind(leftBehind);
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
 
   logProgress();
@@ -240,7 +238,6 @@ async function reboot(given: readonly string[], options: Options, command: Comma
   );
 
   const leftBehind = moving.flatMap((group) => group.leftBehind ?? []);
-  tellLeftBehind(leftBehind);
   if (options.dryRun || plan.machines.length === 0) {
     return output(options, plan, () => describePlan(plan, options));
   }

@@ -9,7 +9,7 @@ import {
   dataLossOption,
   timeoutMsOf,
 } from "../../../cli/arguments/change-options.ts";
-import { arrive, requestMove, tellLeftBehind } from "../../../cli/commands/move.ts";
+import { arrive, requestMove } from "../../../cli/commands/move.ts";
 import { tellIfUnfinished } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
@@ -38,7 +38,6 @@ async function rebalance(options: Options, command: Command): Promise<void> {
     tell(`Warning: ${loss}${acceptDataLoss ? "" : "; use --accept-data-loss to move it anyway"}`);
   }
 
-  for (const { leftBehind } of moves) tellLeftBehind(leftBehind);
   if (options.json) {
     printJson(moves);
   } else if (moves.length === 0) {

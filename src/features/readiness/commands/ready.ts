@@ -325,12 +325,14 @@ function describeLoss({
 }
 
 function describeRescue(machine: MachineLossView["machine"], groups: readonly GroupLossView[]): string[] {
-  const withSnapshots = groups.flatMap(({ data }) => data.filter(({ kind }) => kind === "writes"));
+  const losses = groups.flatMap(({ data }) =>
+    data.filter((loss) => loss.kind === "writes" || !loss.isDisposable),
+  );
   return [
     `  to fail over by hand, power off ${shortName(machine)}, delete it from cluster.toml, and run:`,
     "    flotillactl bootstrap cluster.toml --rescue",
-    ...withSnapshots.map(
-      ({ unit }) => `    flotillactl data accept-loss ${unit}  # if it waits for its data`,
+    ...new Set(
+      losses.map(({ unit }) => `    flotillactl data accept-loss ${unit}  # if it waits for its data`),
     ),
   ];
 }

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Reads lines of "KIND NAME". Prints each of them after "missing" or "dangling", or after "found", "full", a number or a list of versions.
+# Reads lines of "KIND NAME". Prints each of them after "missing" or "dangling", or after "found", "full", a word of find_files, a number or a list of versions.
 # Leaves nothing changed.
 export LC_ALL=C
 # systemd looks for programs only here.
@@ -32,12 +32,25 @@ is_dangling() {
   return 1
 }
 
+# Packages create empty directories on every machine, so only files count. Those of a network file system belong to no machine.
+find_files() {
+  local first
+  [ -e "$1" ] || { echo empty; return; }
+  case $(findmnt -no FSTYPE -T "$1" | tail -n 1) in
+    nfs | nfs4 | cifs | smb3 | ceph | fuse.ceph* | *glusterfs | fuse.sshfs | fuse.rclone) echo network; return ;;
+  esac
+  first=$(find -H "$1" \( -type f -o -type l \) -print -quit) || [ -n "$first" ] || return
+  if [ -n "$first" ]; then echo present; else echo empty; fi
+}
+
 while read -r kind name; do
   result=missing
   case $kind in
     program) path=$(type -P -- "$name") && [ -x "$path" ] && result=found ;;
     file) [ -e "$name" ] && result=found ;;
     contents) [ -n "$(ls -A -- "$name" 2>/dev/null)" ] && result=found ;;
+    files) result=$(find_files "$name") || result=unknown ;;
+    copy) compgen -G "/var/lib/flotilla-copies/$name.*/record" >/dev/null && result=present ;;
     user) result=$(id -u -- "$name" 2>/dev/null) || result=missing ;;
     group) getent group -- "$name" >/dev/null && result=found ;;
     pool) command -v btrfs >/dev/null && [ "$(findmnt -no FSTYPE -M "$name")" = btrfs ] && result=found ;;

@@ -127,24 +127,19 @@ test("a rollout records equal definitions once", () =>
 test("a machine is asked about the directories of many services in few calls", () =>
   withLog(async ({ requests, machines }) => {
     let calls = 0;
-    for (const [id, answer] of [
-      ["m1", "found"],
-      ["m2", "missing"],
-    ]) {
+    for (const id of ["m1", "m2"]) {
       machines[id].link.lookAhead = async (_mounts, _units, questions) => {
         calls++;
-        return { answers: new Map(questions.map((one) => [one, one.endsWith("/s55") ? answer : "missing"])) };
+        const answer = (one) => (/^files .*\/s55$/.test(one) ? "present" : "missing");
+        return { answers: new Map(questions.map((one) => [one, answer(one)])) };
       };
     }
 
     const given = numbers(60).map(withData);
-    const units = await dryRun(requests, given, [{ action: "submit", names: given.map(({ name }) => name) }]);
-    assert.equal(
-      units
-        .filter(({ warnings }) => warnings.some(({ message }) => /has files on/.test(message)))
-        .map(({ name }) => name),
-      ["s55.service"],
-    );
+    const refusal = await dryRun(requests, given, [
+      { action: "submit", names: given.map(({ name }) => name) },
+    ]).catch((error) => error);
+    assert.match(refusal.message, "several machines have files of s55.service");
     assert.ok(calls <= 6, `${calls} calls`);
   }));
 

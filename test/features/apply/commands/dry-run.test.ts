@@ -28,7 +28,7 @@ const cases: Record<string, Case> = {
   "warnings of the client, the leader and systemd": {
     files: {
       "a.service": service("[X-Fleet]\nMachineMetadata=a=b=c\n[X-Flotila]\nExclusive=yes"),
-      "b@.service": service("StateDirectory=b\nRestrat=always"),
+      "b@.service": service("ExecStartPre=podman run -v /b image\nRestrat=always"),
       "c.service": ours("Secret=c.env\n[Service]\nEnvironmentFile=%t/flotilla-files/%n/c.env"),
       "c.env": "export A=b\n",
       "flotilla.toml": 'start = ["b@{1..2}"]',
@@ -37,7 +37,7 @@ const cases: Record<string, Case> = {
     warnings: [
       /^d\/a.service:4 MachineMetadata=a=b=c is ignored/m,
       /^d\/a.service:5 \[X-Flotila\] is ignored: did you mean \[X-Flotilla\]/m,
-      /^d\/b@.service:3 .* is on a local disk/m,
+      /^d\/b@.service:3 .* is lost at every start/m,
       /^d\/b@.service:4 Unknown key/m,
       /^d\/c.env:1 .*export/m,
       /no proxy serves Route=/,
@@ -45,8 +45,8 @@ const cases: Record<string, Case> = {
   },
   "a warning about a rollout": {
     before: { "w@.service": service(), "flotilla.toml": 'start = ["w@{1..2}"]' },
-    files: { "w@.service": service("StateDirectory=w") },
-    warnings: [/^d\/w@.service:3 .* is on a local disk/m],
+    files: { "w@.service": service("ExecStartPre=podman run -v /w image") },
+    warnings: [/^d\/w@.service:3 .* is lost at every start/m],
   },
   "an empty file": {
     before: { "p.service": service() },

@@ -172,8 +172,8 @@ test("a renamed service keeps its data", async ({ write, remove, run, cluster })
   assert.match(output, "is removed first, because latter.service takes over");
 });
 
-for (const isPruned of [false, true]) {
-  test(`a rename without --prune warns, and its remedy works ${isPruned ? "after" : "before"} pruning`, async ({
+for (const isSeparate of [false, true]) {
+  test(`a rename without --prune is refused, and its remedy works ${isSeparate ? "after" : "without"} a separate start`, async ({
     write,
     remove,
     run,
@@ -185,33 +185,32 @@ for (const isPruned of [false, true]) {
     await run(0, "apply d");
 
     const before = placeOf("former.service");
-    for (const [id, { link }] of Object.entries(cluster.machines)) {
-      link.lookAhead = async (_mounts, _units, questions) => ({
-        answers: new Map(
-          questions.map((one) => [one, one.startsWith("contents") && id !== before[0] ? "missing" : "found"]),
-        ),
-      });
-    }
-
     remove("d/former.service");
     write({ "d/latter.service": text });
 
-    let output = await run(0, "apply d");
+    const refusal = await run(1, "apply d");
     assert.match(
-      output,
-      /Warning: .*latter.service will start without the data of former.service.*apply --prune --prune-data/,
+      refusal,
+      /latter.service would start without the data of former.service.*apply --prune --prune-data/s,
     );
-    assert.not.match(output, /MachineID=|use --prune to remove/);
-    assert.not.equal(placeOf("latter.service"), before);
+    assert.not(cluster.replica.state.units.has("latter.service"));
 
-    if (isPruned) {
-      output = await run(0, prune);
+    if (isSeparate) {
+      const other = before[0] === "m1" ? "m2" : "m1";
+      await run(0, /flotillactl (data import \S+ --from) MACHINE/.exec(refusal)[1], other);
+      await run(0, "apply d");
+      assert.is(cluster.home("latter.service"), other);
+
+      const output = await run(0, prune);
       assert.match(output, /Warning: .*latter.service does not have the data of former.service/);
+
+      const [, destroy, forget] = /flotillactl (destroy \S+) and flotillactl (data forget [\w.]+)/.exec(
+        output,
+      );
+      await run(0, destroy);
+      await run(0, forget, "--yes");
     }
 
-    const [, destroy, forget] = /flotillactl (destroy \S+) and flotillactl (data forget [\w.]+)/.exec(output);
-    await run(0, destroy);
-    await run(0, forget, "--yes");
     assert.not.match(await run(0, prune), "the data of former.service");
     assert.equal(placeOf("latter.service"), before);
   });

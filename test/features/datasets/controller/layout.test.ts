@@ -139,32 +139,6 @@ test("a new path for existing data is refused, until the dataset is forgotten", 
   leader.end();
 });
 
-test("a new service is warned if only some machines have files in its directory", async () => {
-  const { machines, requests, leader } = await cluster();
-
-  const warningsOf = async (name, ...directories) => {
-    for (const [id, { link }] of Object.entries(machines)) {
-      link.lookAhead = async (_mounts, _units, questions) => ({
-        answers: new Map(
-          questions.map((one) => [one, `${id} ${one}` === "m2 contents /srv/full" ? "found" : "missing"]),
-        ),
-      });
-    }
-
-    const text = service(...directories.map((directory) => `Data=${directory}`));
-    const given = [{ name: `${name}.service`, text, files }];
-    const [{ warnings }] = await requests.submit(given, { desired: undefined, replace: false }, name);
-    return warnings.map(({ message }) => message).join();
-  };
-
-  assert.match(
-    await warningsOf("a", "/srv/a", "/srv/full", "/srv/c"),
-    /^\/srv\/full has files on .*MachineID=m2/,
-  );
-  assert.is(await warningsOf("b", "/srv/b"), "");
-  leader.end();
-});
-
 test("a repository inside any of the data directories is refused", async () => {
   const { submit, answerProbes, leader } = await cluster();
   answerProbes("missing", "missing");

@@ -34,7 +34,7 @@ test("nothing is said where it has a reason, or something brings the state along
   const state = "[Service]\nStateDirectory=x\n";
   const only = (more: string) => lost("x.service", { "x.service": `${state}${more}` });
   assert.is(only("[X-Fleet]\nGlobal=true\n"), undefined);
-  assert.is(only("[X-Fleet]\nMachineID=m1\n"), undefined);
+  assert.is(only("[X-Fleet]\nMachineID=m1\n"), "/var/lib/x");
   assert.is(only("[X-Fleet]\nConflicts=y.service\n"), "/var/lib/x");
   assert.is(only("[Unit]\nRequiresMountsFor=/var/lib/x\n"), undefined);
 
@@ -46,7 +46,7 @@ test("nothing is said where it has a reason, or something brings the state along
   assert.is(lost("x.service", { "x.service": state, "var-lib-x.mount": mount }), undefined);
 });
 
-test("of what comes with Flotilla only a redis on its machine's own disk is told of", async () => {
+test("of what comes with Flotilla only a database on its machine's own disk has local state", async () => {
   const directory = new URL("../../../../units/", import.meta.url);
   const shipped = Object.fromEntries(
     readdirSync(directory).map((name) => [name, readFileSync(new URL(name, directory), "utf8")]),
@@ -65,6 +65,12 @@ test("of what comes with Flotilla only a redis on its machine's own disk is told
   assert.is(await rendered("redis-sentinel.service", {}), undefined);
   assert.is(await rendered("redis.service", {}), undefined);
   assert.is(await rendered("redis.service", { mount: "/var/lib", local: "yes" }), "/var/lib/app-redis-data");
+
+  const local = { name: "db", mount: "/var/lib", local: "yes" };
+  assert.is(await rendered("mariadb.service", local), "/var/lib/db-data/data");
+  for (const programs of ["", "/usr/lib/postgresql/17/bin"]) {
+    assert.is(await rendered("postgresql.service", { ...local, programs }), "/var/lib/db-data/pgdata");
+  }
 });
 
 test.run();

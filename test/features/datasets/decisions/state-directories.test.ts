@@ -9,6 +9,7 @@ import {
   directoriesLostInFailover,
   isProtected,
 } from "../../../../src/features/datasets/decisions/data-loss.ts";
+import { describeLocalState } from "../../../../src/features/datasets/decisions/state-remedies.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 function viewOf(lines, others = {}, name = "x.service", dropIn = undefined) {
@@ -49,6 +50,8 @@ const cases = {
   "ExecStart=/bin/sh -c 'cd /; exec x --data-dir /srv/a'": ["/srv/a"],
   "Environment=D=/srv/a\nExecStart=/bin/x --dir $D --data $UNKNOWN": ["/srv/a"],
   "WorkingDirectory=/srv\nExecStart=/bin/x --dir ./a": ["/srv/a"],
+  "ExecStart=/usr/lib/postgresql/17/bin/postgres -D /srv/a": ["/srv/a"],
+  "ExecStart=/usr/sbin/sshd -D /srv/a": [],
   "BindPaths=/srv/a:/a -/srv/b /run/c\nBindReadOnlyPaths=/srv/d": ["/srv/a", "/srv/b"],
   "BindPaths=/srv/a:/var/lib/a\nStateDirectory=a": ["/srv/a"],
 
@@ -154,37 +157,41 @@ test("a replica set covers only its Data=", () => {
   assert.equal(lost(lines, {}, "x@1.service"), ["/var/lib/b"]);
 });
 
-test("what moved and failed over in 0.5.0 still does, unless a container's volume has a loss limit", () => {
-  const protects = (lines, option) => isProtected(viewOf(`${lines}\n[X-Flotilla]\n${option}`), "x.service");
-  assert.ok(protects("StateDirectory=a", "Exclusive=yes"));
-  assert.ok(protects(`${run("-v v:/data")} --dir /data`, "Exclusive=yes"));
-  assert.not(protects(run("-v v:/a -v /b:/b"), "Exclusive=yes"));
-  assert.ok(protects(run("-v v:/a"), "MaxDataLoss=0"));
-  assert.not(protects("ExecStart=/bin/x --dir /nas/a\n[Unit]\nRequiresMountsFor=/nas", "MaxDataLoss=0"));
+test("instances stay with their state, unless roles show that they copy it from each other", () => {
+  const instance = "StateDirectory=x\n[X-Fleet]\nConflicts=x@*.service\n[X-Flotilla]";
+  const protects = (lines) => isProtected(viewOf(lines, {}, "x@1.service"), "x@1.service");
+  assert.ok(protects(instance));
+  assert.not(protects(`${instance}\nRole=master redis:6379`));
 });
 
-test("every directory gets a warning with a remedy that is valid in its unit", () => {
-  const warnings = (lines, others = {}, name = "x.service") =>
-    warningsFor(viewOf(lines, others, name), name).map(({ line, message }) => `${line}: ${message}`);
+test("only what staying cannot save gets a warning", () => {
+  const warnings = (lines) => warningsFor(viewOf(lines), "x.service").map(({ message }) => message);
+  assert.equal(warnings(`StateDirectory=a\n${run("-v v:/data")}`), []);
+  assert.match(warnings(run("-v /data"))[0], "/data of its container is lost at every start");
+});
 
-  const [first, second] = warnings(`StateDirectory=a\n${run("-v v:/data")}`);
-  assert.match(first, /^2: \/var\/lib\/a is on a local disk.*add Data=\/var\/lib\/a /);
+test("every directory gets a remedy that is valid in its unit", () => {
+  const remedy = (lines, others = {}, name = "x.service") =>
+    describeLocalState(viewOf(lines, others, name).catalog, name)?.remedy;
+
   assert.match(
-    second,
-    /^3: volume v .*Volume=\/var\/lib\/x-data:\/data.*mkdir -p \/var\/lib\/x-data.*Data=\/var\/lib\/x-data/,
+    remedy(`StateDirectory=a\n${run("-v v:/data")}`),
+    /add Data=\/var\/lib\/a .*Volume=\/var\/lib\/x-data:\/data.*mkdir -p \/var\/lib\/x-data.*Data=\/var\/lib\/x-data/,
   );
-  assert.not.match(warnings("StateDirectory=a", {}, "x@a.service")[0], "Data=/");
-  assert.equal(warnings("StateDirectory=a\n[X-Flotilla]\nMaxDataLoss=infinity"), []);
+  assert.not.match(remedy("StateDirectory=a", {}, "x@a.service"), "Data=/");
+  assert.is(remedy("StateDirectory=a\n[X-Flotilla]\nMaxDataLoss=infinity"), undefined);
 
   const declared = (lines) =>
-    warnings(...restored(`${lines}\nDataStandby=yes`, "BACKUP_DIRECTORY=/var/lib/a/b"));
-
+    remedy(...restored(`${lines}\nDataStandby=yes`, "BACKUP_DIRECTORY=/var/lib/a/b"));
   const options = "[X-Flotilla]\nMaxDataLoss=infinity\nData=/var/lib/a/b";
-  assert.match(declared(`StateDirectory=a\n${options}`)[0], "replace Data=/var/lib/a/b with Data=/var/lib/a");
-  assert.match(declared("StateDirectory=c\n[X-Flotilla]\nData=/var/lib/a/b")[0], "add Data=/var/lib/c to");
+  assert.match(declared(`StateDirectory=a\n${options}`), "replace Data=/var/lib/a/b with Data=/var/lib/a");
   assert.match(
-    declared("StateDirectory=c\n[X-Flotilla]\nData=/var/lib/c\nData=/var/lib/a/b")[0],
-    /^4: \/var\/lib\/c .*flotillactl backup upgrade$/,
+    declared("StateDirectory=c\n[X-Flotilla]\nData=/var/lib/a/b"),
+    /add Data=\/var\/lib\/c to.*CacheDirectory=/,
+  );
+  assert.match(
+    declared("StateDirectory=c\n[X-Flotilla]\nData=/var/lib/c\nData=/var/lib/a/b"),
+    "flotillactl backup upgrade",
   );
 });
 

@@ -71,9 +71,9 @@ m2/192.0.2.50: its units would stay down
   no failover target: here.service
     m1, m3: MachineID=: here.service requires machine m2
 
-m3/192.0.2.51: its units would fail over after about 5 s
-  to m2/192.0.2.50: own.service
-    own.service would start without /var/lib/own, which is on the failed machine's disk`,
+m3/192.0.2.51: its units would stay down
+  no failover target: own.service
+    m1, m2: MaxDataLoss=: own.service keeps /var/lib/own only on machine m3 (192.0.2.51), and can start only there; if it is gone for good, run: flotillactl data accept-loss own.service; to make the data follow the service, add Data=/var/lib/own and DataStandby=yes to [X-Flotilla] (in a database template, set standby=yes), or put them on a mount unit of the cluster (RequiresMountsFor=/var/lib/own in [Unit]); if they are disposable, add MaxDataLoss=infinity to [X-Flotilla]`,
   );
 });
 
