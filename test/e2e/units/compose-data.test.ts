@@ -75,7 +75,7 @@ async function apply(directory: string): Promise<string> {
   return stderr;
 }
 
-const files = "/named/f /external/f /anonymous/f /implied/f /relative/f /absolute/f /tilde/f /app.db";
+const files = "/named/f /external/f /anonymous/f /implied/f /relative/f /absolute/f /tilde/f /app.json";
 
 const shop = await writeProject(
   "shop",
@@ -86,7 +86,7 @@ const shop = await writeProject(
     "./up loads:/relative",
     "/opt/shop:/absolute",
     "~/shop:/tilde",
-    "./app.db:/app.db",
+    "./app.json:/app.json",
     "/opt/new:/new",
   ],
   'volumes: { named: , media: { external: true } }\nx-flotilla: { failover_delay: 1s, paths: { /opt/shop: replicated, "~": replicated } }',
@@ -95,7 +95,7 @@ const shop = await writeProject(
 test("every kind of mount is imported from a stopped project of Docker Compose", async () => {
   await shell(
     third,
-    `systemctl start docker; cp -r /srv/nas/shop /srv; cd /srv/shop; touch app.db; docker volume create media
+    `systemctl start docker; cp -r /srv/nas/shop /srv; cd /srv/shop; touch app.json; docker volume create media
     mkdir -p /home/ann; HOME=/home/ann DOCKER_BUILDKIT=0 docker compose up --detach
     docker exec shop-app-1 sh -c 'for f in ${files}; do echo $f >$f; chown 5:6 $f; done'`,
   );
@@ -116,7 +116,7 @@ test("every kind of mount is imported from a stopped project of Docker Compose",
 
   await apply(shop);
   assert.is(await inside("shop", `cat ${files}`), files);
-  assert.is(await inside("shop", "stat -c %u:%g /app.db /implied/f"), "5:6 5:6");
+  assert.is(await inside("shop", "stat -c %u:%g /app.json /implied/f"), "5:6 5:6");
   await expect("diff", shop);
 });
 

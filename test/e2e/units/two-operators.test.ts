@@ -41,6 +41,7 @@ function filesOf(kind: string, version: number): Record<string, string | Buffer>
       "image/Dockerfile": "FROM scratch\nADD root.tar /\nENV PATH=/bin\n",
       "image/root.tar": readFileSync(`${shared}/root.tar`),
       "compose.yaml": `name: shop
+x-flotilla: { paths: { /srv/nas: shared } }
 services:
   migrate: { ${container}, command: [sh, -c, "${migrate}"] }
   web: { ${container}, command: [sh, -c, "${serve}"], depends_on: { migrate: { condition: service_completed_successfully } } }

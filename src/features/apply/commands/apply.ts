@@ -258,7 +258,10 @@ export function define(command: Command): void {
     )
     .option("--prune", "also remove units that are not in the directory")
     .option("--prune-all", "allow --prune to remove all units that the directory owns")
-    .option("--prune-data", "allow --prune to remove units that are exclusive or have backups")
+    .option(
+      "--prune-data",
+      "allow --prune to remove units that are exclusive or have backups, and a project to replace a volume",
+    )
     .option("--prune-secrets", "allow --prune to remove units whose secrets are not in the directory")
     .option("--repair", "also revert manual changes on the machines, as reported by diff")
     .option("-y, --yes", "prune without asking for confirmation")

@@ -56,6 +56,8 @@ export async function readComposeTree(
   {
     directory,
     isPruning,
+    pruneData,
+    dryRun,
     allowPath: allowed = [],
     rerender: isRerendering = false,
     unpullable = [],
@@ -84,8 +86,11 @@ export async function readComposeTree(
   if (!isRerendering) refuseEarlierGenerations(conversion, present, at);
 
   const { name, questions } = conversion;
+  const isNewWithData = members.length === 0 && conversion.dataMounts.length > 0;
   const survey =
-    questions[0] || cluster.prefersSync ? await surveyStorage(client, name, questions) : undefined;
+    questions[0] || cluster.prefersSync || isNewWithData
+      ? await surveyStorage(client, name, questions)
+      : undefined;
 
   const pulledImages = imagesToPull(conversion.builds, cluster.deployed).filter(
     (image) => !unpullable.includes(image),
@@ -95,7 +100,8 @@ export async function readComposeTree(
     conversion = convertIn(directory, file, boundary, { ...cluster, survey, pulledImages });
   }
 
-  const staged = await stageProject(directory, conversion, present, { client, signal }, isPruning);
+  const how = { isPruning, pruneData, dryRun };
+  const staged = await stageProject(directory, conversion, present, { client, signal }, how);
 
   const listStaged = (): string[] =>
     readdirSync(staged.directory).map((name) => join(staged.directory, name));

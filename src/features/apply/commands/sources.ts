@@ -39,6 +39,7 @@ export const addReadOptions = (command: Command): Command =>
 export interface ReadRequest extends ReadOptions {
   readonly directory: string;
   readonly isPruning: boolean;
+  readonly pruneData?: boolean | undefined;
   readonly dryRun?: boolean;
   /** The images to build, because they cannot be pulled. */
   readonly unpullable?: readonly string[];

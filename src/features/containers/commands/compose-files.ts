@@ -57,6 +57,27 @@ function namesIn(directory: string): string[] {
   }
 }
 
+const sqliteHeader = Buffer.from("SQLite format 3\0");
+
+/** A file that belongs to a container's user may be unreadable, and can still be imported. */
+function hasSqliteHeader(path: string): boolean | undefined {
+  let file: number;
+  try {
+    file = openSync(path, "r");
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EACCES") return undefined;
+    throw error;
+  }
+
+  try {
+    const header = Buffer.alloc(sqliteHeader.length);
+    readSync(file, header);
+    return header.equals(sqliteHeader);
+  } finally {
+    closeSync(file);
+  }
+}
+
 function inspect(path: string): Entry | undefined {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (!stats && lstatSync(path, { throwIfNoEntry: false })) throw new Error("it is a broken symbolic link");
@@ -70,6 +91,7 @@ function inspect(path: string): Entry | undefined {
       bytes: stats.size,
       isExecutable: (stats.mode & 0o100) !== 0,
       isPrivate: (stats.mode & 0o004) === 0,
+      isSqlite: stats.size > 0 ? hasSqliteHeader(path) : undefined,
       isEmpty: false,
     };
   }

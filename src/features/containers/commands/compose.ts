@@ -8,7 +8,7 @@ import type { UnitView } from "../../../api/contract/unit.ts";
 import { onExit } from "../../../cli/exit.ts";
 import type { Session } from "../../../cli/session.ts";
 import { expectDistinctFiles } from "../../../util/file-identity.ts";
-import { judgeChange } from "../decisions/compose/changes.ts";
+import { judgeChange, type Pruning } from "../decisions/compose/changes.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
 import { refuseForeignUnits } from "../decisions/names.ts";
@@ -32,7 +32,7 @@ export async function stageProject(
   conversion: Conversion,
   known: readonly UnitView[],
   { client, signal }: Pick<Session, "client" | "signal">,
-  isPruning: boolean,
+  { dryRun, ...pruning }: Pruning & { readonly dryRun?: boolean | undefined },
 ): Promise<StagedProject> {
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
   const ofBuilds = conversion.builds.flatMap((build) => [
@@ -41,11 +41,17 @@ export async function stageProject(
   ]);
 
   const judge = (one: Conversion): Finding[] => {
-    const findings = [...one.findings, ...ofArchives, ...ofBuilds];
+    // A migration checks the project and fetches its images while Docker still runs it, and imports the volumes afterwards.
+    const own = one.findings.map(
+      (finding): Finding =>
+        dryRun && finding.topic === "unimported" ? { ...finding, kind: "warning" } : finding,
+    );
+
+    const findings = [...own, ...ofArchives, ...ofBuilds];
     refuseFindings(findings, "error", "missing");
 
     // Only a complete conversion can be compared.
-    findings.push(...judgeChange(one, known, directory, isPruning));
+    findings.push(...judgeChange(one, known, directory, pruning));
     refuseFindings(findings, "error");
     return findings;
   };

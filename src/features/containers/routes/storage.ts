@@ -13,7 +13,7 @@ import { isBelow } from "../../../core/unit/values.ts";
 import { describeError } from "../../../util/error.ts";
 import { volumeNameIn } from "../../datasets/options/data.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
-import { pathStates } from "../scripts/inspect-paths.ts";
+import { holdings, pathStates } from "../scripts/inspect-paths.ts";
 import { storageMethods } from "../state.ts";
 
 const storageSurvey = z.strictObject({
@@ -27,6 +27,10 @@ const storageSurvey = z.strictObject({
         path: z.string(),
         exists: z.boolean(),
         state: z.enum(pathStates),
+        holds: z
+          .enum(holdings)
+          .optional()
+          .describe("a SQLite database, another file with contents, or only empty directories"),
       }),
     )
     .describe("the paths that exist, or are on a file system of their own"),

@@ -5,11 +5,15 @@ import { shellScript } from "../../../util/shell-script.ts";
 /** See path-state.sh. */
 export const pathStates = ["empty", "contents", "mounted", "unmounted", "network"] as const;
 
+/** What is at a path: a SQLite database, another file that is not empty, only empty directories, or anything else. */
+export const holdings = ["sqlite", "bytes", "directories", "other"] as const;
+
 export interface InspectedPath {
   /** Its position in the request. */
   readonly index: number;
   readonly exists: boolean;
   readonly state: (typeof pathStates)[number];
+  readonly holds: (typeof holdings)[number];
   readonly path: string;
 }
 
@@ -32,10 +36,13 @@ export async function inspectPaths(
     failure: { code: "data-command-failed" },
   });
 
-  return [...stdout.matchAll(/^(\d+) (yes|no) (\w+) (.+)$/gm)].map(([, index, exists, state, path = ""]) => ({
-    index: Number(index),
-    exists: exists === "yes",
-    state: state as InspectedPath["state"],
-    path,
-  }));
+  return [...stdout.matchAll(/^(\d+) (yes|no) (\w+) (\w+) (.+)$/gm)].map(
+    ([, index, exists, state, holds, path = ""]) => ({
+      index: Number(index),
+      exists: exists === "yes",
+      state: state as InspectedPath["state"],
+      holds: holds as InspectedPath["holds"],
+      path,
+    }),
+  );
 }

@@ -2,6 +2,7 @@ import { isBelow } from "../../../../core/unit/values.ts";
 import { projectOf } from "../../options/compose.ts";
 import { isQuadlet, serviceOf } from "../../options.ts";
 import type { Conversion } from "./convert.ts";
+import { type DeployedStorage, readDeployedStorage } from "./deployed-storage.ts";
 import type { Finding } from "./findings.ts";
 
 // What a new version of a project would do to the data of the version that the cluster has.
@@ -18,16 +19,34 @@ export const dataOf = ({ text = "" }: Pick<KnownUnit, "text">): string[] =>
     ([, path]) => path ?? [],
   );
 
+export interface Pruning {
+  readonly isPruning?: boolean | undefined;
+  /** The user accepts that data are no longer used. */
+  readonly pruneData?: boolean | undefined;
+}
+
+/** What a rename leaves the same. A second installation has other ports or routes, and a built image has the project's name. */
+const traitsOf = (texts: readonly string[]): string =>
+  [...new Set(texts.join("\n").match(/^(Image=(?!localhost\/)|Exec=|Route=|Port=(tcp|udp)-).*/gm))]
+    .sort()
+    .join("\n");
+
+/** The parts of the dataset that a container mounts. */
+const dataBindsOf = ({ name, text = "" }: Pick<KnownUnit, "name" | "text">): DeployedStorage["binds"] =>
+  readDeployedStorage(new Map([[name, text]]))
+    .flatMap(({ binds }) => binds)
+    .filter(({ path }) => dataOf({ text }).includes(path));
+
 /** `known` are the units of the cluster. */
 export function judgeChange(
   { name: project, files, hasDataset }: Pick<Conversion, "name" | "files" | "hasDataset">,
   known: readonly KnownUnit[],
   at: string,
-  isPruning = false,
+  { isPruning = false, pruneData = false }: Pruning = {},
 ): Finding[] {
   const wanted = files
     .filter(({ name }) => isQuadlet(name))
-    .map(({ name, text }) => ({ name: serviceOf(name), data: dataOf({ text }) }));
+    .map(({ name, text }) => ({ name: serviceOf(name), text, data: dataOf({ text }) }));
 
   const writers = known.filter((unit) => dataOf(unit).length > 0);
   const former = writers.filter((unit) => projectOf(unit) === project);
@@ -40,11 +59,17 @@ export function judgeChange(
     const others = [...new Set(writers.flatMap((unit) => projectOf(unit) ?? []))];
     return others
       .filter((other) => writers.every((unit) => projectOf(unit) !== other || hasService(other, unit.name)))
-      .map((other) =>
-        warning(
-          `${project} is a new project, and starts with empty volumes; if it is the project ${other} under a new name, add the line name: ${other}`,
-        ),
-      );
+      .map((other): Finding => {
+        const keep = `if it is the project ${other} under a new name, add the line name: ${other}`;
+        const containers = known.filter((unit) => projectOf(unit) === other).map(({ text = "" }) => text);
+        if (traitsOf(containers) !== traitsOf(files.map(({ text }) => text))) {
+          return warning(`${project} is a new project, and starts with empty volumes; ${keep}`);
+        }
+
+        const choose = `flotillactl data import ${project}.service --from MACHINE`;
+        const message = `${project} would start with empty volumes, although it looks like the project ${other}; ${keep}; to start it as another project, first choose its machine: ${choose}`;
+        return { kind: "error", at, message };
+      });
   }
 
   // Without --prune a removed unit keeps running, and a database's lock file does not work between containers.
@@ -70,5 +95,26 @@ export function judgeChange(
   const hidden = [...new Set(former.flatMap(dataOf))].filter(
     (path) => !mounted.some((one) => isBelow(path, one)),
   );
-  return [...errors, ...hidden.map((path) => warning(`no container mounts ${path} any more: ${fate}`))];
+
+  // A container would find an empty directory where its files were.
+  const replacements = former.flatMap((old) => {
+    const successor = wanted.find(({ name }) => name === old.name);
+    const added = (successor ? dataBindsOf(successor) : []).filter(
+      ({ path }) => !former.flatMap(dataOf).some((one) => isBelow(path, one) || isBelow(one, path)),
+    );
+
+    return dataBindsOf(old).flatMap(({ path, target }): Finding | [] => {
+      const heir = added.find((one) => isBelow(target, one.target));
+      if (!heir || !hidden.includes(path) || pruneData) return [];
+
+      const message = `${old.name} would no longer find the files of ${path} at ${target}, because ${heir.path} replaces it; keep the former source, which a volume can do with name: ${project}_KEY, or add --prune-data to leave the files unused`;
+      return { kind: "error", at, message };
+    });
+  });
+
+  return [
+    ...errors,
+    ...replacements,
+    ...hidden.map((path) => warning(`no container mounts ${path} any more: ${fate}`)),
+  ];
 }

@@ -8,11 +8,11 @@ export interface Finding {
   /** `compose.yaml:12` */
   readonly at: string;
   readonly message: string;
-  /** Set for the warnings that `summarizeWarnings` relates to each other. */
+  /** Set for the warnings that `summarizeWarnings` relates to each other, and for what a dry run only warns of. */
   readonly topic?: Topic;
 }
 
-export type Topic = "path-in-dataset" | "needless-dataset";
+export type Topic = "path-in-dataset" | "needless-dataset" | "unimported";
 
 type Report = (place: { readonly at: string }, message: string, topic?: Topic) => undefined;
 

@@ -5,6 +5,7 @@
 // The order of authority is: x-flotilla.paths, the project's units in the cluster, the contents of its dataset, other
 // projects, and what the machines have at the path. storage.ts has the rule for a mount without a location.
 
+import { posix } from "node:path";
 import { isBelow } from "../../../../core/unit/values.ts";
 import { type Location, machinePathOf, type Policy, policies } from "../../../datasets/options/location.ts";
 import { mayContainState } from "../../../datasets/options/state-directories.ts";
@@ -13,7 +14,7 @@ import type { StorageSurvey } from "../../routes/storage.ts";
 import { type DeployedStorage, mountPointsIn, readDeployedStorage } from "./deployed-storage.ts";
 import type { Project } from "./load.ts";
 import { requiredMachineOf } from "./machine.ts";
-import { boundDirectoryOf, isFile, type Mount, normalizePath } from "./mounts.ts";
+import { boundDirectoryOf, isFile, type Mount, mayBeFile, normalizePath } from "./mounts.ts";
 import type { Value } from "./values.ts";
 
 export interface Layout {
@@ -105,7 +106,10 @@ export function planLayout(
   });
 
   const mounts = new Map([...given].map(([service, all]) => [service, all.map(locate)]));
-  for (const all of mounts.values()) planner.warnOfHiddenPaths(all);
+  for (const all of mounts.values()) {
+    planner.warnOfHiddenPaths(all);
+    planner.refuseDatabaseFiles(all);
+  }
 
   return {
     mounts,
@@ -138,6 +142,9 @@ const declarationAdvice = (source: string): string =>
 
 type Found = StorageSurvey["found"][number];
 const machineNameOf = ({ machine }: Pick<Found, "machine">): string => machine.name ?? machine.address;
+
+/** Packages and Docker create empty directories, which are no reason to choose a machine. */
+const hasFiles = ({ state, holds }: Found): boolean => state === "contents" && holds !== "directories";
 
 class Planner {
   readonly questions = new Set<string>();
@@ -209,6 +216,50 @@ class Planner {
     }
   }
 
+  /**
+   * SQLite keeps committed rows in a journal beside the database. If only the file is mounted, the journal is among the
+   * container's own files, which Docker keeps at a restart, but Quadlet does not.
+   */
+  refuseDatabaseFiles(mounts: readonly Mount[]): void {
+    for (const mount of mounts) {
+      const { source, target, value } = mount;
+      const directory = posix.dirname(target);
+      const [outer] = mounts
+        .filter((one) => isBelow(directory, one.target))
+        .sort((a, b) => b.target.length - a.target.length);
+
+      const keepsJournal = outer !== undefined && !outer.isReadOnly && outer.kind !== "tmpfs";
+      if (mount.isReadOnly || keepsJournal || !this.#isSqlite(mount)) continue;
+
+      value.refuse(
+        `mounts the SQLite database ${source} as a single file, so every restart would lose the committed rows in its journal; mount a directory at ${directory}, or move the database into one (docs/reference/compose.md, "SQLite")`,
+      );
+    }
+  }
+
+  /** The file that is in use counts, then the project's version. Of an empty or missing file, only the name can tell. */
+  #isSqlite(mount: Mount): boolean {
+    const { kind, source, target, location, entry } = mount;
+    const isReplicated = location?.kind === "replicated";
+    const isWritten = kind === "project" ? isReplicated : kind === "machine" && mayContainState(source);
+    if (!isWritten || location?.kind === "disposable") return false;
+
+    const paths = [
+      ...(isReplicated ? [datasetPathOf(location.project ?? this.#project.name, location.source)] : []),
+      ...(kind === "machine" ? [source] : []),
+    ];
+
+    const [found] = paths
+      .filter((path) => isFile(mount) || mayBeFile(mount) || this.questions.has(path))
+      .flatMap((path) => this.#inspect(path))
+      .filter(({ holds }) => holds === "sqlite" || holds === "bytes");
+    if (found) return found.holds === "sqlite";
+
+    return (
+      entry?.isSqlite ?? (isFile(mount) && [source, target].some((path) => /\.(db|sqlite)3?$/.test(path)))
+    );
+  }
+
   #inspect(question: string): Found[] {
     this.questions.add(question);
     return this.#survey?.found.filter((one) => one.question === question) ?? [];
@@ -272,7 +323,7 @@ class Planner {
       this.#replicated.find((one) => one.source === source)?.project ??
       similar.find((project) => own && source.startsWith(`${project}_`));
 
-    const holder = this.#inspect(dockerVolumePath(source)).find(({ state }) => state === "contents");
+    const holder = this.#inspect(dockerVolumePath(source)).find(hasFiles);
     if (this.#isInDataset(source)) {
       if (owner !== undefined && owner !== name) {
         first.value.warn(`does not share ${source} with the project ${owner}, because each has a copy`);
@@ -287,20 +338,35 @@ class Planner {
     if (this.#survey?.dataset?.isUnmounted) {
       this.#warnOfUnknownImport(volume, holder);
     } else if (holder) {
-      volume[isExternal(volume) ? "miss" : "warn"](
+      volume.miss(
         `would start empty, but Docker has the volume ${source} on ${machineNameOf(holder)}; first run ${this.#importCommand(holder)}, or remove that volume if a backup has newer files`,
+        "unimported",
       );
+    } else if (isExternal(volume)) {
+      this.#refuseEmptyExternal(volume, source, similar[0]);
     } else if (own && similar[0] !== undefined) {
       volume.warn(
         `starts empty; to share the volume of the project ${similar[0]}, set name: ${similar[0]}_${source}`,
       );
-    } else if (isExternal(volume)) {
-      volume.warn(
-        "is external, and starts empty unless a backup or another project has it; flotillactl data import copies it from Docker",
-      );
     }
 
     return own;
+  }
+
+  /** Compose does not create an external volume either. Without an answer about the dataset, it may still be there. */
+  #refuseEmptyExternal(volume: Value, source: string, similar: string | undefined): void {
+    const { dataset, unanswered = [] } = this.#survey ?? {};
+    if (!this.#survey || unanswered.some(({ machine }) => machine.id === dataset?.machine.id)) {
+      volume.warn("is external, and starts empty unless the project's dataset or another project has it");
+      return;
+    }
+
+    const sharing = similar
+      ? `to share the volume of the project ${similar}, set name: ${similar}_${source}`
+      : "first apply the project that has it, or copy it from Docker with flotillactl data import";
+    volume.miss(
+      `is external, but no machine has it, so it would start empty; ${sharing}; to start it empty or from a backup, replace external with name: ${source}`,
+    );
   }
 
   #path(use: Use, policy: Policy | undefined, recorded: Location | undefined): Location | undefined {
@@ -321,14 +387,14 @@ class Planner {
       : isKept
         ? this.#unchanged(source, recorded)
         : this.#undeclared(use);
-    if (first.isReadOnly || location?.kind === "replicated") return location;
+    if (first.isReadOnly || location?.kind === "replicated" || location?.kind === "shared") return location;
 
     this.undeclaredPaths.push(source);
 
     const effect = location?.machine
       ? "so the project runs only on the machine that has it, without a standby"
       : location || isKept
-        ? "so its files do not follow a failover"
+        ? "so the project cannot leave its machine"
         : "unless apply finds it empty on every machine";
 
     first.value.warn(`writes to ${source}, which is not replicated, ${effect}; ${declarationAdvice(source)}`);
@@ -398,11 +464,14 @@ class Planner {
 
     const { unanswered, machines, homes } = this.#survey;
     if (holders.length > 0) {
-      const location = this.#onMachines(source, isParent ? "local" : "undeclared");
-      const full = holders.filter(({ state }) => state === "contents" || state === "network");
-      if (full.length === machines) return location;
+      const full = holders.filter((one) => hasFiles(one) || one.state === "network");
+      const isEverywhere = full.length === machines;
+      if (isEverywhere && full.every(({ state }) => state === "network"))
+        return this.#onMachines(source, "shared");
 
-      return { ...location, machine: this.#choose(first.value, full.length > 0 ? full : holders) };
+      const location = this.#onMachines(source, isParent ? "local" : "undeclared");
+      const machine = this.#choose(first.value, source, full.length > 0 ? full : holders);
+      return isEverywhere ? location : { ...location, machine };
     }
 
     if (this.#inPlace.some((path) => isBelow(source, path))) return this.#onMachines(source, "local");
@@ -420,7 +489,7 @@ class Planner {
   }
 
   /** One of the machines that have a path, preferably the one that has the project's other data. */
-  #choose(value: Value, holders: readonly Found[]): string | undefined {
+  #choose(value: Value, source: string, holders: readonly Found[]): string | undefined {
     const { name } = this.#project;
     const required = requiredMachineOf(this.#project) ?? this.machine;
     const preferred = required ?? this.#survey?.homes[`${name}.service`] ?? this.#survey?.dataset?.machine.id;
@@ -433,7 +502,12 @@ class Planner {
       );
     }
 
-    if (holders.length > 1) value.warn(`uses the first of ${where}; x-flotilla.machine selects another`);
+    if (holders.filter(hasFiles).length > 1) {
+      return value.refuse(
+        `has files on several machines: ${where}; choose one with x-flotilla: { machine: NAME }, add :ro if the service only reads them, or ${declarationAdvice(source)}`,
+      );
+    }
+
     return holders[0]?.machine.id;
   }
 }

@@ -22,6 +22,8 @@ export interface Entry {
   readonly isExecutable: boolean;
   /** A file that other users cannot read. */
   readonly isPrivate?: boolean;
+  /** By its header. Undefined for a file that is empty or cannot be read. */
+  readonly isSqlite?: boolean | undefined;
   /** The absolute path, with links resolved. */
   readonly realPath?: string;
   /** A directory that has nothing but placeholders such as `.gitkeep`. */

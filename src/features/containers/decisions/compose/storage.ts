@@ -198,12 +198,7 @@ class StorageWriter {
       this.#updateDatasetFile(mount, path);
     }
 
-    // Docker keeps a container's own files when it restarts, but Quadlet removes the container.
-    if (/\.(db|sqlite)3?$/.test(source) && !mount.isReadOnly) {
-      value.warn(
-        `keeps only ${source}, so a crash loses a journal beside it; if it is a SQLite database, mount its directory`,
-      );
-    } else if (entry?.bytes && !mount.isReadOnly) {
+    if (entry?.bytes && !mount.isReadOnly) {
       value.warn(
         `makes ${source} part of the project's data; if the container only reads it, add :ro`,
         "path-in-dataset",

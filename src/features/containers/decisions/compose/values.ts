@@ -51,8 +51,8 @@ export class Value {
     return this.#findings.refuse(this, `${this.name || "the file"} ${problem}`);
   }
 
-  miss(problem: string): undefined {
-    return this.#findings.miss(this, `${this.name} ${problem}`);
+  miss(problem: string, topic?: Topic): undefined {
+    return this.#findings.miss(this, `${this.name} ${problem}`, topic);
   }
 
   warn(problem: string, topic?: Topic): undefined {

@@ -44,9 +44,8 @@ const seriousKinds: readonly RegExp[] = [
   /^(\S+) is external, and starts empty/,
   / starts with empty volumes; if it is the project (\S+)/,
   /^no container mounts (.+) any more/,
-  / keeps only (.+), so a crash loses/,
   / writes to (.+), which is not replicated, so the project/,
-  / writes to (.+), which is not replicated, (?:so its|unless)/,
+  / writes to (.+), which is not replicated, unless/,
   /^(\S+) .*has no effect, so routes and published ports admit everyone/,
   /^(\S+) mounts Docker's socket, which is left out/,
 ];

@@ -5,14 +5,18 @@ import { isQuadlet, serviceOf } from "../../../../../src/features/containers/opt
 import { convert } from "./project.ts";
 
 /** A project whose services have these mounts. */
-function project(services: Readonly<Record<string, string[]>>, name = "shop") {
-  const entries = Object.entries(services).map(([key, volumes]) => [key, { image: "a", volumes }]);
+function project(services: Readonly<Record<string, string[]>>, name = "shop", image = "a") {
+  const entries = Object.entries(services).map(([key, volumes]) => [key, { image, volumes }]);
   const volumes = { data: null, other: null, renamed: { name: "data" } };
   const file = JSON.stringify({ name, services: Object.fromEntries(entries), volumes });
   return convert({ "compose.yaml": file, "my files/": "" });
 }
 
-function judge(before: ReturnType<typeof project>, after: ReturnType<typeof project>): string {
+function judge(
+  before: ReturnType<typeof project>,
+  after: ReturnType<typeof project>,
+  pruneData = false,
+): string {
   const known = before.files
     .filter(({ name }) => isQuadlet(name))
     .map(({ name, text }) => ({
@@ -21,7 +25,7 @@ function judge(before: ReturnType<typeof project>, after: ReturnType<typeof proj
       text,
     }));
 
-  return judgeChange(after, known, "compose.yaml")
+  return judgeChange(after, known, "compose.yaml", { pruneData })
     .map(({ kind, message }) => `${kind} ${message}`)
     .join("\n");
 }
@@ -36,7 +40,10 @@ test("a change that keeps all data mounted is not reported", () => {
 });
 
 test("data that no container mounts any more are named", () => {
-  assert.match(judge(shop, project({ db: ["other:/data"] })), /^warning .*volumes\/data any more.*empty$/);
+  assert.match(
+    judge(shop, project({ db: ["other:/data"] }), true),
+    /^warning .*volumes\/data any more.*empty$/,
+  );
   assert.match(judge(shop, project({ db: [] })), "no longer replicated");
   assert.match(judge(project({ a: ["/data"] }), project({ b: ["/data"] })), "anonymous/a/data any more");
 
@@ -44,12 +51,25 @@ test("data that no container mounts any more are named", () => {
   assert.match(judge(project({ a: writable }), project({ a: readOnly })), "directories/my files any more");
 });
 
+test("a container does not find an empty directory where its files were", () => {
+  assert.match(
+    judge(shop, project({ db: ["other:/data"] })),
+    /^error .*volumes\/data at \/data.*--prune-data/,
+  );
+  assert.match(judge(project({ db: ["./a:/data/a"] }), project({ db: ["other:/data"] })), /^error /);
+});
+
 test("a renamed service does not run beside its former self", () => {
   assert.match(judge(shop, project({ sql: ["data:/data"] })), /^error .*destroy shop-db.service/);
 });
 
 test("a renamed project is told where its data are", () => {
-  assert.match(judge(shop, project({ db: ["data:/data"] }, "store")), /^warning .*name: shop$/);
+  assert.match(
+    judge(shop, project({ db: ["data:/data"] }, "store")),
+    /^error .*name: shop;.*data import store.service/,
+  );
+  assert.match(judge(shop, project({ db: ["data:/data"] }, "store", "b")), /^warning .*name: shop$/);
+  assert.is(judge(shop, { ...project({ db: ["data:/data"] }, "store"), hasDataset: true }), "");
   assert.is(judge(shop, project({ sql: ["data:/data"] }, "store")), "");
 });
 

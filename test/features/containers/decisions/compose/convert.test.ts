@@ -180,7 +180,7 @@ test("backups get their secret", () => {
 test("what would run differently than it is written is refused or warned of", () => {
   const cases: [string, RegExp][] = [
     [web("volumes: ['a:/a']"), /^error .*volume a, which is not declared/],
-    [`${web("volumes: ['a:/a']")}volumes: { a: { external: true } }`, /^warning .*data import/],
+    [`${web("volumes: ['a:/a']")}volumes: { a: { external: true } }`, /^warning .*is external/],
     [web("volumes: [/a]", "scale: 2"), /^error .*replicas cannot have/],
     [web("volumes: ['/var/run/docker.sock:/s']"), /^warning .*Docker's socket, which is left out/],
     [web("networks: [a]"), /^error .*not declared/],

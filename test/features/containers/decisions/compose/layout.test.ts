@@ -35,7 +35,7 @@ const apply = (
   deployed = new Map<string, string>(),
 ): Converted =>
   convert(
-    { "compose.yaml": web(`volumes: [${volumes}]`) + more, "app.db": "" },
+    { "compose.yaml": web(`volumes: [${volumes}]`) + more, "acme.json": "" },
     {},
     {},
     { survey, deployed },
@@ -49,7 +49,8 @@ const pin = ({ values }: Converted): string[] => values("shop.service", "Machine
 const declare = (paths: string): string => `x-flotilla: { paths: { ${paths} } }\n`;
 
 test("empty paths, writable files and external volumes join the dataset", () => {
-  const volumes = "/opt/a:/a, /opt/a/b:/b:ro, ~/c:/c, ./app.db:/app.db, d:/d, e:/e, /srv/r:/r:ro, /run/x:/x";
+  const volumes =
+    "/opt/a:/a, /opt/a/b:/b:ro, ~/c:/c, ./acme.json:/acme.json, d:/d, e:/e, /srv/r:/r:ro, /run/x:/x";
   const project = apply(
     volumes,
     "volumes: { d: { external: { name: old } }, e: { driver_opts: { type: none, o: bind, device: /e } } }",
@@ -59,7 +60,7 @@ test("empty paths, writable files and external volumes join the dataset", () => 
     "paths/opt/a:/a",
     "paths/opt/a/b:/b:ro",
     "home/c:/c",
-    "directories/app.db:/app.db",
+    "directories/acme.json:/acme.json",
     "volumes/old:/d",
     "paths/e:/e",
   ];
@@ -77,7 +78,10 @@ test("a path with contents or a disk stays in place, and holds the project there
     assert.match(project.reports.join(), /^warning .*x-flotilla.paths/);
   }
 
-  const everywhere = apply("/a:/a", "", surveyOf(on("m1", "/a"), on("m2", "/a")));
+  const everywhere = apply("/a:/a", "", {
+    ...surveyOf(on("m1", "/a"), on("m2", "/a")),
+    homes: { "shop.service": "m2" },
+  });
   assert.equal(pin(everywhere), []);
   assert.match(everywhere.text("shop-web.container"), "expect_contents /a");
   assert.match(
@@ -137,21 +141,21 @@ test("the originals of an import do not block a project whose volume is not moun
 });
 
 test("a project keeps its layout, whatever the machines have later", () => {
-  const volumes = '"/a b%:/a", /b:/b, /b/c:/c, ~/d:/d:ro, ~/e:/e, ./app.db:/app.db, v:/v';
+  const volumes = '"/a b%:/a", /b:/b, /b/c:/c, ~/d:/d:ro, ~/e:/e, ./acme.json:/acme.json, v:/v';
   const more = "volumes: { v: { name: media } }";
   const first = apply(volumes, more, surveyOf(on("m2", "/b"), on("m2", "~/d", { path: "/home/ann/d" })));
   const second = apply(volumes, more, surveyOf(on("m1", "/a b%")), unitsOf(first));
-  assert.equal([second.files, second.questions], [first.files, []]);
+  assert.equal([second.files, second.questions], [first.files, [`${dataset}/directories/acme.json`]]);
 
   const afterDestroy = apply("/a:/a", "", surveyOf(on("m1", "/a"), on("m2", `${dataset}/paths/a`)));
   assert.equal(binds(afterDestroy), [`${dataset}/paths/a:/a:z`]);
 });
 
 test("a project whose units record no locations keeps the paths of its mounts", () => {
-  const mounts = ["/a:/a", "%t/flotilla-compose/%N/app.db:/app.db:ro", `${dataset}/volumes/media:/v`];
+  const mounts = ["/a:/a", "%t/flotilla-compose/%N/acme.json:/acme.json:ro", `${dataset}/volumes/media:/v`];
   const text = `Description=Service web of Compose project shop\nPodmanArgs="--volume=/b c:/b"\nVolume=${mounts.join("\nVolume=")}\n`;
   const project = apply(
-    "/a:/a, /b c:/b, ./app.db:/app.db, v:/v",
+    "/a:/a, /b c:/b, ./acme.json:/acme.json, v:/v",
     "volumes: { v: { name: media } }",
     surveyOf(),
     new Map([["shop-web.service", text]]),
@@ -221,9 +225,67 @@ test("an import warns of stopped containers that Docker starts again", () => {
   assert.match(planImport(apply(""), origin, surveyOf(), []).warnings.join(), /--restart=no shop-web-0$/);
 });
 
-test("a database that is mounted without its journal draws a warning", () => {
-  assert.match(apply("./app.db:/app.db").reports.join(), /^warning .*mount its directory/);
-  assert.equal(apply("./app.db:/app.db:ro").reports, []);
+test("a SQLite database that is mounted without its journal is refused, and other files are not", () => {
+  const isRefused = (volumes: string, files: Record<string, string>, ...found: Found[]): boolean =>
+    convert(
+      { "compose.yaml": web(`volumes: [${volumes}]`), ...files },
+      {},
+      {},
+      { survey: surveyOf(...found) },
+    ).reports.some((report) => /^error .*SQLite database/.test(report));
+
+  const database = "SQLite format 3\0";
+  assert.ok(isRefused("./app.db:/data/app.db", { "app.db": "" }));
+  assert.ok(isRefused("./store:/data/app.sqlite", { store: "" }));
+  assert.ok(isRefused("./store:/data/store", { store: database }));
+  assert.ok(
+    isRefused(
+      "./store:/data/store",
+      { store: "" },
+      on("m1", `${dataset}/directories/store`, { holds: "sqlite" }),
+    ),
+  );
+  assert.ok(isRefused("/srv/store:/data/store", {}, on("m1", "/srv/store", { holds: "sqlite" })));
+  assert.ok(isRefused("/srv/app.db:/data/app.db", {}));
+
+  assert.not(isRefused("./app.db:/data/app.db:ro", { "app.db": database }));
+  assert.not(isRefused("./data:/data, ./app.db:/data/app.db", { "app.db": database }));
+  assert.not(isRefused("./bolt.db:/bolt.db", { "bolt.db": "other" }));
+  assert.not(
+    isRefused(
+      "./bolt.db:/bolt.db",
+      { "bolt.db": "" },
+      on("m1", `${dataset}/directories/bolt.db`, { holds: "bytes" }),
+    ),
+  );
+  assert.not(isRefused("./acme.json:/acme.json", { "acme.json": "" }));
+});
+
+test("files on several machines need a choice, but empty directories and a network file system do not", () => {
+  const both = (more: Partial<Found>): StorageSurvey => surveyOf(on("m1", "/a", more), on("m2", "/a"));
+  assert.match(
+    apply("/a:/a", "", both({})).reports.join(),
+    /error .*\/a on m1, \/a on m2; choose one with x-flotilla/,
+  );
+  assert.equal(pin(apply("/a:/a", "", both({ holds: "directories" }))), ["m2"]);
+
+  const shared = apply(
+    "/a:/a",
+    "",
+    surveyOf(...["m1", "m2"].map((id) => on(id, "/a", { state: "network" }))),
+  );
+  assert.equal([shared.reports, pin(shared)], [[], []]);
+  assert.match(shared.text("shop-web.container"), "kind=shared");
+});
+
+test("a volume that would start empty is refused if it is external, or if Docker has it", () => {
+  const reports = (volume: string, ...found: Found[]): string =>
+    apply("v:/v", `volumes: { v: ${volume} }`, surveyOf(...found)).reports.join();
+
+  assert.match(reports("{ external: true }"), /^missing .*replace external with name: v$/);
+  assert.is(reports("{ name: v }"), "");
+  assert.is(reports("{ external: true }", on("m1", `${dataset}/volumes/v`)), "");
+  assert.match(reports("{}", on("m2", "/var/lib/docker/volumes/shop_v/_data")), /^missing .*data import/);
 });
 
 test.run();

@@ -26,6 +26,7 @@ export function convert(
         kind: isFile ? "file" : "directory",
         bytes: texts[path]?.length ?? 0,
         isExecutable: false,
+        isSqlite: texts[path] ? texts[path].startsWith("SQLite format 3\0") : undefined,
         isEmpty,
       };
     },

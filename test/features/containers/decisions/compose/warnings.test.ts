@@ -28,7 +28,6 @@ const serious = [
   ],
   ["command: ask 127.0.0.11", "two"],
   ["volumes: [#:/data]", "volumes.two"],
-  ["volumes: [./#.db:/app.db]", "./two.db"],
   ["volumes: [/srv/#:/data]", "/srv/two"],
   ["labels: [swag_auth=yes]", "two"],
   ["volumes: [/var/run/docker.sock:/var/run/docker.sock]", "two"],
@@ -41,9 +40,7 @@ for (const kind of [...ordinary, ...serious]) {
     const messages = summarize({
       "compose.yaml": `services:\n${services.join("")}  last: { image: app, develop: {}, volumes: [/data] }
 volumes: { one: { external: true }, two: { external: true } }`,
-      ...Object.fromEntries(
-        names.flatMap((name) => ["/job", ".conf", ".db"].map((end) => [name + end, "x"])),
-      ),
+      ...Object.fromEntries(names.flatMap((name) => ["/job", ".conf"].map((end) => [name + end, "x"]))),
     });
     assert.is(messages.length, 2, messages.join("\n"));
     assert.match(messages[serious.includes(kind) ? 1 : 0], `(also for ${kind[1]})`);
