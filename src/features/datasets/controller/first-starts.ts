@@ -2,17 +2,17 @@
 // that service. If one has, the dataset is recorded there, and the service starts with it. A submission asks the same
 // questions, so that `apply` is refused before it changes anything. ../decisions/first-start.ts has the rules.
 
+import { isDeepStrictEqual } from "node:util";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Controller } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue } from "../../../core/leader/queue.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import {
   decideFirstStart,
-  type FirstStart,
   questionsOf,
   type Search,
+  type Searched,
   searchFor,
 } from "../decisions/first-start.ts";
 import { askEveryMachine } from "./storage-questions.ts";
@@ -37,7 +37,7 @@ export async function findFiles(leader: Leader, searches: readonly Search[]): Pr
 
 export function followFirstStarts(leader: Leader): Controller {
   const { view, clock } = leader;
-  const firstStarts = new Map<string, FirstStart>();
+  const firstStarts = new Map<string, Searched>();
   view.firstStarts = firstStarts;
 
   /** When the machines are to be asked about each waiting service. */
@@ -51,15 +51,18 @@ export function followFirstStarts(leader: Leader): Controller {
     const { unit } = search;
 
     // The definition may have changed while the machines answered.
-    if (JSON.stringify(searchOf(unit)) !== JSON.stringify(search)) return;
+    if (!isDeepStrictEqual(searchOf(unit), search)) return;
 
     const found = decideFirstStart(view, search, hasFiles);
-    if (found.machine !== undefined) {
-      resultOf(await leader.propose({ kind: "import-dataset", unit, machine: found.machine }));
-    }
+    const answer =
+      found.machine && (await leader.propose({ kind: "import-dataset", unit, machine: found.machine }));
+    const conflict =
+      answer && !answer.ok
+        ? { message: answer.message, hint: `run flotillactl data list ${unit}` }
+        : found.conflict;
 
-    firstStarts.set(unit, found);
-    if (found.conflict) dueAtMs.set(unit, clock.now() + CONFLICT_POLL_MS);
+    firstStarts.set(unit, { search, conflict });
+    if (conflict) dueAtMs.set(unit, clock.now() + CONFLICT_POLL_MS);
     else dueAtMs.delete(unit);
 
     leader.placer.consider([unit], false);
@@ -84,8 +87,9 @@ export function followFirstStarts(leader: Leader): Controller {
     look: (changed) => {
       // A unit also becomes wanted through another one of its group.
       for (const unit of [...new Set([...changed].map(view.catalog.group))].flat()) {
-        if (!searchOf(unit)) firstStarts.delete(unit);
-        else if (!firstStarts.has(unit)) dueAtMs.set(unit, 0);
+        const search = searchOf(unit);
+        if (!isDeepStrictEqual(firstStarts.get(unit)?.search, search)) firstStarts.delete(unit);
+        if (search && !firstStarts.has(unit)) dueAtMs.set(unit, 0);
       }
 
       // The queue must not run while a log entry is being applied.

@@ -21,15 +21,21 @@ import { directoriesOf } from "./saved-directories.ts";
 import { specOf } from "./spec.ts";
 
 /** What the machines' files mean for a first start. Without either field, the service may start anywhere. */
-export interface FirstStart {
+interface FirstStart {
   readonly machine?: string;
   readonly conflict?: { readonly message: string; readonly hint: string };
+}
+
+/** A search that is complete. A machine that it has found is in the record of the dataset. */
+export interface Searched {
+  readonly search: Search;
+  readonly conflict: FirstStart["conflict"];
 }
 
 declare module "../../../core/schedule/view.ts" {
   interface View {
     /** The services for whose first start the machines have been asked. Undefined in a prediction, which asks nobody. */
-    firstStarts?: Map<string, FirstStart>;
+    firstStarts?: Map<string, Searched>;
   }
 }
 
@@ -186,7 +192,7 @@ export function awaitedFirstStart(view: View, units: readonly string[]): Refusal
       };
     }
 
-    if (!found || found.machine !== undefined) {
+    if (!found) {
       return {
         machine: null,
         constraint: storageConstraint,

@@ -107,9 +107,9 @@ test("a reboot with --interrupt keeps the service down until its machine is back
   assert.is(home(unit), undefined);
 });
 
-test("local state without a restore unit blocks a move only if the unit shows that it matters", async () => {
+test("local state without a restore unit blocks a move unless it is disposable", async () => {
   for (const [options, expected] of [
-    ["", "ok"],
+    ["", "data-loss"],
     ["Exclusive=yes", "data-loss"],
     ["MaxDataLoss=0", "data-loss"],
     ["Exclusive=yes\nMaxDataLoss=infinity", "ok"],
