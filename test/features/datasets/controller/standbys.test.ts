@@ -8,9 +8,10 @@ const minute = 60_000;
 const follows = `Exclusive=yes\n[X-Fleet]\nMachineOf=${unit}\n`;
 
 /** A service whose data are copied to another machine, seldom enough that nobody sees its backup unit meanwhile. */
-async function copied(maxAge = "1h") {
+async function copied(maxAge = "1h", limit: string | null = null) {
   const cluster = await leading("m1", "m2", "m3");
   const { requests, pass, replica, machines, home, clock } = cluster;
+  await cluster.leader.propose({ kind: "set-max-data-loss", limit });
 
   await cluster.start({
     [restore]: `[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/restore\n[X-Flotilla]\nRestore=${unit}\n${follows}`,
@@ -76,18 +77,23 @@ test("a first copy keeps its standby through a blackout, and starts anew once th
   leader.end();
 });
 
-test("it does not count for longer than a backup may be old", async () => {
-  const { leader, host, save, pass, cutOff } = await copied("3min");
-  await save();
+test("it does not count for longer than a backup may be old, or than the loss limit allows", async () => {
+  for (const [maxAge, limit] of [
+    ["3min", null],
+    ["1h", "3min"],
+  ] as const) {
+    const { leader, host, save, pass, cutOff } = await copied(maxAge, limit);
+    await save();
 
-  const before = host();
-  cutOff(before);
-  await pass(2 * minute);
-  assert.is(host(), before);
+    const before = host();
+    cutOff(before);
+    await pass(2 * minute);
+    assert.is(host(), before);
 
-  await pass(minute);
-  assert.is.not(host(), before);
-  leader.end();
+    await pass(minute);
+    assert.is.not(host(), before);
+    leader.end();
+  }
 });
 
 test("another machine gets copies at once where none is complete, and where the machine is not to come back", async () => {
