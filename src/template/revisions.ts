@@ -6,4 +6,7 @@
  * The keys are the names of shipped templates, such as `redis.service`, `compose` for the conversion of projects, and `own` for
  * users' templates. Say beside each entry what was unsafe.
  */
-export const renderingRevisions: Readonly<Record<string, number>> = {};
+export const renderingRevisions: Readonly<Record<string, number>> = {
+  // With an address, it allowed a failover to lose any of the proxy's keys and certificates, whatever the user's limit was.
+  "caddy.service": 1,
+};

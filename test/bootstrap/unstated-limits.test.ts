@@ -19,7 +19,8 @@ test("an upgrade needs the key only for services with Data= that state no limit"
   const cluster = await served(["m1", "m2"]);
   try {
     const client = createClient({ endpoint: { kind: "unix", path: cluster.socket }, clock: systemClock });
-    const submit = (unit) => cluster.requests.submit([unit], { desired: "loaded", replace: false }, unit.name);
+    const submit = (unit) =>
+      cluster.requests.submit([unit], { desired: "loaded", replace: false }, unit.name);
     cluster.replica.state.format = 18;
 
     await submit(service("own", "DataBackup=/srv/own", "MaxDataLoss=0"));

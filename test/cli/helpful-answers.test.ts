@@ -2,6 +2,7 @@ import "../features.ts";
 import * as assert from "uvu/assert";
 import { wholeProgram } from "../../src/cli/command.ts";
 import { refuseForeignCommand } from "../../src/cli/equivalents.ts";
+import { findEverything } from "../features/apply/commands/generator.ts";
 import { workspaceSuite } from "./workspace.ts";
 
 const test = workspaceSuite("answers to ordinary mistakes");
@@ -82,6 +83,18 @@ test("apply says how a service with snapshots can fail over, unless it has a lim
     declare(options);
     assert.not.match(await run(0, "apply d"), "the service waits");
   }
+});
+
+test("the proxy with an address has a loss limit only if a drop-in gives it one", async (context) => {
+  const { cluster, write, run } = context;
+  await cluster.leader.propose({ kind: "set-max-data-loss", limit: null });
+  findEverything(cluster);
+
+  write({ "d/flotilla.toml": '[[render]]\ntemplate = "caddy.service"\nset.address = "192.0.2.250/24"\n' });
+  assert.match(await run(7, "apply d --dry-run"), "the service waits for it");
+
+  write({ "d/ingress.service.d/loss.conf": "[X-Flotilla]\nMaxDataLoss=infinity\n" });
+  assert.not.match(await run(7, "apply d --dry-run"), "the service waits for it");
 });
 
 test.run();

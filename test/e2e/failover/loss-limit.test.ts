@@ -17,7 +17,7 @@ test("in a terminal, init asks, and writes the answer", async () => {
   ]) {
     await run(
       `mkdir -p .ssh asked; trap 'rm -r ~/.ssh ~/asked' EXIT; cd asked; cp ${rig.knownHostsFile} ~/.ssh/known_hosts
-      script -qec '${init} --storage snapshots' /dev/null < <(while echo ${answer}; do sleep 1; done); cat cluster.toml`,
+      script -qec '${init} --storage snapshots' /dev/null <<<${answer}; cat cluster.toml`,
       { expect: `when its machine dies[^]*^max_data_loss = "${limit}"` },
     );
   }
