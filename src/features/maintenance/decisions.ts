@@ -72,7 +72,7 @@ const STUCK_MS_MAX = 5_000;
 /** How long the cluster may take to become healthy after a reboot. Large servers test their memory first. */
 const RECOVERY_MS_MAX = 900_000;
 
-/** How long a reboot waits for a job or an inhibitor lock, in milliseconds. */
+/** How long a reboot or a drain waits for a job, and a reboot for an inhibitor lock, in milliseconds. */
 export const BUSY_MS_MAX = 3_600_000;
 
 /** Decides the next step of the machine that holds the slot, or grants the slot to the next machine. */
@@ -229,22 +229,25 @@ function isPinned(view: View, unit: string, machine: string): boolean {
   return [...view.state.machines.values()].every((other) => other.id === machine || isExcluded(other));
 }
 
-/** Describes a timer's job that a drain of the machine would abort. Backups do not count: a move makes its own. */
-export function runningJob({ view, machines }: Situation, { id }: MachineRecord): string | undefined {
+/** Whether a move would abort a run of this job. Backups do not count: a move makes its own. */
+export function isJobRunning({ view, machines }: Situation, unit: string, machine: string): boolean {
   const { catalog, state } = view;
-  if (isUnobserved({ view, machines }, id)) return `machine ${id} is not connected`;
+  const { active, sub = "" } = machines.get(machine)?.units?.of(unit).state ?? {};
+  const isStarting = active === "activating" && !sub.startsWith("auto-restart");
+  if (catalog.get(unit)?.flotilla.backup) return false;
+  if (state.units.get(unit)?.desired === "launched")
+    return isStarting && catalog.get(unit)?.isOneshot === true;
 
-  const observed = machines.get(id)?.units;
-  const job = [...(observed?.units() ?? [])].find((unit) => {
-    const { active, sub = "" } = observed?.of(unit).state ?? {};
-    const isActive = sub === "running" || (active === "activating" && !sub.startsWith("auto-restart"));
-    if (!isActive || state.units.get(unit)?.desired === "launched" || catalog.get(unit)?.flotilla.backup) {
-      return false;
-    }
+  return (
+    (isStarting || sub === "running") && [...catalog.wanters(unit)].some((other) => other.endsWith(".timer"))
+  );
+}
 
-    return [...catalog.wanters(unit)].some((other) => other.endsWith(".timer"));
-  });
+/** Describes a job that a reboot of the machine would abort. */
+export function runningJob(now: Situation, { id }: MachineRecord): string | undefined {
+  if (isUnobserved(now, id)) return `machine ${id} is not connected`;
 
+  const job = [...(now.machines.get(id)?.units?.units() ?? [])].find((unit) => isJobRunning(now, unit, id));
   return job && `job ${job} is still running on machine ${id}`;
 }
 

@@ -164,9 +164,10 @@ function defineDrain(machine: Command): void {
     .addHelpText(
       "after",
       `
-Groups are moved one at a time, as with flotillactl move. Global units stay on
-the machine. Units that cannot move also stay; if they are running, the command
-fails with the reason. The machine remains drained after a reboot.`,
+Groups are moved one at a time, as with flotillactl move. A group with a running
+job moves when that has ended. Global units stay on the machine. Units that
+cannot move also stay; if they are running, the command fails with the reason.
+The machine remains drained after a reboot.`,
     );
 
   addWaitOptions(draining).action(drain);

@@ -1,6 +1,6 @@
 // A machine that is drained, about to reboot or being removed must give up its units. This controller moves them away
 // with planned moves, one group at a time. A group that cannot move is reported as stuck, and is tried again later.
-// If such a group neither runs nor has data, the drain is complete without it.
+// If such a group neither runs nor has data, the drain is complete without it. A group with a running job waits for its end.
 
 import { failureOfMove, whyMoveCancelled } from "../../../core/cluster/placement-history.ts";
 import { isEmptied, isRebooting } from "../../../core/cluster/placements.ts";
@@ -14,14 +14,14 @@ import { createQueue } from "../../../core/leader/queue.ts";
 import { awaitChange } from "../../../core/leader/watchers.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { movingTo } from "../../../core/schedule/wanted.ts";
-import { describeError, hasCode } from "../../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import { directoriesLeftByMove } from "../../datasets/decisions/data-loss.ts";
 import { unitsWithData } from "../../datasets/decisions/placement.ts";
 import { primaryUnitOf } from "../../datasets/options/replica-set.ts";
 import { machineOfPrimary } from "../../datasets/state/replica-set.ts";
 import { assignedInGroup, mustLeave, switchingOver } from "../../replica-sets/decisions/hooks.ts";
 import type { ReplicaSetRecord } from "../../replica-sets/state/replica-sets.ts";
-import { mayStay } from "../decisions.ts";
+import { BUSY_MS_MAX, isJobRunning, mayStay } from "../decisions.ts";
 import { mayLoseData } from "../state.ts";
 
 /** Longest wait for the move of one group before the next one begins, in milliseconds. */
@@ -37,6 +37,7 @@ const RETURNED_MS = 600_000;
 const SWITCHOVER_MS_MAX = 30_000;
 const SWITCHOVER_POLL_MS = 100;
 const CONNECTION_POLL_MS = 500;
+const JOB_POLL_MS = 500;
 
 /** The progress of draining a machine. */
 export interface DrainProgress {
@@ -91,6 +92,15 @@ const nextUnitOn = (view: View, machine: string, isStuck: IsStuck): string | und
 const awaitsConnection = ({ controllers }: Leader, { id, isDrainedForRemoval }: MachineRecord): boolean =>
   isDrainedForRemoval === true && controllers.get(id)?.phase !== "ready";
 
+/** The running job that the move of a unit's group would abort, unless the operator has allowed that. */
+function jobOfGroup({ view, situation }: Leader, { unit, machine }: Departing): string | undefined {
+  const { rebootTurn, rebootRound } = view.state;
+  if (rebootTurn?.machine === machine && !rebootTurn.isLock && rebootRound?.mayInterrupt) return undefined;
+
+  const now = situation();
+  return view.catalog.group(unit).find((one) => isJobRunning(now, one, machine));
+}
+
 function nextDeparture(context: Leader, isStuck: IsStuck): Departing | undefined {
   const { view } = context;
   for (const machine of view.state.machines.values()) {
@@ -106,8 +116,58 @@ function nextDeparture(context: Leader, isStuck: IsStuck): Departing | undefined
   return undefined;
 }
 
+interface Outcomes {
+  readonly stuck: Map<string, Stuck>;
+  readonly slow: Map<string, string>;
+  readonly term: AbortController;
+}
+
+/** Moves one group, and notes in `outcomes` if it stays or is slow. */
+async function moveAway(
+  context: Leader,
+  { unit, machine }: Departing,
+  signal: AbortSignal,
+  outcomes: Outcomes,
+): Promise<void> {
+  const { view, clock, log, watchers } = context;
+  const { stuck, slow, term } = outcomes;
+  const group = view.catalog.group(unit);
+
+  const markStuck = (reason: string, returned: boolean): void => {
+    const untilMs = clock.now() + (returned ? RETURNED_MS : REFUSED_MS);
+    for (const one of new Set([unit, ...group])) {
+      if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, untilMs });
+    }
+
+    log("info", `could not move the unit: ${reason}`, { machine, unit });
+  };
+
+  try {
+    const moved = await moveOff(context, { unit, machine }, signal);
+    const isOver = () => moved.units.every((one) => movingTo(view, one) === undefined);
+    const waiting = { clock, watchers, signal: term.signal };
+    const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);
+    const where = view.state.machines.get(moved.to)?.address ?? moved.to;
+
+    if (done === undefined) for (const one of moved.units) slow.set(one, machine);
+    if (done === undefined) return markStuck(`the move to ${where} is taking longer than expected`, false);
+
+    if (moved.units.some((one) => view.placedOn(machine).has(one))) {
+      markStuck(whyReturned(view, moved.units, where), true);
+    }
+  } catch (error) {
+    // A unit that restarted during the preparation, as after a fence, is tried again at once.
+    if (signal.aborted || hasCode(error, "stale-decision")) return;
+
+    // Another try would take minutes, and hide the reason meanwhile.
+    const isTooSlow = hasCode(error, "move-too-slow");
+    const reason = isTooSlow ? `${error.message}; ${error.hint}` : describeError(error);
+    markStuck(reason, isTooSlow);
+  }
+}
+
 export function createDrains(context: Leader): Drains {
-  const { view, clock, log, plannedMoves, watchers } = context;
+  const { view, clock, plannedMoves } = context;
   const term = new AbortController();
   const stuck = new Map<string, Stuck>();
   let current: (Departing & { readonly cancellation: AbortController }) | undefined;
@@ -117,40 +177,11 @@ export function createDrains(context: Leader): Drains {
 
   const isStuck = (unit: string) => (stuck.get(unit)?.untilMs ?? 0) > clock.now();
 
-  const moveAway = async (unit: string, machine: string, signal: AbortSignal): Promise<void> => {
-    const group = view.catalog.group(unit);
+  const jobs = createJobWait(context, isStuck);
 
-    const markStuck = (reason: string, returned: boolean): void => {
-      const untilMs = clock.now() + (returned ? RETURNED_MS : REFUSED_MS);
-      for (const one of new Set([unit, ...group])) {
-        if (view.placedOn(machine).has(one)) stuck.set(one, { reason, returned, untilMs });
-      }
-
-      log("info", `could not move the unit: ${reason}`, { machine, unit });
-    };
-
-    try {
-      const moved = await moveOff(context, { unit, machine }, signal);
-      const isOver = () => moved.units.every((one) => movingTo(view, one) === undefined);
-      const waiting = { clock, watchers, signal: term.signal };
-      const done = await awaitChange(waiting, moved.units, MOVE_MS_MAX, () => isOver() || undefined);
-      const where = view.state.machines.get(moved.to)?.address ?? moved.to;
-
-      if (done === undefined) for (const one of moved.units) slow.set(one, machine);
-      if (done === undefined) return markStuck(`the move to ${where} is taking longer than expected`, false);
-
-      if (moved.units.some((one) => view.placedOn(machine).has(one))) {
-        markStuck(whyReturned(view, moved.units, where), true);
-      }
-    } catch (error) {
-      // A unit that restarted during the preparation, as after a fence, is tried again at once.
-      if (signal.aborted || hasCode(error, "stale-decision")) return;
-
-      // Another try would take minutes, and hide the reason meanwhile.
-      const isTooSlow = hasCode(error, "move-too-slow");
-      const reason = isTooSlow ? `${error.message}; ${error.hint}` : describeError(error);
-      markStuck(reason, isTooSlow);
-    }
+  const asStuck = (unit: string): DrainProgress["stuck"] => {
+    const reason = isStuck(unit) ? stuck.get(unit)?.reason : jobs.whyOverdue(unit);
+    return reason === undefined ? [] : [{ unit, reason }];
   };
 
   const awaitsSwitchover = createSwitchoverWait(context);
@@ -158,7 +189,7 @@ export function createDrains(context: Leader): Drains {
   /** The queue has a single key, so that only one group moves at a time. */
   const queue = createQueue<Departing>(context, {
     decide: () => {
-      const task = nextDeparture(context, isStuck);
+      const task = jobs.nextDeparture();
       if (awaitsSwitchover(task?.machine)) return { againMs: SWITCHOVER_POLL_MS };
 
       const waitMs = [...stuck.values()].map(({ untilMs }) => untilMs - clock.now()).filter((ms) => ms > 0);
@@ -166,11 +197,12 @@ export function createDrains(context: Leader): Drains {
         waitMs.push(CONNECTION_POLL_MS);
       }
 
+      if (jobs.isWaiting()) waitMs.push(JOB_POLL_MS);
       return task ? { task } : waitMs.length > 0 ? { againMs: Math.min(...waitMs) } : {};
     },
     perform: async (_, { unit, machine }) => {
       current = { unit, machine, cancellation: new AbortController() };
-      await moveAway(unit, machine, current.cancellation.signal);
+      await moveAway(context, current, current.cancellation.signal, { stuck, slow, term });
       current = undefined;
     },
   });
@@ -204,20 +236,22 @@ export function createDrains(context: Leader): Drains {
 
       const stays = (unit: string): boolean => isStuck(unit) && mayBeLeft(context, unit, record);
       const here = [...view.placedOn(machine)].filter((unit) => mustLeave(view, unit) && !stays(unit)).sort();
-      const blocked = here.flatMap((unit) => {
-        const reason = isStuck(unit) ? stuck.get(unit)?.reason : undefined;
-        return reason === undefined ? [] : [{ unit, reason }];
-      });
-
+      const blocked = here.flatMap(asStuck);
       const isArriving = (unit: string) => !here.includes(unit) && movingTo(view, unit) !== undefined;
       const arriving = [...slow].find(([unit, from]) => from === machine && isArriving(unit))?.[0];
-      const step = current?.machine === machine ? plannedMoves.stepOf(current.unit) : undefined;
+      const job = here.map(jobs.awaitedBy).find(Boolean);
+      const step =
+        current?.machine === machine
+          ? plannedMoves.stepOf(current.unit)
+          : job && `waiting for the job ${job}`;
 
       return {
         left: here.length,
         ...(step && { step }),
         moving:
-          current?.machine === machine ? current.unit : (arriving ?? switchingOver(view, machine) ?? null),
+          current?.machine === machine
+            ? current.unit
+            : (arriving ?? switchingOver(view, machine) ?? job ?? null),
         stuck: blocked,
       };
     },
@@ -229,7 +263,7 @@ export function createDrains(context: Leader): Drains {
   };
 }
 
-/** Data may stay only for a reboot. A script may erase a machine once it is drained, and a stop takes no final snapshot. */
+/** Data may stay only for a reboot. A script may erase a machine once it is drained, and the snapshot of a stop may have failed. */
 function mayBeLeft({ view, situation }: Leader, unit: string, machine: MachineRecord): boolean {
   if (machine.isDrainedForRemoval || !mayStay(situation(), unit, machine.id)) return false;
 
@@ -239,17 +273,20 @@ function mayBeLeft({ view, situation }: Leader, unit: string, machine: MachineRe
   return isRebooting(view.state, machine.id) || !view.catalog.group(unit).some(hasData);
 }
 
-function moveOff(
-  { view, plannedMoves, propose }: Leader,
-  { unit, machine }: Departing,
-  signal: AbortSignal,
-): Promise<Moved> {
+function moveOff(leader: Leader, { unit, machine }: Departing, signal: AbortSignal): Promise<Moved> {
+  const { view, plannedMoves, propose } = leader;
   const { isDrained, isDrainedForRemoval } = view.state.machines.get(machine) ?? {};
   const cause = isDrainedForRemoval ? "being removed" : isDrained ? "drained" : "about to reboot";
   const reason = `its machine is ${cause}`;
   const order = { unit, to: undefined, reason, acceptsDataLoss: mayLoseData(view.state, machine), signal };
 
-  return moveGroup(plannedMoves, order, async (command) => resultOf(await propose(command)));
+  return moveGroup(plannedMoves, order, async (command) => {
+    // A timer may have elapsed during the preparation of the move.
+    const job = jobOfGroup(leader, { unit, machine });
+    if (job !== undefined) throw new FlotillaError("stale-decision", `job ${job} has started`);
+
+    return resultOf(await propose(command));
+  });
 }
 
 function whyReturned({ state: { events } }: View, units: readonly string[], target: string): string {
@@ -278,5 +315,31 @@ function createSwitchoverWait({
     sinceMs = isSwitching ? (sinceMs ?? clock.now()) : undefined;
 
     return sinceMs !== undefined && clock.now() - sinceMs < SWITCHOVER_MS_MAX;
+  };
+}
+
+/** Passes over the groups that have a running job. A job is never interrupted, but a long wait is reported. */
+function createJobWait(leader: Leader, isStuck: IsStuck) {
+  const { view, clock } = leader;
+  let waits = new Map<string, { readonly job: string; readonly sinceMs: number }>();
+  const isOverdue = (unit: string) => clock.now() - (waits.get(unit)?.sinceMs ?? Infinity) >= BUSY_MS_MAX;
+
+  return {
+    isWaiting: () => waits.size > 0,
+    awaitedBy: (unit: string) => (isOverdue(unit) ? undefined : waits.get(unit)?.job),
+    whyOverdue: (unit: string) =>
+      isOverdue(unit) ? `job ${waits.get(unit)?.job} is still running` : undefined,
+    nextDeparture: (): Departing | undefined => {
+      const earlier = waits;
+      waits = new Map();
+
+      return nextDeparture(leader, (unit) => {
+        if (isStuck(unit)) return true;
+
+        const job = jobOfGroup(leader, { unit, machine: view.homeOf(unit) ?? "" });
+        if (job !== undefined) waits.set(unit, { job, sinceMs: earlier.get(unit)?.sinceMs ?? clock.now() });
+        return job !== undefined;
+      });
+    },
   };
 }

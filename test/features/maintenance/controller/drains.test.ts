@@ -156,4 +156,26 @@ test("a move that a restart has outdated is tried again at once", async () => {
   assert.not.match(logged.join("\n"), "could not move");
 });
 
+test("a running job keeps its group on the machine until it ends, and holds up no other", async () => {
+  const { requests, start, drain, pass, home, machines, progress } = await drained({});
+  await drain("m2");
+  await requests.submit([{ name: "job.service", text: `${service}Type=oneshot\n` }], { replace: false }, "j");
+  await start({ "job.timer": "[Timer]\nOnCalendar=daily\n", "x.service": service });
+  await drain("m2", false);
+
+  machines.m1.become("job.service", "activating");
+  await drain("m1");
+  await pass(200_000);
+  assert.equal([home("job.timer"), home("x.service")], ["m1", "m2"]);
+  assert.equal([progress("m1").step, progress("m1").stuck], ["waiting for the job job.service", []]);
+
+  await pass(3_600_000);
+  assert.is(machines.m1.active.get("job.service"), "activating");
+  assert.match(progress("m1").stuck[0].reason, "job.service is still running");
+
+  machines.m1.become("job.service", "inactive");
+  await pass(10_000);
+  assert.equal(progress("m1"), { left: 0, moving: null, stuck: [] });
+});
+
 test.run();
