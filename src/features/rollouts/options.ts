@@ -34,7 +34,8 @@ const options: readonly FlotillaOption[] = [
     example: "AutoRollback=no",
     meaning:
       "With no, a new revision that fails is kept, as are the units that changed with it, and its rollout ends there. Use it if the " +
-      "previous revision must not run on migrated data. The rollout of a global service is always reverted. Default: yes.",
+      "service migrates its data itself. With yes, it is rolled back even after a migration job has run. The rollout of a global " +
+      "service is always reverted. Default: it is rolled back unless a job that it waits for has changed and run.",
     read: (ctx) => ({ rollsBack: readOption(ctx, "AutoRollback", parseBoolean) }),
   },
 ];

@@ -15,7 +15,15 @@ import { isFailure, statusStableMs } from "../../../core/unit/status.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
 import { type Finding, minHealthyMsOfRequest } from "../decisions/hooks.ts";
-import { confirmContact, judgeUnit, unreachable, withPreviousDefinition, worstFinding } from "./findings.ts";
+import { hasCompleted, migrationOf } from "../decisions/migrations.ts";
+import {
+  confirmContact,
+  findingOn,
+  judgeUnit,
+  unreachable,
+  withPreviousDefinition,
+  worstFinding,
+} from "./findings.ts";
 
 /** A unit that fails this often during its verification has failed, even if systemd restarts it each time. */
 const FAILURES_MAX = 3;
@@ -72,7 +80,7 @@ export function createVerifier(leader: Leader): LeaderComponent {
 
   const conclude = async (since: number, verdict: Verdict): Promise<void> => {
     const records = recordsOf(since);
-    const problem = hasFailed(verdict) ? rollbackObstacle(records) : undefined;
+    const problem = hasFailed(verdict) ? rollbackObstacle(leader, records) : undefined;
     const goesBack = hasFailed(verdict) && problem === undefined;
     const why = hasFailed(verdict) ? verdict.why : "started successfully";
     const names = records.map(({ name }) => name);
@@ -88,19 +96,6 @@ export function createVerifier(leader: Leader): LeaderComponent {
 
     if (!answer.ok) {
       log("info", `could not finish verifying the new revision: ${answer.message}`, { unit: names[0] ?? "" });
-    }
-  };
-
-  /** The previous definitions can be invalid by now, because other units may have changed. */
-  const rollbackObstacle = (records: readonly UnitRecord[]): string | undefined => {
-    const manual = records.find(({ name }) => view.catalog.get(name)?.flotilla.rollsBack === false);
-    if (manual) return `${manual.name} has automatic rollbacks turned off`;
-
-    try {
-      checkGroups(view, records.flatMap(withPreviousDefinition));
-      return undefined;
-    } catch (error) {
-      return describeError(error);
     }
   };
 
@@ -143,6 +138,25 @@ export function createVerifier(leader: Leader): LeaderComponent {
       term.abort();
     },
   };
+}
+
+/** Why a failed release is kept. The previous definitions can also be invalid by now, because other units have changed. */
+function rollbackObstacle(leader: Leader, records: readonly UnitRecord[]): string | undefined {
+  const { view } = leader;
+  const manual = records.find(({ name }) => view.catalog.get(name)?.flotilla.rollsBack === false);
+  if (manual) return `${manual.name} has automatic rollbacks turned off`;
+
+  for (const { name } of records) {
+    const job = migrationOf(view, name, (one) => hasCompleted(findingOn(leader, one, view.homeOf(one))));
+    if (job !== undefined) return `${job} has run, so the previous revision would meet migrated data`;
+  }
+
+  try {
+    checkGroups(view, records.flatMap(withPreviousDefinition));
+    return undefined;
+  } catch (error) {
+    return describeError(error);
+  }
 }
 
 /** `isLost` means that a machine is permanently gone, so there is nothing to wait for. */

@@ -25,6 +25,7 @@ import { isPart } from "../../../core/unit/unit.ts";
 import { revisionsOf } from "../state/revisions.ts";
 import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "../state/rollouts.ts";
 import type { Failure, FailureCause } from "../state/verification.ts";
+import { hasCompleted, migrationOf } from "./migrations.ts";
 
 /** A status, with the reason that is recorded if it fails a verification. */
 export interface Finding extends UnitStatus {
@@ -267,8 +268,13 @@ export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]
 
 /** A global unit has one definition, which would reach all machines if its rollout just ended. */
 function afterFailure(facts: RolloutFacts, rollout: Rollout, failure: Failure): Partial<RolloutProgress> {
+  const { view, conditionOf } = facts;
+  const isMigrated = (unit: string): boolean =>
+    hasDefinition(view, unit, changeOf(rollout, unit).to) &&
+    migrationOf(view, unit, (job) => hasCompleted(conditionOf(job))) !== undefined;
+
   const isManual = ({ units }: RolloutStep): boolean =>
-    units.some((unit) => facts.view.catalog.get(unit)?.flotilla.rollsBack === false);
+    units.some((unit) => view.catalog.get(unit)?.flotilla.rollsBack === false || isMigrated(unit));
 
   const keepsChanges =
     reachedSteps(rollout).some(isManual) && rollout.steps.every(({ machine }) => machine === undefined);

@@ -341,4 +341,27 @@ test("a mount that gets another volume does not go back: nothing would attach th
   assert.is(machines["m1"]!.active.get("mnt-db.mount"), "active");
 });
 
+test("a failed release is kept only if a job that it waits for has changed and completed", async () => {
+  const job = (version) => ({
+    "migrate.service": `[Service]\nType=oneshot\nExecStart=/bin/migrate ${version}\n`,
+  });
+  for (const [jobVersion, more, expected] of [
+    [2, "", 2],
+    [1, "", 1],
+    [2, "AutoRollback=yes\n", 1],
+  ] as const) {
+    const { start, record, pass, breakOn, machines, home } = await scene();
+    for (const version of [1, 2]) {
+      if (version <= jobVersion) await start(job(version));
+      machines[home("migrate.service")].become("migrate.service", "inactive");
+      await pass(3_000);
+      breakOn("web 2");
+      await start({ [name]: `${web(version)}After=migrate.service\n${more}` });
+      await pass(10_000);
+    }
+
+    assert.match(record().text, `web ${expected}`);
+  }
+});
+
 test.run();
