@@ -34,7 +34,7 @@ export function warnOfDifferingUids(report: Run["report"], machines: readonly Ma
       reported.add(user);
       report.warn(name, {
         message: `the new user ${user} has uid ${uid}, but ${others.join(", ")}`,
-        hint: "the files of a service's User= get each machine's uid with Data=, but not on shared storage; flotillactl ready checks this",
+        hint: "files in a directory of Data= keep their owners by name; on shared storage, give the user the same uid everywhere",
       });
     }
   }

@@ -20,6 +20,8 @@ export const floorFormat = 18;
 export const introducedIn = {
   "loss-limit": 19,
   "rendering-digests": 19,
+  "stopped-backups": 19,
+  "file-owners": 19,
 } as const satisfies Record<string, number>;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -71,6 +71,7 @@ export const order: Order = {
     // Data
     "backups",
     "copies",
+    "stoppedBackups",
     "snapshotCosts",
     "walArchives",
     "escapes",
@@ -110,6 +111,7 @@ export const order: Order = {
     "repairs",
     "pools",
     "owners",
+    "fileOwners",
     "readiness",
     "standbyCandidates",
     "memory",

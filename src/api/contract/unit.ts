@@ -393,6 +393,22 @@ export const unitView = z.strictObject({
   backup: backupView
     .optional()
     .describe("present if the unit has a backup unit, and a backup has completed or is overdue"),
+  dataset: z
+    .strictObject({
+      machine: z.string().describe("the name or address of the machine"),
+      directory: z.string(),
+      mounts: z
+        .array(z.string())
+        .optional()
+        .describe("the paths that are mounted from the same paths below `directory`"),
+    })
+    .optional()
+    .describe("where the newest data of the service are"),
+  migratedBy: unitName
+    .optional()
+    .describe(
+      "a job that has changed since the previous revision, which is therefore not restored automatically",
+    ),
   archive: backupView
     .optional()
     .describe("the backups in the repository, for a service whose `backup` field describes its standby"),

@@ -34,7 +34,7 @@ import { derivedFault } from "../../features/datasets/decisions/layout.ts";
 import { remedyForMissingCopy } from "../../features/datasets/decisions/missing-copy.ts";
 import { upgradableFault } from "../../features/datasets/decisions/shared-key.ts";
 import { describeLocalState } from "../../features/datasets/decisions/state-remedies.ts";
-import { archivedBy, derivedNames, isDerived } from "../../features/datasets/options/data.ts";
+import { archivedBy, derivedNames, isDerived, volumeNameIn } from "../../features/datasets/options/data.ts";
 import { templateOfPrimaryUnit } from "../../features/datasets/options/replica-set.ts";
 import { usableFallbackOf } from "../../features/datasets/state/dataset.ts";
 import { checkOf, crashLoopOf } from "../../features/health/decisions/health.ts";
@@ -42,6 +42,7 @@ import { healthFailureOf } from "../../features/health/state.ts";
 import { viewMemoryKill, viewShortageAround } from "../../features/memory/routes/views.ts";
 import { proxyOf } from "../../features/proxy/routes/view.ts";
 import { isSettled } from "../../features/replica-sets/decisions/status.ts";
+import { migrationOf } from "../../features/rollouts/decisions/migrations.ts";
 import { hasRestorePoint } from "../../features/rollouts/state/restore-points.ts";
 import { awaitedVolume } from "../../features/sync-volumes/controller/volumes.ts";
 import { storageConstraint } from "../../features/volumes/decisions.ts";
@@ -186,6 +187,7 @@ function replicatedFields({ state, catalog }: View, name: string) {
   const placement = state.placements.get(name);
   const machine = state.machines.get(placement?.machine ?? "");
   const archive = unit?.flotilla.data && viewBackup({ state, catalog }, derivedNames(name).archive).backup;
+  const migratedBy = !record?.undone && migrationOf({ state, catalog }, name, () => true);
 
   return {
     name,
@@ -201,6 +203,8 @@ function replicatedFields({ state, catalog }: View, name: string) {
     rests: state.rests.get(name)?.kind ?? null,
     ...(archivedBy(name) ? {} : viewBackup({ state, catalog }, name)),
     ...(archive ? { archive } : {}),
+    ...viewDataset(state, name),
+    ...(migratedBy && { migratedBy }),
     ...(record?.isInterrupted && { isInterrupted: record.isInterrupted }),
     isDestroyed: record === undefined,
   };
@@ -346,6 +350,17 @@ export function viewBackup(
       problem: standby?.check?.damage ?? verification?.problem ?? null,
     },
   };
+}
+
+/** A synchronous volume is mounted only while its service runs, so it has no directory to name. */
+function viewDataset({ newestData, machines }: View["state"], unit: string): Pick<UnitView, "dataset"> {
+  const { machine = "", address = "", paths } = newestData.get(unit) ?? {};
+  if (!paths || volumeNameIn(paths.directory) !== undefined) return {};
+
+  const { directory, mounts } = paths;
+  const record = machines.get(machine);
+  const name = (record && givenName(record)) ?? address;
+  return { dataset: { machine: name, directory, ...(mounts && { mounts: [...mounts] }) } };
 }
 
 const dateOf = (ms: number | null): string | null => (ms === null ? null : new Date(ms).toISOString());

@@ -94,10 +94,7 @@ export async function runStartVerb(
 
   if (isReplacing) {
     const released = found.filter((one) => !one.known || isDifferent(one));
-    await snapshotBeforeRelease(
-      session,
-      released.flatMap(({ local }) => local?.unit ?? []),
-    );
+    await snapshotBeforeRelease(session, released, options.acceptDataLoss);
   }
 
   const locals = found.flatMap(({ local }) => local ?? []);

@@ -5,6 +5,7 @@ import type { Command } from "commander";
 import { isPresumedReachable } from "../../api/contract/machine-problems.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { otherMembersOf, withoutSharedDatasets } from "../../features/containers/commands/compose-project.ts";
+import { awaitFinalBackups } from "../../features/datasets/commands/final-backups.ts";
 import { isCalledFleetctl, withoutUnknownUnits } from "../../features/fleet/commands/unknown-units.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
@@ -58,9 +59,7 @@ export async function runStopVerb(
   await tellOnInterrupt<unknown>(`${asked} may already have been sent`, requests[verb]());
   for (const unit of lowered) warnOfOwnProcess(unit);
 
-  for (const name of withData) {
-    tell(`Note: the data of ${name} are kept; to delete them, run flotillactl data delete ${name}`);
-  }
+  for (const unit of withData) tell(describeKeptData(unit));
 
   // A global mount runs on where a unit needs it, so there is no state to wait for.
   const isWaitedFor = ({ isGlobal }: UnitView) => options.block && (verb === "destroy" || !isGlobal);
@@ -128,11 +127,20 @@ const isStoppable = (unit: UnitView): boolean =>
   unit.partOf === undefined &&
   (mayBeRunning(unit) || (unit.desired === "loaded" && unit.observed.length > 0));
 
-/** Those of the units that have a standby or backups. */
-async function servicesWithData({ client }: Session, units: readonly UnitView[]): Promise<string[]> {
-  if (!units.some(({ isExclusive }) => isExclusive)) return [];
-  const saved = new Set((await client.units()).units.map(({ backupOf }) => backupOf));
-  return units.map(({ name }) => name).filter((name) => saved.has(name));
+/** Those of the units that have a dataset, a standby or backups. */
+async function servicesWithData({ client }: Session, units: readonly UnitView[]): Promise<UnitView[]> {
+  const all = units.some(({ isExclusive }) => isExclusive) ? (await client.units()).units : [];
+  const saved = new Set(all.map(({ backupOf }) => backupOf));
+  return units.filter(({ name, dataset }) => saved.has(name) || (dataset && name.endsWith(".service")));
+}
+
+function describeKeptData({ name, dataset }: UnitView): string {
+  const { machine, directory, mounts } = dataset ?? {};
+  const paths = mounts?.map((path) => `${directory}${path}`).join(" and ") ?? directory;
+  const where = dataset ? ` on ${machine} in ${paths}` : "";
+  const unmounted = mounts ? `, and no longer appear in ${mounts.join(" and ")}` : "";
+
+  return `Note: the data of ${name} are kept${where}${unmounted}; to delete them, run flotillactl data delete ${name}`;
 }
 
 /** Whether the unit's desired state is above the one that the command asks for, or a command runs in its place. */
@@ -181,6 +189,9 @@ the unit; name both. As with systemctl, the units that it pulled in keep
 running. A note names those that no launched unit uses. A unit that is not
 loaded is left as it is.
 
+A service with a standby or backups is saved once more after it has stopped. The
+command waits up to a minute for that, and warns if it fails.
+
 The command does not wait for global units. They keep running on machines
 where a launched unit requires them. A loaded unit that you select only by a
 pattern or a project also keeps running if another unit requires it.`,
@@ -193,7 +204,8 @@ If a global unit cannot be stopped on an unreachable machine, a warning names
 the machine. A pattern matches template units only if it contains '@.', so use
 '*' '*@.*' to destroy all units. A unit can be inspected until it has stopped.
 
-Data, volumes and backups are kept: see flotillactl data list.`,
+Data, volumes and backups are kept: see flotillactl data list. Directories that
+were mounted from the pool are unmounted, and a note says where their files are.`,
 };
 
 /** Defines stop, unload or destroy. They differ in how far they take a unit back. */
@@ -212,6 +224,7 @@ export function define(command: Command): void {
 
     const run = () => runStopVerb(verb, selected, options, session);
     const units = await (verb === "stop" ? run() : tellingOtherStops(session.client, run));
+    if (options.block && verb === "stop") await awaitFinalBackups(session, units);
     if (options.block) await (verb === "destroy" ? nameUnreached(session, units) : summarize(verb, units));
   });
 }

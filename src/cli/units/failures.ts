@@ -7,6 +7,7 @@ import { statusOn } from "../../api/contract/unit-status.ts";
 import { withDeadline } from "../../core/machine/ssh/lifetime.ts";
 import { describeFailedStart } from "../../core/unit/status.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
+import { projectOf } from "../../features/containers/options/compose.ts";
 import { describePoolProblems } from "../../features/datasets/commands/pool-problems.ts";
 import { adviceOn } from "../../features/volumes/commands/advice.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -143,6 +144,7 @@ export function failureError(
     ...failures.flatMap((failure) =>
       [describe(failure, timeoutMs), ...(words.get(failure.name) ?? []).map((line) => `    ${line}`)].flat(),
     ),
+    ...failures.flatMap(describeMigration),
     ...poolProblems,
   ];
 
@@ -154,6 +156,15 @@ export function failureError(
 
 const isStillStarting = ({ unit, goal, isLate }: UnitFailure): boolean =>
   goal === "launched" && isLate && unit?.health?.isStarting === true;
+
+function describeMigration({ name, unit, verdict }: UnitFailure): string | [] {
+  if (verdict.kind !== "failed" || unit?.migratedBy === undefined) return [];
+
+  return (
+    `${name} is not rolled back, because ${unit.migratedBy} may have migrated its data; to return to the previous release, run ` +
+    `flotillactl rollback ${projectOf(unit) ?? name}, with --data if it cannot use those data`
+  );
+}
 
 const describeRollbacks = (reason: string): string => `the new revision was not kept: ${reason}`;
 

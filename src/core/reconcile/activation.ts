@@ -47,6 +47,9 @@ export function activationOn(view: View, machine: string, record: UnitRecord): A
     return { ...common, kind: "needed", reason: `needed by ${isReserved ? "a command" : starter}` };
   }
 
+  const [purpose] = hooksOf("scripts").flatMap((hooks) => hooks.neededFor?.(view, name) ?? []);
+  if (purpose !== undefined) return { ...common, kind: "needed", reason: `needed for ${purpose}` };
+
   const reason = "desired state is loaded";
 
   return isSupervised(view, name)

@@ -52,6 +52,8 @@ interface StartAndStopHooks {
   prerequisites?(view: View, required: readonly string[]): readonly string[];
   /** The unit that this one serves, as a backup unit serves its service. This one may run while that one is launched. */
   servedUnit?(view: View, unit: string): string | undefined;
+  /** What the leader itself is about to start the unit for, although no launched unit needs it. */
+  neededFor?(view: View, unit: string): string | undefined;
   /** Whether the unit must not be left to systemd, although it is not exclusive. It then runs only for a launched unit. */
   isSupervised?(unit: Unit): boolean;
   /** The file in which a unit reports why it failed. It explains the failed starts of the units that require it. */

@@ -1,13 +1,28 @@
 // An account may have different numeric IDs on each machine, so data that move must change their owner. This part of
-// the leader records the IDs of a service's account on the machine where it runs.
+// the leader records the IDs of a service's account, and of the other owners of its files, on the machine where it runs.
+// It refuses a move to a machine that lacks one of those accounts.
 
+import { isDeepStrictEqual } from "node:util";
+import { callByAddress } from "../../core/cluster/machine-names.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { createQueue, type LeaderComponent } from "../../core/leader/queue.ts";
+import { unlessAborted } from "../../core/leader/watchers.ts";
 import type { MachineLink } from "../../core/machine/link.ts";
-import { accountOf, dataOwnerOf } from "./decisions.ts";
-import type { Account } from "./state.ts";
+import { FlotillaError } from "../../util/error.ts";
+import { linkTo } from "../datasets/controller/link.ts";
+import { specOf } from "../datasets/decisions/spec.ts";
+import { isStopped } from "../datasets/decisions/stopped-backup.ts";
+import {
+  accountOf,
+  createsAccounts,
+  dataOwnerOf,
+  fileOwnersOf,
+  keepsOwnersByName,
+  presentOwnersOf,
+} from "./decisions.ts";
+import type { Account, DataOwner } from "./state.ts";
 
 declare module "../../core/leader/leader.ts" {
   interface Leader {
@@ -26,9 +41,18 @@ interface Lookup {
 const including = (ids: readonly number[] = [], id: number | undefined): readonly number[] =>
   !id || ids.includes(id) ? ids : [...ids, id];
 
+async function updateOwner(
+  { view, propose }: Leader,
+  unit: string,
+  change: Partial<DataOwner>,
+): Promise<void> {
+  const owner = { user: "", group: "", uids: [], gids: [], ...view.state.dataOwners.get(unit), ...change };
+  resultOf(await propose({ kind: "data-owner", unit, owner }));
+}
+
 /** Records the IDs while the machine can be asked, because they are needed after its loss. */
 function recordOwners(leader: Leader): LeaderComponent {
-  const { view, controllers, propose } = leader;
+  const { view, controllers } = leader;
   const answered = new Map<string, string>();
   return createQueue<Lookup>(leader, {
     backoffMs: [2_000, 60_000],
@@ -52,7 +76,7 @@ function recordOwners(leader: Leader): LeaderComponent {
       const owner = { ...account, uids: including(known?.uids, uid), gids: including(known?.gids, gid) };
 
       if (owner.uids !== known?.uids || owner.gids !== known.gids) {
-        resultOf(await propose({ kind: "data-owner", unit, owner }));
+        await updateOwner(leader, unit, owner);
       }
 
       answered.set(unit, occasion);
@@ -60,6 +84,105 @@ function recordOwners(leader: Leader): LeaderComponent {
   });
 }
 
+/** The machine on which the owners of the service's files can be read now. Its restore unit must have corrected them. */
+function machineWithFiles({ view, controllers }: Leader, unit: string): string | undefined {
+  const machine = view.homeOf(unit) ?? "";
+  const { link, units } = controllers.get(machine) ?? {};
+  if (!link || !units || !keepsOwnersByName(view, unit)) return undefined;
+
+  // Only a running service shows whether it is a container.
+  const hasRun = view.state.newestData.get(unit)?.machine === machine && machine in fileOwnersOf(view, unit);
+  return units.of(unit).active === "active" || (hasRun && isStopped(view, unit)) ? machine : undefined;
+}
+
+async function readFileOwners(leader: Leader, unit: string, machine: string): Promise<void> {
+  const { view } = leader;
+  const { directory = "", mounts = [] } = specOf(view.catalog, unit);
+  const owners = await linkTo(leader, machine).listFileOwners(unit, directory, mounts);
+  const { byMachine = {} } = view.state.dataOwners.get(unit) ?? {};
+
+  // A restore may have begun meanwhile.
+  if (!owners || machineWithFiles(leader, unit) !== machine || isDeepStrictEqual(owners, byMachine[machine]))
+    return;
+  await updateOwner(leader, unit, { byMachine: { ...byMachine, [machine]: owners } });
+}
+
+/** A service creates most kinds of files soon after its start, so the pauses between readings grow. */
+const PAUSE_MS_MIN = 2_000;
+const PAUSE_MS_MAX = 60_000;
+
+/** The pause after reading a large tree is at least this multiple of the time taken. */
+const PAUSE_FACTOR = 100;
+const QUICK_MS = 2_000;
+
+/** A program such as Mosquitto starts as root and drops its privileges itself, so only its files name its account. */
+function recordFileOwners(leader: Leader): LeaderComponent {
+  const { view, clock } = leader;
+  const readings = new Map<string, { occasion: string; pauseMs: number; nextMs: number }>();
+
+  return createQueue<{ machine: string; occasion: string }>(leader, {
+    backoffMs: [PAUSE_MS_MIN, PAUSE_MS_MAX],
+    decide: (unit) => {
+      const machine = machineWithFiles(leader, unit);
+      if (machine === undefined) {
+        readings.delete(unit);
+        return {};
+      }
+
+      const hasStopped = isStopped(view, unit);
+      const occasion = `${view.state.placements.get(unit)?.generation} ${hasStopped}`;
+      const last = readings.get(unit);
+      if (last?.occasion !== occasion) return { task: { machine, occasion } };
+      if (hasStopped) return {};
+
+      const againMs = last.nextMs - clock.now();
+      return againMs > 0 ? { againMs } : { task: { machine, occasion } };
+    },
+    perform: async (unit, { machine, occasion }) => {
+      const beganMs = clock.now();
+      await readFileOwners(leader, unit, machine);
+
+      const [last, tookMs] = [readings.get(unit), clock.now() - beganMs];
+      const pauseMs = last?.occasion === occasion ? Math.min(2 * last.pauseMs, PAUSE_MS_MAX) : PAUSE_MS_MIN;
+      const nextMs = clock.now() + pauseMs + PAUSE_FACTOR * Math.max(0, tookMs - QUICK_MS);
+      readings.set(unit, { occasion, pauseMs, nextMs });
+    },
+  });
+}
+
+/** @throws FlotillaError `move-refused` if the target lacks an account that owns files of the service */
+async function expectAccounts(leader: Leader, unit: string, to: string): Promise<void> {
+  const { view } = leader;
+  const machine = machineWithFiles(leader, unit);
+  if (machine !== undefined) await readFileOwners(leader, unit, machine);
+
+  const target = view.state.machines.get(to);
+  if (!target || createsAccounts(view.catalog.get(unit)?.text ?? "")) return;
+
+  for (const { kind, name } of presentOwnersOf(view, unit)) {
+    const [uid, gid] = await linkTo(leader, to).readAccountIds({ user: "", group: "", [kind]: name });
+    if ((kind === "user" ? uid : gid) !== undefined) continue;
+
+    throw new FlotillaError(
+      "move-refused",
+      `the ${kind} ${name} owns files of ${unit}, but does not exist on ${callByAddress(target)}; nothing was stopped`,
+      {
+        hint: `create that ${kind} there, for example by installing the same package, or give the files to another`,
+      },
+    );
+  }
+}
+
 export const hooks: ControllerHooks = {
-  controllers: [{ name: "owners", watches: ["units"], create: recordOwners }],
+  controllers: [
+    { name: "owners", watches: ["units"], create: recordOwners },
+    { label: "fileOwners", watches: ["units"], create: recordFileOwners },
+  ],
+  prepareMove: async (leader, { to, units }, allowed, { signal }) => {
+    for (const unit of allowed === "failover" ? [] : units) {
+      await unlessAborted(signal, expectAccounts(leader, unit, to));
+    }
+
+    return {};
+  },
 };

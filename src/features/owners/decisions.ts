@@ -1,25 +1,29 @@
-// Decides for which services the owner of restored files has to be corrected, and which numeric IDs count as theirs.
+// Decides for which services the owners of restored files have to be corrected, and which numeric IDs count as theirs.
 
+import { supports } from "../../core/format.ts";
 import type { View } from "../../core/schedule/view.ts";
+import { ownFileSystem } from "../../core/unit/mount.ts";
 import { expandSpecifiers } from "../../core/unit/name.ts";
 import { contextOf, isSet, listOf } from "../../core/unit/parse-context.ts";
-import type { Unit } from "../../core/unit/unit.ts";
+import { isPart, type Unit } from "../../core/unit/unit.ts";
+import { projectOf } from "../containers/options/compose.ts";
 import { requiredRestoreUnitOf, specOf } from "../datasets/decisions/spec.ts";
-import type { Account, DataOwner } from "./state.ts";
+import type { Account, DataOwner, FileOwner } from "./state.ts";
 
-/** The account of a service whose restore unit brings its data to a local directory. */
-export function accountOf({ catalog }: View, service: string): Account | undefined {
-  const unit = catalog.get(service);
+/** The definition of a service whose restore unit brings its data to a local directory. */
+function withLocalData({ catalog }: View, service: string): Unit | undefined {
   const { protection } = specOf(catalog, service);
-  if (!unit || (protection !== "snapshots" && protection !== "sync")) {
-    return undefined;
-  }
+  if (protection !== "snapshots" && protection !== "sync") return undefined;
 
   const restore = catalog.get(requiredRestoreUnitOf(catalog, service) ?? "");
-  if (restore?.flotilla.backupDirectory === undefined) return undefined;
+  return restore?.flotilla.backupDirectory === undefined ? undefined : catalog.get(service);
+}
 
-  if (!accounts.has(unit)) accounts.set(unit, readAccount(unit));
-  return accounts.get(unit);
+/** The User= and Group= of such a service, if they are names. */
+export function accountOf(view: View, service: string): Account | undefined {
+  const unit = withLocalData(view, service);
+  if (unit && !accounts.has(unit)) accounts.set(unit, readAccount(unit));
+  return unit && accounts.get(unit);
 }
 
 const accounts = new WeakMap<Unit, Account | undefined>();
@@ -49,3 +53,49 @@ export function dataOwnerOf(view: View, service: string): DataOwner | undefined 
   const isSameGroup = known.group === account.group && (account.group !== "" || isSameUser);
   return { ...account, uids: isSameUser ? known.uids : [], gids: isSameGroup ? known.gids : [] };
 }
+
+/** Whether the IDs of a service's files stand for accounts of its machine. Any unit of its group may write those files. */
+export function keepsOwnersByName(view: View, service: string): boolean {
+  const { state, catalog } = view;
+  const unit = supports(state, "file-owners") ? withLocalData(view, service) : undefined;
+  if (!unit) return false;
+
+  const others = catalog.group(service).flatMap((name) => (isPart(name) ? [] : (catalog.get(name) ?? [])));
+  return !others.some(hasOwnIds);
+}
+
+const withOwnIds = new WeakMap<Unit, boolean>();
+const CONTAINER_PROGRAM = /\b(podman|docker|nerdctl|systemd-nspawn|runc|crun|lxc-(start|execute))\b/;
+
+/** The uid 999 of a container is the same on every machine, whichever account has it there. So is a numeric User=. */
+function hasOwnIds(unit: Unit): boolean {
+  const known = withOwnIds.get(unit);
+  if (known !== undefined) return known;
+
+  const ctx = contextOf(unit);
+  const values = (key: string): string[] => listOf(ctx, "Service", key).map(({ value }) => value);
+  const found =
+    projectOf(unit) !== undefined ||
+    isSet(ctx, "Service", "DynamicUser") ||
+    /^[1-9]\d*$/.test(values("User").at(-1) ?? "") ||
+    ownFileSystem.some((key) => key.startsWith("Root") && values(key).length > 0) ||
+    ["ExecStartPre", "ExecStart"].flatMap(values).some((line) => CONTAINER_PROGRAM.test(line));
+
+  withOwnIds.set(unit, found);
+  return found;
+}
+
+/** The recorded owners of the service's files, by machine. */
+export function fileOwnersOf(view: View, service: string): NonNullable<DataOwner["byMachine"]> {
+  const { byMachine } = view.state.dataOwners.get(service) ?? {};
+  return byMachine && keepsOwnersByName(view, service) ? byMachine : {};
+}
+
+/** The accounts that another machine needs for the newest data of the service. */
+export const presentOwnersOf = (view: View, service: string): readonly FileOwner[] =>
+  fileOwnersOf(view, service)[view.state.newestData.get(service)?.machine ?? view.homeOf(service) ?? ""] ??
+  [];
+
+/** A unit may create its accounts when it starts, and so needs none beforehand. */
+export const createsAccounts = (commands: string): boolean =>
+  /\b(useradd|adduser|groupadd|addgroup|sysusers)\b/.test(commands);

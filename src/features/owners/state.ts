@@ -1,5 +1,5 @@
-// Records the numeric IDs that a service's account has had on its machines. After a restore, the files with one of
-// these IDs are known to be the service's.
+// Records the numeric IDs that a service's account, and the other owners of its files, have had on its machines. After a
+// restore, they tell to which account a file with one of these IDs belongs.
 
 import { type ApplyContext, decision, done } from "../../core/cluster/command.ts";
 import type { StateHooks } from "../../core/cluster/hooks.ts";
@@ -12,10 +12,18 @@ export interface Account {
   readonly group: string;
 }
 
+export interface FileOwner {
+  readonly kind: "user" | "group";
+  readonly name: string;
+  readonly id: number;
+}
+
 /** An account, with its IDs on the machines that the service has been placed on. A snapshot may have any of them. */
 export interface DataOwner extends Account {
   readonly uids: readonly number[];
   readonly gids: readonly number[];
+  /** Format 19: the accounts that owned its files on each machine where it has run, the topmost first. */
+  readonly byMachine?: Readonly<Record<string, readonly FileOwner[]>>;
 }
 
 declare module "../../core/cluster/state.ts" {
@@ -34,7 +42,9 @@ function setOwner(
   return done();
 }
 
-const commands = { "data-owner": decision(setOwner) };
+const commands = {
+  "data-owner": decision(setOwner, { format: ({ owner }) => owner.byMachine !== undefined && 19 }),
+};
 
 declare module "../../core/cluster/command.ts" {
   interface Commands extends Readonly<typeof commands> {}

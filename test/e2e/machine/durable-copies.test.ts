@@ -103,7 +103,7 @@ test("set-ID bits are kept if cp refuses a descriptor, as that of uutils does", 
   const found =
     shell(`mkdir bin disk/data; ln -s /bin/false bin/cp; cd disk/data; touch set-id; chown -R 501:601 .
     chmod 6750 set-id; PATH=$TOP/bin:$PATH; map_owner daemon '' 501 601 2>&1; stat -c %u:%g:%a set-id`);
-  assert.match(found, /^warning: .*set-id.*\n1:1:6750$/);
+  assert.match(found, /^(warning: .*set-id.*\n){2}1:1:6750$/);
 });
 
 const withTwoUsers = "mkdir disk/data; cd disk/data; touch own other; chown 3:3 other";
@@ -125,6 +125,17 @@ test("the next start completes an interrupted change of owners", () => {
     (PATH=$TOP/bin:$PATH; map_owner daemon '' '2 3' '') 2>&1 | cut -d: -f1
     map_owner daemon '' '2 3' ''; stat -c %u own other`);
   assert.is(found, "restore-owner\n1\n3");
+});
+
+test("accounts that have exchanged their IDs keep their files, also after an interruption", () => {
+  const start = `map_owner '' '' '' '' 'passwd:daemon:2 passwd:bin:1 group:daemon:2'`;
+  for (const calls of [0, 1, 2, 3, 4]) {
+    const found = shell(`mkdir bin disk/data; cd disk/data; touch a b c; chown 2:2 . a; chown 1 b; chown 3 c
+      echo '/bin/chown "$@"; echo >>"$TOP/calls"; [ $(wc -l <"$TOP/calls") -le ${calls} ]' >"$TOP/bin/chown"; chmod +x "$TOP/bin/chown"
+      (PATH=$TOP/bin:$PATH; ${start}) 2>/dev/null || true
+      ${start}; ${start}; stat -c %u:%g a b c | xargs`);
+    assert.is(found, "1:1 2:0 3:0");
+  }
 });
 
 const withShared = `mkdir -p disk/shared/sub outside; echo inside >disk/shared/sub/file; echo outside >outside/file

@@ -167,7 +167,7 @@ test("the snapshot survives the pool's retention and two moves", async () => {
   await expect("destroy", "shop");
 });
 
-test("the snapshot survives a failover, and a release needs no standby", async () => {
+test("the snapshot survives a failover, and no release begins without one", async () => {
   const before = await shell("notes", "cat /var/lib/notes/log");
   await run(0, "apply", notes(3));
 
@@ -180,8 +180,8 @@ test("the snapshot survives a failover, and a release needs no standby", async (
   await lost.boot();
   await backUp("notes");
   await (await standbyOf("notes")).powerOff();
-  assert.match(await run(0, "apply", notes(4)), "without a new snapshot");
-  assert.match(await run(1, "rollback", "notes", "--data", "--yes"), "could be taken before that release");
+  assert.match(await run(1, "apply", notes(4)), "no snapshot of notes.service can be taken");
+  assert.not.match(await readNotes(), "4");
 });
 
 test.run();

@@ -1,7 +1,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { keepsOwnersByName } from "../../../src/features/owners/decisions.ts";
 import { judgeStart, startCheckOf } from "../../../src/features/readiness/decisions/start.ts";
 import { leading } from "../../core/leader/leading.ts";
+import { database, unit } from "../datasets/decisions/database.ts";
 
 async function started(account: string) {
   const cluster = await leading("m1");
@@ -41,6 +43,40 @@ test("another uid is an obstacle only while the present one is not recorded", as
 test("numeric and dynamic users are left alone", async () => {
   for (const account of ["User=101", "User=app\nDynamicUser=yes"]) {
     assert.is((await started(account)).first, undefined);
+  }
+});
+
+const mosquitto = { kind: "user", name: "mosquitto", id: 102 };
+
+test("the owners of files are recorded without User=, and another machine needs their accounts", async () => {
+  const db = await database();
+  db.machines.m1.link.listFileOwners = async () => [mosquitto];
+  await db.pass(70_000);
+  await db.save();
+  assert.match([...db.machines.m1.files.values()].join(), 'map_owner "" "" "" "" "" "passwd:mosquitto:102"');
+
+  const obstacles = (uid) =>
+    judgeStart(
+      [startCheckOf(db.leader.view, unit)],
+      new Map([["user mosquitto", uid]]),
+      new Map([["user mosquitto", "102"]]),
+    ).obstacles;
+  assert.equal([obstacles("101"), obstacles("missing").length], [[], 1]);
+  assert.is(await db.move("m2"), "move-refused");
+
+  db.machines.m2.link.readAccountIds = async () => [101];
+  assert.is(await db.move("m2"), "ok");
+  assert.match([...db.machines.m2.files.values()].join(), /map_owner.*"passwd:mosquitto:102"/);
+});
+
+test("the numeric owners of containers are left alone", async () => {
+  for (const [lines, expected] of [
+    ["", true],
+    ["ExecStartPre=/usr/bin/docker pull app", false],
+    ["RootDirectory=/srv/root", false],
+    ["User=999", false],
+  ] as const) {
+    assert.is(keepsOwnersByName((await started(lines)).view, "app.service"), expected, lines);
   }
 });
 

@@ -5,7 +5,7 @@ import { createCatalog } from "../../../src/core/schedule/catalog.ts";
 import type { View } from "../../../src/core/schedule/view.ts";
 import { parseUnit, type Unit } from "../../../src/core/unit/unit.ts";
 import { derivedUnitsFor } from "../../../src/features/datasets/scripts/derived-units.ts";
-import { describeRelease } from "../../../src/features/rollouts/commands/release-snapshot.ts";
+import { describeRelease, keepsProgram } from "../../../src/features/rollouts/commands/release-snapshot.ts";
 import { datasetsOfRelease } from "../../../src/features/rollouts/decisions/restore-points.ts";
 
 const service = (name: string, more: string): Unit =>
@@ -42,6 +42,13 @@ test("the release of a project leaves out another project of its group", () => {
   const blog = withData("blog", "[Unit]\nX-ComposeProject=blog\n[X-Fleet]\nMachineOf=shop.service");
   const web = service("shop-web@1", "[Unit]\nX-ComposeProject=shop");
   assert.equal(datasetsOf([shop, blog, web], [web]), { "shop.service": "shop-web@1.service shop.service" });
+});
+
+test("only a release that keeps the program may begin without a snapshot", () => {
+  const known = withData("db");
+  const keeps = (unit: Unit) => keepsProgram({ known, local: { unit } });
+  assert.ok(keeps(withData("db", "DataInterval=1h\nMaxDataLoss=5h\n")));
+  assert.not.ok(keeps(withData("db", "[Service]\nEnvironment=VERSION=2")));
 });
 
 test.run();

@@ -126,10 +126,7 @@ async function applySurvey(
   warnOfEndedServices(found, plan);
   logProgress();
 
-  await snapshotBeforeRelease(
-    session,
-    released.map(({ local }) => local.unit),
-  );
+  await snapshotBeforeRelease(session, released);
 
   await recordRenderings(session.client, units);
   await tryEach([

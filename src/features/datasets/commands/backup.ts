@@ -156,7 +156,7 @@ see when each service was last backed up and verified, run:
       "target time for PostgreSQL point-in-time recovery, such as '2026-01-31 12:00:00+00'",
       parseRestoreTime,
     )
-    .option("--into <other>", "restore into this service instead; the unit itself is not stopped or changed")
+    .option("--into <other>", "restore into this service instead; a unit that is stopped is backed up first")
     .option("--standby", standbyHelp)
     .option("-y, --yes", "do not ask for confirmation")
     .option("--timeout <seconds>", "timeout for each step", atLeast(1), DEFAULT_S)

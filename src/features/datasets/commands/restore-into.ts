@@ -17,9 +17,9 @@ import {
   bringToState,
   firstAfter,
   isInterruption,
-  launchedIn,
   type RestoreOptions,
   tellPreviousData,
+  unitsToStart,
 } from "./restore.ts";
 
 /** One run of the command. */
@@ -41,7 +41,7 @@ export async function restoreInto(
   const limitS = Math.ceil(timeout);
   const common = { unit, into, time, limitS, attempt: crypto.randomUUID().slice(0, 8) };
   const target = await requestRestoreInto(client, { ...common, do: "check" });
-  const source = await requestBackup(client, { unit, do: "list", limitS });
+  const source = await listSource(session, unit, options);
 
   const { id: snapshot, time: takenAt } = chooseSnapshot(
     source.snapshots,
@@ -73,10 +73,36 @@ export async function restoreInto(
   if (options.json) return printJson(outcome);
 
   print(`Restored ${origin}${time === undefined ? "" : ` as of ${time}`} into ${target.unit} ${where}`);
+  if (time === undefined && !source.isStopped)
+    tell(`It lacks what ${source.unit} has written since ${takenAt}.`);
   tellPreviousData();
 }
 
-/** Unlike a restore of the source itself, this takes no backup: the source's repository is only read. */
+/** Whoever stops a service before this command means to carry all of its data over, so those are saved first. */
+async function listSource({ client }: Session, unit: string, options: RestoreOptions): Promise<BackupAnswer> {
+  const limitS = Math.ceil(options.timeout);
+  const list = () => requestBackup(client, { unit, do: "list", limitS });
+  const listed = await list();
+  if (!listed.isStopped || (options.snapshot ?? options.time) !== undefined) return listed;
+
+  showProgress(`Backing up ${listed.unit}`);
+  await requestBackup(client, { unit, do: "run", limitS }).catch((error) => {
+    if (isInterruption(error)) throw error;
+
+    throw new FlotillaError(
+      "restore-into-refused",
+      `the present data of ${listed.unit} cannot be saved: ${describeError(error)}`,
+      {
+        hint: `nothing was restored; make flotillactl backup run ${listed.unit} succeed, or accept its latest snapshot with --snapshot latest`,
+      },
+    );
+  });
+
+  showProgress(undefined);
+  return list();
+}
+
+/** Unlike a restore of the source itself, this takes no backup of a running source. */
 function snapshotWith(source: BackupAnswer, time: string): string {
   const id = firstAfter(source, time);
   if (id !== undefined) return id;
@@ -112,7 +138,7 @@ async function swapInService(session: Session, attempt: Attempt): Promise<void> 
   await revertOnFailure(session, attempt, true, async () => {
     await stop(session, attempt);
     await step(session, attempt, "swap");
-    await bringToState(session, launchedIn(target), "launched", timeoutMs);
+    await bringToState(session, await unitsToStart(session, target), "launched", timeoutMs);
   });
 
   await step(uninterruptible(session), attempt, "keep").catch((error) => {

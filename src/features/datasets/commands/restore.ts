@@ -2,10 +2,12 @@
 // leaves a request for its restore unit, and starts it again. After a failure or Ctrl-C it withdraws the request, so
 // that the service starts with the data that it had. restore-into.ts restores into another service.
 
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { ExplainedInterruption, tellIfUnfinished, tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, requireConsent, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { type Session, uninterruptible } from "../../../cli/session.ts";
+import { expandProjects, shortUnitName } from "../../../cli/units/selection.ts";
 import { isStartedBySystemd } from "../../../cli/units/verdict.ts";
 import { expectGoal } from "../../../cli/units/wait.ts";
 import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
@@ -52,8 +54,10 @@ export async function restoreBackup(session: Session, unit: string, options: Res
   const question = `Restore ${found.unit} on ${callMachine(found.machine)} to ${snapshot ?? `the latest snapshot (${chosen?.time})`}${asOf}`;
   await requireConsent(question, options.yes, session.signal, { message: "nothing was restored" });
 
-  const wanted = { ...options, snapshot: snapshot ?? "latest" };
   const set = await findReplicaSet(client, found.unit);
+
+  // After the stop, the latest snapshot may be that of the present data.
+  const wanted = { ...options, snapshot: snapshot ?? (set ? "latest" : chosen?.id) ?? "latest" };
   const outcome = await (set
     ? restoreSet(session, set, wanted)
     : restartWithSnapshot(session, found, wanted));
@@ -138,8 +142,17 @@ async function restoreSet(
   return { unit, snapshot: output, machine, time };
 }
 
-export const launchedIn = ({ unit, launched }: Pick<BackupAnswer, "unit" | "launched">): readonly string[] =>
-  launched.length > 0 ? launched : [unit];
+/** What was launched before, or else the service. The unit of a Compose project runs no container, so it stands for all of them. */
+export async function unitsToStart(
+  { client }: Session,
+  { unit, launched }: Pick<BackupAnswer, "unit" | "launched">,
+): Promise<readonly string[]> {
+  if (launched.some((one) => one !== unit)) return launched;
+
+  const isLoaded = ({ isTemplate, desired }: UnitView) => !isTemplate && desired !== "inactive";
+  const [, ...members] = await expandProjects(client, [shortUnitName(unit)], isLoaded);
+  return [unit, ...members];
+}
 
 async function restartWithSnapshot(
   session: Session,
@@ -148,6 +161,7 @@ async function restartWithSnapshot(
 ) {
   const { client } = session;
   const { unit, launched } = found;
+  const started = await unitsToStart(session, found);
   let { machine } = found;
   let snapshot = given;
   let isRequested = false;
@@ -169,11 +183,11 @@ async function restartWithSnapshot(
 
     ({ output: snapshot, machine } = asked);
     isRequested = true;
-    await bringToState(session, launchedIn(found), "launched", timeout * 1000);
+    await bringToState(session, started, "launched", timeout * 1000);
   } catch (error) {
     if (isInterruption(error)) tell(`Cancelling the restore of ${unit}; press Ctrl-C again to exit now`);
     const lasting = session.signal.aborted ? uninterruptible(session) : session;
-    await cancelRestore(lasting, found);
+    await cancelRestore(lasting, unit, started);
 
     if (isRequested && (await restoredSnapshot(lasting, unit)) === snapshot) {
       throw new FlotillaError(
@@ -212,12 +226,11 @@ export const restoredSnapshot = async ({ client }: Session, unit: string): Promi
   (await requestBackup(client, { unit, do: "asked" })).output.trim();
 
 /** Withdraws the request, so that the unit starts with the data that it had. The cluster may be trying to start it already. */
-async function cancelRestore(session: Session, found: BackupAnswer): Promise<void> {
-  const { unit } = found;
+async function cancelRestore(session: Session, unit: string, started: readonly string[]): Promise<void> {
   await withdraw(session, unit);
 
   await session.client
-    .desire({ names: [...launchedIn(found)], desired: "launched" })
+    .desire({ names: [...started], desired: "launched" })
     .catch((error) => tell(`Warning: cannot start ${unit}: ${describeError(error)}`));
 }
 

@@ -8,6 +8,7 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import { agreeOn, createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import { replicaLocationOf } from "../decisions/replica-checks.ts";
 import { decideBackup } from "../decisions/replication.ts";
+import { stoppedBackupUnitsOf } from "../decisions/stopped-backup.ts";
 import type { BackupOperation } from "../scripts/backup-commands.ts";
 import { commitsSnapshots } from "../scripts/supplied-programs.ts";
 import { linkTo } from "./link.ts";
@@ -53,7 +54,7 @@ export function followBackups(context: Leader): LeaderComponent {
       const startOfRun = context.datasets.clockWatch.follow(command.startedAt);
       await flushUncommitted(context, command);
 
-      const routine = asRoutineRun(context.view, command);
+      const routine = command.through === undefined && asRoutineRun(context.view, command);
       await (routine
         ? recordInBatch(routine, startOfRun)
         : perform(by, { ...command, startedAt: startOfRun() }));
@@ -62,11 +63,14 @@ export function followBackups(context: Leader): LeaderComponent {
   });
 
   const verifications = followVerifications(context);
-  const backupUnitOf = (unit: string) => context.view.state.backups.get(unit)?.by ?? unit;
+  const backupUnitsOf = (unit: string) => [
+    context.view.state.backups.get(unit)?.by ?? unit,
+    ...stoppedBackupUnitsOf(context.view, unit),
+  ];
   return {
     // The queues hold backup units, so a change of a service is passed on to its backup unit.
     look: (units) => {
-      const backupUnits = new Set([...units].flatMap((unit) => [unit, backupUnitOf(unit)]));
+      const backupUnits = new Set([...units].flatMap((unit) => [unit, ...backupUnitsOf(unit)]));
       for (const part of [queue, verifications]) part.look(backupUnits);
     },
     end: () => {

@@ -25,6 +25,7 @@ import { followPools } from "./pools.ts";
 import { type Grants, installGrants, rotateKeys } from "./replication-keys.ts";
 import { followSnapshotCosts } from "./snapshot-costs.ts";
 import { awaitedReplica, checkReplicas, followStandbys } from "./standbys.ts";
+import { followStops, type StoppedBackups } from "./stopped-backups.ts";
 import { followWalArchives } from "./wal-archives.ts";
 
 type Datasets = Grants & { readonly undated: ReadonlySet<string>; readonly clockWatch: ClockWatch };
@@ -107,12 +108,14 @@ declare module "../../../core/leader/leader.ts" {
     /** Moves units back to the machine that has their newest data. */
     readonly dataReturn: RecoveryController;
     readonly datasets: Datasets;
+    readonly stoppedBackups: StoppedBackups;
   }
 }
 
 export const hooks: ControllerHooks = {
   controllers: [
     { label: "backups", watches: ["units"], create: followBackups },
+    { name: "stoppedBackups", watches: ["units"], create: followStops },
     { name: "snapshotCosts", watches: ["units"], create: followSnapshotCosts },
     { name: "walArchives", watches: ["units"], create: followWalArchives },
     { label: "standbys", watches: ["units", "machines"], create: followStandbys },

@@ -5,79 +5,147 @@
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
+import type { Leader } from "../../../core/leader/leader.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { formatSize } from "../../../core/unit/values.ts";
-import { describeError, FlotillaError } from "../../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import { bytesAbove, pooledDirectoryOf, poolOf, RESERVE_PERCENT } from "../decisions/pool-space.ts";
+import { findStandby } from "../decisions/replication.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
 import { backupRolesOf, backupUnitsInGroup, snapshotSpecOf, specOf } from "../decisions/spec.ts";
+import {
+  hasDataAtHome,
+  isSavedAsStopped,
+  isStopped,
+  stoppedBackupUnitsOf,
+} from "../decisions/stopped-backup.ts";
 import { archivedBy } from "../options/data.ts";
-import { type BackupOperation, type FormerStandby, snapshotsIn } from "../scripts/backup-commands.ts";
+import { type FormerStandby, snapshotsIn } from "../scripts/backup-commands.ts";
 import { type PinnedSnapshot, pinsOf } from "../state/pins.ts";
+import { awaitFirstStandby } from "./standbys.ts";
 
 export interface SnapshotAttempt {
   readonly snapshot: PinnedSnapshot | null;
   /** Why there is no new snapshot. `snapshot` is then the latest one, if any can be read. */
   readonly problem: string | null;
+  /** There is no fault whose repair would give a better snapshot. */
+  readonly isUnavoidable?: boolean;
 }
 
-/** Takes a snapshot on the standby, or else in the repository. */
+/** Takes a snapshot on the standby, or else in the pool of the service's own machine, or else in the repository. */
 export async function takeSnapshot(
-  context: LeaderContext,
+  leader: Leader,
   service: string,
   limitS: number,
 ): Promise<SnapshotAttempt> {
-  const { catalog } = context.view;
+  const { view, controllers } = leader;
+  const { catalog } = view;
+  const home = view.state.machines.get(view.homeOf(service) ?? "");
+  if (!home) return { snapshot: null, problem: "it is not loaded on any machine" };
+  if (!controllers.get(home.id)?.link) return { snapshot: null, problem: "its machine is not reachable" };
+
   const all = backupUnitsInGroup(catalog, service);
   const backupUnits = [
     ...all.filter((by) => catalog.get(by)?.flotilla.backup?.of === service),
     ...all.filter((by) => archivedBy(by) === service),
   ];
 
-  let best: SnapshotAttempt = { snapshot: null, problem: "it has no backup unit" };
+  const attempts: SnapshotAttempt[] = [];
   for (const by of backupUnits) {
-    const attempt = await takeWith(context, service, by, limitS).catch((error) => ({
-      snapshot: null,
-      problem: describeError(error),
-    }));
-    if (attempt.problem === null) return attempt;
-
-    if (!best.snapshot) best = attempt;
+    const isLocal = isBtrfs(view, by) && hasDataAtHome(view, service);
+    for (const take of isLocal ? [takeAtDestination, takeHere] : [takeAtDestination]) {
+      const attempt = await take(leader, { service, by, home, limitS }).catch(asAttempt);
+      if (attempt.problem === null) return attempt;
+      attempts.push(attempt);
+    }
   }
 
-  return best;
+  const faults = attempts.filter(({ isUnavoidable }) => !isUnavoidable);
+  const problems = new Set((faults.length > 0 ? faults : attempts).map(({ problem }) => problem));
+  return {
+    snapshot: attempts.find(({ snapshot }) => snapshot)?.snapshot ?? null,
+    problem: [...problems].join("; "),
+    isUnavoidable: faults.length === 0,
+  };
 }
 
-async function takeWith(
-  { view, controllers, backup }: LeaderContext,
-  service: string,
-  by: string,
-  limitS: number,
-): Promise<SnapshotAttempt> {
-  const { state, catalog } = view;
-  const home = state.machines.get(view.homeOf(by) ?? "");
-  if (!home || !controllers.get(home.id)?.link) {
-    return { snapshot: null, problem: "it is not on a reachable machine" };
-  }
+interface SnapshotOrder {
+  readonly service: string;
+  readonly by: string;
+  readonly home: MachineRecord;
+  readonly limitS: number;
+}
 
+const isBtrfs = (view: View, by: string): boolean =>
+  snapshotSpecOf(view.catalog, backupRolesOf(view, by)).isBtrfs;
+
+const asAttempt = (error: unknown): SnapshotAttempt => ({
+  snapshot: null,
+  problem: describeError(error),
+  isUnavoidable: hasCode(error, "backup-empty"),
+});
+
+/** It needs neither a standby nor a running service. */
+async function takeHere({ backup }: Leader, { by, home, limitS }: SnapshotOrder): Promise<SnapshotAttempt> {
+  const taken = (await backup(home, by, { do: "snapshot-here" }, limitS)).trim();
+  const listing = await backup(home, by, { do: "list", from: { host: "", hostKey: "" } }, limitS);
+  const { id, time } = chooseSnapshot(snapshotsIn(listing), taken);
+  return { snapshot: { id, time, by, machines: [home.id] }, problem: null };
+}
+
+async function takeAtDestination(leader: Leader, order: SnapshotOrder): Promise<SnapshotAttempt> {
+  const { view, controllers, backup } = leader;
+  const { service, by, home, limitS } = order;
   const machines: string[] = [];
-  if (catalog.get(by)?.flotilla.backup?.isForMachine) {
-    const standby = state.newestData.get(service)?.copy?.machine;
-    if (standby === undefined || !controllers.get(standby)?.link) {
-      return { snapshot: null, problem: "it has no reachable standby" };
+  let from: FormerStandby | undefined;
+
+  if (view.catalog.get(by)?.flotilla.backup?.isForMachine) {
+    await awaitFirstStandby(leader, service);
+    const standby = view.state.machines.get(view.state.newestData.get(service)?.copy?.machine ?? "");
+    if (!standby) {
+      const isUnavoidable = findStandby(view, service) === undefined;
+      return { snapshot: null, problem: "it has no standby", isUnavoidable };
     }
 
-    machines.push(standby, ...(snapshotSpecOf(catalog, backupRolesOf(view, by)).isBtrfs ? [home.id] : []));
+    if (!controllers.get(standby.id)?.link) {
+      return { snapshot: null, problem: `its standby ${callByAddress(standby)} is not reachable` };
+    }
+
+    from = routeTo(view, by, standby);
+    machines.push(standby.id, ...(isBtrfs(view, by) && hasDataAtHome(view, service) ? [home.id] : []));
   }
 
-  const perform = (operation: BackupOperation): Promise<string> => backup(home, by, operation, limitS);
-  const isRunning = controllers.get(home.id)?.units?.of(service).active === "active";
-  const problem = isRunning
-    ? await perform({ do: "run" }).then(() => null, describeError)
-    : "it is not running";
+  const outcome = await runOnce(leader, order).catch(asAttempt);
+  const latest = await backup(home, by, { do: "list", from }, limitS)
+    .then((listing) => chooseSnapshot(snapshotsIn(listing), "latest"))
+    .catch((error) => (outcome.problem === null ? Promise.reject(error) : undefined));
 
-  const { id, time } = chooseSnapshot(snapshotsIn(await perform({ do: "list" })), "latest");
-  return { snapshot: { id, time, by, machines }, problem };
+  return { ...outcome, snapshot: latest ? { id: latest.id, time: latest.time, by, machines } : null };
+}
+
+/** Makes the latest snapshot of the backup unit one of the present data. */
+async function runOnce(
+  leader: Leader,
+  { service, by, home, limitS }: SnapshotOrder,
+): Promise<SnapshotAttempt> {
+  const { view, controllers } = leader;
+  const done = { snapshot: null, problem: null };
+  if (controllers.get(home.id)?.units?.of(service).active === "active") {
+    await leader.backup(home, by, { do: "run" }, limitS);
+    return done;
+  }
+
+  const canSaveStopped = stoppedBackupUnitsOf(view, service).includes(by);
+  if (canSaveStopped && isStopped(view, service)) {
+    await leader.stoppedBackups.save(by, limitS);
+    if (isSavedAsStopped(view, by)) return done;
+  }
+
+  // The release may be what repairs a crashing service, so its last backup has to do, if there is one.
+  const isSaved = view.state.backups.get(view.catalog.get(by)?.flotilla.backup?.of ?? "")?.at != null;
+  return canSaveStopped && !isSaved
+    ? { ...done, problem: "it is down, and has no backup yet; flotillactl stop takes one" }
+    : { ...done, problem: "it is not running", isUnavoidable: true };
 }
 
 /**

@@ -27,6 +27,13 @@ import { whyWaiting } from "./placement.ts";
 import { lacksRoom, type Pools } from "./pool-space.ts";
 import { datesOf, startOf } from "./runs.ts";
 import { specOf } from "./spec.ts";
+import {
+  hasDataAtHome,
+  hasUnsavedStop,
+  isStopped,
+  serviceOfBackup,
+  stoppedBackupIn,
+} from "./stopped-backup.ts";
 
 /** A move or a stop interrupts an archive run just before it stops the service. That is no failure. */
 const STOPPING_MS = 5_000;
@@ -57,9 +64,9 @@ export function decideBackup(now: Situation, by: string, countedMs: number | und
     const { copy } = newestData.get(unit) ?? {};
     const isNumbered = copy && backup.isForMachine && dropIn !== undefined && dates.ownAt !== undefined;
     const { machine } = placement;
-    return {
-      task: { kind: "saved", unit, by, machine, ...dates, ...(isNumbered && { number: copy.number }) },
-    };
+    const through = stoppedBackupIn(dropIn);
+    const details = { ...(isNumbered && { number: copy.number }), ...(through !== undefined && { through }) };
+    return { task: { kind: "saved", unit, by, machine, ...dates, ...details } };
   }
 
   // decideDataset reports the failures of other backup units.
@@ -76,14 +83,22 @@ export function decideBackup(now: Situation, by: string, countedMs: number | und
   // A service that is not placed has nothing new to save. Before the first run, it is enough that its backup unit is placed.
   if (maxAgeMs === undefined || last?.isLate || !(placement || placements.has(unit))) return {};
 
+  // Neither has a stopped one, unless its final backup is outstanding.
+  const owner = serviceOfBackup(view, by);
+  if (isStopped(view, owner) && !(hasDataAtHome(view, owner) && hasUnsavedStop(now, by))) return {};
+
   const fromMs = lastAt ?? newestData.get(unit)?.copy?.since ?? placement?.since;
   if (fromMs === undefined) return {};
 
   const againMs = fromMs + maxAgeMs - wallMs;
-  return againMs < 0
-    ? { task: { kind: "backup-late", unit, by, lastAt, maxAgeMs } }
-    : { againMs: againMs + 1 };
+  if (againMs >= 0) return { againMs: againMs + 1 };
+
+  // A service that has been stopped for long needs a moment for its first backup.
+  const task = { kind: "backup-late", unit, by, lastAt, maxAgeMs } as const;
+  return last?.through === undefined ? { task } : { task, stableForMs: Math.min(maxAgeMs, RESUMED_MS) };
 }
+
+const RESUMED_MS = 300_000;
 
 /**
  * A run replicates to the former standby until the unit has its new drop-in. One whose start nobody observed counts only after an

@@ -44,7 +44,7 @@ const section = "X-Flotilla";
 const positiveSpan = (text: string): number | undefined => parseTimeSpan(text) || undefined;
 
 /** The value of a variable of Environment= that holds an absolute path. */
-export function variableOf(ctx: OptionContext, name: string): string | undefined {
+export function variableOf(ctx: ParseContext, name: string): string | undefined {
   const words = wordsOf(ctx, listOf(ctx, "Service", "Environment"), "drop");
   return words.findLast(({ text }) => text.startsWith(`${name}=/`))?.text.slice(name.length + 1);
 }

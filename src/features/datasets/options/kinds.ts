@@ -49,3 +49,12 @@ export function describeKinds(): string {
   });
   return `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
 }
+
+/** A `before` hook may need the running service, for example to make a dump. */
+export const canSaveStopped = ({
+  kind,
+  hooks,
+}: {
+  kind: string;
+  hooks: { before?: string | undefined };
+}): boolean => !dataKinds.get(kind)?.needsRunningService && hooks.before === undefined;

@@ -11,6 +11,7 @@ import { hooksOf } from "../../../core/feature.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import type { RequestContext } from "../../../core/leader/requests/requests.ts";
+import { withDeadline } from "../../../core/machine/ssh/lifetime.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { linkTo } from "../controller/link.ts";
@@ -27,6 +28,7 @@ import {
   SET_ASIDE,
 } from "../decisions/restore.ts";
 import { type BackupRoles, backupRolesOf, recordOf, snapshotSpecOf, verifierOf } from "../decisions/spec.ts";
+import { isSavedAsStopped, isStopped, stoppedBackupUnitsOf } from "../decisions/stopped-backup.ts";
 import { archivedBy, derivedNames } from "../options/data.ts";
 import {
   type BackupOperation,
@@ -46,9 +48,9 @@ const limitS = z.int().min(1).max(maxBackupSeconds).default(600).describe("timeo
 const backupRequest = z.strictObject({
   unit: unitName.describe("the service or its backup unit"),
   do: z
-    .enum(["init", "list", "run", "verify", "ask", "asked", "withdraw"])
+    .enum(["init", "list", "run", "complete", "verify", "ask", "asked", "withdraw"])
     .describe(
-      "`ask`: restore the snapshot at the next start, or at once for a replica set; `asked`: report which requested snapshot was restored; `withdraw`: cancel `ask`",
+      "`complete`: wait for the final backup of a stopped service; `ask`: restore the snapshot at the next start, or at once for a replica set; `asked`: report which requested snapshot was restored; `withdraw`: cancel `ask`",
     ),
   snapshot: z
     .string()
@@ -71,6 +73,7 @@ const backupAnswer = z.strictObject({
   by: unitName.describe("the backup unit"),
   machine: machineRef.describe("the machine on which the action ran"),
   launched: z.array(unitName).describe("launched units that are down during a restore"),
+  isStopped: z.boolean().optional().describe("the service is stopped"),
   output: z.string().describe("output of the action; for list, why snapshots may be missing"),
   checked: z
     .array(z.string())
@@ -144,6 +147,7 @@ export const backupRoutes = [
         unit,
         by,
         launched: [...launched],
+        isStopped: isStopped(leading.leader.view, unit),
         machine: machineRefOf(leading, home.id),
         output: "",
         snapshots: [],
@@ -169,19 +173,10 @@ export const backupRoutes = [
       const list = (from?: FormerStandby) => perform({ do: "list", from });
       const open = () => openSnapshot(leading.leader, backupRoles, list, body);
       switch (body.do) {
-        case "run": {
-          expectRunning(leading, backupRoles, home.id);
-          await awaitFirstStandby(leading.leader, unit);
-
-          const output = await perform({ do: "run" });
-
-          // The service's name stands for its standby too. That comes last, so that the replica is as recent as possible.
-          if (body.unit === archivedBy(by)) {
-            await leading.machineRequests.backup(home, derivedNames(unit).backup, { do: "run" }, body.limitS);
-          }
-
-          return { ...known, output };
-        }
+        case "run":
+          return { ...known, output: await runBackup(leading, backupRoles, body) };
+        case "complete":
+          return completeBackups(leading.leader, unit, body.limitS).then(() => known);
         case "list": {
           const { snapshots, problems } = await listHistory(leading.leader, backupRoles, list, body.snapshot);
           const backup = viewBackup(leading.leader.view, recordOf(backupRoles));
@@ -275,6 +270,7 @@ export const backupRoutes = [
         const { found, from } = await openSnapshot(leader, source, list, body);
         const transfer = {
           source: { service: source.unit, by: source.by, settings: verifierOf(source) },
+          isByName: leader.view.state.dataOwners.get(source.unit)?.byMachine?.[sender.id] !== undefined,
           target: { ...target, by },
           ...{ ...form, snapshot: found.id, time, limitS, ...(from && { from }) },
         };
@@ -297,6 +293,64 @@ export const backupRoutes = [
     },
   }),
 ];
+
+/** A standby that is away must not keep the snapshot from the repository. */
+async function saveWithEach(units: readonly string[], save: (by: string) => Promise<void>): Promise<void> {
+  const errors: unknown[] = [];
+  for (const by of units) await save(by).catch((error) => errors.push(error));
+  if (errors.length > 0) throw errors[0];
+}
+
+function completeBackups(
+  { view, clock, stoppedBackups }: Leader,
+  unit: string,
+  limitS: number,
+): Promise<void> {
+  const work = saveWithEach(stoppedBackupUnitsOf(view, unit), stoppedBackups.complete);
+  return withDeadline(work, { clock, limitMs: limitS * 1_000, what: "the final snapshot", at: unit });
+}
+
+/** Runs the backup unit, or for the name of a service all of its backup units. */
+async function runBackup(
+  leading: Leading,
+  roles: BackupRoles,
+  request: Of<typeof backupRequest>,
+): Promise<string> {
+  const { leader, machineRequests } = leading;
+  const { unit, by } = roles;
+  const { limitS } = request;
+  const isWhole = request.unit === archivedBy(by);
+  const able = isStopped(leader.view, unit) ? stoppedBackupUnitsOf(leader.view, unit) : [];
+
+  if (able.includes(by)) {
+    await saveWithEach(isWhole ? able : [by], (one) => leader.stoppedBackups.save(one, limitS));
+    expectSaved(leader, roles);
+    return "";
+  }
+
+  const home = homeOf(leading, roles);
+  expectRunning(leading, roles, home.id);
+  await awaitFirstStandby(leader, unit);
+
+  const output = await machineRequests.backup(home, by, { do: "run" }, limitS);
+
+  // The standby comes last, so that its replica is as recent as possible.
+  if (isWhole) await machineRequests.backup(home, derivedNames(unit).backup, { do: "run" }, limitS);
+  return output;
+}
+
+function expectSaved({ view }: Leader, { unit, by }: BackupRoles): void {
+  if (isSavedAsStopped(view, by)) return;
+  if (!view.state.newestData.has(unit)) throw new FlotillaError("backup-empty", `${unit} has no data yet`);
+
+  throw new FlotillaError(
+    "backup-not-running",
+    `cannot back up ${unit} because it has not run on its present machine`,
+    {
+      hint: "start it first, which restores its data there",
+    },
+  );
+}
 
 /** A snapshot that is ready beside the directory of a replica set's instance. */
 type StagedSnapshot = Readonly<Record<"template" | "machine" | "snapshot", string>>;
@@ -365,7 +419,9 @@ function expectRunning({ leader }: Leading, { unit }: BackupRoles, machine: stri
     "backup-not-running",
     `cannot back up ${unit} because it is not running (state: ${active ?? "unknown"})`,
     {
-      hint: "start the unit first; a unit that is not running may have lost its data",
+      hint: isStopped(leader.view, unit)
+        ? "its backups need the running service: start it first"
+        : "start the unit first, or stop it to save its data as they are",
     },
   );
 }

@@ -11,6 +11,8 @@ import { programText, programWithInput } from "./program.ts";
 /** An operation on the backups of a service, which runs on its machine. */
 export type BackupOperation =
   | { readonly do: "init" | "run" }
+  /** Takes a btrfs snapshot that stays on this machine, and prints its ID. */
+  | { readonly do: "snapshot-here" }
   | { readonly do: "list"; readonly from?: FormerStandby | undefined }
   /**
    * With `attempt`, it runs at low priority, and is skipped if that attempt has already succeeded. With `restore`, it uses the
@@ -76,6 +78,8 @@ export interface Transfer {
   readonly from?: FormerStandby | undefined;
   readonly kind: string;
   readonly needsHook: boolean;
+  /** The owners of the source's files are accounts of its machine, and not of a container. */
+  readonly isByName?: boolean;
   readonly limitS: number;
 }
 
@@ -146,6 +150,8 @@ export function backupCommand(unit: string, operation: BackupOperation, limitS: 
   switch (operation.do) {
     case "init":
       return inUnit("store", ["init"]);
+    case "snapshot-here":
+      return inUnit("store", ["btrfs_snapshot_here"]);
     case "list":
       return inUnit("store", [...fromMachine(operation.from), "list"]);
     case "verify": {
@@ -226,7 +232,12 @@ export function transferCommands(transfer: Transfer): Record<"send" | "receive",
   const origin = `${snapshot} of ${source.service}${time && ` as of ${time}`}`;
   const receiver = [target.attempt, target.service, target.restore ?? ""];
   return {
-    send: side("send", source, inScratch, [source.service, snapshot, time]),
+    send: side("send", source, inScratch, [
+      source.service,
+      snapshot,
+      time,
+      ...(transfer.isByName ? ["names"] : []),
+    ]),
     receive: side("receive", target, "", [...receiver, origin, kind, needsHook ? "yes" : "no", time]),
   };
 }

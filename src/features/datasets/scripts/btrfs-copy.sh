@@ -1,7 +1,7 @@
 #!/bin/bash
 # Replicates snapshots of a btrfs subvolume to a standby machine.
 #
-#   btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY | trim PERCENT [NAME]
+#   btrfs-copy.sh save | snapshot | restore | list | size ID | fetch ID DIRECTORY | trim PERCENT [NAME]
 #   btrfs-copy.sh serve KEEP FUNCTION [NAME [PARENT]]   on the standby, for a restricted key
 #
 # The cluster sets the standby machine (BACKUP_HOST; empty if it is this machine), and the number of the standby assignment
@@ -285,6 +285,43 @@ release_space() {
   give_up_snapshots 10 "$(list_names | sed 's/$/ shortened/')"
 }
 
+choose_name() { # LAST_SERIAL STAY COPY. Sets $name.
+  printf -v name '%012d_%012d_%s_%.23sZ_%.8s_%s' $((10#0$1 + 1)) "$2" "$3" "$(date -u +%FT%T.%N)" \
+    "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
+}
+
+capture() { # Takes the snapshot $name, which stays incomplete. Sets $paused.
+  begin "$name"
+  # Without a pause, btrfs may miss an unsynced write and include a later one. A database of a known kind syncs what it needs.
+  # The snapshot must write all cached changes, so most of them are written before the pause.
+  case ${BACKUP_STOPPED:-}:${BACKUP_KIND:-files}:${BACKUP_MOUNTS:-} in
+    yes:*) ;;
+    *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || { sync -f "$directory"; pause; } ;;
+  esac
+  take_snapshot "$directory" "$copies/.$name"
+  paused=$(resume)
+  exec 6>&-
+  [[ -z $paused || -n ${BACKUP_FREQUENT:-} ]] || echo "$paused"
+  note_snapshot "$name"
+  [ ! -e "$copies/.$name/1" ] || { merge_nested "$copies/.$name"; note_inode_clashes "$copies/.$name"; }
+  omit_devices "$copies/.$name"
+  holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
+}
+
+# A release needs a snapshot even while the standby is away. This one belongs to no standby, so no failover uses it.
+snapshot() {
+  local name paused
+  expect_no_link "$directory"
+  need_btrfs
+  need_subvolume
+  refuse_mounts
+  read_placement "$directory"
+  choose_name "$(list_names | tail -n 1 | cut -d_ -f1)" "$placement" 0
+  capture >&2
+  keep='' finish "$name" "0:${BACKUP_PINNED:-}"
+  cut -d_ -f5 <<<"$name"
+}
+
 save() {
   local theirs serial stay name began paused
   # A standby accepts only arguments that begin with a digit.
@@ -309,25 +346,10 @@ save() {
   keep_connection
   list_over_kept_connection "$pins" || theirs=$(at_keeper list_names "$pins")
   serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
-  printf -v name '%012d_%012d_%s_%.23sZ_%.8s_%s' $((10#0$serial + 1)) "$stay" "$BACKUP_COPY" "$(date -u +%FT%T.%N)" \
-    "$(</proc/sys/kernel/random/uuid)" "${HOSTNAME//[^a-zA-Z0-9.-]/-}"
+  choose_name "$serial" "$stay" "$BACKUP_COPY"
   advance_stamp 0
   name+=${series:+_$series-$stamp_time}
-  begin "$name"
-  # Without a pause, btrfs may miss an unsynced write and include a later one. A database of a known kind syncs what it needs.
-  # The snapshot must write all cached changes, so most of them are written before the pause.
-  case ${BACKUP_STOPPED:-}:${BACKUP_KIND:-files}:${BACKUP_MOUNTS:-} in
-    yes:*) ;;
-    *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || { sync -f "$directory"; pause; } ;;
-  esac
-  take_snapshot "$directory" "$copies/.$name"
-  paused=$(resume)
-  exec 6>&-
-  [[ -z $paused || -n ${BACKUP_FREQUENT:-} ]] || echo "$paused"
-  note_snapshot "$name"
-  [ ! -e "$copies/.$name/1" ] || { merge_nested "$copies/.$name"; note_inode_clashes "$copies/.$name"; }
-  omit_devices "$copies/.$name"
-  holds_data "$copies/.$name/data" || fail backup-empty "$directory is empty"
+  capture
   transfer push "$name" "$theirs"
   at_keeper finish "$name" "$pins"
   trap - EXIT
@@ -442,6 +464,11 @@ case ${1:-} in
     flock 9
     "$1" 9>&-
     ;;
+  snapshot)
+    exec 9>>"$BACKUP_LOCK.btrfs"
+    flock 9
+    snapshot 9>&-
+    ;;
   list) list ;;
   size)
     name=$(name_of "$2")
@@ -454,5 +481,5 @@ case ${1:-} in
     mkdir -p "$3$directory"
     at_keeper pack "$name" | tar -x --numeric-owner -C "$3$directory"
     ;;
-  *) fail usage "btrfs-copy.sh save | restore | list | size ID | fetch ID DIRECTORY" ;;
+  *) fail usage "btrfs-copy.sh save | snapshot | restore | list | size ID | fetch ID DIRECTORY" ;;
 esac

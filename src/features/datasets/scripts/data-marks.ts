@@ -137,6 +137,10 @@ export const skipWithoutStandby = command(
   `[ "$BACKUP_STOPPED" = yes ] || { echo "no standby has been chosen yet: skipping this run"; exit 1; }`,
 );
 
+/** The drop-in for the backup of a stopped service may still be installed when somebody starts the service by hand. */
+export const whileStopped = (service: string): string =>
+  command("ExecCondition", `systemctl show -P ActiveState -- "${service}" | grep -qxE "inactive|failed"`);
+
 interface DataSteps {
   readonly environment: readonly string[];
   readonly steps: readonly string[];

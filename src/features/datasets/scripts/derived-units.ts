@@ -13,7 +13,7 @@ import {
   maxSnapshotAgeMs,
   type StandbyMethod,
 } from "../options/data.ts";
-import { dataKinds } from "../options/kinds.ts";
+import { canSaveStopped } from "../options/kinds.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { BTRFS_SCRIPT, programInput } from "./supplied-programs.ts";
 import { resticFunction, resticThroughLogin } from "./transport.ts";
@@ -185,11 +185,8 @@ ExecStart=${call("restore")}`,
   };
 }
 
-/** A `before` hook may need the running service, for example to make a dump. */
-const savesStopped = ({ kind, hooks }: DataOptions): string =>
-  dataKinds.get(kind)?.needsRunningService || hooks.before !== undefined
-    ? ""
-    : "Environment=BACKUP_STOPPED=no";
+const savesStopped = (data: DataOptions): string =>
+  canSaveStopped(data) ? "Environment=BACKUP_STOPPED=no" : "";
 
 const expire = (keep: readonly string[]): string => (keep.length > 0 ? call("expire", "1440", ...keep) : "");
 

@@ -8,6 +8,7 @@
 #   directories.sh older DIRECTORY TIME HOW      prints STAY and PATH of data that have gone back to before the backup at TIME
 #   directories.sh delete DIRECTORY PATH STAY    deletes PATH, unless its placement has changed since it was listed
 #   directories.sh damaged REPLICA               sets a replica aside
+#   directories.sh unmount DIRECTORY             unmounts the paths that are mounted from it
 set -euo pipefail
 shopt -s nullglob
 # In the C locale, findmnt escapes characters outside ASCII.
@@ -141,6 +142,7 @@ case $1 in
     path=$(find_older "$3" "$4" | tail -n 1)
     [ -z "$path" ] || printf 'found\t%s\t%s\n' "$(stay_of "$path")" "$path"
     ;;
+  unmount) unmount_directories ;;
   damaged)
     [ -d "$directory" ] || exit 0
     # The first has the longest history. Keeping all would let a faulty disk fill itself.

@@ -6,10 +6,19 @@ import type { BindOperation, SharedLimits } from "../../../core/machine/link.ts"
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { finalBackupBy, finalBackupUnitsOf, isBackupLeaving } from "../decisions/final-backup.ts";
 import { withReplicationKey } from "../decisions/replication.ts";
+import { requestedStoppedBackup, serviceOfBackup, stoppedBackupIn } from "../decisions/stopped-backup.ts";
 import { archivedBy, isDerived } from "../options/data.ts";
 import { pinsOf } from "../state/pins.ts";
-import { dataSteps, markData, noteLastPlacement, noteMissedRuns, restoreProblemPath } from "./data-marks.ts";
+import {
+  dataSteps,
+  markData,
+  noteLastPlacement,
+  noteMissedRuns,
+  restoreProblemPath,
+  whileStopped,
+} from "./data-marks.ts";
 import { findFrozenDirectories, watchDisks } from "./frozen-disks.ts";
+import { unmountLeftovers } from "./leftover-mounts.ts";
 import { measureData } from "./measure.ts";
 import { hasReplica, measurePool, trimSnapshots } from "./pool-usage.ts";
 import { checkReplica, findReplicaEnd, flushReplica } from "./replica-check.ts";
@@ -23,6 +32,7 @@ import {
   listData,
   locateData,
   setReplicaAside,
+  unmountData,
   watchPool,
 } from "./storage.ts";
 import { withSuppliedPrograms } from "./supplied-programs.ts";
@@ -42,6 +52,7 @@ const operations = (bind: BindOperation, { checks, keyEdits }: SharedLimits) => 
     checkReplica: bind(checkReplica, 1),
     flushReplica: bind(flushReplica, 1),
     setReplicaAside: bind(setReplicaAside, deletions),
+    unmountData: bind(unmountData, 1),
     findFrozenDirectories: bind(findFrozenDirectories),
     inspectPool: bind(inspectPool),
     measurePool: bind(measurePool, 1),
@@ -75,31 +86,51 @@ export const hooks: ScriptHooks = {
       : [];
 
     const isFinal = finalBackupBy(view, given.name, machine)?.isDue === true;
+    const through = backup && requestedStoppedBackup(view, given.name);
     const isWatched = (backup || restores) && isDerived(given.name);
     const rate = isWatched && backup && view.state.transferRate;
 
     return {
       record,
-      steps: [...supplied.steps, ...steps, ...(isWatched ? progressLines : [])],
+      steps: [
+        ...supplied.steps,
+        ...steps,
+        ...(isWatched ? progressLines : []),
+        ...(through === undefined ? [] : [whileStopped(serviceOfBackup(view, given.name))]),
+      ],
       environment: [
         ...environment,
         ...(backup || restores ? [`BACKUP_CLUSTER=${view.state.cluster.slice(0, 8)}`] : []),
         ...(record === supplied.record ? [] : ["BACKUP_RESTRICTED=yes"]),
         ...(pinned.length > 0 ? [`BACKUP_PINNED=${pinned.map(({ id }) => id).join(":")}`] : []),
         ...(rate ? [`BACKUP_RATE=${rate}`] : []),
-        ...(isFinal ? ["BACKUP_STOPPED=yes"] : []),
+        ...(isFinal || through !== undefined ? ["BACKUP_STOPPED=yes"] : []),
+        ...(through === undefined ? [] : [`BACKUP_THROUGH=${through}`]),
       ],
     };
   },
-  // A derived timer does not start without its backup unit.
-  prerequisites: ({ catalog }, required) =>
-    required.filter(isDerived).flatMap((part) => [...catalog.triggered(part)]),
+  // A derived timer does not start without its backup unit, and a service not during a backup that takes it for stopped.
+  prerequisites: (view, required) => [
+    ...required.filter(isDerived).flatMap((part) => [...view.catalog.triggered(part)]),
+    ...[...(view.stoppedBackups?.keys() ?? [])].filter((by) =>
+      required.some((one) => view.catalog.get(one)?.flotilla.restores === serviceOfBackup(view, by)),
+    ),
+  ],
+  neededFor: ({ stoppedBackups }, unit) =>
+    stoppedBackups?.has(unit) ? "the backup of a stopped service" : undefined,
+  // Such a run does not pause the service, so it must end before the service starts again.
+  beforePush: async (_link, { before, after }, stop) => {
+    if (stoppedBackupIn(before) !== undefined && stoppedBackupIn(before) !== stoppedBackupIn(after))
+      await stop();
+  },
   // A restore unit that stayed active would not run at the next start, and a primary is chosen by the leader.
   isSupervised: ({ flotilla }) => Boolean(flotilla.restores ?? flotilla.backup ?? flotilla.primary),
   servedUnit: ({ catalog }, unit) => catalog.get(unit)?.flotilla.backup?.of,
   finalRuns: { pending: finalBackupBy, after: finalBackupUnitsOf, keepsFiles: isBackupLeaving },
-  beforeRemovalStep: ({ context, link, observedUnits }, unit) =>
-    noteLastPlacement(context, link, observedUnits, unit),
+  beforeRemovalStep: async (machine, unit) => {
+    await noteLastPlacement(machine.context, machine.link, machine.observedUnits, unit);
+    await unmountLeftovers(machine, unit);
+  },
   failureFile: ({ catalog }, unit) =>
     catalog.get(unit)?.flotilla.restores === undefined ? undefined : { path: restoreProblemPath(unit) },
   onReady: ({ context, link, observedUnits }, controller) => {

@@ -27,7 +27,7 @@ add_to_archive() {
   number=$((number + 1))
 }
 
-# send SERVICE SNAPSHOT TIME
+# send SERVICE SNAPSHOT TIME [names]. With names, the receiver gives the files to its own accounts of the same names.
 send() {
   # shellcheck disable=SC2034 # `fetch` reads $id
   id=$2 number=0
@@ -45,8 +45,9 @@ send() {
   : >complete
   uid=$(uid_of "$1")
   echo "$(du -s -B1 . | cut -f1) $uid" >&3
+  if [ "${4:-}" = names ]; then set --; else set -- --numeric-owner; fi
   # Point-in-time recovery compares modification times, which only this format keeps exactly.
-  tar -c --format=posix --sparse --numeric-owner --acls --xattrs -- [0-9]* complete >&3
+  tar -c --format=posix --sparse "$@" --acls --xattrs -- [0-9]* complete >&3
 }
 
 # begin_step ATTEMPT SERVICE RESTORE_UNIT LOCK_SECONDS
@@ -95,7 +96,7 @@ unpack() {
     parts=$work
     make_dataset "$parts/0"
   fi
-  tar -x --numeric-owner --acls --xattrs --xattrs-include='user.*' --xattrs-include=security.capability -C "$parts" <&5
+  tar -x --acls --xattrs --xattrs-include='user.*' --xattrs-include=security.capability -C "$parts" <&5
   rm "$parts/complete" || fail restore-incomplete "the transfer of the snapshot ended early"
   number=0
   each_path take_from_archive

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# The steps of a backup unit. The cluster sets BACKUP_STOPPED=yes for the last run of a planned move.
+# The steps of a backup unit. The cluster sets BACKUP_STOPPED=yes for a run that saves a stopped service.
 
 # may_save SERVICE
 may_save() {
@@ -37,7 +37,8 @@ stamp_snapshot() {
 before() {
   need_restic
   rm -f "$BACKUP_LOCK.time"
-  expect_not_older latest_restic_stamp
+  # The snapshots of an archive unit have no stamps, so they cannot show that this disk is current.
+  if [ -n "${BACKUP_TURN:-}" ] && [ -z "${BACKUP_COPY:-}" ]; then expect_not_older false; else expect_not_older latest_restic_stamp; fi
   ! may_freeze "$@" || advance_stamp 86400000
   enter_hooks
   if [ "${BACKUP_STOPPED:-}" = yes ]; then hook "$BACKUP_KIND" stopped

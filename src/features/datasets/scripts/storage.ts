@@ -138,6 +138,10 @@ export async function setReplicaAside(connection: Connection, path: string): Pro
   await run(connection, ["damaged", path], DELETE_MS_MAX);
 }
 
+export async function unmountData(connection: Connection, directory: string): Promise<void> {
+  await run(connection, ["unmount", directory], LIST_MS_MAX);
+}
+
 export interface PoolSpace {
   readonly sizeBytes: number;
   readonly freeBytes: number;

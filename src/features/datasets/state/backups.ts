@@ -42,6 +42,8 @@ export interface Backup {
   readonly failingSince?: number;
   /** The generation of `by` in which it made a final backup; absent if it has made none. */
   readonly last?: number;
+  /** Format 19: the last run saved the stopped service, with the writes of all its starts up to this generation. */
+  readonly through?: number;
   /** Absent if no snapshot has been verified yet. */
   readonly verification?: Verification;
 }
@@ -68,10 +70,12 @@ export interface BackupSucceeded {
   readonly number?: number;
   /** The generation of `by`, if the run was a final backup. */
   readonly last?: number;
+  /** Format 19: as in `Backup`. */
+  readonly through?: number;
 }
 
 export const backupCommands = {
-  saved: decision(noteSaved),
+  saved: decision(noteSaved, { format: ({ through }) => through !== undefined && 19 }),
   "saved-batch": decision(noteBatch, { isRoutine: true }),
   "set-pool-interval": request(setPoolInterval),
   "set-transfer-rate": request(setTransferRate),
@@ -95,7 +99,7 @@ function setPoolInterval({ state }: ApplyContext, { intervalMs }: { intervalMs: 
 }
 
 /** A run that replicated to the standby with this number. */
-export type RoutineRun = Omit<BackupSucceeded, "last"> & { readonly number: number };
+export type RoutineRun = Omit<BackupSucceeded, "last" | "through"> & { readonly number: number };
 
 /** The service or its replica may have moved while a run waited for its batch. */
 function noteBatch(ctx: ApplyContext, { runs }: { runs: readonly RoutineRun[] }): Answer {
@@ -110,7 +114,7 @@ function noteBatch(ctx: ApplyContext, { runs }: { runs: readonly RoutineRun[] })
 
 /** Runs may end every few seconds, so only the first success after a failure or an overdue backup records an event. */
 function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
-  const { unit, by, machine, startedAt, ownAt, last } = command;
+  const { unit, by, machine, startedAt, ownAt, last, through } = command;
   if (!ctx.state.units.has(by)) return refused("stale-decision", `${by} no longer exists`);
 
   const before = ctx.state.backups.get(unit);
@@ -121,7 +125,14 @@ function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
   if (last === undefined && isOutdated(ctx.state, command)) return done();
 
   const at = Math.max(startedAt, before?.at ?? startedAt);
-  const { failingSince, ownAt: formerAt, isUndated: _, forwardMs, ...kept }: Partial<Backup> = before ?? {};
+  const {
+    failingSince,
+    ownAt: formerAt,
+    isUndated: _,
+    through: _through,
+    forwardMs,
+    ...kept
+  }: Partial<Backup> = before ?? {};
   noteRecoveryPoint(ctx, command);
 
   // These have dates from before the step.
@@ -144,6 +155,7 @@ function noteSaved(ctx: ApplyContext, command: BackupSucceeded): Answer {
     machine,
     isLate: false,
     ...(last ? { last } : {}),
+    ...(through !== undefined && { through }),
   });
 
   if (last !== undefined) ctx.changes.units.add(by);

@@ -481,6 +481,13 @@ function servedUntil(state: ClusterState, placement: Placement, silentAt: number
   return Math.max(silentAt + termMs, hold?.until ?? 0) + leaseDelayMs(state, placement) + graceMs;
 }
 
+/** The generation up to which the latest snapshot has every write of a service that was stopped; -1 if none is known. */
+export function savedThroughOf({ backups, newestData }: ClusterState, record: string): number {
+  const { at = null, through = -1 } = backups.get(record) ?? {};
+  const { copy, fallback } = newestData.get(record) ?? {};
+  return at === null || at === copy?.endsAt || fallback ? -1 : through;
+}
+
 export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Proof): void {
   const { unit, machine, bootId } = placement;
   const { newestData, machines, backups } = ctx.state;
@@ -507,6 +514,7 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
       at,
       savedAt,
       isFailover: !isStopped || status !== "up",
+      ...(savedThroughOf(ctx.state, unit) >= placement.generation && { isSaved: true as const }),
       ...(isWaitOver && { isWaitOver }),
       ...(inForce(ctx.state, "partial-comparisons") && { evidence }),
     };

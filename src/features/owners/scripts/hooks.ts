@@ -5,10 +5,11 @@ import type { BindOperation } from "../../../core/machine/link.ts";
 import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
+import type { View } from "../../../core/schedule/view.ts";
 import { shellScript } from "../../../util/shell-script.ts";
 import { withAddedSteps } from "../../containers/scripts/added-steps.ts";
-import { dataOwnerOf } from "../decisions.ts";
-import type { Account } from "../state.ts";
+import { dataOwnerOf, fileOwnersOf } from "../decisions.ts";
+import type { Account, FileOwner } from "../state.ts";
 
 export const ownerScript: string =
   shellScript("features/datasets/scripts/common.sh") +
@@ -34,7 +35,46 @@ async function readAccountIds(
     .map((id) => (/^\d+$/.test(id) ? Number(id) : undefined));
 }
 
-const operations = (bind: BindOperation) => ({ readAccountIds: bind(readAccountIds, 1) });
+/** The accounts that own files of a service, the topmost first; undefined if it runs a container. */
+async function listFileOwners(
+  connection: Connection,
+  service: string,
+  directory: string,
+  mounts: readonly string[],
+): Promise<FileOwner[] | undefined> {
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: ownerScript,
+    args: ["list_owners", service, directory, mounts.join(":")],
+    limitMs: 60_000,
+    failure: { code: "restore-owner" },
+  });
+
+  if (stdout.trim() === "container") return undefined;
+  return [...stdout.matchAll(/^(passwd|group):(\w[\w.@-]*):(\d+)$/gm)].map(([, database, name = "", id]) => ({
+    kind: database === "passwd" ? "user" : "group",
+    name,
+    id: Number(id),
+  }));
+}
+
+const operations = (bind: BindOperation) => ({
+  readAccountIds: bind(readAccountIds, 1),
+  listFileOwners: bind(listFileOwners, 1),
+});
+
+/** The tables for `map_owner`. The first is that of the machine with the newest data, and is empty on that machine itself. */
+function tablesOf(view: View, service: string, machine: string): string[] {
+  const byMachine = fileOwnersOf(view, service);
+  const source = view.state.newestData.get(service)?.machine ?? machine;
+  const tables = [source === machine ? [] : (byMachine[source] ?? []), ...Object.values(byMachine)].map(
+    (owners) =>
+      owners.map(({ kind, name, id }) => `${kind === "user" ? "passwd" : "group"}:${name}:${id}`).join(" "),
+  );
+
+  const others = new Set(tables.slice(1).filter(Boolean));
+  return others.size > 0 ? [tables[0] ?? "", ...others] : [];
+}
 
 declare module "../../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}
@@ -42,14 +82,15 @@ declare module "../../../core/machine/link.ts" {
 
 export const hooks: ScriptHooks = {
   operations,
-  extendUnit: (view, record) => {
+  extendUnit: (view, record, machine) => {
     const service = view.catalog.get(record.name)?.flotilla.restores;
-    const owner = service && dataOwnerOf(view, service);
-    if (!owner) return {};
+    if (service === undefined) return {};
 
-    const words = [owner.user, owner.group, owner.uids.join(" "), owner.gids.join(" ")].map(
-      (word) => `"${word}"`,
-    );
+    const [owner, tables] = [dataOwnerOf(view, service), tablesOf(view, service, machine)];
+    if (!owner && tables.length === 0) return {};
+
+    const { user = "", group = "", uids = [], gids = [] } = owner ?? {};
+    const words = [user, group, uids.join(" "), gids.join(" "), ...tables].map((word) => `"${word}"`);
 
     const lines = (path: string): string[] => [
       `ExecStartPost=+/bin/sh -e ${path} map_owner ${words.join(" ")}`,

@@ -18,7 +18,7 @@ import { isInPool } from "../../datasets/decisions/layout.ts";
 import { isRestored } from "../../datasets/decisions/spec.ts";
 import { derivedNames, poolDirectory } from "../../datasets/options/data.ts";
 import { readCommands } from "../../datasets/options/state-directories.ts";
-import { dataOwnerOf } from "../../owners/decisions.ts";
+import { createsAccounts, dataOwnerOf, presentOwnersOf } from "../../owners/decisions.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 interface StartNeed {
@@ -34,6 +34,8 @@ interface StartNeed {
   readonly uncheckable: string | undefined;
   /** Nothing that runs earlier could supply it, so a start without it is certain to fail. */
   readonly isCertain?: boolean;
+  /** The account may have any ID, because the cluster changes the owner of its files. */
+  readonly isMapped?: true;
 }
 
 interface StartNeeds {
@@ -61,9 +63,7 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
     const root = ownFileSystem.find((key) => values(key).length > 0);
     if (root !== undefined) return `the unit sets ${root}=`;
     if (kind === "user" || kind === "group") {
-      return /\b(useradd|adduser|groupadd|addgroup|sysusers)\b/.test(earlier)
-        ? "the unit may create it when it starts"
-        : undefined;
+      return createsAccounts(earlier) ? "the unit may create it when it starts" : undefined;
     }
 
     const volume = required.find(({ mount }) => mount && isBelow(name, mount.where));
@@ -173,6 +173,18 @@ export type Answers = ReadonlyMap<string, string> | undefined;
 /** The result of `nestedMountsOf`. */
 type NestedMounts = readonly { readonly source: string; readonly paths: string }[];
 
+/** The accounts that own files of the service, besides those that it runs as. */
+const ownerNeedsOf = (view: View, { name: unit, text }: Unit, known: readonly StartNeed[]): StartNeed[] =>
+  presentOwnersOf(view, unit)
+    .filter(({ kind, name }) => !known.some((need) => need.kind === kind && need.name === name))
+    .map(({ kind, name }) => ({
+      kind,
+      name,
+      title: `the ${kind} ${name} that owns files`,
+      isMapped: true,
+      uncheckable: createsAccounts(text) ? "the unit may create it when it starts" : undefined,
+    }));
+
 export function startCheckOf(view: View, name: string, nested: NestedMounts = []): StartCheck | undefined {
   const { catalog } = view;
   const unit = catalog.get(name);
@@ -195,6 +207,7 @@ export function startCheckOf(view: View, name: string, nested: NestedMounts = []
       // The cluster itself brings these files.
       ...needs.filter((need) => !need.name.startsWith(`${filesDirectory}/`)),
       ...forAddresses,
+      ...ownerNeedsOf(view, unit, needs),
       ...nested.map(
         ({ source, paths }): StartNeed => ({
           kind: "link",
@@ -291,7 +304,7 @@ export function judgeStart(checks: readonly StartCheck[], target: Answers, sourc
       } else if (there === "missing" || there === "dangling") {
         if (need.uncheckable) unchecked.add(`${subject}: ${need.uncheckable}`);
         else obstacles.add(`${subject} is missing`);
-      } else if (need.kind === "user" && hasData && there !== undefined && there !== here) {
+      } else if (need.kind === "user" && hasData && !need.isMapped && there !== undefined && there !== here) {
         const mismatch = `${subject} has uid ${there} on the target machine, but uid ${here} on the current machine`;
         if (here === undefined || here === "missing") {
           unchecked.add(`${subject}: the uid on the current machine is unknown`);

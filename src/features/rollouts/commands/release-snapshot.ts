@@ -1,10 +1,13 @@
 // A new revision may migrate its data, and returning to the old definition does not undo that. flotillactl therefore
 // has a snapshot taken before it releases such a revision, and says afterwards how to restore it.
 
+import { readFormat } from "../../../api/client/format.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
+import type { Candidate } from "../../../cli/units/resolve.ts";
+import { supports } from "../../../core/format.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { every } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
@@ -71,13 +74,45 @@ function explainWait(session: Session, released: readonly ReleasedUnit[]): () =>
   };
 }
 
-/** Takes a snapshot of each dataset that these new definitions may change. A failure is a warning, because the release may be the remedy. */
-export async function snapshotBeforeRelease(session: Session, units: readonly Unit[]): Promise<void> {
+/** The options that say where a service runs and how its data are protected. */
+const SETTING = /^\s*(Data\w*|MaxDataLoss|FailoverDelay|Secret|Machine(ID|Metadata))\s*=.*\n?/gm;
+
+/** Whether the service runs the same program afterwards. Such a release may be the one that repairs its backups. */
+export function keepsProgram({ known, local }: Candidate): boolean {
+  const programOf = (
+    text: string,
+    files: readonly { name: string; text?: string | undefined; isSecret: boolean }[],
+  ) =>
+    [text, ...files.flatMap((file) => (file.isSecret ? [] : `${file.name}\n${file.text}`)).sort()]
+      .map((one) => one.replace(SETTING, ""))
+      .join("\0");
+
+  if (!known || !local) return false;
+  return programOf(known.text, known.files ?? []) === programOf(local.unit.text, local.unit.attachments);
+}
+
+/**
+ * Takes a snapshot of each dataset that these new definitions may change.
+ * @throws FlotillaError `release-unsaved` if that fails, unless `acceptsDataLoss`
+ */
+export async function snapshotBeforeRelease(
+  session: Session,
+  changes: readonly Candidate[],
+  acceptsDataLoss = false,
+): Promise<void> {
   const { client } = session;
+  const units = changes.flatMap(({ local }) => local?.unit ?? []);
   if (units.length === 0) return;
 
   showProgress("taking snapshots of the data that the release may change");
-  const release = describeRelease(units);
+  const optional = new Set(
+    changes.filter((one) => acceptsDataLoss || keepsProgram(one)).map(({ name }) => name),
+  );
+  const mayRefuse = optional.size > 0 && supports(await readFormat(client), "stopped-backups");
+  const release = describeRelease(units).map((one) =>
+    mayRefuse && optional.has(one.name) ? { ...one, isOptional: true } : one,
+  );
+
   const request = client.call("POST /v1/restore-points", {
     body: { units: release, limitS: LIMIT_S },
     serverWaitMs: STEPS_MAX * LIMIT_S * 1_000,

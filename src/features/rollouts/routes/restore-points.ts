@@ -6,11 +6,12 @@ import { instant, type Of, unitName } from "../../../api/contract/common.ts";
 import { confirmed } from "../../../api/routes/leading.ts";
 import { route } from "../../../api/server/route.ts";
 import { hooksOf } from "../../../core/feature.ts";
+import { supports } from "../../../core/format.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import { refuseUnstartable } from "../../../core/leader/requests/checks.ts";
 import { proposeRequest, requestSubmission } from "../../../core/leader/requests/requests.ts";
 import { submitUnits } from "../../../core/leader/requests/submit.ts";
-import { describeError } from "../../../util/error.ts";
+import { describeError, FlotillaError } from "../../../util/error.ts";
 import { checkRoomForRewrite, takeSnapshot } from "../../datasets/controller/pins.ts";
 import { datasetsOfRelease, isReleaseUnfinished, planDataRollback } from "../decisions/restore-points.ts";
 import { pointsOf } from "../state/restore-points.ts";
@@ -24,6 +25,7 @@ const releaseRequest = z.strictObject({
       z.strictObject({
         name: unitName,
         uses: z.array(z.string()).describe("the units whose data it may change"),
+        isOptional: z.boolean().optional().describe("it may be released even if no snapshot can be taken"),
       }),
     )
     .describe("the units that are about to be added or changed"),
@@ -66,6 +68,15 @@ const dataRollbackAnswer = z.strictObject({
 
 export type DataRollbackView = Of<typeof dataRollbackAnswer>;
 
+const withoutSnapshot = (service: string, problem: string): FlotillaError =>
+  new FlotillaError(
+    "release-unsaved",
+    `the release could not be undone, because no snapshot of ${service} can be taken: ${problem}; nothing was changed`,
+    {
+      hint: `make flotillactl backup run ${service} succeed; a release that changes only its backup settings needs no snapshot`,
+    },
+  );
+
 export const restorePointRoutes = [
   route("POST /v1/restore-points", "operate", {
     summary:
@@ -93,6 +104,7 @@ export const restorePointRoutes = [
             ? {
                 snapshot: pointsOf(view.state, service).at(-1)?.snapshot ?? null,
                 problem: "its last release has not succeeded",
+                isUnavoidable: true,
               }
             : await takeSnapshot(leader, service, body.limitS);
 
@@ -102,7 +114,23 @@ export const restorePointRoutes = [
 
       // A release that was interrupted here does not take place.
       leader.clients.expectWaiting(key);
-      const datasets = attempts.map(({ problem: _problem, warning: _warning, ...dataset }) => dataset);
+
+      const required = datasetsOfRelease(
+        view,
+        body.units.filter(({ isOptional }) => !isOptional),
+      );
+      const failed = attempts.find(
+        (one) => one.problem !== null && !one.isUnavoidable && required.has(one.service),
+      );
+      if (failed && supports(view.state, "stopped-backups"))
+        throw withoutSnapshot(failed.service, failed.problem ?? "");
+
+      const datasets = attempts.map(({ service, units, isKept, snapshot }) => ({
+        service,
+        units,
+        isKept,
+        snapshot,
+      }));
       if (datasets.length > 0) await proposeRequest(leader, { kind: "restore-points", datasets }, key);
 
       return {

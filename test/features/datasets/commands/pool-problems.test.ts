@@ -72,7 +72,9 @@ async function outputOf(full, command) {
 
 test("a slow snapshot names the full pool of the standby, once", async () => {
   const output = await outputOf(standby, (session) =>
-    snapshotBeforeRelease(session, [parseUnit(name, "[Service]\nExecStart=/bin/x\n", name)]),
+    snapshotBeforeRelease(session, [
+      { name, local: { unit: parseUnit(name, "[Service]\nExecStart=/bin/x\n", name) } },
+    ]),
   );
   assert.match(output, /^Warning: .*the pool of .*192.0.2.2.* is full.*delete data.*\n$/);
 });

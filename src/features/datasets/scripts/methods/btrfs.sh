@@ -6,6 +6,7 @@ btrfs_init() { fail backup-no-init "the first backup initializes the standby aut
 # btrfs verifies a snapshot while it is fetched.
 btrfs_check() { :; }
 btrfs_fetch() { bash "$BACKUP_SCRIPT" fetch "$@"; }
+btrfs_snapshot_here() { bash "$BACKUP_SCRIPT" snapshot; }
 btrfs_uses_hooks() { false; }
 btrfs_size() { bash "$BACKUP_SCRIPT" size "$1"; }
 
