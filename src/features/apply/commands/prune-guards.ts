@@ -50,6 +50,9 @@ export async function blockedRemovals(
       block("pruneData", `${unit.name} is exclusive${data}`);
     }
 
+    const loss = describeEmptySuccessor(plan, unit);
+    if (loss !== undefined) block("pruneData", loss);
+
     const template = remaining.get(parseUnitName(unit.name).template ?? "");
     for (const secret of consent.pruneSecrets ? [] : secretsOf(unit)) {
       if (!secretsOf(template).includes(secret) && !(await hasSecret(client, tree, unit, secret))) {
@@ -59,6 +62,21 @@ export async function blockedRemovals(
   }
 
   return blocked;
+}
+
+/** A unit with `StateDirectory=%N` gets another directory when its file is renamed. Another instance is no rename. */
+function describeEmptySuccessor({ changes }: Plan, old: UnitView): string | undefined {
+  if (parseUnitName(old.name).template !== undefined) return undefined;
+
+  const successor = changes.find(({ known, local }) => !known && local.unit.text === old.text);
+  if (!successor) return undefined;
+
+  const kept = successor.local.unit.ownState.map(({ text }) => text);
+  const left = parseKnown(old).ownState.find(({ text }) => !kept.includes(text));
+  return (
+    left &&
+    `${successor.name} would start without ${left.text} of ${old.name}; name that directory in its file`
+  );
 }
 
 /** Every container of a project with volumes is exclusive, also one that uses none of them. */

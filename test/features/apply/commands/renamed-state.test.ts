@@ -1,0 +1,34 @@
+import * as assert from "uvu/assert";
+import { workspaceSuite } from "../../../cli/workspace.ts";
+
+const test = workspaceSuite("renames of services with local state");
+
+async function rename({ write, remove, run }, directory) {
+  const text = `[Service]\nExecStart=/bin/x\nStateDirectory=${directory}\n`;
+  write({ "d/former.service": text, "d/flotilla.toml": 'owns = ["*"]' });
+  await run(0, "apply d");
+
+  remove("d/former.service");
+  write({ "d/latter.service": text });
+}
+
+test("a new name that changes the directory is refused", async (context) => {
+  await rename(context, "%N");
+  assert.match(await context.run(1, "apply d --prune --yes"), "would start without /var/lib/former");
+  await context.run(0, "apply d --prune --prune-data --yes");
+});
+
+test("a new name with the same directory starts where the files are", async (context) => {
+  const { cluster, run } = context;
+  await rename(context, "app");
+
+  const home = cluster.home("former.service");
+  cluster.machines[home].link.lookAhead = async (_mounts, _units, questions) => ({
+    answers: new Map(questions.map((one) => [one, one === "files /var/lib/app" ? "present" : "found"])),
+  });
+
+  await run(0, "apply d --prune --yes");
+  assert.is(cluster.home("latter.service"), home);
+});
+
+test.run();
