@@ -243,16 +243,8 @@ test("shell scripts of more than two lines are in .sh files", async () => {
 test("only the refusal of an old cluster names a release; comments say what stored data lack", () => {
   // Addresses such as 10.0.1.0 are not releases.
   const release = /(?<![\d.])0\.[1-9]\d*\.\d+(?!\.?\d)/;
-  const exempt = [
-    "bootstrap/upgrade.ts",
-    // These remain to be reworded.
-    "features/apply/commands/compose.ts",
-    "features/containers/decisions/compose/storage.ts",
-    "features/datasets/requests/storage.ts",
-  ];
-
   const named = files.filter((file) => release.test(readFileSync(join(src, file), "utf8")));
-  assert.equal(named.sort(), exempt);
+  assert.equal(named, ["bootstrap/upgrade.ts"]);
 });
 
 test("no module takes a path from its URL without fileURLToPath, which decodes spaces", () => {

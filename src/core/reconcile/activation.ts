@@ -19,7 +19,7 @@ export interface Activation {
   readonly requests?: UnitRequests | undefined;
   /** The generation of a stop that does not apply yet, because a launched unit requires this one. */
   readonly deferredStop?: number | undefined;
-  /** No stop is recorded. If Flotilla has started the unit, it was therefore stopped before format 16. */
+  /** No stop is recorded. If Flotilla has started the unit, its record therefore lacks the request that stopped it. */
   readonly isUnrecorded?: boolean;
   readonly reason: string;
 }

@@ -275,7 +275,7 @@ export const hooks: RequestHooks = {
   checkEviction,
 };
 
-/** Fewer than TURN_UNITS, because a service with Data= has several derived units, which before format 12 contain long scripts. */
+/** Fewer than TURN_UNITS, because a service with Data= has several derived units. */
 const TURN_SERVICES = 3;
 
 async function prepare(

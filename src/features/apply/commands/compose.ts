@@ -48,8 +48,8 @@ export interface ComposeTree {
 }
 
 /**
- * Reads a directory whose top level has the Compose files `found`. Releases up to 0.5.0 ignored them, so a directory that those
- * would apply keeps its meaning, unless the file has `x-flotilla`.
+ * Reads a directory whose top level has the Compose files `found`. A directory that can be applied
+ * without them keeps that meaning, unless the file has `x-flotilla`.
  */
 export async function readComposeTree(
   { client, signal }: Pick<Session, "client" | "signal">,

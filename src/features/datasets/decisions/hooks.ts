@@ -47,7 +47,7 @@ function preferData({ state, catalog }: View, units: readonly string[], scores: 
     const dataset = state.newestData.get(unit);
     if (dataset?.copy && scores.get(dataset.copy.machine) !== 2) scores.set(dataset.copy.machine, 1);
 
-    // Format 3 recorded no datasets, only the last machine of each unit.
+    // A stored state may lack the dataset, and have only the unit's last machine.
     const machine = dataset?.machine ?? (requiredRestoreUnitOf(catalog, unit) && state.homes.get(unit));
     if (machine) scores.set(machine, 2);
   }

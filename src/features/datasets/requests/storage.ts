@@ -184,7 +184,7 @@ export async function checkExistingFiles(
   return warnings;
 }
 
-/** The parser checks only the last directory, because a unit that release 0.5.0 stored must still parse. */
+/** The parser checks only the last directory, because a stored unit whose other directories were never checked must still parse. */
 function refuseRepositoryInside(
   at: string,
   repository: string | undefined,

@@ -26,13 +26,13 @@ export interface Backup {
   readonly by: string;
   /** When the last successful run began, by the leader's clock; null if none is known. All earlier writes are saved. */
   readonly at: number | null;
-  /** Format 18: the same by the clock of its machine, whose stamp and files have such dates. */
+  /** The same by the clock of its machine, whose stamp and files have such dates. */
   readonly ownAt?: number;
-  /** Format 18: there has been a successful run, but its date was in the future. */
+  /** There has been a successful run, but its date was in the future. */
   readonly isUndated?: true;
-  /** Format 18: by how much the leader's clock has stepped forward since that run. */
+  /** By how much the leader's clock has stepped forward since that run. */
   readonly forwardMs?: number;
-  /** Format 15: when the successful run before it began, by the clock of its machine. */
+  /** When the successful run before it began, by the clock of its machine. */
   readonly previousAt?: number;
   /** The machine of the last run. */
   readonly machine: string | null;
@@ -64,9 +64,9 @@ export interface BackupSucceeded {
   readonly machine: string;
   /** When that run began, by the leader's clock. */
   readonly startedAt: number;
-  /** Format 18: the same by the machine's clock. */
+  /** The same by the machine's clock. */
   readonly ownAt?: number;
-  /** Format 18, except in a batch: the number of the standby to which the run is known to have replicated. */
+  /** The number of the standby to which the run is known to have replicated. */
   readonly number?: number;
   /** The generation of `by`, if the run was a final backup. */
   readonly last?: number;

@@ -2,7 +2,7 @@
 // replica, and how the service left them, because a failover must know what it would lose. This file has that record
 // and the commands that change it. ../decisions/ has the rules that read it.
 //
-// The record is the service's entry in `newestData`, which outlives the service from format 7 on.
+// The record is the service's entry in `newestData`, which outlives the service.
 
 import { type ApplyContext, decision, done, refused, request } from "../../../core/cluster/command.ts";
 import { leaseDelayMs } from "../../../core/cluster/leases.ts";
@@ -59,9 +59,9 @@ export interface Standby {
   readonly number: number;
   /** When it was chosen, by the leader's clock. */
   readonly since: number;
-  /** Format 12: the last check of its replica, and the boot of the standby in which it began. */
+  /** The last check of its replica, and the boot of the standby in which it began. */
   readonly check?: { readonly bootId: string; readonly at: number; readonly damage: string | null };
-  /** Format 17: its replica was found to have gone back to this time. */
+  /** Its replica was found to have gone back to this time. */
   readonly endsAt?: number;
 }
 
@@ -79,7 +79,7 @@ interface NewestDataFound {
   readonly origin: DataOrigin;
   /** Whether the machine has recorded the placement number beside the data. */
   readonly isMarked: boolean;
-  /** Format 11: the directories that do not follow the unit to another machine, in the form shown to users. */
+  /** The directories that do not follow the unit to another machine, in the form shown to users. */
   readonly left?: readonly string[];
 }
 
@@ -253,7 +253,7 @@ export function reportLostStandby({ state, tell }: ApplyContext, machine: string
   }
 }
 
-/** Before format 7: the snapshot lacks the writes between its start and the last time the service was seen running. */
+/** For stored logs without datasets: the snapshot lacks the writes between its start and the last time the service was seen running. */
 function noteMissing({ state }: ApplyContext, { unit, since }: Placement): number | null {
   const savedAt = state.backups.get(unit)?.at ?? null;
   const history = state.stays.get(unit) ?? [];
@@ -266,7 +266,7 @@ function noteMissing({ state }: ApplyContext, { unit, since }: Placement): numbe
   return missingMs;
 }
 
-/** Fields of format 7. All are optional, so records of earlier formats need no conversion. Dates are as in leader-clock.ts. */
+/** All are optional, because a stored record may lack any of them. Dates are as in leader-clock.ts. */
 interface DatasetFields {
   readonly paths?: DatasetPaths | undefined;
   /** When the current placement began, if it began with a snapshot. Earlier writes are in that snapshot. */
@@ -277,9 +277,9 @@ interface DatasetFields {
   readonly acceptedIn?: number | undefined;
   /** Directories that lossless moves left behind, and that may be deleted. */
   readonly superseded?: readonly Superseded[] | undefined;
-  /** Format 13: the directories with writes that a failover may have lost, oldest first. */
+  /** The directories with writes that a failover may have lost, oldest first. */
   readonly lostWrites?: readonly LostWrites[] | undefined;
-  /** Format 14: when an event last reported that a pool had shortened the history. */
+  /** When an event last reported that a pool had shortened the history. */
   readonly shortenedAt?: number;
   /** Present from the replacement of a failing standby until the next successful replication. */
   readonly fallback?: Fallback | undefined;
@@ -304,7 +304,7 @@ export interface DatasetPaths {
   readonly directory: string;
   /** The restic repository on standbys. */
   readonly repository?: string;
-  /** Format 11: the directories of Data=, if they are subdirectories of `directory` that are mounted at these paths. */
+  /** The directories of Data=, if they are subdirectories of `directory` that are mounted at these paths. */
   readonly mounts?: readonly string[];
 }
 
@@ -320,12 +320,12 @@ interface Departure {
   readonly isSaved?: true;
   /** An event has reported that the service waits for its data. */
   readonly isReported?: true;
-  /** Format 15: the machine has had its time to return from a common outage, or a device has powered it off. */
+  /** The machine has had its time to return from a common outage, or a device has powered it off. */
   readonly isWaitOver?: true;
   readonly evidence?: Evidence;
 }
 
-/** Format 15: what shows whether a comparison can have missed writes. */
+/** What shows whether a comparison can have missed writes. */
 interface Evidence {
   /** The boot in which the service ran. */
   readonly bootId: string;
@@ -336,7 +336,7 @@ interface Evidence {
 export interface Superseded {
   readonly machine: string;
   readonly stay: number;
-  /** Format 17: see `lastOwnBackup`. */
+  /** See `lastOwnBackup`. */
   readonly savedAt?: number;
 }
 
@@ -351,13 +351,13 @@ export interface LostWrites extends Pick<Superseded, "savedAt"> {
   /** The data directory of that placement, and where it is now. */
   readonly directory: string;
   readonly path: string;
-  /** Format 14: the ID of the restored snapshot, or null if it cannot be determined; and the standby that had it. */
+  /** The ID of the restored snapshot, or null if it cannot be determined; and the standby that had it. */
   readonly snapshot?: string | null;
   readonly standby?: string;
-  /** Format 14: how the directory differs from that snapshot, or why the two could not be compared. */
+  /** How the directory differs from that snapshot, or why the two could not be compared. */
   readonly changes?: Changes;
   readonly problem?: string;
-  /** Format 17: the machine has gone back in time, so the directory lacks those writes, and is older than the snapshot. */
+  /** The machine has gone back in time, so the directory lacks those writes, and is older than the snapshot. */
   readonly isOlder?: true;
   readonly evidence?: Evidence;
 }
@@ -367,7 +367,7 @@ export interface Changes {
   readonly files: number;
   /** By the clock of the directory's machine. */
   readonly lastWriteAt: number;
-  /** Format 15: the machine may have crashed, so its directory may lack unsynced writes too. */
+  /** The machine may have crashed, so its directory may lack unsynced writes too. */
   readonly isPartial?: true;
 }
 
@@ -401,7 +401,7 @@ export function usableFallbackOf({ newestData }: ClusterState, unit: string): Fa
   return fallback?.savedAt == null ? undefined : fallback;
 }
 
-/** How the service left the dataset's machine. If it left before format 7, this is derived from its placement history. */
+/** How the service left the dataset's machine. If the record lacks `departure`, this is derived from its placement history. */
 export function departureOf(state: ClusterState, unit: string, dataset: NewestData): Departure {
   if (dataset.departure) return dataset.departure;
 
@@ -438,7 +438,7 @@ export function unsavedMs(dataset: DatasetFields, until: Omit<Departure, "isFail
   return Math.max(UNSAVED_MS_MIN, until.at - safeAt);
 }
 
-/** `unsavedMs` for the state. Before format 18, members record the least loss for a date in the future. */
+/** `unsavedMs` for the state. Without "measured-ages", a stored log replays with the least loss for a date in the future. */
 export function recordedLossMs(state: ClusterState, dataset: DatasetFields, until: Departure): number {
   const { at, savedAt, isSaved } = until;
   const isFuture = !isSaved && savedAt !== null && Math.max(savedAt, dataset.restoredAt ?? 0) > at;

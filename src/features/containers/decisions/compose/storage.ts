@@ -333,7 +333,7 @@ class StorageWriter {
     if (!mount.isReadOnly && !mayBeFile(mount)) return true;
     if (/^\/((dev|etc|lib|proc|run|sys|usr|var\/run)(\/|$)|$)/.test(mount.source)) return false;
 
-    // Release 0.6.0 did not create the others, and a further line would restart its containers.
+    // A deployed unit may lack the line that creates one of the others, and adding it would restart the container.
     const { project, unit, isReplicated } = this.#context;
     const text = project.files.deployed?.get(`${unit.stem}${isReplicated ? "@" : ""}.service`) ?? "";
     const source = quote(literal(mount.source));
