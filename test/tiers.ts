@@ -26,7 +26,7 @@ export const costlyFiles = inFolder(
   features/readiness/controller features/datasets/routes/backup-into api/server/access
   features/health/controller/idle-releases features/health/controller/ports features/rollouts/controller/rollouts
   features/proxy/controller features/volumes/scripts/loop-create api/server/body api/server/roles
-  features/volumes/scripts/gluster template/render features/readiness/obstacles released/template-values
+  features/volumes/scripts/gluster template/render features/readiness/obstacles
   core/leader/failover/delay cli/operator-ssh features/containers/scripts/compose cli/pipe cli/started-by-systemd
   features/volumes/scripts/drbd cli/failover
   features/proxy/sites features/datasets/decisions/rules features/datasets/controller/lost-writes

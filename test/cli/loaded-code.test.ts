@@ -16,12 +16,13 @@ function loadedBy(file, texts = new Map()) {
   return texts;
 }
 
-test("the client starts without the shell scripts, the web UI and all libraries but commander", () => {
+test("the client starts without the shell scripts, the web UI and all libraries but two", () => {
   const text = [...loadedBy("dist/flotillactl.js").values()].join("\n");
 
   // esbuild names each module in a comment.
   assert.match(text, "// src/cli/commands/listings.ts");
-  assert.equal([...new Set(text.match(/(?<=^\/\/ \S*node_modules\/)[^/]+/gm))], ["commander"]);
+  const libraries = [...new Set(text.match(/(?<=^\/\/ \S*node_modules\/)[^/]+/gm))];
+  assert.equal(libraries.sort(), ["commander", "damerau-levenshtein"]);
   assert.equal(text.match(/FLOTILLA_(SCRIPTS|PAGE)/g), null);
 });
 

@@ -38,6 +38,8 @@ operate  POST   /v1/applies/:id/renew
 operate  POST   /v1/applies/:id/keep
 operate  POST   /v1/applies/:id/restore
 operate  DELETE /v1/applies/:id
+operate  POST   /v1/renderings
+read     POST   /v1/renderings/check
 operate  GET    /v1/drift
 operate  POST   /v1/drift
 read     GET    /v1/placements
