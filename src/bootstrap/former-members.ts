@@ -121,7 +121,7 @@ export const hasFormerIdentity = (
   );
 
 /** A member without data may be a new one with the keys of a removed one. */
-function wasRemoved(survey: Survey, { members, revokedKeys = [] }: MembersAnswer): boolean {
+function wasRemoved(survey: Survey, { members, revokedKeys }: MembersAnswer): boolean {
   const { identity, logBytes } = survey;
   const isUnknown = identity !== undefined && logBytes > 0 && !members.some(({ id }) => id === identity.id);
   return (isUnknown && !survey.hasStaleLog) || sshKeysOf(survey).some((key) => revokedKeys.includes(key));

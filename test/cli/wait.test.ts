@@ -152,6 +152,7 @@ test("the units that come after a failed one are not waited for", async () => {
     on("m1", "inactive", "dead", {
       name,
       current: "loaded",
+      startsAfter: other,
       pending: `after ${other}, which is failed on m1`,
     });
 

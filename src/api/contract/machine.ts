@@ -162,10 +162,7 @@ export const machineView = machineRef.extend({
   statusReason: z.string().nullable(),
   bootId: z.string().nullable(),
   fingerprint: z.string().describe("the fingerprint of the pinned host key: `SHA256:...`"),
-  hostKey: z
-    .string()
-    .optional()
-    .describe("the pinned host key in known_hosts format; older versions omit it"),
+  hostKey: z.string().describe("the pinned host key in known_hosts format"),
   member: z.string().nullable().describe("the member that runs on the machine"),
   role: machineRole
     .nullable()
@@ -261,8 +258,7 @@ export const machinesAnswer = z.strictObject({
         units: z.array(z.string()),
         ssh: machineView
           .pick({ port: true, user: true, hostKey: true, publicAddress: true })
-          .optional()
-          .describe("how to reach the machine; older versions omit it"),
+          .describe("how to reach the machine"),
       }),
     )
     .optional()

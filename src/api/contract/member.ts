@@ -89,7 +89,7 @@ export const memberView = z.strictObject({
     .describe(
       "when the member's certificate expires; null if it has no certificate or has not contacted the leader",
     ),
-  disk: memberDisk.optional().describe("absent if the member does not respond or runs an older version"),
+  disk: memberDisk.optional().describe("absent if the member does not respond"),
   webhookError: z.string().optional().describe("why the member's last webhook delivery failed"),
   loginFailures,
   returnedMembers,
@@ -103,10 +103,7 @@ export const membersAnswer = z.strictObject({
   members: z.array(memberView),
   revokedKeys: z
     .array(z.string())
-    .optional()
-    .describe(
-      "the public SSH keys of removed members, which no machine may accept; absent if the leader runs an older version",
-    ),
+    .describe("the public SSH keys of removed members, which no machine may accept"),
 });
 
 export const clusterEvent = z.strictObject({

@@ -134,7 +134,7 @@ export const unitRoutes = [
     body: desireRequest,
     answer: revisionAnswer,
     handle: ({ leading, request, body, key }) => {
-      // An apply states what should run, and must not repeat a migration. Only the header identifies one of an older client.
+      // An apply states what should run, and must not repeat a migration. The header identifies it.
       const { names, desired, stop, keepsJobs = "flotilla-apply" in request.headers } = body;
 
       return revisionAfter(leading, leading.requests.desire(names, desired, key, stop, { keepsJobs }));

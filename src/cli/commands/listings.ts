@@ -164,8 +164,8 @@ const machineListing: Listing<MachineView> = {
     member: (machine) => machine.member ?? "-",
     fence: ({ fence }) => (fence === null ? "-" : fence.run.kind === "agent" ? fence.run.name : "command"),
     memory: ({ reserved, capacity }) =>
-      `${formatSize(reserved?.memoryBytes ?? 0)}/${capacity ? formatSize(capacity.memoryBytes) : "?"}`,
-    cpu: ({ reserved, capacity }) => `${formatCpu(reserved?.cpuMilli ?? 0)}/${capacity?.cpus ?? "?"}`,
+      `${formatSize(reserved.memoryBytes)}/${capacity ? formatSize(capacity.memoryBytes) : "?"}`,
+    cpu: ({ reserved, capacity }) => `${formatCpu(reserved.cpuMilli)}/${capacity?.cpus ?? "?"}`,
     fingerprint: (machine) => machine.fingerprint,
   },
   fields: "machine,ip,metadata",
@@ -190,7 +190,7 @@ const machineListing: Listing<MachineView> = {
     fence: machine.fence,
     drain: machine.drain ?? null,
     capacity: machine.capacity ?? null,
-    reserved: machine.reserved ?? null,
+    reserved: machine.reserved,
   }),
   notes: machineNotes,
 };

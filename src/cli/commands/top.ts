@@ -143,8 +143,8 @@ function machineLines({ machines }: WatchedCluster, room: number): readonly Line
         machineWord(machine) + wait,
         role ?? "-",
         String(units),
-        `${formatSize(reserved?.memoryBytes ?? 0)}/${capacity ? formatSize(capacity.memoryBytes) : "?"}`,
-        `${formatCpu(reserved?.cpuMilli ?? 0)}/${capacity?.cpus ?? "?"}`,
+        `${formatSize(reserved.memoryBytes)}/${capacity ? formatSize(capacity.memoryBytes) : "?"}`,
+        `${formatCpu(reserved.cpuMilli)}/${capacity?.cpus ?? "?"}`,
       ],
       condition: conditionOfMachine(machine),
     };

@@ -69,7 +69,6 @@ export async function sshStatus(child: ChildProcess, signal: AbortSignal): Promi
 /** Pins the host key that the cluster knows. So ssh asks no question, and no other machine can answer in its place. */
 function pinned(options: GlobalOptions, machine: MachineView, to: Destination, directory: string): string[] {
   const { id, address, name, hostKey } = machine;
-  if (hostKey === undefined) return [];
 
   // These options would hide the configured files.
   const { knownHostsFile: _, ...plain } = { ...options, strictHostKeyChecking: true };

@@ -23,7 +23,7 @@ async function confirmDead(given: string, { confirm }: { confirm?: string }, sel
   // The leader itself refuses a machine that it controls.
   const sought = [
     ...machines.filter(({ status }) => status !== "ready"),
-    ...leftBehind.flatMap(({ ssh, ...removed }) => (ssh ? { ...removed, ...ssh } : [])),
+    ...leftBehind.map(({ ssh, ...removed }) => ({ ...removed, ...ssh })),
   ].filter(({ id }) => id === machine.id);
   const look = (): Promise<void> =>
     refuseIfAnswering(session.workstation, sought, "its units would run twice");

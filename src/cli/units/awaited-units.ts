@@ -3,7 +3,6 @@
 
 import type { UnitView } from "../../api/contract/unit.ts";
 import { tell } from "../output/terminal.ts";
-import { awaitedUnitOf } from "./earlier-sentences.ts";
 
 /** The states in `StartOrder.describe` that only an operator ends. */
 const lasting = /, which (does not exist|has not been started|is failed)/;
@@ -12,7 +11,7 @@ const lasting = /, which (does not exist|has not been started|is failed)/;
 export function createAwaitedUnitNotes(names: readonly string[]): (unit: UnitView) => void {
   const named = new Set(names);
   return (unit) => {
-    const awaited = awaitedUnitOf(unit);
+    const awaited = unit.startsAfter;
     if (awaited === undefined || named.has(awaited) || !lasting.test(unit.pending ?? "")) return;
 
     named.add(awaited);

@@ -23,9 +23,6 @@ export function basisOf({ basis, reason }: HistoryEntryView): PlacementBasis | u
 export const wasMovedManually = (entry: HistoryEntryView): boolean =>
   entry.wasMovedManually ?? /^it was moved: (requested by an operator|asked for)$/.test(entry.why ?? "");
 
-export const awaitedUnitOf = ({ startsAfter, pending }: UnitView): string | undefined =>
-  startsAfter ?? /after (\S+), which /.exec(pending ?? "")?.[1];
-
 /** The machine on which a unit's own failure caused its rollback. */
 export const machineOfRollback = ({ name, undone, observed }: UnitView): string | undefined =>
   observed.find(({ machine }) =>

@@ -169,7 +169,6 @@ async function missingError(client: Client, missing: readonly UnitArgument[]): P
 export const submissionOf = ({ name, known, local }: Candidate): SubmitRequest["units"][number] => ({
   name,
   text: (local?.unit ?? known)?.text ?? "",
-  // A member of an older version does not know `files`.
   ...(local && local.files.length + (known?.files?.length ?? 0) > 0 ? { files: [...local.files] } : {}),
   ...(local?.filesOf === undefined ? {} : { filesOf: local.filesOf }),
   ...(local?.secretsOf === undefined ? {} : { secretsOf: local.secretsOf }),
@@ -191,9 +190,8 @@ export function warningsIn(
 ): Warning[] {
   const locals = new Map(candidates.map(({ name, local }) => [name, local]));
 
-  // A member of an older version sends no warnings.
   return units.flatMap(({ name, warnings }) =>
-    (warnings ?? []).map(({ dropIn, line, message }) => ({
+    warnings.map(({ dropIn, line, message }) => ({
       at: `${dropIn ?? locals.get(name)?.source ?? name}:${line}`,
       message: inTermsOf(locals.get(name)?.unit, message),
     })),

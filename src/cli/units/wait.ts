@@ -10,7 +10,6 @@ import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { createAwaitedUnitNotes } from "./awaited-units.ts";
 import { awaitsCheck, createCheckReporter } from "./checks.ts";
-import { awaitedUnitOf } from "./earlier-sentences.ts";
 import { throwOnFailures } from "./failures.ts";
 import { expectInForce, type UnitRequest } from "./request.ts";
 import { createSlowStartNotes } from "./slow-starts.ts";
@@ -130,10 +129,7 @@ export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFa
 /** A unit that waits for its turn after one that has failed would wait until the timeout. */
 function orBlocked(unit: UnitView | undefined, verdict: Verdict, failures: readonly UnitFailure[]): Verdict {
   const isCause = ({ name, verdict: { kind }, isLate }: UnitFailure): boolean =>
-    !isLate &&
-    (kind === "failed" || kind === "lacking") &&
-    unit !== undefined &&
-    awaitedUnitOf(unit) === name;
+    !isLate && (kind === "failed" || kind === "lacking") && unit?.startsAfter === name;
 
   return verdict.kind === "waiting" && failures.some(isCause) ? { kind: "lacking", afterMs: 0 } : verdict;
 }

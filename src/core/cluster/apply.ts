@@ -56,9 +56,7 @@ function definitionOf(kind: Command["kind"]): CommandDefinition<string, Command>
 /** The format that a member has to understand to apply the command. Undefined: every member does. */
 export function neededFormat(command: Command): number | undefined {
   const format = definitionOf(command.kind)?.format;
-  const own = typeof format === "function" ? format(command) : format;
-  const ofFeatures = hooksOf("state").map((hooks) => hooks.formatOf?.(command) ?? 0);
-  return Math.max(own || 0, ...ofFeatures) || undefined;
+  return (typeof format === "function" ? format(command) : format) || undefined;
 }
 
 /** Refuses a command that some member does not support yet. Returns undefined if all of them do. */

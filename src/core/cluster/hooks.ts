@@ -20,8 +20,6 @@ interface Declarations {
   initial?(): Partial<ClusterState>;
   /** The feature's commands, by kind. */
   readonly commands?: Readonly<Record<string, CommandDefinition>>;
-  /** The format that is needed for the fields that the feature adds to a core command. */
-  formatOf?(command: Command): number | undefined;
   /** The messages of the feature's events. */
   readonly wording?: Partial<Wording>;
 }

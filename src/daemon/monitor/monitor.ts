@@ -200,7 +200,7 @@ export function createDiskProbe(
 
 const probeFile = "disk-probe";
 
-/** When the disk was last probed, which dates a power cut of all members. Earlier releases wrote no time. */
+/** When the disk was last probed, which dates a power cut of all members. A stored file may lack the time. */
 export async function lastProbeAt(directory: string): Promise<number | undefined> {
   // The next probe reports a file that cannot be used.
   const content = await openDisk(directory)

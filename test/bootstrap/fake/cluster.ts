@@ -83,6 +83,7 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
       formats: { ...formats, inForce: Math.min(...[...members.keys()].map(formatOf)) },
     }),
     "GET members": () => ({
+      revokedKeys: [],
       members: [...members].map(([id, address]) => ({
         id,
         address,

@@ -145,7 +145,7 @@ interface Answers {
 function createAnswers(plan: Plan, shown: readonly Warning[]): Answers {
   const definitions = new Map(definitionsOf(localUnitsOf(plan.changes)));
 
-  // The review has shown the warnings already, unless the cluster has changed since or is too old for a dry run.
+  // The review has shown the warnings already, unless the cluster has changed since.
   const told = new Set(shown.map(describeWarning));
 
   const add: Answers["add"] = (answer, changes) => {

@@ -30,7 +30,7 @@ interface Replacement {
   remaining(): readonly UnitView[];
 }
 
-/** Returns the ID of the apply, unless the cluster is too old to keep definitions. */
+/** Returns the ID of the apply, if the cluster has kept any definitions for it. */
 async function keepDefinitions(
   { client, connection }: Session,
   units: readonly UnitView[],

@@ -87,7 +87,7 @@ export async function pinImages<Local extends LocalUnit>(
   }
 }
 
-function createPinner(session: Session, options: PinOptions, defaultPolicy: PullPolicy | undefined) {
+function createPinner(session: Session, options: PinOptions, defaultPolicy: PullPolicy) {
   const { known, isUpdating, repinWith, warn } = options;
   const present = new Map(known.filter(({ isDestroyed }) => !isDestroyed).map((unit) => [unit.name, unit]));
 
@@ -214,7 +214,7 @@ function isKept(
   reference: string,
   earlier: UnitView,
   { pullPolicies = {}, isPulling }: PinOptions,
-  defaultPolicy: PullPolicy | undefined,
+  defaultPolicy: PullPolicy,
 ): boolean {
   if (isPulling || isLocalImage(reference)) return false;
 

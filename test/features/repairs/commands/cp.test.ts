@@ -12,11 +12,16 @@ import { missing, testUnless } from "../../../needs.ts";
 const root = mkdtempSync(`${tmpdir()}/flotilla-cp-`);
 const shell = (script: string) => execFileSync("sh", ["-ec", script], { cwd: root, encoding: "utf8" }).trim();
 shell("mkdir -p bin saved/dir; echo saved >saved/dir/file");
-writeFileSync(`${root}/bin/ssh`, '#!/bin/sh\nfor last; do :; done\nexec sh -c "$last"\n', { mode: 0o755 });
+writeFileSync(
+  `${root}/bin/ssh`,
+  '#!/bin/sh\n[ "$1" != -G ] || exit 0\nfor last; do :; done\nexec sh -c "$last"\n',
+  { mode: 0o755 },
+);
 writeFileSync(`${root}/bin/sudo`, '#!/bin/sh\nshift\nexec "$@"\n', { mode: 0o755 });
 
 const [client, cluster] = await Promise.all([buildClient(), FakeCluster.start()]);
-cluster.machines = [{ ...machines[0], address: "127.0.0.1" }];
+const hostKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
+cluster.machines = [{ ...machines[0], address: "127.0.0.1", hostKey }];
 const directories = [{ machine: machines[0], path: `${root}/saved`, role: "set-aside", isFound: true }];
 cluster.routes.set("GET /v1/datasets", () => ({ datasets: [{ directories, unchecked: [] }] }));
 test.before.each(() => shell("rm -rf to; mkdir to"));

@@ -76,7 +76,7 @@ export class UnitWriter {
     this.#lines.set(section, (this.#lines.get(section) ?? new Set<string>()).add(`${key}=${value}`));
   }
 
-  /** Says which part of the project this is. Older members would refuse a new option of [X-Flotilla], but ignore these. */
+  /** Says which part of the project this is. */
   identify(...part: [] | [kind: "Service" | "Network" | "Volume", key: string]): void {
     const [kind, key] = part;
     this.add("Unit", "Description", `${kind ? `${kind} ${key} of ` : ""}Compose project ${this.#project}`);
