@@ -199,13 +199,11 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   # BACKUP_HOST has several words: -p PORT USER@ADDRESS.
   if [ -n "${BACKUP_RESTRICTED:-}" ]; then
     local request=("${keep:-all}" "$@")
-    # While a member of release 0.5.0 leads, the standby accepts only "btrfs", whose answer has no NUL byte. A stream cannot be
-    # sent twice, and needs no answer, so it always goes that way.
+    # A stream needs no answer, and so no mark before it.
     if [ "$1" = receive ]; then
       ssh "${options[@]}" $BACKUP_HOST btrfs "${request[@]}" >/dev/null
     else
-      ssh -n "${options[@]}" $BACKUP_HOST btrfs-marked "${request[@]}" | skip_login_output ||
-        { [ "${PIPESTATUS[*]}" = "1 $unmarked" ] && ssh -n "${options[@]}" $BACKUP_HOST btrfs "${request[@]}"; }
+      ssh -n "${options[@]}" $BACKUP_HOST btrfs-marked "${request[@]}" | skip_login_output || return 1
     fi
     return
   fi

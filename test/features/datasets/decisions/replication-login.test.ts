@@ -45,36 +45,4 @@ testUnless(missing("fish"))("btrfs replication reads a standby whose login is a 
   }
 });
 
-test("btrfs replication works with the forced command of 0.5.0, which knows no marked requests", () => {
-  const old = `${here}/old`;
-  mkdirSync(old);
-  write("old/btrfs-copy.sh", 'echo "$*" >>"$0.log"; [ "$3" != receive ] || cat >>"$0.log"; echo answer');
-
-  write(
-    "old/access.sh",
-    shellScript("features/datasets/scripts/replica-access.sh").replace(' | "btrfs-marked "*', ""),
-  );
-
-  write("old/key.grant", `${old}/data\n\n`);
-  write("old/logger", "#!/bin/sh\n");
-
-  // Like ssh, it consumes its input even if the command does not.
-  write(
-    "old/ssh",
-    `#!/bin/sh
-    until [ "$1" = root@standby ]; do [ "$1" != -n ] || exec </dev/null; shift; done; shift
-    cat | bash ${old}/access.sh key "$*"`,
-  );
-
-  const env = {
-    ...{ PATH: `${old}:${process.env.PATH}`, BACKUP_DIRECTORY: `${old}/data`, BACKUP_RESTRICTED: "yes" },
-    ...{ BACKUP_COPY: "1", BACKUP_KEY: "key", BACKUP_HOST: "root@standby", BACKUP_HOST_KEY: "key" },
-  };
-
-  const functions = btrfsScript().split(/^case /m)[0];
-  const script = `${functions}\nat_keeper list_names; echo stream | at_keeper receive 1; cat ${old}/*.log`;
-  const { stdout, stderr } = spawnSync("bash", ["-c", script], { env, encoding: "utf8" });
-  assert.is(stdout, "answer\nserve all list_names\nserve all receive 1\nstream\n", stderr);
-});
-
 test.run();
