@@ -89,6 +89,9 @@ async function listSource({ client }: Session, unit: string, options: RestoreOpt
   await requestBackup(client, { unit, do: "run", limitS }).catch((error) => {
     if (isInterruption(error)) throw error;
 
+    // In a rebuilt cluster, the source may have nothing but its snapshots.
+    if (hasCode(error, "backup-empty")) return;
+
     throw new FlotillaError(
       "restore-into-refused",
       `the present data of ${listed.unit} cannot be saved: ${describeError(error)}`,

@@ -75,10 +75,6 @@ export async function secureData(
       continue;
     }
 
-    // An empty directory has no standby, and nothing to lose. A file that is written before the stop still needs the final backup.
-    const isNew = !view.state.newestData.has(unit);
-    if (isNew && (await unlessAborted(preparation.signal, isEmpty(context, unit)))) continue;
-
     const limitMs =
       allowed === "failover"
         ? NOTED_MS_MAX
