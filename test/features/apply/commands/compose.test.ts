@@ -309,7 +309,7 @@ for (const [generation, lacking] of [
     assert.equal(units, before);
 
     assert.match(await run(7, "diff shop --rerender"), "+X-ComposeGeneration=3");
-    await run(0, "apply shop --rerender --no-block");
+    await run(0, "apply shop --rerender");
     assert.match(units.get("shop-default-network.service").text, "NetworkName=shop-default\n");
 
     const mountOf = (all) => /^Volume=.*/m.exec(all.get("shop-db.service").text)[0];

@@ -21,7 +21,7 @@ export function fakeRegistry({ leader, machineRequests }: ServedCluster) {
   const files = new Map();
   const store = {
     list: async () => structuredClone(files),
-    remove: async () => {},
+    remove: async (hash) => void files.delete(hash),
     run: async (_script, [verb, ...words], credentials) => {
       if (verb === "save") for (const hash of words) files.set(hash, { size: 1, names: ["@image"] });
       if (verb !== "pull") return "";
