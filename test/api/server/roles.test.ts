@@ -48,7 +48,7 @@ const access = {
     "GET /v1/volumes",
     "GET /v1/watch",
   ],
-  "read operate admin": ["POST /v1/dry-run", "POST /v1/units/check"],
+  "read operate admin": ["POST /v1/dry-run", "POST /v1/renderings/check", "POST /v1/units/check"],
   "reboot operate admin": ["POST /v1/pre-reboot", "POST /v1/steady-state"],
   "operate admin": [
     "DELETE /fleet/v1/units/:unitName",
@@ -78,6 +78,7 @@ const access = {
     "POST /v1/desired",
     "POST /v1/destroy",
     "POST /v1/drift",
+    "POST /v1/renderings",
     "POST /v1/images",
     "POST /v1/machines/:id/drain",
     "POST /v1/move",

@@ -22,6 +22,10 @@ export function fakeRegistry({ leader, machineRequests }: ServedCluster) {
   const store = {
     list: async () => structuredClone(files),
     remove: async (hash) => void files.delete(hash),
+    // All machines share the files, so a copy has nothing to do.
+    read: () => {},
+    receive: async () => {},
+    install: async () => {},
     run: async (_script, [verb, ...words], credentials) => {
       if (verb === "save") for (const hash of words) files.set(hash, { size: 1, names: ["@image"] });
       if (verb !== "pull") return "";
