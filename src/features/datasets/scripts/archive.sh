@@ -7,6 +7,9 @@ reach_repository() {
   create_repository
 }
 
+# The snapshots of an archive unit have no stamps, so they cannot show that this disk is current.
+if [ -z "${BACKUP_COPY:-}" ]; then latest_restic_stamp() { false; }; fi
+
 has_turn() { [ "$(cat "$BACKUP_TURN" 2>/dev/null)" = "$1" ]; }
 
 is_at_work() {

@@ -37,8 +37,7 @@ stamp_snapshot() {
 before() {
   need_restic
   rm -f "$BACKUP_LOCK.time"
-  # The snapshots of an archive unit have no stamps, so they cannot show that this disk is current.
-  if [ -n "${BACKUP_TURN:-}" ] && [ -z "${BACKUP_COPY:-}" ]; then expect_not_older false; else expect_not_older latest_restic_stamp; fi
+  expect_not_older latest_restic_stamp
   ! may_freeze "$@" || advance_stamp 86400000
   enter_hooks
   if [ "${BACKUP_STOPPED:-}" = yes ]; then hook "$BACKUP_KIND" stopped
