@@ -1,12 +1,13 @@
 import * as assert from "uvu/assert";
 import { declaredPaths } from "../../../../src/features/datasets/decisions/data-loss.ts";
 import { workspaceSuite } from "../../../cli/workspace.ts";
-import { fakeGenerator } from "./generator.ts";
+import { fakeGenerator, saveEverything } from "./generator.ts";
 
 const test = workspaceSuite("renames and second directories");
 test.before.each(fakeGenerator);
 
 test.before.each(({ cluster }) => {
+  saveEverything(cluster);
   for (const { link } of Object.values(cluster.machines)) {
     link.lookAhead = async (_mounts, _units, questions) => ({
       answers: new Map(questions.map((question) => [question, "found"])),
