@@ -101,10 +101,12 @@ async function readFileOwners(leader: Leader, unit: string, machine: string): Pr
   const owners = await linkTo(leader, machine).listFileOwners(unit, directory, mounts);
   const { byMachine = {} } = view.state.dataOwners.get(unit) ?? {};
 
+  // An earlier reading may have come before a script started its container, whose IDs must not be translated.
+  const next = owners ? { ...byMachine, [machine]: owners } : {};
+
   // A restore may have begun meanwhile.
-  if (!owners || machineWithFiles(leader, unit) !== machine || isDeepStrictEqual(owners, byMachine[machine]))
-    return;
-  await updateOwner(leader, unit, { byMachine: { ...byMachine, [machine]: owners } });
+  if (machineWithFiles(leader, unit) !== machine || isDeepStrictEqual(next, byMachine)) return;
+  await updateOwner(leader, unit, { byMachine: next });
 }
 
 /** A service creates most kinds of files soon after its start, so the pauses between readings grow. */

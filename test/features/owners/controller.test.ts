@@ -51,6 +51,7 @@ const mosquitto = { kind: "user", name: "mosquitto", id: 102 };
 test("the owners of files are recorded without User=, and another machine needs their accounts", async () => {
   const db = await database();
   db.machines.m1.link.listFileOwners = async () => [mosquitto];
+  db.machines.m2.link.listFileOwners = async () => [{ ...mosquitto, id: 101 }];
   await db.pass(70_000);
   await db.save();
   assert.match([...db.machines.m1.files.values()].join(), 'map_owner "" "" "" "" "" "passwd:mosquitto:102"');
@@ -78,6 +79,18 @@ test("the numeric owners of containers are left alone", async () => {
   ] as const) {
     assert.is(keepsOwnersByName((await started(lines)).view, "app.service"), expected, lines);
   }
+});
+
+test("the recorded owners are dropped when a script turns out to run a container", async () => {
+  const db = await database();
+  db.machines.m1.link.listFileOwners = async () => [mosquitto];
+  await db.pass(70_000);
+  assert.equal(db.state.dataOwners.get(unit).byMachine, { m1: [mosquitto] });
+
+  db.machines.m1.link.listFileOwners = async () => undefined;
+  await db.pass(70_000);
+  assert.equal(db.state.dataOwners.get(unit).byMachine, {});
+  assert.not.match([...db.machines.m1.files.values()].join(), "passwd:mosquitto");
 });
 
 test.run();
