@@ -16,8 +16,8 @@ import type { Consensus } from "../../src/core/raft/consensus.ts";
 import { openDisk } from "../../src/core/raft/disk.ts";
 import { readIdentity } from "../../src/core/raft/identity.ts";
 import { openMember } from "../../src/core/raft/member.ts";
+import { isProtected } from "../../src/features/datasets/decisions/data-loss.ts";
 import { ownLimitMs } from "../../src/features/datasets/decisions/loss-limit.ts";
-import { isRestored } from "../../src/features/datasets/decisions/spec.ts";
 import { isDerived } from "../../src/features/datasets/options/data.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { silentLog } from "../../src/util/log.ts";
@@ -183,9 +183,9 @@ async function expectLeaderListings({ text }: Release, leader: Leader): Promise<
   const describe = ({ name, state, waiting, maxDataLossMs, role, machine, path }) =>
     [name, state, waiting, maxDataLossMs, role, machine.name, path].join(" ");
 
-  // The releases listed the limit that an interval implied.
+  // The releases listed the limit that an interval implied, and none for data without copies.
   const isImplied = (name: string) =>
-    isRestored(leader.view, name) && ownLimitMs(leader.view.catalog, name) === undefined;
+    isProtected(leader.view, name) && ownLimitMs(leader.view.catalog, name) === undefined;
 
   const { datasets } = await get("/v1/datasets");
   assert.equal(

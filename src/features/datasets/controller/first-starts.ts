@@ -17,13 +17,13 @@ import {
 } from "../decisions/first-start.ts";
 import { askEveryMachine } from "./storage-questions.ts";
 
-/** The user may remove the wrong files instead of choosing a machine. */
-const CONFLICT_POLL_MS = 10_000;
+/** The user may remove the wrong files instead of choosing a machine, and a busy machine may answer later. */
+const POLL_MS = 10_000;
 
 interface Findings {
   hasFiles(machine: string, question: string): boolean;
-  /** The machines that have not answered. */
-  readonly silent: readonly MachineRecord[];
+  /** The machines that have not answered, or could not read a directory. */
+  silentOn(search: Search): MachineRecord[];
 }
 
 export async function findFiles(leader: Leader, searches: readonly Search[]): Promise<Findings> {
@@ -31,7 +31,11 @@ export async function findFiles(leader: Leader, searches: readonly Search[]): Pr
   const answers = await askEveryMachine(leader, questions);
   return {
     hasFiles: (machine, question) => answers.get(machine)?.get(question) === "present",
-    silent: [...leader.view.state.machines.values()].filter(({ id }) => !answers.has(id)),
+    silentOn: (search) =>
+      [...leader.view.state.machines.values()].filter(
+        ({ id }) =>
+          !answers.has(id) || questionsOf(search).some((one) => answers.get(id)?.get(one) === "unknown"),
+      ),
   };
 }
 
@@ -47,11 +51,12 @@ export function followFirstStarts(leader: Leader): Controller {
     return search && isWanted(view, unit) ? search : undefined;
   };
 
-  const settle = async (search: Search, { hasFiles }: Findings): Promise<void> => {
+  const conclude = async (search: Search, { hasFiles, silentOn }: Findings): Promise<Searched> => {
     const { unit } = search;
 
-    // The definition may have changed while the machines answered.
-    if (!isDeepStrictEqual(searchOf(unit), search)) return;
+    // The machine that is too busy to answer may well be the one that has been running the service.
+    const awaited = silentOn(search).find(({ status }) => status === "up");
+    if (awaited) return { search, awaited };
 
     const found = decideFirstStart(view, search, hasFiles);
     const answer =
@@ -61,8 +66,18 @@ export function followFirstStarts(leader: Leader): Controller {
         ? { message: answer.message, hint: `run flotillactl data list ${unit}` }
         : found.conflict;
 
-    firstStarts.set(unit, { search, conflict });
-    if (conflict) dueAtMs.set(unit, clock.now() + CONFLICT_POLL_MS);
+    return { search, conflict };
+  };
+
+  const settle = async (search: Search, findings: Findings): Promise<void> => {
+    const { unit } = search;
+
+    // The definition may have changed while the machines answered.
+    if (!isDeepStrictEqual(searchOf(unit), search)) return;
+
+    const searched = await conclude(search, findings);
+    firstStarts.set(unit, searched);
+    if (searched.conflict || searched.awaited) dueAtMs.set(unit, clock.now() + POLL_MS);
     else dueAtMs.delete(unit);
 
     leader.placer.consider([unit], false);
@@ -73,8 +88,13 @@ export function followFirstStarts(leader: Leader): Controller {
     decide: () => {
       for (const unit of dueAtMs.keys()) if (!searchOf(unit)) dueAtMs.delete(unit);
 
-      const due = [...dueAtMs].flatMap(([unit, atMs]) => (atMs <= clock.now() && searchOf(unit)) || []);
-      if (due.length > 0) return { task: due };
+      const due = [...dueAtMs]
+        .sort(([, a], [, b]) => a - b)
+        .flatMap(([unit, atMs]) => (atMs <= clock.now() && searchOf(unit)) || []);
+
+      // A search is repeated alone, so that a directory on a hanging mount holds up no other service.
+      const fresh = due.filter(({ unit }) => !firstStarts.has(unit));
+      if (due.length > 0) return { task: fresh.length > 0 ? fresh : due.slice(0, 1) };
       return dueAtMs.size > 0 ? { againMs: Math.min(...dueAtMs.values()) - clock.now() } : {};
     },
     perform: async (_, searches) => {

@@ -7,6 +7,7 @@ import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { isWanted } from "../../../core/schedule/wanted.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import { bytesAbove, pooledDirectoryOf, poolOf, RESERVE_PERCENT } from "../decisions/pool-space.ts";
@@ -41,7 +42,7 @@ export async function takeSnapshot(
   const { view, controllers } = leader;
   const { catalog } = view;
   const home = view.state.machines.get(view.homeOf(service) ?? "");
-  if (!home) return { snapshot: null, problem: "it is not loaded on any machine" };
+  if (!home) return withoutMachine(view, service);
   if (!controllers.get(home.id)?.link) return { snapshot: null, problem: "its machine is not reachable" };
 
   const all = backupUnitsInGroup(catalog, service);
@@ -67,6 +68,17 @@ export async function takeSnapshot(
     problem: [...problems].join("; "),
     isUnavoidable: faults.length === 0,
   };
+}
+
+/** If a service does not fit on the machine with its data, only a release can make it fit, so that must not be refused. */
+function withoutMachine(view: View, service: string): SnapshotAttempt {
+  if (!isWanted(view, service))
+    return { snapshot: null, problem: "it is not loaded; run flotillactl load first" };
+
+  const { machines, newestData } = view.state;
+  return machines.get(newestData.get(service)?.machine ?? "")?.status === "up"
+    ? { snapshot: null, problem: "no machine can run it", isUnavoidable: true }
+    : { snapshot: null, problem: "the machine with its data is not up" };
 }
 
 interface SnapshotOrder {

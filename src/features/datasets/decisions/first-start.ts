@@ -15,7 +15,7 @@ import { isBelow } from "../../../core/unit/values.ts";
 import { storageConstraint } from "../../volumes/decisions.ts";
 import { volumeNameIn } from "../options/data.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
-import { localStateOf } from "./data-loss.ts";
+import { isDisposable, localStateOf } from "./data-loss.ts";
 import { inheritedMachineOf, isPinned } from "./placement.ts";
 import { directoriesOf } from "./saved-directories.ts";
 import { specOf } from "./spec.ts";
@@ -26,10 +26,12 @@ interface FirstStart {
   readonly conflict?: { readonly message: string; readonly hint: string };
 }
 
-/** A search that is complete. A machine that it has found is in the record of the dataset. */
+/** The result of a search. A machine that it has found is in the record of the dataset. */
 export interface Searched {
   readonly search: Search;
-  readonly conflict: FirstStart["conflict"];
+  readonly conflict?: FirstStart["conflict"];
+  /** A machine that is up, but has not answered. */
+  readonly awaited?: MachineRecord;
 }
 
 declare module "../../../core/schedule/view.ts" {
@@ -120,10 +122,14 @@ export function decideFirstStart(
   const kept = holdersOf(datasets);
   const holders = kept.length > 0 ? kept : holdersOf(directories);
   const [only, another] = holders.filter(({ machine }) => mayRunOn(view, unit, machine));
-  if (only && !another) return { machine: only.machine.id };
 
-  const isDisposable = view.catalog.get(unit)?.flotilla.maxDataLossMs === Number.POSITIVE_INFINITY;
-  return holders.length === 0 || isDisposable ? {} : { conflict: describeConflict(unit, holders, !!only) };
+  // A proxy that gets an address has run on every machine, and each has certificates that will do.
+  const isProxy = view.catalog.get(unit)?.flotilla.proxy !== undefined;
+  if (only && (!another || isProxy)) return { machine: only.machine.id };
+
+  return holders.length === 0 || isDisposable(view.catalog, unit)
+    ? {}
+    : { conflict: describeConflict(unit, holders, !!only) };
 }
 
 interface Holder {
@@ -133,13 +139,15 @@ interface Holder {
 
 const nameOf = (machine: MachineRecord): string => givenName(machine) ?? machine.address;
 
+const importCommand = (unit: string): string => `flotillactl data import ${unit} --from MACHINE`;
+
 function describeConflict(
   unit: string,
   holders: readonly Holder[],
   canRunThere: boolean,
 ): NonNullable<FirstStart["conflict"]> {
   const places = holders.map(({ machine, path }) => `${path} on ${callByAddress(machine)}`).join(", ");
-  const command = `flotillactl data import ${unit} --from MACHINE`;
+  const command = importCommand(unit);
   return canRunThere
     ? {
         message: `several machines have files of ${unit}: ${places}`,
@@ -192,11 +200,14 @@ export function awaitedFirstStart(view: View, units: readonly string[]): Refusal
       };
     }
 
-    if (!found) {
+    if (!found || found.awaited) {
+      const delay = found?.awaited
+        ? ` on ${callByAddress(found.awaited)}, which has not answered; to choose without it: ${importCommand(unit)}`
+        : "";
       return {
         machine: null,
         constraint: storageConstraint,
-        message: `looking for existing files of ${unit}`,
+        message: `looking for existing files of ${unit}${delay}`,
       };
     }
   }

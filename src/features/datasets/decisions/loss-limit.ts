@@ -6,6 +6,7 @@ import type { Catalog } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { parseLossLimit } from "../options/loss-limit.ts";
+import { isProtected } from "./data-loss.ts";
 import { isRestored, specOf } from "./spec.ts";
 
 /** MaxDataLoss= of the service, or else of its backup and restore units. */
@@ -16,11 +17,11 @@ export const ownLimitMs = (catalog: Catalog, unit: string): number | undefined =
 export const statedLimitMs = ({ catalog, state }: View, unit: string): number | undefined =>
   ownLimitMs(catalog, unit) ?? (state.maxDataLoss === null ? undefined : parseLossLimit(state.maxDataLoss));
 
-/** How many milliseconds of writes a failover may lose without consent. */
-export const maxDataLossMs = (view: View, unit: string): number =>
-  isRestored(view, unit)
-    ? (statedLimitMs(view, unit) ?? 0)
-    : (ownLimitMs(view.catalog, unit) ?? Number.POSITIVE_INFINITY);
+/** How many milliseconds of writes a failover may lose without consent. The cluster's limit covers only snapshots. */
+export function maxDataLossMs(view: View, unit: string): number {
+  if (isRestored(view, unit)) return statedLimitMs(view, unit) ?? 0;
+  return ownLimitMs(view.catalog, unit) ?? (isProtected(view, unit) ? 0 : Number.POSITIVE_INFINITY);
+}
 
 /** Why a failover that exceeds the limit must wait. */
 export function describeLimit(view: View, unit: string): string {

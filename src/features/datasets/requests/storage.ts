@@ -140,7 +140,7 @@ async function whyPoolIsNeeded(
 
 /**
  * Refuses a new service whose files the first start could not choose. Returns a warning for each whose files may be on a machine
- * that does not answer; a machine that is down must not prevent every new service.
+ * that is down, which must not prevent every new service.
  * @throws FlotillaError `data-ambiguous`
  */
 export async function checkExistingFiles(
@@ -163,15 +163,19 @@ export async function checkExistingFiles(
   );
   if (searches.length === 0) return new Map();
 
-  const { hasFiles, silent } = await findFiles(leader, searches);
+  const { hasFiles, silentOn } = await findFiles(leader, searches);
   const starts = asIf(view, units, () =>
     searches.map((search) => ({ ...search, ...decideFirstStart(view, search, hasFiles) })),
   );
 
   const warnings = new Map<string, string>();
-  for (const { unit, directories, machine, conflict } of starts) {
+  for (const start of starts) {
+    const { unit, directories, machine, conflict } = start;
     if (conflict)
       throw new FlotillaError("data-ambiguous", conflict.message, { at: unit, hint: conflict.hint });
+
+    // The first start waits for a machine that is up.
+    const silent = silentOn(start).filter(({ status }) => status !== "up");
     if (machine !== undefined || silent.length === 0) continue;
 
     const where = silent.map(callByAddress).join(", ");

@@ -1,10 +1,11 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { takeSnapshot } from "../../../../src/features/datasets/controller/pins.ts";
 import { acceptDataLoss, recordImport } from "../../../../src/features/datasets/requests.ts";
 import { findTemplate } from "../../../../src/template/find.ts";
 import { renderTemplate } from "../../../../src/template/render.ts";
 import { leading } from "../../../core/leader/leading.ts";
-import { database, unit as db } from "../decisions/database.ts";
+import { database, unit as db, unitsOf } from "../decisions/database.ts";
 
 const app = "app.service";
 const service = (lines) => `[Service]\nExecStart=/bin/x\n${lines}\n`;
@@ -224,6 +225,87 @@ test("files that appear after the submission count too", async () => {
   files.delete("m2 /var/lib/app");
   await pass(15_000);
   assert.is(home(app), "m3");
+  leader.end();
+});
+
+for (const [kind, answer] of Object.entries({
+  "does not answer": async () => undefined,
+  "cannot read the directory": async (_mounts, _units, questions) => ({
+    answers: new Map(questions.map((question) => [question, "unknown"])),
+  }),
+})) {
+  test(`a first start waits for a machine that is up, but ${kind}`, async () => {
+    const { submit, machines, home, reasons, pass, leader } = await cluster("m3 /var/lib/app");
+    const { lookAhead } = machines.m3.link;
+    machines.m3.link.lookAhead = answer;
+    assert.is(await submit(app, stateful), "ok");
+    assert.is(home(app), undefined);
+    assert.match(reasons(app), /has not answered.*data import app.service/);
+
+    machines.m3.link.lookAhead = lookAhead;
+    await pass(15_000);
+    assert.is(home(app), "m3");
+    leader.end();
+  });
+}
+
+test("a first start does not wait for a machine that is down", async () => {
+  const { submit, cutOff, pass, home, leader } = await cluster();
+  cutOff("m3");
+  await pass(60_000);
+  await submit(app, stateful);
+  assert.ok(home(app));
+  leader.end();
+});
+
+test("an unlimited age of snapshots does not choose among the files of several machines", async () => {
+  const { submit, leader } = await cluster("m2 /var/lib/app", "m3 /var/lib/app");
+  assert.match(await submit(app, `${declared}MaxDataLoss=infinity\n`), "several machines");
+  leader.end();
+});
+
+test("a proxy that gets an address starts with the certificates of one of its machines", async () => {
+  const { submit, home, leader } = await cluster("m2 /var/lib/app-data", "m3 /var/lib/app-data");
+  const template = await findTemplate("caddy.service");
+  assert.is(
+    await submit(app, renderTemplate(template, { name: "app", address: "192.0.2.200/24" }).text),
+    "ok",
+  );
+  assert.is(home(app), "m2");
+  leader.end();
+});
+
+test("a service with backups that nothing restores waits for its machine", async () => {
+  const { submit, home, cutOff, pass, leader } = await cluster();
+  await submit("db-backup.service", unitsOf({}).backup, "loaded");
+  await submit(db, service("[X-Flotilla]\nExclusive=yes"));
+
+  const before = home(db);
+  const back = cutOff(before);
+  await pass(200_000);
+  assert.is(home(db), undefined);
+
+  back();
+  await pass(60_000);
+  assert.ok(before !== undefined && home(db) === before);
+  leader.end();
+});
+
+test("a release needs no snapshot only if the service cannot run although its data are there", async () => {
+  const { requests, key, outcome, leader, cutOff, pass, home } = await database({ limit: null });
+  const attempt = () => takeSnapshot(leader, db, 10);
+
+  await outcome(requests.desire([db, "db-backup.service", "db-restore.service"], "inactive", key()));
+  assert.equal(await attempt(), { snapshot: null, problem: "it is not loaded; run flotillactl load first" });
+
+  const text = `${unitsOf({}).service}[X-Fleet]\nMachineMetadata=disk=none\n`;
+  await outcome(requests.submit([{ name: db, text }], { desired: "launched", replace: true }, key()));
+  assert.is(home(db), undefined);
+  assert.is((await attempt()).isUnavoidable, true);
+
+  cutOff("m1");
+  await pass(60_000);
+  assert.not.ok((await attempt()).isUnavoidable);
   leader.end();
 });
 

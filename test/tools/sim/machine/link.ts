@@ -198,7 +198,15 @@ export async function connectSimulated(
       keepToLinks: async () => {},
       inspectStorage: looksOver(connection, at, world),
       checkRouting: async () => [],
-      lookAhead: async () => undefined,
+      // A first start waits until every machine has been searched for files. Nothing else is simulated.
+      lookAhead: async (_mounts, _units, questions) =>
+        questions.length > 0 && questions.every((one) => /^(files|copy) /.test(one))
+          ? {
+              problems: new Map(),
+              startMs: new Map(),
+              answers: new Map(questions.map((one) => [one, "empty"])),
+            }
+          : undefined,
       findPackagedUnits: async () => [],
       callDriver: driverOver(connection, caller, at, world),
       startShutdownUnit: async () => "done",
