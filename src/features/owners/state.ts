@@ -22,7 +22,7 @@ export interface FileOwner {
 export interface DataOwner extends Account {
   readonly uids: readonly number[];
   readonly gids: readonly number[];
-  /** Format 19: the accounts that owned its files on each machine where it has run, the topmost first. */
+  /** The accounts that owned its files on each machine where it has run, the topmost first. */
   readonly byMachine?: Readonly<Record<string, readonly FileOwner[]>>;
 }
 

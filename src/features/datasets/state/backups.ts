@@ -42,7 +42,7 @@ export interface Backup {
   readonly failingSince?: number;
   /** The generation of `by` in which it made a final backup; absent if it has made none. */
   readonly last?: number;
-  /** Format 19: the last run saved the stopped service, with the writes of all its starts up to this generation. */
+  /** The last run saved the stopped service, with the writes of all its starts up to this generation. */
   readonly through?: number;
   /** Absent if no snapshot has been verified yet. */
   readonly verification?: Verification;
@@ -70,7 +70,7 @@ export interface BackupSucceeded {
   readonly number?: number;
   /** The generation of `by`, if the run was a final backup. */
   readonly last?: number;
-  /** Format 19: as in `Backup`. */
+  /** As in `Backup`. */
   readonly through?: number;
 }
 
