@@ -1,6 +1,6 @@
 import * as assert from "uvu/assert";
 import { workspaceSuite } from "../../../cli/workspace.ts";
-import { fakeGenerator } from "./generator.ts";
+import { fakeGenerator, saveEverything } from "./generator.ts";
 
 const test = workspaceSuite("the output for a Compose project");
 
@@ -88,6 +88,7 @@ test("the removal of a container says whether it has data", async ({ write, run,
 
 test("apply says once that data have no backup", async ({ write, run, cluster }) => {
   findEverything(cluster);
+  saveEverything(cluster);
 
   const notesOf = async (directory, files) => {
     write(files);

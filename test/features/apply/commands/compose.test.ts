@@ -4,7 +4,7 @@ import { placeholderScript } from "../../../../src/features/containers/scripts/c
 import { workspaceSuite } from "../../../cli/workspace.ts";
 import { releasedComposeScript } from "../../../released/compose-script.ts";
 import { release070 } from "../../../released/release.ts";
-import { fakeGenerator, findEverything } from "./generator.ts";
+import { fakeGenerator, findEverything, saveEverything } from "./generator.ts";
 
 const test = workspaceSuite("apply a Compose directory");
 const service = "[Service]\nExecStart=/bin/sleep 9\n";
@@ -286,6 +286,7 @@ for (const [generation, lacking] of [
     cluster,
   }) => {
     findEverything(cluster);
+    saveEverything(cluster);
     write({
       "shop/compose.yaml": project("  db: { image: db, volumes: ['data:/data'] }\nvolumes: { data: }\n"),
     });
