@@ -69,12 +69,12 @@ export function followLeadership(
     const { term } = await consensus.confirmLeadership();
     if (wanted !== epoch || term !== epoch) return;
 
-    // This reads the time of the last event, so it precedes the event of a raised format.
-    const leaderlessSince = lastLedAt(options, heardMs);
-    await raiseToFloor({ ...options, epoch }, () => wanted === epoch);
-    if (wanted !== epoch) return;
-
     try {
+      // This reads the time of the last event, so it precedes the event of a raised format.
+      const leaderlessSince = lastLedAt(options, heardMs);
+      await raiseToFloor({ ...options, epoch }, () => wanted === epoch);
+      if (wanted !== epoch) return;
+
       const leader = lead({ ...options, epoch, leaderlessSince });
 
       // This precedes every `machine-up` of the term. It is not retried, because it would then undo them.
@@ -89,6 +89,7 @@ export function followLeadership(
       );
       leading = { leader, requests, consensus, machineRequests, reports };
     } catch (cause) {
+      if (wanted !== epoch) throw cause;
       return end(new FlotillaError("leader-failed", `could not start as leader of term ${epoch}`, { cause }));
     }
 
