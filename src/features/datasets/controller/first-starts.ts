@@ -3,7 +3,7 @@
 // questions, so that `apply` is refused before it changes anything. ../decisions/first-start.ts has the rules.
 
 import { isDeepStrictEqual } from "node:util";
-import type { MachineRecord } from "../../../core/cluster/state.ts";
+import type { MachineRecord, UnitRecord } from "../../../core/cluster/state.ts";
 import type { Controller } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue } from "../../../core/leader/queue.ts";
@@ -69,6 +69,17 @@ export function followFirstStarts(leader: Leader): Controller {
     return { search, conflict };
   };
 
+  const seenRecords = new WeakSet<UnitRecord>();
+
+  /** A unit also becomes wanted through the record of another one of its group. Most changes are only reports of its state. */
+  const affectedBy = (unit: string): readonly string[] => {
+    const record = view.state.units.get(unit);
+    if (!record || seenRecords.has(record)) return [unit];
+
+    seenRecords.add(record);
+    return view.catalog.group(unit);
+  };
+
   const settle = async (search: Search, findings: Findings): Promise<void> => {
     const { unit } = search;
 
@@ -105,8 +116,7 @@ export function followFirstStarts(leader: Leader): Controller {
 
   return {
     look: (changed) => {
-      // A unit also becomes wanted through another one of its group.
-      for (const unit of [...new Set([...changed].map(view.catalog.group))].flat()) {
+      for (const unit of [...new Set([...changed].map(affectedBy))].flat()) {
         const search = searchOf(unit);
         if (!isDeepStrictEqual(firstStarts.get(unit)?.search, search)) firstStarts.delete(unit);
         if (search && !firstStarts.has(unit)) dueAtMs.set(unit, 0);
