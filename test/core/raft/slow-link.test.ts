@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { connect } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { announce } from "../../../src/core/raft/announcement.ts";
 import { Entry, Message, MessageType } from "../../../src/core/raft/engine.ts";
 import { encodeFrame } from "../../../src/core/raft/frame.ts";
 import { addressOf, createLoopback, host, leaderOf, until } from "./loopback.ts";
@@ -73,7 +74,7 @@ test("a member is gone only when its newest connection for heartbeats ends", asy
   const { from, to, sender, seen } = await connectPair();
 
   // The greeting of a member that has one connection for everything.
-  const hello = { cluster: "c", from: from.id, to: to.id, address: addressOf(from) };
+  const hello = { cluster: "c", from: from.id, to: to.id, address: addressOf(from), announced: announce() };
   const newer = connect({ ...from.credentials, host, port: to.port, checkServerIdentity: () => undefined });
   newer.write(encodeFrame(JSON.stringify(hello)));
   await until("its greeting", () => seen.greetings === 3);

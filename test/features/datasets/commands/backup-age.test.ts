@@ -26,7 +26,7 @@ test("when a backup was last verified, and whether that failed since", () => {
     "3 d (last attempt failed)",
   );
   assert.is(formatVerified({ ...good, verifiedAt: null, problem: "damaged" }, now), "never (failed)");
-  assert.is(formatVerified(backup, now), "never", "a member of the first release says nothing of it");
+  assert.is(formatVerified({ ...good, verifiedAt: null }, now), "never");
 });
 
 test("a clock that is behind makes nothing younger than new", () => {
