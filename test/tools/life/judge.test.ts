@@ -75,15 +75,15 @@ test("a restore undoes only the writes since its backup", () => {
 });
 
 test("a service may be down only for an absent machine that it needs, and why must say so", () => {
-  const why = "s7 waits for m1.\n    flotillactl data accept-loss s7";
+  const why = "the data of s7 are on m1.\n    flotillactl data accept-loss s7";
   assert.equal(rulesAfter(lifeWith(true), { ...cut, why }), []);
-  assert.equal(rulesAfter(lifeWith(false, ample), { ...cut, why: "s7 waits for m1." }), []);
+  assert.equal(rulesAfter(lifeWith(false, ample), { ...cut, why: "the data of s7 are on m1." }), []);
 
   assert.equal(rulesAfter(lifeWith(true, ample), { ...cut, why }), ["down"]);
   assert.equal(rulesAfter(lifeWith(true), { ...cut, why, struck: undefined }), ["down"]);
   assert.equal(rulesAfter(lifeWith(true), { ...cut, why, step: "recover" }), ["down"]);
-  assert.equal(rulesAfter(lifeWith(true), { ...cut, why: "s7 waits for m1." }), ["down"]);
-  assert.equal(rulesAfter(lifeWith(false), { ...cut, why: "s7 waits for m2.\nRecent events: m1" }), ["down"]);
+  assert.equal(rulesAfter(lifeWith(true), { ...cut, why: "the data of s7 are on m1." }), ["down"]);
+  assert.equal(rulesAfter(lifeWith(false), { ...cut, why: "the data of s7 are on m2.\nRecent events: m1" }), ["down"]);
 });
 
 test("a refusal must protect data, and name the service", () => {

@@ -140,8 +140,10 @@ function objectToWait(life: Life, { step, struck, why = "" }: Observation): stri
 
   // The events name every machine that the service has used.
   const [reason = ""] = why.split("Recent events:");
-  if (!mentions(reason, struck) || !/\bwait/i.test(reason))
-    return `why does not say that it waits for ${struck}`;
+  if (!reason.split("\n").some((line) => mentions(line, struck) && mentions(line, "data"))) {
+    return `why does not say that its data are on ${struck}`;
+  }
+
   return life.hasCopies && !reason.includes("data accept-loss")
     ? "why does not say how to fail it over"
     : undefined;

@@ -114,10 +114,11 @@ async function readUnits({ site, players }: Stage): Promise<Map<Player, UnitView
 
 /** A service without its first copy could not fail over. One that never gets a copy is then found to be down. */
 async function awaitCopies(stage: Stage): Promise<void> {
-  const lacksCopy = ({ backup }: UnitView): boolean => backup?.at === null || backup?.lacksStandby === true;
+  const lacksCopy = ([{ life }, { backup }]: [Player, UnitView]): boolean =>
+    life.hasCopies && (!backup?.at || backup.lacksStandby === true);
 
   for (const deadlineMs = Date.now() + PATIENCE_MS; Date.now() < deadlineMs; await sleep(2_000)) {
-    if (![...(await readUnits(stage)).values()].some(lacksCopy)) return;
+    if (![...(await readUnits(stage))].some(lacksCopy)) return;
   }
 }
 
