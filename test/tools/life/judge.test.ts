@@ -83,7 +83,9 @@ test("a service may be down only for an absent machine that it needs, and why mu
   assert.equal(rulesAfter(lifeWith(true), { ...cut, why, struck: undefined }), ["down"]);
   assert.equal(rulesAfter(lifeWith(true), { ...cut, why, step: "recover" }), ["down"]);
   assert.equal(rulesAfter(lifeWith(true), { ...cut, why: "the data of s7 are on m1." }), ["down"]);
-  assert.equal(rulesAfter(lifeWith(false), { ...cut, why: "the data of s7 are on m2.\nRecent events: m1" }), ["down"]);
+  assert.equal(rulesAfter(lifeWith(false), { ...cut, why: "the data of s7 are on m2.\nRecent events: m1" }), [
+    "down",
+  ]);
 });
 
 test("a refusal must protect data, and name the service", () => {
