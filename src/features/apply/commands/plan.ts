@@ -21,7 +21,14 @@ import type { SourceUnit } from "./directory-units.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
 import { handledUnit, handlerCauses } from "./handlers.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
-import { catalogOf, findMissedRenames, inheritedBy, type MissedRename, replacedBy } from "./succession.ts";
+import {
+  catalogOf,
+  findEmptySuccessors,
+  findMissedRenames,
+  inheritedBy,
+  type MissedRename,
+  replacedBy,
+} from "./succession.ts";
 
 /** The desired state that a directory gives to a unit. */
 interface WantedState {
@@ -292,9 +299,12 @@ export function planApply(
     surplus,
     surplusInstances: surplus.filter((name) => catalog.get(parseUnitName(name).template ?? "")),
     // Without `owns`, the other unit may be from another directory, which must not cause a warning in every run.
-    missedRenames: findMissedRenames(all, gone, isPruning).filter(
-      ({ successor }) => isPruning || settings.owns || !successor.known,
-    ),
+    missedRenames: [
+      ...findMissedRenames(all, gone, isPruning).filter(
+        ({ successor }) => isPruning || settings.owns || !successor.known,
+      ),
+      ...(settings.owns && !isPruning ? findEmptySuccessors(all, gone) : []),
+    ],
     hasOwns: settings.owns !== undefined,
     ofOtherProjects: settings.owns ? [] : ofOtherProjects(gone, units),
     stuck: stuck.map(({ name, local }) => ({ name, reason: failed.get(local.unit.hash) ?? "" })),

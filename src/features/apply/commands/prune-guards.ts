@@ -11,6 +11,7 @@ import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import type { Tree } from "./directory.ts";
 import { requestCheck } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
+import { findEmptySuccessors } from "./succession.ts";
 
 const flags = {
   pruneAll: "--prune-all",
@@ -50,8 +51,12 @@ export async function blockedRemovals(
       block("pruneData", `${unit.name} is exclusive${data}`);
     }
 
-    const loss = describeEmptySuccessor(plan, unit);
-    if (loss !== undefined) block("pruneData", loss);
+    for (const { successor, directory } of findEmptySuccessors(plan.changes, [unit])) {
+      block(
+        "pruneData",
+        `${successor.name} would start without ${directory} of ${unit.name}; keep the former name, or name that directory in its file`,
+      );
+    }
 
     const template = remaining.get(parseUnitName(unit.name).template ?? "");
     for (const secret of consent.pruneSecrets ? [] : secretsOf(unit)) {
@@ -62,21 +67,6 @@ export async function blockedRemovals(
   }
 
   return blocked;
-}
-
-/** A unit with `StateDirectory=%N` gets another directory when its file is renamed. Another instance is no rename. */
-function describeEmptySuccessor({ changes }: Plan, old: UnitView): string | undefined {
-  if (parseUnitName(old.name).template !== undefined) return undefined;
-
-  const successor = changes.find(({ known, local }) => !known && local.unit.text === old.text);
-  if (!successor) return undefined;
-
-  const kept = successor.local.unit.ownState.map(({ text }) => text);
-  const left = parseKnown(old).ownState.find(({ text }) => !kept.includes(text));
-  return (
-    left &&
-    `${successor.name} would start without ${left.text} of ${old.name}; name that directory in its file`
-  );
 }
 
 /** Every container of a project with volumes is exclusive, also one that uses none of them. */

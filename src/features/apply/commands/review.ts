@@ -89,8 +89,15 @@ export async function review(
 
 /** Refuses a new service that would start empty beside its former name, unless it has a dataset of its own. */
 async function refuseMissedRenames(client: Client, plan: Plan): Promise<void> {
-  for (const { former, successor } of plan.missedRenames.filter(({ successor }) => !successor.known)) {
+  for (const { former, successor, directory } of plan.missedRenames.filter(
+    ({ successor }) => !successor.known,
+  )) {
     const { name } = successor;
+    const remedy =
+      directory === undefined
+        ? `to rename the service with its data, run ${howToRename(former, plan)}`
+        : `it does not use ${directory}, so keep the former name`;
+
     await requestDatasets(client, name).catch((error: unknown) => {
       if (!hasCode(error, "dataset-not-found")) throw error;
 
@@ -98,7 +105,7 @@ async function refuseMissedRenames(client: Client, plan: Plan): Promise<void> {
         "data-ambiguous",
         `${name} would start without the data of ${former}; nothing was changed`,
         {
-          hint: `to rename the service with its data, run ${howToRename(former, plan)}; if it is another service, first choose its machine: flotillactl data import ${name} --from MACHINE`,
+          hint: `${remedy}; if it is another service, first choose its machine: flotillactl data import ${name} --from MACHINE`,
         },
       );
     });

@@ -9,6 +9,7 @@ import { isRunning } from "../../../core/reconcile/plan.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { overlap } from "../../../core/unit/claim.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
+import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import { claimedName } from "../state.ts";
@@ -52,10 +53,43 @@ export function abandonedData({ changes }: Succession, old: UnitView): readonly 
   return parseKnown(old).flotilla.data?.directories.filter((path) => !taken.includes(path)) ?? [];
 }
 
-/** A service that declares the data directory of a unit whose file is gone, but does not get its data. */
+/** A service that takes the place of a unit whose file is gone, but does not get its data. */
 export interface MissedRename {
   readonly former: string;
   readonly successor: Change;
+  /** The directory that it does not even use, so that pruning would not help. */
+  readonly directory?: string;
+}
+
+/**
+ * New services that differ from one of `gone` only in the name, and get another directory by that, as with `StateDirectory=%N`
+ * or a shipped template. Another instance is no rename, and a project has rules of its own.
+ */
+export function findEmptySuccessors(changes: readonly Change[], gone: readonly UnitView[]): MissedRename[] {
+  const added = changes.filter(({ known, local }) => !known && local.unit.ownState.length > 0);
+  if (added.length === 0) return [];
+
+  const isSingle = ({ name, isTemplate, compose }: UnitView): boolean =>
+    !isTemplate && !compose && parseUnitName(name).template === undefined;
+
+  return gone.filter(isSingle).flatMap((view) => {
+    const old = parseKnown(view);
+    if (old.flotilla.maxDataLossMs === Number.POSITIVE_INFINITY && !old.flotilla.data) return [];
+
+    const successor = added.find(({ local }) => differOnlyInName(old, local.unit));
+    const kept = successor?.local.unit.ownState.map(({ text }) => text) ?? [];
+    const left = old.ownState.find(({ text }) => !kept.includes(text));
+    return successor && left ? { former: old.name, successor, directory: left.text } : [];
+  });
+}
+
+/** Either name may also occur by chance, as `redis` does in `redis-server`, so both are erased from both texts. */
+function differOnlyInName(one: Unit, other: Unit): boolean {
+  const names = [one, other]
+    .map(({ name }) => parseUnitName(name).prefix)
+    .sort((a, b) => b.length - a.length);
+  const erase = ({ text }: Unit): string => names.reduce((rest, name) => rest.replaceAll(name, "\0"), text);
+  return erase(one) === erase(other);
 }
 
 /** `all` has every unit of the directory. Data pass only to a unit that is added while their holder is removed. */

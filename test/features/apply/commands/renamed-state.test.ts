@@ -18,6 +18,23 @@ test("a new name that changes the directory is refused", async (context) => {
   await context.run(0, "apply d --prune --prune-data --yes");
 });
 
+test("such a name is refused without --prune too, also if a template writes it out", async ({
+  write,
+  run,
+}) => {
+  const settings = (name) =>
+    `owns = ["*"]\n[[render]]\ntemplate = "redis.service"\nset = { name = "${name}", mount = "/var/lib", local = true, bind = "127.0.0.1" }\n`;
+
+  write({ "d/flotilla.toml": settings("redis") });
+  await run(0, "apply d");
+
+  write({ "d/flotilla.toml": settings("cache") });
+  assert.match(
+    await run(1, "apply d"),
+    /cache.service would start without the data of redis.service.*keep the former name/s,
+  );
+});
+
 test("a new name with the same directory starts where the files are", async (context) => {
   const { cluster, run } = context;
   await rename(context, "app");
