@@ -23,8 +23,8 @@ import { handledUnit, handlerCauses } from "./handlers.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
 import {
   catalogOf,
-  findEmptySuccessors,
   findMissedRenames,
+  findRenamedState,
   inheritedBy,
   type MissedRename,
   replacedBy,
@@ -303,7 +303,7 @@ export function planApply(
       ...findMissedRenames(all, gone, isPruning).filter(
         ({ successor }) => isPruning || settings.owns || !successor.known,
       ),
-      ...(settings.owns && !isPruning ? findEmptySuccessors(all, gone) : []),
+      ...(settings.owns && !isPruning ? findRenamedState(all, gone) : []),
     ],
     hasOwns: settings.owns !== undefined,
     ofOtherProjects: settings.owns ? [] : ofOtherProjects(gone, units),

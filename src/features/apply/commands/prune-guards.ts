@@ -11,7 +11,7 @@ import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import type { Tree } from "./directory.ts";
 import { requestCheck } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
-import { findEmptySuccessors } from "./succession.ts";
+import { findRenamedState } from "./succession.ts";
 
 const flags = {
   pruneAll: "--prune-all",
@@ -51,7 +51,9 @@ export async function blockedRemovals(
       block("pruneData", `${unit.name} is exclusive${data}`);
     }
 
-    for (const { successor, directory } of findEmptySuccessors(plan.changes, [unit])) {
+    for (const { successor, directory } of findRenamedState(plan.changes, [unit])) {
+      if (directory === undefined) continue;
+
       block(
         "pruneData",
         `${successor.name} would start without ${directory} of ${unit.name}; keep the former name, or name that directory in its file`,

@@ -87,12 +87,17 @@ export async function review(
   return { ...survey, stages, warnings: [...distinct.values()], blocked, refusal };
 }
 
-/** Refuses a new service that would start empty beside its former name, unless it has a dataset of its own. */
+/** Refuses a new service that would run beside its former name, unless it has a dataset of its own. */
 async function refuseMissedRenames(client: Client, plan: Plan): Promise<void> {
-  for (const { former, successor, directory } of plan.missedRenames.filter(
-    ({ successor }) => !successor.known,
-  )) {
+  for (const { former, successor, directory, shared } of plan.missedRenames) {
+    if (successor.known) continue;
+
     const { name } = successor;
+    const problem =
+      shared === undefined
+        ? `would start without the data of ${former}`
+        : `would run beside ${former}, on the same files in ${shared}`;
+
     const remedy =
       directory === undefined
         ? `to rename the service with its data, run ${howToRename(former, plan)}`
@@ -101,13 +106,9 @@ async function refuseMissedRenames(client: Client, plan: Plan): Promise<void> {
     await requestDatasets(client, name).catch((error: unknown) => {
       if (!hasCode(error, "dataset-not-found")) throw error;
 
-      throw new FlotillaError(
-        "data-ambiguous",
-        `${name} would start without the data of ${former}; nothing was changed`,
-        {
-          hint: `${remedy}; if it is another service, first choose its machine: flotillactl data import ${name} --from MACHINE`,
-        },
-      );
+      throw new FlotillaError("data-ambiguous", `${name} ${problem}; nothing was changed`, {
+        hint: `${remedy}; if it is another service, first choose its machine: flotillactl data import ${name} --from MACHINE`,
+      });
     });
   }
 }

@@ -59,27 +59,34 @@ export interface MissedRename {
   readonly successor: Change;
   /** The directory that it does not even use, so that pruning would not help. */
   readonly directory?: string;
+  /** The directory that both would use at once. Without `Data=`, nothing else keeps them apart. */
+  readonly shared?: string;
 }
 
 /**
- * New services that differ from one of `gone` only in the name, and get another directory by that, as with `StateDirectory=%N`
- * or a shipped template. Another instance is no rename, and a project has rules of its own.
+ * New services with state that differ from one of `gone` only in the name. They may get another directory by that, as with
+ * `StateDirectory=%N` or a shipped template. Another instance is no rename, and a project has rules of its own.
  */
-export function findEmptySuccessors(changes: readonly Change[], gone: readonly UnitView[]): MissedRename[] {
+export function findRenamedState(changes: readonly Change[], gone: readonly UnitView[]): MissedRename[] {
   const added = changes.filter(({ known, local }) => !known && local.unit.ownState.length > 0);
   if (added.length === 0) return [];
 
   const isSingle = ({ name, isTemplate, compose }: UnitView): boolean =>
     !isTemplate && !compose && parseUnitName(name).template === undefined;
 
-  return gone.filter(isSingle).flatMap((view) => {
+  return gone.filter(isSingle).flatMap((view): MissedRename[] => {
     const old = parseKnown(view);
     if (old.flotilla.maxDataLossMs === Number.POSITIVE_INFINITY && !old.flotilla.data) return [];
 
     const successor = added.find(({ local }) => differOnlyInName(old, local.unit));
-    const kept = successor?.local.unit.ownState.map(({ text }) => text) ?? [];
+    if (!successor) return [];
+
+    const kept = successor.local.unit.ownState.map(({ text }) => text);
     const left = old.ownState.find(({ text }) => !kept.includes(text));
-    return successor && left ? { former: old.name, successor, directory: left.text } : [];
+    if (left) return [{ former: old.name, successor, directory: left.text }];
+
+    const [shared] = old.flotilla.data ? [] : old.ownState;
+    return shared ? [{ former: old.name, successor, shared: shared.text }] : [];
   });
 }
 

@@ -44,6 +44,12 @@ test("a new name with the same directory starts where the files are", async (con
     answers: new Map(questions.map((one) => [one, one === "files /var/lib/app" ? "present" : "found"])),
   });
 
+  assert.match(
+    await run(1, "apply d"),
+    /beside former.service, on the same files in \/var\/lib\/app.*--prune/s,
+  );
+  assert.not(context.units.has("latter.service"));
+
   await run(0, "apply d --prune --yes");
   assert.is(cluster.home("latter.service"), home);
 });
