@@ -17,6 +17,6 @@ is_release_intact() {
 is_command_intact() {
   [ -x "$1" ] || return
   [ "$(readlink "$1")" != "$2/bin/${1##*/}" ] || return 0
-  # Up to 0.10.0, the script did not pass its name on.
+  # An installed script may lack the line that passes its name on.
   [ -x "$3" ] && [ "$(grep -vxF "export FLOTILLA_CALLED_AS=\"\$0\"" "$1")" = "$(printf '#!/bin/sh\nexec %s %s/dist/%s.js "$@"' "$3" "$2" "${1##*/}")" ]
 }

@@ -38,7 +38,7 @@ list() {
   shopt -s nullglob
   for directory in "$root"/*; do
     installed=("$directory"/*)
-    # Releases up to 0.7.0 left them open. The artifact may be removed meanwhile.
+    # Installed trees may lack this protection. The artifact may be removed meanwhile.
     for tree in "${installed[@]}"; do protect "$tree" "$tree" || [ ! -e "$tree" ]; done
     echo "${directory##*/}" "$(stat -c %s "$directory/.file" 2>/dev/null || echo -1)" "${installed[@]##*/}"
   done

@@ -79,7 +79,7 @@ alias_parent() { # PARENT DIRECTORY
 receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room, and 98 if only a full transfer can succeed.
   local errors status=0 alias=$copies/.0-parent parent gate=(cat) drop=(--bounding-set=-mknod)
   begin "$1"
-  # Release 0.6.0 does not name the parent, which is one of the last two snapshots.
+  # A unit with a script of its own may not name the parent, which is then one of the last two snapshots.
   parent=${2:-$(list_names | tail -n 2 | sed -n 1p)}
   [ -n "${is_restore:-}" ] || ! is_in_pool || gate=(admit "$parent")
   make_room_for_stream "$parent"

@@ -26,7 +26,7 @@ parse_snapshots() {
     }'
 }
 
-# After a clock was set back, release 0.12.0 stayed in its timeline, and repeated the last stamp. Such snapshots are dated just after
+# Stored snapshots may repeat the last stamp of their timeline, if a clock was set back. Such snapshots are dated just after
 # the one that first had the stamp.
 redate_repeated_stamps() {
   LC_ALL=C sort -k3,3nr | LC_ALL=C awk '

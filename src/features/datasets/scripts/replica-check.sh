@@ -11,7 +11,7 @@ report() {
 restic_examine() {
   recover_replica "$1"
   cd "$1" || exit
-  # Release 0.6.0 may have left files that are only in memory.
+  # A replica without this mark may have files that are only in memory.
   [ -e .committed ] || sync -f .
   # restic creates the key just before the configuration.
   [ -s config ] || [ -z "$(stored_files keys)" ] || sleep 5
@@ -85,7 +85,7 @@ replica_end() {
 }
 
 btrfs_times() {
-  # Release 0.11.0 wrote no stamp and noted no confirmation, so its snapshot may have been current for any time.
+  # A snapshot with neither a stamp nor a confirmation may have been current for any time.
   find "$1/" -ignore_readdir_race -mindepth 1 -maxdepth 1 -name '[0-9]*' -printf '%f_%Ts_%Cs\n' | sort | tail -n 1 |
     awk -F_ 'NF == 9 { print $4, $8, $9 }' | while read -r taken arrived confirmed; do
       echo "standby $confirmed"

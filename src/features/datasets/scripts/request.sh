@@ -99,7 +99,7 @@ ask() {
 
 asked() { sed 1q "$1.done" 2>/dev/null || echo none; }
 
-# Restore units from release 0.1.0 leave the marker file after a failure, where it would change the next restore.
+# Some restore units with a script of their own leave the marker file after a failure, where it would change the next restore.
 withdraw() {
   rm -f "$1"
   directory=$(setting "${1##*/}" BACKUP_DIRECTORY)

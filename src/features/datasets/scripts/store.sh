@@ -92,7 +92,7 @@ checked() { echo "checked: $1" | tee -a "$SCRATCH/checked"; }
 # $SAVED_KIND and $SAVED_CHECK are BACKUP_KIND and BACKUP_VERIFY of the backup unit.
 rehearse() {
   saved=$SAVED_KIND restored=${BACKUP_KIND:-files} own_check=$SAVED_CHECK own_hook=${RESTORE_AFTER:-}
-  # Units from release 0.1.0 have the PostgreSQL hooks as text, and those do not notice a gap in the WAL.
+  # Stored units may have the PostgreSQL hooks as text, and those do not notice a gap in the WAL.
   case $own_check in *'pg_verifybackup copy; gzip -t <wal/'*'tail -n 1)')
     saved=postgresql own_check=''
     [ -n "${RESTORE_REQUEST:-}" ] || restored=postgresql ;;

@@ -4,7 +4,7 @@
 
 # order METHOD [HOST] interrupts the server or the rebuild that `serve` runs.
 order() {
-  # A main process from release 0.5.0 lacks the present safeguards. The cluster repeats the call after the restart.
+  # A main process that has recorded no version lacks the present safeguards. The cluster repeats the call after the restart.
   if [ ! -e "$run/version" ]; then kill -TERM "$(<"$run/pid")" && role=starting && return; fi
   echo "$1 $FLOTILLA_EPOCH $FLOTILLA_DATA ${2:-}" >"$run/order"
   kill -USR1 "$(<"$run/pid")"

@@ -24,7 +24,7 @@ run=/run/flotilla-primary/$FLOTILLA_UNIT
 # born      the creation time of pgdata, which shows when somebody has replaced that directory
 # complete  yes; no while a rebuild changes pgdata; recovering until the server has reached a consistent state after a rebuild
 #
-# The second line is absent from files of release 0.5.0.
+# Stored files may lack the second line.
 # standby_epoch  the last epoch in which this instance followed a primary
 # ran_outside    yes if somebody has run the server by hand since, so that it may have commits that no standby has
 load_state() {
