@@ -13,7 +13,7 @@ import type { View } from "../../../core/schedule/view.ts";
 import { templateOf } from "../../../core/unit/name.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { storageConstraint } from "../../volumes/decisions.ts";
-import { volumeNameIn } from "../options/data.ts";
+import { archivedBy, volumeNameIn } from "../options/data.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { isDisposable, localStateOf } from "./data-loss.ts";
 import { inheritedMachineOf, isPinned } from "./placement.ts";
@@ -64,6 +64,9 @@ export function searchFor(view: View, unit: string, planned?: DatasetPaths): Sea
   const known = catalog.get(unit);
   if (!known || known.isTemplate || state.newestData.has(unit) || state.placements.has(unit))
     return undefined;
+
+  // An archive unit saves under its own name, but the files are those of its service.
+  if (archivedBy(unit) !== undefined) return undefined;
 
   const { directory, mounts } = planned ?? specOf(catalog, unit);
   const saved = directory === undefined ? [] : directoriesOf({ directory, ...(mounts && { mounts }) });

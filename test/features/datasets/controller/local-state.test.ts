@@ -215,6 +215,19 @@ for (const [kind, text] of Object.entries({ "Data=": declared, "StateDirectory="
   });
 }
 
+test("existing files are recorded for the service alone, and not for its archive unit", async () => {
+  const { requests, outcome, replica, leader } = await cluster("m3 /var/lib/app");
+  const text = `${declared}DataBackup=/srv/backups\nSecret=restic.env\n`;
+  const files = [
+    { kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=x\n", mode: 0o600, isSecret: true },
+  ];
+
+  const options = { desired: "launched", replace: true };
+  assert.is(await outcome((key) => requests.submit([{ name: app, text, files }], options, key)), "ok");
+  leader.end();
+  assert.equal([...replica.state.newestData.keys()], [app]);
+});
+
 test("files that appear after the submission count too", async () => {
   const { submit, desire, files, home, reasons, pass, leader } = await cluster();
   await submit(app, stateful, "inactive");
