@@ -82,6 +82,11 @@ const reports = [
   "member list",
 ];
 
+/** Intended differences; empty this after a release. The recorded service with local state now waits, and so leaves no directory behind. */
+const absentKeys = {
+  ready: ["[].machines[].groups[].data[].directory", "[].machines[].groups[].data[].directory: string"],
+};
+
 for (const line of [...tables, ...withoutJson]) {
   test(`${line} has the status and the rows of ${latest.version}`, async () => {
     const [former, now] = await runBoth(line);
@@ -95,7 +100,7 @@ for (const line of [...tables, ...reports]) {
     const keys = new Set(keysOf(now));
     assert.equal(
       [...new Set(keysOf(former))].filter((key) => !keys.has(key)),
-      [],
+      absentKeys[line] ?? [],
     );
 
     if (tables.includes(line)) assert.is(now.flat().length, former.flat().length);

@@ -45,7 +45,11 @@ machineRequests.logEntries = (_machine, { units }) =>
   Readable.from(units.map((unit) => Buffer.from(`${JSON.stringify(entryOf(unit))}\n`)));
 
 // The units start, and then time stands still.
-await cluster.pass(10_000);
+await cluster.pass(5_000);
+
+// This is the changelog's upgrade step. The latest release implies the same limit.
+if (replica.state.format >= 19) await leader.propose({ kind: "set-max-data-loss", limit: "5min" });
+await cluster.pass(5_000);
 console.log(cluster.socket);
 
 process.stdin.resume().on("end", () => {
