@@ -27,7 +27,11 @@ export interface Pruning {
 
 /** What a rename leaves the same. A second installation has other ports or routes, and a built image has the project's name. */
 const traitsOf = (texts: readonly string[]): string =>
-  [...new Set(texts.join("\n").match(/^(Image=(?!localhost\/)|Exec=|Route=|Port=(tcp|udp)-).*/gm))]
+  [
+    ...new Set(
+      texts.join("\n").match(/^(Image=(?!localhost\/)|Exec=|Route=|PublishPort=|Port=(tcp|udp)-).*/gm),
+    ),
+  ]
     .sort()
     .join("\n");
 

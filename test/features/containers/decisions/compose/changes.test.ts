@@ -5,8 +5,8 @@ import { isQuadlet, serviceOf } from "../../../../../src/features/containers/opt
 import { convert } from "./project.ts";
 
 /** A project whose services have these mounts. */
-function project(services: Readonly<Record<string, string[]>>, name = "shop", image = "a") {
-  const entries = Object.entries(services).map(([key, volumes]) => [key, { image, volumes }]);
+function project(services: Readonly<Record<string, string[]>>, name = "shop", image = "a", ports = []) {
+  const entries = Object.entries(services).map(([key, volumes]) => [key, { image, volumes, ports }]);
   const volumes = { data: null, other: null, renamed: { name: "data" } };
   const file = JSON.stringify({ name, services: Object.fromEntries(entries), volumes });
   return convert({ "compose.yaml": file, "my files/": "" });
@@ -71,6 +71,12 @@ test("a renamed project is told where its data are", () => {
   assert.match(judge(shop, project({ db: ["data:/data"] }, "store", "b")), /^warning .*name: shop$/);
   assert.is(judge(shop, { ...project({ db: ["data:/data"] }, "store"), hasDataset: true }), "");
   assert.is(judge(shop, project({ sql: ["data:/data"] }, "store")), "");
+});
+
+test("a project with another port on loopback is a second installation", () => {
+  const listening = (name, port) => project({ db: ["data:/data"] }, name, "a", [`127.0.0.1:${port}:80`]);
+  assert.match(judge(listening("shop", 8000), listening("store", 8000)), /^error /);
+  assert.match(judge(listening("shop", 8000), listening("store", 8001)), /^warning /);
 });
 
 test.run();
