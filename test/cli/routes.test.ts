@@ -6,12 +6,13 @@ import { runExitHooks } from "../../src/cli/exit.ts";
 
 test.after(runExitHooks);
 
+const hostKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
 const member = { name: "m1", address: "10.77.0.1", publicAddress: "192.0.2.11" };
 const worker = { name: "m2", address: "10.77.0.2", publicAddress: "192.0.2.12" };
 const endpoint = "https://192.0.2.11:7401";
 
 const hostFor = (options, machine = worker) =>
-  machineSshArguments(options, forLogin(options, [machine, member])[0]).at(-1);
+  machineSshArguments(options, forLogin(options, [{ ...machine, hostKey }, member])[0]).at(-1);
 
 test("a login from the outside goes to the public address that the cluster serves", () => {
   assert.is(hostFor({ endpoint }), "192.0.2.12");
