@@ -68,17 +68,15 @@ async function control(verb: string): Promise<string> {
   return shell("systemctl show -P ActiveState shop-web");
 }
 
-test("the container has its shipped and seeded files, and cp warns of a log among them", async () => {
+test("the container has its shipped and seeded files, and cp refuses to separate one from its log", async () => {
   const script = "echo db >/data/copied; echo log >/data/copied-wal; /seeded/cat /inner/file /app.conf";
   assert.is(await inside(script), "shipped\nfirst\n");
-  assert.match(
-    (await call(["cp", "shop-web:/data/copied", rig.directory])).stderr,
-    /lacks copied-wal.*Copied/s,
-  );
-  assert.match(
-    (await call(["cp", `${project}/copied`, "shop-web:/data"])).stderr,
-    /copied-wal remains.*Copied/s,
-  );
+  assert.match((await call(["cp", "shop-web:/data/copied", rig.directory])).stderr, "would be left out");
+  await inside("mv /data/copied-wal /data/aside");
+  assert.match((await call(["cp", "shop-web:/data/copied", rig.directory])).stderr, "Copied");
+  await inside("mv /data/aside /data/copied-wal");
+  assert.match((await call(["cp", `${project}/copied`, "shop-web:/data"])).stderr, "copied-wal would remain");
+  await inside("rm /data/copied-wal");
 });
 
 test("run and cp reach a pinned file, and no pin outlasts them or the container", async () => {

@@ -3,8 +3,7 @@
 // reads the arguments, starts both ends and connects them.
 
 import { posix } from "node:path";
-import { createInterface } from "node:readline";
-import type { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 import type { Command } from "commander";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import type { GlobalOptions } from "../../../cli/arguments/global-options.ts";
@@ -57,22 +56,11 @@ interface Copy {
 
 const PROGRESS_MS = 250;
 
-/** Shows warnings at once, and returns the other lines. */
-async function readMessages(input: Readable): Promise<string> {
-  const lines: string[] = [];
-  for await (const line of createInterface({ input })) {
-    if (line.startsWith("Warning: ")) tell(line);
-    else lines.push(line);
-  }
-
-  return lines.join("\n");
-}
-
 function startArchiver({ session, options }: Copy, machine: MachineView, words: readonly string[]): Archiver {
   const { child, stdout, stderr, status } = startRemote(options, machine, words, "pipe", session.signal);
   if (!child.stdin) throw new Error("ssh was started without a pipe");
 
-  const ended = Promise.all([status, readMessages(stderr)]).then(([code, output]) => {
+  const ended = Promise.all([status, text(stderr)]).then(([code, output]) => {
     const message = output.trim().replace(/^Error: /, "");
     if (code === NO_SNAPSHOT) throw new FlotillaError("backup-no-snapshot", message);
     if (code !== 0) throw copyError(message || `the command on the machine ended with status ${code}`);

@@ -18,10 +18,10 @@ import { basename, dirname, join, sep } from "node:path";
 import type { Readable, Writable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { onExit } from "../../../cli/exit.ts";
-import { tell } from "../../../cli/output/terminal.ts";
+
 import { syncPath } from "../../../util/durable-file.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
-import { STALE_LOG } from "../scripts/copy.ts";
+import { OMITTED_LOG, STALE_LOG } from "../scripts/copy.ts";
 
 /** A process that reads or writes an archive. */
 export interface Archiver {
@@ -80,11 +80,8 @@ export function openSource(path: string): LocalSource {
   if (!lstatSync(path, { throwIfNoEntry: false })) throw copyError("no such file or directory");
 
   const [name, bytes] = [basename(path) === ".." ? "." : basename(path), sizeOf(path)];
-  for (const suffix of isDirectory(path) ? [] : logsOf(path)) {
-    tell(
-      `Warning: the copy lacks ${name}${suffix}, without which an SQLite database is incomplete; copy the whole directory`,
-    );
-  }
+  const [log] = isDirectory(path) ? [] : logsOf(path);
+  if (log !== undefined) throw copyError(`${name}${log} ${OMITTED_LOG}`);
 
   return isDirectory(path)
     ? { name, bytes, kind: "directory", pack: () => startTar("-c", "-C", path, ".") }
@@ -134,7 +131,7 @@ function commit(source: string, target: string): void {
   const renames = renamesFor(source, target);
   for (const [from, to] of renames) {
     for (const suffix of isDirectory(from) ? [] : logsOf(to)) {
-      if (!existsSync(from + suffix)) tell(`Warning: ${basename(to)}${suffix} ${STALE_LOG}`);
+      if (!existsSync(from + suffix)) throw copyError(`${basename(to)}${suffix} ${STALE_LOG}`);
     }
   }
 

@@ -18,26 +18,26 @@ enter_resolved() {
   [ "$(readlink /proc/self/cwd)" = "$1" ] || refuse "$1 is behind a symbolic link"
 }
 
-# warn_of_omitted_log FILE. SQLite keeps committed transactions, or what undoes an unfinished one, beside the database.
-warn_of_omitted_log() {
+# refuse_omitted_log FILE. SQLite keeps committed transactions, or what undoes an unfinished one, beside the database.
+refuse_omitted_log() {
   for log in "$1-wal" "$1-journal"; do
     if [ -f "$1" ] && [ -f "$log" ] && [ -s "$log" ]; then
-      printf 'Warning: the copy lacks %s, without which an SQLite database is incomplete; copy the whole directory\n' "${log##*/}" >&2
+      refuse "${log##*/} @OMITTED_LOG@"
     fi
   done
 }
 
-# warn_of_stale_logs FROM TO. SQLite would apply the log of a replaced database to the new one.
-warn_of_stale_logs() {
+# refuse_stale_logs FROM TO. SQLite would apply the log of a replaced database to the new one.
+refuse_stale_logs() {
   if ! is_directory "$1"; then
     for suffix in -wal -journal; do
       if [ -f "$2$suffix" ] && [ -s "$2$suffix" ] && [ ! -e "$1$suffix" ]; then
-        printf 'Warning: %s @STALE_LOG@\n' "${2##*/}$suffix" >&2
+        refuse "${2##*/}$suffix @STALE_LOG@"
       fi
     done
   elif is_directory "$2"; then
     for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-      if exists "$entry"; then warn_of_stale_logs "$entry" "$2/${entry##*/}"; fi
+      if exists "$entry"; then refuse_stale_logs "$entry" "$2/${entry##*/}"; fi
     done
   fi
 }
@@ -46,7 +46,7 @@ warn_of_stale_logs() {
 send_path() {
   exists "$1" || refuse "no such file or directory"
   [ ! -d "$1" ] || set -- "$(readlink -e "$1")"
-  warn_of_omitted_log "$1"
+  refuse_omitted_log "$1"
   # Status 1 means that a file changed meanwhile, which tar has reported.
   tar -c --sparse --no-unquote -C "${1%/*}/" -f - "./${1##*/}" || [ $? = 1 ]
 }
@@ -85,7 +85,7 @@ unpack_in() {
 
 # commit FROM TO moves the unpacked files into place. After a power cut, each is either the old or the new one, complete.
 commit() {
-  warn_of_stale_logs "$1" "$2"
+  refuse_stale_logs "$1" "$2"
   sync -f "$scratch"
   merge "$1" "$2"
   rm -rf "$scratch"
@@ -120,7 +120,7 @@ $(printf '%s\n' "$mounts" | path=$path awk -F: '$1 == ENVIRON["path"]')
 END
 }
 
-# machine_path PATH prints where a path in one of the container's mounts is. Links are not resolved, so this serves only for warnings.
+# machine_path PATH prints where a path in one of the container's mounts is. Links are not resolved, so this serves only to find logs.
 machine_path() {
   printf '%s\n' "$all_mounts" | path=$1 awk -F: '
     length($1) > longest && index(ENVIRON["path"] "/", $1 "/") == 1 { longest = length($1); source = $2 }
@@ -132,9 +132,10 @@ send_from_container() {
   path=$1 mode=$2 container=$4
   shift 4
   find_mount "$@"
-  printf '%s\n' "$mounts" | below=$path/ awk -F: 'index($1, ENVIRON["below"]) == 1 { print "Warning: the copy lacks the volume " $1 }' >&2
+  inner=$(printf '%s\n' "$mounts" | below=$path/ awk -F: 'index($1, ENVIRON["below"]) == 1 { print $1; exit }')
+  [ -z "$inner" ] || refuse "the copy would lack the volume $inner; copy the entries of $path separately, or start the container"
   if [ -z "$source" ]; then
-    warn_of_omitted_log "$(machine_path "$path")"
+    refuse_omitted_log "$(machine_path "$path")"
     "$@" cp "$container:$path" -
   elif [ -z "$volume" ]; then send_path "$source"
   else
@@ -158,7 +159,7 @@ receive_into_container() {
   (receive_path "$stage" "$name" "$kind")
   target=$(machine_path "$path")
   if [ -z "$target" ] || [ -d "$target" ]; then target=$(machine_path "${path%/}/$name"); fi
-  warn_of_stale_logs "$stage/$name" "$target"
+  refuse_stale_logs "$stage/$name" "$target"
   "$@" cp "$stage/$name" "$container:$path"
   # A link may have led into any of the volumes. The container's own files do not outlast a restart.
   sources=$("$@" container inspect --format '{{range .Mounts}}{{if .RW}}{{println .Source}}{{end}}{{end}}' "$container")
@@ -194,7 +195,7 @@ send_saved() {
   parent=$(readlink -e "$root${2%/*}")
   case $parent/ in "$root"/*) ;; *) refuse "a symbolic link in the path leads out of the saved data" ;; esac
   enter_resolved "$parent"
-  warn_of_omitted_log "./${2##*/}"
+  refuse_omitted_log "./${2##*/}"
   tar -c --sparse --no-unquote -f - "./${2##*/}"
 }
 
@@ -217,7 +218,7 @@ send_restic() {
   expect_room backup-no-room /var/tmp "$(awk '/^-/ { sum += $4 } END { printf "%.0f", sum }' /var/tmp/listing)"
   mkdir /var/tmp/copy
   include=--include=$(printf %s "$2" | sed 's/[[*?\\]/\\&/g')
-  # The logs are for warn_of_omitted_log.
+  # The logs are for refuse_omitted_log.
   restore_snapshot "$1" --quiet --no-lock --target=/var/tmp/copy ${2:+"$include" "$include-wal" "$include-journal"} >/dev/null
   exec 9>&-
   send_saved /var/tmp/copy "$2"

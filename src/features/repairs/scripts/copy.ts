@@ -8,13 +8,18 @@ import { programText } from "../../datasets/scripts/program.ts";
 /** The exit status of a machine that does not have the snapshot. */
 export const NO_SNAPSHOT = 44;
 
-/** Follows the name of a log whose database a copy replaces. */
+/** Follows the name of a log that a copy would leave behind. */
+export const OMITTED_LOG =
+  "would be left out, and an SQLite database is incomplete without it; copy the whole directory";
+
+/** Follows the name of a log whose database a copy would replace. */
 export const STALE_LOG =
-  "remains in the target, and would corrupt a copied SQLite database; remove it before the database is opened";
+  "would remain in the target, and corrupt a copied SQLite database; remove it, or copy to another place";
 
 const RESTIC_S_MAX = 86_400;
 
-const functions = (): string => shellScript("features/repairs/scripts/copy.sh", { NO_SNAPSHOT, STALE_LOG });
+const functions = (): string =>
+  shellScript("features/repairs/scripts/copy.sh", { NO_SNAPSHOT, OMITTED_LOG, STALE_LOG });
 
 /** The command line that calls a function of copy.sh. */
 export const copyCommand = (...call: string[]): string[] => [

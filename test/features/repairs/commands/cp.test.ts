@@ -32,7 +32,7 @@ test.after(async () => {
   rmSync(root, { recursive: true });
 });
 
-async function copyOut(path: string, target = "to") {
+async function copyOut(path: string, target = "to", expectedCode = 0) {
   const rest = path.replace(/\/\.?$/, "");
   cluster.routes.set("GET /v1/units/web.service/saved-path", () => ({ dataset: "web.service", rest }));
 
@@ -44,7 +44,7 @@ async function copyOut(path: string, target = "to") {
       env: { HOME: root, PATH: `${root}/bin:${process.env["PATH"]}` },
     },
   );
-  assert.is(exitCode, 0, stderr);
+  assert.is(exitCode, expectedCode, stderr);
   return stderr;
 }
 
@@ -56,17 +56,18 @@ for (const [path, expected] of Object.entries({ "/dir/": "to/dir/file", "/dir/."
 }
 
 testUnless(missing("sqlite3"))(
-  "cp warns about SQLite's logs, and the guide's recipe keeps every row",
+  "cp does not separate a SQLite database from its logs, and the guide's recipe keeps every row",
   async () => {
     shell(`mkdir live; sqlite3 live/app.db 'PRAGMA journal_mode=WAL' 'CREATE TABLE t(n)' 'PRAGMA wal_checkpoint' \
     'INSERT INTO t VALUES (1), (2)' '.system cp -R live saved/data'`);
 
     const rows = () => shell("sqlite3 to/app.db 'PRAGMA integrity_check' 'SELECT count(*) FROM t'");
-    assert.match(await copyOut("/data/app.db"), "Warning: the copy lacks app.db-wal");
-    assert.is(rows(), "ok\n0");
+    assert.match(await copyOut("/data/app.db", "to", 1), "app.db-wal would be left out");
+    assert.is(shell("ls -A to"), "");
 
     shell("echo stale >to/app.db-journal");
-    assert.match(await copyOut("/data/."), /^Warning: app.db-journal remains[^\n]*\nCopied/m);
+    assert.match(await copyOut("/data/.", "to", 1), "app.db-journal would remain");
+    assert.is(shell("ls -A to"), "app.db-journal");
 
     shell("rm to/*");
     assert.not.match(await copyOut("/data", "to/saved"), "Warning");

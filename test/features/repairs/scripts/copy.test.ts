@@ -121,10 +121,11 @@ testUnless(process.getuid?.() === 0 ? undefined : "needs root")(
   },
 );
 
-test("a copy into a service warns of a log that it does not replace", async () => {
+test("a copy into a service is refused beside a log that it does not replace", async () => {
   shell("echo log >to/f-wal; : >to/f-journal");
   for (const source of ["from/f", "from/."]) {
-    assert.match(await directions.in(source, "to"), /^Warning: f-wal remains.*\n$/);
+    assert.match(await directions.in(source, "to"), /^f-wal would remain.*\n$/);
+    assert.is(tree("to"), "f-journal:f f-wal:f");
   }
 
   shell("echo log >from/f-wal");
