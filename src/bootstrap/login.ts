@@ -208,7 +208,7 @@ export interface KnownHosts {
   refuseRevoked(key: HostKey): FlotillaError | undefined;
 }
 
-/** Expects a key that ssh's configuration leads to. Another key draws only a warning, because the machine may have been reinstalled. */
+/** Expects a key that ssh's configuration leads to. Another key is refused, as ssh refuses it. */
 async function logInUnpinned(
   run: Run,
   machine: ListedMachine,
@@ -226,10 +226,17 @@ async function logInUnpinned(
   const isExpected = keys.includes(login.hostKey);
   const file = files.find((_file, index) => keysByFile[index]?.length);
   if (!isExpected && file !== undefined) {
-    run.report.warn(machine.name, {
-      message: `host key ${parseHostKey(login.hostKey).fingerprint} differs from the key of ${alias ?? target.address} in ${file}`,
-      hint: "if the machine was reinstalled, correct that file; otherwise another host may be impersonating it",
-    });
+    const { fingerprint } = parseHostKey(login.hostKey);
+    const error = new FlotillaError(
+      "host-key-changed",
+      `host key ${fingerprint} differs from the key of ${alias ?? target.address} in ${file}`,
+      {
+        hint: "if the machine was reinstalled, correct that file; otherwise another host may be impersonating it",
+      },
+    );
+
+    login.connection.life.end(error);
+    throw error;
   }
 
   return { ...login, isExpected };

@@ -95,7 +95,7 @@ test("a closed port is reported as an unreachable machine", async () => {
   );
 });
 
-test("UserKnownHostsFile and HostKeyAlias confirm a host key, or warn of a changed one", async () => {
+test("UserKnownHostsFile and HostKeyAlias confirm a host key, or refuse a changed one", async () => {
   const otherKey = readFileSync(`${key}.pub`, "utf8").trim();
   for (const [setting, file, name] of [
     [`UserKnownHostsFile /dev/null "${home}/my hosts"`, "my hosts", `[127.0.0.1]:${port}`],
@@ -109,7 +109,7 @@ test("UserKnownHostsFile and HostKeyAlias confirm a host key, or warn of a chang
     assert.is(await logInKnowing(), "asked,logged in");
     assert.is(await logInKnowing(hostKey), "logged in");
     assert.is(await logInKnowing(otherKey, hostKey), "logged in");
-    assert.match(await logInKnowing(otherKey), new RegExp(`differs from .*${file},asked,logged in$`));
+    assert.match(await logInKnowing(otherKey), new RegExp(`differs from .*${file}$`));
   }
 });
 
