@@ -111,13 +111,11 @@ test("paths in flotilla.toml are relative to that file", async ({ write, run }) 
   assert.match(await run(7, "apply d --dry-run --allow-path shared"), "new      shared.service");
   assert.match(await run(1, "apply d --dry-run"), "outside the directory");
 
-  write({ "redis.service.njk": template("stray"), ...render("redis.service", "d/values.JSON") });
-  const output = await run(7, "apply d --dry-run");
-  assert.not.match(output, "stray");
-  assert.match(
-    output,
-    "d/values.JSON is relative to the current directory, not to this file; write values.JSON",
-  );
+  write({ "redis.service.njk": template("stray"), ...render("redis.service", "values.JSON") });
+  assert.not.match(await run(7, "apply d --dry-run"), "stray");
+
+  write(render("redis.service", "d/values.JSON"));
+  assert.match(await run(1, "apply d --dry-run"), /relative to the current directory.*write values.JSON/s);
 });
 
 test.run();

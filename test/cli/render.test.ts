@@ -137,7 +137,7 @@ test("-o keeps the mode, reports a mask, and refuses an empty unit", async ({ di
 
   rmSync(file);
   symlinkSync("/dev/null", file);
-  assert.match((await render("yes")).out, "is masked");
+  assert.match((await render("yes")).error?.message, "is masked");
 });
 
 test("misspelt sections and options draw warnings", async ({ directory }) => {

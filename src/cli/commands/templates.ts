@@ -215,7 +215,10 @@ async function deliver(unit: RenderedUnit, { output, diff }: RenderOptions): Pro
   const file = join(output, unit.name);
   const before = await readText(file);
   if (before === "" || (existsSync(file) && realpathSync(file) === "/dev/null")) {
-    tell(`Warning: ${file} is masked, and writing the unit removes the mask`);
+    throw usageError(
+      `${file} is masked, and writing the unit would remove the mask`,
+      `run systemctl unmask ${unit.name}, or delete the file`,
+    );
   }
 
   if (!diff) return print(`${file} ${await writeUnit(output, unit, before)}`);

@@ -193,9 +193,9 @@ async function renderAll(
     all.map(async ({ template, path, set, values, at }) => {
       const warn = (message: string): void => void warnings.push({ at, message });
       const argument =
-        path ?? (await locate(tree, isTemplateFile(template) ? template : `${template}.njk`, warn));
+        path ?? (await locate(tree, isTemplateFile(template) ? template : `${template}.njk`, at));
 
-      const ownValues = await Promise.all(values.map((file) => locate(tree, file, warn)));
+      const ownValues = await Promise.all(values.map((file) => locate(tree, file, at)));
       const unit = await renderUnitArgument(argument, set, ownValues, warn).catch((error) => {
         const isOfSettings =
           error instanceof FlotillaError && /^template-(parameter|not-found)/.test(error.code);

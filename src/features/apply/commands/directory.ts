@@ -221,29 +221,26 @@ export function createBoundary(roots: readonly string[]): (path: string) => void
 
 /**
  * The template or values file that flotilla.toml names: relative to that file, or else a shipped one. A file that is only in the
- * current directory counts too, with a warning.
- * @throws FlotillaError `path-outside`
+ * current directory does not count, because the result would depend on where the command runs.
+ * @throws FlotillaError `path-outside`, `settings-invalid`
  */
-export async function locate(tree: Tree, name: string, warn: (message: string) => void): Promise<string> {
+export async function locate(tree: Tree, name: string, at: string): Promise<string> {
   const own = isAbsolute(name) ? name : join(tree.directory, name);
   tree.expectInside(own);
   if (existsSync(own)) return own;
   if (!existsSync(name)) return name;
 
-  try {
-    tree.expectInside(name);
-  } catch (error) {
-    // A stray file in the current directory must not hide a shipped one.
-    const shipped = await findShippedDirectory();
-    const isShipped =
-      shipped !== undefined && /^(hooks\/)?[^/]+$/.test(name) && existsSync(join(shipped, name));
-    if (isShipped) return join(shipped, name);
-
-    throw error;
+  const shipped = await findShippedDirectory();
+  if (shipped !== undefined && /^(hooks\/)?[^/]+$/.test(name) && existsSync(join(shipped, name))) {
+    return join(shipped, name);
   }
 
-  warn(
-    `${name} is relative to the current directory, not to this file; write ${relative(tree.directory, name)}`,
+  throw new FlotillaError(
+    "settings-invalid",
+    `${name} is relative to the current directory, not to this file`,
+    {
+      at,
+      hint: `write ${relative(tree.directory, name)}`,
+    },
   );
-  return name;
 }

@@ -123,33 +123,19 @@ export function parseDirectorySettings(
 
   const patternOf = (one: Expanded): string => (keepsName(one) ? one.earlier : one.name);
 
-  // Expanding such a pattern would let --prune destroy units that were deployed while it matched nothing.
-  const ignored = (owns ?? []).filter(hasNestedBraces).map((pattern) => ({
-    at: placeOf(["owns"]),
-    message: `${pattern} is ignored, because braces cannot be nested; write a separate entry for each group`,
-  }));
-
   return {
     states: stated.map((one) => ({ pattern: patternOf(one), desired: one.desired, at: one.at })),
-    warnings: [
-      ...ignored,
-      ...stated.filter(keepsName).map(({ name, earlier, at }) => ({
-        at,
-        message: `${name} is taken as ${earlier}, which an earlier release created without the leading zeros; remove the zeros from the range, or destroy ${earlier}`,
-      })),
-    ],
+    warnings: stated.filter(keepsName).map(({ name, earlier, at }) => ({
+      at,
+      message: `${name} is taken as ${earlier}, which an earlier release created without the leading zeros; remove the zeros from the range, or destroy ${earlier}`,
+    })),
     rendered: render.map(({ template, set, values }, index) => ({
       template,
       set: Object.fromEntries(Object.entries(set).map(([name, value]) => [name, asSetting(value)])),
       values: [values].flat(),
       at: placeOf(["render", index]),
     })),
-    owns:
-      owns &&
-      expandList(
-        owns.filter((one) => !hasNestedBraces(one)),
-        placeOf(["owns"]),
-      ).map(patternOf),
+    owns: owns && expandList(owns, placeOf(["owns"])).map(patternOf),
   };
 }
 
@@ -166,8 +152,6 @@ function asSetting(value: unknown): unknown {
   return items.length === 1 && !isOnePath ? only : items;
 }
 
-const hasNestedBraces = (text: string): boolean => /\{[^}]*\{/.test(text);
-
 const RANGE_MAX = 1_000;
 
 /** For all lists of a flotilla.toml together. */
@@ -183,7 +167,7 @@ export function expandBraces(text: string, at?: string, room = NAMES_MAX): strin
     throw new FlotillaError("settings-invalid", `${text}: ${problem}`, { at, hint });
   };
 
-  if (hasNestedBraces(text)) refuse("braces cannot be nested", "write a separate entry for each group");
+  if (/\{[^{}]*\{/.test(text)) refuse("braces cannot be nested", "write a separate entry for each group");
 
   const checked = text.replace(/\{([^{}]*)\}/g, (group, inside: string) => {
     // Unlike in a shell, `{a}` is `a`.

@@ -337,10 +337,8 @@ test("new constraints move a unit, and the plan says why", async ({ m }) => {
   assert.is(m.home("web.service"), to);
 });
 
-test("nested braces in owns match nothing, as in 0.5.0, and draw a warning", () => {
-  const { owns, warnings } = parseDirectorySettings('owns = ["a@*", "{x,y{1,2}}.service"]', "flotilla.toml");
-  assert.equal(owns, ["a@*"]);
-  assert.match(warnings[0].message, "is ignored");
+test("nested braces in owns are refused", () => {
+  assert.throws(() => parseDirectorySettings('owns = ["{x,y{1,2}}.service"]', "flotilla.toml"), /nested/);
 });
 
 test("braces mean what they mean to a shell", () => {
