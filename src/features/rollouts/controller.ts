@@ -213,7 +213,12 @@ async function stepCommand(
   });
 
   let command: StepCommand;
-  const options = { desired: undefined, replace: true, acceptsDataLoss: rollout.acceptsDataLoss };
+  const options = {
+    desired: undefined,
+    replace: true,
+    acceptsDataLoss: rollout.acceptsDataLoss,
+    isStep: true,
+  };
   if (given.length > 0) {
     await submitUnits(leader, given, options, async (submission) => {
       const { onTrial: _, ...unverified } = submission;

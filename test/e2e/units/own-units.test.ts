@@ -226,7 +226,7 @@ for (const [name, directory] of Object.entries({
         ["apply", folder],
       ]) {
         const { stderr } = await scene.refused(...command);
-        assert.match(stderr, new RegExp(`from ${directory}/${name}.service[^]*adopt-and-leave`));
+        assert.match(stderr, new RegExp(`${directory}/${name}.service[^]*adopt-and-leave`));
       }
     }
 
@@ -261,12 +261,14 @@ test("a second run that begins later is reported, and survives a move to its mac
 
 test("no command stops the owner's process under the name of a unit that is not exclusive", async () => {
   const [owner] = rig.machines;
+  const pin = await pinnedTo(owner);
+  await expect("submit", daemon("diary", "", pin));
+
   await install(owner, { "diary.service": SLEEP });
   await owner.exec("systemctl", "start", "diary");
   const before = await startOf(owner, "diary");
 
-  const pin = await pinnedTo(owner);
-  await expect("start", daemon("diary", "", pin));
+  await expect("start", "diary");
   await changeLeader();
 
   for (const command of [
@@ -289,15 +291,16 @@ test("no command stops the owner's process under the name of a unit that is not 
 
 test("a packaged service is protected under its alias, as redis-server is under redis", async () => {
   const [owner] = rig.machines;
+  await expect("submit", daemon("ledger", "", await pinnedTo(owner)));
+
   const files = { "ledger-server.service": `${SLEEP}\n[Install]\nAlias=ledger.service` };
   await install(owner, files, "/usr/local/lib/systemd/system");
   await owner.exec("systemctl", "enable", "--now", "ledger-server");
   const before = await startOf(owner, "ledger-server");
 
-  assert.match((await scene.refused("start", daemon("ledger", "", EXCLUSIVE))).stderr, "must not run twice");
-
-  await expect("load", daemon("ledger", "", await pinnedTo(owner)));
+  await expect("load", "ledger");
   await expect("destroy", "ledger");
+  assert.match((await scene.refused("start", daemon("ledger", "", EXCLUSIVE))).stderr, "would override");
   assert.is(await startOf(owner, "ledger-server"), before);
 });
 

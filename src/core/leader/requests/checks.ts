@@ -7,6 +7,7 @@ import { callByAddress } from "../../cluster/machine-names.ts";
 import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
 import { filesToVerify, overridingPath } from "../../machine/systemd/verify.ts";
+import { ADOPTION_HINT } from "../../reconcile/own-files.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { type Growth, refuseGrowth } from "../../schedule/capacity.ts";
 import { collisionsOf, type MachineCollision } from "../../schedule/collisions.ts";
@@ -371,13 +372,13 @@ export async function refuseUnstartable(
 
 /**
  * Refuses new units whose names are in use by packages on a machine that could run them. The cluster would mistake the package's
- * process for the unit's, and stop it on `destroy`. Resolves with a warning for each new unit that a machine's own file overrides.
+ * process for the unit's, and stop it on `destroy`. Likewise refuses those that a machine's own file would override.
  * @throws FlotillaError `unit-name-reserved`
  */
 export async function checkNewNames(
   { view, controllers, log }: Leader,
   units: readonly Unit[],
-): Promise<ReadonlyMap<string, string>> {
+): Promise<void> {
   const added = units.filter(({ name, isTemplate }) => !isTemplate && !view.state.units.has(name));
 
   const findOn = async (machine: MachineRecord): Promise<string[]> => {
@@ -391,7 +392,7 @@ export async function checkNewNames(
     });
   };
 
-  if (added.length === 0) return new Map();
+  if (added.length === 0) return;
 
   const machines = [...view.state.machines.values()];
   const found = await Promise.all(machines.map(findOn));
@@ -399,22 +400,22 @@ export async function checkNewNames(
   const hostsOf = (finding: string): string[] =>
     machines.filter((_, index) => found[index]?.includes(finding)).map(callByAddress);
 
-  const name = added.find((unit) => hostsOf(unit.name).length > 0)?.name;
-  if (name === undefined) return new Map(added.flatMap((unit) => overrideWarning(unit.name, hostsOf)));
+  for (const { name } of added) {
+    const path = overridingPath(name);
+    const [running, overridden] = [hostsOf(name).join(", "), hostsOf(path).join(", ")];
 
-  const where = hostsOf(name);
-  throw new FlotillaError(
-    "unit-name-reserved",
-    `a package provides ${name}, and it runs on ${where.join(", ")}`,
-    { at: name, hint: `choose another name, or run systemctl disable --now ${name} there` },
-  );
-}
+    if (running !== "") {
+      throw new FlotillaError("unit-name-reserved", `a package provides ${name}, and it runs on ${running}`, {
+        at: name,
+        hint: `choose another name, or run systemctl disable --now ${name} there`,
+      });
+    }
 
-function overrideWarning(name: string, hostsOf: (path: string) => string[]): [string, string][] {
-  const path = overridingPath(name);
-  const hosts = hostsOf(path).join(", ");
-
-  return hosts === ""
-    ? []
-    : [[name, `${path} on ${hosts} overrides this unit; remove it, and run systemctl daemon-reload there`]];
+    if (overridden !== "") {
+      throw new FlotillaError("unit-name-reserved", `${path} on ${overridden} would override this unit`, {
+        at: name,
+        hint: `choose another name, or remove that file and run systemctl daemon-reload there; ${ADOPTION_HINT}`,
+      });
+    }
+  }
 }

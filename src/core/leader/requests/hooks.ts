@@ -37,6 +37,8 @@ export interface Preparation {
 export interface UnitWarning {
   readonly line: number;
   readonly message: string;
+  /** The unit would not do what its file says. A new definition is refused, and one that the cluster has keeps the warning. */
+  readonly isFault?: boolean;
 }
 
 export type EvictionCause = "drain" | "metadata";

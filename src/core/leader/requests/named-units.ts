@@ -1,8 +1,10 @@
 // Wants=, Upholds=, OnFailure= and OnSuccess= form no group, and systemd skips a unit that its machine lacks without
-// failing anything. A migration or an alert would then be missed in silence, so the submission warns.
+// failing anything. A migration or an alert would then be missed in silence. A wanted unit can also be
+// launched by itself, as fleet's scripts do, so it draws a warning. Nothing else would start a handler, so that is refused.
 
 import type { Catalog } from "../../schedule/catalog.ts";
 import { instancesNamedBy } from "../../schedule/implicit-instances.ts";
+import type { View } from "../../schedule/view.ts";
 import { handlerOptions, readNamed, wantOptions } from "../../unit/dependency.ts";
 import { parseUnitName } from "../../unit/name.ts";
 import { contextOf } from "../../unit/parse-context.ts";
@@ -16,7 +18,7 @@ const weakOptions = [...wantOptions, ...handlerOptions];
  * the other unit is among the `submitted` ones and gets that warning itself.
  */
 export function warningsOfNamedUnits(
-  catalog: Catalog,
+  { catalog, state }: View,
   unit: Unit,
   submitted: ReadonlySet<string>,
 ): UnitWarning[] {
@@ -30,9 +32,14 @@ export function warningsOfNamedUnits(
 
   const asNamed = namers
     .flatMap((namer) => warningsOfSeparation(catalog, namer, unit.name))
-    .map(({ message }) => ({ line: 1, message }));
+    .map((warning) => ({ ...warning, line: 1 }));
 
-  return [...warningsOfSeparation(catalog, unit), ...warningsOfInstances(catalog, unit), ...asNamed];
+  const canSeparate = state.machines.size > 1;
+  const ofSeparation = [...warningsOfSeparation(catalog, unit), ...asNamed].map(({ isFault, ...warning }) =>
+    isFault && canSeparate ? { ...warning, isFault } : warning,
+  );
+
+  return [...ofSeparation, ...warningsOfInstances(catalog, unit)];
 }
 
 function warningsOfSeparation(catalog: Catalog, namer: Unit, only?: string): UnitWarning[] {
@@ -51,6 +58,7 @@ function warningsOfSeparation(catalog: Catalog, namer: Unit, only?: string): Uni
     return {
       line,
       message: `${option}=${name} in ${namer.name} starts nothing if the two are on different machines: add ${remedy} to [X-Fleet] of ${name}`,
+      isFault: namer.handlers.includes(name),
     };
   });
 }
@@ -81,6 +89,7 @@ function warningsOfInstances(catalog: Catalog, owner: Unit): UnitWarning[] {
     return {
       line,
       message: `${name} is not created from ${parseUnitName(name).template}, because ${reason}: run flotillactl load ${name}`,
+      isFault: owner.handlers.includes(name),
     };
   });
 }

@@ -46,6 +46,8 @@ export interface SubmitOptions {
   readonly desired: Desired | undefined;
   readonly replace: boolean;
   readonly acceptsDataLoss?: boolean | undefined;
+  /** A step of a rollout or of its rollback. The definitions were judged together when it began. */
+  readonly isStep?: boolean;
 }
 
 /** Checks submitted units, and has `agree` propose them together with their parts. If one is refused, all are. */
@@ -63,7 +65,7 @@ export async function submitUnits(
   await mapInTurns(wanted, (unit) => checkUnit(unit, desired, view.state.format));
   checkStage("parsed", submission);
 
-  const overrides = await checkNewNames(leader, wanted);
+  await checkNewNames(leader, wanted);
   for (const unit of wanted) if (view.state.units.get(unit.name)?.text !== unit.text) refuseEmpty(unit);
 
   // New parts would restart a running unit, although its definition is the same.
@@ -90,6 +92,7 @@ export async function submitUnits(
   // Without `replace`, a known unit keeps its definition.
   const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));
   refuseTakenClaims(view, resulting, desired);
+  if (!options.isStep) refuseFaults(view, resulting);
   if ((desired ?? "launched") === "launched") refuseUnplaceableExclusive(leader, resulting);
 
   const affected = namesOf(
@@ -117,7 +120,6 @@ export async function submitUnits(
 
   return mapInTurns(own, (one) => {
     const found = [
-      overrides.get(one.name) ?? [],
       takeovers.get(one.name) ?? [],
       ...preparations.map(({ warnings }) => warnings.get(one.name) ?? []),
     ].flat();
@@ -126,6 +128,34 @@ export async function submitUnits(
     return { ...one, warnings: [...warningsFor(view, one.name, false, asked), ...named] };
   });
 }
+
+/** @throws FlotillaError `unit-file-invalid` */
+function refuseFaults(view: View, units: readonly Unit[]): void {
+  const changed = units.filter((unit) => isChange(view, unit));
+  const names = new Set(namesOf(changed));
+
+  asIf(view, changed, () => {
+    for (const unit of changed) {
+      const fault = findingsFor(view, unit, true, names).find(({ isFault }) => isFault);
+      if (!fault) continue;
+
+      throw new FlotillaError("unit-file-invalid", fault.message, {
+        at: unit.name,
+        hint: "nothing was changed",
+      });
+    }
+  });
+}
+
+const findingsFor = (
+  view: View,
+  unit: Unit,
+  isPlanned: boolean,
+  submitted: ReadonlySet<string>,
+): UnitWarning[] => [
+  ...hooksOf("requests").flatMap((hooks) => hooks.warnings?.(view, unit, isPlanned) ?? []),
+  ...warningsOfNamedUnits(view, unit, submitted),
+];
 
 function checkStage(stage: Stage, submission: Submission): void {
   for (const { checkSubmission } of hooksOf("requests")) checkSubmission?.[stage]?.(submission);
@@ -202,9 +232,8 @@ export function warningsFor(
 
   const whole = parseWithDropIns(name, unit.text, name, unit.attachments);
   const all = [
-    ...hooksOf("requests").flatMap((hooks) => hooks.warnings?.(view, unit, isPlanned) ?? []),
+    ...findingsFor(view, unit, isPlanned, submitted),
     ...warningsOfClaims(view, name),
-    ...warningsOfNamedUnits(catalog, unit, submitted),
     ...(isExclusive(catalog, name) ? warningsOfExclusive(unit, lease) : []),
   ];
 

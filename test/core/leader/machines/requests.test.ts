@@ -124,16 +124,14 @@ test("a release lets a running job finish", async () => {
   assert.is(machine.files.get(unitFilePath("web.service")), changed);
 });
 
-test("a submission warns if a machine's own file overrides the unit", async () => {
+test("a new unit is refused if a machine's own file would override it", async () => {
   const cluster = await leading("m1");
   cluster.machines["m1"]!.link.findPackagedUnits = async () => ["/etc/systemd/system/web.service"];
 
-  const warnings = await submit(cluster, "launched", {
-    "web.service": service(),
-    "other.service": service(),
-  });
-  assert.is(warnings.length, 1);
-  assert.match(warnings[0], /^\/etc\/systemd\/system\/web.service on .* overrides this unit/);
+  const units = { "web.service": service(), "other.service": service() };
+  const refusal = await submit(cluster, "launched", units).catch(({ message }) => message);
+  assert.match(refusal, /^\/etc\/systemd\/system\/web.service on .* would override this unit/);
+  assert.is(cluster.leader.view.state.units.size, 0);
 });
 
 test("a global unit that systemd started is released and stopped like a placed one", async () => {
@@ -398,6 +396,21 @@ test("a submission warns if a wanted unit or handler can be on another machine",
       [],
     );
   }
+});
+
+test("with several machines, a handler that can be elsewhere is refused, and a wanted unit is not", async () => {
+  const cluster = await leading("m1", "m2");
+  const refusalOf = (units) => submit(cluster, undefined, units).catch(({ message }) => message);
+
+  await submit(cluster, undefined, { "app.service": service("Wants=db.service\nOnFailure=alert.service") });
+  assert.match(await refusalOf({ "alert.service": service() }), "add MachineOf=app.service");
+  assert.not.ok(cluster.leader.view.state.units.has("alert.service"));
+
+  assert.equal(await submit(cluster, undefined, { "alert.service": service("", besideApp) }), []);
+  assert.is((await submit(cluster, undefined, { "db.service": service() })).length, 1);
+
+  await submit(cluster, undefined, { "page@.service": service("", exclusive) });
+  assert.match(await refusalOf({ "web.service": service("OnFailure=page@1.service") }), "is not created");
 });
 
 test("a destroyed instance is stopped and released, although another unit still names it", async () => {
