@@ -289,11 +289,7 @@ async function prepare(
     renewal?.intoPool ?? false,
   );
 
-  const warnings = await checkExistingFiles(leader, units, storages);
-  for (const [name, { warning }] of storages) {
-    if (warning) warnings.set(name, [warning, warnings.get(name) ?? []].flat().join("; "));
-  }
-
+  await checkExistingFiles(leader, units, storages);
   await mapInTurns(units, (unit) => isChange(leader.view, unit) && refuseMissingPassword(unit));
   return {
     partsFor: (unit) => {
@@ -301,7 +297,7 @@ async function prepare(
       return storage ? derivedUnitsFor(unit, storage) : [];
     },
     unitsPerTurn: storages.size > TURN_SERVICES ? TURN_SERVICES : TURN_UNITS,
-    warnings,
+    warnings: new Map([...storages].flatMap(([name, { warning }]) => (warning ? [[name, warning]] : []))),
   };
 }
 

@@ -3,13 +3,14 @@
 // questions, so that `apply` is refused before it changes anything. ../decisions/first-start.ts has the rules.
 
 import { isDeepStrictEqual } from "node:util";
-import type { MachineRecord, UnitRecord } from "../../../core/cluster/state.ts";
+import type { UnitRecord } from "../../../core/cluster/state.ts";
 import type { Controller } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue } from "../../../core/leader/queue.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import {
   decideFirstStart,
+  type Findings,
   questionsOf,
   type Search,
   type Searched,
@@ -19,12 +20,6 @@ import { askEveryMachine } from "./storage-questions.ts";
 
 /** The user may remove the wrong files instead of choosing a machine, and a busy machine may answer later. */
 const POLL_MS = 10_000;
-
-interface Findings {
-  hasFiles(machine: string, question: string): boolean;
-  /** The machines that have not answered, or could not read a directory. */
-  silentOn(search: Search): MachineRecord[];
-}
 
 export async function findFiles(leader: Leader, searches: readonly Search[]): Promise<Findings> {
   const questions = [...new Set(searches.flatMap(questionsOf))];
@@ -51,14 +46,14 @@ export function followFirstStarts(leader: Leader): Controller {
     return search && isWanted(view, unit) ? search : undefined;
   };
 
-  const conclude = async (search: Search, { hasFiles, silentOn }: Findings): Promise<Searched> => {
+  const conclude = async (search: Search, findings: Findings): Promise<Searched> => {
     const { unit } = search;
 
     // The machine that is too busy to answer may well be the one that has been running the service.
-    const awaited = silentOn(search).find(({ status }) => status === "up");
+    const awaited = findings.silentOn(search).find(({ status }) => status === "up");
     if (awaited) return { search, awaited };
 
-    const found = decideFirstStart(view, search, hasFiles);
+    const found = decideFirstStart(view, search, findings);
     const answer =
       found.machine && (await leader.propose({ kind: "import-dataset", unit, machine: found.machine }));
     const conflict =

@@ -20,16 +20,21 @@ import { inheritedMachineOf, isPinned } from "./placement.ts";
 import { directoriesOf } from "./saved-directories.ts";
 import { specOf } from "./spec.ts";
 
+interface Conflict {
+  readonly message: string;
+  readonly hint: string;
+}
+
 /** What the machines' files mean for a first start. Without either field, the service may start anywhere. */
 interface FirstStart {
   readonly machine?: string;
-  readonly conflict?: { readonly message: string; readonly hint: string };
+  readonly conflict?: Conflict;
 }
 
 /** The result of a search. A machine that it has found is in the record of the dataset. */
 export interface Searched {
   readonly search: Search;
-  readonly conflict?: FirstStart["conflict"];
+  readonly conflict?: Conflict | undefined;
   /** A machine that is up, but has not answered. */
   readonly awaited?: MachineRecord;
 }
@@ -101,12 +106,16 @@ export const questionsOf = ({ directories, datasets, volume }: Search): string[]
   ...(volume === undefined ? [] : [`copy ${volume}`]),
 ];
 
-/** `hasFiles` tells whether a machine has answered a question with `present`. */
-export function decideFirstStart(
-  view: View,
-  { unit, directories, datasets, volume }: Search,
-  hasFiles: (machine: string, question: string) => boolean,
-): FirstStart {
+/** What the machines have answered. */
+export interface Findings {
+  /** Whether a machine has answered a question with `present`. */
+  hasFiles(machine: string, question: string): boolean;
+  /** The machines that have not answered, or could not read a directory. */
+  silentOn(search: Search): MachineRecord[];
+}
+
+export function decideFirstStart(view: View, search: Search, { hasFiles, silentOn }: Findings): FirstStart {
+  const { unit, directories, datasets, volume } = search;
   const machines = [...view.state.machines.values()].sort((a, b) => nameOf(a).localeCompare(nameOf(b)));
 
   // A volume has rules of its own for the copies of an earlier cluster.
@@ -126,13 +135,16 @@ export function decideFirstStart(
   const holders = kept.length > 0 ? kept : holdersOf(directories);
   const [only, another] = holders.filter(({ machine }) => mayRunOn(view, unit, machine));
 
+  // Files on one machine prove nothing while another is down: a package may have created them.
+  const down = silentOn(search).filter((one) => one.status !== "up" && mayRunOn(view, unit, one));
+
   // A proxy that gets an address has run on every machine, and each has certificates that will do.
   const isProxy = view.catalog.get(unit)?.flotilla.proxy !== undefined;
-  if (only && (!another || isProxy)) return { machine: only.machine.id };
+  if (only && (isProxy || (!another && down.length === 0))) return { machine: only.machine.id };
+  if (isDisposable(view.catalog, unit)) return {};
+  if (holders.length > 0 && (!only || another)) return { conflict: describeConflict(unit, holders, !!only) };
 
-  return holders.length === 0 || isDisposable(view.catalog, unit)
-    ? {}
-    : { conflict: describeConflict(unit, holders, !!only) };
+  return down.length === 0 || isProxy ? {} : { conflict: describeAbsence(search, down, only) };
 }
 
 interface Holder {
@@ -144,12 +156,23 @@ const nameOf = (machine: MachineRecord): string => givenName(machine) ?? machine
 
 const importCommand = (unit: string): string => `flotillactl data import ${unit} --from MACHINE`;
 
-function describeConflict(
-  unit: string,
-  holders: readonly Holder[],
-  canRunThere: boolean,
-): NonNullable<FirstStart["conflict"]> {
-  const places = holders.map(({ machine, path }) => `${path} on ${callByAddress(machine)}`).join(", ");
+const describeHolder = ({ machine, path }: Holder): string => `${path} on ${callByAddress(machine)}`;
+
+function describeAbsence(
+  { unit, directories }: Search,
+  down: readonly MachineRecord[],
+  holder?: Holder,
+): Conflict {
+  const places = `${directories.join(", ")} on ${down.map(callByAddress).join(", ")}`;
+  const found = holder ? `it also has ${describeHolder(holder)}` : "no other machine has any";
+  return {
+    message: `${unit} may have files in ${places}, which cannot be reached; ${found}`,
+    hint: `wait for the machine, or choose where the service starts without it: ${importCommand(unit)}`,
+  };
+}
+
+function describeConflict(unit: string, holders: readonly Holder[], canRunThere: boolean): Conflict {
+  const places = holders.map(describeHolder).join(", ");
   const command = importCommand(unit);
   return canRunThere
     ? {

@@ -139,15 +139,14 @@ async function whyPoolIsNeeded(
 }
 
 /**
- * Refuses a new service whose files the first start could not choose. Returns a warning for each whose files may be on a machine
- * that is down, which must not prevent every new service.
+ * Refuses a new service whose files the first start could not choose.
  * @throws FlotillaError `data-ambiguous`
  */
 export async function checkExistingFiles(
   leader: Leader,
   units: readonly Unit[],
   storages: ReadonlyMap<string, Choice>,
-): Promise<Map<string, string>> {
+): Promise<void> {
   const { view } = leader;
 
   const isNew = (unit: Unit): boolean =>
@@ -156,36 +155,22 @@ export async function checkExistingFiles(
     !formerLayout(view, unit.name, unit.flotilla.data?.directories ?? []);
 
   const names = units.filter(isNew).map(({ name }) => name);
-  if (names.length === 0) return new Map();
+  if (names.length === 0) return;
 
   const searches = asIf(view, units, () =>
     names.flatMap((name) => searchFor(view, name, storages.get(name)?.paths) ?? []),
   );
-  if (searches.length === 0) return new Map();
+  if (searches.length === 0) return;
 
-  const { hasFiles, silentOn } = await findFiles(leader, searches);
-  const starts = asIf(view, units, () =>
-    searches.map((search) => ({ ...search, ...decideFirstStart(view, search, hasFiles) })),
-  );
-
-  const warnings = new Map<string, string>();
-  for (const start of starts) {
-    const { unit, directories, machine, conflict } = start;
-    if (conflict)
-      throw new FlotillaError("data-ambiguous", conflict.message, { at: unit, hint: conflict.hint });
-
-    // The first start waits for a machine that is up.
-    const silent = silentOn(start).filter(({ status }) => status !== "up");
-    if (machine !== undefined || silent.length === 0) continue;
-
-    const where = silent.map(callByAddress).join(", ");
-    warnings.set(
-      unit,
-      `the service starts without any files that ${where} may have in ${directories.join(", ")}: no response`,
-    );
-  }
-
-  return warnings;
+  const findings = await findFiles(leader, searches);
+  asIf(view, units, () => {
+    for (const search of searches) {
+      const { conflict } = decideFirstStart(view, search, findings);
+      if (conflict) {
+        throw new FlotillaError("data-ambiguous", conflict.message, { at: search.unit, hint: conflict.hint });
+      }
+    }
+  });
 }
 
 /** The parser checks only the last directory, because a stored unit whose other directories were never checked must still parse. */

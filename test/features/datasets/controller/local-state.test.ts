@@ -262,12 +262,44 @@ for (const [kind, answer] of Object.entries({
   });
 }
 
-test("a first start does not wait for a machine that is down", async () => {
+for (const [kind, given] of Object.entries({ "no other": [], "one other": ["m2 /var/lib/app"] })) {
+  test(`a machine that is down prevents a first start until one is chosen, if ${kind} has files`, async () => {
+    const { submit, outcome, requests, cutOff, pass, home, leader } = await cluster(...given);
+    cutOff("m3");
+    await pass(60_000);
+    for (const text of [stateful, declared]) {
+      assert.match(await submit(app, text), /may have files in \/var\/lib\/app.*data import app.service/);
+    }
+
+    await outcome((key) => recordImport(requests, app, "m2", key));
+    assert.is(await submit(app, stateful), "ok");
+    assert.is(home(app), "m2");
+    leader.end();
+  });
+}
+
+test("a first start waits for a machine that has failed since the submission", async () => {
+  const { submit, desire, machines, cutOff, pass, home, reasons, leader } = await cluster("m3 /var/lib/app");
+  const { lookAhead } = machines.m3.link;
+  await submit(app, stateful, "inactive");
+  const back = cutOff("m3");
+  await pass(60_000);
+  await desire(app, "launched");
+  assert.match(reasons(app), "cannot be reached");
+
+  back().link.lookAhead = lookAhead;
+  await pass(60_000);
+  assert.is(home(app), "m3");
+  leader.end();
+});
+
+test("a machine that is down does not hold back a pinned service, or disposable state", async () => {
   const { submit, cutOff, pass, home, leader } = await cluster();
   cutOff("m3");
   await pass(60_000);
-  await submit(app, stateful);
-  assert.ok(home(app));
+  await submit(app, `${stateful}[X-Fleet]\nMachineID=m2\n`);
+  await submit("cache.service", service("StateDirectory=cache\n[X-Flotilla]\nMaxDataLoss=infinity"));
+  assert.ok(home(app) && home("cache.service"));
   leader.end();
 });
 
