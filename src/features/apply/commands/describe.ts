@@ -10,10 +10,11 @@ import { inKnownOrder } from "../../containers/decisions/order.ts";
 import { withOtherImage } from "../../containers/decisions/pin.ts";
 import { projectsAmong, servicesAmong } from "../../containers/options/compose.ts";
 import { isQuadlet } from "../../containers/options.ts";
+import type { MissedRename } from "./missed-renames.ts";
 import type { Change, Plan } from "./plan.ts";
 import { isContainerWithoutData } from "./prune-guards.ts";
 import { needsVerification, replacesProcess } from "./stages.ts";
-import { abandonedData, inheritedBy, type MissedRename } from "./succession.ts";
+import { abandonedData, inheritedBy } from "./succession.ts";
 
 type Call = (machine: NonNullable<UnitView["machine"]>) => string;
 
@@ -26,13 +27,21 @@ export function describePlan(plan: Plan, call: Call): string[] {
   ]);
 
   const heirs = inheritedBy(plan);
+  const emptied = new Map(
+    plan.missedRenames.flatMap(({ former, successor, directory }) =>
+      directory === undefined ? [] : [[former, `${successor.name} starts without its ${directory}`]],
+    ),
+  );
+
   const removed = plan.removed.map((unit) => {
     const abandoned = heirs.has(unit) ? abandonedData(plan, unit) : [];
     const loss = isContainerWithoutData(unit) ? undefined : lossOf(unit, []);
     const told = [
       unit.machine ? `will be stopped on ${call(unit.machine)}` : [],
       heirs.has(unit) ? `is removed first, because ${heirs.get(unit)} takes over` : (loss ?? []),
-      abandoned.length > 0 ? `no unit gets its data in ${abandoned.join(", ")}` : [],
+      abandoned.length > 0
+        ? `no unit gets its data in ${abandoned.join(", ")}`
+        : (emptied.get(unit.name) ?? []),
     ].flat();
 
     return [`removed  ${unit.name}`, ...(told.length > 0 ? [told.join("; ")] : [])].join(": ");

@@ -20,15 +20,9 @@ import type { CheckAnswer } from "../routes/hooks.ts";
 import type { SourceUnit } from "./directory-units.ts";
 import { isFallback, replacesFallback } from "./fallback-proxy.ts";
 import { handledUnit, handlerCauses } from "./handlers.ts";
+import { findMissedRenames, type MissedRename } from "./missed-renames.ts";
 import type { DirectorySettings, StatedUnits } from "./settings.ts";
-import {
-  catalogOf,
-  findMissedRenames,
-  findRenamedState,
-  inheritedBy,
-  type MissedRename,
-  replacedBy,
-} from "./succession.ts";
+import { catalogOf, inheritedBy, replacedBy } from "./succession.ts";
 
 /** The desired state that a directory gives to a unit. */
 interface WantedState {
@@ -298,13 +292,7 @@ export function planApply(
     needed: [...needed, ...replaced],
     surplus,
     surplusInstances: surplus.filter((name) => catalog.get(parseUnitName(name).template ?? "")),
-    // Without `owns`, the other unit may be from another directory, which must not cause a warning in every run.
-    missedRenames: [
-      ...findMissedRenames(all, gone, isPruning).filter(
-        ({ successor }) => isPruning || settings.owns || !successor.known,
-      ),
-      ...(settings.owns && !isPruning ? findRenamedState(all, gone) : []),
-    ],
+    missedRenames: findMissedRenames(all, gone, { isPruning, isOwned: isPruning || !!settings.owns }),
     hasOwns: settings.owns !== undefined,
     ofOtherProjects: settings.owns ? [] : ofOtherProjects(gone, units),
     stuck: stuck.map(({ name, local }) => ({ name, reason: failed.get(local.unit.hash) ?? "" })),

@@ -11,7 +11,6 @@ import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import type { Tree } from "./directory.ts";
 import { requestCheck } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
-import { findRenamedState } from "./succession.ts";
 
 const flags = {
   pruneAll: "--prune-all",
@@ -51,21 +50,21 @@ export async function blockedRemovals(
       block("pruneData", `${unit.name} is exclusive${data}`);
     }
 
-    for (const { successor, directory } of findRenamedState(plan.changes, [unit])) {
-      if (directory === undefined) continue;
-
-      block(
-        "pruneData",
-        `${successor.name} would start without ${directory} of ${unit.name}; keep the former name, or name that directory in its file`,
-      );
-    }
-
     const template = remaining.get(parseUnitName(unit.name).template ?? "");
     for (const secret of consent.pruneSecrets ? [] : secretsOf(unit)) {
       if (!secretsOf(template).includes(secret) && !(await hasSecret(client, tree, unit, secret))) {
         block("pruneSecrets", `${unit.name} has the secret ${secret}, which is missing from the directory`);
       }
     }
+  }
+
+  for (const { former, successor, directory } of plan.missedRenames) {
+    if (directory === undefined || !removed.has(former)) continue;
+
+    block(
+      "pruneData",
+      `${successor.name} would start without ${directory} of ${former}; if this is a rename, keep the former name, or name that directory in its file; with --prune-data, it starts empty`,
+    );
   }
 
   return blocked;

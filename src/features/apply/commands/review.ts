@@ -89,8 +89,12 @@ export async function review(
 
 /** Refuses a new service that would run beside its former name, unless it has a dataset of its own. */
 async function refuseMissedRenames(client: Client, plan: Plan): Promise<void> {
+  const removed = new Set(plan.removed.map(({ name }) => name));
+  const otherwise = plan.hasOwns ? "" : "list this directory's units under owns in flotilla.toml, or ";
+
   for (const { former, successor, directory, shared } of plan.missedRenames) {
-    if (successor.known) continue;
+    // blockedRemovals asks for consent to a directory that a removal leaves behind.
+    if (successor.known || (directory !== undefined && removed.has(former))) continue;
 
     const { name } = successor;
     const problem =
@@ -101,13 +105,13 @@ async function refuseMissedRenames(client: Client, plan: Plan): Promise<void> {
     const remedy =
       directory === undefined
         ? `to rename the service with its data, run ${howToRename(former, plan)}`
-        : `it does not use ${directory}, so keep the former name`;
+        : `it does not use ${directory}, so keep the former name, or name that directory in its file`;
 
     await requestDatasets(client, name).catch((error: unknown) => {
       if (!hasCode(error, "dataset-not-found")) throw error;
 
       throw new FlotillaError("data-ambiguous", `${name} ${problem}; nothing was changed`, {
-        hint: `${remedy}; if it is another service, first choose its machine: flotillactl data import ${name} --from MACHINE`,
+        hint: `${remedy}; if it is another service, ${otherwise}first choose its machine: flotillactl data import ${name} --from MACHINE`,
       });
     });
   }

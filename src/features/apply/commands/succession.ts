@@ -9,10 +9,8 @@ import { isRunning } from "../../../core/reconcile/plan.ts";
 import { type Catalog, closureOf, createCatalog } from "../../../core/schedule/catalog.ts";
 import { overlap } from "../../../core/unit/claim.ts";
 import { matchGlob } from "../../../core/unit/glob.ts";
-import { parseUnitName } from "../../../core/unit/name.ts";
 import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { dataOf } from "../../containers/decisions/compose/changes.ts";
-import { claimedName } from "../state.ts";
 import type { Change, Plan } from "./plan.ts";
 
 export function catalogOf(units: readonly Unit[]): Catalog {
@@ -51,77 +49,6 @@ export function inherits({ local, known }: Pick<Change, "local" | "known">, old:
 export function abandonedData({ changes }: Succession, old: UnitView): readonly string[] {
   const taken = changes.flatMap(({ local }) => local.unit.flotilla.data?.directories ?? []);
   return parseKnown(old).flotilla.data?.directories.filter((path) => !taken.includes(path)) ?? [];
-}
-
-/** A service that takes the place of a unit whose file is gone, but does not get its data. */
-export interface MissedRename {
-  readonly former: string;
-  readonly successor: Change;
-  /** The directory that it does not even use, so that pruning would not help. */
-  readonly directory?: string;
-  /** The directory that both would use at once. Without `Data=`, nothing else keeps them apart. */
-  readonly shared?: string;
-}
-
-/**
- * New services with state that differ from one of `gone` only in the name. They may get another directory by that, as with
- * `StateDirectory=%N` or a shipped template. Another instance is no rename, and a project has rules of its own.
- */
-export function findRenamedState(changes: readonly Change[], gone: readonly UnitView[]): MissedRename[] {
-  const added = changes.filter(({ known, local }) => !known && local.unit.ownState.length > 0);
-  if (added.length === 0) return [];
-
-  const isSingle = ({ name, isTemplate, compose }: UnitView): boolean =>
-    !isTemplate && !compose && parseUnitName(name).template === undefined;
-
-  return gone.filter(isSingle).flatMap((view): MissedRename[] => {
-    const old = parseKnown(view);
-    if (old.flotilla.maxDataLossMs === Number.POSITIVE_INFINITY && !old.flotilla.data) return [];
-
-    const successor = added.find(({ local }) => differOnlyInName(old, local.unit));
-    if (!successor) return [];
-
-    const kept = successor.local.unit.ownState.map(({ text }) => text);
-    const left = old.ownState.find(({ text }) => !kept.includes(text));
-    if (left) return [{ former: old.name, successor, directory: left.text }];
-
-    const [shared] = old.flotilla.data ? [] : old.ownState;
-    return shared ? [{ former: old.name, successor, shared: shared.text }] : [];
-  });
-}
-
-/** Either name may also occur by chance, as `redis` does in `redis-server`, so both are erased from both texts. */
-function differOnlyInName(one: Unit, other: Unit): boolean {
-  const names = [one, other]
-    .map(({ name }) => parseUnitName(name).prefix)
-    .sort((a, b) => b.length - a.length);
-  const erase = ({ text }: Unit): string => names.reduce((rest, name) => rest.replaceAll(name, "\0"), text);
-  return erase(one) === erase(other);
-}
-
-/** `all` has every unit of the directory. Data pass only to a unit that is added while their holder is removed. */
-export function findMissedRenames(
-  all: readonly Change[],
-  gone: readonly UnitView[],
-  isPruning: boolean,
-): MissedRename[] {
-  const stateful = all.filter(({ local: { unit } }) => unit.flotilla.data && !unit.isTemplate);
-  if (stateful.length === 0) return [];
-
-  const families = new Set(all.map(({ name }) => claimedName(name)));
-  return gone
-    .filter(({ name, isTemplate }) => !isTemplate && !families.has(claimedName(name)))
-    .map(parseKnown)
-    .flatMap((old) => {
-      const sharing = stateful.filter(({ local }) =>
-        local.unit.flotilla.data?.directories.some((path) => old.flotilla.data?.directories.includes(path)),
-      );
-      if (isPruning && sharing.some((change) => inherits(change, old))) return [];
-
-      const successor =
-        sharing.find(({ known }) => !known) ?? sharing.find((change) => !inherits(change, old));
-      return successor ? { former: old.name, successor } : [];
-    });
 }
 
 /** The generated units and the data directories of a service. */

@@ -3,19 +3,43 @@ import { workspaceSuite } from "../../../cli/workspace.ts";
 
 const test = workspaceSuite("renames of services with local state");
 
-async function rename({ write, remove, run }, directory) {
+async function rename({ write, remove, run }, directory, { settings = 'owns = ["*"]', edit = "" } = {}) {
   const text = `[Service]\nExecStart=/bin/x\nStateDirectory=${directory}\n`;
-  write({ "d/former.service": text, "d/flotilla.toml": 'owns = ["*"]' });
+  write({ "d/former.service": text, "d/flotilla.toml": settings });
   await run(0, "apply d");
 
   remove("d/former.service");
-  write({ "d/latter.service": text });
+  write({ "d/latter.service": text + edit });
 }
 
-test("a new name that changes the directory is refused", async (context) => {
-  await rename(context, "%N");
-  assert.match(await context.run(1, "apply d --prune --yes"), "would start without /var/lib/former");
-  await context.run(0, "apply d --prune --prune-data --yes");
+for (const [kind, options] of Object.entries({
+  "": {},
+  " and other lines": { edit: "Restart=always\n" },
+  " without owns": { settings: "" },
+})) {
+  test(`a new name that changes the directory${kind} is refused`, async (context) => {
+    const { run } = context;
+    await rename(context, "%N", options);
+    assert.match(await run(1, "apply d"), "latter.service would start without the data of former.service");
+    assert.match(await run(1, "apply d --prune --yes"), /without \/var\/lib\/former.*it starts empty/);
+    assert.match(await run(0, "apply d --prune --prune-data --yes"), "starts without its /var/lib/former");
+  });
+}
+
+test("another program, or a similar service of another directory, is no rename", async (context) => {
+  const { write, run } = context;
+  const text = (program) => `[Service]\nExecStart=${program}\nStateDirectory=%N\n`;
+  write({ "a/cache-6379.service": text("/bin/x 6379"), "b/cache-6380.service": text("/bin/x 6380") });
+  await run(0, "apply a");
+  await run(0, "apply b");
+
+  write({ "c/twin.service": text("/bin/x 6379") });
+  assert.match(await run(1, "apply c"), "under owns");
+  write({ "c/flotilla.toml": 'owns = ["twin.service"]' });
+  await run(0, "apply c");
+
+  write({ "d/wiki.service": text("/bin/y"), "d/flotilla.toml": 'owns = ["*"]' });
+  await run(0, "apply d");
 });
 
 test("such a name is refused without --prune too, also if a template writes it out", async ({
