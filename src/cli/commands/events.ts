@@ -6,7 +6,7 @@ import type { Client } from "../../api/client/client.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import { EVENTS_MAX } from "../../core/cluster/events.ts";
 import { describeError } from "../../util/error.ts";
-import { parseMoment } from "../arguments/moment.ts";
+import { MOMENT_EXAMPLES, parseMoment } from "../arguments/moment.ts";
 import { followEvents } from "../follow.ts";
 import { findMachine, machinesCalled } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
@@ -96,9 +96,7 @@ export function parseSince(text: string, nowMs: number): Since {
   const atMs = parseMoment(text, nowMs);
   if (atMs !== undefined) return { kind: "moment", atMs };
 
-  throw new InvalidArgumentError(
-    "Expected an ISO 8601 time, a duration (90s, 10m, 2h, 1d), or an event ID (1234.0).",
-  );
+  throw new InvalidArgumentError(`Expected an event ID (1234.0), or a time such as ${MOMENT_EXAMPLES}.`);
 }
 
 /** Events without an id are from before a restore, so they are older than all others. */

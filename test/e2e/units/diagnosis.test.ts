@@ -113,6 +113,8 @@ test("logs has only the applications' lines, and ps one line for each service", 
     ["shop-web | serving"],
   );
   assert.is((await run("logs -n 1 shop-web")).stdout, "shop-web | serving\n");
+  assert.is((await run("logs --until yesterday shop-web")).stdout, "");
+  assert.is.not((await run("logs --since yesterday --until now shop-web")).stdout, "");
   assert.is((await run(`logs --since ${new Date().toISOString()} shop-web`)).stdout, "");
 
   const [web] = await ps("shop-web");

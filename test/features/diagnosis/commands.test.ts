@@ -32,7 +32,9 @@ function serveLogs(seconds, onQuery = (_query) => {}) {
     const all = seconds[query.machine]?.map((at) => ({ unit: db, timeUs: at * 1e6, message: `at ${at}` }));
     if (!all) return silent;
 
-    const lines = all.filter(({ timeUs }) => timeUs >= Number(query.sinceUs));
+    const lines = all.filter(
+      ({ timeUs }) => timeUs >= Number(query.sinceUs) && timeUs <= Number(query.untilUs ?? Infinity),
+    );
     return asLines(query.follow === "1" ? lines : lines.reverse().slice(0, Number(query.lines)));
   });
 }
@@ -52,6 +54,13 @@ test("--since lifts the default limit", async () => {
     .map((line) => JSON.parse(line));
   assert.equal([lines.length, lines[0].message, lines[0].machineName], [20, "at 10", "m1"]);
   assert.is((await ctl("logs --since soon shop")).exitCode, 2);
+});
+
+test("--until ends the period on every machine", async () => {
+  serveLogs({ [m1.id]: [1, 2, 4], [m3.id]: [3, 5] });
+  assert.is((await ctl("logs --since @2 --until @3 shop-db")).stdout, "shop-db | at 2\nshop-db | at 3\n");
+  assert.is((await ctl("logs --since today --until yesterday shop-db")).exitCode, 2);
+  assert.is((await ctl("logs --until now -f shop-db")).exitCode, 2);
 });
 
 test("logs names a silent machine, and fails only if the service is there now", async () => {

@@ -11,7 +11,7 @@ import { isTransient } from "../../../api/client/sender.ts";
 import type { MachineRef } from "../../../api/contract/common.ts";
 import { LOG_LINES_MAX } from "../../../api/contract/parts.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
-import { parseMoment } from "../../../cli/arguments/moment.ts";
+import { MOMENT_EXAMPLES, parseMoment } from "../../../cli/arguments/moment.ts";
 import { createMerge, flushMs, reorderMs, showJournals } from "../../../cli/commands/journal.ts";
 import { exitCodes, usageError } from "../../../cli/exit.ts";
 import { keepFollowing } from "../../../cli/follow.ts";
@@ -28,6 +28,7 @@ interface Options {
   readonly tail?: number;
   /** Milliseconds since the epoch. */
   readonly since?: number;
+  readonly until?: number;
   readonly follow?: boolean;
   readonly timestamps?: boolean;
   readonly json?: boolean;
@@ -124,7 +125,7 @@ const warnOf = (machine: MachineRef, error: unknown): void =>
 async function readRecent(
   { client, signal }: Session,
   sources: readonly Source[],
-  range: { readonly lines: number; readonly sinceUs: number },
+  range: { readonly lines: number; readonly sinceUs: number; readonly untilUs: number | undefined },
 ): Promise<Map<string, Line[]>> {
   const recent = new Map<string, Line[]>();
 
@@ -267,7 +268,7 @@ async function showLogs(
   options: Options,
 ): Promise<void> {
   const { client, clock } = session;
-  const { since = 0, follow } = options;
+  const { since = 0, until, follow } = options;
   const [sinceUs, startUs] = [Math.round(since * 1000), Math.round(Math.max(since, clock.wall()) * 1000)];
   const all = (await client.units()).units;
   expectNamed(all, given);
@@ -282,7 +283,8 @@ async function showLogs(
   }
 
   // Even without recent lines, the last one tells where the new lines begin on the machine's clock.
-  const recent = await readRecent(session, sources, { lines: Math.max(lines, 1), sinceUs });
+  const untilUs = until === undefined ? undefined : Math.round(until * 1000);
+  const recent = await readRecent(session, sources, { lines: Math.max(lines, 1), sinceUs, untilUs });
   const merged = [...recent.values()].flat().sort((a, b) => a.timeUs - b.timeUs);
   const printer = createPrinter(units, options);
   if (lines > 0) printer(merged.slice(-lines));
@@ -309,7 +311,11 @@ async function logs(given: readonly string[], options: Options, command: Command
     throw usageError("no units given", "name a service or a project; flotillactl ps lists them");
   }
 
-  const { since, output, follow = false } = options;
+  const { since, until = Number.POSITIVE_INFINITY, output, follow = false } = options;
+  if (since !== undefined && since > until) {
+    throw usageError("--since is later than --until", "give --since the beginning of the period");
+  }
+
   const isGiven = (option: string): boolean => command.getOptionValueSource(option) !== "default";
   const lines = options.tail ?? (since === undefined || isGiven("lines") ? options.lines : LOG_LINES_MAX);
   if (isGiven("output")) return showJournals(given, { lines, follow, output }, command);
@@ -323,10 +329,10 @@ function parseLines(text: string): number {
   throw new InvalidArgumentError("Expected a whole number, or all.");
 }
 
-function parseSince(text: string): number {
+function parseTime(text: string): number {
   const atMs = parseMoment(text, Date.now());
   if (atMs !== undefined) return Math.max(0, atMs);
-  throw new InvalidArgumentError("Expected an ISO 8601 time or a duration (90s, 10m, 2h, 1d).");
+  throw new InvalidArgumentError(`Expected a time such as ${MOMENT_EXAMPLES}.`);
 }
 
 export function define(command: Command): void {
@@ -335,10 +341,11 @@ export function define(command: Command): void {
     .argument("[unit...]", "units, Compose projects, or quoted glob patterns such as 'app@*'")
     .option("-n, --lines <n>", "number of recent lines, or all, which --since implies", parseLines, 10)
     .option("--tail <n>", "the same as --lines", parseLines)
-    .option(
-      "--since <when>",
-      "show only lines after a time (2026-01-31T12:00Z) or an age (90s, 10m, 2h, 1d)",
-      parseSince,
+    .option("--since <when>", `show only lines from this time on, such as ${MOMENT_EXAMPLES}`, parseTime)
+    .addOption(
+      new Option("--until <when>", "show only lines up to this time")
+        .argParser(parseTime)
+        .conflicts("follow"),
     )
     .option("-f, --follow", "keep printing new lines, also after a move or a failover")
     .option("-t, --timestamps", "show the time of each line")
@@ -349,7 +356,7 @@ export function define(command: Command): void {
         "if given, print the journal in this format, as flotillactl journal does",
       )
         .default("short")
-        .conflicts(["since", "timestamps", "json"]),
+        .conflicts(["since", "until", "timestamps", "json"]),
     )
     .option("--sudo", ignored)
     .option("--ssh-port <port>", ignored)
@@ -358,7 +365,8 @@ export function define(command: Command): void {
       `
 Merges the lines from the machines of each unit's last ten placements, in the
 order of their clocks. A machine that cannot be reached is named; if a unit is
-placed there now, the exit status is 1.`,
+placed there now, the exit status is 1. Times are written as for journalctl,
+and are in this computer's time zone unless they name another.`,
     )
     .action(logs);
 }

@@ -14,6 +14,7 @@ export const logsQuery = z.object({
     .min(0)
     .default(0)
     .describe("the earliest time, in microseconds since the epoch on the machine's clock"),
+  untilUs: z.coerce.number().int().min(0).optional().describe("the latest time, in the same form"),
   cursor: z
     .string()
     .regex(/^[\w=;]{1,300}$/)

@@ -99,7 +99,7 @@ const routes = [
     answer: "text",
     handle: ({ leading: { leader, machineRequests }, query, signal }) => {
       const { state, catalog } = leader.view;
-      const { sinceUs, cursor, follow, failures } = query;
+      const { sinceUs, untilUs, cursor, follow, failures } = query;
       const isReversed = !follow && cursor === undefined;
 
       // A unit may be destroyed while a client follows it with others.
@@ -112,7 +112,7 @@ const routes = [
       const containers = units.filter((name) => isContainer(catalog.get(name)?.text ?? ""));
       const journal = machineRequests.logEntries(
         machine,
-        { units, sinceUs, cursor, follow, isReversed },
+        { units, sinceUs, untilUs, cursor, follow, isReversed },
         signal,
       );
 
@@ -130,26 +130,28 @@ const routes = [
 interface LogRange {
   readonly units: readonly string[];
   readonly sinceUs: number;
+  readonly untilUs: number | undefined;
   readonly cursor: string | undefined;
   readonly follow: boolean;
   readonly isReversed: boolean;
 }
+
+const timestampOf = (us: number): string => `@${Math.floor(us / 1e6)}.${String(us % 1e6).padStart(6, "0")}`;
 
 const machineRequests = (to: ConnectOptionsOf) => ({
   reportCheck: (machine: MachineRecord, check: ReportedCheck): Promise<CheckFailure | null> =>
     overSsh(to(machine), (connection) => reportCheck(connection, check)),
   logEntries: (
     machine: MachineRecord,
-    { units, sinceUs, cursor, follow, isReversed }: LogRange,
+    { units, sinceUs, untilUs, cursor, follow, isReversed }: LogRange,
     signal: AbortSignal,
   ): AsyncIterable<Buffer> => {
     const flags = [
       // Without --all, a message of more than 4096 bytes is left out.
       ...["--all", `--output-fields=${logFields.join(",")}`],
       // In older versions, --after-cursor skips a line if the cursor's own entry is gone or filtered out.
-      cursor
-        ? `--cursor=${cursor}`
-        : `--since=@${Math.floor(sinceUs / 1e6)}.${String(sinceUs % 1e6).padStart(6, "0")}`,
+      cursor ? `--cursor=${cursor}` : `--since=${timestampOf(sinceUs)}`,
+      ...(untilUs === undefined ? [] : [`--until=${timestampOf(untilUs)}`]),
       ...(isReversed ? ["--reverse"] : []),
       // Its lines tell why a process of these units was killed.
       `--unit=${EARLYOOM_UNIT}`,
