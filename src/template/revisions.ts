@@ -9,4 +9,10 @@
 export const renderingRevisions: Readonly<Record<string, number>> = {
   // With an address, it allowed a failover to lose any of the proxy's keys and certificates, whatever the user's limit was.
   "caddy.service": 1,
+  // They served other hosts without a password, and the group's isolated master accepted writes that were then lost.
+  "redis.service": 1,
+  "redis@.service": 1,
+  "redis-sentinel.service": 1,
+  // The former password of the superuser stayed valid after its file had changed.
+  "postgresql.service": 1,
 };

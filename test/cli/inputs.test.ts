@@ -111,6 +111,7 @@ test("paths in flotilla.toml are relative to that file", async ({ write, run }) 
   assert.match(await run(7, "apply d --dry-run --allow-path shared"), "new      shared.service");
   assert.match(await run(1, "apply d --dry-run"), "outside the directory");
 
+  write({ "d/app-redis.password": "of-the-test" });
   write({ "redis.service.njk": template("stray"), ...render("redis.service", "values.JSON") });
   assert.not.match(await run(7, "apply d --dry-run"), "stray");
 

@@ -150,7 +150,7 @@ test("only a unit for plain systemd can be enabled, and it warns of cluster sett
   directory,
 }) => {
   const system = join(directory, "systemd/system");
-  const redis = ["render", "redis.service", "--set", "local=yes"];
+  const redis = ["render", "redis.service", "--set", "local=yes", "--set", "bind=127.0.0.1"];
   assert.not.match((await run(...redis, "-o", system)).out, "Warning");
   assert.match(
     readFileSync(join(system, "app-redis.service"), "utf8"),

@@ -19,6 +19,9 @@ const removed = [
   "drbd-primary.service",
 ];
 
+/** The changelog gives the upgrade step for these defaults, which were unsafe. */
+const corrected = { "redis@.service": { min_replicas: 1 } };
+
 for (const { commit, text } of releasesWith("templates.json")) {
   for (const { name, unit, parameters } of JSON.parse(text("templates.json")) as Recorded[]) {
     if (removed.includes(name)) continue;
@@ -28,7 +31,8 @@ for (const { commit, text } of releasesWith("templates.json")) {
       assert.is(template.unit, unit);
 
       for (const each of parameters.filter(({ required }) => !required)) {
-        assert.equal(template.parameters[each.name]?.default, each.default, `the default of ${each.name}`);
+        const expected = corrected[name]?.[each.name] ?? each.default;
+        assert.equal(template.parameters[each.name]?.default, expected, `the default of ${each.name}`);
       }
 
       const given = Object.fromEntries(parameters.map((each) => [each.name, each.example ?? each.default]));

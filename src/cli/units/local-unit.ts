@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { quote } from "../../core/machine/ssh/shell.ts";
 import { attachmentBytesMax, dropInMode } from "../../core/unit/attachment.ts";
 import { warningsOfEnvironment } from "../../core/unit/environment-file.ts";
 import { unitTypes, unplaceableTypes } from "../../core/unit/name.ts";
@@ -179,6 +180,8 @@ const missingFile = (source: string, name: string, path: string): FlotillaError 
     `${basename(source)} refers to the file ${name}, but ${path} does not exist`,
     {
       at: source,
-      hint: "put attached files in the same directory as the unit file",
+      hint: name.endsWith(".password")
+        ? `write a password there, for example with: (umask 077; openssl rand -hex 24 >${quote(path)})`
+        : "put attached files in the same directory as the unit file",
     },
   );

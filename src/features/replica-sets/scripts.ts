@@ -261,7 +261,7 @@ export function builtInHookScript(): NonNullable<typeof builtIn> {
   if (builtIn) return builtIn;
 
   const parts = HOOK_PARTS.map((part) => shellScript(`features/replica-sets/scripts/postgresql/${part}.sh`));
-  const text = [...programScripts("postgresql-start"), ...parts].join("\n");
+  const text = [...programScripts("postgresql-password"), ...parts].join("\n");
   builtIn = { text, version: scriptVersion(text) };
   return builtIn;
 }

@@ -102,7 +102,7 @@ test("redis with an append-only file: it is not rewritten meanwhile, and is so a
 
 test("the shipped redis opens data of root, writes nowhere else, and its hook finds its port", async () => {
   const start = async (user: string) => {
-    const sets = ["name=other", "mount=/var/lib", "local=yes", "port=6380", `user=${user}`];
+    const sets = ["name=other", "mount=/var/lib", "local=yes", "port=6380", `user=${user}`, "password=none"];
     await write(
       "other.service",
       (await renderArgument("redis.service", [...sets, "arguments=--enable-protected-configs yes"])).text,
@@ -200,9 +200,9 @@ test("a Redis group starts from a snapshot, and its server gets no credentials",
   await restic("group", "init");
   await restic("group", "backup", "--tag=redis", "/var/lib/group-backup");
 
-  const sets = ["sentinels=1", "peers=127.0.0.1"];
+  const sets = ["sentinels=1", "peers=127.0.0.1", "bind=127.0.0.1"];
   await write("redis-sentinel.service", (await renderArgument("redis-sentinel.service", sets)).text);
-  sets.push("restore=yes", "repository=/srv/nas/group", "environment_file=/etc/restic.env");
+  sets.push("min_replicas=0", "restore=yes", "repository=/srv/nas/group", "environment_file=/etc/restic.env");
   await write("redis@.service", (await renderArgument("redis@.service", sets)).text);
   await shell("timeout 60 systemctl start redis@1 || { journalctl -n 30 -o cat >&2; exit 1; }");
   assert.is(await shell("redis-cli GET greeting"), "ahoy\n");

@@ -29,7 +29,16 @@ async function render(repository: string, password: string): Promise<string> {
   const make = (template: string, ...sets: string[]) =>
     scene.expect("render", template, ...sets, "-o", directory);
 
-  await make("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
+  await make(
+    "redis.service",
+    "--set=password=none",
+    "--set",
+    "mount=/var/lib",
+    "--set",
+    "local=yes",
+    "--set",
+    "restore=yes",
+  );
   await make("restore.service", ...where);
 
   // As docs/reference/backup-units.md has them.

@@ -24,7 +24,16 @@ test("a redis on its machine's own disk loses no acknowledged write while it is 
   const render = (template: string, ...sets: string[]) =>
     expect("render", template, ...sets, "-o", directory);
 
-  await render("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
+  await render(
+    "redis.service",
+    "--set=password=none",
+    "--set",
+    "mount=/var/lib",
+    "--set",
+    "local=yes",
+    "--set",
+    "restore=yes",
+  );
   await render("restore.service", ...where);
   await render("backup.service", ...where);
   await render("backup.timer", "--set", "every_s=5");

@@ -29,7 +29,7 @@ test("a former master rejoins as a replica, with what was written meanwhile", as
   await before.vanish();
 
   const after = await untilOneMaster();
-  await shell(after, "redis-cli SET new 1");
+  await shell(after, "timeout 60 sh -c 'until redis-cli SET new 1 | grep OK; do sleep 0.2; done'");
   await before.boot();
   await shell(before, "systemctl start redis-sentinel.service");
   await begin(before);

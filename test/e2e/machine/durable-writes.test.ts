@@ -218,7 +218,9 @@ function onInstance(commands: string): void {
     "bash",
     [
       "-c",
-      [...programScripts("postgresql-start", "postgresql-replicated"), ...parts, setUp, commands].join("\n"),
+      [...programScripts("postgresql-password", "postgresql-replicated"), ...parts, setUp, commands].join(
+        "\n",
+      ),
     ],
     {
       cwd: `${root}/pg`,

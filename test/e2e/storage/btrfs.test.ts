@@ -39,7 +39,7 @@ test.before(async () => {
   const make = (template: string, ...sets: string[]) =>
     expect("render", template, ...sets.flatMap((set) => ["--set", set]), "-o", directory);
 
-  await make("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
+  await make("redis.service", "password=none", "mount=/srv/local", "local=yes", "restore=yes");
   writeStoredFiles(directory, "btrfs", {
     "BACKUP_KEEP=20": 'BACKUP_KEEP=3 "BACKUP_VERIFY=grep -rq delta appendonlydir"',
   });

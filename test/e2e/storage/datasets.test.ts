@@ -61,7 +61,7 @@ test.before(async () => {
   const render = (template: string, ...sets: string[]) =>
     expect("render", template, ...sets.map((set) => `--set=${set}`), "-o", directory);
 
-  await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
+  await render("redis.service", "password=none", "mount=/srv/local", "local=yes", "restore=yes");
   writeStoredFiles(directory, "btrfs", { "BACKUP_KEEP=20": "BACKUP_KEEP=2" });
   await render("backup.timer", "every_s=3");
   appendFileSync(`${directory}/${service}`, "\n[X-Flotilla]\nMaxDataLoss=0\n");

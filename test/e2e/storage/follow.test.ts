@@ -34,7 +34,16 @@ test.before(async () => {
   const make = (template: string, ...sets: string[]) =>
     scene.expect("render", template, ...sets, "-o", directory);
 
-  await make("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
+  await make(
+    "redis.service",
+    "--set=password=none",
+    "--set",
+    "mount=/var/lib",
+    "--set",
+    "local=yes",
+    "--set",
+    "restore=yes",
+  );
   writeStoredFiles(directory, "restic", { "/srv/local/app-redis-data": data });
   await make("backup.timer", "--set", "every_s=5");
 

@@ -38,7 +38,16 @@ test.before(async () => {
   const make = (template: string, ...sets: string[]) =>
     scene.expect("render", template, ...sets, "-o", directory);
 
-  await make("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
+  await make(
+    "redis.service",
+    "--set=password=none",
+    "--set",
+    "mount=/var/lib",
+    "--set",
+    "local=yes",
+    "--set",
+    "restore=yes",
+  );
   await make("restore.service", ...where);
   await make("backup.service", ...where);
   await scene.expect("submit", `${directory}/app-redis-restore.service`);

@@ -14,7 +14,7 @@ skipFileIf(process.getuid?.() === 0 ? missing("pg_config") : "not running as roo
 const programs = execFileSync("pg_config", ["--bindir"], { encoding: "utf8" }).trim();
 
 const functions = [
-  ...programScripts("postgresql-start"),
+  ...programScripts("postgresql-password"),
   ...["state", "databases", "unlogged"].map((part) =>
     shellScript(`features/replica-sets/scripts/postgresql/${part}.sh`),
   ),
@@ -259,6 +259,24 @@ test("a conversion that cannot keep the rows names the tables, and loses nothing
 test("a database without unlogged tables causes no warning", () => {
   create();
   assert.equal([succeed("preserve_unlogged"), read("warnings")], ["", ""]);
+});
+
+test("the password of postgres follows its file", () => {
+  create();
+  start();
+
+  const PG_PASSWORD_FILE = `${root}/password`;
+  const verifier = () => sql("SELECT rolpassword FROM pg_authid WHERE rolname = 'postgres'");
+  assert.is(verifier(), "");
+
+  writeFileSync(PG_PASSWORD_FILE, "it's $ecret\r\n");
+  succeed("provision 60", { PG_PASSWORD_FILE });
+  assert.is(read("provision-error"), "");
+  assert.match(verifier(), /^SCRAM-SHA-256/);
+  assert.not.match(read("db/log"), "ecret");
+
+  writeFileSync(PG_PASSWORD_FILE, "\n");
+  assert.match(run("check_database_files", { PG_PASSWORD_FILE }).said, "first line of password is empty");
 });
 
 test.run();

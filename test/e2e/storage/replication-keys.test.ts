@@ -33,7 +33,7 @@ for (const name of ["btrfs", "restic"]) {
     const render = (template: string, ...sets: string[]) =>
       expect("render", template, ...[`name=${name}`, ...sets].map((set) => `--set=${set}`), "-o", directory);
 
-    await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes");
+    await render("redis.service", "password=none", "mount=/srv/local", "local=yes", "restore=yes");
     if (name === "btrfs") {
       const managedKey = { "Secret=copy.key": "ReplicationKey=yes", "copy.key": "replication.key" };
       writeStoredFiles(directory, "btrfs", { "app-redis": name, ...managedKey });
@@ -119,7 +119,14 @@ test("backup upgrade replaces a key for all machines, and keeps the snapshots", 
     const render = (template: string, ...sets: string[]) =>
       expect("render", template, ...[`name=${name}`, ...sets].map((set) => `--set=${set}`), "-o", directory);
 
-    await render("redis.service", "mount=/srv/local", "local=yes", "restore=yes", `port=${port}`);
+    await render(
+      "redis.service",
+      "password=none",
+      "mount=/srv/local",
+      "local=yes",
+      "restore=yes",
+      `port=${port}`,
+    );
     writeStoredFiles(directory, kind, { "app-redis": name });
 
     await expect("load", ...["", "-restore", "-backup"].map((part) => `${directory}/${name}${part}.service`));
@@ -164,7 +171,14 @@ test("a service with btrfs units changes to Data= with its data and snapshots", 
   await expect("stop", "old-btrfs");
   await expect("destroy", "old-btrfs-backup", "old-btrfs-restore");
 
-  const sets = ["name=old-btrfs", "mount=/srv/local", "local=yes", "port=6380", "standby=btrfs"];
+  const sets = [
+    "name=old-btrfs",
+    "mount=/srv/local",
+    "local=yes",
+    "port=6380",
+    "standby=btrfs",
+    "password=none",
+  ];
   await expect("start", "--replace", "redis.service.njk", ...sets.map((set) => `--set=${set}`));
   assert.is(await redis("GET k"), "kept");
 

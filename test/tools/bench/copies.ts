@@ -22,7 +22,15 @@ const churn = `while :; do dd if=/dev/urandom of=${DATA}/large bs=1M count=1 see
 
 async function startService(cluster: Cluster): Promise<void> {
   await cluster.expect("machine", "drain", "m3");
-  const settings = ["name=db", "mount=/srv", "local=yes", "standby=yes", "interval=5s", "failover_delay=0"];
+  const settings = [
+    "name=db",
+    "mount=/srv",
+    "local=yes",
+    "standby=yes",
+    "interval=5s",
+    "failover_delay=0",
+    "password=none",
+  ];
   await cluster.expect("start", "redis.service.njk", ...settings.map((one) => `--set=${one}`));
 }
 

@@ -34,7 +34,13 @@ export async function startLocal({ rig, expect }: Cluster): Promise<void> {
   };
 
   const where = { directory: DATA, repository: `${rig.storage.mountPoint}/backups` };
-  await render("redis.service", { mount: "/var/lib", local: true, restore: true, port: LOCAL_PORT });
+  await render("redis.service", {
+    mount: "/var/lib",
+    local: true,
+    restore: true,
+    port: LOCAL_PORT,
+    password: "none",
+  });
   await render("restore.service", where);
   await render("backup.service", { ...where, before: saying("began"), after: saying("$SERVICE_RESULT") });
   await render("backup.timer", { every_s: BACKUP_EVERY_S });

@@ -13,15 +13,20 @@ export function openRedis(host: string, port = 6379): Promise<Socket> {
 }
 
 /** Sends a command that redis answers with a number. */
-export function askNumber(socket: Socket, command: string): Promise<number> {
+export const askNumber = async (socket: Socket, command: string): Promise<number> =>
+  Number(await ask(socket, command, /^:(\d+)\r\n$/));
+
+export const expectOk = (socket: Socket, command: string) => ask(socket, command, /^\+(OK)\r\n$/);
+
+function ask(socket: Socket, command: string, reply: RegExp): Promise<string> {
   return new Promise((resolve, reject) => {
     // A socket that ended between two commands tells nobody any more.
     if (socket.destroyed) throw new Error("redis has closed the connection");
 
     const settle = (answer: Buffer | Error) => {
       socket.off("data", settle).off("error", settle).off("close", closed);
-      const value = /^:(\d+)\r\n$/.exec(String(answer))?.[1];
-      if (value !== undefined) resolve(Number(value));
+      const value = reply.exec(String(answer))?.[1];
+      if (value !== undefined) resolve(value);
       else reject(answer instanceof Error ? answer : new Error(String(answer)));
     };
 

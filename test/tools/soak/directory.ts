@@ -57,7 +57,7 @@ export async function renderDatabase(site: Site, version: number) {
     `address=${floatingAddress(rig)}/24`,
     "clients=any",
     `arguments=${engines[setup.engine].versionArgument}${version}`,
-    ...(setup.engine === "postgresql" ? postgresql : ["health=yes"]),
+    ...(setup.engine === "postgresql" ? postgresql : ["health=yes", "password=none"]),
   );
 
   await render(site, `${setup.engine}.service`, ...settings);

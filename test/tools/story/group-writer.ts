@@ -1,7 +1,7 @@
 import { Resolver } from "node:dns/promises";
 import type { Socket } from "node:net";
 import { sleep, systemClock } from "../../../src/util/clock.ts";
-import { askNumber, openRedis } from "../demo/redis.ts";
+import { askNumber, expectOk, openRedis } from "../demo/redis.ts";
 import type { Machine } from "../rig/machine.ts";
 
 /** A write that the master and at least one replica have. */
@@ -30,12 +30,14 @@ export async function addressesOf(machines: readonly Machine[], name: string): P
 }
 
 /** Pushes 1, 2, 3, ... onto the list `writes` of whoever has the name; each time the connection ends, the name is asked anew. */
-export function writeByName(machines: readonly Machine[], name: string): GroupWriter {
+export function writeByName(machines: readonly Machine[], name: string, password: string): GroupWriter {
   const acks: Ack[] = [];
   let attempts = 0;
   let isOver = false;
 
   const writeOn = async (socket: Socket): Promise<void> => {
+    await expectOk(socket, `AUTH ${password}`);
+
     while (!isOver) {
       const value = ++attempts;
       await askNumber(socket, `RPUSH writes ${value}`);

@@ -35,7 +35,16 @@ async function writeUnits(cluster: Cluster, directory: string): Promise<void> {
   const render = (template: string, ...sets: string[]) =>
     show(cluster, directory, "render", template, ...sets, "-o", directory);
 
-  await render("redis.service", "--set", "mount=/var/lib", "--set", "local=yes", "--set", "restore=yes");
+  await render(
+    "redis.service",
+    "--set=password=none",
+    "--set",
+    "mount=/var/lib",
+    "--set",
+    "local=yes",
+    "--set",
+    "restore=yes",
+  );
   await render("restore.service", ...where);
 
   const values = { directory: data, repository: `${mountPoint}/backups`, max_age: "1min", verify };

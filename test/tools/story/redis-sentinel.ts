@@ -13,6 +13,7 @@ import { headline, outageFigure, say, show, showBootstrap, until } from "./telli
 const template = "redis@.service";
 const master = "redis-master.flotilla";
 const saved = "/var/lib/redis-backup";
+const password = "of-the-group";
 const OUTAGE_AIM_S = 6;
 
 /** From a replica, if there is one: it has as much, and less to do. */
@@ -45,15 +46,20 @@ async function raise(): Promise<{ rig: Rig; cluster: Cluster; directory: string 
 /** Renders the units of the story, as a user would. */
 async function writeUnits(cluster: Cluster, directory: string): Promise<void> {
   mkdirSync(directory, { recursive: true });
-  writeFileSync(`${directory}/restic.env`, "RESTIC_PASSWORD=of-the-story\n", { mode: 0o600 });
+  writeFileSync(`${directory}/redis.password`, `${password}\n`, { mode: 0o600 });
+
+  const secrets = `RESTIC_PASSWORD=of-the-story\nREDISCLI_AUTH=${password}\n`;
+  writeFileSync(`${directory}/restic.env`, secrets, { mode: 0o600 });
 
   const repository = `${cluster.rig.storage.mountPoint}/backups`;
 
   const render = (name: string, ...sets: string[]) =>
     show(cluster, directory, "render", name, ...sets, "-o", directory);
 
-  await render("redis-sentinel.service");
-  await render(template, "--set", "restore=yes", "--set", `repository=${repository}`);
+  // The rig's network is not a private one.
+  const clients = `--set=clients=${cluster.rig.hostAddress}/24`;
+  await render("redis-sentinel.service", clients);
+  await render(template, clients, "--set", "restore=yes", "--set", `repository=${repository}`);
 
   const values = { name: "redis", group: true, directory: saved, repository, before: fetch, verify };
   writeFileSync(`${directory}/backup.json`, JSON.stringify(values));
@@ -64,9 +70,12 @@ async function writeUnits(cluster: Cluster, directory: string): Promise<void> {
 const listUnits = (cluster: Cluster, directory: string) =>
   show(cluster, directory, "list-units", "--fields", "unit,machine,active,health,backup");
 
+const redis = (machine: Machine, ...command: string[]) =>
+  machine.exec("env", `REDISCLI_AUTH=${password}`, "redis-cli", ...command);
+
 /** `master`, `slave`, or nothing: what the redis on a machine says of itself. */
 const roleOf = (machine: Machine): Promise<string> =>
-  machine.exec("redis-cli", "ROLE").then(
+  redis(machine, "ROLE").then(
     (answer) => answer.split("\n")[0] ?? "",
     () => "",
   );
@@ -97,7 +106,7 @@ const masterIn = async (rig: Rig): Promise<Machine> => {
 
 /** What is in the list that the writer fills. */
 const writesOn = async (machine: Machine): Promise<ReadonlySet<number>> =>
-  new Set((await machine.exec("redis-cli", "LRANGE", "writes", "0", "-1")).split("\n").map(Number));
+  new Set((await redis(machine, "LRANGE", "writes", "0", "-1")).split("\n").map(Number));
 
 const missing = (acks: readonly Ack[], there: ReadonlySet<number>): number =>
   acks.filter(({ value }) => !there.has(value)).length;
@@ -130,7 +139,7 @@ export async function play(): Promise<Outcome> {
   await show(cluster, directory, "start", `${directory}/redis-backup.timer`);
 
   headline("A writer finds the master by name, and counts a write only when a replica has it too (WAIT 1)");
-  const writer = writeByName(rig.machines, master);
+  const writer = writeByName(rig.machines, master, password);
   await until("300 writes are acknowledged", () => writer.acks.length > 300);
   await until("the group was saved", async () => (await cluster.unit("redis@1.service"))?.backup?.at != null);
   await sleep(systemClock, 2_000);

@@ -33,7 +33,7 @@ export interface DataStorage {
  * With both a standby and a repository, those units replicate, and an archive unit with its own timer writes to the repository.
  */
 export function derivedUnitsFor(
-  { name, flotilla: { data }, attachments }: Unit,
+  { name, text, flotilla: { data }, attachments }: Unit,
   { paths, standby, poolIntervalMs }: DataStorage,
 ): Unit[] {
   if (!data) return [];
@@ -60,9 +60,10 @@ export function derivedUnitsFor(
 
   // Only the timer follows the cluster. The limits of age and loss stay those of the declaration.
   const intervalMs = (data.hasOwnInterval ? undefined : poolIntervalMs) ?? data.intervalMs;
+  const login = text.includes(`\n${redisLogin("%n")}`) ? redisLogin(name) : "";
   const units = [
     unit(names.restore, restoreText(name, stored, restoreUnit), restoreUnit.files),
-    unit(names.backup, backupText(name, name, stored, data.intervalMs, method), method.files),
+    unit(names.backup, backupText(name, name, stored, data.intervalMs, method) + login, method.files),
     // The first run comes at once, because a failover needs a snapshot.
     unit(names.timer, timerText(name, 3, intervalMs)),
   ];
@@ -72,10 +73,13 @@ export function derivedUnitsFor(
   return [
     ...units,
     // The cluster keeps one record for each Backup=, and the service's own record is that of its replica.
-    unit(names.archive, backupText(name, names.archive, stored, data.archiveMs, store), store.files),
+    unit(names.archive, backupText(name, names.archive, stored, data.archiveMs, store) + login, store.files),
     unit(names.archiveTimer, timerText(name, 15, data.archiveMs)),
   ];
 }
+
+/** The template redis.service keeps its password in this file while it runs. A backup needs it to suspend rewrites of the log. */
+const redisLogin = (service: string): string => `EnvironmentFile=-%t/${service}.auth\n`;
 
 /** How snapshots reach one destination: the lines of [Service] for both units and for each, and the files that they need. */
 interface Method {

@@ -110,7 +110,7 @@ test("a change between File= and Secret= prints neither side", async ({ write, r
 test("[[render]] passes empty lists on", async ({ write, run, units }) => {
   write({
     "d/flotilla.toml":
-      'submit = ["*"]\n[[render]]\ntemplate = "redis.service"\nset = { name = 5, local = true, clients = [] }',
+      'submit = ["*"]\n[[render]]\ntemplate = "redis.service"\nset = { name = 5, local = true, clients = [], password = "none" }',
   });
 
   await run(0, "apply d");

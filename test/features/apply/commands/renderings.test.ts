@@ -66,6 +66,8 @@ for (const [change, files] of [
 
 test("start accepts another version's rendering, but no edit of it", async (context) => {
   const { run, write, units } = context;
+  write({ "cache.password": "of-the-test" });
+
   const { name, text, present } = await deployOtherRendering(context, "redis.service", ["name=cache"]);
   assert.match(await run(0, "submit redis.service.njk --set name=cache"), note);
   assert.match(await run(1, "submit redis.service.njk --set name=cache --set port=1"), "differs");

@@ -29,7 +29,7 @@ serve() {
 set_up() {
   local version
   PG_PROGRAMS=${PG_PROGRAMS:-$(find_programs "$PG_DIRECTORY")}
-  PG_DATABASE_FILES=${PG_DATABASE_FILES:-}
+  PG_DATABASE_FILES=${PG_DATABASE_FILES:-} PG_PASSWORD_FILE=${PG_PASSWORD_FILE:-}
   check_database_files
   [ -x "$PG_PROGRAMS/postgres" ] ||
     fail postgresql-missing "$PG_PROGRAMS/postgres not found on this machine: install PostgreSQL, or set the template's programs parameter"
@@ -48,7 +48,7 @@ set_up() {
     sync -f "$PG_DIRECTORY.replica"
   fi
   rm -rf "$PG_DIRECTORY.new"
-  declare -p PG_DIRECTORY PG_PROGRAMS PG_PORT PG_DATABASE_FILES >"$run/settings"
+  declare -p PG_DIRECTORY PG_PROGRAMS PG_PORT PG_DATABASE_FILES PG_PASSWORD_FILE >"$run/settings"
 }
 
 # Succeeds if the server has failed to start with lower limits, for example because of prepared transactions. It is then promoted
