@@ -22,6 +22,7 @@ export const introducedIn = {
   "rendering-digests": 19,
   "stopped-backups": 19,
   "file-owners": 19,
+  "kept-migrations": 19,
 } as const satisfies Record<string, number>;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

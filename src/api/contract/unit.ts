@@ -407,7 +407,7 @@ export const unitView = z.strictObject({
   migratedBy: unitName
     .optional()
     .describe(
-      "a job that has changed since the previous revision, which is therefore not restored automatically",
+      "a job or service that may have migrated data since the previous revision, which is therefore not restored automatically",
     ),
   archive: backupView
     .optional()

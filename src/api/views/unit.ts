@@ -187,7 +187,8 @@ function replicatedFields({ state, catalog }: View, name: string) {
   const placement = state.placements.get(name);
   const machine = state.machines.get(placement?.machine ?? "");
   const archive = unit?.flotilla.data && viewBackup({ state, catalog }, derivedNames(name).archive).backup;
-  const migratedBy = !record?.undone && migrationOf({ state, catalog }, name, () => true);
+  const migratedBy =
+    record?.migratedBy ?? (!record?.undone && migrationOf({ state, catalog }, name, () => true));
 
   return {
     name,

@@ -10,6 +10,7 @@ export const rollouts: Feature = {
   options: () => import("./options.ts"),
   state: () => import("./state/hooks.ts"),
   decisions: () => import("./decisions/hooks.ts"),
+  scripts: () => import("./scripts/hooks.ts"),
   controller: () => import("./controller.ts"),
   requests: () => import("./requests.ts"),
   routes: () => import("./routes/hooks.ts"),

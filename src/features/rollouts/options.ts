@@ -33,9 +33,9 @@ const options: readonly FlotillaOption[] = [
     value: "BOOLEAN",
     example: "AutoRollback=no",
     meaning:
-      "With no, a new revision that fails is kept, as are the units that changed with it, and its rollout ends there. Use it if the " +
-      "service migrates its data itself. With yes, it is rolled back even after a migration job has run. The rollout of a global " +
-      "service is always reverted. Default: it is rolled back unless a job that it waits for has changed and run.",
+      "With no, a new revision that fails is kept, as are the units that changed with it, and its rollout ends there. With yes, " +
+      "it is rolled back even if it may have migrated data. The rollout of a global service is always reverted. Default: it is " +
+      "rolled back unless a job that it waits for has changed and run, or it has a new program and its data have changed.",
     read: (ctx) => ({ rollsBack: readOption(ctx, "AutoRollback", parseBoolean) }),
   },
 ];

@@ -214,6 +214,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     tryHandshake: async () => ({ validFromMs: 0, validToMs: Date.UTC(3000, 0) }),
     readExposure: async () => ({ publicAddresses: [], isNetworkPrivate: false }),
     readAccountIds: async () => [],
+    hasChangedData: async () => false,
     listFileOwners: async () => undefined,
     measureData: async () => "",
     unmountData: async () => {},

@@ -123,7 +123,7 @@ const first = "[ ! -e /data/schema2 ]; echo code1 >>/data/log; sleep 9999";
 const readShop = (): Promise<string> =>
   shell("shop", "find /var/lib/flotilla-compose/shop/ -name log -exec cat {} +");
 
-test("a project whose rollback has failed returns with the command that apply names", async () => {
+test("a project that has migrated its data itself returns with the command that apply names", async () => {
   write("shop/image", { Dockerfile: "FROM scratch\nADD root.tar /\nENV PATH=/bin" });
   await rig.machines[0]!.exec(
     "sh",
@@ -135,13 +135,16 @@ test("a project whose rollback has failed returns with the command that apply na
   await run(0, "apply", shop(first));
   await backUp("shop");
 
+  assert.match(await run(1, "apply", shop("exit 1")), "rolled back shop-web.service to the previous");
+  await waitUntil(30_000, "the previous program runs", async () => (await readShop()) === "code1 code1");
+
   const failure = await run(1, "apply", shop("echo half >>/data/log; echo >/data/schema2; exit 1"));
-  assert.match(failure, "changed the data, run flotillactl rollback shop --data");
+  assert.match(failure, "shop-web.service may have migrated its data");
 
   // Another attempt must not replace the snapshot with one of the damaged data.
   assert.is(keptIn(await run(1, "apply", shop("exit 2"))), keptIn(failure));
   await run(0, "rollback", "shop", "--data", "--yes", "--timeout=60");
-  assert.is(await readShop(), "code1 code1");
+  assert.is(await readShop(), "code1 code1 code1");
   assert.not.match((await ctl(["cluster", "status"])).stdout, "rolled back");
 });
 
@@ -163,7 +166,7 @@ test("the snapshot survives the pool's retention and two moves", async () => {
 
   await leaveStandby("shop");
   await run(0, "rollback", "shop", "--data", "--yes", "--timeout=60");
-  assert.is(await readShop(), "code1 code1 code1");
+  assert.is(await readShop(), "code1 code1 code1 code1");
   await expect("destroy", "shop");
 });
 

@@ -153,10 +153,9 @@ async function runOnce(
     if (isSavedAsStopped(view, by)) return done;
   }
 
-  // The release may be what repairs a crashing service, so its last backup has to do, if there is one.
-  const isSaved = view.state.backups.get(view.catalog.get(by)?.flotilla.backup?.of ?? "")?.at != null;
-  return canSaveStopped && !isSaved
-    ? { ...done, problem: "it is down, and has no backup yet; flotillactl stop takes one" }
+  // A crashing service may start again at any moment. If a stop cannot save it either, only the release can repair it.
+  return canSaveStopped && !isStopped(view, service)
+    ? { ...done, problem: `it is down; run flotillactl stop ${service}, which saves its data` }
     : { ...done, problem: "it is not running", isUnavoidable: true };
 }
 

@@ -34,20 +34,27 @@ interface Call {
   readonly rest: readonly string[];
 }
 
-/** The mounts of the container that a command creates; undefined if it creates none. */
-export function containerOf(
-  words: readonly string[],
-): { readonly runtime: Runtime; readonly mounts: readonly ContainerMount[] } | undefined {
+interface Container {
+  readonly runtime: Runtime;
+  readonly mounts: readonly ContainerMount[];
+  /** Its entry point, image and arguments. */
+  readonly program: readonly string[];
+}
+
+/** The container that a command creates, if any. */
+export function containerOf(words: readonly string[]): Container | undefined {
   const call = callOf(words);
   if (!call || !/^((container|pod) )?(run|create)$/.test(call.verb)) return undefined;
 
-  const mounts = splitOptions(call.rest).options.flatMap(([name, value]): ContainerMount[] => {
+  const { options, rest } = splitOptions(call.rest);
+  const mounts = options.flatMap(([name, value]): ContainerMount[] => {
     if (name === "-v" || name === "--volume") return [parseVolume(value)];
     if (name === "--tmpfs") return [{ source: none, target: value.split(":")[0] ?? "" }];
     return name === "--mount" ? [parseMount(value)] : [];
   });
 
-  return { runtime: call.runtime, mounts };
+  const entryPoint = options.flatMap(([name, value]) => (name === "--entrypoint" ? value : []));
+  return { runtime: call.runtime, mounts, program: [...entryPoint, ...rest] };
 }
 
 export function volumeDefinitionOf(words: readonly string[]): VolumeDefinition | undefined {

@@ -4,6 +4,7 @@
 
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
 import { isUnobserved } from "../../../core/leader/decisions/situation.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { LeaderComponent } from "../../../core/leader/queue.ts";
@@ -15,15 +16,8 @@ import { isFailure, statusStableMs } from "../../../core/unit/status.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
 import { type Finding, minHealthyMsOfRequest } from "../decisions/hooks.ts";
-import { hasCompleted, migrationOf } from "../decisions/migrations.ts";
-import {
-  confirmContact,
-  findingOn,
-  judgeUnit,
-  unreachable,
-  withPreviousDefinition,
-  worstFinding,
-} from "./findings.ts";
+import { confirmContact, judgeUnit, unreachable, withPreviousDefinition, worstFinding } from "./findings.ts";
+import { findMigration } from "./migrations.ts";
 
 /** A unit that fails this often during its verification has failed, even if systemd restarts it each time. */
 const FAILURES_MAX = 3;
@@ -80,7 +74,8 @@ export function createVerifier(leader: Leader): LeaderComponent {
 
   const conclude = async (since: number, verdict: Verdict): Promise<void> => {
     const records = recordsOf(since);
-    const problem = hasFailed(verdict) ? rollbackObstacle(leader, records) : undefined;
+    const migratedBy = hasFailed(verdict) ? await findMigration(leader, records) : undefined;
+    const problem = hasFailed(verdict) ? rollbackObstacle(leader, records, migratedBy) : undefined;
     const goesBack = hasFailed(verdict) && problem === undefined;
     const why = hasFailed(verdict) ? verdict.why : "started successfully";
     const names = records.map(({ name }) => name);
@@ -92,6 +87,7 @@ export function createVerifier(leader: Leader): LeaderComponent {
       reason: problem === undefined ? why : `${why}; rollback is not possible: ${problem}`,
       again: goesBack ? withUsers(view, names) : [],
       ...(goesBack && verdict.cause && { cause: verdict.cause }),
+      ...(migratedBy && supports(view.state, "kept-migrations") && { migratedBy }),
     });
 
     if (!answer.ok) {
@@ -141,15 +137,14 @@ export function createVerifier(leader: Leader): LeaderComponent {
 }
 
 /** Why a failed release is kept. The previous definitions can also be invalid by now, because other units have changed. */
-function rollbackObstacle(leader: Leader, records: readonly UnitRecord[]): string | undefined {
-  const { view } = leader;
+function rollbackObstacle(
+  { view }: Leader,
+  records: readonly UnitRecord[],
+  migratedBy: string | undefined,
+): string | undefined {
   const manual = records.find(({ name }) => view.catalog.get(name)?.flotilla.rollsBack === false);
   if (manual) return `${manual.name} has automatic rollbacks turned off`;
-
-  for (const { name } of records) {
-    const job = migrationOf(view, name, (one) => hasCompleted(findingOn(leader, one, view.homeOf(one))));
-    if (job !== undefined) return `${job} has run, so the previous revision would meet migrated data`;
-  }
+  if (migratedBy) return `${migratedBy} may have migrated the data`;
 
   try {
     checkGroups(view, records.flatMap(withPreviousDefinition));

@@ -25,7 +25,7 @@ import { isPart } from "../../../core/unit/unit.ts";
 import { revisionsOf } from "../state/revisions.ts";
 import { isRestart, type Rollout, type RolloutProgress, type RolloutStep } from "../state/rollouts.ts";
 import type { Failure, FailureCause } from "../state/verification.ts";
-import { hasCompleted, migrationOf } from "./migrations.ts";
+import { dataOfNewProgram, hasRun, migrationOf } from "./migrations.ts";
 
 /** A status, with the reason that is recorded if it fails a verification. */
 export interface Finding extends UnitStatus {
@@ -269,9 +269,12 @@ export function minHealthyMsOfRequest(view: View, records: readonly UnitRecord[]
 /** A global unit has one definition, which would reach all machines if its rollout just ended. */
 function afterFailure(facts: RolloutFacts, rollout: Rollout, failure: Failure): Partial<RolloutProgress> {
   const { view, conditionOf } = facts;
+
+  // The verifier has already rolled back a unit that left its data alone.
   const isMigrated = (unit: string): boolean =>
     hasDefinition(view, unit, changeOf(rollout, unit).to) &&
-    migrationOf(view, unit, (job) => hasCompleted(conditionOf(job))) !== undefined;
+    (migrationOf(view, unit, (job) => hasRun(conditionOf(job))) !== undefined ||
+      dataOfNewProgram(view, unit, changeOf(rollout, unit).from).size > 0);
 
   const isManual = ({ units }: RolloutStep): boolean =>
     units.some((unit) => view.catalog.get(unit)?.flotilla.rollsBack === false || isMigrated(unit));

@@ -81,6 +81,7 @@ export function isReleaseUnfinished(
   return last.units.some(({ name, contents }) => {
     const record = state.units.get(name);
     if (record?.trial) return keyOf(record.trial.former) === contents;
+    if (record?.migratedBy) return isDown(name);
     return record?.undone && isDown(name) && hasRestorePoint(state, record);
   });
 }

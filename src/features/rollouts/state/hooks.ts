@@ -52,6 +52,8 @@ declare module "../../../core/cluster/state.ts" {
     readonly trial?: Verification;
     /** The last rollback. Present until the next request for the unit. */
     readonly undone?: Undone;
+    /** This definition has failed, and is kept because that unit may have migrated data. Present until the next request. */
+    readonly migratedBy?: string;
   }
 }
 
@@ -94,7 +96,7 @@ const commands = {
   "rollout-advance": request(advanceRollout),
   "restore-points": request(recordRestorePoints),
   "unfinished-rollback": request(recordUnfinishedRollback),
-  "end-trial": decision(endVerification),
+  "end-trial": decision(endVerification, { format: ({ migratedBy }) => migratedBy !== undefined && 19 }),
 };
 
 declare module "../../../core/cluster/command.ts" {

@@ -97,8 +97,11 @@ function keepStart({ placements }: ClusterState, unit: string, keptStart: number
   if (placement && keptStart !== undefined) placements.set(unit, { ...placement, keptStart });
 }
 
-/** A request clears the last rollback, and ends the verification unless the unit is to keep running. */
-export function afterRequest({ trial, undone, ...record }: UnitRecord, desired: Desired): UnitRecord {
+/** A request clears the outcome of the last verification, and ends the verification unless the unit is to keep running. */
+export function afterRequest(
+  { trial, undone, migratedBy, ...record }: UnitRecord,
+  desired: Desired,
+): UnitRecord {
   if (desired !== "launched") return record;
   const { unfinishedRollback: _, ...launched } = record;
   return trial === undefined ? launched : { ...launched, trial };
@@ -110,12 +113,13 @@ interface EndVerification extends Failure {
   readonly goesBack: boolean;
   /** The placed units to restart, including those that depend on the units that are rolled back. */
   readonly again: readonly string[];
+  readonly migratedBy?: string;
 }
 
 /** Accepts the new definitions, or rolls all the units back and restarts them on their machines. */
 export function endVerification(
   ctx: ApplyContext,
-  { units, goesBack, reason, cause, again }: EndVerification,
+  { units, goesBack, reason, cause, again, migratedBy }: EndVerification,
 ): Answer {
   const { state, changes, tell } = ctx;
 
@@ -134,7 +138,7 @@ export function endVerification(
     changes.units.add(unit);
 
     if (!goesBack) {
-      state.units.set(unit, record);
+      state.units.set(unit, { ...record, ...(migratedBy && { migratedBy }) });
       tell({ kind: "kept", unit, reason });
       continue;
     }

@@ -385,14 +385,14 @@ test("a machine that is lost during a rollout does not stop it", async () => {
   assert.equal([versions(), rollout().phase], ["2222", "completed"]);
 });
 
-test("after a migration, a failed rollout is reverted only if the previous release served beside it", async () => {
-  for (const [stopped, expected] of [
-    [[], /^1111/],
-    [instances.slice(1), /^22/],
+test("after a migration, a failed rollout is reverted only on request", async () => {
+  for (const [more, expected] of [
+    ["AutoRollback=yes\n", /^1111/],
+    ["", /^2211/],
   ] as const) {
-    const { requests, release, pass, start, versions, broken, machines, home } =
-      await scene("After=migrate.service\n");
-    if (stopped.length > 0) await requests.desire(stopped, "loaded", "stop");
+    const { release, pass, start, versions, broken, machines, home } = await scene(
+      `After=migrate.service\n${more}`,
+    );
     await pass(5_000);
     await start({ "migrate.service": "[Service]\nType=oneshot\nExecStart=/bin/migrate\n" });
     machines[home("migrate.service")].become("migrate.service", "inactive");

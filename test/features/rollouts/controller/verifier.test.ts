@@ -108,24 +108,31 @@ test("a rollback waits for a process with data that is still starting", async ()
   assert.is(record()?.text, web(1));
 });
 
-test("a revision is rolled back if it waits for a new unit of its group, and that fails", async () => {
-  const { start, record, pass, machine } = await scene();
-  const { start: startUnit } = machine.link;
-  machine.link.start = async (unit) => {
-    if (unit !== "migrate.service") return startUnit(unit);
-    machine.become(unit, "failed");
-    return "failed";
-  };
+test("a release whose new job fails, perhaps half-way, is rolled back only on request", async () => {
+  for (const more of ["", "AutoRollback=yes\n"]) {
+    const { start, record, pass, machine } = await scene();
+    const { start: startUnit } = machine.link;
+    machine.link.start = async (unit) => {
+      if (unit !== "migrate.service") return startUnit(unit);
+      machine.become(unit, "failed");
+      return "failed";
+    };
 
-  await start({
-    "migrate.service": `[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/migrate\n[X-Fleet]\nMachineOf=${name}\n`,
-    [name]: `${web(2)}After=migrate.service\n`,
-  });
+    await start({
+      "migrate.service": `[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/migrate\n[X-Fleet]\nMachineOf=${name}\n`,
+      [name]: `${web(2)}After=migrate.service\n${more}`,
+    });
 
-  await pass(5_000);
-  assert.is(record()?.text, web(1));
-  assert.match(record()?.undone?.reason ?? "", "migrate.service failed");
-  assert.is(machine.active.get(name), "active");
+    await pass(5_000);
+    if (more === "") {
+      assert.is(record()?.migratedBy, "migrate.service");
+      continue;
+    }
+
+    assert.is(record()?.text, web(1));
+    assert.match(record()?.undone?.reason ?? "", "migrate.service failed");
+    assert.is(machine.active.get(name), "active");
+  }
 });
 
 test("what says HealthCheck= has to become healthy, and goes back when it is unhealthy", async () => {
@@ -361,6 +368,35 @@ test("a failed release is kept only if a job that it waits for has changed and c
     }
 
     assert.match(record().text, `web ${expected}`);
+  }
+});
+
+test("a failed release is kept if it has a new program, and its data may have changed", async () => {
+  const unit = (lines) => `[Service]\nStateDirectory=web\n${lines}\n[X-Flotilla]\nExclusive=yes\n`;
+  const container = (words) => `ExecStart=/usr/bin/podman run ${words}`;
+  const unknown = () => Promise.reject(new Error("no answer"));
+
+  for (const [before, after, hasChanged, isKept] of [
+    ["ExecStart=/bin/a", "ExecStart=/bin/broken", async () => true, true],
+    ["ExecStart=/bin/a", "ExecStart=/bin/broken", unknown, true],
+    ["ExecStart=/bin/a", "ExecStart=/bin/broken", async () => false, false],
+    ["ExecStart=/bin/a", "ExecStart=/bin/a\nEnvironment=A=broken", unknown, false],
+    ["ExecStart=/bin/a", "ExecStart=/bin/broken\n[X-Flotilla]\nAutoRollback=yes", unknown, false],
+    [container("app:1"), container("app:broken"), async () => true, true],
+    [container("app:1"), container("--env A=broken app:1"), unknown, false],
+  ] as const) {
+    const { start, record, pass, breakOn, machine } = await scene();
+    await start({ [name]: unit(before) });
+    await pass(5_000);
+
+    machine.link.hasChangedData = hasChanged;
+    breakOn("broken");
+    await start({ [name]: unit(after) });
+    await pass(10_000);
+    assert.equal(
+      [record().text, record().migratedBy],
+      isKept ? [unit(after), name] : [unit(before), undefined],
+    );
   }
 });
 

@@ -164,6 +164,7 @@ export async function connectSimulated(
       }),
       findEscapes: async () => [],
       readAccountIds: async () => [],
+      hasChangedData: async () => false,
       listFileOwners: async () => undefined,
       measureData: async () => "",
       unmountData: async () => {},
