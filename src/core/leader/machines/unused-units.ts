@@ -81,7 +81,8 @@ export function createUnusedUnits(
     if (stopsUnasked(here, unit, wanted)) record(unit, "no launched unit uses it any more");
 
     await findOwnUsers(link, observedUnits, unit, "stopped").then((users) => {
-      for (const user of users) record(user, `it depends on ${unit}`);
+      // Flotilla's transient units, such as the connection to a standby, belong to the unit that stops.
+      for (const user of users) if (!user.startsWith("flotilla-")) record(user, `it depends on ${unit}`);
     }, warn);
   };
 
