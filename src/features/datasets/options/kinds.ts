@@ -13,8 +13,8 @@ export interface DataKind {
   readonly note?: string;
   /** DataKind= does not accept it; only templates use it. */
   readonly isInternal?: true;
-  /** A stopped service cannot be saved, so a planned move has no final backup. */
-  readonly needsRunningService?: true;
+  /** A further script for the backup units of Data=. Templates embed `scripts`, so an addition there would restart services. */
+  readonly suppliedScript?: string;
   /** The kind whose snapshots have the same form, so that either can be restored into the other. */
   readonly sameFormAs?: string;
   readonly hasPointInTimeRecovery?: true;
@@ -31,7 +31,10 @@ export const dataKinds: ReadonlyMap<string, DataKind> = new Map(
       isInternal: true,
       hasPointInTimeRecovery: true,
     },
-    mariadb: { scripts: ["ownership", "mariadb-apparmor", "kinds/mariadb"], needsRunningService: true },
+    mariadb: {
+      scripts: ["ownership", "mariadb-apparmor", "kinds/mariadb"],
+      suppliedScript: "kinds/mariadb-stopped",
+    },
     freeze: { scripts: ["kinds/freeze"], sameFormAs: "files" },
   }),
 );
@@ -50,11 +53,12 @@ export function describeKinds(): string {
   return `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
 }
 
-/** A `before` hook may need the running service, for example to make a dump. */
+/**
+ * A stopped service is saved without its `before` hook, which may need the running service. That suffices if a restore returns
+ * the files as they are, but a `restore` hook would load the dump of an earlier run.
+ */
 export const canSaveStopped = ({
-  kind,
   hooks,
 }: {
-  kind: string;
-  hooks: { before?: string | undefined };
-}): boolean => !dataKinds.get(kind)?.needsRunningService && hooks.before === undefined;
+  hooks: Partial<Record<"before" | "restore", string | undefined>>;
+}): boolean => hooks.before === undefined || hooks.restore === undefined;

@@ -8,6 +8,7 @@ import type { ClusterState, UnitRecord } from "../../../core/cluster/state.ts";
 import { withSuppliedFiles } from "../../../core/reconcile/supplied-files.ts";
 import { type Attachment, wholeText } from "../../../core/unit/attachment.ts";
 import { parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
+import { shellScript } from "../../../util/shell-script.ts";
 import { isDerived } from "../options/data.ts";
 import { dataKinds } from "../options/kinds.ts";
 import { btrfsScript, programLines, programText } from "./program.ts";
@@ -43,8 +44,10 @@ function programFile(name: string): Attachment {
   const known = programFiles.get(name);
   if (known) return known;
 
-  const [program = "", kind] = name.split(".");
-  const text = name === BTRFS_SCRIPT ? btrfsScript() : `${programText(program, kind)}\n`;
+  const [program = "", kind = ""] = name.split(".");
+  const { suppliedScript } = dataKinds.get(kind) ?? {};
+  const more = suppliedScript ? shellScript(`features/datasets/scripts/${suppliedScript}.sh`) : "";
+  const text = name === BTRFS_SCRIPT ? btrfsScript() : `${more}${programText(program, kind)}\n`;
   const file: Attachment = { kind: "file", name, text, mode: 0o644, isSecret: false };
   programFiles.set(name, file);
 

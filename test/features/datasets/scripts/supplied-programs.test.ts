@@ -19,6 +19,7 @@ import {
   withEmbeddedPrograms,
   withSuppliedPrograms,
 } from "../../../../src/features/datasets/scripts/supplied-programs.ts";
+import { shellScript } from "../../../../src/util/shell-script.ts";
 import { releasedPrograms } from "../../../released/programs.ts";
 
 const released = releasedPrograms();
@@ -57,7 +58,8 @@ test("every program of the latest release has a replacement", () => {
   for (const { program, kind, text } of embedded) {
     const hint = `${program}.${kind}.sh has the hash ${programHash(embeddedProgram(text))}`;
     assert.ok(replacementOf(embeddedProgram(text)), hint);
-    assert.equal(filesOf({ name: "a.service", text }), [programText(program, kind)], hint);
+    const more = kind === "mariadb" ? shellScript("features/datasets/scripts/kinds/mariadb-stopped.sh") : "";
+    assert.equal(filesOf({ name: "a.service", text }), [more + programText(program, kind)], hint);
     assert.equal(filesOf({ name: "a.service", text: `${text}\nStandardInputText=edited` }), []);
   }
 });
