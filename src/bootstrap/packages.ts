@@ -8,11 +8,10 @@ import type { Draft } from "./init/draft.ts";
 import { runShell } from "./operations.ts";
 import { judgePodman } from "./podman.ts";
 import { epelHint, judgeRestic } from "./restic.ts";
-import { forEachMachine, withoutFailed } from "./run.ts";
+import { forEachMachine } from "./run.ts";
 import { planForMachines, type Step, type Task } from "./step.ts";
 import type { TargetMachine } from "./survey.ts";
 import { formatSetting } from "./toml-lines.ts";
-import { readUserIds, type UserIds, warnOfDifferingUids } from "./user-ids.ts";
 
 const INSTALL_MS = 30 * 60_000;
 
@@ -28,19 +27,9 @@ export const packages: Step = {
   }),
 
   async *plan(pass, targets) {
-    const before = new Map<TargetMachine, UserIds>();
-    yield planForMachines(pass, targets, async (target) => {
-      before.set(target, await readUserIds(target.connection));
-      return planPackages(target, listedPackages(pass.file, target.machine));
-    });
-
-    const users = await forEachMachine(pass, withoutFailed(pass, targets), async (target) => ({
-      name: target.machine.name,
-      before: before.get(target) ?? new Map(),
-      after: await readUserIds(target.connection),
-    }));
-
-    warnOfDifferingUids(pass.report, users);
+    yield planForMachines(pass, targets, (target) =>
+      planPackages(target, listedPackages(pass.file, target.machine)),
+    );
   },
 
   async check(pass, targets) {

@@ -21,6 +21,8 @@ import {
   fileOwnersOf,
   keepsOwnersByName,
   presentOwnersOf,
+  sharedMountsOf,
+  sharedOwnersOf,
 } from "./decisions.ts";
 import type { Account, DataOwner } from "./state.ts";
 
@@ -88,30 +90,38 @@ function recordOwners(leader: Leader): LeaderComponent {
 function machineWithFiles({ view, controllers }: Leader, unit: string): string | undefined {
   const machine = view.homeOf(unit) ?? "";
   const { link, units } = controllers.get(machine) ?? {};
-  if (!link || !units || !keepsOwnersByName(view, unit)) return undefined;
+  if (!link || !units) return undefined;
+  if (!keepsOwnersByName(view, unit) && sharedMountsOf(view, unit).length === 0) return undefined;
 
   // Only a running service shows whether it is a container.
   const hasRun = view.state.newestData.get(unit)?.machine === machine && machine in fileOwnersOf(view, unit);
   return units.of(unit).active === "active" || (hasRun && isStopped(view, unit)) ? machine : undefined;
 }
 
-async function readFileOwners(leader: Leader, unit: string, machine: string): Promise<void> {
+/** Returns false if the service runs a container. */
+async function readFileOwners(leader: Leader, unit: string, machine: string): Promise<boolean> {
   const { view } = leader;
   const { directory = "", mounts = [] } = specOf(view.catalog, unit);
-  const owners = await linkTo(leader, machine).listFileOwners(unit, directory, mounts);
+  const shared = sharedMountsOf(view, unit);
+  const question =
+    shared.length > 0 ? ["list_users", unit, ...shared] : ["list_owners", unit, directory, mounts.join(":")];
+  const owners = await linkTo(leader, machine).listFileOwners(question);
   const { byMachine = {} } = view.state.dataOwners.get(unit) ?? {};
 
   // An earlier reading may have come before a script started its container, whose IDs must not be translated.
   const next = owners ? { ...byMachine, [machine]: owners } : {};
 
   // A restore may have begun meanwhile.
-  if (machineWithFiles(leader, unit) !== machine || isDeepStrictEqual(next, byMachine)) return;
-  await updateOwner(leader, unit, { byMachine: next });
+  if (machineWithFiles(leader, unit) === machine && !isDeepStrictEqual(next, byMachine)) {
+    await updateOwner(leader, unit, { byMachine: next });
+  }
+
+  return owners !== undefined;
 }
 
 /** A service creates most kinds of files soon after its start, so the pauses between readings grow. */
 const PAUSE_MS_MIN = 2_000;
-const PAUSE_MS_MAX = 60_000;
+const PAUSE_MS_MAX = 6 * 3_600_000;
 
 /** The pause after reading a large tree is at least this multiple of the time taken. */
 const PAUSE_FACTOR = 100;
@@ -123,7 +133,7 @@ function recordFileOwners(leader: Leader): LeaderComponent {
   const readings = new Map<string, { occasion: string; pauseMs: number; nextMs: number }>();
 
   return createQueue<{ machine: string; occasion: string }>(leader, {
-    backoffMs: [PAUSE_MS_MIN, PAUSE_MS_MAX],
+    backoffMs: [PAUSE_MS_MIN, 60_000],
     decide: (unit) => {
       const machine = machineWithFiles(leader, unit);
       if (machine === undefined) {
@@ -135,19 +145,21 @@ function recordFileOwners(leader: Leader): LeaderComponent {
       const occasion = `${view.state.placements.get(unit)?.generation} ${hasStopped}`;
       const last = readings.get(unit);
       if (last?.occasion !== occasion) return { task: { machine, occasion } };
-      if (hasStopped) return {};
+      if (hasStopped || last.nextMs === Infinity) return {};
 
       const againMs = last.nextMs - clock.now();
       return againMs > 0 ? { againMs } : { task: { machine, occasion } };
     },
     perform: async (unit, { machine, occasion }) => {
       const beganMs = clock.now();
-      await readFileOwners(leader, unit, machine);
+      const hasNames = await readFileOwners(leader, unit, machine);
 
       const [last, tookMs] = [readings.get(unit), clock.now() - beganMs];
       const pauseMs = last?.occasion === occasion ? Math.min(2 * last.pauseMs, PAUSE_MS_MAX) : PAUSE_MS_MIN;
       const nextMs = clock.now() + pauseMs + PAUSE_FACTOR * Math.max(0, tookMs - QUICK_MS);
-      readings.set(unit, { occasion, pauseMs, nextMs });
+
+      // A later reading could fall between two runs of the container.
+      readings.set(unit, { occasion, pauseMs, nextMs: hasNames ? nextMs : Infinity });
     },
   });
 }
@@ -160,6 +172,18 @@ async function expectAccounts(leader: Leader, unit: string, to: string): Promise
 
   const target = view.state.machines.get(to);
   if (!target || createsAccounts(view.catalog.get(unit)?.text ?? "")) return;
+
+  for (const { name, id } of sharedOwnersOf(view, unit)) {
+    const [uid] = await linkTo(leader, to).readAccountIds({ user: name, group: "" });
+    if (uid === id) continue;
+
+    throw new FlotillaError(
+      "move-refused",
+      `the user ${name} owns files of ${unit} on shared storage as uid ${id}, but has ${uid === undefined ? "no account" : `uid ${uid}`} ` +
+        `on ${callByAddress(target)}; nothing was stopped`,
+      { hint: `give that user the uid ${id} on every machine` },
+    );
+  }
 
   for (const { kind, name } of presentOwnersOf(view, unit)) {
     const [uid, gid] = await linkTo(leader, to).readAccountIds({ user: "", group: "", [kind]: name });

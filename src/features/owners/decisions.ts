@@ -1,13 +1,17 @@
 // Decides for which services the owners of restored files have to be corrected, and which numeric IDs count as theirs.
 
 import { supports } from "../../core/format.ts";
+import { closureOf } from "../../core/schedule/catalog.ts";
 import type { View } from "../../core/schedule/view.ts";
+import { wholeText } from "../../core/unit/attachment.ts";
 import { ownFileSystem } from "../../core/unit/mount.ts";
 import { expandSpecifiers } from "../../core/unit/name.ts";
 import { contextOf, isSet, listOf } from "../../core/unit/parse-context.ts";
 import { isPart, type Unit } from "../../core/unit/unit.ts";
 import { projectOf } from "../containers/options/compose.ts";
 import { requiredRestoreUnitOf, specOf } from "../datasets/decisions/spec.ts";
+import { callsRuntime } from "../datasets/options/container-commands.ts";
+import { readCommands } from "../datasets/options/state-directories.ts";
 import type { Account, DataOwner, FileOwner } from "./state.ts";
 
 /** The definition of a service whose restore unit brings its data to a local directory. */
@@ -65,7 +69,6 @@ export function keepsOwnersByName(view: View, service: string): boolean {
 }
 
 const withOwnIds = new WeakMap<Unit, boolean>();
-const CONTAINER_PROGRAM = /\b(podman|docker|nerdctl|systemd-nspawn|runc|crun|lxc-(start|execute))\b/;
 
 /** The uid 999 of a container is the same on every machine, whichever account has it there. So is a numeric User=. */
 function hasOwnIds(unit: Unit): boolean {
@@ -79,7 +82,9 @@ function hasOwnIds(unit: Unit): boolean {
     isSet(ctx, "Service", "DynamicUser") ||
     /^[1-9]\d*$/.test(values("User").at(-1) ?? "") ||
     ownFileSystem.some((key) => key.startsWith("Root") && values(key).length > 0) ||
-    ["ExecStartPre", "ExecStart"].flatMap(values).some((line) => CONTAINER_PROGRAM.test(line));
+    ["ExecStartPre", "ExecStart"]
+      .flatMap((key) => readCommands(ctx, key))
+      .some(({ words }) => callsRuntime(words));
 
   withOwnIds.set(unit, found);
   return found;
@@ -95,6 +100,29 @@ export function fileOwnersOf(view: View, service: string): NonNullable<DataOwner
 export const presentOwnersOf = (view: View, service: string): readonly FileOwner[] =>
   fileOwnersOf(view, service)[view.state.newestData.get(service)?.machine ?? view.homeOf(service) ?? ""] ??
   [];
+
+/** The mounts whose files follow a service with their numeric owners. A unit that sets the owners itself has none. */
+export function sharedMountsOf(view: View, service: string): string[] {
+  const { state, catalog } = view;
+  const unit = catalog.get(service);
+  if (unit?.type !== "service" || isPart(service) || !supports(state, "file-owners")) return [];
+
+  const required = closureOf(service, catalog.requirements).flatMap((name) => catalog.get(name) ?? []);
+  const mounts = required.flatMap(({ mount, volume }) =>
+    mount && volume?.access !== "local" ? mount.where : [],
+  );
+  if (mounts.length === 0 || withLocalData(view, service) || hasOwnIds(unit)) return [];
+
+  const setsOwner = ({ name, text, attachments }: Unit): boolean =>
+    !isPart(name) && /\bchown\b|^StateDirectory=/m.test(wholeText(text, attachments));
+  return required.some(setsOwner) ? [] : mounts;
+}
+
+/** The users of the service that own files on those mounts. Another machine needs them with the same IDs. */
+export function sharedOwnersOf(view: View, service: string): readonly FileOwner[] {
+  const owners = view.state.dataOwners.get(service)?.byMachine?.[view.homeOf(service) ?? ""];
+  return owners && sharedMountsOf(view, service).length > 0 ? owners : [];
+}
 
 /** A unit may create its accounts when it starts, and so needs none beforehand. */
 export const createsAccounts = (commands: string): boolean =>

@@ -1,5 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { hooks } from "../../../src/features/owners/controller.ts";
 import { keepsOwnersByName } from "../../../src/features/owners/decisions.ts";
 import { judgeStart, startCheckOf } from "../../../src/features/readiness/decisions/start.ts";
 import { leading } from "../../core/leader/leading.ts";
@@ -48,9 +49,20 @@ test("numeric and dynamic users are left alone", async () => {
 
 const mosquitto = { kind: "user", name: "mosquitto", id: 102 };
 
-test("the owners of files are recorded without User=, and another machine needs their accounts", async () => {
+/** The fake machines first report a container, which ends the readings until the next start. */
+async function withOwners() {
   const db = await database();
   db.machines.m1.link.listFileOwners = async () => [mosquitto];
+  for (const desired of ["loaded", "launched"]) {
+    await db.requests.desire([unit], desired, desired);
+    await db.pass(2_000);
+  }
+
+  return db;
+}
+
+test("the owners of files are recorded without User=, and another machine needs their accounts", async () => {
+  const db = await withOwners();
   db.machines.m2.link.listFileOwners = async () => [{ ...mosquitto, id: 101 }];
   await db.pass(70_000);
   await db.save();
@@ -82,8 +94,7 @@ test("the numeric owners of containers are left alone", async () => {
 });
 
 test("the recorded owners are dropped when a script turns out to run a container", async () => {
-  const db = await database();
-  db.machines.m1.link.listFileOwners = async () => [mosquitto];
+  const db = await withOwners();
   await db.pass(70_000);
   assert.equal(db.state.dataOwners.get(unit).byMachine, { m1: [mosquitto] });
 
@@ -91,6 +102,36 @@ test("the recorded owners are dropped when a script turns out to run a container
   await db.pass(70_000);
   assert.equal(db.state.dataOwners.get(unit).byMachine, {});
   assert.not.match([...db.machines.m1.files.values()].join(), "passwd:mosquitto");
+});
+
+test("on shared storage, another machine needs the same uid", async () => {
+  const { start, pass, machines, home, leader } = await leading("m1", "m2");
+  let readings = 0;
+  for (const { link } of Object.values(machines)) {
+    link.listFileOwners = async () => {
+      readings++;
+      return [mosquitto];
+    };
+    link.readAccountIds = async () => [101];
+  }
+
+  await start({
+    "srv.mount": "[Mount]\nWhat=nas:/srv\nWhere=/srv\nType=nfs\n",
+    "app.service": "[Unit]\nRequiresMountsFor=/srv/app\n[Service]\nExecStart=/bin/app\n",
+  });
+  await pass(130_000);
+  assert.ok(readings <= 7, `${readings} readings`);
+
+  const uids = (uid) => new Map([["user mosquitto", uid]]);
+  const obstacles = (uid) =>
+    judgeStart([startCheckOf(leader.view, "app.service")], uids(uid), uids("102")).obstacles;
+  assert.equal([obstacles("102").length, obstacles("101").length], [0, 1]);
+
+  const to = home("app.service") === "m1" ? "m2" : "m1";
+  const refusal = await hooks
+    .prepareMove(leader, { to, units: ["app.service"] }, undefined, new AbortController())
+    .catch(String);
+  assert.match(refusal, "as uid 102, but has uid 101");
 });
 
 test.run();

@@ -57,6 +57,8 @@ export function containerOf(words: readonly string[]): Container | undefined {
   return { runtime: call.runtime, mounts, program: [...entryPoint, ...rest] };
 }
 
+export const callsRuntime = (words: readonly string[]): boolean => callOf(words) !== undefined;
+
 export function volumeDefinitionOf(words: readonly string[]): VolumeDefinition | undefined {
   const call = callOf(words);
   if (call?.verb !== "volume create") return undefined;

@@ -270,7 +270,7 @@ export const backupRoutes = [
         const { found, from } = await openSnapshot(leader, source, list, body);
         const transfer = {
           source: { service: source.unit, by: source.by, settings: verifierOf(source) },
-          isByName: leader.view.state.dataOwners.get(source.unit)?.byMachine?.[sender.id] !== undefined,
+          owners: ownersAt(leader, source.unit, Date.parse(found.time), sender.id),
           target: { ...target, by },
           ...{ ...form, snapshot: found.id, time, limitS, ...(from && { from }) },
         };
@@ -293,6 +293,13 @@ export const backupRoutes = [
     },
   }),
 ];
+
+/** A snapshot has the IDs of the machine on which the service was placed at that time, which need not be its present one. */
+function ownersAt({ view: { state } }: Leader, unit: string, atMs: number, home: string) {
+  const { byMachine = {} } = state.dataOwners.get(unit) ?? {};
+  const { machine = home } = state.stays.get(unit)?.findLast(({ since }) => since <= atMs) ?? {};
+  return byMachine[machine] ?? byMachine[home];
+}
 
 /** A standby that is away must not keep the snapshot from the repository. */
 async function saveWithEach(units: readonly string[], save: (by: string) => Promise<void>): Promise<void> {

@@ -5,6 +5,7 @@
 import { z } from "zod";
 import { restoreDirectory } from "../../../core/lease/paths.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import type { FileOwner } from "../../owners/state.ts";
 import { archivedBy } from "../options/data.ts";
 import { programText, programWithInput } from "./program.ts";
 
@@ -78,8 +79,8 @@ export interface Transfer {
   readonly from?: FormerStandby | undefined;
   readonly kind: string;
   readonly needsHook: boolean;
-  /** The owners of the source's files are accounts of its machine, and not of a container. */
-  readonly isByName?: boolean;
+  /** The accounts that owned the files where the snapshot was taken. Undefined for the IDs of a container. */
+  readonly owners?: readonly FileOwner[] | undefined;
   readonly limitS: number;
 }
 
@@ -236,7 +237,9 @@ export function transferCommands(transfer: Transfer): Record<"send" | "receive",
       source.service,
       snapshot,
       time,
-      ...(transfer.isByName ? ["names"] : []),
+      ...(transfer.owners
+        ? ["names", ...transfer.owners.map(({ kind, name, id }) => `${kind} +${id} ${name}:${id}`)]
+        : []),
     ]),
     receive: side("receive", target, "", [...receiver, origin, kind, needsHook ? "yes" : "no", time]),
   };

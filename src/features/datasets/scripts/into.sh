@@ -27,7 +27,8 @@ add_to_archive() {
   number=$((number + 1))
 }
 
-# send SERVICE SNAPSHOT TIME [names]. With names, the receiver gives the files to its own accounts of the same names.
+# send SERVICE SNAPSHOT TIME [names OWNER...]. With names, the receiver gives the files to its own accounts of the same names.
+# An OWNER is "user" or "group", followed by a line of tar's map for an ID of the snapshot.
 send() {
   # shellcheck disable=SC2034 # `fetch` reads $id
   id=$2 number=0
@@ -45,7 +46,12 @@ send() {
   : >complete
   uid=$(uid_of "$1")
   echo "$(du -s -B1 . | cut -f1) $uid" >&3
-  if [ "${4:-}" = names ]; then set --; else set -- --numeric-owner; fi
+  if [ "${4:-}" = names ]; then
+    shift 4
+    for kind in user group; do printf '%s\n' "$@" | sed -n "s/^$kind //p" >"../$kind.map"; done
+    set -- --owner-map=../user.map --group-map=../group.map
+  else set -- --numeric-owner
+  fi
   # Point-in-time recovery compares modification times, which only this format keeps exactly.
   tar -c --format=posix --sparse "$@" --acls --xattrs -- [0-9]* complete >&3
 }

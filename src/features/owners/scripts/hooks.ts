@@ -16,6 +16,11 @@ export const ownerScript: string =
   shellScript("features/datasets/scripts/ownership.sh") +
   shellScript("features/owners/scripts/owner.sh");
 
+export const listingScript: string =
+  shellScript("features/datasets/scripts/layout.sh") +
+  shellScript("features/datasets/scripts/pause.sh") +
+  ownerScript;
+
 /** The uid and the gid, each undefined if the machine lacks it. */
 async function readAccountIds(
   connection: Connection,
@@ -35,17 +40,15 @@ async function readAccountIds(
     .map((id) => (/^\d+$/.test(id) ? Number(id) : undefined));
 }
 
-/** The accounts that own files of a service, the topmost first; undefined if it runs a container. */
+/** The accounts that own files of a service, the topmost first; undefined if it runs a container. `args` call owner.sh. */
 async function listFileOwners(
   connection: Connection,
-  service: string,
-  directory: string,
-  mounts: readonly string[],
+  args: readonly string[],
 ): Promise<FileOwner[] | undefined> {
   const { stdout } = await runScript(connection, {
     shell: "sh",
-    text: ownerScript,
-    args: ["list_owners", service, directory, mounts.join(":")],
+    text: listingScript,
+    args,
     limitMs: 60_000,
     failure: { code: "restore-owner" },
   });

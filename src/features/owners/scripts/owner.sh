@@ -45,16 +45,37 @@ list_ids() {
   printf '%s\n' "$found" | sort -k1,1n -k3,3n | cut -s -d' ' -f2-
 }
 
-runs_container() {
+# list_processes SERVICE
+list_processes() {
   group=$(systemctl show -P ControlGroup -- "$1")
-  [ -n "$group" ] && find "/sys/fs/cgroup$group" -name cgroup.procs -exec cat {} + 2>/dev/null | sed 's|.*|/proc/&/comm|' |
-    xargs -r grep -shxE 'podman|conmon|docker.*|nerdctl|systemd-nspawn|runc|crun|lxc-start' | grep -q .
+  [ -z "$group" ] || find "/sys/fs/cgroup$group" -name cgroup.procs -exec cat {} + 2>/dev/null
+}
+
+# runs_container SERVICE needs pause.sh. A detached container is outside the service. A daemon's chroot has no PID namespace.
+runs_container() {
+  list_processes "$1" | sed 's|.*|/proc/&/comm|' |
+    xargs -r grep -shxE 'podman|conmon|docker.*|nerdctl|systemd-nspawn|runc|crun|lxc-start' | grep -q . && return
+  [ -d "$BACKUP_DIRECTORY" ] && find_containers | sed 's|.*|/proc/&/ns/pid|' | xargs -r readlink | grep -qvxF "$(readlink /proc/self/ns/pid)"
+}
+
+# list_users SERVICE PATH... prints the table of the users that run the service and own files there. Other services may share those
+# mounts, and an NFS server may deny root access.
+list_users() {
+  ids=$(list_processes "$1" | while read -r process; do
+    # shellcheck disable=SC3013 # dash and bash have -ef
+    [ ! "/proc/$process/root" -ef / ] || awk '/^Uid:/ && $3 { print $3 }' "/proc/$process/status" 2>/dev/null
+  done | sort -un)
+  shift
+  for id in $ids; do
+    found=$(confined "$id:$(id -g "$id")" timeout 15 find "$@" -maxdepth 4 -uid "$id" -print -quit 2>/dev/null)
+    [ -z "$found" ] || echo "passwd:$(getent passwd "$id" | cut -d: -f1):$id"
+  done
 }
 
 # list_owners SERVICE DIRECTORY MOUNTS prints the table of this machine. The IDs from 60578 to 65535 are temporary, or nobody's.
 list_owners() {
+  BACKUP_DIRECTORY=$2 BACKUP_MOUNTS=$3
   if runs_container "$1"; then echo container; return; fi
-  BACKUP_MOUNTS=$3
   [ -d "$2" ] || return 0
   enter "$2"
   ids=$(list_ids 15) || ids=$(list_ids 15 -maxdepth 3)

@@ -18,7 +18,7 @@ import { isInPool } from "../../datasets/decisions/layout.ts";
 import { isRestored } from "../../datasets/decisions/spec.ts";
 import { derivedNames, poolDirectory } from "../../datasets/options/data.ts";
 import { readCommands } from "../../datasets/options/state-directories.ts";
-import { createsAccounts, dataOwnerOf, presentOwnersOf } from "../../owners/decisions.ts";
+import { createsAccounts, dataOwnerOf, presentOwnersOf, sharedOwnersOf } from "../../owners/decisions.ts";
 
 /** Something that must exist on a machine before a service can start there. */
 interface StartNeed {
@@ -175,13 +175,14 @@ type NestedMounts = readonly { readonly source: string; readonly paths: string }
 
 /** The accounts that own files of the service, besides those that it runs as. */
 const ownerNeedsOf = (view: View, { name: unit, text }: Unit, known: readonly StartNeed[]): StartNeed[] =>
-  presentOwnersOf(view, unit)
+  [
+    ...presentOwnersOf(view, unit).map((one) => ({ ...one, isMapped: true as const })),
+    ...sharedOwnersOf(view, unit),
+  ]
     .filter(({ kind, name }) => !known.some((need) => need.kind === kind && need.name === name))
-    .map(({ kind, name }) => ({
-      kind,
-      name,
-      title: `the ${kind} ${name} that owns files`,
-      isMapped: true,
+    .map(({ id: _, ...owner }) => ({
+      ...owner,
+      title: `the ${owner.kind} ${owner.name} that owns files`,
       uncheckable: createsAccounts(text) ? "the unit may create it when it starts" : undefined,
     }));
 
