@@ -48,7 +48,7 @@ list_ids() {
 # list_processes SERVICE
 list_processes() {
   group=$(systemctl show -P ControlGroup -- "$1")
-  [ -z "$group" ] || find "/sys/fs/cgroup$group" -name cgroup.procs -exec cat {} + 2>/dev/null
+  [ -z "$group" ] || find "$(findmnt -nt cgroup2 -o TARGET | sed 1q)$group" -name cgroup.procs -exec cat {} + 2>/dev/null
 }
 
 # runs_container SERVICE needs pause.sh. A detached container is outside the service. A daemon's chroot has no PID namespace.
@@ -59,7 +59,7 @@ runs_container() {
 }
 
 # list_users SERVICE PATH... prints the table of the users that run the service and own files there. Other services may share those
-# mounts, and an NFS server may deny root access.
+# mounts, so some directories are unreadable, and an NFS server may deny root access.
 list_users() {
   ids=$(list_processes "$1" | while read -r process; do
     # shellcheck disable=SC3013 # dash and bash have -ef
@@ -67,7 +67,7 @@ list_users() {
   done | sort -un)
   shift
   for id in $ids; do
-    found=$(confined "$id:$(id -g "$id")" timeout 15 find "$@" -maxdepth 4 -uid "$id" -print -quit 2>/dev/null)
+    found=$(confined "$id:$(id -g "$id")" timeout 15 find "$@" -maxdepth 4 -uid "$id" -print -quit 2>/dev/null) || true
     [ -z "$found" ] || echo "passwd:$(getent passwd "$id" | cut -d: -f1):$id"
   done
 }
