@@ -1,5 +1,5 @@
-import { mkdirSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import type { HostPackage } from "./install.ts";
 import { rigDirectory } from "./remove.ts";
 import { type Machine, openRig, type Rig, type RigOptions } from "./rig.ts";
@@ -15,6 +15,22 @@ const containersConf = `[containers]
 pids_limit = 0
 default_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]
 `;
+
+/**
+ * What Debian's packages of Podman enable. A layer disables the services of its packages, but these are part of any machine with
+ * Podman: podman-restart.service, for example, starts containers at boot.
+ */
+const enabledByDebian = [
+  "default.target.wants/podman.service",
+  "default.target.wants/podman-auto-update.service",
+  "default.target.wants/podman-clean-transient.service",
+  "default.target.wants/podman-restart.service",
+  "default.target.wants/netavark-dhcp-proxy.service",
+  "firewalld.service.wants/netavark-firewalld-reload.service",
+  "sockets.target.wants/podman.socket",
+  "sockets.target.wants/netavark-dhcp-proxy.socket",
+  "timers.target.wants/podman-auto-update.timer",
+];
 
 /**
  * Boots machines, by default with Debian 13, that can run containers once an engine is installed. A container engine cannot keep its layers on an
@@ -54,6 +70,13 @@ export async function bootForContainers(
     const file = `${directory}/upper/etc/containers/containers.conf`;
     mkdirSync(dirname(file));
     writeFileSync(file, containersConf);
+
+    // systemd ignores these links while Podman is not installed.
+    for (const name of enabledByDebian) {
+      const link = `${directory}/upper/etc/systemd/system/${name}`;
+      mkdirSync(dirname(link), { recursive: true });
+      symlinkSync(`/usr/lib/systemd/system/${basename(name)}`, link);
+    }
   }
 
   await Promise.all(rig.machines.map((machine) => machine.boot()));
