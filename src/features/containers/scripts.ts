@@ -16,7 +16,8 @@ import { changedNetworkRemoval } from "./scripts/changed-network.ts";
 import { withoutWaivedChecks } from "./scripts/dependency-checks.ts";
 import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
-import { namesakeRescue } from "./scripts/namesake.ts";
+import { withJobRecord } from "./scripts/job.ts";
+import { findNamesakes, namesakeRescue } from "./scripts/namesake.ts";
 import { withPinnedMounts } from "./scripts/pinned-mounts.ts";
 import { pruneRecovery } from "./scripts/pruned.ts";
 import { endReport, examineContainer } from "./scripts/servers.ts";
@@ -140,8 +141,22 @@ async function readVolumeDevice(connection: Connection, name: string): Promise<s
   return exitCode === 0 ? (/^device=(.*)/m.exec(stdout)?.[1] ?? null) : undefined;
 }
 
+/** The units whose containers are paused. */
+async function findPausedContainers(connection: Connection): Promise<string[]> {
+  const { stdout } = await runScript(connection, {
+    shell: "sh",
+    text: shellScript("features/containers/scripts/paused.sh"),
+    limitMs: LIMIT_MS,
+    failure: { code: "container-unexamined" },
+  });
+
+  return stdout.match(/\S+/g) ?? [];
+}
+
 const operations = (bind: BindOperation) => ({
   examineContainer: bind(examineContainer, 1),
+  findNamesakes: bind(findNamesakes, 1),
+  findPausedContainers: bind(findPausedContainers, 1),
   maintainFirewall: bind(maintainFirewall, 1),
   readPlatform: bind(readPlatform, 1),
   readVolumeDevice: bind(readVolumeDevice, 1),
@@ -165,8 +180,7 @@ export const hooks: ScriptHooks = {
       startingPortRefusal,
       endReport,
     ].map((of) => of(view, stored, machine));
-    return {
-      record: steps.reduce(withAddedSteps, withPinnedMounts(view, withoutWaivedChecks(view, supplied))),
-    };
+    const adapted = withJobRecord(view, withPinnedMounts(view, withoutWaivedChecks(view, supplied)));
+    return { record: steps.reduce(withAddedSteps, adapted) };
   },
 };

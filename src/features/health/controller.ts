@@ -14,6 +14,7 @@ import { type Crashes, createCrashLoopDetector, recordCrashes } from "./controll
 import { unlessCutOff } from "./controller/cut-off.ts";
 import { type EndedContainers, watchEndedContainers } from "./controller/ended-containers.ts";
 import { watchIdleReleases } from "./controller/idle-releases.ts";
+import { watchPausedContainers } from "./controller/paused-containers.ts";
 import { createPortChecks, type PortChecks } from "./controller/ports.ts";
 import { createRoles, type Roles } from "./controller/roles.ts";
 import {
@@ -96,6 +97,7 @@ function createHealthChecks(context: Leader): HealthChecks {
   const answers = new Map<string, HealthAnswers>();
   const ports = createPortChecks(context);
   const activations = watchActivations(context);
+  const paused = watchPausedContainers(context);
 
   const check = async (unit: string, { placement, options }: Extract<HealthTask, { do: "check" }>) => {
     const { generation, machine } = placement;
@@ -149,8 +151,8 @@ function createHealthChecks(context: Leader): HealthChecks {
   });
 
   const healthCheckOf = (unit: string): CheckedHealth | undefined => {
-    const late = activations.of(unit);
-    if (late || !view.catalog.get(unit)?.flotilla.health) return late;
+    const stalled = activations.of(unit) ?? paused.of(unit);
+    if (stalled || !view.catalog.get(unit)?.flotilla.health) return stalled;
 
     const now = situation();
     if (hasCompleted(now, unit)) return undefined;
@@ -178,7 +180,7 @@ function createHealthChecks(context: Leader): HealthChecks {
   const checkedHealth: HealthChecks["of"] = (unit, machine) => healthWith(unit, ports.of(unit, machine));
   const releases = watchIdleReleases(context, { healthChecks: { of: checkedHealth } });
   const ended = watchEndedContainers(context);
-  const parts = [releases, queue, ports, activations, ended];
+  const parts = [releases, queue, ports, activations, ended, paused];
 
   return {
     look: (units) => {

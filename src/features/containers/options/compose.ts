@@ -58,3 +58,7 @@ export function projectsAmong<Unit extends Described>(all: readonly Unit[]): Pro
 
 export const servicesAmong = (units: readonly Described[]): string[] =>
   [...new Set(units.flatMap((unit) => membershipOf(unit)?.service ?? []))].sort();
+
+/** The reason in the health of a unit whose container is paused. */
+export const PAUSED_REASON =
+  "its container is paused; run podman unpause on its machine, or flotillactl restart";

@@ -1,14 +1,15 @@
-// A Podman volume keeps the settings with which it was created. With a changed definition, a container would keep its
-// storage here, and get another after a move. The volume may hold data, so only the user can remove it.
+// Compares new definitions with the volumes and containers that Podman already has on the machines.
 
+import { givenName } from "../../../core/cluster/machine-names.ts";
 import { TURN_UNITS } from "../../../core/leader/requests/given-unit.ts";
 import type { Preparation, RequestHooks, Submission } from "../../../core/leader/requests/hooks.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { isRedefined, objectOf, settingOf } from "../options/objects.ts";
+import { ownContainerNameOf } from "../scripts/namesake.ts";
 
-async function checkVolumes(submission: Submission): Promise<Preparation> {
-  const warnings = new Map<string, string>();
+async function prepare(submission: Submission): Promise<Preparation> {
+  const warnings = await describeNamesakes(submission);
   for (const unit of submission.units) {
     const warning = await checkVolume(submission, unit);
     if (warning) warnings.set(unit.name, warning);
@@ -17,7 +18,38 @@ async function checkVolumes(submission: Submission): Promise<Preparation> {
   return { partsFor: () => [], unitsPerTurn: TURN_UNITS, warnings };
 }
 
-/** Returns a warning. @throws FlotillaError `volume-changed` */
+/** Names the owner's containers that a start of these units would set aside, by unit. */
+async function describeNamesakes({ leader, units }: Submission): Promise<Map<string, string>> {
+  const names = units.flatMap((unit) => ownContainerNameOf(unit) ?? []);
+  if (names.length === 0) return new Map();
+
+  const found = await Promise.all(
+    [...leader.view.state.machines.values()].map(async (machine) => {
+      // The start protects the container in any case, so a machine that does not answer is no reason to refuse.
+      const asked = leader.controllers.get(machine.id)?.link?.findNamesakes(names);
+      return { at: givenName(machine) ?? machine.address, kept: await asked?.catch(() => undefined) };
+    }),
+  );
+
+  return new Map(
+    units.flatMap((unit) => {
+      const name = ownContainerNameOf(unit) ?? "";
+      const fates = found.flatMap(({ at, kept }) =>
+        kept?.has(name)
+          ? `${at} has another container named ${name}; a start there stops it for good, and keeps it as ${kept.get(name)}`
+          : [],
+      );
+
+      return fates.length > 0 ? [[unit.name, fates.join("; ")]] : [];
+    }),
+  );
+}
+
+/**
+ * A Podman volume keeps the settings with which it was created. With a changed definition, a container would keep its
+ * storage here, and get another after a move. The volume may hold data, so only the user can remove it.
+ * Returns a warning. @throws FlotillaError `volume-changed`
+ */
 async function checkVolume({ leader, options }: Submission, unit: Unit): Promise<string | undefined> {
   const volume = objectOf("Volume", unit.text);
   if (!volume) return undefined;
@@ -57,6 +89,6 @@ async function checkVolume({ leader, options }: Submission, unit: Unit): Promise
 }
 
 export const hooks: RequestHooks = {
-  prepare: checkVolumes,
+  prepare,
   beforeStart: ({ healthChecks }, names) => healthChecks.settle(names),
 };

@@ -1,9 +1,10 @@
 # shellcheck shell=bash
-# servers.sh examine UNIT CONTAINER [server|tcp|udp] | report UNIT
+# servers.sh examine UNIT CONTAINER [job|server|tcp|udp] | report UNIT
 set -euo pipefail
 unit=$2
 kind=${4:-}
 notes=/run/flotilla-compose/${unit%.service}
+job_script=/run/flotilla-files/$unit/flotilla-job.sh
 
 fail() {
   echo "$1" >&2
@@ -46,11 +47,14 @@ case $1:$(show SubState) in
     if listens; then : >"$notes/@server" && echo server; fi
     ;;
   examine:exited)
-    if [ "$kind" = server ] || [ -e "$notes/@server" ] || was_stopped "$3"; then
+    if [ "$kind" != job ] && { [ "$kind" = server ] || [ -e "$notes/@server" ] || was_stopped "$3"; }; then
       [ -z "$(show Job)" ] || fail "systemd has a job for $unit, which a stop would cancel"
       : >"$notes/@ended"
       # As after a crash, the containers that require this one keep running.
       systemctl stop --job-mode=ignore-requirements "$unit"
+    elif [ -e "$job_script" ] && [ -z "$(show Job)" ]; then
+      # With a job of systemd, the container may have ended only because its project is stopping.
+      sh "$job_script" complete
     fi
     ;;
   report:*)

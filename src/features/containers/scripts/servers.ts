@@ -24,7 +24,7 @@ export function kindByPorts({ flotilla, text }: Unit): "server" | "udp" | "tcp" 
 }
 
 /**
- * Makes the unit fail if its container has exited and was a server. A container that still runs is noted as a server if it listens
+ * Makes the unit fail if its container has exited and was a server, and has job.sh record the end of a job. A container that still runs is noted as a server if it listens
  * on a port, and the result tells whether it does.
  */
 export async function examineContainer(connection: Connection, unit: Unit): Promise<boolean> {
@@ -37,7 +37,7 @@ export async function examineContainer(connection: Connection, unit: Unit): Prom
   const { stdout } = await runScript(connection, {
     shell: "bash",
     text: script(),
-    args: ["examine", unit.name, container ?? "", kindByPorts(unit) ?? ""],
+    args: ["examine", unit.name, container ?? "", unit.isOneshot ? "job" : (kindByPorts(unit) ?? "")],
     limitMs: 15_000,
     failure: { code: "container-unexamined" },
   });

@@ -1,11 +1,13 @@
 import type { Observed, UnitView } from "../../../api/contract/unit.ts";
 import { servingStatusOn } from "../../../api/contract/unit-status.ts";
+import { PAUSED_REASON } from "../../containers/options/compose.ts";
 import type { CheckFailure } from "../routes/contract.ts";
 
 export type ServiceState =
   | "running"
   | "starting"
   | "stopping"
+  | "paused"
   | "crashing"
   | "failed"
   | "exited"
@@ -36,6 +38,7 @@ export function serviceStateOn(unit: UnitView, on: Observed | undefined): Servic
   if (on.isCrashing || (unit.health?.code === "crash-loop" && !unit.isGlobal)) return "crashing";
   if (on.active === "activating") return "starting";
   if (on.active === "deactivating") return "stopping";
+  if (unit.health?.reason === PAUSED_REASON) return "paused";
 
   return on.sub === "exited" ? "exited" : "running";
 }

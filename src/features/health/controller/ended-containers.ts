@@ -12,6 +12,7 @@ import { awaitChange } from "../../../core/leader/watchers.ts";
 import { wantedOn } from "../../../core/reconcile/wanted.ts";
 import { statusStableMs } from "../../../core/unit/status.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
+import { isRecordedJob } from "../../containers/scripts/job.ts";
 import { kindByPorts } from "../../containers/scripts/servers.ts";
 import { refOf } from "../decisions/health.ts";
 import { healthFailureOf } from "../state.ts";
@@ -76,12 +77,20 @@ export function watchEndedContainers(leader: Leader): EndedContainers {
   const decideExamination = (unit: Unit, placement: Placement): Verdict<() => Promise<void>> => {
     const seen = seenOf(unit.name);
     const sub = seen?.state?.sub;
-    if (!unit.mayComplete || !(sub === "exited" || (sub === "running" && mayServe(unit)))) return {};
+    const isRunning = sub === "running";
+    const isOpen = unit.mayComplete
+      ? sub === "exited" || (isRunning && mayServe(unit))
+      : sub === "exited" && isRecordedJob(catalog, unit);
+    if (!isOpen) return {};
 
     const present = `${placement.generation} ${sub} ${seen?.state?.sinceUs}`;
     const known = examinations.get(unit.name);
-    const examination = known?.state === present ? known : { state: present, count: 0, dueMs: 0 };
+
+    // That a container which listens is a server is a guess. It must fail neither a short job nor a release.
+    const dueMs = isRunning ? clock.now() + (unit.flotilla.minHealthyMs ?? 0) : 0;
+    const examination = known?.state === present ? known : { state: present, count: 0, dueMs };
     examinations.set(unit.name, examination);
+    if (isRunning && state.units.get(unit.name)?.trial) return {};
     if (!isDue(unit.name)) return { againMs: examination.dueMs - clock.now() };
 
     // After an upgrade, the unit may still lack the step that makes it fail.
@@ -92,12 +101,14 @@ export function watchEndedContainers(leader: Leader): EndedContainers {
 
   const decide = (name: string): Verdict<() => Promise<void>> => {
     const [unit, placement, record] = [catalog.get(name), state.placements.get(name), state.units.get(name)];
-    if (!unit?.compose?.service || unit.isOneshot || !placement || record?.desired !== "launched") {
+    if (!unit?.compose?.service || !placement || record?.desired !== "launched") {
       examinations.delete(name);
       return {};
     }
 
     const { code, state: status } = statusOn(situation(), name, placement.machine);
+    if (unit.isOneshot) return code === "running" ? decideExamination(unit, placement) : {};
+
     const isRecorded = healthFailureOf(state, name)?.reason === ENDED;
     const agree = (isHealthy: boolean) => async () =>
       void resultOf(await propose(healthChange(placement, isHealthy)));

@@ -91,6 +91,8 @@ read_service() {
       '[Service]'?*)
         expand
         if [ "$key" = ExecStart ]; then read -r start <<<"${line#*=}"; elif inherits "$key"; then settings+=("$line"); fi
+        # A command is no run of a Compose job.
+        start=${start#*/flotilla-job.sh start }
         ;;
     esac
   done <<<"$1"

@@ -98,4 +98,14 @@ test("a start waits for the examination of a container that has just exited", as
   assert.is(machine.active.get(web), "active");
 });
 
+test("a job that listens only within its MinHealthyTime= is not taken for a server", async () => {
+  const { examined, machine, pass } = await open("[X-Flotilla]\nHealthCheck=exec:true\nMinHealthyTime=5s\n");
+  machine.become(web, "active/running");
+  await pass(4_000);
+  assert.equal(examined, []);
+
+  await pass(2_000);
+  assert.equal(examined.slice(0, 1), ["active/running"]);
+});
+
 test.run();

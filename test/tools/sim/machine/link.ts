@@ -154,6 +154,8 @@ export async function connectSimulated(
       readFailure: async () => undefined,
       readVolumeDevice: async () => null,
       examineContainer: async () => false,
+      findNamesakes: async () => new Map(),
+      findPausedContainers: async () => [],
       readMemory: async () => ({
         totalBytes: 2 ** 34,
         availableBytes: 2 ** 34,
