@@ -218,7 +218,8 @@ function hintAmong(units: readonly UnitView[], name: string): string | undefined
 
   const services = units.filter((unit) => {
     const service = membershipOf(unit)?.service;
-    return service !== undefined && `${service}.service` === name && !unit.isTemplate && !unit.isDestroyed;
+    const names = [`${service}.service`, `${projectOf(unit)}-${service}.service`];
+    return service !== undefined && names.includes(name) && !unit.isTemplate && !unit.isDestroyed;
   });
   if (services.length > 0) return `did you mean ${services.map((unit) => unit.name).join(" or ")}?`;
 

@@ -11,8 +11,10 @@ import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { usageError } from "../../../cli/exit.ts";
 import { logProgress, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
+import { expandProjects } from "../../../cli/units/selection.ts";
 import { formatSize } from "../../../core/unit/values.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
+import { isProjectService } from "../../containers/decisions/project-units.ts";
 import { asRoot, unitCommandLine } from "../scripts/command.ts";
 import { copyCommand, NO_SNAPSHOT } from "../scripts/copy.ts";
 import { type Archiver, copyError, openSource, storeArchive } from "./local-files.ts";
@@ -155,15 +157,14 @@ const copyOut = (copy: Copy, local: string): Promise<void> =>
   );
 
 async function readSaved(copy: Copy, from: string, unpack: () => Archiver): Promise<void> {
+  const { client } = copy.session;
   const { service, path } = copy.remote;
 
-  // The data of a destroyed service can still be read, so the unit need not exist.
-  for await (const { machine, words } of readersOf(
-    copy.session.client,
-    parseUnitArgument(service).name,
-    path,
-    from,
-  )) {
+  // The data of a destroyed service can still be read, so the unit need not exist. A project stands for its only container.
+  const [, only, another] = path === "/" ? [] : await expandProjects(client, [service], isProjectService);
+  const { name } = parseUnitArgument(only === undefined || another !== undefined ? service : only);
+
+  for await (const { machine, words } of readersOf(client, name, path, from)) {
     try {
       return await stream(copy, startArchiver(copy, machine, asRoot(words)), unpack());
     } catch (error) {

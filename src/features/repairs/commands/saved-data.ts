@@ -56,7 +56,10 @@ export async function* readersOf(
   }
 
   const list = (unit: string) => requestBackup(client, { unit, do: "list" });
-  const id = from === "latest" ? chooseSnapshot((await list(saved.dataset)).snapshots, from).id : from;
+  const latest = from === "latest" ? chooseSnapshot((await list(saved.dataset)).snapshots, from) : undefined;
+  if (latest) tell(`Reading snapshot ${latest.id} of ${latest.time}`);
+
+  const id = latest?.id ?? from;
   for (const { machine, root } of directories.filter(hasBtrfsSnapshots)) {
     yield { machine, words: copyCommand("send_btrfs", root, id, pathBelow(root, saved)) };
   }
