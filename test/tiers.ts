@@ -12,7 +12,7 @@ export const costlyFiles = inFolder(
   "test",
   `template/caddy-certificates features/proxy/dns-records features/proxy/dns-recipes
   features/apply/commands/renderings features/apply/commands/compose cli/project-names features/apply/commands/dry-run
-  features/apply/commands/compose-output features/repairs/commands/exec cli/releases
+  features/apply/commands/compose-output features/apply/commands/compose-inputs features/repairs/commands/exec cli/releases
   cli/helpful-answers cli/superseded cli/new-leader cli/selected-units features/maintenance/superseded features/apply/commands/fallback-proxy
   features/artifacts/transfers api/views/unit-cache cli/shells bootstrap/run bootstrap/bootstrap
   features/apply/commands/apply-guards features/apply/commands/build

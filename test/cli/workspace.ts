@@ -23,6 +23,7 @@ export function workspaceSuite(name: string) {
     const cwd = mkdtempSync(join(tmpdir(), "flotilla-workspace-"));
     const ticking = setInterval(() => void cluster.pass(200), 20);
 
+    const env = {};
     const place = (path: string) => {
       mkdirSync(dirname(join(cwd, path)), { recursive: true });
       return join(cwd, path);
@@ -31,6 +32,8 @@ export function workspaceSuite(name: string) {
     Object.assign(context, {
       cluster,
       place,
+      /** The client's environment variables. */
+      env,
       units: cluster.replica.state.units,
       write: (files: Record<string, string>) => {
         for (const [path, text] of Object.entries(files)) writeFileSync(place(path), text);
@@ -43,6 +46,7 @@ export function workspaceSuite(name: string) {
         const { exitCode, stdout, stderr } = await runClient(client.file, [...line.split(" "), ...more], {
           endpoint,
           cwd,
+          env,
         });
         if (status !== null && exitCode !== status) {
           throw new Error(`${line}: exit status ${exitCode}\n${stdout}${stderr}`);

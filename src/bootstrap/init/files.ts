@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { composeFileNames } from "../../features/containers/options/compose.ts";
+import { composeFilesIn } from "../../features/containers/commands/compose-files.ts";
 import { syncPath } from "../../util/durable-file.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
@@ -27,8 +27,11 @@ export const isTaken = (path: string): boolean => lstatSync(path, { throwIfNoEnt
 
 /** The Compose file of the directory, or else those of its subdirectories. The paths are relative to it. */
 export function findComposeFiles(directory: string): string[] {
-  const fileIn = (folder: string): string | undefined =>
-    composeFileNames.map((name) => join(folder, name)).find((path) => existsSync(join(directory, path)));
+  // The callers take the directory of a file for that of its project.
+  const fileIn = (folder: string): string | undefined => {
+    const file = composeFilesIn(join(directory, folder)).find((name) => dirname(name) === ".");
+    return file && join(folder, file);
+  };
 
   const own = fileIn(".");
   if (own !== undefined) return [own];

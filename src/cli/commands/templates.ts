@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
 import { parseUnit } from "../../core/unit/unit.ts";
+import { addEnvFileOption, type EnvFileOption } from "../../features/containers/commands/env-file-option.ts";
 import type { RenderedUnit } from "../../template/render.ts";
 import type { Rendering } from "../../template/settings.ts";
 import type { Template } from "../../template/template.ts";
@@ -102,7 +103,7 @@ function toJson({ name, summary, unit, needs, source, parameters }: Template): o
   return { name, summary, unit, needs: needs ?? null, source, parameters: list };
 }
 
-interface RenderOptions {
+interface RenderOptions extends EnvFileOption {
   readonly set?: readonly string[];
   readonly values?: readonly string[];
   readonly standalone?: boolean;
@@ -112,7 +113,7 @@ interface RenderOptions {
 }
 
 function defineRender(command: Command): void {
-  addShowValuesOption(command)
+  addEnvFileOption(addShowValuesOption(command))
     .argument(
       "<template>",
       "name of a shipped template (see flotillactl templates), or path of a .njk, .j2 or Compose file",
@@ -147,6 +148,8 @@ function defineRender(command: Command): void {
         const { renderCompose } = await import("../../features/containers/commands/compose-render.ts");
         return renderCompose(template, options);
       }
+
+      if (options.envFile) throw usageError("--env-file applies only to a Compose file", "use --values");
 
       const { renderArgument } = await import("../../template/settings.ts");
       const unit = await prepare(await renderArgument(template, options.set ?? [], options.values), options);

@@ -220,12 +220,12 @@ async function tryEach(parts: readonly (() => Promise<unknown>)[]): Promise<void
 
 /** @throws FlotillaError `not-confirmed` if units would be removed, and the user does not agree */
 async function confirmRemoval(
-  { removed, changes }: Plan,
+  { removed, scaledAway, changes }: Plan,
   { yes }: Options,
   { signal }: Session,
 ): Promise<void> {
   const addsProxy = changes.some(({ local }) => replacesFallback(local.unit));
-  if (removed.every(({ text }) => addsProxy && isFallback(text))) return;
+  if (removed.every((unit) => scaledAway.includes(unit) || (addsProxy && isFallback(unit.text)))) return;
 
   const question =
     removed.length === 1 ? `Remove ${removed[0]?.name}` : `Remove these ${removed.length} units`;

@@ -18,13 +18,22 @@ import type { Conversion } from "../../containers/decisions/compose/convert.ts";
 import { imagesToPull } from "../../containers/decisions/compose/images.ts";
 import type { ProjectFiles } from "../../containers/decisions/compose/load.ts";
 import type { Warning } from "../../containers/decisions/compose/warnings.ts";
-import { CURRENT_GENERATION, projectOf, recordedGeneration } from "../../containers/options/compose.ts";
+import {
+  CURRENT_GENERATION,
+  type Described,
+  projectOf,
+  recordedGeneration,
+} from "../../containers/options/compose.ts";
 import { isQuadlet, serviceOf } from "../../containers/options.ts";
 import type { PullPolicy } from "../../containers/state.ts";
+import { refuseBlankedValues } from "./blanked-values.ts";
 import { createBoundary, readTree, type Tree } from "./directory.ts";
 import type { SourceUnit } from "./directory-units.ts";
+import type { Plan } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
 import type { ReadRequest } from "./sources.ts";
+
+export { composeFilesIn } from "../../containers/commands/compose-files.ts";
 
 /** A directory with a Compose file. */
 export interface ComposeTree {
@@ -43,6 +52,10 @@ export interface ComposeTree {
   withInstances(settings: DirectorySettings): DirectorySettings;
   /** Adds the project's units to `owns`. Without that list, the directory owns only the units that it has, not the cluster. */
   ownsOf(settings: DirectorySettings, units: readonly SourceUnit[]): readonly string[] | undefined;
+  /** Whether a unit runs a service that the file still has. The file then says how many there are. */
+  isOfService?(unit: Described): boolean;
+  /** @throws FlotillaError `compose-invalid` */
+  checkPlan?(plan: Plan): Promise<void>;
   /** For messages. A unit with an artifact needs its path to find that. */
   withoutTemporaryPaths(units: readonly SourceUnit[]): readonly SourceUnit[];
 }
@@ -58,6 +71,7 @@ export async function readComposeTree(
     isPruning,
     pruneData,
     dryRun,
+    envFile,
     allowPath: allowed = [],
     rerender: isRerendering = false,
     unpullable = [],
@@ -69,7 +83,7 @@ export async function readComposeTree(
   const at = join(directory, file);
   const boundary = createBoundary([directory, ...allowed]);
   const present = known.filter(({ isDestroyed }) => !isDestroyed);
-  const cluster = { ...deploymentOf(present), isRerendering, ...(await readCluster(client)) };
+  const cluster = { ...deploymentOf(present), isRerendering, envFile, ...(await readCluster(client)) };
   let conversion = convertIn(directory, file, boundary, cluster);
   const members = present.filter((unit) => projectOf(unit) === conversion.name).map(({ name }) => name);
   const skipped = new Set(conversion.directories.map((path) => resolve(directory, path)));
@@ -103,8 +117,7 @@ export async function readComposeTree(
   const how = { isPruning, pruneData, dryRun };
   const staged = await stageProject(directory, conversion, present, { client, signal }, how);
 
-  const listStaged = (): string[] =>
-    readdirSync(staged.directory).map((name) => join(staged.directory, name));
+  const listStaged = (): string[] => pathsIn(staged.directory);
 
   const isStaged = (path: string): boolean => path.startsWith(`${staged.directory}/`);
   const units = listStaged().filter((path) => isUnitFile(basename(path)));
@@ -152,7 +165,7 @@ export async function readComposeTree(
       return isSame ? undefined : treeOf(staged.revise(next), next, volumes);
     },
     withInputs: (all) => {
-      const files = { ...filesIn(directory, boundary), pulledImages, imageVolumes };
+      const files = { ...filesIn(directory, boundary, envFile), pulledImages, imageVolumes };
       const inputs = digestProject(file, files, converted);
       return all.map((one) => (isStaged(one.source) ? { ...one, inputs } : one));
     },
@@ -162,6 +175,8 @@ export async function readComposeTree(
       ...conversion.units,
       ...members,
     ],
+    isOfService: (unit) => isOfService(conversion, unit),
+    checkPlan: (plan) => refuseBlankedValues(client, converted, plan),
     withoutTemporaryPaths: (all) =>
       all.map((one) =>
         isStaged(one.source) && !one.unit.flotilla.artifact ? { ...one, source: basename(one.source) } : one,
@@ -170,6 +185,12 @@ export async function readComposeTree(
 
   return treeOf(staged, conversion);
 }
+
+const isOfService = ({ name, services }: Conversion, unit: Described): boolean =>
+  projectOf(unit) === name &&
+  services.some((key) => unit.name.replace(/@.*\./, ".") === `${name}-${key}.service`);
+
+const pathsIn = (directory: string): string[] => readdirSync(directory).map((name) => join(directory, name));
 
 /** Launches those of `instances` whose state the settings leave open. */
 const withLaunched = (settings: DirectorySettings, instances: string[], at: string): DirectorySettings => ({

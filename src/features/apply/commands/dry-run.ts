@@ -3,6 +3,7 @@
 
 import { type AnswerOf, type BodyOf, type Client, serverWaitMsFor } from "../../../api/client/client.ts";
 import { inParts, unitsInParts } from "../../../api/contract/parts.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import type { CheckAnswer, DryRunRequest } from "../routes/hooks.ts";
 
 /** The effect of submitting these units. Rejects if the submission would be refused. */
@@ -18,6 +19,25 @@ export async function requestCheck(
   }
 
   return { revision: answers.at(-1)?.revision ?? 0, units: answers.flatMap(({ units }) => units) };
+}
+
+/** Whether a secret of a unit has this text. The cluster returns no secret, but compares it. */
+export async function hasSecretValue(
+  client: Client,
+  unit: UnitView,
+  secret: string,
+  value: string,
+): Promise<boolean> {
+  const others = (unit.files ?? [])
+    .filter(({ isSecret }) => !isSecret)
+    .map(({ kind, name, text = "" }) => ({ kind, name, text }));
+
+  const files = [...others, { kind: "file" as const, name: secret, text: value }];
+  const { units } = await requestCheck(client, {
+    units: [{ name: unit.name, text: unit.text ?? "", files, secretsOf: unit.name }],
+  });
+
+  return units[0]?.outcome === "unchanged";
 }
 
 type DryRunAnswer = Omit<AnswerOf<"POST /v1/dry-run">, "revision">;

@@ -1,31 +1,38 @@
 // Somebody who has no cluster yet, or cannot reach it, still wants to know of a mistake in the directory. This file checks
 // what can be checked without the cluster.
 
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { tellError } from "../../../cli/output/terminal.ts";
 import { readLocalUnit } from "../../../cli/units/local-unit.ts";
-import { convertIn, refuseFindings } from "../../containers/commands/compose-files.ts";
-import { composeFileNames } from "../../containers/options/compose.ts";
+import { composeFilesIn, convertIn, refuseFindings } from "../../containers/commands/compose-files.ts";
 import { isQuadlet } from "../../containers/options.ts";
 import { createBoundary, readTree } from "./directory.ts";
 
 /** Prints the first mistake in the unit files or the Compose file of a directory, if there is one. */
-export async function tellMistakeIn(directory: string, allowed: readonly string[]): Promise<void> {
+export async function tellMistakeIn(
+  directory: string,
+  allowed: readonly string[],
+  envFile?: readonly string[],
+): Promise<void> {
   try {
-    await checkFiles(directory, allowed);
+    await checkFiles(directory, allowed, envFile);
   } catch (error) {
     if (!isRefusal(error)) throw error;
     tellError(error);
   }
 }
 
-async function checkFiles(directory: string, allowed: readonly string[]): Promise<void> {
-  const composeFile = composeFileNames.find((name) => existsSync(join(directory, name)));
+async function checkFiles(
+  directory: string,
+  allowed: readonly string[],
+  envFile?: readonly string[],
+): Promise<void> {
+  const [composeFile] = composeFilesIn(directory, envFile);
   if (composeFile !== undefined) {
-    const { findings } = convertIn(directory, composeFile, createBoundary([directory, ...allowed]));
+    const { findings } = convertIn(directory, composeFile, createBoundary([directory, ...allowed]), {
+      envFile,
+    });
     return refuseFindings(findings, "error");
   }
 

@@ -172,6 +172,8 @@ export interface Change extends Candidate {
 export interface Plan {
   readonly changes: readonly Change[];
   readonly removed: readonly UnitView[];
+  /** The containers that a Compose service no longer has. As in Compose, they are removed without a flag or a question. */
+  readonly scaledAway: readonly UnitView[];
   /** Units that are not pruned, because another unit requires them or their replacement is not running. */
   readonly needed: readonly { readonly name: string; readonly by: string; readonly isReplaced?: true }[];
   /** Units whose new definitions failed to start earlier, and are not retried. */
@@ -207,13 +209,19 @@ export const toCheck = (units: readonly SourceUnit[], known: readonly KnownUnit[
   );
 };
 
+interface PlanOptions {
+  readonly isPruning: boolean;
+  readonly isRetrying: boolean;
+  readonly scaledAway?: readonly UnitView[];
+}
+
 /** `known` are the units of the cluster with their texts, `checked` its answer about `toCheck`. */
 export function planApply(
   units: readonly SourceUnit[],
   known: readonly KnownUnit[],
   settings: Pick<DirectorySettings, "states" | "owns">,
   checked: CheckAnswer["units"],
-  { isPruning, isRetrying }: { readonly isPruning: boolean; readonly isRetrying: boolean },
+  { isPruning, isRetrying, scaledAway = [] }: PlanOptions,
 ): Plan {
   const catalog = catalogOf(units.map(({ unit }) => unit));
   const inOrder = [...units].sort((a, b) => (a.unit.name < b.unit.name ? -1 : 1));
@@ -274,7 +282,8 @@ export function planApply(
     .filter(({ name, known }) => required.has(name) && known?.desired === "launched")
     .map((change): Change => ({ ...change, contents: "same", desired: "launched", isRetried: isRetrying }));
 
-  const pruned = [...new Set([...(isPruning ? gone : []), ...replacedFallbacks(changes, present)])];
+  const unwanted = gone.filter((unit) => isPruning || scaledAway.includes(unit));
+  const pruned = [...new Set([...unwanted, ...replacedFallbacks(changes, present)])];
   const awaited = replacedBy({ changes: down, removed: pruned });
   const free = pruned.filter((unit) => !awaited.has(unit));
   const { removed, needed } = removals(free, units, [...present.values()]);
@@ -289,6 +298,7 @@ export function planApply(
   return {
     changes,
     removed,
+    scaledAway,
     needed: [...needed, ...replaced],
     surplus,
     surplusInstances: surplus.filter((name) => catalog.get(parseUnitName(name).template ?? "")),

@@ -9,7 +9,7 @@ import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { dataOf } from "../../containers/decisions/compose/changes.ts";
 import type { Tree } from "./directory.ts";
-import { requestCheck } from "./dry-run.ts";
+import { hasSecretValue } from "./dry-run.ts";
 import type { Plan } from "./plan.ts";
 
 const flags = {
@@ -43,7 +43,7 @@ export async function blockedRemovals(
   const removed = new Set(plan.removed.map(({ name }) => name));
   const remaining = new Map(known.filter(({ name }) => !removed.has(name)).map((unit) => [unit.name, unit]));
 
-  for (const unit of plan.removed) {
+  for (const unit of plan.removed.filter((one) => !plan.scaledAway.includes(one))) {
     if (unit.backup) block("pruneData", `${unit.name} has data that ${unit.backup.by} backs up`);
     else if (unit.isExclusive) {
       const data = isContainerWithoutData(unit) ? NO_DATA : " and may have data";
@@ -85,16 +85,8 @@ const secretsOf = (unit: UnitView | undefined): string[] =>
 
 /** A file of the same name may be the secret of another unit, so the cluster compares the contents. */
 async function hasSecret(client: Client, tree: Tree, unit: UnitView, secret: string): Promise<boolean> {
-  const others = (unit.files ?? [])
-    .filter(({ isSecret }) => !isSecret)
-    .map(({ kind, name, text = "" }) => ({ kind, name, text }));
-
   for (const path of tree.paths.filter((one) => basename(one) === secret)) {
-    const files = [...others, { kind: "file" as const, name: secret, text: (await tree.read(path)) ?? "" }];
-    const { units } = await requestCheck(client, {
-      units: [{ name: unit.name, text: unit.text ?? "", files, secretsOf: unit.name }],
-    });
-    if (units[0]?.outcome === "unchanged") return true;
+    if (await hasSecretValue(client, unit, secret, (await tree.read(path)) ?? "")) return true;
   }
 
   return false;

@@ -4,11 +4,12 @@
 import { existsSync } from "node:fs";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
-import { exitCodeOf, exitCodes } from "../../../cli/exit.ts";
+import { exitCodeOf, exitCodes, usageError } from "../../../cli/exit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { type KnownUnit, type Warning, withText } from "../../../cli/units/resolve.ts";
 import { matchesUnit } from "../../../cli/units/selection.ts";
+import { addEnvFileOption, type EnvFileOption } from "../../containers/commands/env-file-option.ts";
 import { composeFileNames } from "../../containers/options/compose.ts";
 import { isContainer } from "../../containers/options.ts";
 import type { ComposeTree } from "./compose.ts";
@@ -17,14 +18,14 @@ import { readUnits, type SourceUnit } from "./directory-units.ts";
 import type { DirectorySettings } from "./settings.ts";
 
 /** The options of `apply` and `diff` that control how the directory is read. */
-export interface ReadOptions {
+export interface ReadOptions extends EnvFileOption {
   readonly allowPath?: readonly string[];
   readonly rerender?: boolean;
   readonly pull?: boolean;
 }
 
 export const addReadOptions = (command: Command): Command =>
-  command
+  addEnvFileOption(command)
     .option(
       "--allow-path <path>",
       "also read files under this path outside the directory; may be repeated",
@@ -75,7 +76,7 @@ async function readDefinitions(session: Session, request: ReadRequest): Promise<
   const files = await readFiles(session, request).catch(async (error) => {
     if (exitCodeOf(error) === exitCodes.unreachable) {
       const { tellMistakeIn } = await import("./offline-check.ts");
-      await tellMistakeIn(request.directory, request.allowPath ?? []);
+      await tellMistakeIn(request.directory, request.allowPath ?? [], request.envFile);
     }
 
     throw error;
@@ -94,11 +95,16 @@ async function readFiles(
   session: Session,
   request: ReadRequest,
 ): Promise<Pick<Sources, "known" | "tree" | "compose">> {
-  const { directory, allowPath = [] } = request;
+  const { directory, allowPath = [], envFile } = request;
   const listUnits = async () => (await session.client.units({ text: true })).units.map(withText);
-  const found = composeFileNames.filter((name) => existsSync(join(directory, name)));
+  const mayHaveProject =
+    (envFile ?? process.env["COMPOSE_ENV_FILES"] ?? process.env["COMPOSE_FILE"]) !== undefined ||
+    [...composeFileNames, ".env"].some((name) => existsSync(join(directory, name)));
+  const found = mayHaveProject ? (await import("./compose.ts")).composeFilesIn(directory, envFile) : [];
 
   if (found.length === 0) {
+    if (envFile) throw usageError(`--env-file applies to a Compose project, but ${directory} has none`);
+
     const [known, tree] = await Promise.all([listUnits(), readTree(directory, allowPath)]);
     return { known, tree };
   }

@@ -41,16 +41,23 @@ export async function survey(
   const owns = compose?.ownsOf(sources.settings, sources.units) ?? sources.settings.owns;
   let units = compose?.withInputs(sources.units) ?? sources.units;
 
+  // The instances of a service that is scaled to zero do not follow their template.
+  units = units.filter(({ unit, isFollower }) => !(isFollower && compose?.isOfService?.(unit)));
+
   if (!options.rerender) units = await keepRenderings(session.client, units, known, () => "apply --rerender");
   if (compose) units = compose.withoutTemporaryPaths(units);
   if (how.isPruning) units = withPrunedRoutes(units, known, owns);
 
   const names = new Set(units.map(({ unit }) => unit.name));
-  const pruned = known.filter(({ name }) => how.isPruning && !names.has(name) && isOwned(name, owns));
+  const gone = known.filter(({ name }) => !names.has(name) && isOwned(name, owns));
+  const scaledAway = gone.filter((unit) => compose?.isOfService?.(unit));
+  const pruned = how.isPruning ? gone : scaledAway;
   const definitions = units.map(({ unit }) => unit);
   refusePartialReplacement(definitions, known, pruned);
 
   const checked = await checkUnits(session, units, known, pruned);
+  const plan = planApply(units, known, { ...sources.settings, owns }, checked, { ...how, scaledAway });
+  await compose?.checkPlan?.(plan);
 
   return {
     units,
@@ -59,7 +66,7 @@ export async function survey(
     isProject: compose !== undefined,
     warnings: [...(compose?.warnings ?? []), ...sources.warnings],
     staleImages: sources.staleImages ?? [],
-    plan: planApply(units, known, { ...sources.settings, owns }, checked, how),
+    plan,
   };
 }
 

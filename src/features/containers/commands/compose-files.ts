@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import {
   closeSync,
+  existsSync,
   lstatSync,
   openSync,
   readdirSync,
@@ -14,7 +15,7 @@ import {
   statSync,
   writeSync,
 } from "node:fs";
-import { basename, dirname, isAbsolute, join, resolve } from "node:path";
+import { basename, dirname, isAbsolute, join, relative, resolve } from "node:path";
 import { Header } from "tar/header";
 import { Pax } from "tar/pax";
 import { FlotillaError } from "../../../util/error.ts";
@@ -22,9 +23,10 @@ import { identityOf } from "../../../util/file-identity.ts";
 import { readBytes } from "../../../util/text-file.ts";
 import { type Conversion, convertProject } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
-import type { Entry, ProjectFiles } from "../decisions/compose/load.ts";
+import { type Entry, firstListedFile, type ProjectFiles } from "../decisions/compose/load.ts";
 import type { Archive } from "../decisions/compose/release-files.ts";
 import { summarizeWarnings } from "../decisions/compose/warnings.ts";
+import { composeFileNames } from "../options/compose.ts";
 import { composeScript, placeholderScript } from "../scripts/compose.ts";
 import { isStateDirectory } from "./cluster-keys.ts";
 import { ENTRIES_MAX, findPrivateFiles, findResolver } from "./compose-search.ts";
@@ -101,23 +103,38 @@ function inspect(path: string): Entry | undefined {
   return { kind: "directory", realPath, bytes: 0, isExecutable: false, isEmpty };
 }
 
-/** The files and variables of the project in `directory`. */
-export function filesIn(directory: string, expectInside: Boundary): ProjectFiles {
+/** The files and variables of the project in `directory`. `envFile` has the values of that option. */
+export function filesIn(
+  directory: string,
+  expectInside: Boundary,
+  envFile?: readonly string[],
+): ProjectFiles {
   const label = (path: string): string => pathIn(directory, path);
 
+  // As in Compose, these are relative to the working directory. The user has named them, so they may be outside the project.
+  const named = envFile ?? process.env["COMPOSE_ENV_FILES"]?.split(",").filter((path) => path !== "") ?? [];
+  const envFiles = named.length > 0 ? named.map((path) => relative(directory, path)) : undefined;
+
   const checked = <T>(path: string, read: (path: string) => T): T => {
-    expectInside(label(path));
+    if (!envFiles?.includes(path)) expectInside(label(path));
     return reading(label(path), () => read(label(path)));
   };
 
   return {
     name: basename(resolve(directory)),
     environment: process.env,
+    envFiles,
     label,
     inspect: (path) => checked(path, inspect),
     read: (path, bytesMax) => checked(path, (found) => readBytes(found, bytesMax)),
     privateFiles: (path, excluded) => checked(path, (found) => findPrivateFiles(found, excluded.map(label))),
   };
+}
+
+/** The files with a standard name in the order of precedence, or else the first one in COMPOSE_FILE. */
+export function composeFilesIn(directory: string, envFile?: readonly string[]): string[] {
+  const found = composeFileNames.filter((name) => existsSync(join(directory, name)));
+  return found.length > 0 ? found : [firstListedFile(filesIn(directory, () => {}, envFile)) ?? []].flat();
 }
 
 /** Converts the Compose file `file` in `directory`. */
@@ -135,9 +152,9 @@ export function convertIn(
     | "machines"
     | "isRerendering"
     | "survey"
-  > & { readonly suppliesScript?: boolean } = {},
+  > & { readonly suppliesScript?: boolean; readonly envFile?: readonly string[] | undefined } = {},
 ): Conversion {
-  const files = { ...filesIn(directory, expectInside), ...cluster };
+  const files = { ...filesIn(directory, expectInside, cluster.envFile), ...cluster };
   return convertProject(file, files, cluster.suppliesScript ? placeholderScript() : composeScript());
 }
 

@@ -2,8 +2,7 @@
 // --from` copies them into the project's dataset, so that its first `apply` starts with them. This file runs the steps
 // over SSH; ../decisions/compose/import.ts decides what is copied.
 
-import { existsSync } from "node:fs";
-import { join, posix } from "node:path";
+import { posix } from "node:path";
 import { createInterface } from "node:readline";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import type { GlobalOptions } from "../../../cli/arguments/global-options.ts";
@@ -30,13 +29,14 @@ import {
   type Origin,
   planImport,
 } from "../decisions/compose/import.ts";
-import { composeFileNames, dataDirectoryOf } from "../options/compose.ts";
+import { dataDirectoryOf } from "../options/compose.ts";
 import type { StorageSurvey } from "../routes/storage.ts";
-import { convertIn, refuseFindings } from "./compose-files.ts";
+import { composeFilesIn, convertIn, refuseFindings } from "./compose-files.ts";
 import { surveyStorage } from "./compose-storage.ts";
+import type { EnvFileOption } from "./env-file-option.ts";
 import { type Choices, listLocalFiles, settleDifferences } from "./import-differences.ts";
 
-interface Options extends GlobalOptions, Choices {
+interface Options extends GlobalOptions, Choices, EnvFileOption {
   readonly from: string;
 }
 
@@ -57,10 +57,16 @@ export async function importProject(session: Session, directory: string, options
     conversion,
     dataset,
     copies: wanted,
-  } = await plan(session, directory, run, {
-    machine: machine.id,
-    directory: path && posix.resolve(path),
-  });
+  } = await plan(
+    session,
+    directory,
+    run,
+    {
+      machine: machine.id,
+      directory: path && posix.resolve(path),
+    },
+    options,
+  );
 
   const { name } = conversion;
   const sizes = (await run(["measure", ...wanted.map(({ from }) => from)])).map(Number);
@@ -126,8 +132,9 @@ async function plan(
   directory: string,
   run: Run,
   place: Pick<Origin, "machine" | "directory">,
+  { envFile }: EnvFileOption,
 ): Promise<{ readonly conversion: Conversion; readonly copies: Copy[] } & Pick<StorageSurvey, "dataset">> {
-  const file = composeFileNames.find((one) => existsSync(join(directory, one)));
+  const [file] = composeFilesIn(directory, envFile);
   if (file === undefined) {
     throw usageError(
       `${directory} has no Compose file`,
@@ -139,7 +146,7 @@ async function plan(
   const deployed = new Map(units.map(({ name, text = "" }) => [name, text]));
 
   // An import ships nothing, and the directory may still contain data that only root can read.
-  const basis = { deployed, machines: (await client.machines()).machines, privateFiles: () => [] };
+  const basis = { deployed, envFile, machines: (await client.machines()).machines, privateFiles: () => [] };
   const { name, findings } = convertIn(directory, file, undefined, basis);
   refuseFindings(findings, "error");
 

@@ -24,14 +24,15 @@ import {
   refuseFindings,
   writeArchive,
 } from "./compose-files.ts";
+import type { EnvFileOption } from "./env-file-option.ts";
 
-interface Options {
+interface Options extends EnvFileOption {
   readonly output?: string;
   readonly diff?: boolean;
 }
 
 /** Runs `render` for a Compose file. A file that is missing only causes a warning. */
-export async function renderCompose(path: string, { output, diff }: Options): Promise<void> {
+export async function renderCompose(path: string, { output, diff, envFile }: Options): Promise<void> {
   const directory = dirname(path);
   if (output !== undefined && resolve(output) === resolve(directory)) {
     throw usageError(
@@ -41,11 +42,11 @@ export async function renderCompose(path: string, { output, diff }: Options): Pr
   }
 
   const deployed = await readRendered(output);
-  let conversion = convertIn(directory, basename(path), undefined, { deployed });
+  let conversion = convertIn(directory, basename(path), undefined, { deployed, envFile });
   const pulledImages = imagesToPull(conversion.builds, deployed);
 
   if (pulledImages.length > 0) {
-    conversion = convertIn(directory, basename(path), undefined, { deployed, pulledImages });
+    conversion = convertIn(directory, basename(path), undefined, { deployed, envFile, pulledImages });
   }
 
   const { listings, findings: ofArchives } = listArchives(directory, conversion);

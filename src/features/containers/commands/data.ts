@@ -3,12 +3,15 @@ import { usageError } from "../../../cli/exit.ts";
 import { openSession } from "../../../cli/session.ts";
 import { isUnitName } from "../../../core/unit/name.ts";
 import { chooseData, importData } from "../../datasets/commands/data.ts";
+import { addEnvFileOption } from "./env-file-option.ts";
 
 /** Adds `--from` to `data import`. */
 export function define(data: Command): void {
-  data.commands
-    .find((command) => command.name() === "import")
-    ?.option(
+  const dataImport = data.commands.find((command) => command.name() === "import");
+  if (!dataImport) return;
+
+  addEnvFileOption(dataImport)
+    .option(
       "--from <machine[:directory]>",
       "start a new NAME.service with the files that this machine has; if <unit> is the directory of a Compose project, copy its data from Docker there",
     )
@@ -20,6 +23,10 @@ export function define(data: Command): void {
     .action(async (given: string, { from }: { readonly from?: string }, command: Command) => {
       if (from === undefined && "keepLocal" in command.opts()) {
         throw usageError("--keep-local requires --from");
+      }
+
+      if ("envFile" in command.opts() && (from === undefined || isUnitName(given))) {
+        throw usageError("--env-file requires --from and the directory of a Compose project");
       }
 
       if (from === undefined) return importData(given, command.opts(), command);

@@ -35,6 +35,10 @@ const traitsOf = (texts: readonly string[]): string =>
     .sort()
     .join("\n");
 
+/** The pulled images without their tags. Projects that share none are unrelated, although their services have the same names. */
+const repositoriesOf = (texts: readonly string[]): string[] =>
+  texts.join("\n").match(/^Image=(?!localhost\/)[^\s@]*\/[^\s:@]+/gm) ?? [];
+
 /** The parts of the dataset that a container mounts. */
 const dataBindsOf = ({ name, text = "" }: Pick<KnownUnit, "name" | "text">): DeployedStorage["binds"] =>
   readDeployedStorage(new Map([[name, text]]))
@@ -63,11 +67,18 @@ export function judgeChange(
     const others = [...new Set(writers.flatMap((unit) => projectOf(unit) ?? []))];
     return others
       .filter((other) => writers.every((unit) => projectOf(unit) !== other || hasService(other, unit.name)))
-      .map((other): Finding => {
+      .flatMap((other): Finding | [] => {
         const keep = `if it is the project ${other} under a new name, add the line name: ${other}`;
         const containers = known.filter((unit) => projectOf(unit) === other).map(({ text = "" }) => text);
-        if (traitsOf(containers) !== traitsOf(files.map(({ text }) => text))) {
-          return warning(`${project} is a new project, and starts with empty volumes; ${keep}`);
+        const texts = files.map(({ text }) => text);
+        if (traitsOf(containers) !== traitsOf(texts)) {
+          const [own, theirs] = [repositoriesOf(texts), repositoriesOf(containers)];
+          if (own.length > 0 && theirs.length > 0 && !own.some((one) => theirs.includes(one))) return [];
+
+          // Its own backups may have outlived its dataset.
+          const isRestored = files.some(({ text }) => /^DataBackup=/m.test(text));
+          const contents = `${isRestored ? "its own backup if it has one, or else with " : ""}empty volumes`;
+          return warning(`${project} is a new project, and starts with ${contents}; ${keep}`);
         }
 
         const choose = `flotillactl data import ${project}.service --from MACHINE`;

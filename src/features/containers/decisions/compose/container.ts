@@ -5,6 +5,7 @@
 import { isUnitName } from "../../../../core/unit/name.ts";
 import { isBelow } from "../../../../core/unit/values.ts";
 import { pauseLockOf } from "../../../datasets/options/data.ts";
+import { type NewAbsence, recordAbsences } from "./absences.ts";
 import type { Dependency } from "./dependencies.ts";
 import { imageOf } from "./images.ts";
 import { type Project, readSource } from "./load.ts";
@@ -12,16 +13,9 @@ import { type Mount, targetsOf } from "./mounts.ts";
 import { networkOwnerOf, writeNetworks, writePorts } from "./networks.ts";
 import { warnOfProxySettings } from "./proxy-labels.ts";
 import { literal } from "./quoting.ts";
-import { warnOfResolver } from "./resolver.ts";
+import { refuseResolver } from "./resolver.ts";
 import { writeRoutes } from "./routes.ts";
-import {
-  environmentOf,
-  hookCommands,
-  writeCommand,
-  writeEnvironment,
-  writeHealth,
-  writeLifecycle,
-} from "./runtime.ts";
+import { hookCommands, writeCommand, writeEnvironment, writeHealth, writeLifecycle } from "./runtime.ts";
 import { warnOfRewrittenScalars } from "./scalars.ts";
 import { writeSettings } from "./settings.ts";
 import { type Storage, writeStorage } from "./storage.ts";
@@ -42,6 +36,7 @@ export interface Container extends Storage {
   readonly unit: UnitWriter;
   readonly replicas: number | undefined;
   readonly networks: readonly string[];
+  readonly newAbsences: readonly NewAbsence[];
 }
 
 const REPLICAS_MAX = 100;
@@ -75,9 +70,8 @@ export function convertService(around: Surroundings, name: string, service: Valu
   writeOrder(unit, around, name, service);
   writeCommand(unit, service);
 
-  const environment = environmentOf(project, service);
-  writeEnvironment(unit, project, service, environment);
-  warnOfResolver(service.node, service.name, project.findings);
+  const environment = writeEnvironment(unit, project, service);
+  refuseResolver(service.node, service.name, project.findings);
   warnOfRewrittenScalars(service);
 
   const aliases = [name, ...awaiting.flatMap(({ alias }) => alias ?? [])];
@@ -136,7 +130,10 @@ export function convertService(around: Surroundings, name: string, service: Valu
   for (const line of hooks("pre_stop")) unit.add("Service", "ExecStop", `-${line}`);
   if (isApart && replicas > 0) warnOfSeparation(around, name, service);
   if (isReplicated && !(replicas === 0 && storage.data)) checkReplicated(service, storage, mounts);
-  return { ...storage, unit, replicas, networks };
+
+  const places = [...environment.values()].map(({ at }) => at);
+  const newAbsences = recordAbsences(project, unit, [name, service], places);
+  return { ...storage, unit, replicas, networks, newAbsences };
 }
 
 /**
@@ -147,11 +144,10 @@ function writeCredentials(unit: UnitWriter, project: Project, service: Value): v
   const credentials = readSource(project, "auth.json", service);
   if (credentials === undefined) return;
 
-  const { members, deployed, isRerendering } = project.files;
-  const stored = deployed?.get(`${unit.stem}.service`) ?? deployed?.get(`${unit.stem}@.service`);
+  const { members, isRerendering } = project.files;
   if (members === undefined) {
     unit.attach("auth.json", credentials);
-  } else if (!isRerendering && stored?.includes(`\nSecret=${unit.stem}.auth.json\n`)) {
+  } else if (!isRerendering && unit.hasSecret("auth.json")) {
     unit.attach("auth.json", undefined);
   }
 }
@@ -216,6 +212,11 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
     ({ of }) => of === name,
   )) {
     const other = `${project.name}-${on}.service`;
+    if (replicas.has(on) && condition === "service_completed_successfully") {
+      value.refuse(`cannot wait for the completion of ${on}, which has replicas; run that service once`);
+      continue;
+    }
+
     if (replicas.has(on)) {
       value.warn(
         `is ignored, because ${on} has replicas; they are reached as ${project.name}-${on}.flotilla`,

@@ -6,6 +6,7 @@ import { formatAddressHook, parseAddress, parseAddressHook } from "../../../addr
 import { dataDirectoryOf } from "../../options/compose.ts";
 import { serviceOf } from "../../options.ts";
 import type { PullPolicy } from "../../state.ts";
+import type { NewAbsence } from "./absences.ts";
 import { type Container, convertService, replicasOf } from "./container.ts";
 import { readDependencies } from "./dependencies.ts";
 import { otherUserOf, readDeployedStorage } from "./deployed-storage.ts";
@@ -44,6 +45,9 @@ export interface Conversion extends Pick<Layout, "questions" | "undeclaredPaths"
   readonly pullPolicies: Readonly<Record<string, PullPolicy>>;
   /** The services that the files define, with the instances of replicated ones. */
   readonly units: readonly string[];
+  /** The active services, including those that are scaled to zero. */
+  readonly services: readonly string[];
+  readonly newAbsences: readonly NewAbsence[];
   /** The directories that are build contexts or are mounted. Their files are not units. */
   readonly directories: readonly string[];
   /** See `Project.sources`. */
@@ -60,26 +64,28 @@ const declarations = [
   ["configs", "secret"],
 ] as const;
 
+const nothing = {
+  files: [],
+  archives: [],
+  dataMounts: [],
+  questions: [],
+  undeclaredPaths: [],
+  builds: [],
+  pullPolicies: {},
+  units: [],
+  services: [],
+  newAbsences: [],
+  directories: [],
+  sources: new Set<string>(),
+};
+
 /** Converts the project of a Compose file. `script` is the text of scripts/compose.sh. */
 export function convertProject(file: string, files: ProjectFiles, script: string): Conversion {
   const findings = createFindings();
   const project = loadProject(file, files, findings);
 
-  const nothing = {
-    name: defaultName(files.name),
-    files: [],
-    archives: [],
-    dataMounts: [],
-    questions: [],
-    undeclaredPaths: [],
-    builds: [],
-    pullPolicies: {},
-    units: [],
-    directories: [],
-  };
-
   const hasExtension = mentionsExtension(file, files);
-  if (!project) return { ...nothing, hasExtension, sources: new Set(), findings: findings.list() };
+  if (!project) return { ...nothing, name: defaultName(files.name), hasExtension, findings: findings.list() };
 
   const { name, sources } = project;
   for (const path of privateFilesOf(project)) sources.add(project.files.locate(path));
@@ -159,6 +165,8 @@ export function convertProject(file: string, files: ProjectFiles, script: string
       }),
     ),
     units: [...names, ...instances],
+    services: [...project.services.keys()],
+    newAbsences: converted.flatMap((one) => one.newAbsences),
     directories: directoriesOf(project),
     sources,
     hasExtension,
@@ -271,7 +279,14 @@ function convertGroup(
   if (delayMs !== undefined) unit.add("X-Flotilla", "FailoverDelay", `${Math.ceil(delayMs / 1_000)}s`);
   if (!hasData) {
     for (const key of ["backup", "backup_interval", "standby", "interval", "max_data_loss"]) {
-      if (extension.get(key).isSet) extension.get(key).warn("is ignored, because the project has no volumes");
+      const value = extension.get(key);
+
+      // An image may have a VOLUME, which is known only in the last conversion.
+      if (key === "backup" && project.files.imageVolumes && (value.text() ?? "false") !== "false") {
+        value.refuse("would save nothing, because the project has no volumes; add one, or remove the key");
+      } else if (value.isSet) {
+        value.warn("is ignored, because the project has no volumes");
+      }
     }
 
     return unit.finish(`${project.name}.service`);
@@ -327,7 +342,10 @@ function writeAddressHook(unit: UnitWriter, project: Project): void {
   if (!extension.get("address").isSet) return void value.refuse("requires address");
 
   const text = readSource(project, hook.file, value);
-  if (text === undefined) value.miss(`names ${project.files.label(hook.file)}, which does not exist`);
+  if (text === undefined) {
+    value.lack(`names ${project.files.label(hook.file)}, which does not exist`, unit.hasSecret(hook.file));
+  }
+
   unit.attach(hook.file, text);
   unit.add("X-Flotilla", "AddressHook", formatAddressHook({ ...hook, file: `${unit.stem}.${hook.file}` }));
 }
@@ -355,7 +373,11 @@ function writeBackup(unit: UnitWriter, project: Project): OutputFile[] {
   }
 
   const text = readSource(project, "restic.env", backup);
-  if (text === undefined) backup.miss(`needs ${project.files.label("restic.env")}, with RESTIC_PASSWORD=`);
+  if (text === undefined) {
+    const isKept = unit.hasSecret("restic.env", "DataSecret");
+    const detail = isKept ? "which does not exist" : "with RESTIC_PASSWORD=";
+    backup.lack(`needs ${project.files.label("restic.env")}, ${detail}`, isKept);
+  }
 
   const name = `${project.name}.restic.env`;
   unit.add("X-Flotilla", "DataBackup", repository === "true" ? "yes" : repository.replaceAll("%", "%%"));

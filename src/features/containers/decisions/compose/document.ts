@@ -45,7 +45,7 @@ export function parseYaml(text: string, file: string, findings: Findings): Node 
   try {
     const { document, lineCounter } = parseYamlDocument(text, { schema: "failsafe" });
     const placeOf = (offset: number): string => `${file}:${Math.max(1, lineCounter.linePos(offset).line)}`;
-    warnOfLookalikes(document, text, placeOf, findings);
+    refuseLookalikes(document, text, placeOf, findings);
 
     const [error] = document.errors;
     if (!error) return createExpander(placeOf)(document.contents, `${file}:1`, 0);
@@ -63,8 +63,8 @@ export function parseYaml(text: string, file: string, findings: Findings): Node 
 /** A Unicode space as indentation, after a hyphen, or beside the colon of a key. */
 const falseSpace = /^ *(?:-|[\w.-]+:|[\w.-]+(?=.:))?([\u00a0\u2000-\u200b\u202f\u3000])/m;
 
-/** YAML reads such a space as a letter, so the error that follows is about something else. */
-function warnOfLookalikes(
+/** YAML reads such a space as a letter, so it would change a key, or cause an error about something else. */
+function refuseLookalikes(
   document: Document,
   text: string,
   placeOf: (offset: number) => string,
@@ -81,9 +81,9 @@ function warnOfLookalikes(
       if (!space) return;
 
       const code = space.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
-      findings.warn(
+      findings.refuse(
         { at: placeOf(range[0]) },
-        `U+${code} is a Unicode lookalike of the expected character; retype it`,
+        `U+${code} is a Unicode lookalike of the expected character; retype it, or quote the value`,
       );
     },
   });

@@ -3,7 +3,7 @@
 
 /** Something in a Compose project that the user has to know. The message quotes no value that may be a password. */
 export interface Finding {
-  /** `missing`: a file does not exist. The project can be converted without it, but not applied. */
+  /** `missing`: something that the project needs, such as a file, does not exist. The project can be converted without it, but not applied. */
   readonly kind: "error" | "missing" | "warning";
   /** `compose.yaml:12` */
   readonly at: string;

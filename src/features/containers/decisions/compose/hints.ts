@@ -34,7 +34,7 @@ export const phrases: readonly (readonly [RegExp, string])[] = [
   [/Secret=auth\.json/g, "auth.json beside the Compose file"],
   [
     /add Data= with DataBackup=.*/g,
-    "name the project, not one of its services; it has snapshots if it has volumes, and x-flotilla.backup adds a repository",
+    "name the project, not one of its services; it has snapshots if it has volumes, and x-flotilla.backup adds a repository; flotillactl cp --from fetches single files",
   ],
   [/give it Data= and DataBackup=.*/g, "name a project that has volumes"],
   [/; without Data=, run flotillactl load.*/g, ""],

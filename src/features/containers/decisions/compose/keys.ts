@@ -15,7 +15,6 @@ const words = (text: string): string[] => text.split(/\s+/);
 const each = (names: string, reason: string): Record<string, string> =>
   Object.fromEntries(words(names).map((name) => [name, reason]));
 
-export const gpuAdvice = "to use a GPU, list it under devices, such as /dev/dri or nvidia.com/gpu=all";
 const swarm = "it applies to Docker Swarm";
 const unlabelled = "nothing on the machines reads these labels";
 
@@ -33,8 +32,8 @@ export const keys = {
   service: {
     supported: words(`annotations build cap_add cap_drop cgroup command configs container_name
       cpu_period cpu_quota cpu_shares cpus cpuset depends_on deploy device_cgroup_rules
-      devices dns dns_opt dns_search entrypoint env_file environment expose extends extra_hosts
-      group_add healthcheck hostname image init ipc labels links mac_address mem_limit mem_reservation memswap_limit
+      devices dns dns_opt dns_search domainname entrypoint env_file environment expose extends extra_hosts
+      gpus group_add healthcheck hostname image init ipc labels links mac_address mem_limit mem_reservation memswap_limit
       network_mode networks oom_score_adj pid pids_limit platform ports post_start pre_stop privileged profiles pull_policy read_only restart runtime scale
       secrets security_opt shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user
       userns_mode uts volumes volumes_from working_dir x-flotilla`),
@@ -43,17 +42,16 @@ export const keys = {
       ...each("mem_swappiness oom_kill_disable", "cgroup v2 has no such setting"),
       ...each("cpu_count cpu_percent credential_spec isolation", "it applies to Windows"),
       develop: "it applies to docker compose watch",
-      domainname: "Podman cannot set it; put the full name in hostname",
       ...each(
         "blkio_config cpu_rt_period cpu_rt_runtime storage_opt",
         "the container runs without this limit",
       ),
       external_links: "join the other project's network, and use the name of its container",
-      gpus: gpuAdvice,
       cgroup_parent: "a container must stay in the cgroup of its unit, where fencing can stop it",
     },
     refused: {
       provider: "run the service in a container, with image",
+      pre_start: "make each step a service, and wait for it with condition: service_completed_successfully",
       label_file: "list the labels under labels",
     },
   },
@@ -76,11 +74,9 @@ export const keys = {
   },
   "service.depends_on": { supported: words("condition required restart") },
   "service.deploy": {
-    supported: words("replicas resources restart_policy update_config"),
-    ignored: {
-      ...each("labels mode rollback_config endpoint_mode", swarm),
-      placement: `${swarm}; use machine or metadata in x-flotilla`,
-    },
+    supported: words("mode replicas resources restart_policy update_config"),
+    ignored: each("labels rollback_config endpoint_mode", swarm),
+    refused: { placement: "select the project's machines with machine or metadata in x-flotilla" },
   },
   "service.deploy.restart_policy": {
     supported: words("condition max_attempts"),
@@ -93,8 +89,9 @@ export const keys = {
   "service.deploy.resources": { supported: words("limits reservations") },
   "service.deploy.resources.limits": { supported: words("cpus memory pids") },
   "service.deploy.resources.reservations": {
-    supported: words("memory"),
-    ignored: { ...each("cpus generic_resources", swarm), devices: gpuAdvice },
+    supported: words("memory devices"),
+    ignored: { cpus: swarm },
+    refused: { generic_resources: "select the project's machines with metadata in x-flotilla" },
   },
   "service.env_file": { supported: words("path required format") },
   "service.extends": { supported: words("service file") },

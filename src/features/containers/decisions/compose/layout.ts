@@ -107,7 +107,7 @@ export function planLayout(
 
   const mounts = new Map([...given].map(([service, all]) => [service, all.map(locate)]));
   for (const all of mounts.values()) {
-    planner.warnOfHiddenPaths(all);
+    planner.checkHiddenPaths(all);
     planner.refuseDatabaseFiles(all);
   }
 
@@ -199,7 +199,7 @@ class Planner {
   }
 
   /** Under Compose, a directory shows what other containers write below it. */
-  warnOfHiddenPaths(mounts: readonly Mount[]): void {
+  checkHiddenPaths(mounts: readonly Mount[]): void {
     for (const { kind, source, target, location, value } of mounts) {
       if (kind !== "machine" || !mayContainState(source)) continue;
 
@@ -208,7 +208,8 @@ class Planner {
 
         const inside = target + inner.source.slice(source.length);
         if (!mounts.some((one) => one.target === inside)) {
-          value.warn(
+          // Another project must not be able to make this one invalid.
+          value[inner.project === this.#project.name ? "miss" : "warn"](
             `does not show ${inner.source}, which is in a dataset; also mount ${inner.source}:${inside}`,
           );
         }

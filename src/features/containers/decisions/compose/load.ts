@@ -7,6 +7,7 @@ import { describeError, FlotillaError } from "../../../../util/error.ts";
 import { decodeSettings } from "../../../../util/text-file.ts";
 import { composeFileNames } from "../../options/compose.ts";
 import type { StorageSurvey } from "../../routes/storage.ts";
+import type { Absence } from "./absences.ts";
 import { limits, mapNode, type Node, parseYaml, textNode } from "./document.ts";
 import { createFindings, type Findings } from "./findings.ts";
 import { keys } from "./keys.ts";
@@ -40,6 +41,8 @@ export interface ProjectFiles {
   /** The name of the directory. */
   readonly name: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The files that replace `.env`, as `--env-file` or COMPOSE_ENV_FILES names them. */
+  readonly envFiles?: readonly string[] | undefined;
   /** The VOLUMEs of the containers' images as far as they are known, by the stem of the unit: `shop-db`. */
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
   /** The texts of the units in the cluster, by name. */
@@ -74,6 +77,10 @@ export interface Project extends EnvironmentSource {
   readonly services: ReadonlyMap<string, Value>;
   /** The files that were read for their values. They may contain passwords, so they are left out of shipped directories. */
   readonly sources: Set<string>;
+  /** By place and name. */
+  readonly absences: Map<string, Absence>;
+  /** Those in the values of other variables, which any service may use. */
+  readonly sharedAbsences: ReadonlySet<Absence>;
 }
 
 type Loader = Pick<Project, "files" | "findings" | "sources">;
@@ -89,32 +96,37 @@ export function attempt<T>(findings: Findings, place: { readonly at: string }, r
 }
 
 /** The text of a file of settings. Undefined: it does not exist. */
-export function readSource(
+export function readSource(loader: Loader, path: string, place: { readonly at: string }): string | undefined {
+  const text = readIfPossible(loader, path, place);
+  return text === null ? undefined : (text ?? "");
+}
+
+/** Null: the file does not exist. Undefined: it cannot be read, which has been reported. */
+function readIfPossible(
   { files, findings, sources }: Loader,
   path: string,
   place: { readonly at: string },
-): string | undefined {
+): string | null | undefined {
   sources.add(posix.normalize(files.locate(path)));
 
   const read = (): string | null =>
     files.inspect(path) ? decodeSettings(files.read(path, limits.bytes), files.label(path)) : null;
 
-  const text = attempt(findings, place, read);
-  return text === null ? undefined : (text ?? "");
+  return attempt(findings, place, read);
 }
 
-type Reader = Loader & EnvironmentSource;
+export const noteAbsence = ({ absences }: Pick<Project, "absences">, absence: Absence): void =>
+  void absences.set(`${absence.at} ${absence.name}`, absence);
 
-const loaderOf = (files: ProjectFiles, findings: Findings): Loader => ({
-  files: relocate(files, ".", findings),
-  findings,
-  sources: new Set(),
-});
+interface Reader extends Loader, EnvironmentSource, Pick<Project, "absences"> {
+  readonly sharedAbsences: Set<Absence>;
+}
 
 /** Adds the variables of environment files. Those that are already set take precedence, and then those of later files. */
 function withVariables(reader: Reader, paths: readonly string[]): Reader {
   const added = new Map<string, string>();
   const next = { ...reader, lookup: (name: string) => reader.lookup(name) ?? added.get(name) };
+  const earlier = reader.absences.size;
   for (const path of paths) {
     const at = reader.files.label(path);
     for (const [name, { text }] of parseEnvironment(readSource(reader, path, { at }) ?? "", at, next)) {
@@ -122,33 +134,71 @@ function withVariables(reader: Reader, paths: readonly string[]): Reader {
     }
   }
 
+  for (const absence of [...reader.absences.values()].slice(earlier)) reader.sharedAbsences.add(absence);
   return next;
 }
 
 function parse(loader: Loader, path: string, place = { at: loader.files.label(path) }): Node | undefined {
   const { files, findings } = loader;
-  const text = readSource(loader, path, place);
-  if (text === undefined) return findings.refuse(place, `${files.label(path)} does not exist`);
+  const text = readIfPossible(loader, path, place);
+  if (text === null) return findings.refuse(place, `${files.label(path)} does not exist`);
 
-  return parseYaml(text, files.label(path), findings);
+  return text === undefined ? undefined : parseYaml(text, files.label(path), findings);
+}
+
+/** A reader with the variables of the environment and of `.env`. Those in `known` take precedence. */
+function openReader(files: ProjectFiles, findings: Findings, known: ReadonlyMap<string, string>): Reader {
+  const lookup = (name: string): string | undefined =>
+    known.get(name) ?? (Object.hasOwn(files.environment, name) ? files.environment[name] : undefined);
+
+  const absences = new Map<string, Absence>();
+  const reader: Reader = {
+    files: relocate(files, ".", findings),
+    findings,
+    sources: new Set([".env"]),
+    absences,
+    sharedAbsences: new Set(),
+    interpolate: createInterpolate(findings, (absence) => noteAbsence({ absences }, absence)),
+    lookup,
+  };
+
+  for (const path of files.envFiles ?? []) {
+    if (exists(files, path) === false)
+      findings.refuse({ at: files.label(path) }, "the environment file does not exist");
+  }
+
+  return withVariables(reader, files.envFiles ?? defaultEnvFiles(reader, ".env"));
+}
+
+const defaultEnvFiles = ({ files, lookup }: Reader, path: string): string[] =>
+  files.envFiles || /^(1|t|true)$/i.test(lookup("COMPOSE_DISABLE_ENV_FILE") ?? "") ? [] : [path];
+
+// An absolute path would mean a directory of the machines.
+const fixedVariables = (): Map<string, string> => new Map([["PWD", "."]]);
+
+const listedFiles = ({ lookup }: Reader): string[] =>
+  lookup("COMPOSE_FILE")
+    ?.split(lookup("COMPOSE_PATH_SEPARATOR") || ":")
+    .filter((path) => path !== "") ?? [];
+
+/** COMPOSE_FILE applies unless the user has named a file that is not in it. */
+function documentsOf(file: string, reader: Reader): string[] {
+  const listed = listedFiles(reader);
+  const isMeant = composeFileNames.includes(file) || listed.map(posix.normalize).includes(file);
+  return isMeant && listed.length > 0 ? listed : [file, ...overridesOf(file, reader)];
+}
+
+/** The first file in COMPOSE_FILE, unless it does not exist. */
+export function firstListedFile(files: ProjectFiles): string | undefined {
+  const [first] = listedFiles(openReader(files, createFindings(), fixedVariables()));
+  return first !== undefined && exists(files, first) ? posix.normalize(first) : undefined;
 }
 
 /** Reads a Compose file with its override file and `.env`. Undefined if a file cannot be parsed. */
 export function loadProject(file: string, files: ProjectFiles, findings: Findings): Project | undefined {
-  // An absolute path would mean a directory of the machines.
-  const known = new Map([["PWD", "."]]);
-
-  const lookup = (name: string): string | undefined =>
-    known.get(name) ?? (Object.hasOwn(files.environment, name) ? files.environment[name] : undefined);
-
-  const source = { interpolate: createInterpolate(findings), lookup };
-  const top = withVariables({ ...loaderOf(files, findings), ...source }, [".env"]);
-  const listed = composeFileNames.includes(file) ? top.lookup("COMPOSE_FILE") : undefined;
-
-  const paths = listed
-    ? listed.split(top.lookup("COMPOSE_PATH_SEPARATOR") || ":")
-    : [file, ...overridesOf(file, top)];
-
+  const known = fixedVariables();
+  const top = openReader(files, findings, known);
+  const paths = documentsOf(file, top);
   const documents = paths.map((path) => parse(top, path));
   if (!documents.every((one) => one !== undefined)) return undefined;
 
@@ -159,7 +209,7 @@ export function loadProject(file: string, files: ProjectFiles, findings: Finding
   const directory = posix.dirname(posix.normalize(paths[0] ?? file));
   const inner = `${directory}/.env`;
   const reader = {
-    ...withVariables(top, directory !== "." && exists(files, inner) ? [inner] : []),
+    ...withVariables(top, directory !== "." && exists(files, inner) ? defaultEnvFiles(top, inner) : []),
     files: relocate(files, directory, findings),
   };
 
@@ -264,8 +314,8 @@ function withDefaults(node: Node, reader: Reader, directory: string, path = ""):
 
 /** This reads the text, so that it also has an answer for a file with errors. */
 export function mentionsExtension(file: string, files: ProjectFiles): boolean {
-  const loader = loaderOf(files, createFindings());
-  return [file, ...overridesOf(file, loader)].some((path) =>
+  const loader = openReader(files, createFindings(), fixedVariables());
+  return documentsOf(file, loader).some((path) =>
     /^[ \t]*["']?x-flotilla["']?[ \t]*:/m.test(readSource(loader, path, { at: path }) ?? ""),
   );
 }
@@ -311,8 +361,7 @@ function activeServices(all: Value, active: readonly string[]): Map<string, Valu
     if (!forms.name[0].test(name)) return service.refuse(`must have ${forms.name[1]}`);
 
     const profiles = service.get("profiles").texts();
-    if (profiles.length === 0 || active.some((one) => one === "*" || profiles.includes(one))) return true;
-    return service.warn("is left out, because COMPOSE_PROFILES names none of its profiles");
+    return profiles.length === 0 || active.some((one) => one === "*" || profiles.includes(one));
   });
 
   if (services.length === 0) {

@@ -27,13 +27,13 @@ export function requiredMachineOf({ root, files }: Project): string | undefined 
 export function placementAdvice(placement: Value): string | undefined {
   const constraints = placement.node?.kind === "map" ? placement.node.entries.get("constraints") : undefined;
 
-  // The key is ignored, so its form must not cause an error.
+  // The key is refused, so its form must not cause a second error.
   const texts =
     constraints?.kind === "list" ? constraints.items.map((one) => (one.kind === "text" ? one.text : "")) : [];
 
   const host = /^ *node\.hostname *== *([\w.-]+) *$/m.exec(texts.join("\n"))?.[1];
   return (
     host &&
-    `it applies to Docker Swarm; to run the project on ${host}, add x-flotilla: { machine: ${host} } at the top level`
+    `to run the project on ${host}, remove it, and add x-flotilla: { machine: ${host} } at the top level`
   );
 }

@@ -115,7 +115,22 @@ export class ReleaseFiles {
     return attempt(findings, mount.value, () => list().slice(0, PRIVATE_FILES_MAX).filter(ship)) ?? [];
   }
 
+  /** How the deployed unit installs the secret that `attach` would call by this name. */
+  deployedAs(given: string): { readonly suffix: string; readonly mode: string } | undefined {
+    const { unit } = this.#context;
+    const name = this.#freeName(given);
+    const suffix = [`${name}.secret`, `${name}.base64`].find((one) => unit.hasSecret(one));
+    const mode = unit.deployed?.split(`.${suffix} ${runtime}/${name} `)[1]?.match(/^\d+/)?.[0];
+    return suffix && mode ? { suffix, mode } : undefined;
+  }
+
   #uniqueName(given: string): string {
+    const name = this.#freeName(given);
+    this.#names.add(name);
+    return name;
+  }
+
+  #freeName(given: string): string {
     const base = given
       .replace(/[^\w.-]/g, "_")
       .replace(/^\.+$/, "project")
@@ -123,13 +138,13 @@ export class ReleaseFiles {
 
     let name = base;
     for (let count = 2; this.#names.has(name); count++) name = `${base}-${count}`;
-    this.#names.add(name);
     return name;
   }
 
-  /** Ships a file as a secret, because configuration often contains passwords. Without `bytes`, the user has to supply it. */
+  /** Ships a file as a secret, because configuration often contains passwords. Without `bytes`, the user or the cluster supplies it. */
   attach(given: string, bytes: Uint8Array | undefined, mode: string, ...owner: string[]): string {
     const { unit } = this.#context;
+    const kept = bytes ? undefined : this.deployedAs(given);
     const name = this.#uniqueName(given);
     const buffer = Buffer.from(bytes ?? []);
     const isText = !buffer.includes(0) && Buffer.from(buffer.toString()).equals(buffer);
@@ -138,7 +153,7 @@ export class ReleaseFiles {
     this.#room -= Buffer.byteLength(text);
     if (namesResolver(text)) this.#context.service.warn(`mounts ${given}, which ${resolverAdvice}`);
 
-    const path = unit.attach(`${name}.${isText ? "secret" : "base64"}`, bytes && text);
+    const path = unit.attach(kept?.suffix ?? `${name}.${isText ? "secret" : "base64"}`, bytes && text);
     unit.prepare("install_file", path, `${runtime}/${name}`, mode, ...owner);
     return `${runtime}/${name}`;
   }

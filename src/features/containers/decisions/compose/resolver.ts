@@ -6,12 +6,12 @@ export const namesResolver = (text: string): boolean => /\b127\.0\.0\.11\b/.test
 export const resolverAdvice =
   "names Docker's DNS server 127.0.0.11; Podman's is at the network's gateway, so give the network a subnet and a gateway under ipam.config, and use that address";
 
-/** Warns of each value below `node` that names Docker's DNS server. */
-export function warnOfResolver(node: Node | undefined, name: string, findings: Findings): void {
-  if (node?.kind === "text" && namesResolver(node.text)) findings.warn(node, `${name} ${resolverAdvice}`);
-  if (node?.kind === "list") for (const item of node.items) warnOfResolver(item, name, findings);
+/** Refuses each value below `node` that names Docker's DNS server. */
+export function refuseResolver(node: Node | undefined, name: string, findings: Findings): void {
+  if (node?.kind === "text" && namesResolver(node.text)) findings.miss(node, `${name} ${resolverAdvice}`);
+  if (node?.kind === "list") for (const item of node.items) refuseResolver(item, name, findings);
 
   if (node?.kind === "map") {
-    for (const [key, one] of node.entries) warnOfResolver(one, `${name}.${key}`, findings);
+    for (const [key, one] of node.entries) refuseResolver(one, `${name}.${key}`, findings);
   }
 }

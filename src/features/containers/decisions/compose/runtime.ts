@@ -3,9 +3,9 @@
 // container.ts calls them.
 
 import { type Text, textNode } from "./document.ts";
-import { type Project, readSource } from "./load.ts";
+import { noteAbsence, type Project, readSource } from "./load.ts";
 import { environmentLine, literal, quote, splitCommand } from "./quoting.ts";
-import { warnOfResolver } from "./resolver.ts";
+import { refuseResolver } from "./resolver.ts";
 import type { UnitWriter } from "./unit.ts";
 import { forms, type Value } from "./values.ts";
 import { parseEnvironment, parseRawEnvironment } from "./variables.ts";
@@ -94,7 +94,12 @@ export function writeCommand(unit: UnitWriter, service: Value): void {
   }
 }
 
-export function environmentOf(project: Project, service: Value): Map<string, Text> {
+/** `onMissing` gets each required file that does not exist. */
+export function environmentOf(
+  project: Project,
+  service: Value,
+  onMissing: (item: Value, label: string) => void = () => {},
+): Map<string, Text> {
   const { files, lookup } = project;
   const variables = new Map<string, Text>();
   for (const item of service.get("env_file").items()) {
@@ -104,7 +109,10 @@ export function environmentOf(project: Project, service: Value): Map<string, Tex
 
     const text = readSource(project, path, item);
     if (text === undefined && (isShort || item.get("required").boolean() !== false)) {
-      item.miss(`names ${files.label(path)}, which does not exist`);
+      onMissing(item, files.label(path));
+    } else if (text === undefined) {
+      const [at, problem] = [item.get("path").at, `${files.label(path)} does not exist`];
+      noteAbsence(project, { at, name: path, problem, remedy: "provide it, or create it empty" });
     }
 
     const source = { ...project, lookup: (name: string) => lookup(name) ?? variables.get(name)?.text };
@@ -118,8 +126,13 @@ export function environmentOf(project: Project, service: Value): Map<string, Tex
 
   for (const [name, value] of service.get("environment").entries()) {
     const text = value.isSet ? value.scalar()?.text : lookup(name);
-    if (text === undefined) variables.delete(name);
-    else variables.set(name, textNode(value.at, text));
+    if (text !== undefined) {
+      variables.set(name, textNode(value.at, text));
+    } else {
+      const problem = `the variable ${name} is not set`;
+      noteAbsence(project, { at: value.at, name, problem, remedy: "set it, or remove this entry" });
+      variables.delete(name);
+    }
   }
 
   return variables;
@@ -128,15 +141,25 @@ export function environmentOf(project: Project, service: Value): Map<string, Tex
 /** Podman reads no longer line from an environment file. */
 const LINE_BYTES_MAX = 65_000;
 
-export function writeEnvironment(
-  unit: UnitWriter,
-  project: Project,
-  service: Value,
-  environment: ReadonlyMap<string, Text>,
-): void {
+/** Lines that follow from the values of variables: those with several lines, and the owner that PUID gives. */
+const dependsOnValues = /\.multiline$|--image=\S+ - \d+$/m;
+
+export function writeEnvironment(unit: UnitWriter, project: Project, service: Value): Map<string, Text> {
+  const missing = new Map<Value, string>();
+  const environment = environmentOf(project, service, (item, label) => missing.set(item, label));
+
+  // The cluster stores the whole environment as one secret, so it cannot keep a part and change the rest.
+  const isKept =
+    missing.size > 0 &&
+    environment.size === 0 &&
+    unit.hasSecret("env") &&
+    !dependsOnValues.test(unit.deployed ?? "");
+  if (isKept) unit.add("Container", "EnvironmentFile", unit.attach("env", undefined));
+  for (const [item, label] of missing) item.lack(`names ${label}, which does not exist`, isKept);
+
   let [lines, multiline] = ["", ""];
   for (const [name, value] of environment) {
-    warnOfResolver(value, `${service.name}.environment.${name}`, project.findings);
+    refuseResolver(value, `${service.name}.environment.${name}`, project.findings);
     const line = `${name}=${value.text}`;
     if (!/^[^\s#=\0][^\s=\0]*$/.test(name) || line.includes("\0")) {
       project.findings.refuse(value, `${service.name} has an invalid environment variable; write NAME=VALUE`);
@@ -153,6 +176,7 @@ export function writeEnvironment(
 
   if (lines !== "") unit.add("Container", "EnvironmentFile", unit.attach("env", lines));
   if (multiline !== "") unit.add("Service", "EnvironmentFile", unit.attach("multiline", multiline));
+  return environment;
 }
 
 const clamp = (value: number, min: number, max: number): number => Math.min(max, Math.max(min, value));
@@ -271,7 +295,7 @@ export function writeLifecycle(unit: UnitWriter, service: Value, isJob: boolean)
   const update = service.get("deploy").get("update_config").check("service.deploy.update_config");
   const [monitor, action] = [update.get("monitor"), update.get("failure_action")];
   if (action.isSet && !["rollback", "pause", "continue"].includes(action.text() ?? "")) {
-    action.warn("is ignored; write rollback or pause");
+    action.refuse("must be rollback, pause or continue");
   } else if (action.isSet && action.text() !== "rollback") {
     unit.add("X-Flotilla", "AutoRollback", "no");
   } else {

@@ -1,7 +1,6 @@
 // Many keys of a Compose service, such as limits and devices, simply become an option of `podman run`. This file
 // converts them, most by a table.
 
-import { gpuAdvice } from "./keys.ts";
 import { placementAdvice } from "./machine.ts";
 import { writePairs } from "./runtime.ts";
 import type { UnitWriter } from "./unit.ts";
@@ -81,10 +80,7 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
     }
   }
 
-  // Any other runtime is a sandbox or another platform.
-  if (service.get("runtime").oneOf("runc", "crun", "nvidia") === "nvidia") {
-    service.get("runtime").warn(`is ignored: ${gpuAdvice}`);
-  }
+  refuseUnmetRequests(service);
 
   if (service.get("init").boolean()) unit.add("Container", "RunInit", "true");
   if (service.get("read_only").boolean()) unit.add("Container", "ReadOnly", "true");
@@ -147,6 +143,45 @@ export function writeSettings(unit: UnitWriter, service: Value): void {
 
   // The project's script may be the first to pull the image.
   unit.add("Service", "Environment", platform && `IMAGE_PLATFORM=${platform}`);
+}
+
+/** Podman gets nothing for these keys, so other keys must have the same effect. */
+function refuseUnmetRequests(service: Value): void {
+  const [deploy, runtime, domain] = [
+    service.get("deploy"),
+    service.get("runtime"),
+    service.get("domainname"),
+  ];
+  const mode = deploy.get("mode");
+  if ((mode.text() ?? "replicated") !== "replicated") {
+    mode.refuse(
+      "must be replicated; state the number of containers with replicas, or write a Quadlet file with Global=true",
+    );
+  }
+
+  if (domain.text() && !service.get("hostname").text()?.endsWith(`.${domain.text()}`)) {
+    domain.refuse("cannot be set by Podman; put the full name in hostname");
+  }
+
+  // Any other runtime is a sandbox or another platform.
+  const isNvidia = runtime.oneOf("runc", "crun", "nvidia") === "nvidia";
+  const requests = [service.get("gpus"), deploy.get("resources").get("reservations").get("devices")];
+  const hasGpu = service
+    .get("devices")
+    .oneOrMore()
+    .some((item) =>
+      /^[\w.-]+\/[\w.-]+=|^\/dev\/(dri|kfd|nvidia)/.test(
+        (item.node?.kind === "map" ? item.get("source") : item).text() ?? "",
+      ),
+    );
+
+  for (const request of hasGpu ? [] : [...requests, ...(isNvidia ? [runtime] : [])]) {
+    if (request.node && !(request.node.kind === "list" && request.node.items.length === 0)) {
+      request.refuse(
+        "gives the container no GPU here; list one under devices, such as /dev/dri or nvidia.com/gpu=all",
+      );
+    }
+  }
 }
 
 function deviceOf(item: Value): string {

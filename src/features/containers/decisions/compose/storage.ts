@@ -314,8 +314,8 @@ class StorageWriter {
     const { value, location } = mount;
     const source = machinePathOf(location ?? mount);
     if (posix.basename(source) === "docker.sock") {
-      return value.warn(
-        "mounts Docker's socket, which is left out: the machines have none, so whatever needs it will not work; in place of a proxy that reads labels, use routes in x-flotilla",
+      return value.miss(
+        "mounts Docker's socket, which is left out: the machines have none, so whatever needs it would not work; remove the mount, and in place of a proxy that reads labels, use routes in x-flotilla",
       );
     }
 
@@ -403,14 +403,16 @@ class StorageWriter {
     const [file, variable] = [declared.get("file").text(forms.line), declared.get("environment").text()];
     const text = variable === undefined ? declared.get("content").scalar()?.text : lookup(variable);
     let bytes: Uint8Array | undefined = text === undefined ? undefined : Buffer.from(text);
+    const kept = kind === "secrets" ? this.#release.deployedAs(name) : undefined;
 
     if (file !== undefined) {
       sources.add(posix.normalize(files.locate(file)));
-      const missing = () => declared.get("file").miss(`names ${files.label(file)}, which does not exist`);
+      const missing = () =>
+        declared.get("file").lack(`names ${files.label(file)}, which does not exist`, !!kept);
       const read = () => (files.inspect(file) ? files.read(file, ATTACHED_BYTES_MAX) : missing());
       bytes = attempt(findings, declared, read);
     } else if (variable !== undefined && !bytes) {
-      declared.miss(`needs the variable ${variable}, which is not set`);
+      declared.lack(`needs the variable ${variable}, which is not set`, !!kept);
     } else if (!bytes && !declared.get("external").isSet) {
       item.refuse(`names ${name}, which needs file or environment under ${kind}`);
     }
@@ -434,9 +436,9 @@ class StorageWriter {
     }
 
     // Passwords are often read by a worker whose user is unknown, and programs check the mode only of keys.
-    const isPrivate =
-      entry?.isPrivate &&
-      (service.get("user").isSet || Buffer.from(bytes ?? []).includes("PRIVATE KEY-----"));
+    const isPrivate = bytes
+      ? entry?.isPrivate && (service.get("user").isSet || Buffer.from(bytes).includes("PRIVATE KEY-----"))
+      : kept?.mode === "0400";
 
     const mode = (isShort ? undefined : modeOf(item.get("mode"))) ?? (isPrivate ? "0400" : "0444");
     const [uid, gid] = [setting("uid", forms.count), setting("gid", forms.count)];

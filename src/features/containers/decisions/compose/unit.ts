@@ -55,6 +55,8 @@ export type MountStep =
 export class UnitWriter {
   /** The file's name without its type and without the `@` of a template. */
   readonly stem: string;
+  /** The text of the unit, or of its template, in the cluster. */
+  readonly deployed: string | undefined;
   readonly #project: string;
   readonly #valuesFile: string;
   readonly #lines = new Map<Section, Set<string>>();
@@ -65,6 +67,10 @@ export class UnitWriter {
   constructor(project: Project, stem: string, suffix: "" | "-network" | "-volume" = "") {
     this.#project = project.name;
     this.stem = stem;
+
+    const { deployed, members } = project.files;
+    this.deployed =
+      members && (deployed?.get(`${stem}${suffix}.service`) ?? deployed?.get(`${stem}@.service`));
 
     // A network may have the name of a service.
     this.#valuesFile = suffix === "-network" ? "network-values" : "values";
@@ -102,6 +108,11 @@ export class UnitWriter {
     if (text !== undefined) this.#files.push({ name, text, isSecret: true });
     this.add("X-Flotilla", "Secret", name);
     return `${quadletDirectory}/${name}`;
+  }
+
+  /** Whether the cluster has this secret of the unit. It then stays as it is if the checkout lacks its source. */
+  hasSecret(suffix: string, key = "Secret"): boolean {
+    return this.deployed?.includes(`\n${key}=${this.stem}.${suffix}\n`) === true;
   }
 
   /** Runs a function of the project's script. Specifiers in `words` are expanded. */

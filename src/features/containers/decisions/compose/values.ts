@@ -55,6 +55,11 @@ export class Value {
     return this.#findings.miss(this, `${this.name} ${problem}`, topic);
   }
 
+  /** Reports that the source of a secret is missing. `isKept`: the cluster has the secret. */
+  lack(problem: string, isKept: boolean): undefined {
+    return isKept ? this.warn(`${problem}, so the cluster keeps the value that it has`) : this.miss(problem);
+  }
+
   warn(problem: string, topic?: Topic): undefined {
     return this.#findings.warn(this, `${this.name} ${problem}`, topic);
   }
@@ -136,14 +141,14 @@ export class Value {
       if (supported.includes(key)) continue;
 
       if (Object.hasOwn(ignored, key)) {
-        value.warn(`is ignored: ${advice[key] ?? ignored[key]}`);
+        value.warn(`is ignored: ${ignored[key]}`);
       } else if (Object.hasOwn(refused, key)) {
-        value.refuse(`is not supported: ${refused[key]}`);
+        if (value.node?.kind === "map" && value.node.entries.size === 0) continue;
+        value.refuse(`is not supported: ${advice[key] ?? refused[key]}`);
       } else {
         const similar = mostSimilar(key, supported);
         const guess = similar ? `; did you mean ${similar}?` : "";
-        if (!key.startsWith("x-")) value.refuse(`is not supported${guess}`);
-        else if (similar === "x-flotilla") value.warn(`is ignored${guess}`);
+        if (!key.startsWith("x-") || similar === "x-flotilla") value.refuse(`is not supported${guess}`);
       }
     }
 

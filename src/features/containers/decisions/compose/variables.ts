@@ -1,6 +1,7 @@
 // Compose replaces `${NAME}` in its files by variables from the environment and from `.env`. This file implements that
 // interpolation, and reads environment files by Compose's rules.
 
+import type { Absence } from "./absences.ts";
 import { limits, type Node, type Text, textNode } from "./document.ts";
 import type { Findings } from "./findings.ts";
 
@@ -12,14 +13,24 @@ export type Interpolate = (text: string, place: { readonly at: string }, lookup:
 const token = /\$\$|\$([A-Za-z_]\w*)|\$\{(?:([A-Za-z_]\w*)(\}|:?[-?+]))?|\}|[^$}]+|\$/g;
 
 /** The values of all variables share one size limit, because each may consist of several others. */
-export function createInterpolate(findings: Findings): Interpolate {
+export function createInterpolate(findings: Findings, onUnset: (absence: Absence) => void): Interpolate {
   let room = limits.characters;
   return (text, place, lookup) => {
     const tokens = text.matchAll(token);
 
     const use = (name: string): string => {
-      const value =
-        lookup(name) ?? findings.warn(place, `the variable ${name} is not set, and counts as empty`);
+      const value = lookup(name);
+      if (value === undefined) {
+        const problem = `the variable ${name} is not set`;
+        findings.warn(place, `${problem}, and counts as empty`);
+        onUnset({
+          at: place.at,
+          name,
+          problem,
+          remedy: `set it, or write \${${name}:-} if it is to be empty`,
+        });
+      }
+
       room -= value?.length ?? 0;
       return (room < 0 ? findings.refuse(place, "the variables expand to more than 4 MiB") : value) ?? "";
     };

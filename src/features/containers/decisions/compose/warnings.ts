@@ -42,7 +42,7 @@ const seriousKinds: readonly RegExp[] = [
   /^the network (\S+) works only on one machine, .*?: (.+)/,
   /^(\S+) shares (.+), so only one of them/,
   /^(\S+) is external, and starts empty/,
-  / starts with empty volumes; if it is the project (\S+)/,
+  / starts with .*empty volumes; if it is the project (\S+)/,
   /^no container mounts (.+) any more/,
   / writes to (.+), which is not replicated, so the project/,
   / writes to (.+), which is not replicated, unless/,

@@ -68,7 +68,8 @@ test("a renamed project is told where its data are", () => {
     judge(shop, project({ db: ["data:/data"] }, "store")),
     /^error .*name: shop;.*data import store.service/,
   );
-  assert.match(judge(shop, project({ db: ["data:/data"] }, "store", "b")), /^warning .*name: shop$/);
+  assert.match(judge(shop, project({ db: ["data:/data"] }, "store", "a:2")), /^warning .*name: shop$/);
+  assert.is(judge(shop, project({ db: ["data:/data"] }, "store", "unrelated")), "");
   assert.is(judge(shop, { ...project({ db: ["data:/data"] }, "store"), hasDataset: true }), "");
   assert.is(judge(shop, project({ sql: ["data:/data"] }, "store")), "");
 });

@@ -182,7 +182,7 @@ test("what would run differently than it is written is refused or warned of", ()
     [web("volumes: ['a:/a']"), /^error .*volume a, which is not declared/],
     [`${web("volumes: ['a:/a']")}volumes: { a: { external: true } }`, /^warning .*is external/],
     [web("volumes: [/a]", "scale: 2"), /^error .*replicas cannot have/],
-    [web("volumes: ['/var/run/docker.sock:/s']"), /^warning .*Docker's socket, which is left out/],
+    [web("volumes: ['/var/run/docker.sock:/s']"), /^missing .*Docker's socket, which is left out/],
     [web("networks: [a]"), /^error .*not declared/],
     [web("depends_on: [web]"), /^error .*cycle/],
     [web("depends_on: [db]"), /^error .*does not exist/],

@@ -113,7 +113,7 @@ test("profiles select services, but the directories of all are known", () => {
   const { units, directories, reports } = convert(files);
   assert.not(units.includes("shop-tool.service"));
   assert.equal(directories, ["tool"]);
-  assert.match(reports.join(), /^warning compose.yaml:4 services.tool is left out/);
+  assert.equal(reports, []);
   assert.ok(convert(files, { COMPOSE_PROFILES: "a,debug" }).units.includes("shop-tool.service"));
 });
 
@@ -171,7 +171,7 @@ test("a file of version 1 is told where its services belong", () => {
 test("the line that replaces a Swarm constraint ties the project to that machine", () => {
   const constrained = web("deploy: { placement: { constraints: [node.hostname == m2] } }");
   const [, line] = /add (.*) at the top level/.exec(convert({ "compose.yaml": constrained }).reports[0]);
-  const files = { "compose.yaml": constrained + line };
+  const files = { "compose.yaml": web() + line };
   const machines = ["1", "2"].map((digit) => ({ id: digit.repeat(32), name: `m${digit}` }));
 
   assert.equal(convert(files, {}, {}, { machines }).values("shop.service", "MachineID"), [machines[1].id]);
@@ -180,7 +180,7 @@ test("the line that replaces a Swarm constraint ties the project to that machine
     /^error .*the name or the ID/m,
   );
   assert.match(convert(files).reports.join("\n"), /^error .*render cannot look up a name/m);
-  assert.not.match(convert({ "compose.yaml": web("deploy: { placement: 1 }") }).reports.join(), "error");
+  assert.is(convert({ "compose.yaml": web("deploy: { placement: 1 }") }).reports.length, 1);
 });
 
 test("the reference lists the keys of the table", () => {

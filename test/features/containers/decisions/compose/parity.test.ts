@@ -26,8 +26,6 @@ const options: readonly (readonly [given: string, line: string, warning?: string
   ["devices: [{ source: /dev/a, target: /dev/b, permissions: r }]", "AddDevice=/dev/a:/dev/b:r"],
   ["user: www", "lift_task_limit"],
   ["working_dir: /scratch", "working_directory --image=docker.io/library/nginx /scratch"],
-  ["runtime: nvidia", "library/nginx", "nvidia.com/gpu=all"],
-  ["deploy: { resources: { reservations: { devices: [{ count: 1 }] } } }", "library/nginx", "under devices"],
   ["volumes: [v:/v]\nvolumes: { v: { driver_opts: { o: bind, device: $PWD/v } } }", "directories/v:/v:z"],
   [
     "volumes: [{ type: volume, source: v, target: /v, volume: { subpath: a } }]\nvolumes: { v: }",
@@ -42,11 +40,7 @@ const options: readonly (readonly [given: string, line: string, warning?: string
   ["healthcheck: { test: ok, interval: 1d }", "HealthInterval=3600s"],
   ["device_cgroup_rules: ['c 1:3 r']", 'PodmanArgs="--device-cgroup-rule=c 1:3 r"'],
   ["deploy: { restart_policy: { condition: on-failure, max_attempts: 2 } }", "StartLimitBurst=3"],
-  [
-    "deploy: { restart_policy: { condition: any }, placement: {} }",
-    "Restart=always",
-    "use machine or metadata",
-  ],
+  ["deploy: { restart_policy: { condition: any }, placement: {} }", "Restart=always"],
   ["volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 1023 } }]", "Tmpfs=/t:mode=01777"],
   ["volumes: [{ type: tmpfs, target: /t, tmpfs: { mode: 1777 } }]", "Tmpfs=/t:mode=1777", "write 01777"],
   ["volumes: [./a.net:/www/a.net]", "directories/a.net:/www/a.net:z"],
@@ -217,10 +211,10 @@ test("a protecting label draws a warning, also beside routes", () => {
   }
 });
 
-test("each value that names Docker's DNS server draws one warning", () => {
+test("each value that names Docker's DNS server is reported once", () => {
   const file = web("command: [-r, 127.0.0.11]", "environment: [A=127.0.0.11, B=127.0.0.110]", "env_file: e");
   assert.equal(
-    accept(file, { e: "C=127.0.0.11:53" }).findings.map(({ at }) => at),
+    convert({ "compose.yaml": file, e: "C=127.0.0.11:53" }).findings.map(({ at }) => at),
     ["compose.yaml:4", "compose.yaml:5", "e:1"],
   );
 });

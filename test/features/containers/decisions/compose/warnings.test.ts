@@ -8,7 +8,6 @@ const summarize = (files) => summarizeWarnings(convert(files).findings).map(({ m
 // Each # stands for the name of a service.
 const ordinary = [
   ["logging: { driver: none }", "two"],
-  ["profiles: [extra]", "two"],
   ["volumes: [./#:/jobs]", "two"],
   ["volumes: [./#.conf:/conf]", "./two.conf"],
   ["command: run $#", "two"],
