@@ -72,6 +72,7 @@ function argumentsOf({ storage }: Rig, project: Project, step: Step): string[] {
   switch (verb) {
     case "up":
     case "change":
+    case "scale":
       return ["apply", directory];
     case "repair":
       return ["apply", directory, "--repair"];
@@ -220,7 +221,10 @@ export async function openFlotilla(rig: Rig, commit: string | undefined): Promis
     stopContainer: ({ machine, project, service }) =>
       resultOf(machine.exec("podman", "stop", `${project}-${service}`)),
     disturbMachine: (step) => disturbMachine(cluster, step),
-    readStates: async (probes) => (await client.units()).units.map((unit) => stateOf(unit, probes)),
+    readStates: async (probes) =>
+      (await client.units()).units
+        .filter(({ isTemplate }) => !isTemplate)
+        .map((unit) => stateOf(unit, probes)),
     readClaims: () => readClaims(cluster),
     remove: ({ name }) => flotillactl("destroy", name, "--timeout=60"),
   };

@@ -123,4 +123,15 @@ test("a seed determines a project, and all projects share the steps that concern
   }
 });
 
+test("exactly the replicas that scale asks for must run, in the latest revision", () => {
+  const running = (...revisions: number[]): Observation => {
+    const seen = observe(both, []);
+    return { ...seen, processes: [...seen.processes, ...revisions.map((one) => `m1 r ${one}`)] };
+  };
+
+  const faultsWith = (...revisions: number[]) =>
+    judge(["scale 1 new", running(2), running(...revisions)]).faults;
+  assert.equal([faultsWith(2), faultsWith(1).length, faultsWith(2, 1, 1).length], [[], 1, 1]);
+});
+
 test.run();

@@ -4,7 +4,7 @@ import { areSame, type Difference, differingUnits, judgeBy, type Outcome } from 
 import type { JudgedStep, Report } from "../report.ts";
 import { parseStep } from "../scenario.ts";
 import { exceptions } from "./exceptions.ts";
-import { type Project, RELOCATIONS, type Service } from "./projects.ts";
+import { type Project, RELOCATIONS, REPLICATED, type Service, scaleAfter } from "./projects.ts";
 import type { Claims, Observation, Play } from "./recording.ts";
 import { isDown, mayBeDown, mayHaveCompleted, type Trial } from "./trial.ts";
 
@@ -51,6 +51,23 @@ function faultsOfMachines(
     ...(processes.length > running.size ? [`a service runs twice: ${list(processes)}`] : []),
     ...(list(servers) === list(answers) ? [] : [`${list(servers)} should answer, but ${list(answers)} did`]),
   ];
+}
+
+const isReplica = (process: string): boolean => process.split(" ")[1] === REPLICATED;
+
+/** The other rules assume one process for each service. */
+const withoutReplicas = (seen: Observation): Observation => ({
+  ...seen,
+  events: seen.events.filter((event) => !event.startsWith(`${REPLICATED} `)),
+  running: new Map([...seen.running].filter(([name]) => name !== REPLICATED)),
+  processes: seen.processes.filter((process) => !isReplica(process)),
+});
+
+function faultsOfScale({ project, observations }: Play, index: number): string[] {
+  const { count = 0, revision } = scaleAfter(project, project.steps.slice(0, index + 1)) ?? {};
+  const replicas = observations[index]!.processes.filter(isReplica);
+  const isRight = replicas.length === count && replicas.every((one) => one.endsWith(` ${revision}`));
+  return isRight ? [] : [`${count} replicas of revision ${revision} should run, but ${list(replicas)} do`];
 }
 
 function faultsOfRelocation({ step, before, flotilla }: Trial): string[] {
@@ -134,8 +151,8 @@ export function comparePlays(reference: Play, candidate: Play): Report {
   const trials: Trial[] = [];
   const steps: JudgedStep[] = [];
 
-  for (const [index, flotilla] of candidate.observations.entries()) {
-    const compose = reference.observations[index];
+  for (const [index, flotilla] of candidate.observations.map(withoutReplicas).entries()) {
+    const compose = reference.observations.map(withoutReplicas)[index];
     if (compose === undefined) {
       break;
     }
@@ -153,6 +170,8 @@ export function comparePlays(reference: Play, candidate: Play): Report {
       faults: [
         ...faultsOfMachines(project, compose).map((fault) => `with Compose, ${fault}`),
         ...faultsOfMachines(project, flotilla),
+        ...faultsOfScale(reference, index).map((fault) => `with Compose, ${fault}`),
+        ...faultsOfScale(candidate, index),
         ...faultsOfRelocation(trial),
         ...faultsOfSuccess(trial),
         ...faultsOfClaims(trial, flotilla.claims!),

@@ -8,7 +8,7 @@ import type { Machine, Rig } from "../../rig/rig.ts";
 import type { Result } from "../client.ts";
 import { parseStep, type Step } from "../scenario.ts";
 import { askPorts, findProbes, type Probe, readLog } from "./observe.ts";
-import { composeFileOf, LOGS, type Project } from "./projects.ts";
+import { composeFileOf, LOGS, type Project, REPLICATED } from "./projects.ts";
 import { type Claims, isFinished, type Play, savePlay } from "./recording.ts";
 
 /** A container or unit, as its manager sees it. */
@@ -154,8 +154,10 @@ async function settle(
         results[index],
       ]);
 
+      // One replica may exit after the others have become ready.
+      const lines = log.filter((line) => !line.startsWith(`${REPLICATED} exit `));
       const isStarting = ({ service }: Probe): boolean =>
-        log.findLast((line) => line.startsWith(`${service} `)) !== `${service} ready`;
+        lines.findLast((line) => line.startsWith(`${service} `)) !== `${service} ready`;
 
       watch.quietPolls = current === watch.previous ? watch.quietPolls + 1 : 0;
       watch.previous = current;

@@ -1,7 +1,7 @@
 // Generates a small Compose project, and steps for it, from a seed.
 import { type Choice, createChoice } from "../../chaos/fault.ts";
 import { createRandom } from "../../sim/clock.ts";
-import type { Step } from "../scenario.ts";
+import { parseStep, type Step } from "../scenario.ts";
 
 export interface Dependency {
   readonly condition: "service_started" | "service_healthy" | "service_completed_successfully";
@@ -30,6 +30,7 @@ export interface Service {
  * | `up` | `up -d` | `apply` |
  * | `repair` | `up -d` | `apply --repair` |
  * | `change SERVICE` | a new command and `up -d` | a new command and `apply` |
+ * | `scale COUNT [new]` | that `scale:` for the replicated service, perhaps with a new command, and `up -d` | the same, and `apply` |
  * | `start`, `stop`, `restart` | that verb, for the project or one service | the same |
  * | `engine-stop SERVICE` | `docker stop` | `podman stop` |
  * | `kill`, `exit-0`, `exit-1` | a signal to the process of a service | the same |
@@ -44,8 +45,11 @@ export interface Project {
 
 export type MachineCount = 1 | 3;
 
-export const APPLIES = ["up", "repair", "change"];
+export const APPLIES = ["up", "repair", "change", "scale"];
 export const RELOCATIONS = ["reboot", "move", "drain", "power-cut"];
+
+/** A further worker in the projects that have `scale` steps. It depends on nothing. */
+export const REPLICATED = "r";
 
 export const IMAGE = "localhost/oracle-probe";
 
@@ -124,10 +128,36 @@ function createSteps(choice: Choice, services: readonly Service[], machines: Mac
     : ["up", disturbance(), "move m3", remedy(), disturbance(), "drain m3", disturbance(), "power-cut m2"];
 }
 
+/** Each count differs from the one before it. */
+function withScaling(choice: Choice, steps: readonly Step[]): Step[] {
+  let count = 2;
+  return steps.map((step, index) => {
+    if (index === 0 || RELOCATIONS.includes(parseStep(step).verb)) return step;
+
+    count = choice.among([0, 1, 1, 2, 3].filter((other) => other !== count));
+    return `scale ${count}${choice.isTrue(0.6) ? " new" : ""}`;
+  });
+}
+
+/** The count and revision of the replicated service after these steps. Undefined if the project has none. */
+export function scaleAfter(
+  { steps }: Project,
+  done: readonly Step[],
+): { count: number; revision: number } | undefined {
+  const scalings = (all: readonly Step[]) => all.map(parseStep).filter(({ verb }) => verb === "scale");
+  if (scalings(steps).length === 0) return undefined;
+
+  return {
+    count: Number(scalings(done).at(-1)?.words[0] ?? 2),
+    revision: 1 + scalings(done).filter(({ words }) => words[1] === "new").length,
+  };
+}
+
 export function generateProject(seed: number, machines: MachineCount): Project {
   const choice = createChoice(createRandom(seed));
   const services = createServices(choice, seed);
-  return { name: `p${seed}`, services, steps: createSteps(choice, services, machines) };
+  const steps = createSteps(choice, services, machines);
+  return { name: `p${seed}`, services, steps: seed % 5 === 0 ? withScaling(choice, steps) : steps };
 }
 
 /** The text of compose.yaml after these steps. `storage` is the mount point of the shared storage. */
@@ -159,6 +189,27 @@ export function composeFileOf(project: Project, done: readonly Step[], storage: 
 
     return [name, definition];
   });
+
+  const scale = scaleAfter(project, done);
+  if (scale) {
+    const command = [
+      "/bin/sh",
+      "/bin/probe",
+      project.name,
+      REPLICATED,
+      String(scale.revision),
+      "worker",
+      "0",
+    ];
+    const definition = {
+      image: IMAGE,
+      command,
+      volumes: [`${logs}:/logs`],
+      restart: "always",
+      scale: scale.count,
+    };
+    services.push([REPLICATED, definition]);
+  }
 
   const file = { "x-flotilla": { paths: { [logs]: "shared" } }, services: Object.fromEntries(services) };
   return JSON.stringify(file, undefined, 2);
