@@ -16,6 +16,7 @@ import { storageConstraint } from "../../volumes/decisions.ts";
 import { archivedBy, volumeNameIn } from "../options/data.ts";
 import type { DatasetPaths } from "../state/dataset.ts";
 import { isDisposable, localStateOf } from "./data-loss.ts";
+import { shareDirectory } from "./layout.ts";
 import { inheritedMachineOf, isPinned } from "./placement.ts";
 import { directoriesOf } from "./saved-directories.ts";
 import { specOf } from "./spec.ts";
@@ -136,7 +137,9 @@ export function decideFirstStart(view: View, search: Search, { hasFiles, silentO
   const [only, another] = holders.filter(({ machine }) => mayRunOn(view, unit, machine));
 
   // Files on one machine prove nothing while another is down: a package may have created them.
-  const down = silentOn(search).filter((one) => one.status !== "up" && mayRunOn(view, unit, one));
+  const down = silentOn(search).filter(
+    (one) => one.status !== "up" && mayRunOn(view, unit, one) && !isForgottenOn(view, search, one),
+  );
 
   // A proxy that gets an address has run on every machine, and each has certificates that will do.
   const isProxy = view.catalog.get(unit)?.flotilla.proxy !== undefined;
@@ -146,6 +149,15 @@ export function decideFirstStart(view: View, search: Search, { hasFiles, silentO
 
   return down.length === 0 || isProxy ? {} : { conflict: describeAbsence(search, down, only) };
 }
+
+/** `data forget` gives up the files on a machine that is down. Once its event has expired, the user has to choose again. */
+const isForgottenOn = ({ state }: View, { unit, directories }: Search, { id }: MachineRecord): boolean =>
+  state.events.some((event) => {
+    if (event.kind !== "data-forgotten" || !("latest" in event) || event.latest.machine !== id) return false;
+
+    const { paths } = event.latest;
+    return event.unit === unit || (paths !== undefined && shareDirectory(paths, directories));
+  });
 
 interface Holder {
   readonly machine: MachineRecord;
