@@ -233,11 +233,13 @@ export async function unitPage(): Promise<Page> {
         "In [X-Flotilla], a TIME is a time span as in systemd.time(7), such as 90, 500ms or 1 hour 30min. A boolean is yes, true, on or 1, or else no, false, off or 0.",
       ),
       heading("[X-Fleet]"),
-      text("These options have the same meaning as in fleet. An unknown option causes a warning."),
+      text(
+        "These options have the same meaning as in fleet. An unknown option causes a warning, and a misspelt one an error.",
+      ),
       ...describe(fleetOptionTable),
       heading("[X-Flotilla]"),
       text(
-        "An unknown option in this section is an error. The values of an option that may be repeated add up. Any other option takes one value: the last counts, and causes a warning if it replaces one in the same file. A drop-in may override a value, and an empty value resets the option. A comment must be on its own line: after a value, it becomes part of the value, and causes a warning or an error.",
+        "An unknown option in this section is an error. The values of an option that may be repeated add up. Any other option takes one value: a second one in the same file is an error. A drop-in may override a value, and an empty value resets the option. A comment must be on its own line: after a value, it is an error.",
       ),
       ...describe(
         [...flotillaOptions().values()].map((one) => ({

@@ -19,3 +19,7 @@ export function mostSimilar(given: string, known: Iterable<string>): string | un
 
   return found;
 }
+
+/** Whether two words differ at most in one letter, or in the order of two. This is close enough for a refusal. */
+export const isTypoOf = (given: string, word: string): boolean =>
+  Math.abs(word.length - given.length) <= 1 && editDistance(given, word).steps <= 1;

@@ -140,10 +140,11 @@ test("-o keeps the mode, reports a mask, and refuses an empty unit", async ({ di
   assert.match((await render("yes")).error?.message, "is masked");
 });
 
-test("misspelt sections and options draw warnings", async ({ directory }) => {
+test("misspelt sections and options are refused together", async ({ directory }) => {
   writeFileSync(join(directory, "a.service.njk"), "[X-Flotila]\n[X-fleet]\n[X-Fleet]\nGlobl=true\n");
-  const { out } = await run("render", join(directory, "a.service.njk"));
-  assert.match(out, /line 1: \[X-Flotila\] is ignored.*line 2: .*line 4: .*"Globl"/s);
+  const { out, error } = await run("render", join(directory, "a.service.njk"));
+  assert.equal([out, error?.at], ["", "a.service:1"]);
+  assert.match(error?.message, /^\[X-Flotila\] is ignored.*a.service:2: .*a.service:4: .*"Globl"/s);
 });
 
 test("only a unit for plain systemd can be enabled, and it warns of cluster settings", async ({

@@ -35,10 +35,10 @@ import { describeSecrets, hasSecrets, readText } from "../units/local-unit.ts";
 import { type Definitions, definitionsOf, localUnitsOf } from "../units/request.ts";
 import {
   type Candidate,
+  checkLocalUnits,
   describeWarning,
   resolveUnits,
   submissionOf,
-  tellLocalWarnings,
   tellWarnings,
   withText,
 } from "../units/resolve.ts";
@@ -238,7 +238,7 @@ async function rollOut(
 
   const rolled = found.filter((one) => one.local && !isToStart(one));
   const { acceptDataLoss } = options;
-  tellLocalWarnings(rolled);
+  checkLocalUnits(rolled);
 
   if (rolled.length > 0) {
     const answer = await session.client.call("POST /v1/rollouts", {
@@ -315,7 +315,7 @@ async function sendRequest(
     return [];
   }
 
-  tellLocalWarnings(candidates);
+  checkLocalUnits(candidates);
   const units = candidates.map(submissionOf);
   const answer = await client.submit({
     units,

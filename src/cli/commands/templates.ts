@@ -7,6 +7,7 @@ import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import type { Command } from "commander";
+import { refuseFaults } from "../../core/unit/parse-context.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
 import { addEnvFileOption, type EnvFileOption } from "../../features/containers/commands/env-file-option.ts";
 import type { RenderedUnit } from "../../template/render.ts";
@@ -190,9 +191,12 @@ async function prepare(unit: Rendering, options: RenderOptions): Promise<Renderi
   // The user's own template is extended only on request.
   const text = standalone || (isStandalone && shipped) ? withBootSettings(unit, output) : unit.text;
 
-  const ofUnit = parseUnit(name, text)
+  const { warnings } = parseUnit(name, text);
+  refuseFaults(warnings);
+
+  const ofUnit = warnings
     // Plain systemd does act on [Install].
-    .warnings.filter(({ code }) => code !== "install-ignored")
+    .filter(({ code }) => code !== "install-ignored")
     .map(({ at, message }) => `${at.replace(`${name}:`, "line ")}: ${message}`);
 
   const ofDestination = isStandalone ? standaloneWarnings({ name, text }, shipped) : [];

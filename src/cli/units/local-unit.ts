@@ -1,16 +1,21 @@
 // A unit is more than its file: it has drop-ins, attached files, secrets and perhaps an artifact's checksum. This file
 // reads all of them from this host's disk, in the form in which they are submitted.
 
-import { existsSync } from "node:fs";
+import { statSync } from "node:fs";
 import { readdir } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, extname, join } from "node:path";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { quote } from "../../core/machine/ssh/shell.ts";
 import { attachmentBytesMax, dropInMode } from "../../core/unit/attachment.ts";
-import { warningsOfEnvironment } from "../../core/unit/environment-file.ts";
-import { unitTypes, unplaceableTypes } from "../../core/unit/name.ts";
+import {
+  attachedEnvironmentOf,
+  faultsOfEnvironment,
+  parseEnvironmentFile,
+} from "../../core/unit/environment-file.ts";
+import type { Warning } from "../../core/unit/parse-context.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../core/unit/unit.ts";
 import { checksumFile } from "../../features/artifacts/options.ts";
+import { sourceOfGenerated } from "../../features/containers/options.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { decodeText, readBytes } from "../../util/text-file.ts";
 
@@ -70,25 +75,45 @@ export async function readLocalUnit(
   const isSecret = (file: string) => wanted.some((one) => one.name === file && one.isSecret);
   const owner = missing.length > 0 && missing.every(isSecret) ? ownerOf(missing) : undefined;
   const lacking = missing[0] === checksumFile ? (whole.flotilla.artifact?.source ?? missing[0]) : missing[0];
+  for (const file of missing) refuseDirectory(source, file, join(directory, file));
   if (lacking !== undefined && owner === undefined) {
     throw missingFile(source, lacking, join(directory, lacking));
   }
 
   const toGiven = ({ kind, name, text }: GivenFile): GivenFile => ({ kind, name, text });
-  const present = named.filter(({ isMissing }) => !isMissing).map(toGiven);
-  const unit = parseUnitWith(name, text, [...dropIns.values(), ...named.map(toGiven)], source);
-
-  const ofFiles = warningsOfEnvironment(unit).map(({ at, message }) => ({
-    at: join(directory, at),
-    message,
-  }));
+  const asRead = parseUnitWith(name, text, [...dropIns.values(), ...named.map(toGiven)], source);
+  const environment = attachedEnvironmentOf(asRead).map((file) => file.name);
+  const files = named
+    .map(toGiven)
+    .map((file) => (environment.includes(file.name) ? withoutMark(file) : file));
+  const unit = parseUnitWith(name, text, [...dropIns.values(), ...files], source);
+  const ofFiles = faultsOfEnvironment(unit).map((fault) => ({ ...fault, at: join(directory, fault.at) }));
 
   return {
     unit: { ...unit, warnings: [...unit.warnings, ...ofFiles] },
     source,
-    files: [...dropIns.values(), ...present],
+    files: [...dropIns.values(), ...files.filter((file) => !missing.includes(file.name))],
     ...(owner === undefined ? {} : { secretsOf: owner }),
   };
+}
+
+/** systemd would drop a variable that follows a byte-order mark. A harmless mark stays, because a changed file restarts the unit. */
+const withoutMark = (file: GivenFile): GivenFile =>
+  parseEnvironmentFile(file.text).faults.length > 0
+    ? { ...file, text: file.text.replace(/^\uFEFF/, "") }
+    : file;
+
+function refuseDirectory(source: string, name: string, path: string): void {
+  if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) return;
+
+  throw new FlotillaError(
+    "attachment-invalid",
+    `${basename(source)} refers to ${name}, but ${path} is a directory, and only files can be attached`,
+    {
+      at: source,
+      hint: "put its files next to the unit file and list each, or pack them into an archive for Artifact=",
+    },
+  );
 }
 
 /** The text of the checksum file for a local artifact. Undefined without the artifact: a saved checksum file counts then. */
@@ -113,7 +138,8 @@ export function instanceOf(name: string, template: UnitView & { readonly text: s
   const attachments = (template.files ?? []).map((file) => ({ ...file, text: file.text ?? "" }));
   const unit = parseUnit(name, template.text, template.name, attachments);
   return {
-    unit,
+    // A stored template can be scaled whatever its faults are.
+    unit: { ...unit, warnings: unit.warnings.map(({ at, message }) => ({ at, message })) },
     source: template.name,
     files: [],
     ...(attachments.length > 0 ? { filesOf: template.name } : {}),
@@ -130,13 +156,17 @@ export const describeSecrets = ({ unit, files }: LocalUnit): string =>
     .map(({ name }) => name)
     .join(" or ");
 
-export async function readDropIns(directory: string, read = readText): Promise<GivenFile[]> {
+async function dropInNames(directory: string): Promise<string[]> {
   const names = await readdir(directory).catch((error) => {
     if (isMissing(error)) return [];
     throw new FlotillaError("file-unreadable", `cannot read ${directory}`, { cause: error });
   });
 
-  const found = names.filter((name) => name.endsWith(".conf") && !name.startsWith(".")).sort();
+  return names.filter((name) => name.endsWith(".conf") && !name.startsWith(".")).sort();
+}
+
+export async function readDropIns(directory: string, read = readText): Promise<GivenFile[]> {
+  const found = await dropInNames(directory);
   return Promise.all(
     found.map(async (name): Promise<GivenFile> => {
       const text = (await read(join(directory, name))) ?? "";
@@ -147,17 +177,34 @@ export async function readDropIns(directory: string, read = readText): Promise<G
 
 /**
  * systemd and Quadlet apply `service.d/` or `container.d/` to every unit of the type, but a unit is submitted only with its own
- * drop-ins. Returns a warning for each such directory within one of `parents`.
+ * drop-ins. Adds a fault for each such file that the unit lacks, in its directory or in `root`.
  */
-export function warningsOfTypeDropIns(parents: readonly string[]): { at: string; message: string }[] {
-  return [...new Set(parents)].flatMap((parent) =>
-    [...unitTypes, ...unplaceableTypes]
-      .map((type) => ({
-        at: join(parent, `${type}.d`),
-        message: `drop-ins for all units of a type are not applied; copy or link them into NAME.${type}.d for each unit`,
-      }))
-      .filter(({ at }) => existsSync(at)),
+export async function withTypeFaults<Local extends LocalUnit>(local: Local, root?: string): Promise<Local> {
+  const { unit, source } = local;
+  const quadlet = sourceOfGenerated(unit.text);
+  const faults: Warning[] = [];
+
+  // Every machine has the drop-ins of its own distribution.
+  const parents = new Set(
+    [root ?? dirname(source), dirname(source)].filter((one) => !/^\/(usr\/)?lib\//.test(one)),
   );
+  for (const parent of parents) {
+    const directory = join(parent, `${extname(quadlet ?? unit.name).slice(1)}.d`);
+    const own = `${quadlet ?? unit.name}.d`;
+    const present = await dropInNames(directory);
+    if (present.length === 0) continue;
+
+    const copied = quadlet
+      ? await dropInNames(join(dirname(source), own))
+      : local.files.map(({ name }) => name);
+
+    for (const name of present.filter((one) => !copied.includes(one))) {
+      const message = `drop-ins for all units of a type are not applied: copy or link the file into ${own}`;
+      faults.push({ at: join(directory, name), message, code: "fault" });
+    }
+  }
+
+  return faults.length > 0 ? { ...local, unit: { ...unit, warnings: [...unit.warnings, ...faults] } } : local;
 }
 
 /** Returns undefined if there is no such file. A directory does not count. */

@@ -2,16 +2,18 @@
 // template in either. This file finds each one, in the order that fleetctl used. The result, a `Candidate`, has both
 // versions, so that a command can compare them.
 
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import type { Client } from "../../api/client/client.ts";
 import type { SubmitAnswer, SubmitRequest, UnitView } from "../../api/contract/unit.ts";
+import { refuseFaults, type Warning as UnitWarning } from "../../core/unit/parse-context.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { checkReplacedOrigin } from "../../features/containers/decisions/names.ts";
 import { checkSwitchedVolumes } from "../../features/containers/decisions/switched-volumes.ts";
+import { placeInQuadlet } from "../../features/containers/options.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { UnitArgument } from "../arguments/unit-args.ts";
 import { tell } from "../output/terminal.ts";
-import { instanceOf, type LocalUnit, readLocalUnit, readText, warningsOfTypeDropIns } from "./local-unit.ts";
+import { instanceOf, type LocalUnit, readLocalUnit, readText, withTypeFaults } from "./local-unit.ts";
 import { hintFor } from "./selection.ts";
 
 /** A unit of the cluster with its file. */
@@ -54,11 +56,8 @@ export async function resolveUnits(
 
   const sent = candidates.flatMap((one) => (one.local && (isReplacing || !one.known) ? one.local : []));
   const definitions = sent.map(({ unit }) => unit);
-  const warnings = [
-    ...warningsOfTypeDropIns(sent.map(({ source }) => dirname(source))),
-    ...checkSwitchedVolumes(definitions, known).map((message) => ({ at: null, message })),
-  ];
-  for (const warning of warnings) tell(describeWarning(warning));
+  for (const message of checkSwitchedVolumes(definitions, known))
+    tell(describeWarning({ at: null, message }));
 
   return isReplacing ? candidates : withKeptRenderings(client, candidates);
 }
@@ -100,7 +99,10 @@ async function resolve(
   const isOpen = own === undefined || isReplacing;
   const local =
     text !== undefined
-      ? { ...(await readLocalUnit(argument, { text, source: path })), inputs: argument.inputs }
+      ? {
+          ...(await withTypeFaults(await readLocalUnit(argument, { text, source: path }))),
+          inputs: argument.inputs,
+        }
       : isOpen
         ? await fromTemplate(argument, known, isReplacing)
         : undefined;
@@ -181,8 +183,29 @@ export interface Warning {
   readonly message: string;
 }
 
-export const localWarningsOf = (candidates: readonly Candidate[]): Warning[] =>
-  candidates.flatMap(({ local }) => (local?.unit.warnings ?? []).map(({ at, message }) => ({ at, message })));
+export const localWarningsOf = (
+  candidates: readonly Pick<Candidate, "local">[],
+  isWanted: (warning: UnitWarning) => boolean = () => true,
+): Warning[] =>
+  candidates.flatMap(({ local }) =>
+    placedWarnings(local)
+      .filter(isWanted)
+      .map(({ at, message }) => ({ at, message })),
+  );
+
+/** @throws FlotillaError `unit-file-invalid` if a file of these units has a line that would not do what it says */
+export const refuseLocalFaults = (candidates: readonly Pick<Candidate, "local">[]): void =>
+  refuseFaults(candidates.flatMap(({ local }) => placedWarnings(local)));
+
+const placedWarnings = (local: LocalUnit | undefined): UnitWarning[] =>
+  (local?.unit.warnings ?? []).map((warning) => ({ ...warning, at: inUsersFile(local, warning.at) }));
+
+/** The service of a Quadlet file exists nowhere on this host. */
+function inUsersFile(local: LocalUnit | undefined, at: string): string {
+  const [, file, line] = /^(.*):(\d+)$/.exec(at) ?? [];
+  const place = local && file === local.source && placeInQuadlet(local.unit, Number(line));
+  return place ? join(dirname(local.source), place) : at;
+}
 
 export function warningsIn(
   { units }: Pick<SubmitAnswer, "units">,
@@ -192,7 +215,7 @@ export function warningsIn(
 
   return units.flatMap(({ name, warnings }) =>
     warnings.map(({ dropIn, line, message }) => ({
-      at: `${dropIn ?? locals.get(name)?.source ?? name}:${line}`,
+      at: inUsersFile(locals.get(name), `${dropIn ?? locals.get(name)?.source ?? name}:${line}`),
       message: inTermsOf(locals.get(name)?.unit, message),
     })),
   );
@@ -201,8 +224,9 @@ export function warningsIn(
 export const describeWarning = ({ at, message }: Warning): string =>
   `Warning: ${at === null ? "" : `${at}: `}${message}`;
 
-/** Prints the warnings of the client, and then those of the cluster. */
-export function tellLocalWarnings(candidates: readonly Candidate[]): void {
+/** Refuses the faults of new and changed definitions, and prints the client's other warnings. Those of the cluster follow later. */
+export function checkLocalUnits(candidates: readonly Candidate[]): void {
+  refuseLocalFaults(candidates.filter(({ known, local }) => known?.hash !== local?.unit.hash));
   for (const warning of localWarningsOf(candidates)) tell(describeWarning(warning));
 }
 

@@ -6,6 +6,7 @@ import { expandSpecifiers, isUnitName, type UnitName } from "./name.ts";
 import {
   assignmentsIn,
   expandItem,
+  fault,
   type Item,
   isSet,
   lastOf,
@@ -142,7 +143,8 @@ function triggeredBy(ctx: ParseContext, section: "Timer" | "Path"): string {
   if (first === undefined) return sibling(ctx, "service").text;
 
   for (const { text, line } of others) {
-    warn(ctx, line, `Unit=${text} has no effect: systemd uses only the first value, ${first.text}`);
+    if (text === first.text) continue;
+    fault(ctx, line, `Unit=${text} has no effect: systemd uses only the first value, ${first.text}`);
   }
 
   return first.text;
@@ -164,7 +166,11 @@ function validUnits(ctx: ParseContext, items: readonly Item[]): Item[] {
     const name = instanceFor(ctx.name, text);
     if (isUnitName(name)) return { text: name, line };
 
-    warn(ctx, line, `${JSON.stringify(text)} is not a unit name: systemd ignores it`);
+    fault(
+      ctx,
+      line,
+      `${JSON.stringify(text)} is not a unit name, so systemd ignores it: write the whole name, such as db.service`,
+    );
     return [];
   });
 }

@@ -1,5 +1,5 @@
 // systemd reads the files of EnvironmentFile= differently from a shell, and skips what it does not understand. This
-// file parses them by systemd's rules, so that a submission can warn of such lines.
+// file parses them by systemd's rules, so that a submission can refuse such lines.
 
 import { hooksOf } from "../feature.ts";
 import type { Attachment } from "./attachment.ts";
@@ -31,7 +31,8 @@ export function parseEnvironmentFile(text: string): EnvironmentFile {
   const faults: EnvironmentFault[] = [];
   let next = 1;
 
-  for (const [whole, comment, key = "", sign, quoted = "", rest = ""] of text.matchAll(entry)) {
+  for (const match of text.matchAll(entry)) {
+    const [whole, comment, key = "", sign, quoted = "", rest = ""] = match;
     const line = next + countLines(/^[ \t\r\n]*/.exec(whole)?.[0] ?? "");
     next += countLines(whole);
 
@@ -41,10 +42,10 @@ export function parseEnvironmentFile(text: string): EnvironmentFile {
 
     const message =
       comment !== undefined
-        ? faultOfComment(comment)
+        ? faultOfComment(comment, text.slice(match.index + whole.length))
         : isAssignment
           ? faultOfValue(quoted, rest)
-          : faultOfName(name);
+          : faultOfName(name, sign !== undefined);
 
     if (message !== undefined) faults.push({ line, message });
   }
@@ -62,12 +63,15 @@ const unquote = (quoted: string): string =>
 /** Only spaces that are not escaped are removed from the end. Other runs of spaces are matched whole, to take linear time. */
 const unescapeRest = (rest: string): string => rest.replace(/\\(?:[\r\n]|$|(.))|[ \t]+$|([ \t]+)/gs, "$1$2");
 
-const faultOfComment = (comment: string): string | undefined =>
-  /(?<!\\)(\\\\)*\\$/.test(comment)
-    ? "the comment ends in a backslash, so systemd before version 254 also ignores the next line"
+const faultOfComment = (comment: string, following: string): string | undefined =>
+  /(?<!\\)(\\\\)*\\$/.test(comment) && /^\r?\n[ \t]*[^\s#;]/.test(following)
+    ? "the comment ends in a backslash, so systemd before version 254 also ignores the next line; remove the backslash"
     : undefined;
 
-function faultOfName(name: string): string {
+function faultOfName(name: string, hasValue: boolean): string | undefined {
+  // Nothing is lost if a byte-order mark precedes an empty line or a comment.
+  if (!hasValue && /^\uFEFF\s*([#;]|$)/.test(name)) return undefined;
+
   if (name.startsWith("\uFEFF")) {
     return "systemd ignores the line and writes it to the journal, because it begins with a byte-order mark; save the file as UTF-8 without BOM";
   }
@@ -87,15 +91,13 @@ function faultOfValue(quoted: string, rest: string): string | undefined {
     return "a quote is not closed, so systemd takes the following lines as part of the value; close the quote";
   }
 
-  if (rest.includes("\\")) {
+  // An escape such as \$ is deliberate. A backslash before the next assignment is the end of a password.
+  if (/\\\r?\n\w+=/.test(rest) || rest.replace(/\\[ \t\n"'`$#\\]/g, "").includes("\\")) {
     return "systemd removes a backslash outside quotes; to keep it, put the value in single quotes";
   }
 
   return undefined;
 }
-
-/** More would hide the other output if the file is in another format altogether. */
-const WARNINGS_MAX = 10;
 
 export const attachedFile = ({ attachments }: Unit, name: string | undefined): Attachment | undefined =>
   attachments.find((file) => file.kind === "file" && file.name === name);
@@ -109,13 +111,20 @@ export function environmentFilesOf(unit: Unit, ctx = contextOf(unit)): (Attachme
   });
 }
 
-/** Warns of lines in the unit's environment files that systemd ignores or changes. `at` begins with the name of the file. */
-export function warningsOfEnvironment(unit: Unit): Warning[] {
+/** The attached files that the unit, or a unit that is generated for it, reads as its environment. */
+export function attachedEnvironmentOf(unit: Unit): Attachment[] {
+  if (unit.attachments.length === 0) return [];
+
   const implied = hooksOf("options").map((hooks) => hooks.environmentFileOf?.(unit));
-  const files = new Set([...environmentFilesOf(unit), ...implied].flatMap((file) => file ?? []));
-  return [...files].flatMap(({ name, text }) =>
-    parseEnvironmentFile(text)
-      .faults.slice(0, WARNINGS_MAX)
-      .map(({ line, message }) => ({ at: `${name}:${line}`, message })),
-  );
+  return [...new Set([...environmentFilesOf(unit), ...implied].flatMap((file) => file ?? []))];
 }
+
+/** The lines of these files that systemd ignores or changes. `at` begins with the name of the file. */
+export const faultsOfEnvironment = (unit: Unit): Warning[] =>
+  attachedEnvironmentOf(unit).flatMap(({ name, text }) =>
+    parseEnvironmentFile(text).faults.map(({ line, message }) => ({
+      at: `${name}:${line}`,
+      message,
+      code: "fault",
+    })),
+  );

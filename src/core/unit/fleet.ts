@@ -3,11 +3,12 @@
 // options that fleet never had.
 
 import { FlotillaError } from "../../util/error.ts";
+import { mostSimilar } from "../../util/similar.ts";
 import type { Assignment } from "./file.ts";
 import { isMalformedGlob, matchGlob } from "./glob.ts";
 import { expandFleetSpecifiers, isUnitName } from "./name.ts";
-import type { DocumentedOption } from "./option.ts";
-import { assignmentsIn, type Item, type ParseContext, placeOf, warn } from "./parse-context.ts";
+import type { DocumentedOption, OptionContext } from "./option.ts";
+import { assignmentsIn, fault, type Item, type ParseContext, placeOf, warn } from "./parse-context.ts";
 import { parseBoolean } from "./values.ts";
 
 /** What `[X-Fleet]` says, with fleet v1.0.0's meaning. */
@@ -86,19 +87,23 @@ const metadataKeys = ["X-ConditionMachineMetadata", "MachineMetadata"];
 const conflictsKeys = ["X-Conflicts", "Conflicts"];
 const replacesKeys = ["Replaces"];
 const globalKeys = ["Global"];
-const known = namesOf(fleetOptionTable);
+export const fleetKeys = namesOf(fleetOptionTable);
 
 /**
  * Reads `[X-Fleet]` exactly as fleet did: values add up, and an empty one does not reset them.
  * @throws FlotillaError `fleet-options-conflict` with fleet's message for options that exclude each other
  */
-export function readFleetOptions(ctx: ParseContext): FleetOptions {
+export function readFleetOptions(ctx: OptionContext): FleetOptions {
   const assignments = assignmentsIn(ctx, section);
   for (const { key, value, line } of assignments) {
-    if (!known.includes(key)) warn(ctx, line, `unrecognized requirement in [X-Fleet] section: "${key}"`);
+    if (!fleetKeys.includes(key)) {
+      reportUnknown(ctx, key, line);
+      continue;
+    }
+
     const [comment] = /(?<=[ \t])#.*/.exec(value) ?? [];
     if (comment !== undefined) {
-      warn(ctx, line, `"${comment}" is part of the value of ${key}=: a comment must be on its own line`);
+      fault(ctx, line, `"${comment}" is part of the value of ${key}=: a comment must be on its own line`);
     }
   }
 
@@ -121,23 +126,24 @@ export function readFleetOptions(ctx: ParseContext): FleetOptions {
 
   refuseConflicts(ctx, found);
   for (const { text, line } of valuesOf(globalKeys).slice(-1)) {
-    if (!isTrue(text) && parseBoolean(text) !== false) {
-      warn(ctx, line, `Global=${text} is treated as false, as in fleet; use Global=true`);
+    if (text !== "" && !isTrue(text) && parseBoolean(text) !== false) {
+      fault(ctx, line, `Global=${text} is treated as false, as in fleet; use Global=true`);
     }
   }
 
   for (const { text, line } of found.machineOf) {
     if (!isUnitName(text)) {
-      warn(ctx, line, `MachineOf=${text} is not a unit name: the unit can never be placed`);
+      fault(ctx, line, `MachineOf=${text} is not a unit name: the unit can never be placed`);
     }
   }
 
   for (const { text, line } of [...found.conflicts, ...found.replaces]) {
-    if (isMalformedGlob(text)) warn(ctx, line, `${text} is not a valid glob pattern and matches no unit`);
+    if (isMalformedGlob(text)) fault(ctx, line, `${text} is not a valid glob pattern and matches no unit`);
   }
 
   for (const { text, line } of valuesOf(machineIdKeys).slice(1)) {
-    warn(ctx, line, `machine ${text} is ignored: as in fleet, only the first MachineID= is used`);
+    if (text === found.machineId[0]?.text) continue;
+    fault(ctx, line, `machine ${text} is ignored: as in fleet, only the first MachineID= is used`);
   }
 
   return {
@@ -148,6 +154,17 @@ export function readFleetOptions(ctx: ParseContext): FleetOptions {
     replaces: textsOf(found.replaces),
     isGlobal: found.global.length > 0,
   };
+}
+
+/** As in fleet, an unknown option is ignored, unless it is a misspelling. misplaced.ts reports those of [X-Flotilla]. */
+function reportUnknown(ctx: OptionContext, key: string, line: number): void {
+  if (ctx.options.has(key)) return;
+
+  const message = `unrecognized requirement in [X-Fleet] section: "${key}"`;
+  const names = [...fleetKeys, ...ctx.options.keys()];
+  const meant = names.find((name) => name.toLowerCase() === key.toLowerCase()) ?? mostSimilar(key, names);
+  if (meant === undefined) warn(ctx, line, message);
+  else fault(ctx, line, `${message}; did you mean ${meant}=?`);
 }
 
 /** What fleet takes for true. systemd also accepts `y`. */
@@ -231,7 +248,7 @@ function parseMetadata(ctx: ParseContext, { text, line }: Item): { key: string; 
   const [key, value, ...rest] = text.split("=");
   if (key && value && rest.length === 0) {
     if (key !== key.trim() || value !== value.trim()) {
-      warn(
+      fault(
         ctx,
         line,
         `MachineMetadata=${text}: the spaces are part of the key or value; use ${key.trim()}=${value.trim()}`,
@@ -241,7 +258,7 @@ function parseMetadata(ctx: ParseContext, { text, line }: Item): { key: string; 
     return [{ key, value }];
   }
 
-  warn(ctx, line, `MachineMetadata=${text} is ignored, as in fleet: expected key=value`);
+  if (text !== "") fault(ctx, line, `MachineMetadata=${text} is ignored, as in fleet: expected key=value`);
   return [];
 }
 

@@ -1,6 +1,6 @@
 // The section [X-Flotilla] of a unit file has the options that fleet never had. This file reads it with the declarations
 // of the core (core-options.ts) and of the features. Every member parses stored units again, so a value that was once
-// accepted may later draw a warning (misread-values.ts), but no error.
+// accepted may later be a fault (misread-values.ts), but no error of the parser.
 
 import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";

@@ -1,16 +1,15 @@
-// Warns of values in [X-Flotilla] that do not mean what their author probably thinks. They cannot be errors, because
-// every member parses stored units again, and earlier releases accepted them.
+// Finds values in [X-Flotilla] that do not mean what their author thinks.
 
 import { type Assignment, positionIn } from "./file.ts";
 import { expandSpecifiers } from "./name.ts";
 import { commentIn, type OptionContext, section, takesTimeSpan } from "./option.ts";
-import { assignmentsIn, listOf, warn } from "./parse-context.ts";
+import { assignmentsIn, fault, listOf } from "./parse-context.ts";
 import { parseSystemdSpan, parseTimeSpan } from "./values.ts";
 
-export function warnOfMisreadValues(ctx: OptionContext): void {
+export function findMisreadValues(ctx: OptionContext): void {
   const keys = new Set(assignmentsIn(ctx, section).map(({ key }) => key));
   const assignments = [...keys].flatMap((key) => listOf(ctx, section, key)).sort((a, b) => a.line - b.line);
-  const seen = new Map<string, number>();
+  const seen = new Map<string, { readonly line: number; readonly text: string }>();
 
   for (const assignment of assignments) {
     const { key, value, line } = assignment;
@@ -20,7 +19,7 @@ export function warnOfMisreadValues(ctx: OptionContext): void {
       option?.describeMisread?.(value) ??
       describeMisreadSpan(ctx, assignment);
 
-    if (misread !== undefined) warn(ctx, line, misread);
+    if (misread !== undefined) fault(ctx, line, misread);
 
     const repeat = option?.isSingleIn?.(ctx) ? undefined : option?.repeat;
     if (repeat === "adds") continue;
@@ -31,11 +30,15 @@ export function warnOfMisreadValues(ctx: OptionContext): void {
       // A drop-in is meant to override. File= and Secret= share their names.
       const slot = JSON.stringify([position.dropIn, repeat?.per ?? "", name]);
       const earlier = seen.get(slot);
-      seen.set(slot, position.line);
-      if (earlier === undefined) continue;
+      seen.set(slot, { line: position.line, text });
+      if (earlier === undefined || (!repeat && earlier.text === text)) continue;
 
       const rule = repeat ? `takes one value for ${name}` : "takes one value";
-      warn(ctx, line, `${key}= ${rule}, so this one replaces the one on line ${earlier}; remove one of them`);
+      fault(
+        ctx,
+        line,
+        `${key}= ${rule}, so this one replaces the one on line ${earlier.line}; remove one of them`,
+      );
     }
   }
 }

@@ -6,13 +6,13 @@ import { FlotillaError } from "../../util/error.ts";
 import { escapePath, unescapePath } from "./name.ts";
 import {
   assignmentsIn,
+  fault,
   type Item,
   lastOf,
   listOf,
   type ParseContext,
   placeOf,
   valuesOf,
-  warn,
   wordsOf,
 } from "./parse-context.ts";
 import { normalizePath, parentPath } from "./values.ts";
@@ -88,7 +88,7 @@ export function readSwap(ctx: ParseContext): string | undefined {
   const path = what && normalizePath(what.text);
   if (what === undefined || path === undefined || escapePath(path) === ctx.name.prefix) return what?.text;
 
-  warn(
+  fault(
     ctx,
     what.line,
     `systemd rejects What=${path} in ${ctx.name.name}: rename the file to ${escapePath(path)}.swap`,
@@ -142,7 +142,7 @@ export function readMountsFor(ctx: ParseContext, mount: Mount | undefined): stri
   const paths = wordsOf(ctx, declared, "drop").flatMap(({ text, line }) => {
     const path = normalizePath(text);
     if (path === undefined) {
-      warn(ctx, line, `RequiresMountsFor=${text} is not an absolute path: systemd ignores it`);
+      fault(ctx, line, `RequiresMountsFor=${text} is not an absolute path: systemd ignores it`);
     }
 
     return path ?? [];

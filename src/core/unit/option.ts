@@ -39,7 +39,7 @@ export interface FlotillaOption extends DocumentedOption {
   isCommand?(value: string): boolean;
   /** Whether this change of the value takes effect without a restart, and leaves the generated units as they are. */
   changesLive?(before: string, after: string): boolean;
-  /** A warning for a value that does not mean what its author probably thinks. */
+  /** The refusal of a value that is valid, but does not mean what its author thinks. */
   describeMisread?(value: string): string | undefined;
   /**
    * Returns fields of `FlotillaOptions`. It is called for every unit, also without the option, and may read related options,

@@ -9,12 +9,12 @@ import { expandSpecifiers, parseUnitName, type UnitName } from "./name.ts";
 import type { Unit } from "./unit.ts";
 import { type Backslash, parseBoolean, splitWords } from "./values.ts";
 
-/** A problem in a unit file that does not prevent its use. */
+/** A problem in a unit file that does not prevent it from being parsed. */
 export interface Warning {
   readonly at: string;
   readonly message: string;
-  /** `install-ignored`: the cluster does not act on this line of [Install]. */
-  readonly code?: "install-ignored";
+  /** `install-ignored`: the cluster does not act on this line of [Install]. `fault`: see the function of that name. */
+  readonly code?: "install-ignored" | "fault" | undefined;
 }
 
 /** A unit file while it is being parsed under its name. `warnings` grows. */
@@ -49,7 +49,7 @@ export function placeOf(ctx: ParseContext, line: number): string {
   return placeIn(ctx.file, line);
 }
 
-export function warn(ctx: ParseContext, line: number, message: string): void {
+export function warn(ctx: ParseContext, line: number, message: string, code?: "fault"): void {
   const assignment = ctx.file.lines.get(line);
 
   // In a template, a value with instance specifiers can only be judged for the instances.
@@ -59,8 +59,32 @@ export function warn(ctx: ParseContext, line: number, message: string): void {
     at: placeOf(ctx, line),
     message: maskUrlCredentials(message),
     ...(assignment?.section === "Install" && { code: "install-ignored" }),
+    ...(code && { code }),
   });
 }
+
+/**
+ * Records a line that would not do what it says. The parser cannot throw, because every member parses stored units again, and
+ * they keep running. `refuseFaults` keeps such a line out of new definitions.
+ */
+export const fault = (ctx: ParseContext, line: number, message: string): void =>
+  warn(ctx, line, message, "fault");
+
+export const isFault = ({ code }: Warning): boolean => code === "fault";
+
+/** Names all faults at once. @throws FlotillaError `unit-file-invalid` */
+export function refuseFaults(warnings: readonly Warning[]): void {
+  // The instances of a template repeat its faults.
+  const faults = new Map(warnings.filter(isFault).map((one) => [`${one.at}: ${one.message}`, one]));
+  const [first] = faults.values();
+  if (!first) return;
+
+  const lines = [first.message, ...[...faults.keys()].slice(1, FAULTS_MAX)];
+  throw new FlotillaError("unit-file-invalid", lines.join("\n"), { at: first.at });
+}
+
+/** More would hide the first ones if a file is in another format altogether. */
+const FAULTS_MAX = 20;
 
 /** The assignments of a list option that count: an empty one resets all before it. */
 export function listOf(ctx: ParseContext, section: string, key: string): Assignment[] {
@@ -110,7 +134,9 @@ export function expandItem(ctx: ParseContext, text: string, assignment: Assignme
   // The service gets its environment expanded by systemd.
   if (key === "Environment") return undefined;
 
-  warn(
+  // systemd still acts on its own options.
+  const report = assignment.section === "X-Flotilla" ? fault : warn;
+  report(
     ctx,
     line,
     `${key}=${text} is ignored by the cluster: it contains a specifier that only systemd on the machine can expand`,

@@ -5,7 +5,6 @@
 
 import { createHash } from "node:crypto";
 import { FlotillaError, withoutUrlCredentials } from "../../util/error.ts";
-import { mostSimilar } from "../../util/similar.ts";
 import { hooksOf } from "../feature.ts";
 import { type Attachment, checkAttachments, dropInMode, dropInsOf, sorted } from "./attachment.ts";
 import { type Claim, portClaim } from "./claim.ts";
@@ -28,7 +27,8 @@ import {
   refusePlacingOfGlobal,
 } from "./flotilla.ts";
 import type { OptionHooks } from "./hooks.ts";
-import { warnOfMisreadValues } from "./misread-values.ts";
+import { findMisplacedLines } from "./misplaced.ts";
+import { findMisreadValues } from "./misread-values.ts";
 import { type Mount, readMount, readMountsFor, readSwap } from "./mount.ts";
 import { expandSpecifiers, parseUnitName, type UnitType } from "./name.ts";
 import type { OptionContext } from "./option.ts";
@@ -40,7 +40,6 @@ import {
   listOf,
   type ParseContext,
   type Warning,
-  warn,
 } from "./parse-context.ts";
 import { type Outsider, readOutsiders, readSetup, type Setup } from "./side-effects.ts";
 
@@ -168,7 +167,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
   const ctx: OptionContext = { file, name: unitName, warnings: [], options: flotillaOptions() };
   const hooks = hooksOf("options");
 
-  warnOfIgnored(ctx);
+  findMisplacedLines(ctx);
   warnOfInstall(ctx);
 
   const mount = readMount(ctx);
@@ -180,7 +179,7 @@ function readUnit(name: string, text: string, source: string, attachments: reado
   if (fleet.isGlobal) refusePlacingOfGlobal(ctx);
 
   const flotilla = readFlotillaOptions(ctx);
-  warnOfMisreadValues(ctx);
+  findMisreadValues(ctx);
   for (const one of hooks) one.warn?.(ctx);
 
   const draft = { name, flotilla, ...added };
@@ -234,31 +233,6 @@ export const ownedBy = (unit: Unit | undefined): readonly string[] =>
 function describe(ctx: ParseContext): string {
   const text = listOf(ctx, "Unit", "Description").at(-1)?.value ?? "";
   return (ctx.name.isTemplate ? undefined : expandSpecifiers(text, ctx.name)) ?? text;
-}
-
-function warnOfIgnored(ctx: ParseContext): void {
-  for (const { kind, line, text } of ctx.file.entries) {
-    if (kind === "stray") warn(ctx, line, "systemd ignores lines before the first section");
-    const section = kind === "section" ? (/\[(.*)\]/.exec(text)?.[1] ?? "") : "";
-    const meant = intendedSection(section);
-    if (meant === undefined || meant === section) continue;
-
-    const isOnlyCase = meant.toLowerCase() === section.toLowerCase();
-    const advice = isOnlyCase
-      ? `section names are case-sensitive; use [${meant}]`
-      : `did you mean [${meant}]?`;
-    warn(ctx, line, `[${section}] is ignored: ${advice}`);
-  }
-}
-
-/** Other programs have X- sections too, so only a name that begins like ours counts as a misspelling. */
-function intendedSection(section: string): string | undefined {
-  const name = /^\s*(?:x[-_ ]?)?(f.*)/.exec(section.toLowerCase())?.[1];
-  if (name === undefined) return undefined;
-
-  const names = ["fleet", "flotilla"];
-  const similar = names.find((one) => name.startsWith(one)) ?? mostSimilar(name, names);
-  return similar && (similar === "fleet" ? "X-Fleet" : "X-Flotilla");
 }
 
 /**

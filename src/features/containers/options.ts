@@ -4,11 +4,10 @@
 
 import { posix } from "node:path";
 import { unescape as decodePath } from "node:querystring";
-import { parseUnitFile, serializeUnitFile, type UnitFile } from "../../core/unit/file.ts";
+import { type Assignment, parseUnitFile, serializeUnitFile, type UnitFile } from "../../core/unit/file.ts";
 import type { OptionHooks } from "../../core/unit/hooks.ts";
 import { type FlotillaOption, readOption } from "../../core/unit/option.ts";
 import { isSet, listOf, type ParseContext } from "../../core/unit/parse-context.ts";
-import { maskSecrets } from "../../core/unit/secrets.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 import type { Bundle } from "../artifacts/options.ts";
@@ -47,6 +46,24 @@ export const isContainer = (text: string): boolean => text.includes("[X-Containe
 /** The Quadlet file from which the cluster has generated this service. */
 export const sourceOfGenerated = (text: string): string | undefined =>
   /^SourcePath=%t\/flotilla-files\/%n\/(\S+)$/m.exec(text)?.[1];
+
+/**
+ * The place in the Quadlet file, such as `a.container:4`, for a line of the service that was generated from it. It is only the
+ * name of the file if the generator has added the line. Undefined for any other unit.
+ */
+export function placeInQuadlet({ name, text, attachments, compose }: Unit, line: number): string | undefined {
+  const source = attachments.find((file) => file.name === sourceOfGenerated(text));
+  if (!source || compose) return undefined;
+
+  const generated = assignmentsOf(text, name).find((one) => one.line === line);
+  const isOrigin = ({ key, value }: Assignment): boolean =>
+    key === generated?.key && value === generated.value;
+  const origin = assignmentsOf(source.text, source.name).find(isOrigin);
+  return origin ? `${source.name}:${origin.line}` : source.name;
+}
+
+const assignmentsOf = (text: string, name: string): Assignment[] =>
+  parseUnitFile(text, name).entries.filter((entry) => entry.kind === "assignment");
 
 /** Quadlet files that a text refers to by name. */
 export const quadletsNamedIn = (text: string): string[] => [
@@ -99,16 +116,12 @@ export function unitOfGenerated(source: string, { name, text }: QuadletFile, dir
   });
 
   const kept = withAttachedPaths({ ...file, entries } as UnitFile).trimEnd();
-  const relative = kept.split("\n").find((line) => line.includes(directory));
-  if (relative !== undefined) {
-    throw new FlotillaError(
-      "quadlet-relative",
-      `the Quadlet file uses a relative path: ${maskSecrets(relative)}`,
-      {
-        at: source,
-        hint: "use absolute paths, which are the same on every machine",
-      },
-    );
+  if (kept.includes(directory)) {
+    const path = /^[^\s:,"]*/.exec(kept.slice(kept.indexOf(directory) + directory.length))?.[0];
+    throw new FlotillaError("quadlet-relative", `the Quadlet file uses the relative path .${path}`, {
+      at: source,
+      hint: `to ship a file from beside the Quadlet file, add File=NAME or Secret=NAME to [X-Flotilla], and write ${quadletDirectory}/NAME; for a directory, use a volume, or an absolute path on the machines`,
+    });
   }
 
   return { name, text: `${kept}\n\n[X-Flotilla]\nFile=${source}\n` };

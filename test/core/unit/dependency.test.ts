@@ -13,7 +13,7 @@ test("requirements: three options, each name once, no reset, specifiers expanded
     warnings.map(({ at, message }) => `${at} ${message}`),
     [
       "app@1.service:5 Requisite=%H.service is ignored by the cluster: it contains a specifier that only systemd on the machine can expand",
-      'app@1.service:5 "d" is not a unit name: systemd ignores it',
+      'app@1.service:5 "d" is not a unit name, so systemd ignores it: write the whole name, such as db.service',
     ],
   );
 });
@@ -44,6 +44,7 @@ test("of several units to trigger, those that systemd ignores are named", () => 
     {
       at: "a.timer:3",
       message: "Unit=c.service has no effect: systemd uses only the first value, b.service",
+      code: "fault",
     },
   ]);
 });

@@ -34,8 +34,15 @@ test("a line that systemd ignores or changes is named, without its contents", ()
   }
 });
 
-test("correct files draw no warning", () => {
-  for (const text of ["", "A=it's\r\n; note\r\n", 'A=\'a\\b\'\n B = "c\\"d"', 'KEY="a\nb=="\nC=$D #e\n']) {
+test("correct files have no fault", () => {
+  for (const text of [
+    "",
+    "A=a\\$b\\ c \\\n  d\n",
+    "# C:\\\n\nA=1",
+    "A=it's\r\n; note\r\n",
+    'A=\'a\\b\'\n B = "c\\"d"',
+    'KEY="a\nb=="\nC=$D #e\n',
+  ]) {
     assert.equal(parseEnvironmentFile(text).faults, [], text);
   }
 });

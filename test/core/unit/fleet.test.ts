@@ -54,7 +54,7 @@ test("the old names; only the first machine id counts", () => {
 test("what has no effect is said, with its line", () => {
   const { warnings } = unitWith("MachineID=a\nMachineID=b\nMachineMetadata=disk");
   assert.equal(
-    warnings,
+    warnings.map(({ at, message }) => ({ at, message })),
     [{ at: "app@1.service:6", message: "MachineMetadata=disk is ignored, as in fleet: expected key=value" }]
       .concat([
         {
@@ -105,7 +105,7 @@ test("what fleet refuses, in its words", () => {
   }
 });
 
-test("what fleet ignores or can never satisfy is a warning", () => {
+test("what fleet ignores or can never satisfy is reported", () => {
   const messages = (lines: string) => unitWith(lines).warnings.map(({ at, message }) => `${at} ${message}`);
   assert.equal(messages("Frobnicate=yes"), [
     'app@1.service:4 unrecognized requirement in [X-Fleet] section: "Frobnicate"',
@@ -117,20 +117,21 @@ test("what fleet ignores or can never satisfy is a warning", () => {
     "app@1.service:4 MachineMetadata=a=b=c is ignored, as in fleet: expected key=value",
   ]);
 
-  for (const value of ["maybe", "y", ""]) {
+  for (const value of ["maybe", "y"]) {
     assert.equal(messages(`Global=${value}`), [
       `app@1.service:4 Global=${value} is treated as false, as in fleet; use Global=true`,
     ]);
   }
 
-  for (const value of ["true", "Yes", "1", "no", "off", "0"]) assert.equal(messages(`Global=${value}`), []);
+  for (const value of ["true", "Yes", "1", "no", "off", "0", ""])
+    assert.equal(messages(`Global=${value}`), []);
   const { warnings } = parseUnit("a.service", "[X-fleet]\nGlobal=true\n");
   assert.match(warnings[0]?.message ?? "", /section names are case-sensitive/);
 });
 
 test("a misspelt section is recognized, and the section of another program is not", () => {
   const said = (section: string) =>
-    parseUnit("a.service", `[${section}]\n`).warnings.map(({ message }) => message);
+    parseUnit("a.service", `[${section}]\nMachineOf=b.service\n`).warnings.map(({ message }) => message);
 
   for (const section of ["X-Folitlla", "X-Flotila", "Flotilla", "X_Flotilla", "X-Flotilla2"]) {
     assert.equal(said(section), [`[${section}] is ignored: did you mean [X-Flotilla]?`]);
@@ -138,7 +139,7 @@ test("a misspelt section is recognized, and the section of another program is no
 
   assert.equal(said("X-Feet"), ["[X-Feet] is ignored: did you mean [X-Fleet]?"]);
 
-  for (const section of ["X-Fleet", "X-Flotilla", "X-Alert", "X-Flatpak", "X-Container"]) {
+  for (const section of ["X-Fleet", "X-Alert", "X-Flatpak", "X-Container"]) {
     assert.equal(said(section), []);
   }
 });

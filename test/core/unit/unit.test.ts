@@ -29,9 +29,13 @@ test("a template keeps its specifiers in the description, an instance does not",
   assert.is(parseUnit("w@1.service", text).description, "worker %i on %H");
 });
 
-test("lines before the first section are a warning", () => {
+test("settings before the first section are a fault", () => {
   assert.equal(parseUnit("a.service", "Description=x\n[Unit]\n", "dir/a.service").warnings, [
-    { at: "dir/a.service:1", message: "systemd ignores lines before the first section" },
+    {
+      at: "dir/a.service:1",
+      message: "systemd ignores settings before the first section: move the line into its section",
+      code: "fault",
+    },
   ]);
 });
 

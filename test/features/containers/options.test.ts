@@ -87,7 +87,10 @@ test("a generated service has its source as a file, and no [Install]; its constr
 test("what depends on where the file lay is refused", () => {
   const text = `[Service]\nExecStart=/usr/bin/podman run -v ${directory}/conf:/conf x\n`;
   const make = () => unitOfGenerated("web.container", { name: "web.service", text }, directory);
-  assert.throws(make, (error: { code: string }) => error.code === "quadlet-relative");
+  assert.throws(make, ({ code, message, hint }) => {
+    assert.equal([code, message], ["quadlet-relative", "the Quadlet file uses the relative path ./conf"]);
+    return hint.includes("File=NAME");
+  });
 });
 
 test("the names of services, and of what a file refers to", () => {

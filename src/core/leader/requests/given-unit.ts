@@ -4,8 +4,10 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
 import { type Attachment, dropInMode, isSameFiles } from "../../unit/attachment.ts";
+import { faultsOfEnvironment } from "../../unit/environment-file.ts";
 import { hasSameValues } from "../../unit/file.ts";
 import { isLiveChange } from "../../unit/live-change.ts";
+import { isFault, refuseFaults, type Warning } from "../../unit/parse-context.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
 
 /** A unit as a user submits it. */
@@ -52,6 +54,27 @@ export function readGiven(view: View, { name, text, files, filesOf, secretsOf }:
 
 const filesOfUnit = ({ state }: View, name: string): readonly Attachment[] =>
   state.units.get(name)?.files ?? [];
+
+const faultsOf = (unit: Unit | undefined): Warning[] =>
+  unit ? [...unit.warnings.filter(isFault), ...faultsOfEnvironment(unit)] : [];
+
+/**
+ * Refuses faults that the cluster does not have yet. A stored unit can thus still be started, scaled and renamed.
+ * @throws FlotillaError `unit-file-invalid`
+ */
+export async function refuseNewFaults(view: View, given: readonly GivenUnit[]): Promise<void> {
+  const faults = await mapInTurns(given, (one) => {
+    const found = faultsOf(readGiven(view, one));
+    if (found.length === 0) return [];
+
+    const stored = [...view.state.units.values()].find(({ text }) => text === one.text);
+    const known = [one.name, stored?.name ?? one.name].flatMap((name) => faultsOf(view.catalog.get(name)));
+    const messages = new Set(known.map(({ message }) => message));
+    return found.filter(({ message }) => !messages.has(message));
+  });
+
+  refuseFaults(faults.flat());
+}
 
 /** Whether only comments have changed. systemd then reloads the file, and the unit keeps running. */
 function isReworded({ state }: View, { name, hash, text, attachments }: Unit): boolean {

@@ -33,7 +33,7 @@ import {
   refuseUnloadable,
   refuseUnstartable,
 } from "./checks.ts";
-import type { GivenUnit } from "./given-unit.ts";
+import { type GivenUnit, refuseNewFaults } from "./given-unit.ts";
 import type { EvictionCause } from "./hooks.ts";
 import { bytesOf, listBriefly, proposeSubmission, refuseOversized } from "./large-submissions.ts";
 import { restoreMissingFiles } from "./missing-files.ts";
@@ -141,6 +141,7 @@ export async function requestSubmission(
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
   await untilObserved(leader);
+  await refuseNewFaults(view, given);
   if (options.replace) await refuseUnloadable(leader, given);
   for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
 

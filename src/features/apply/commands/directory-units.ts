@@ -10,12 +10,7 @@ import {
   renderUnitArgument,
   type UnitArgument,
 } from "../../../cli/arguments/unit-args.ts";
-import {
-  type LocalUnit,
-  readDropIns,
-  readLocalUnit,
-  warningsOfTypeDropIns,
-} from "../../../cli/units/local-unit.ts";
+import { type LocalUnit, readDropIns, readLocalUnit, withTypeFaults } from "../../../cli/units/local-unit.ts";
 import type { KnownUnit, Warning } from "../../../cli/units/resolve.ts";
 import { isGlob } from "../../../cli/units/selection.ts";
 import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
@@ -49,8 +44,7 @@ export async function readUnits(
   readonly units: readonly SourceUnit[];
   readonly warnings: readonly Warning[];
 }> {
-  const parents = tree.paths.filter((path) => path.endsWith(".conf")).map((path) => dirname(dirname(path)));
-  const warnings: Warning[] = [...settings.warnings, ...warningsOfTypeDropIns([tree.directory, ...parents])];
+  const warnings: Warning[] = [...settings.warnings];
   const files = tree.units.map(parseUnitArgument);
   const [renderings, generated] = await Promise.all([
     renderAll(tree, settings.rendered, warnings),
@@ -168,7 +162,7 @@ async function read(
   const contents = text ?? (await tree.read(source)) ?? "";
   const local = await readLocalUnit(unit, { text: contents, source }, ownerOf, tree.read, tree.expectInside);
 
-  return { ...local, isFollower, inputs: unit.inputs };
+  return withTypeFaults({ ...local, isFollower, inputs: unit.inputs }, tree.directory);
 }
 
 /** Each .njk file is rendered once, unless flotilla.toml has entries for it. A .j2 file needs an entry: it may serve another tool. */

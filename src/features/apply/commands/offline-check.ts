@@ -5,6 +5,7 @@ import { parseUnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import { tellError } from "../../../cli/output/terminal.ts";
 import { readLocalUnit } from "../../../cli/units/local-unit.ts";
+import { refuseFaults } from "../../../core/unit/parse-context.ts";
 import { composeFilesIn, convertIn, refuseFindings } from "../../containers/commands/compose-files.ts";
 import { isQuadlet } from "../../containers/options.ts";
 import { createBoundary, readTree } from "./directory.ts";
@@ -44,6 +45,7 @@ async function checkFiles(
     const file = { text: (await tree.read(unit.path)) ?? "", source: unit.path };
 
     // A secret that the directory lacks may be in the cluster.
-    await readLocalUnit(unit, file, () => unit.name, tree.read, tree.expectInside);
+    const local = await readLocalUnit(unit, file, () => unit.name, tree.read, tree.expectInside);
+    refuseFaults(local.unit.warnings);
   }
 }

@@ -4,7 +4,14 @@
 import type { Client } from "../../../api/client/client.ts";
 import { isRefusal } from "../../../cli/exit.ts";
 import type { Session } from "../../../cli/session.ts";
-import { describeWarning, localWarningsOf, submissionOf, warningsIn } from "../../../cli/units/resolve.ts";
+import {
+  describeWarning,
+  localWarningsOf,
+  refuseLocalFaults,
+  submissionOf,
+  warningsIn,
+} from "../../../cli/units/resolve.ts";
+import { isFault } from "../../../core/unit/parse-context.ts";
 import { refuseIncomplete } from "../../../core/unit/unit.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
@@ -37,10 +44,14 @@ export async function review(
   const all = units.map(({ unit }) => unit);
   const stages = stagesOf([...plan.prerequisites, ...plan.changes], all);
   const submitted = plan.changes.filter(({ contents }) => contents !== "same");
+  const names = new Set(submitted.map(({ name }) => name));
+  const unchanged = units.filter(({ unit }) => !names.has(unit.name)).map((local) => ({ local }));
 
   const warnings = [
     ...survey.warnings,
-    ...localWarningsOf(submitted),
+    ...localWarningsOf(submitted, (one) => !isFault(one)),
+    // A correction restarts the unit, so its owner chooses the moment.
+    ...localWarningsOf(unchanged, isFault),
     ...projectsAmong(plan.ofOtherProjects.filter((unit) => plan.removed.includes(unit))).map(({ name }) => ({
       at: null,
       message: `--prune removes the project ${name}; to keep it, list this directory's units under owns in flotilla.toml`,
@@ -59,6 +70,7 @@ export async function review(
   ];
 
   const check = async (): Promise<undefined> => {
+    refuseLocalFaults(submitted);
     await refuseMissedRenames(client, plan);
     for (const { local, contents, desired } of submitted) {
       const differsOnlyInComments = contents === "reworded";

@@ -39,12 +39,6 @@ export async function generateQuadletArguments(
   refuseSharedNames([...sources.keys()]);
   refuseUnsupported(files);
 
-  for (const { name, text } of files) {
-    if (/%h\b/.test(text.replaceAll("%%", ""))) {
-      warn({ at: name, message: "%h expands to /root on the machines, not to your home directory" });
-    }
-  }
-
   const services = new Map<string, UnitArgument>();
   for (const batch of batchesOf(groups)) {
     const answer = await client.call("POST /v1/quadlet", { body: { files: filesOf(batch) } });

@@ -5,11 +5,11 @@
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import {
   assignmentsIn,
+  fault,
   isSet,
   lastOf,
   listOf,
   valuesOf,
-  warn,
   wordsOf,
 } from "../../../core/unit/parse-context.ts";
 import { normalizePath, parseBoolean, parseSize, parseTimeSpan } from "../../../core/unit/values.ts";
@@ -191,7 +191,7 @@ function readAll<T>(ctx: OptionContext, key: string, parse: (text: string) => T 
 
   return valuesOf(ctx, section, key).flatMap(({ text, line }): T[] => {
     const value = parse(text);
-    if (value === undefined) warn(ctx, line, `${key}=${text} is invalid, and is ignored`);
+    if (value === undefined) fault(ctx, line, `${key}=${text} is invalid: correct or remove the line`);
     return value === undefined ? [] : [value];
   });
 }

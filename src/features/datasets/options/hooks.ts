@@ -75,7 +75,7 @@ const dataOptions: readonly FlotillaOption[] = [
     // A replica set has one directory.
     isSingleIn: (ctx) => hasOption(ctx, "PrimaryHook"),
     describeMisread: (value) =>
-      /\s|[,:;]\//.test(value)
+      /[\s,:;]\//.test(value)
         ? `"${value}" is taken as the name of one directory: each directory needs its own Data= line`
         : undefined,
     read(ctx) {
@@ -101,8 +101,8 @@ const dataOptions: readonly FlotillaOption[] = [
       "file.",
     // The repository is not quoted, because it may contain a password.
     describeMisread: (value) =>
-      /\s/.test(value)
-        ? "the value of DataBackup= is taken as the name of one repository, including its spaces"
+      /\s([/-]|\w+:)/.test(value)
+        ? "the value of DataBackup= is taken as the name of one repository, including its spaces: remove what follows the name"
         : undefined,
   },
   {

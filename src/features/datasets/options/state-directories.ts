@@ -156,7 +156,7 @@ export function readOwnState(ctx: ParseContext): readonly StateDirectory[] {
     if (!container) return named.flatMap((one) => resolveThroughMounts(binds, one) ?? one);
 
     const mounts = container.mounts.map((mount) =>
-      describeMount(ctx, mount, command.line, container.runtime),
+      describeMount(ctx, mount, lineInQuadlet(ctx, mount) ?? command.line, container.runtime),
     );
 
     return [
@@ -256,6 +256,12 @@ function absolute(ctx: ParseContext, path: string): string {
 interface Mounted {
   readonly target: string;
   readonly state?: StateDirectory;
+}
+
+/** The generator copies the settings of a Quadlet file. Its author knows those, and not the command that they become. */
+function lineInQuadlet(ctx: ParseContext, { target }: ContainerMount): number | undefined {
+  const settings = ["Volume", "Mount"].flatMap((key) => listOf(ctx, "X-Container", key));
+  return settings.findLast(({ value }) => value.split(/[:,=]/).includes(target))?.line;
 }
 
 function describeMount(ctx: ParseContext, mount: ContainerMount, line: number, runtime?: Runtime): Mounted {

@@ -27,19 +27,15 @@ interface Case {
 const cases: Record<string, Case> = {
   "warnings of the client, the leader and systemd": {
     files: {
-      "a.service": service("[X-Fleet]\nMachineMetadata=a=b=c\n[X-Flotila]\nExclusive=yes"),
+      "a.service": service("[X-Fleet]\nFrobnicate=yes"),
       "b@.service": service("ExecStartPre=podman run -v /b image\nRestrat=always"),
-      "c.service": ours("Secret=c.env\n[Service]\nEnvironmentFile=%t/flotilla-files/%n/c.env"),
-      "c.env": "export A=b\n",
       "flotilla.toml": 'start = ["b@{1..2}"]',
       "b@1.service.d/x.conf": "[X-Flotilla]\nRoute=b.example.org\nPort=http:8080\n",
     },
     warnings: [
-      /^d\/a.service:4 MachineMetadata=a=b=c is ignored/m,
-      /^d\/a.service:5 \[X-Flotila\] is ignored: did you mean \[X-Flotilla\]/m,
+      /^d\/a.service:4 unrecognized requirement/m,
       /^d\/b@.service:3 .* is lost at every start/m,
       /^d\/b@.service:4 Unknown key/m,
-      /^d\/c.env:1 .*export/m,
       /no proxy serves Route=/,
     ],
   },
@@ -47,6 +43,10 @@ const cases: Record<string, Case> = {
     before: { "w@.service": service(), "flotilla.toml": 'start = ["w@{1..2}"]' },
     files: { "w@.service": service("ExecStartPre=podman run -v /w image") },
     warnings: [/^d\/w@.service:3 .* is lost at every start/m],
+  },
+  "a misspelt section": {
+    files: { "a.service": service("[X-Flotila]\nData=/srv/a") },
+    refusal: /d\/a.service:3: \[X-Flotila\] is ignored: did you mean \[X-Flotilla\]/,
   },
   "an empty file": {
     before: { "p.service": service() },

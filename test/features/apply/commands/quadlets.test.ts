@@ -20,6 +20,7 @@ function generate({ name, text }, files) {
   );
 
   return `${text.replace("[Container]", "[X-Container]")}[Unit]
+SourcePath=/generated/${name}
 ${volumes.map((file) => `Wants=${serviceOf(file)}\n`).join("")}[Service]
 ExecStart=/usr/bin/podman run ${mounts.join(" ")} app
 `;
@@ -153,18 +154,34 @@ test("another directory does not replace the service of a volume in use", async 
   assert.match(units.get("data-volume.service").text, "volume create");
 });
 
-test("drop-ins for a whole type draw a warning", async ({ write, run }) => {
+test("drop-ins for a whole type are refused, until each unit has them", async ({ write, run }) => {
   write({
+    "site/flotilla.toml": 'submit = ["*"]',
     "site/apps/web.container": container(),
     "site/container.d/10.conf": container("User=1000"),
     "site/jobs/job.service": "[Service]\nExecStart=/bin/app\n",
     "site/jobs/service.d/10.conf": "[Service]\nUser=nobody\n",
     "site/jobs/conf.d/10.conf": "listen 80;\n",
+    "site/jobs/target.d/10.conf": "listen 80;\n",
   });
 
-  const warned = (output) => output.match(/(?<=Warning: )\S+(?=: drop-ins .* are not applied)/g);
-  assert.equal(warned(await run(0, "submit site/jobs/job.service")), ["site/jobs/service.d"]);
-  assert.equal(warned(await run(0, "apply site")), ["site/container.d", "site/jobs/service.d"]);
+  const named = (output) => output.match(/\S+(?=: drop-ins .* are not applied)/g).sort();
+  assert.equal(named(await run(1, "submit site/jobs/job.service")), ["site/jobs/service.d/10.conf"]);
+  assert.equal(named(await run(1, "apply site")), [
+    "site/container.d/10.conf",
+    "site/jobs/service.d/10.conf",
+  ]);
+
+  write({
+    "site/apps/web.container.d/10.conf": container("User=1000"),
+    "site/jobs/job.service.d/10.conf": "[Service]\nUser=nobody\n",
+  });
+  assert.not.match(await run(0, "apply site"), "drop-ins");
+});
+
+test("a warning names the line of the Quadlet file", async ({ write, run }) => {
+  write({ "site/a.container": container("User=1000", "Pull=newer", "Volume=/data") });
+  assert.match(await run(7, "apply site --dry-run"), /site\/a.container:4: .* is lost at every start/);
 });
 
 test.run();

@@ -46,26 +46,4 @@ test("the generator gets lines as it reads them, however an editor saved the fil
   assert.equal(asked, ["[Container]\nExec=a \\\n  b\n", "[Container]\n"]);
 });
 
-test("%h, which was the home of whoever wrote it, is said to be root's on the machines", async () => {
-  writeFileSync(join(directory, "home.container"), "[Container]\nImage=nginx\nVolume=%h/data:/data\n");
-  writeFileSync(join(directory, "literal.container"), "[Container]\nImage=nginx\nExec=date +%%h\n");
-
-  const { write } = process.stderr;
-  let said = "";
-  process.stderr.write = (text) => {
-    said += text;
-    return true;
-  };
-
-  try {
-    await submit("home.container");
-    await submit("literal.container");
-  } finally {
-    process.stderr.write = write;
-  }
-
-  assert.match(said, "Warning: home.container: %h expands to /root on the machines");
-  assert.not.match(said, "literal.container");
-});
-
 test.run();
