@@ -306,9 +306,11 @@ async function expectOriginalSilent(run: Run, moved: MovedMachine): Promise<Move
 
   warnIfUnclear(run.workstation, former, sightings);
 
+  if (hostKey === undefined) return [moved];
+
   const scan = shellScript("bootstrap/scripts/scan-host-keys.sh");
-  const keys = await runShell(connection, scan, [from, String(port)]);
-  if (hostKey !== undefined && keys.includes(hostKey)) throw isCopy(machine, from);
+  const keys = await runShell(connection, scan, [from, String(port), hostKey.split(" ")[0] ?? ""]);
+  if (keys.includes(hostKey)) throw isCopy(machine, from);
 
   return [moved];
 }

@@ -93,8 +93,10 @@ export const programScripts = (program: string, kind = "files"): string[] =>
   ].map(scriptOf);
 
 /** A program for `sh -e`, without comments. Its first argument names the function to call. */
-export function programText(program: string, kind = "files"): string {
-  const lines = programScripts(program, kind)
+export const programText = (program: string, kind = "files"): string => asProgram(programScripts(program, kind));
+
+function asProgram(scripts: readonly string[]): string {
+  const lines = scripts
     .flatMap((script) => script.split("\n"))
     .filter((line) => !/^\s*(#|$)/.test(line));
   return [...lines, '"$@" </dev/null'].join("\n");
@@ -103,12 +105,16 @@ export function programText(program: string, kind = "files"): string {
 /** A program closes its standard input, and this keeps it as descriptor 5. */
 export const programWithInput = (program: string): string => `exec 5<&0\n${programText(program)}`;
 
+/** A change to an embedded program restarts its unit, and the services that require it. These lines are therefore left out. */
+const suppliedOnly = /# begin supplied\n.*?# end supplied\n/gs;
+
 /**
  * Lines for [Service] that feed a program to each `/bin/sh -es FUNCTION` of the unit. The unit then needs no other file, so it
  * also works with plain systemctl.
  */
 export function programLines(program: string, kind?: string): string {
-  const escaped = programText(program, kind).replaceAll("\\", "\\\\").replaceAll("%", "%%");
+  const scripts = programScripts(program, kind).map((script) => script.replace(suppliedOnly, ""));
+  const escaped = asProgram(scripts).replaceAll("\\", "\\\\").replaceAll("%", "%%");
   const head =
     "# The functions that the commands above call, from Flotilla's src/backup.\nStandardInput=data";
   return `${head}\n${escaped.replace(/^/gm, "StandardInputText=")}`;

@@ -51,6 +51,9 @@ restore_snapshot() {
 # restic 0.18 retries for 15 minutes even if S3 has rejected the key or has no such bucket. sed quits at that answer, and restic's
 # next message then ends it with SIGPIPE.
 restic_until_refused() {
+  # begin supplied
+  if [ "$1" = snapshots ] && [ -z "${is_listing:-}" ]; then list_readable "$@"; return; fi
+  # end supplied
   case ${RESTIC_REPOSITORY:-} in s3:*) ;; *) restic "$@"; return ;; esac
   refusal='returned error, retrying.*(signature we calculated|Access Key Id you provided|bucket does not exist)'
   {
@@ -61,6 +64,46 @@ restic_until_refused() {
   } 5>&1
   return "${status:-1}"
 }
+
+# begin supplied
+# list_readable snapshots OPTION... After 0.19, one unreadable snapshot fails the whole listing, which would keep a service from being
+# restored from the others. This lists those by their IDs, and warns of the rest as earlier versions do.
+list_readable() (
+  is_listing=yes tags='' ids='' status=0
+  for option; do case $option in --tag=*) tags=${option#--tag=} ;; esac; done
+  { errors=$(restic_until_refused "$@" 2>&1 >&4) || status=$?; } 4>&1
+
+  while [ "$status" != 0 ]; do
+    broken=$(printf '%s\n' "$errors" | sed -n 's/.*failed to load snapshot \([0-9a-f]\{8\}\).*/\1/p' | sed 1q)
+    case " $* " in *' latest '*) break ;; esac
+    [ -n "$broken" ] || break
+    [ -n "$ids" ] || ids=$(restic_until_refused list snapshots --no-lock --quiet) || break
+    rest=$(printf '%s\n' "$ids" | grep -v "^$broken") && [ "$rest" != "$ids" ] || break
+    echo "could not load snapshot $broken" >&2
+
+    ids=$rest status=0
+    # shellcheck disable=SC2086 # one argument for each ID
+    errors=$(restic_until_refused snapshots --no-lock --json $ids 2>&1) || { status=$?; continue; }
+    printf '%s\n' "$errors" | grep '^\[' | with_tags "$tags"
+    errors=$(printf '%s\n' "$errors" | sed '/^\[/d')
+  done
+
+  [ -z "$errors" ] || printf '%s\n' "$errors" >&2
+  return "$status"
+)
+
+# with_tags TAG,... filters a JSON listing. restic accepts no filter together with IDs.
+with_tags() {
+  sed 's/^\[//; s/\("short_id":"[0-9a-f]*"}\)[],]/\1\n/g' | awk -v tags="$1" '
+    BEGIN { count = split(tags, wanted, ","); printf "[" }
+    /"short_id":"/ {
+      own = match($0, /"tags":\[[^]]*\]/) ? substr($0, RSTART + 7, RLENGTH - 7) : ""
+      for (i = 1; i <= count; i++) if (!index(own, "\"" wanted[i] "\"")) next
+      printf "%s%s", (found++ ? "," : ""), $0
+    }
+    END { print "]" }'
+}
+# end supplied
 
 # Runs a restic command that only reads metadata, and therefore must answer soon.
 query() (

@@ -144,4 +144,40 @@ test("a verification warns of a link only if the snapshot lacks its target", () 
   assert.is(warnings(), "");
 });
 
+test("the newest readable snapshot is found, whether or not restic's listing fails at an unreadable one", () => {
+  const snapshot = (digit, tag) =>
+    JSON.stringify({
+      time: `2026-01-0${digit}T00:00:00Z`,
+      tags: [tag, "stay-1"],
+      summary: { files_new: 1 },
+      id: digit.repeat(64),
+      short_id: digit.repeat(8),
+    });
+
+  for (const [digit, tag] of Object.entries({ 1: "db", 2: "db", 3: "other", 4: "", 5: "" })) {
+    write(`snapshots/${digit.repeat(64)}`, tag && snapshot(digit, tag));
+  }
+
+  const strict = `restic() {
+    [ "$1" != list ] || { ls snapshots; return; }
+    shift 3
+    case $1 in --tag=*) [ $# = 1 ] || return 1; set -- $(ls snapshots) ;; esac
+    for one; do [ -s "snapshots/$one" ] || { echo "Fatal: failed to load snapshot $(echo "$one" | cut -c1-8): invalid data" >&2; return 1; }; done
+    echo "[$(for one; do cat "snapshots/$one"; echo; done | paste -sd,)]"
+  }`;
+
+  const lenient = `restic() { echo 'Ignoring "44444444": failed to load snapshot 44444444' >&2; echo '[${snapshot("2", "db")}]'; }`;
+  const call = (restic, commands) => run(["restic", "history"], `${restic}\n${commands}`);
+  for (const restic of [strict, lenient]) {
+    assert.match(call(restic, 'find_latest db 2>&1; echo "$id"'), /^warning: using 22222222, .*\n22222222\n$/);
+    assert.match(call(restic, "(FLOTILLA_NEWEST=2; find_latest db) 2>&1 || echo refused"), /backup-damaged.*\nrefused/);
+  }
+
+  const listed = JSON.parse(call(strict, "query snapshots --no-lock --json --tag=db,stay-1"));
+  assert.equal(listed.map((one) => one.short_id), ["11111111", "22222222"]);
+
+  const offline = "restic() { echo 'Fatal: unable to open repository' >&2; return 1; }";
+  assert.is(call(offline, "(find_latest db) 2>&1 || echo failed"), "Fatal: unable to open repository\nfailed\n");
+});
+
 test.run();

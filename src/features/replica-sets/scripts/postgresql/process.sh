@@ -129,10 +129,10 @@ wal_end() {
   fail postgresql-wal "cannot find the end of the WAL in $PG_DIRECTORY/pgdata: ${output##*$'\n'}"
 }
 
-# Whether a rebuilt server has replayed enough WAL to do without its primary.
+# Whether a rebuilt server has replayed enough WAL to do without its primary. PostgreSQL 19 pads positions with zeros.
 is_consistent() {
   read_control
-  [ ! -e "$PG_DIRECTORY/pgdata/backup_label" ] && [ "$(control_value 'Backup start location' "$lsn")" = 0/0 ] &&
+  [ ! -e "$PG_DIRECTORY/pgdata/backup_label" ] && [[ $(control_value 'Backup start location' "$lsn") =~ ^0/0+$ ]] &&
     [ "$(wal_end)" -ge "$(bytes_of "$(control_value 'Minimum recovery ending location' "$lsn")")" ]
 }
 
