@@ -239,7 +239,7 @@ export async function unitPage(): Promise<Page> {
       ...describe(fleetOptionTable),
       heading("[X-Flotilla]"),
       text(
-        "An unknown option in this section is an error. The values of an option that may be repeated add up. Any other option takes one value: a second one in the same file is an error. A drop-in may override a value, and an empty value resets the option. A comment must be on its own line: after a value, it is an error.",
+        "An unknown option in this section is an error. So are one of these options in another section, and a misspelt name of the section. A unit that the cluster already has keeps running with such a line, but cannot be changed. The values of an option that may be repeated add up. Any other option takes one value: a second one in the same file is an error. A drop-in may override a value, and an empty value resets the option. A comment must be on its own line: after a value, it is an error.",
       ),
       ...describe(
         [...flotillaOptions().values()].map((one) => ({

@@ -25,10 +25,17 @@ function tryParsing(text: string): Syntax | undefined {
   }
 }
 
+const UNSAFE = "if the braces are meant for another program, write !unsafe before the text";
+
+/** Docker's {{json .Config}}, which Jinja2 would read as a key of the variable json. */
+const isGoTemplate = (text: string): boolean => /\{\{-? *\w+ +\.[A-Z]/.test(text);
+
+/** Whether a text seems to have a tag of Jinja2. Docker's {{.Name}} is none. */
+export const hasTag = (text: string): boolean => /\{\{\s*[\w("'[]|\{%/.test(text) && !isGoTemplate(text);
+
 /** Undefined if the text is no valid template. */
-export function parseValue({ text }: TaggedText): Node | undefined {
-  // Jinja2 would read Docker's {{json .Config}} as a key of the variable json.
-  if (/\{\{-? *\w+ +\.[A-Z]/.test(text)) return undefined;
+function parseValue({ text }: TaggedText): Node | undefined {
+  if (isGoTemplate(text)) return undefined;
 
   const body = text.replace(/\n$/, "");
 
@@ -67,14 +74,10 @@ export const withReferences = (names: readonly string[], settings: Settings): st
   });
 
 interface Options {
-  /** Whether a value stays text if its tags may be meant for another program. */
-  readonly keepsForeignTags: boolean;
   /** The part of the settings that comes from --set, and so has no types. */
   readonly set: Settings;
   readonly warn: (message: string) => void;
 }
-
-const ansibleNames = /\b(ansible_|inventory_|(hostvars|groups|group_names)\b|(lookup|query|q) *\()/;
 
 /** The final values of these names. One that cannot be computed is a Missing, because the template may never read it. */
 export const expandValues = (names: readonly string[], settings: Settings, options: Options): Settings =>
@@ -153,15 +156,7 @@ class Expander {
       try {
         return this.expand(name, leaf);
       } catch (error) {
-        const cause = error as FlotillaError;
-        if (!this.options.keepsForeignTags || !this.isForeign(leaf, cause)) {
-          return this.failure(name, leaf.at, cause);
-        }
-
-        this.options.warn(
-          `in ${name} (${leaf.at}): ${cause.message}, so the tags stay text; write !unsafe before the value if that is intended`,
-        );
-        return leaf.text;
+        return this.failure(name, leaf.at, error as FlotillaError);
       }
     });
 
@@ -170,31 +165,14 @@ class Expander {
     return value;
   }
 
-  /** Whether a value failed because it names nothing known, as Consul's {{ GetPrivateIP }} does. */
-  private isForeign(tagged: TaggedText, error: FlotillaError): boolean {
-    if (error.code !== "template-variable-undefined" || ansibleNames.test(tagged.text)) return false;
-
-    const root = parseValue(tagged);
-    return (
-      root !== undefined &&
-      ![...findVariables(root).keys()].some((name) => Object.hasOwn(this.settings, name))
-    );
-  }
-
   private expand(name: string, tagged: TaggedText): unknown {
     const { text, at } = tagged;
     const root = parseValue(tagged);
-    if (!root) return text;
+    if (!root)
+      return hasTag(text) ? refuse("the value is no valid template", `correct its tags; ${UNSAFE}`) : text;
+    if (hasOnlyComments(tagged)) refuse("{# ... #} would be removed as a comment", UNSAFE);
 
     const warn = (message: string): void => this.options.warn(`in ${name} (${at}): ${message}`);
-    if (hasOnlyComments(tagged)) {
-      warn("{# ... #} is kept, whereas Ansible removes it; write !unsafe before the value to confirm that");
-      return text;
-    }
-
-    if (tryParsing(text)?.tokens.some(({ type }) => type === "comment")) {
-      warn("{# ... #} is removed as a comment; to keep it, write {{ '{#' }} for its beginning");
-    }
 
     // Only a direct reference keeps the type of a number or of none.
     const referred = own(this.settings, /^\{\{\s*(\w+)\s*\}\}\n?$/.exec(text)?.[1] ?? "");
@@ -205,7 +183,7 @@ class Expander {
       isOptional: () => false,
       undefinedError: (other) =>
         new FlotillaError("template-variable-undefined", `${other} has no value`, {
-          hint: `give ${other} a value; if the braces are meant for another program, write !unsafe before the text`,
+          hint: `give ${other} a value; ${UNSAFE}`,
         }),
       onOutput: () => {},
       warn,

@@ -18,53 +18,25 @@ const COMMENT = "\x01";
 const INDENTATION = "\x02";
 const markers = new RegExp(`([${BREAK}${ITEM}${COMMENT}${INDENTATION}]+)`, "g");
 
-/** Renders a template so that no tag joins two settings. `warn` is called where the output leaves that open. */
+/** Renders a template so that no tag joins two settings. `refuse` is called where the output leaves that open. */
 export function renderKeepingLines(
   text: string,
   syntax: Syntax,
   render: (text: string) => string,
-  warn: (message: string) => void,
+  refuse: (message: string) => void,
 ): string {
   const everywhere = withMarkers(text, syntax, true);
   const outsideCaptures = withMarkers(text, syntax, false);
   const output = render(outsideCaptures);
-  if (everywhere === outsideCaptures) return resolveMarkers(output, warn);
+  if (everywhere === outsideCaptures) return resolveMarkers(output, refuse);
 
   // A template can quote, measure or compare the text of a macro, and markers must not change the result.
   const complete = render(everywhere);
   return resolveMarkers(
     complete.replace(markers, "") === output.replace(markers, "") ? complete : output,
-    warn,
+    refuse,
   );
 }
-
-/** Renders a .j2 file, whose tags join lines as in Ansible. `warn` is called if they join two settings. */
-export const renderJoiningLines: typeof renderKeepingLines = (text, syntax, render, warn) => {
-  const output = render(text);
-
-  const linesOf = (unit: string): string[] =>
-    unit
-      .replace(/\\\r?\n/g, "\\")
-      .split("\n")
-      .map((line) => line.replace(/\s/g, ""));
-
-  const joined = new Set(linesOf(output));
-
-  // Jinja2 removes the line break after a comment too, so a comment needs no marker.
-  const tokens = syntax.tokens.filter(({ type }) => type !== "comment");
-  const separate = resolveMarkers(render(withMarkers(text, { ...syntax, tokens }, false)), () => {});
-  const setting = linesOf(separate).find((line) => !joined.has(line) && keyOf(line));
-
-  if (setting) {
-    const [start = ""] = setting.split("\\");
-    const line = output.split("\n").findIndex((one) => one.replace(/\s/g, "").includes(start)) + 1;
-    warn(
-      `line ${line} of the unit: a tag joins ${keyOf(setting)}= with another line, as in Ansible; put an empty line between them`,
-    );
-  }
-
-  return text.endsWith("\n") ? output.replace(/\n?$/, "\n") : output;
-};
 
 /** Adds tags that print markers. Line numbers and all other output stay the same. */
 function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): string {
@@ -125,7 +97,7 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): s
   return result + text.slice(copied);
 }
 
-function resolveMarkers(output: string, warn: (message: string) => void): string {
+function resolveMarkers(output: string, refuse: (message: string) => void): string {
   const newline = output.includes("\r\n") ? "\r\n" : "\n";
   const pieces = output.split(markers);
   let rest = output.replace(markers, "");
@@ -151,16 +123,16 @@ function resolveMarkers(output: string, warn: (message: string) => void): string
       while (needsBreak(position, rest, !piece.includes(BREAK))) append(newline);
 
       // `User=nobody` can also be an environment variable, or an argument of ssh.
-      if (needsBreak(position, rest, false)) {
-        warn(
-          `line ${result.split("\n").length} continues with a value that looks like a line of its own; put an empty line before the tag to separate them, or the value on the tag's line to join them`,
+      if (needsBreak(position, rest, false) && !isClearlyItem(position, rest)) {
+        refuse(
+          `line ${result.split("\n").length} of the unit continues with a value that looks like a line of its own; put an empty line before the tag to separate them, or the value on the tag's line to join them`,
         );
       }
     }
 
     if (piece.includes(INDENTATION) && /[^\s=,:]$/.test(position.line) && /^[^\s,:]/.test(rest)) {
-      warn(
-        `line ${result.split("\n").length} joins two words, because the indentation of a tag is removed, unlike in Jinja2; put a space after the tag, or write {%- to join them`,
+      refuse(
+        `line ${result.split("\n").length} of the unit joins two words, because the indentation of a tag is removed; put a space after the tag, or write {%- to join them`,
       );
     }
 
@@ -216,6 +188,12 @@ const serviceOption = new RegExp(`^(${serviceOptions.split(/\s+/).join("|")})$`)
 
 /** Arguments and environment variables can be in CamelCase too, so only one of systemd's options ends their continuation. */
 const isServiceOption = (key = ""): boolean => isOption(key) && serviceOption.test(key);
+
+/** In Environment= or a command, `Path=/a` can only be an item, because systemd has no such option for a service. */
+const isClearlyItem = ({ continued, line }: Position, rest: string): boolean =>
+  /^(Exec|Environment$)/.test(keyOf(continued + line) ?? "") &&
+  keyOf(rest) !== undefined &&
+  !isServiceOption(keyOf(rest));
 
 /** Common options whose values never have an item of the form NAME=VALUE. */
 const takesNoAssignments = (key: string): boolean =>

@@ -18,14 +18,18 @@ export const quoteInexactNumbers = (text: string): string =>
     number === undefined || String(Number(number)) === number ? token : `"${number}"`,
   );
 
-/** The paths of the numbers in `value` that are strings in `quoted`. */
-export function inexactKeys(path: string, value: unknown, quoted: unknown): string[] {
-  if (typeof value === "number") return typeof quoted === "string" ? [path] : [];
-  if (value instanceof Number) return quoted === `${value}.0` ? [] : [path];
+/** The numbers in `value` that are strings in `quoted`, with their paths. `final` is `value` after all overrides. */
+export function inexactNumbers(
+  path: string,
+  value: unknown,
+  quoted: unknown,
+  final: unknown,
+): [string, number][] {
+  if (typeof value === "number") return typeof quoted === "string" && value === final ? [[path, value]] : [];
   if (typeof value !== "object" || value === null) return [];
 
   return Object.entries(value).flatMap(([key, item]) =>
-    inexactKeys(`${path}.${key}`, item, Object(quoted)[key]),
+    inexactNumbers(`${path}.${key}`, item, Object(quoted)[key], Object(final)[key]),
   );
 }
 

@@ -6,7 +6,7 @@ import { FlotillaError } from "../util/error.ts";
 import { isJinjaFile } from "./file-name.ts";
 import { parseSyntax } from "./language/parser.ts";
 import { withTimeLimit } from "./sandbox.ts";
-import { isDecimal, isTable, readUntyped, type Settings, type Template } from "./template.ts";
+import { isDecimal, readUntyped, type Settings, type Template } from "./template.ts";
 import { findVariables, isVariable, type Origin, type Use, type UseKind, type Variable } from "./uses.ts";
 
 export function variablesOf({ text, source }: Template): ReadonlyMap<string, Variable> {
@@ -26,7 +26,7 @@ interface Options {
   readonly warn: (message: string) => void;
 }
 
-interface Context extends Options {
+interface Context extends Pick<Options, "typed"> {
   readonly name: string;
   readonly source: string;
   /** The unconverted value of each variable. */
@@ -71,6 +71,11 @@ export function inferValues(template: Template, settings: Settings, options: Opt
 const invalid = ({ name, source }: Context, { line }: Use, problem: string, hint: string): FlotillaError =>
   new FlotillaError("template-parameter-invalid", `${name}${problem}`, { at: `${source}:${line}`, hint });
 
+/** Refuses text whose type the template leaves open. In a .j2 file it stays text, as it does in Ansible. */
+function refuseAmbiguous(context: Context, use: Use, problem: string, hint: string): void {
+  if (!isJinjaFile(context.source)) throw invalid(context, use, problem, hint);
+}
+
 const conflict = (context: Context, type: string, use: Use, other: Use, remedy: string): FlotillaError =>
   invalid(
     context,
@@ -92,13 +97,6 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
 
   if (Array.isArray(value)) return value.map((item) => convert(item, variable.item, context));
 
-  const [test] = usesAs(variable, "flag", "test");
-  if (test && isTable(value) && Object.keys(value).length === 0) {
-    context.warn(
-      `an empty table in ${context.name} counts as false on line ${test.line}; write | length if that is intended, or else is defined`,
-    );
-  }
-
   if (typeof value === "object") return value;
 
   const text = usesAs(variable, "text").find(({ operator }) => operator === "");
@@ -110,22 +108,20 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
     // `--set name=` is the only way to give an empty list.
     if (isEmpty) return usesAs(variable, "text").length > 0 ? "" : [];
 
-    if (context.typed.includes(context.name)) {
-      context.warn(
-        `line ${list.line} treats ${context.name} as a list of one item; put its value in brackets`,
-      );
-    }
-
     return [convert(value, variable.item, context)];
   }
 
   if (typeof value !== "string") return value;
   if (context.typed.includes(context.name)) return asQuoted(value, variable, context);
 
-  const [sequence] = usesAs(variable, "sequence");
-  if (sequence && value !== "" && usesAs(variable, "print", "text").length === 0) {
-    context.warn(
-      `line ${sequence.line} treats ${context.name} as text, not as a list of one item; add the filter default([]) for a list, or string for text`,
+  // With a single --set, the first peer would be a letter.
+  const index = usesAs(variable, "sequence").find(({ operator }) => operator === "item");
+  if (index && value !== "" && usesAs(variable, "print", "text").length === 0) {
+    refuseAmbiguous(
+      context,
+      index,
+      " could be text or a list of one item",
+      "add the filter default([]) for a list, or string for text",
     );
   }
 
@@ -134,23 +130,26 @@ function convert(value: unknown, variable: Variable | undefined, context: Contex
 
 /** Quoted text stays text, unless it is a flag by the rules of --set, or is added to a number. */
 function asQuoted(value: string, variable: Variable, context: Context): unknown {
-  const { name, given, warn } = context;
-
-  const report = ({ line }: Use, type: string): void =>
-    warn(
-      `${name} is quoted, and counts as ${type} on line ${line}; remove the quotes, or add the filter bool, int or string`,
+  const { given } = context;
+  const refuse = (use: Use, type: string): void =>
+    refuseAmbiguous(
+      context,
+      use,
+      ` is quoted, and would count as ${type}`,
+      "remove the quotes, or add the filter bool, int or string",
     );
 
   const [test] = usesAs(variable, "flag", "test");
   const truth = value === "" ? undefined : parseBoolean(value);
   if (test && truth !== undefined) {
-    const isConvertible = usesAs(variable, "typeTest", "arithmetic").length === 0;
-
-    const flag = isConvertible ? asCondition(value, variable, { ...context, warn: () => {} }) : undefined;
-    if (flag === undefined && test.others.includes("boolean")) report(test, "text");
-    else if (!truth) report(test, String(flag === undefined));
-
-    if (flag !== undefined) return flag;
+    if (usesAs(variable, "typeTest", "arithmetic").length === 0) {
+      const flag = asCondition(value, variable, context);
+      if (flag !== undefined) return flag;
+    } else if (test.others.includes("boolean")) {
+      refuse(test, "text");
+    } else if (!truth && value !== "0") {
+      refuse(test, "true");
+    }
   }
 
   const uses = isDecimal(value) ? usesAs(variable, "number", "arithmetic") : [];
@@ -162,15 +161,12 @@ function asQuoted(value: string, variable: Variable, context: Context): unknown 
     use.kind === "arithmetic" ? needsNumber(use) : use.operator === "+" && use.others.some(isNumber),
   );
 
-  if (sum && isCanonical(value) && usesAsText(variable).length === 0) {
-    report(sum, "a number");
-    return Number(value);
-  }
+  if (sum && isCanonical(value) && usesAsText(variable).length === 0) return Number(value);
 
   const relation = uses.find(
     (use) => needsNumber(use) || (/[<>]/.test(use.operator) && !use.others.some(isNumber)),
   );
-  if (relation) report(relation, "text");
+  if (relation && !isStrict(relation.operator)) refuse(relation, "text");
 
   return value;
 }
@@ -220,9 +216,9 @@ function asNumber(value: string, variable: Variable, context: Context): number |
       throw invalid(context, certain, `=${JSON.stringify(value)} is not a number`, "specify a number");
     }
 
-    const isExpected = usesAs(variable, "flag", "test", "text").length > 0;
-    if (!isExpected && (use.kind === "arithmetic" || use.others.includes("number"))) {
-      context.warn(`${context.name} is not a number, so line ${use.line} treats it as text`);
+    const sum = related.find(({ operator, others }) => /^[+<>]/.test(operator) && others.includes("number"));
+    if (sum && usesAs(variable, "flag", "test", "text").length === 0) {
+      refuseAmbiguous(context, sum, " is not a number", "specify a number, or write ~ to join text");
     }
 
     return undefined;
@@ -233,7 +229,7 @@ function asNumber(value: string, variable: Variable, context: Context): number |
 
   // A .j2 file does not compute with text.
   if (presence && !isJinjaFile(context.source) && ![...arithmetic, ...related].some(needsNumber)) {
-    warnOfTruth(value, presence, context);
+    refuseAsTrue(value, variable, context);
     return value;
   }
 
@@ -247,19 +243,16 @@ function asNumber(value: string, variable: Variable, context: Context): number |
       others.filter(isVariable).some((one) => !isCanonical(String(context.given.get(one) ?? 0))),
   );
 
-  if (presence && !other && !isBesideSpelling) {
-    context.warn(
-      `${context.name}=${value} counts as false on line ${presence.line}, because it is a number; write ${context.name} !== "" to test for a value`,
-    );
-  }
-
   if (!other) return isBesideSpelling ? undefined : Number(value);
 
   // All other operators convert text themselves.
   const sum = related.find(({ operator, others }) => operator === "+" && others.length > 0);
   if (sum?.others.every(isVariable)) {
-    context.warn(
-      `line ${sum.line} joins ${context.name} as text; write (${context.name} | float) to add, or ~ to join`,
+    refuseAmbiguous(
+      context,
+      sum,
+      " would be joined as text",
+      `write (${context.name} | float) to add, or ~ to join`,
     );
   } else if (sum) {
     throw conflict(context, "a number", sum, other, `write (${context.name} | float) to add, or ~ to join`);
@@ -268,13 +261,32 @@ function asNumber(value: string, variable: Variable, context: Context): number |
   return undefined;
 }
 
-const warnOfTruth = (value: string, { line }: Use, { name, warn }: Context): void =>
-  warn(
-    `${name}=${value} counts as true on line ${line}, because the template also prints it; only an empty value is false (write ${name} != "" if that is intended, or else ${name} | bool)`,
+/** Refuses a "no" that stays text, and so would pass a test: `{% if insecure %}--no-auth{% endif %}`. */
+function refuseAsTrue(value: string, variable: Variable, context: Context): void {
+  const [test] = usesAs(variable, "flag", "test");
+  const outputs = usesAs(variable, "print", "text", "sequence", "number", "arithmetic");
+
+  // A template that compares the text knows its values.
+  if (!test || outputs.some(({ operator, others }) => isEquality(operator) && others.includes("string")))
+    return;
+
+  // `{{ restart if restart else "always" }}` only chooses between two values.
+  if (usesAs(variable, "selected").length >= usesAs(variable, "flag", "test").length) return;
+
+  // In `{% if nice %}Nice={{ nice }}{% endif %}`, 0 is a value.
+  const isGuarded = outputs.every(({ kind, guards }) => kind === "number" || guards.includes(variable));
+  if (value === "0" && isGuarded) return;
+
+  refuseAmbiguous(
+    context,
+    test,
+    `=${value} would count as true, because the template also uses it as text`,
+    `test ${context.name} | bool for yes or no, or ${context.name} != "" for the presence of a value`,
   );
+}
 
 function asCondition(value: string, variable: Variable, context: Context): boolean | number | undefined {
-  const { name, warn } = context;
+  const { name } = context;
   const [test] = usesAs(variable, "flag", "test");
   if (!test || value === "") return undefined;
 
@@ -286,7 +298,12 @@ function asCondition(value: string, variable: Variable, context: Context): boole
       throw invalid(context, test, `=${JSON.stringify(value)} is not of type boolean`, "specify yes or no");
     }
 
-    warn(`${name} is neither yes nor no, and counts as true on line ${test.line}`);
+    refuseAmbiguous(
+      context,
+      test,
+      " is neither yes nor no",
+      `specify yes or no, or test ${name} != "" for the presence of a value`,
+    );
   }
 
   const isOnlyPrinted = texts.every(({ kind }) => kind === "print");
@@ -299,7 +316,7 @@ function asCondition(value: string, variable: Variable, context: Context): boole
   );
 
   if (!other || usesAs(variable, "selected").length > 0) {
-    if (isOnlyPrinted) warnOfTruth(value, test, context);
+    if (!truth) refuseAsTrue(value, variable, context);
     return undefined;
   }
 
@@ -308,11 +325,14 @@ function asCondition(value: string, variable: Variable, context: Context): boole
   if (isOnlyPrinted && spellings.test(value)) return JSON.parse(value);
 
   if (isCompared) {
-    warn(
-      `${name} is text on line ${test.line}, because line ${other.line} uses it as text; write ${name} | bool`,
+    refuseAmbiguous(
+      context,
+      test,
+      ` is compared with a boolean, but line ${other.line} uses it as text`,
+      `write ${name} | bool`,
     );
   } else {
-    warnOfTruth(value, test, context);
+    refuseAsTrue(value, variable, context);
   }
 
   return undefined;

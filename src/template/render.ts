@@ -5,6 +5,7 @@ import { parseUnitFile } from "../core/unit/file.ts";
 import { escapePath } from "../core/unit/name.ts";
 import { parseUnit } from "../core/unit/unit.ts";
 import { normalizePath } from "../core/unit/values.ts";
+import { isQuadlet } from "../features/containers/options.ts";
 import { hasPrimaryHook } from "../features/replica-sets/options.ts";
 import { FlotillaError } from "../util/error.ts";
 import { isJinjaFile } from "./file-name.ts";
@@ -13,7 +14,7 @@ import { compile } from "./language/compiler.ts";
 import { NunjucksRuntime } from "./language/nunjucks-runtime.ts";
 import { parseSyntax } from "./language/parser.ts";
 import { type Host, Runtime } from "./language/runtime.ts";
-import { renderJoiningLines, renderKeepingLines } from "./line-breaks.ts";
+import { renderKeepingLines } from "./line-breaks.ts";
 import { inferValues, namesUsedAs } from "./plain.ts";
 import { bounded, withTimeLimit } from "./sandbox.ts";
 import { resolveParameters, type Settings, type Template, textsIn, withoutNulls } from "./template.ts";
@@ -51,7 +52,6 @@ export function renderTemplate(
 
   const render = (text: string): string => renderText(text, values, template, warn, onOutput);
 
-  const renderLines = isJinjaFile(source) ? renderJoiningLines : renderKeepingLines;
   const declared = render(template.unit);
   if (declared.endsWith(".conf")) {
     throw new FlotillaError("template-render", "drop-ins cannot be rendered", {
@@ -60,11 +60,24 @@ export function renderTemplate(
     });
   }
 
-  const text = renderLines(template.text, parseSyntax(template.text, source), render, warn);
+  const text = renderLines(template, render);
 
   const name = template.unit === template.name ? nameAfterPath(declared, text, source) : declared;
-  parseUnit(name, text, `${name} (from ${source})`);
+
+  // Only Podman's generator knows the options of a Quadlet file.
+  if (isQuadlet(name)) parseUnitFile(text, `${name} (from ${source})`);
+  else parseUnit(name, text, `${name} (from ${source})`);
+
   return { name, text };
+}
+
+function renderLines({ text, source }: Template, render: (text: string) => string): string {
+  // The tags of a .j2 file join lines as in Ansible.
+  if (isJinjaFile(source)) return text.endsWith("\n") ? render(text).replace(/\n?$/, "\n") : render(text);
+
+  return renderKeepingLines(text, parseSyntax(text, source), render, (message) => {
+    throw new FlotillaError("template-render", message, { at: source });
+  });
 }
 
 /** systemd requires a mount or automount unit to be named after its Where=. */
@@ -91,8 +104,7 @@ export function renderText(
   onOutput?: Host["onOutput"],
 ): string {
   const { source } = template;
-  const { root, warnings } = parseSyntax(text, source);
-  for (const warning of warnings) warn(warning);
+  const { root } = parseSyntax(text, source);
 
   const optional = template.isPlain && !isJinjaFile(source) ? namesUsedAs(template, "optional") : [];
   const host = {
@@ -101,12 +113,6 @@ export function renderText(
     onOutput: (output: string, line: number) => {
       refuseContinuation(output, values);
       onOutput?.(output, line);
-
-      if (printsLineBreak(output, values)) {
-        warn(
-          `line ${line}: a value is printed with its line break, which ends the setting; for a single line, write >- in YAML`,
-        );
-      }
     },
     warn,
   };
@@ -145,12 +151,6 @@ function undefinedError(name: string, template: Template, values: Settings): Flo
       : `declare it in the front matter as [parameters.${name}]`,
   });
 }
-
-const printsLineBreak = (output: string, values: Settings): boolean =>
-  /(?<!\\)\n(?![#;])/.test(output) &&
-  textsIn(values).some(
-    (text) => text.includes("\n") && text.split("\n").every((line) => output.includes(line.trim())),
-  );
 
 /** A parameter that is printed unquoted and ends in a backslash would continue the line, and swallow the next option. */
 function refuseContinuation(output: unknown, values: Settings): void {

@@ -3,21 +3,21 @@
 
 import { basename, dirname, join } from "node:path";
 import { digestOf } from "../util/digest.ts";
-import { describeError, FlotillaError, hasCode } from "../util/error.ts";
-import { mostSimilar } from "../util/similar.ts";
+import { FlotillaError, hasCode } from "../util/error.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
-import { expandValues, parseValue, withReferences } from "./expansion.ts";
+import { findUnescaped, findUnescapedResults, findUnexpanded } from "./escaping.ts";
+import { expandValues, withReferences } from "./expansion.ts";
+import { findFileFaults, isYaml, type Layer } from "./file-faults.ts";
 import { isJinjaFile } from "./file-name.ts";
-import { mapLeaves, TaggedText, taggedTextsIn, withoutExpansion } from "./file-values.ts";
+import { mapLeaves, TaggedText, withoutExpansion } from "./file-values.ts";
 import { findTemplate, isShippedFile, readShipped } from "./find.ts";
 import { required } from "./language/values.ts";
-import { inexactKeys, type ParsedValues, quoteInexactNumbers, withWholeFloats } from "./numbers.ts";
+import { type ParsedValues, quoteInexactNumbers, withWholeFloats } from "./numbers.ts";
 import { variablesOf } from "./plain.ts";
 import { type RenderedUnit, renderTemplate } from "./render.ts";
 import { renderingRevisions } from "./revisions.ts";
-import { isTable, type Settings, splitWarnings, type Template, textsIn } from "./template.ts";
-import { computedTextWarnings, escapingWarnings, literalWarnings } from "./warnings.ts";
+import { isTable, type Settings, type Template } from "./template.ts";
 
 export interface Rendering extends RenderedUnit {
   /** The template, if it comes with Flotilla. */
@@ -27,8 +27,6 @@ export interface Rendering extends RenderedUnit {
   readonly warnings: readonly string[];
   /** The digest of all that the user has given. It stays the same when a shipped template or hook changes. */
   readonly inputs: string;
-  /** Why the values were not expanded, if that failed. */
-  readonly expansionError?: FlotillaError;
 }
 
 /**
@@ -46,46 +44,13 @@ export async function renderArgument(
   const files = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
 
-  const render = (expansion: Expansion): Rendering =>
-    renderLayers(template, files, set, isShipped, expansion);
-
-  if (!isJinjaFile(template.source)) {
-    return render("none");
-  }
-
   try {
-    return renderExpanded(render);
+    return renderLayers(template, files, set, isShipped);
   } catch (error) {
-    if (!(error instanceof FlotillaError)) throw error;
-    return renderUnexpanded(render, error);
+    // The user can change the parameters, but not a line of a shipped template.
+    if (!isShipped || !hasCode(error, "template-render")) throw error;
+    throw new FlotillaError("template-parameter-invalid", error.message, { at: argument, hint: error.hint });
   }
-}
-
-type Expansion = { readonly keepsForeignTags: boolean } | "none";
-type Render = (expansion: Expansion) => Rendering;
-
-function renderExpanded(render: Render): Rendering {
-  try {
-    return render({ keepsForeignTags: false });
-  } catch (error) {
-    if (!hasCode(error, "template-variable-undefined")) throw error;
-
-    // The tags may be meant for another program, as in a command for Consul.
-    return render({ keepsForeignTags: true });
-  }
-}
-
-/** Renders with the tags of all values as text. @throws `expansionError` if that fails too */
-function renderUnexpanded(render: Render, expansionError: FlotillaError): Rendering {
-  let rendering: Rendering;
-  try {
-    rendering = render("none");
-  } catch (error) {
-    throw error instanceof FlotillaError ? expansionError : error;
-  }
-
-  const warning = `${describeError(expansionError)}, so no value is expanded; correct that, or write !unsafe before a value whose tags are meant for another program`;
-  return { ...rendering, warnings: [warning, ...rendering.warnings], expansionError };
 }
 
 function renderLayers(
@@ -93,12 +58,11 @@ function renderLayers(
   files: readonly Layer[],
   set: Settings,
   isShipped: boolean,
-  expansion: Expansion,
 ): Rendering {
   const all = mergeLayers(files, set);
   const isJinja = isJinjaFile(template.source);
   const direct = template.isPlain ? [...variablesOf(template).keys()] : Object.keys(template.parameters);
-  const used = expansion === "none" ? direct : withReferences(direct, all);
+  const used = isJinja ? withReferences(direct, all) : direct;
 
   // A file may serve several templates, so keys that this one lacks are left out. A hook is for one template only.
   const layers = files.map((one) =>
@@ -106,13 +70,12 @@ function renderLayers(
   );
 
   const given = pick(mergeLayers(layers, set), (name) => direct.includes(name) || !used.includes(name));
-  const ofTemplate = new Set<string>();
-  const warn = (message: string): void => void ofTemplate.add(message);
+  const warnings = new Set<string>();
+  const warn = (message: string): void => void warnings.add(message);
 
-  const settings =
-    expansion === "none"
-      ? withoutExpansion(given)
-      : expandValues(Object.keys(given), { ...defaultsOf(template), ...all }, { set, warn, ...expansion });
+  const settings = isJinja
+    ? expandValues(Object.keys(given), { ...defaultsOf(template), ...all }, { set, warn })
+    : withoutExpansion(given);
 
   // The type of a declared parameter is checked even if the template does not read it.
   if (!template.isPlain) Object.values(settings).flat().forEach(required);
@@ -124,6 +87,22 @@ function renderLayers(
     warn,
     onOutput: (text, line) => printed.set(text, line),
   });
+
+  const isOwnNunjucks = !isShipped && !isJinja;
+  const faults = [
+    ...files.flatMap((one) =>
+      one.hook ? [] : findFileFaults(one, { template, isShipped, used, all, printed }),
+    ),
+    ...(isOwnNunjucks ? findUnescaped(template, settings, rendered.text, printed) : []),
+    ...(isOwnNunjucks ? findUnescapedResults(template, settings, rendered.text, printed) : []),
+    ...(isShipped && template.name === "instance@.service" ? findUnexpanded(rendered.text) : []),
+  ];
+
+  if (faults.length > 0) {
+    throw new FlotillaError("template-parameter-invalid", faults.join("\n"), {
+      at: isShipped ? template.name : template.source,
+    });
+  }
 
   return {
     ...rendered,
@@ -143,14 +122,7 @@ function renderLayers(
     ]),
     shipped: isShipped ? template : undefined,
     files: template.files.map((name) => join(dirname(template.source), name)),
-    warnings: [
-      ...files.flatMap((one) => (one.hook ? [] : fileWarnings(one, used, all, isJinja))),
-      ...(isShipped ? [] : ofTemplate),
-      ...(isShipped ? [] : escapingWarnings(template, settings, rendered.text)),
-      ...(isShipped ? [] : computedTextWarnings(template, settings, rendered.text, printed)),
-      ...(isShipped && template.name === "instance@.service" ? literalWarnings(rendered.text) : []),
-      ...splitWarnings(template.parameters, settings),
-    ],
+    warnings: isShipped ? [] : [...warnings],
   };
 }
 
@@ -178,16 +150,6 @@ const pick = (settings: Settings, isWanted: (name: string) => boolean): Settings
 const defaultsOf = ({ parameters }: Template): Settings =>
   Object.fromEntries(Object.entries(parameters).map(([name, parameter]) => [name, parameter.default]));
 
-/** What one values file contributes. */
-interface Layer {
-  readonly file: string;
-  readonly values: Settings;
-  /** With strings in place of inexact numbers. */
-  readonly quoted: Settings;
-  /** Its path in the program, if it is a shipped hook. */
-  readonly hook?: string;
-}
-
 async function readLayer(template: Template, file: string): Promise<Layer> {
   const { values: given, quoted } = await readValues(file);
   const values = isJinjaFile(template.source) ? (withWholeFloats(given, quoted) as Settings) : given;
@@ -195,54 +157,6 @@ async function readLayer(template: Template, file: string): Promise<Layer> {
   const hook = `templates/hooks/${basename(file)}`;
   const isHook = await isShippedFile(hook, (await readShipped(file)) ?? readSettings(file));
   return { file, values, quoted, ...(isHook && { hook }) };
-}
-
-/** `known` are the names that the rendering uses, and `all` the settings from every source. */
-function fileWarnings(
-  { file, values, quoted }: Layer,
-  known: readonly string[],
-  all: Settings,
-  isJinja: boolean,
-): string[] {
-  const unset = known.filter((name) => !Object.hasOwn(values, name));
-  const used = Object.entries(values).filter(([name]) => known.includes(name));
-  const unused = Object.keys(values).filter((name) => !known.includes(name));
-
-  const warnings = unused.flatMap((name) => {
-    const meant = mostSimilar(name.toLowerCase(), unset);
-    return meant ? `the template does not use ${name} from ${file}; did you mean ${meant}?` : [];
-  });
-
-  if (used.length === 0 && unused.length > 0) {
-    return [warnings[0] ?? `the template uses nothing from ${file}`];
-  }
-
-  for (const key of used.flatMap(([name, value]) => inexactKeys(name, value, quoted[name]))) {
-    warnings.push(
-      `the number ${key} in ${file} is not printed as it is written; put it in quotes to keep its digits`,
-    );
-  }
-
-  const hasTag = (text: string): boolean => /\{\{\s*[\w("'[]|\{%/.test(text);
-  for (const [name, value] of used) {
-    const tagged = taggedTextsIn(value).filter(
-      (one) => hasTag(one.text) && taggedTextsIn(all[name]).includes(one),
-    );
-
-    if (isJinja ? !isYaml(file) && textsIn(value).some(hasTag) : tagged.length > 0) {
-      warnings.push(
-        `the tags in ${name} from ${file} are not expanded; that needs a YAML file and a .j2 template`,
-      );
-    } else {
-      for (const { at } of tagged.filter((one) => !parseValue(one))) {
-        warnings.push(
-          `${name} (${at}) is no valid template, so it stays text; write !unsafe before it if that is intended`,
-        );
-      }
-    }
-  }
-
-  return warnings;
 }
 
 /** `name=value` of every --set; the value may be empty and may contain `=`. */
@@ -272,8 +186,6 @@ function parseJson(text: string): unknown {
     throw new SyntaxError("it is not valid JSON; look for a value without double quotes, or a surplus comma");
   }
 }
-
-const isYaml = (file: string): boolean => /\.ya?ml$/i.test(file);
 
 async function parseValues(text: string, file: string): Promise<ParsedValues> {
   if (isYaml(file)) return (await import("./yaml-values.ts")).parseYaml(text, file);

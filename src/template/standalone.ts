@@ -1,16 +1,17 @@
 // A template can also be rendered for plain systemd, without a cluster. Templates have no [Install], because a unit in
-// a cluster must never start by itself. This file adds what such a unit needs to start at boot, and warns of options
+// a cluster must never start by itself. This file adds what such a unit needs to start at boot, and checks the options
 // that only a cluster understands.
 
 import { resolve } from "node:path";
 import { quote } from "../core/machine/ssh/shell.ts";
-import { parseUnitFile } from "../core/unit/file.ts";
+import { type Assignment, parseUnitFile } from "../core/unit/file.ts";
 import { contextOf, isSet, lastOf } from "../core/unit/parse-context.ts";
 import { parseUnit } from "../core/unit/unit.ts";
 import { parseBoolean } from "../core/unit/values.ts";
+import { FlotillaError } from "../util/error.ts";
+import { assignmentsOf } from "./escaping.ts";
 import { exampleSettings, exampleUnit, needsCluster, type RenderedUnit, renderTemplate } from "./render.ts";
 import type { Template } from "./template.ts";
-import { assignmentsOf } from "./warnings.ts";
 
 export const isSystemdDirectory = (path: string): boolean => /\/systemd\/(system|user)$/.test(resolve(path));
 
@@ -88,8 +89,11 @@ export function withBootSettings(unit: RenderedUnit, directory = ""): string {
   return (needsNetwork ? withUnitLines(text, NETWORK) : text) + install;
 }
 
-/** What will not work without a cluster. `shipped` is the unit's template, if it comes with Flotilla. */
-export function standaloneWarnings(unit: RenderedUnit, shipped: Template | undefined): string[] {
+/**
+ * Returns what plain systemd ignores. `shipped` is the unit's template, if it comes with Flotilla.
+ * @throws FlotillaError `template-render` if the unit would lack its backups or its files
+ */
+export function checkStandalone(unit: RenderedUnit, shipped: Template | undefined): string[] {
   const clusterOptions = (text: string): string[] =>
     assignmentsOf(text).flatMap(({ section, key }) =>
       /^X-(Fleet|Flotilla)$/.test(section) ? `${key}=` : [],
@@ -105,18 +109,38 @@ export function standaloneWarnings(unit: RenderedUnit, shipped: Template | undef
   const mentions = (pattern: RegExp): boolean =>
     assignmentsOf(unit.text).some(({ key, value }) => key !== "StandardInputText" && pattern.test(value));
 
+  const refuse = (message: string, hint: string): never => {
+    throw new FlotillaError("template-render", message, { at: unit.name, hint });
+  };
+
+  if (assignmentsOf(unit.text).some(asksForCopy)) {
+    refuse(
+      "without a cluster, no backup or standby copy would be made",
+      "remove that setting, and use the templates backup.service and backup.timer",
+    );
+  }
+
+  if (mentions(/\/flotilla-files\/|^\/run\/flotilla-volumes\//)) {
+    refuse(
+      "the unit reads a password, file or volume that only a cluster provides",
+      "remove that setting, and name a path on the machine in a drop-in",
+    );
+  }
+
   return [
     ignored.length > 0 && `only a cluster acts on ${ignored.join(", ")}; plain systemd ignores such settings`,
-    ignored.some((option) => /^Data(Backup|Standby)=/.test(option)) &&
-      "no backup or standby copy will be made; without a cluster, use the templates backup.service and backup.timer",
-    mentions(/\/flotilla-files\/|^\/run\/flotilla-volumes\//) &&
-      "the unit reads a password, file or volume that only a cluster provides, and may fail to start",
     mentions(/\w\.flotilla(?![\w.-])/) && "names in .flotilla resolve only in a cluster",
     !hasInstall(unit.text) &&
       bootOf(unit).target !== undefined &&
       "the unit has no [Install] section, so systemctl enable will not start it at boot; --standalone adds one",
   ].filter((warning) => warning !== false);
 }
+
+const asksForCopy = ({ section, key, value }: Assignment): boolean =>
+  section === "X-Flotilla" &&
+  /^Data(Backup|Standby)$/.test(key) &&
+  value !== "" &&
+  parseBoolean(value) !== false;
 
 /** The shell commands of the example. `argument` names the template. Throws the errors of `renderTemplate`. */
 export function exampleCommands(template: Template, argument = template.name): readonly string[] {

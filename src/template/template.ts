@@ -118,14 +118,6 @@ export function resolveParameters(parameters: Parameters, given: Settings, at: s
 export const mayBeOnePath = (line: string): boolean =>
   /^\/[^\s"'\\]+ +[^\s"'/%$-]/.test(line) && !/^\S*\/(s?bin|libexec)\/[^\s/]+ /.test(line);
 
-/** Warns of commands that may have been split inside the path of their program. */
-export const splitWarnings = (parameters: Parameters, given: Settings): string[] =>
-  Object.entries(given).flatMap(([name, input]) =>
-    parameters[name]?.type === COMMAND && isLine(input) && mayBeOnePath(input)
-      ? `${name}=${input} is split into ${JSON.stringify(splitCommand(input))}; put the path in double quotes if it contains spaces`
-      : [],
-  );
-
 /** A backslash escapes a quote, a space, a backslash or a lone semicolon. Any other is kept, as in `example\.com`. */
 const splitCommand = (line: string): string[] | undefined =>
   splitWords(

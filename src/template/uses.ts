@@ -169,7 +169,9 @@ class Finder {
       case "LookupVal": {
         const targets = this.visit(node.target, scope);
         const key = this.use(node.val, "print", scope);
-        if (node.val.value === "length" || !key.includes("string")) record(targets, "sequence", node, scope);
+        if (node.val.value === "length") record(targets, "sequence", node, scope);
+        else if (!key.includes("string")) record(targets, "sequence", node, scope, [], "item");
+
         if (node.val.value === "length" || node.target.value === "loop") return ["number"];
         if (!key.includes("string")) return itemsOf(targets);
 
@@ -401,6 +403,7 @@ class Finder {
     else if (name === "ternary") use("test");
     else if (name === "dictsort") use("table");
     else if (onAnything.has(name)) use("print");
+    else if (name === "first" || name === "last") record(origins, "sequence", input, scope, [], "item");
     else use(onSequences.has(name) ? "sequence" : "text");
 
     if (name === "sum" && args.length === 0) record(items(), "arithmetic", input, scope, [], name);

@@ -7,7 +7,7 @@ import { workspaceSuite } from "./workspace.ts";
 const test = workspaceSuite("inputs");
 const service = (more = "") => `[Service]\nExecStart=/bin/sleep 9\n${more}\n`;
 
-test("faulty lines of environment files are named, and backups without a password are refused", async ({
+test("faulty lines of environment files are refused, and so are backups without a password", async ({
   write,
   run,
   units,
@@ -18,17 +18,17 @@ test("faulty lines of environment files are named, and backups without a passwor
     "d/notes": "no environment file",
   });
 
-  const output = await run(7, "apply d --dry-run");
-  assert.equal(output.match(/Warning: \S+/g), ["Warning: d/.env:2:"]);
+  const output = await run(1, "apply d --dry-run");
+  assert.equal(output.match(/d\/\S+:\d+:/g), ["d/.env:2:"]);
   assert.not.match(output, "hunter2");
 
   write({
     "d/a.service": service("[X-Flotilla]\nData=/a\nDataBackup=/b"),
-    "d/restic.env": "export RESTIC_PASSWORD=hunter2\n",
+    "d/restic.env": "PASSWORD=hunter2\n",
   });
 
   for (const line of ["apply d --dry-run", "start d/a.service"]) {
-    assert.match(await run(1, line), /restic.env sets no password.*\nHint: line 1: .*"export"/);
+    assert.match(await run(1, line), /restic.env sets no password.*\nHint: add the line/);
   }
 
   assert.is(units.size, 0);

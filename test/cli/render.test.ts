@@ -147,7 +147,7 @@ test("misspelt sections and options are refused together", async ({ directory })
   assert.match(error?.message, /^\[X-Flotila\] is ignored.*a.service:2: .*a.service:4: .*"Globl"/s);
 });
 
-test("only a unit for plain systemd can be enabled, and it warns of cluster settings", async ({
+test("only a unit for plain systemd can be enabled, and it cannot have backups or attached files", async ({
   directory,
 }) => {
   const system = join(directory, "systemd/system");
@@ -158,12 +158,12 @@ test("only a unit for plain systemd can be enabled, and it warns of cluster sett
     "[Install]\nWantedBy=multi-user.target\n",
   );
   assert.match(
-    (await run(...redis, "--set", "backup=/b", "-o", system)).out,
-    /only a cluster acts on .*DataBackup=/,
+    (await run(...redis, "--set", "backup=/b", "-o", system)).error?.message,
+    "no backup or standby copy would be made",
   );
   assert.not.match((await run(...redis, "--set", "backup=/b")).out, /Install|only a cluster/);
   assert.match(
-    (await run("render", "postgresql.service", "--set", "password=p", "--standalone")).out,
+    (await run("render", "postgresql.service", "--set", "password=p", "--standalone")).error?.message,
     "only a cluster provides",
   );
   assert.match((await run("render", "backup.timer", "--standalone")).out, "WantedBy=timers.target");
@@ -184,7 +184,7 @@ test("a new standalone unit has each section once", async ({ directory }) => {
   for (const [name, args, section] of [
     [
       "app-redis.service",
-      ["redis.service"],
+      ["redis.service", "--set", "bind=127.0.0.1"],
       "[Unit]\nWants=network-online.target\nAfter=network-online.target\n",
     ],
     ["mnt-data.mount", ["bind.mount", "--set", "what=/srv/a"], "[Mount]\nOptions=bind,_netdev\n"],
@@ -229,11 +229,23 @@ test("--values may be repeated", async ({ directory }) => {
   assert.match(out, "What=[fd00::1]:/b\n");
 });
 
-test("a command keeps its backslashes, and warns of what is not expanded", async () => {
-  const sets = ["name=a", "command=/bin/echo 'test\\.com' a\\ b $PORT", "environment=PORT=80%i"];
-  const { out } = await run("render", "instance@.service", ...sets.flatMap((set) => ["--set", set]));
-  assert.match(out, 'ExecStart=/bin/echo "test\\\\.com" "a b" ');
-  assert.match(out, /not expanded in command.*not expanded in environment/s);
+test("a command keeps its backslashes, and refuses what would not be expanded", async () => {
+  const render = (...sets) =>
+    run("render", "instance@.service", ...["name=a", ...sets].flatMap((set) => ["--set", set]));
+  const command = "command=/bin/echo 'test\\.com' a\\ b $PORT";
+  assert.match((await render(command)).out, 'ExecStart=/bin/echo "test\\\\.com" "a b" ');
+  assert.match(
+    (await render(command, "environment=PORT=80%i")).error?.message,
+    /not expanded in command.*not expanded in environment/s,
+  );
+});
+
+test("a template may produce a Quadlet file", async ({ directory }) => {
+  writeFileSync(`${directory}/a.container.j2`, "[Container]\nImage=nginx:{{ tag }}\n");
+  assert.is(
+    (await run("render", `${directory}/a.container.j2`, "--set", "tag=1")).out,
+    "[Container]\nImage=nginx:1\n",
+  );
 });
 
 const withSystemd = testUnless(missing("systemd-analyze"), test);

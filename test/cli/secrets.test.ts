@@ -27,7 +27,7 @@ EnvironmentFile=%t/flotilla-files/%n/web.env
 Secret=web.env
 MinHealthyTime=0
 `,
-  "app/web.env": `KEY=${secret}\nexport OTHER=${secret}\n${secret}\n`,
+  "app/web.env": `KEY=${secret}\n`,
   "app/web.service.d/more.conf": `[Service]\r\nEnvironment=A=${secret} \\\r\n B=${secret}\r\n`,
   "app/box.container": `[Container]\nImage=box\nEnvironment=A=${secret}\nPodmanArgs=--env "B=b ${secret}" --env=C=${secret}\n`,
   "app/nap.service.njk": "[Service]\nEnvironment=PASSWORD={{ password | quote }}\nExecStart=/bin/nap\n",

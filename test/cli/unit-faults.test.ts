@@ -39,10 +39,12 @@ test("each is a fault, with its line and its remedy", () => {
     ["[X-Flotilla]\nData=/a\nDataStandby=yes\nDataBackup=/srv/%H", /:6: .*specifier/],
     ["[Unit]\nRequires=docker", /"docker" is not a unit name/],
     ["ExecStop=/bin/a \\\n  -b \\ \n  --port=8080", /:4: white space after the backslash/],
-    ["Environment=A=1 \\\t\r\n  B=2", /:3: white space after the backslash/],
+    ["ExecStop=/bin/a \\\t\r\n  B=2", /:3: white space after the backslash/],
   ]) {
     assert.match(faultsIn(service(lines)), expected, lines);
   }
+
+  assert.throws(() => faultsIn(service("Environment=A=1 \\ \n  B=2")), /white space after the backslash/);
 });
 
 test("correct files have none", () => {

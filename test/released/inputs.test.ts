@@ -1,6 +1,6 @@
 // The latest release and this version read the same generated templates and values, and the same edits of the file of `init`.
 // Every difference is printed with its reason, and one without a reason fails. FLOTILLA_SEED selects other inputs.
-// No reason permits a change of a unit that is already deployed.
+// A reason may permit a refusal, but no change of a unit that is already deployed.
 import { execFileSync } from "node:child_process";
 import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
@@ -137,7 +137,13 @@ const mayBeExpanded = ({ suffix, format, a }) => suffix === "j2" && format === "
  * The intended differences; empty the list after a release. `equivalent` gives an input for which the release has today's result.
  * `explains` judges the two outcomes. A reason may have both.
  */
-const reasons = [];
+const reasons = [
+  {
+    text: "a value that the release warned of, or a word for no that it took for true, is refused",
+    explains: (_, former, now) =>
+      now.error !== undefined && (former.warnings?.length > 0 || now.error.includes("would count as true")),
+  },
+];
 
 const inputs = [...templates, ...clusterFiles];
 const equivalents = inputs.map((input) => reasons.map(({ equivalent }) => equivalent?.(input)));
@@ -183,10 +189,12 @@ test("every difference has a reason", () => {
 });
 
 const candidates = templates.filter(
-  (input, index) => !isSame(formerly.get(input), today[index]) || mayBeExpanded(input) || index % 20 === 0,
+  (input, index) =>
+    today[index].error === undefined &&
+    (!isSame(formerly.get(input), today[index]) || mayBeExpanded(input) || index % 20 === 0),
 );
 
-test(`an unchanged apply accepts and keeps the units that ${latest.version} has deployed`, () => {
+test(`an unchanged apply keeps the units that ${latest.version} has deployed, and accepts all that it can render`, () => {
   const first = outcomesIn(
     release,
     candidates.map((input) => ({ ...input, deployed: null })),

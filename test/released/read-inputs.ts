@@ -28,7 +28,8 @@ async function render({ suffix, body, format, values, deployed }) {
   }
 
   if (deployed === undefined) {
-    return { result: (await renderArgument(template, sets, valuesFiles)).text };
+    const { text, warnings } = await renderArgument(template, sets, valuesFiles);
+    return { result: text, warnings };
   }
 
   const rendered = [{ template, set: parseSets(sets), values: valuesFiles, at: "flotilla.toml" }];

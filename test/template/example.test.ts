@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { listTemplates } from "../../src/template/find.ts";
 import { exampleSettings, exampleUnit, needsCluster, renderTemplate } from "../../src/template/render.ts";
-import { exampleCommands } from "../../src/template/standalone.ts";
+import { checkStandalone, exampleCommands } from "../../src/template/standalone.ts";
 import { parseTemplate } from "../../src/template/template.ts";
 
 test("every template that ships says what it needs given, and renders with its example", async () => {
@@ -19,6 +19,10 @@ test("every template that ships says what it needs given, and renders with its e
 
     if (!needsCluster(template)) {
       assert.not.match(text, "%t/flotilla-files", `${template.name}: its example works by hand`);
+      assert.not.throws(
+        () => checkStandalone(renderTemplate(template, exampleSettings(template)), template),
+        template.name,
+      );
     }
   }
 });

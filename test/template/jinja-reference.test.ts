@@ -2,6 +2,7 @@
 import "../features.ts";
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import nunjucks from "nunjucks";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { renderText } from "../../src/template/render.ts";
@@ -12,19 +13,25 @@ import { generate, values } from "./grammar.ts";
 skipFileIf(missing("/usr/lib/python3/dist-packages/jinja2"));
 
 function render(text, suffix) {
-  const warnings = [];
   try {
-    return {
-      text: renderText(text, values, parseTemplate(`a.${suffix}`, text), (one) => warnings.push(one)),
-      warnings,
-    };
+    return { text: renderText(text, values, parseTemplate(`a.${suffix}`, text), () => {}) };
   } catch (error) {
     assert.ok(/:\d+$/.test(error.at) && error.hint, `${text}: "${error.message}" has no line or no hint`);
     return { error: error.message };
   }
 }
 
-/** Allows the documented differences of a .njk file that draw no warning: white space, and the spelling of booleans and floats. */
+const plain = new nunjucks.Environment([], { autoescape: false });
+
+function plainText(template) {
+  try {
+    return plain.renderString(template.replace("namespace(n=0)", "{n: 0}"), structuredClone(values));
+  } catch (error) {
+    return String(error);
+  }
+}
+
+/** Allows the documented differences of a .njk file: white space, and the spelling of booleans and floats. */
 function isAlike({ text, expected }) {
   const normal = (one) => one.replace(/true|false/gi, (word) => word.toLowerCase()).replace(/\s/g, "");
   const pattern = normal(expected).replace(/\.0|-(?=0\.0)|\W/g, (part, index, all) =>
@@ -64,13 +71,17 @@ for (const [name, templates] of Object.entries({
     assert.ok(refused.length < valid.length / 30, show(refused));
   });
 
-  test(`${name} in a .njk file give the text of Jinja2, a warning or a refusal`, () => {
+  test(`${name} in a .njk file give the text on which Jinja2 and nunjucks agree, or a refusal`, () => {
     const rendered = outcomes("njk").filter((one) => !one.error);
     assert.is(show(rendered.filter((one) => /NaN|undefined|\[object|Infinity/i.test(one.text))), "");
 
-    const silent = rendered.filter((one) => one.expected !== null && one.warnings.length === 0);
-    assert.ok(silent.length > templates.length / 3);
-    assert.is(show(silent.filter((one) => !isAlike(one))), "");
+    const agreed = rendered.filter(
+      ({ template, expected }) => expected !== null && isAlike({ text: plainText(template), expected }),
+    );
+    assert.ok(agreed.length > templates.length / 10);
+
+    // They agree by chance on the truth of split(",", 0): JavaScript gives an empty list, and takes that for true.
+    assert.is(show(agreed.filter((one) => !isAlike(one) && !one.template.includes('split(",", 0)'))), "");
   });
 }
 

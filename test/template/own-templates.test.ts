@@ -111,7 +111,7 @@ for (const [body, sets, expected] of [
   ["{{ a.toFixed(1) }}{% if a %}{{ a }}{% endif %}", "a=0", "0.0"],
   // Text stays text.
   ["{% set has = a and a != 'x' %}{% if has %}{{ a }}{% endif %}", "a=no", "no"],
-  ["{% set has = 0 %}{% if a %}{% set has = 1 %}{% endif %}{% if has %}{{ a }}{% endif %}", "a=no", "no"],
+  ["{% if a != '' %}{{ a }}{% endif %} {{ 1 if a | bool else 0 }}", "a=no", "no 0"],
   ["{% if a %}{{ a }}{% endif %} {{ a < 0 }}", "a=0", "0 false"],
   ["{% if a %}{{ a * 60 }}{% endif %}", "a=0", "0"],
   ["{{ a or 5 }} {{ b if b else 5 }} {{ a > 3 or b > 3 }}", "a=0 b=0", "0 0 false"],
@@ -128,11 +128,11 @@ for (const [body, sets, expected] of [
   ["{{ a if a else 'x' }}{% if b %}{{ b }}{% endif %}", "a=no b=0", "no0"],
   ["{{ a + ':' + b }} {{ a + b }}", "a=h b=080", "h:080 h080"],
   ["{{ a }} {{ a > 1 }} {{ b * 2 }} {{ b.length }}", "a=1.10 b=12", "1.10 true 24 2"],
-  ["{{ a | length }} {{ 'x' in a }} {{ a | first }}", "a=xyz", "3 true x"],
+  ["{{ a | length }} {{ 'x' in a }} {{ a | string | first }}", "a=xyz", "3 true x"],
   ["{% for p in a.split(',') %}<{{ p }}>{% endfor %}", "a=1,2", "<1><2>"],
   ["{{ a if a == 'auto' else a * 2 }}", "a=auto", "auto"],
   ["{{ a | upper if a is string else a | join }}", "a=x", "X"],
-  ["{{ 1 if a and b }}", "a=x b=y", "1"],
+  ["{{ 1 if a != '' and b }}", "a=x b=y", "1"],
   ["{{ a.name | default(a) }}", "a=x", "x"],
   [
     "{{ a }}{% raw %}{% if a %}{% endraw %}{% for a in [0] %}{{ not a }}{% endfor %}",
@@ -147,6 +147,13 @@ for (const [body, sets, expected] of [
 for (const [body, set, expected] of [
   ["{{ a | join }}{{ a | upper }}", "a=x", /a is used as a list.*join/],
   ["{{ a + 1 }}{{ a }}", "a=010", /a is used as a number.*float/],
+  ["{% if a %}--no-auth{% endif %} {{ a }}", "a=no", /:2: a=no would count as true.*a \| bool/],
+  ["{% if a %}--no-auth{% endif %} {{ a | upper }}", "a=off", /a=off would count as true/],
+  ["{% if a %}--no-auth{% endif %} {{ a }}", "a=0", /a=0 would count as true/],
+  ["{% if a %}{{ a }}{% endif %}", "a=no", /a=no would count as true.*a != ""/],
+  ["{{ 1 if a and true }}", "a=nope", /a is neither yes nor no/],
+  ["{{ a[0] }}", "a=web", /a could be text or a list/],
+  ["{{ a + 1 }}", "a=web", /a is not a number/],
   ["{{ a }}", "a=1\n2", /a contains a line break/],
   ["{{ a * 2 }}", "a=1G", /:2: a="1G" is not a number/],
   ["{% for k, v in a %}{% endfor %}", "a=B=1", /a is used as a table.*--values/],
@@ -165,10 +172,10 @@ test("values files are merged, hold tables and decimals, and may have keys for o
     "A={{ share * 100 }} {{ day }} {{ port | default(1) }}{% for k, v in env %} {{ k }}={{ v }}{% endfor %}";
 
   const base = file("base.toml", 'share = 0.5\nday = 2026-01-02\ncalendar = "daily"\n[env]\nA = 1\nB = 2\n');
-  const files = [base, file("prod.json", '{"env": {"B": "x"}, "prot": 2}')];
+  const files = [base, file("prod.json", '{"env": {"B": "x"}, "host": 2, "port2": 3}')];
   const { text, warnings } = await render(body, [], files);
   assert.is(text, `${head}A=50 2026-01-02 1 A=1 B=x`);
-  assert.equal(warnings, [`the template does not use prot from ${files[1]}; did you mean port?`]);
+  assert.equal(warnings, []);
   assert.match((await renderArgument("backup.timer", [], base)).text, "OnCalendar=daily");
   assert.match(await refusal("A={{ env }}", [], base), "a table cannot be printed");
 
@@ -187,26 +194,38 @@ test("[[render]] takes several values files, and tables", async () => {
   assert.is(await textOf("A={{ env | dump if not on }}", set, values), 'A={"A":1,"B":2,"C":3}');
 });
 
-test("a value whose type remains uncertain draws a warning", async () => {
-  for (const [body, expected] of [
-    ["{{ a[0] }}", "not as a list"],
-    ["{{ a + 1 }}", "not a number"],
-    ["{% if a %}{{ a }}{% endif %}", "counts as true"],
-  ]) {
-    assert.match((await render(`A=${body}`, ["a=no"])).warnings.join(), expected);
+test("a misspelt key of a values file is refused, unless the file also has the right one", async () => {
+  const outcome = (template, text) =>
+    renderArgument(template, [], file("v.yml", text)).then(
+      () => "accepted",
+      ({ message }) => message,
+    );
+
+  const own = file("own.service.njk", `${head}A={{ bind | default("0.0.0.0") }}`);
+  for (const template of ["postgresql.service", own]) {
+    assert.match(await outcome(template, "bnid: 127.0.0.1"), /does not use bnid .* did you mean bind\?/);
+    assert.is(await outcome(template, "bnid: 1\nbind: 127.0.0.1"), "accepted");
+    assert.is(await outcome(template, "host: a\ncolour: b"), "accepted");
   }
 });
 
-test("a zero that must be a number draws a warning where it also selects text", async () => {
-  const { text, warnings } = await render("A={{ a or 5 }} {{ a + 1 }}", ["a=0"]);
-  assert.is(text, `${head}A=5 1`);
-  assert.match(warnings.join(), "a=0 counts as false");
+test("a shipped template's own refusal is a mistake in the parameters, and names none of its lines", async () => {
+  const error = await renderArgument("backup.service", ["directory=/a", "follow=copy.key"]).catch(
+    (one) => one,
+  );
+  assert.equal([error.code, error.at], ["template-parameter-invalid", "backup.service"]);
 });
 
-test("a value that may be either an item or a setting draws a warning", async () => {
+test("a zero that must be a number is false", async () => {
+  const { text, warnings } = await render("A={{ a or 5 }} {{ a + 1 }}", ["a=0"]);
+  assert.is(text, `${head}A=5 1`);
+  assert.equal(warnings, []);
+});
+
+test("a value that may be either an item or a setting is refused", async () => {
   for (const start of ["Environment=A=1 ", "ExecStart=ssh -o ", "ExecStart=a \\\n", "# c "]) {
     const body = `${start}{% if x %}\n{{ x }}\n{% endif %}\n`;
-    assert.match((await render(body, ["x=User=nobody"])).warnings.join(), "looks like a line of its own");
+    assert.match(await refusal(body, ["x=User=nobody"]), "looks like a line of its own");
     assert.equal((await render(body, ["x=B=2"])).warnings, []);
   }
 });
@@ -216,16 +235,14 @@ test("a value is not mistaken for a part of another, which is escaped", async ()
   assert.equal((await render(body, ['a=a"b', "b=a\\"])).warnings, []);
 });
 
-test("a number of a values file that loses its digits draws a warning", async () => {
+test("a number of a values file that loses its digits is refused where it is printed", async () => {
   for (const [name, text] of [
     ["n.json", '{"a":1234567890123456789,"t":{"b":[1.5,1.10],"c":" 1.10 "},"unused":1.0}'],
     ["n.toml", "a = 0.0000001 # it's\n[t]\nb = [1.5, 1.10]\nc = ' 1.10 '\nd = 07:00:00.50"],
   ]) {
-    const { warnings } = await render("A={{ a }}{{ t.c }}", [], file(name, text));
-    assert.equal(
-      warnings.map((one) => /number (\S+) in .*quotes/.exec(one)?.[1]),
-      ["a", "t.b.1"],
-    );
+    const refused = await refusal("A={{ a }} {{ t.b | join(' ') }}", [], file(name, text));
+    assert.equal(refused.match(/(?<=number )\S+(?= in .*quotes)/g), ["a", "t.b.1"]);
+    assert.is(await textOf("A={{ a }} {{ (t.b[1] * 10) | round }}", ["a=2"], file(name, text)), "A=2 11");
   }
 });
 
@@ -258,19 +275,18 @@ test("front matter declares numbers and tables", () => {
   assert.throws(() => renderTemplate(template, { number: "1", table: "a" }), /not of type table/);
 });
 
-test("a value that systemd would reinterpret draws a warning, and the filter that it names ends it", async () => {
+test("a value that systemd would reinterpret is refused, except with the filter that is named", async () => {
   for (const [line, filter, ...values] of [
     ["Environment=PW=", "quote", "a%bc", "%bc", "a b", "a\\tb", 'a"b"'],
     ["ExecStart=/bin/a --pw=", "quoteExec", "a%bc", "a$$b", "a b"],
     ["Description=", "percent", "a%bc"],
   ]) {
     for (const value of values) {
-      const warningsOf = async (tag) =>
-        (await render(`${line}{{ ${tag} }}`, [`pw=${value}`])).warnings.join();
+      const outcomeOf = (tag) => refusal(`${line}{{ ${tag} }}`, [`pw=${value}`]);
 
-      assert.match(await warningsOf("pw"), new RegExp(`value of pw .* filter ${filter}\\b`));
-      assert.not.match(await warningsOf("pw"), value);
-      for (const one of [filter, "safe"]) assert.is(await warningsOf(`pw | ${one}`), "");
+      assert.match(await outcomeOf("pw"), new RegExp(`value of pw .* filter ${filter}\\b`));
+      assert.not.match(await outcomeOf("pw"), value);
+      for (const one of [filter, "safe"]) assert.is(await outcomeOf(`pw | ${one}`), "accepted");
     }
   }
 

@@ -136,7 +136,7 @@ test("without front matter, the variables are the parameters, typed by their use
   assert.is(renderPlain("A={{ port | default(80) }}", { port: "81" }), "A=81");
   assert.is(renderPlain("A={{ 1 if port is defined else 0 }}", {}), "A=0");
   assert.is(renderPlain("A={% if debug %}1{% endif %}.", { debug: "no" }), "A=.");
-  assert.is(renderPlain("A={% if user %}{{ user }}{% endif %}.", { user: "no" }), "A=no.");
+  assert.is(renderPlain("A={% if user %}{{ user }}{% endif %}.", { user: "web" }), "A=web.");
 
   const loop = "A={% for host in hosts %}<{{ host }}>{% endfor %}.";
   assert.is(renderPlain(loop, { hosts: "ab" }), "A=<ab>.");

@@ -16,10 +16,10 @@ export interface UnitArgument {
   readonly template: { readonly name: string; readonly path: string } | undefined;
   /** The unit that a unit template (.njk) was rendered to. */
   readonly rendered?: string;
+  /** For the service of a Quadlet file that a template has produced: that file, which is attached but not on the disk. */
+  readonly quadlet?: { readonly name: string; readonly text: string } | undefined;
   /** The digest of the template and its values. */
   readonly inputs?: string | undefined;
-  /** Why the template's values were not expanded, if that failed. */
-  readonly expansionError?: Error | undefined;
 }
 
 export interface TemplateSettings {
@@ -89,7 +89,7 @@ export async function renderUnitArgument(
   if (!isTemplateArgument(argument)) return parseUnitArgument(argument);
 
   const { renderArgument } = await import("../../template/settings.ts");
-  const { name, text, files, warnings, inputs, expansionError } = await renderArgument(argument, set, values);
+  const { name, text, files, warnings, inputs } = await renderArgument(argument, set, values);
 
   for (const warning of warnings) warn(`${name}: ${warning}`);
   if (files.length > 0) {
@@ -105,7 +105,6 @@ export async function renderUnitArgument(
     template: undefined,
     rendered: text,
     inputs,
-    expansionError,
   };
 }
 

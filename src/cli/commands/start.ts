@@ -215,7 +215,13 @@ async function withInstances({ client }: Session, units: readonly UnitArgument[]
       const path = join(dirname(template.path), name);
       const rendered = (await readText(path)) ?? text;
       if (!all.has(name)) {
-        all.set(name, { name, path, template, ...(rendered !== undefined && { rendered }) });
+        all.set(name, {
+          name,
+          path,
+          template,
+          quadlet: template.quadlet,
+          ...(rendered !== undefined && { rendered }),
+        });
       }
     }
   }

@@ -10,6 +10,7 @@ import type { Command } from "commander";
 import { refuseFaults } from "../../core/unit/parse-context.ts";
 import { parseUnit } from "../../core/unit/unit.ts";
 import { addEnvFileOption, type EnvFileOption } from "../../features/containers/commands/env-file-option.ts";
+import { isQuadlet } from "../../features/containers/options.ts";
 import type { RenderedUnit } from "../../template/render.ts";
 import type { Rendering } from "../../template/settings.ts";
 import type { Template } from "../../template/template.ts";
@@ -29,7 +30,7 @@ Filters that keep systemd from reinterpreting a value, as in {{ password | quote
   mountUnit          the name of the mount unit for a path
   systemdEscape      a part of a unit name
   systemdEscapePath  a path as a part of a unit name
-  safe               no change and no warning: the value is in systemd's syntax`;
+  safe               no change and no refusal: the value is in systemd's syntax`;
 
 function defineTemplates(command: Command): void {
   command
@@ -128,7 +129,7 @@ function defineRender(command: Command): void {
     .option("-o, --output <dir>", "write the unit to this directory instead of standard output")
     .option(
       "--standalone",
-      "render for plain systemd: add an [Install] section, and warn of settings that need a cluster",
+      "render for plain systemd: add an [Install] section, and check for settings that need a cluster",
     )
     .option("--verify", "check the unit with systemd-analyze first")
     .option("--diff", "compare with the files in --output without writing; exit with status 1 if they differ")
@@ -183,7 +184,15 @@ async function prepare(unit: Rendering, options: RenderOptions): Promise<Renderi
     });
   }
 
-  const { isSystemdDirectory, standaloneWarnings, withBootSettings } = await import(
+  if (isQuadlet(name)) {
+    if (!standalone && !options.verify) return unit;
+    throw usageError(
+      "--standalone and --verify do not apply to a Quadlet file",
+      "omit them; to start it at boot, give it an [Install] section",
+    );
+  }
+
+  const { isSystemdDirectory, checkStandalone, withBootSettings } = await import(
     "../../template/standalone.ts"
   );
   const isStandalone = standalone || (output !== undefined && isSystemdDirectory(output));
@@ -199,7 +208,7 @@ async function prepare(unit: Rendering, options: RenderOptions): Promise<Renderi
     .filter(({ code }) => code !== "install-ignored")
     .map(({ at, message }) => `${at.replace(`${name}:`, "line ")}: ${message}`);
 
-  const ofDestination = isStandalone ? standaloneWarnings({ name, text }, shipped) : [];
+  const ofDestination = isStandalone ? checkStandalone({ name, text }, shipped) : [];
   return { ...unit, text, warnings: [...unit.warnings, ...ofUnit, ...ofDestination] };
 }
 

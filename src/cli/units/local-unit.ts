@@ -18,6 +18,7 @@ import { checksumFile } from "../../features/artifacts/options.ts";
 import { sourceOfGenerated } from "../../features/containers/options.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { decodeText, readBytes } from "../../util/text-file.ts";
+import type { UnitArgument } from "../arguments/unit-args.ts";
 
 /** A unit from this host's disk, with the files that are submitted with it. */
 export interface LocalUnit {
@@ -39,7 +40,11 @@ export interface LocalUnit {
  * gets the drop-ins of its template; its own ones win. `ownerOf` names a unit of the cluster that has these secrets.
  */
 export async function readLocalUnit(
-  { name, template }: { readonly name: string; readonly template: { readonly name: string } | undefined },
+  {
+    name,
+    template,
+    quadlet,
+  }: Pick<UnitArgument, "name" | "quadlet"> & { readonly template: { readonly name: string } | undefined },
   { text, source }: { readonly text: string; readonly source: string },
   ownerOf: (secrets: readonly string[]) => string | undefined = () => undefined,
   read = readText,
@@ -61,7 +66,8 @@ export async function readLocalUnit(
 
   const named = await Promise.all(
     wanted.map(async (file) => {
-      const contents = (file.name === checksumFile && checksum) || (await read(join(directory, file.name)));
+      const made = file.name === quadlet?.name ? quadlet.text : file.name === checksumFile && checksum;
+      const contents = made || (await read(join(directory, file.name)));
       return {
         kind: "file",
         name: file.name,

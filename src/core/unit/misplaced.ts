@@ -53,7 +53,8 @@ function checkSection(ctx: OptionContext, section: string, line: number): void {
 
   for (const ours of ["Fleet", "Flotilla"]) {
     const word = ours.toLowerCase();
-    const isSimilar = name.startsWith(word) || (name.startsWith("f") && mostSimilar(name, [word]) !== undefined);
+    const isSimilar =
+      name.startsWith(word) || (name.startsWith("f") && mostSimilar(name, [word]) !== undefined);
     if (!isTypoOf(name, word) && !(isSimilar && hasOurOption())) continue;
 
     const isOnlyCase = section.toLowerCase() === `x-${word}`;

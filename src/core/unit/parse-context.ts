@@ -115,6 +115,8 @@ export function wordsOf(ctx: ParseContext, assignments: readonly Assignment[], b
   return assignments.flatMap((assignment) => {
     const words = splitWords(assignment.value, backslash);
     if (words === undefined) {
+      // A backslash that fails to continue its line has the same effect.
+      refuseFaults(ctx.warnings);
       throw new FlotillaError("unit-file-invalid", `unbalanced quotes in ${assignment.key}=`, {
         at: placeOf(ctx, assignment.line),
         hint: "close the quote; systemd would ignore the whole line",

@@ -7,6 +7,7 @@ import { substitute, toJson } from "./format.ts";
 import { comparisons } from "./jinja.ts";
 import { join, split } from "./methods.ts";
 import { compare } from "./operators.ts";
+import { random } from "./random.ts";
 import {
   contains,
   integerOf,
@@ -166,6 +167,14 @@ export const ansibleFilters = (dialect: Dialect): Builtins => ({
     stringOf(path)
       .replace(/[^/]*$/, "")
       .replace(/(?<=[^/])\/+$/, ""),
+  extract: [
+    "container morekeys",
+    (key, container, more = null) =>
+      [key, ...(more === null ? [] : [more].flat())].reduce(
+        (target, one) => dialect.member(target, one, "the extracted item"),
+        container,
+      ),
+  ],
   flatten: [
     "levels",
     (list, levels = null) =>
@@ -175,6 +184,7 @@ export const ansibleFilters = (dialect: Dialect): Builtins => ({
   ],
   intersect: ["other", (list, other) => distinct(itemsOf(list)).filter((item) => contains(other, item))],
   mandatory: ["msg", (value) => value],
+  random: ["start step seed", random],
   regex_replace: [
     "pattern replacement ignorecase multiline",
     (value, pattern, replacement = "", ignoresCase = false, isMultiline = false) =>

@@ -115,7 +115,7 @@ const entities: Readonly<Record<string, string>> = {
 };
 
 const firstOf = (items: readonly unknown[]): unknown =>
-  items.length > 0 ? items[0] : new Missing("an item of an empty list", { isExpected: true });
+  items.length > 0 ? items[0] : new Missing("an item of an empty list");
 
 function textFilters(dialect: Dialect): Builtins {
   const text = (value: unknown): string => dialect.text(value);

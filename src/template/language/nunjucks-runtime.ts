@@ -1,11 +1,10 @@
-// Earlier releases rendered .njk files with plain nunjucks, and their authors may rely on its JavaScript semantics.
-// This subclass of the runtime (runtime.ts) keeps those meanings for such files. Where Jinja2 would give another
-// result, it adds a warning; `reconcile` computes both to find out.
+// The author of a .njk file may rely on the JavaScript semantics of nunjucks. This subclass of the runtime (runtime.ts)
+// keeps those meanings, and refuses the results that make no sense.
 
 import nunjucks from "nunjucks";
 import { FlotillaError, hasCode } from "../../util/error.ts";
 import { boundedCall, type Callable, lookUp, standardFunctions } from "../sandbox.ts";
-import { isTable, textsIn, wasNull } from "../template.ts";
+import { isDecimal, isTable, textsIn, wasNull } from "../template.ts";
 import { Keywords, own } from "./calls.ts";
 import { methodsOf } from "./methods.ts";
 import { isSequence } from "./operators.ts";
@@ -21,7 +20,6 @@ const keptFilters =
   /^(center|dictsort|e|escape|float|forceescape|groupby|indent|int|list|round|title|truncate|urlencode)$/;
 
 const keptTests = /^(iterable|lower|number|upper)$/;
-const RENAME = "a .j2 file gets Jinja2's meaning";
 
 const isNumeric = (value: unknown): boolean => typeof value === "string" && Number.isFinite(Number(value));
 const isScalar = (value: unknown): boolean => typeof value === "string" || isNumber(value);
@@ -62,9 +60,6 @@ function compareLoosely(operator: string, left: unknown, right: unknown): boolea
 }
 
 export class NunjucksRuntime extends Runtime {
-  /** The names that each iteration has from an earlier one, and has not set yet. */
-  private readonly inherited = new WeakMap<Scope, Set<string>>();
-
   override run(line: number, method: keyof Runtime, operands: unknown[]): unknown {
     return unboxed(super.run(line, method, operands));
   }
@@ -83,16 +78,11 @@ export class NunjucksRuntime extends Runtime {
     if (typeof value === "boolean" || Number.isFinite(value) || value instanceof RegExp) return String(value);
     if (!Array.isArray(value)) return super.text(value);
 
-    this.warn("a list is printed with commas, unlike in Jinja2", 'write | join(",")');
     return value.map((item) => this.text(this.optional(item) ?? "")).join();
   }
 
   override optional(value: unknown): unknown {
-    if (!(value instanceof Missing)) return value;
-
-    const { substitute, isExpected } = value.leniency;
-    if (substitute === undefined && !isExpected) this.warn(value.error.message, value.error.hint);
-    return substitute;
+    return value instanceof Missing ? value.leniency.substitute : value;
   }
 
   /** JavaScript's methods cannot handle a Missing. */
@@ -113,10 +103,7 @@ export class NunjucksRuntime extends Runtime {
       isSequence(target) && isNumber(key) ? super.member(target, key, label) : lookUp(target, key);
     if (value !== undefined && !(value instanceof Missing)) return value;
 
-    return new Missing(
-      label,
-      wasNull(target, String(key)) ? { substitute: null } : { isExpected: isNumber(key) },
-    );
+    return new Missing(label, wasNull(target, String(key)) ? { substitute: null } : {});
   }
 
   override sign(operator: string, value: unknown): unknown {
@@ -130,10 +117,14 @@ export class NunjucksRuntime extends Runtime {
     }
 
     if (operator === "+" && (typeof left === "string") !== (typeof right === "string")) {
-      this.warn(
-        `+ joins ${kindOf(left)} and ${kindOf(right)} as text`,
-        "write ~ to join, or | int and parentheses to add",
-      );
+      // "80" + 1 would be 801.
+      if ([left, right].some(isNumber) && [left, right].every((one) => isDecimal(String(one)))) {
+        refuse(
+          `+ would join ${kindOf(left)} and ${kindOf(right)} as text`,
+          "write ~ to join, or | int and parentheses to add",
+        );
+      }
+
       return this.text(left) + this.text(right);
     }
 
@@ -142,10 +133,6 @@ export class NunjucksRuntime extends Runtime {
       (one) => isNumber(one) || (isNumeric(one) && !/^\s+$/.test(String(one))),
     );
     if (operator === "+" || !areNumbers) return super.calculate(operator, left, right);
-
-    if (operator === "*") {
-      this.warn("* reads text as a number, unlike in Jinja2", "convert it with | int or | float");
-    }
 
     return super.calculate(operator, Number(left), Number(right));
   }
@@ -161,21 +148,7 @@ export class NunjucksRuntime extends Runtime {
       return result();
     }
 
-    const loose = isStrict
-      ? (left === right) === (operator === "===")
-      : compareLoosely(operator, left, right);
-
-    const isOrderOfNumbers =
-      /[<>]/.test(operator) && [left, right].every((one) => isNumber(one) || isNumeric(one));
-
-    if (left !== undefined && right !== undefined && !isOrderOfNumbers && attempt(result) !== loose) {
-      this.warn(
-        `${kindOf(left)} is compared with ${kindOf(right)} as in JavaScript`,
-        "convert one of them with | int, | string or | bool",
-      );
-    }
-
-    return loose;
+    return isStrict ? (left === right) === (operator === "===") : compareLoosely(operator, left, right);
   }
 
   override filter(name: string, args: unknown[]): unknown {
@@ -185,14 +158,7 @@ export class NunjucksRuntime extends Runtime {
 
     // An item of a list or a group of a match can be undefined.
     if (input === undefined) {
-      return this.filter(name, [new Missing("an item", { isExpected: true }), ...args.slice(1)]);
-    }
-
-    if (input instanceof Missing && input.leniency.substitute === 0 && /^(d|default)$/.test(name)) {
-      this.warn(
-        "default replaces text that is no number, unlike in Jinja2",
-        "write int(VALUE) or float(VALUE)",
-      );
+      return this.filter(name, [new Missing("an item"), ...args.slice(1)]);
     }
 
     const result = (): unknown => super.filter(name, args);
@@ -220,13 +186,7 @@ export class NunjucksRuntime extends Runtime {
       return new Missing("the number", { substitute: 0 });
     }
 
-    return this.reconcile(
-      `the filter ${name}`,
-      args,
-      result,
-      original,
-      keptFilters.test(name) && typeof input !== "boolean",
-    );
+    return this.reconcile(args, result, original, keptFilters.test(name) && typeof input !== "boolean");
   }
 
   override test(name: string, given: unknown[]): boolean {
@@ -240,9 +200,7 @@ export class NunjucksRuntime extends Runtime {
     if (!test) return result();
     if (!own(this.tests, name)) return test(...args) === true;
 
-    return (
-      this.reconcile(`the test ${name}`, args, result, () => test(...args), keptTests.test(name)) === true
-    );
+    return this.reconcile(args, result, () => test(...args), keptTests.test(name)) === true;
   }
 
   override callee(scope: Scope, name: string): unknown {
@@ -251,11 +209,7 @@ export class NunjucksRuntime extends Runtime {
 
     return (...args: unknown[]): unknown => {
       if (name === "range" && !args.map(required).every((one) => isNumber(one) || isNumeric(one))) {
-        this.objectTo("range needs numbers", "check its arguments");
-      }
-
-      if (name === "joiner" && args.length === 0) {
-        this.warn("joiner() puts no space after the comma, unlike in Jinja2", 'write joiner(",")');
+        refuse("range needs numbers", "check its arguments");
       }
 
       return original(...this.list(args));
@@ -280,29 +234,19 @@ export class NunjucksRuntime extends Runtime {
       args[0] !== "";
 
     return isShared
-      ? this.reconcile(`${name}()`, [target, args], result, original, true)
+      ? this.reconcile([target, args], result, original, true)
       : this.checked(name, [target, ...args], original);
   }
 
+  /** `{% set a, b = 0 %}` gives each name the whole value. */
   override assign(scope: Scope, target: Target, value: unknown): void {
-    if (!Array.isArray(target) || (Array.isArray(value) && value.length === target.length)) {
-      super.assign(scope, target, value);
-      return;
-    }
-
-    this.warn("each name gets the whole value, unlike in Jinja2", "set the names separately");
-    for (const one of target) super.assign(scope, one, value);
+    if (!Array.isArray(target) || Array.isArray(value)) super.assign(scope, target, value);
+    else for (const one of target) super.assign(scope, one, value);
   }
 
+  /** What the body sets outlasts it. */
   override capture(scope: Scope, body: Block): string {
-    const before = new Map(scope.names);
-    const text = this.withoutPrinting(scope, body);
-    for (const [name, value] of scope.names) if (before.get(name) !== value) this.warnOfScope(name);
-    return text;
-  }
-
-  protected override objectTo(message: string, remedy: string): void {
-    this.warn(message, remedy);
+    return this.withoutPrinting(scope, body);
   }
 
   protected override printNone(): never {
@@ -315,27 +259,16 @@ export class NunjucksRuntime extends Runtime {
     return super.undefinedVariable(name);
   }
 
-  protected override find(scope: Scope, name: string): unknown {
-    if (this.inherited.get(scope)?.has(name)) this.warnOfScope(name);
-    return super.find(scope, name);
-  }
-
   protected override scopeToAssign(scope: Scope, name: string): Scope {
     let holder = scope;
     while (!holder.names.has(name) && holder.previous && holder.parent) holder = holder.parent;
-    this.inherited.get(scope)?.delete(name);
-    if (holder === scope || !holder.names.has(name)) return scope;
-
-    this.warnOfScope(name);
-    return holder;
+    return holder.names.has(name) ? holder : scope;
   }
 
   /** What an iteration sets is visible in the next. */
   protected override iterate(scope: Scope, body: Block): string {
     scope.previous?.forEach((value, name) => {
-      if (scope.names.has(name)) return;
-      scope.names.set(name, value);
-      this.inherited.set(scope, (this.inherited.get(scope) ?? new Set<string>()).add(name));
+      if (!scope.names.has(name)) scope.names.set(name, value);
     });
 
     return body(scope);
@@ -346,24 +279,14 @@ export class NunjucksRuntime extends Runtime {
     if (Array.isArray(target) && isTable(source)) return Object.entries(source);
     if (!isNumber(source)) return super.itemsFor(target, source);
 
-    this.warn(`a loop over ${kindOf(source)} does nothing`, "write range(COUNT) or [VALUE]");
-    return [];
-  }
-
-  private warnOfScope(name: string): void {
-    if (name !== "_") {
-      this.warn(
-        `the value of ${name} outlasts the block that sets it, unlike in Jinja2`,
-        "use a namespace() or another name",
-      );
-    }
+    return refuse(`a loop over ${kindOf(source)} does nothing`, "write range(COUNT) or [VALUE]");
   }
 
   /** Runs a filter or method that Jinja2 lacks. */
   private checked(name: string, args: unknown[], original: () => unknown): unknown {
     const result = attempt(original);
     if (!isNonsense(result, args)) {
-      return result === undefined ? new Missing(`the result of ${name}`, { isExpected: true }) : result;
+      return result === undefined ? new Missing(`the result of ${name}`) : result;
     }
 
     return refuse(
@@ -374,7 +297,6 @@ export class NunjucksRuntime extends Runtime {
 
   /** Returns the result of nunjucks if it makes sense, and is either preferred or the only one. */
   private reconcile(
-    what: string,
     args: unknown[],
     ofJinja: () => unknown,
     ofNunjucks: () => unknown,
@@ -396,10 +318,6 @@ export class NunjucksRuntime extends Runtime {
       return result;
     }
 
-    this.warn(
-      `${what} keeps the result of nunjucks, which Jinja2 ${hasFailed ? "refuses" : "does not give"}`,
-      (hasFailed && (result as FlotillaError).hint) || RENAME,
-    );
     return original;
   }
 }

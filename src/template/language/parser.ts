@@ -29,7 +29,6 @@ export interface Node
 export interface Syntax {
   readonly root: Node;
   readonly tokens: readonly Token[];
-  readonly warnings: readonly string[];
 }
 
 declare class StandardParser {
@@ -220,9 +219,6 @@ class Parser extends parser.Parser {
       return nodeOf("Binary", left, { operator, left, right });
     }
 
-    this.tokenizer.warnings.push(
-      `line ${left.lineno + 1}: the test applies to the result of ${operator}, unlike in Jinja2; add parentheses`,
-    );
     return { ...right, target: this.combine(left, operator, right.target) };
   }
 
@@ -394,9 +390,9 @@ export function parseSyntax(text: string, source: string): Syntax {
   if (known) return known;
 
   const tokenizer = new Tokenizer(text, isJinjaFile(source));
-  const { tokens, warnings } = tokenizer;
+  const { tokens } = tokenizer;
   try {
-    const syntax = { root: new Parser(tokenizer).parseAsRoot(), tokens, warnings };
+    const syntax = { root: new Parser(tokenizer).parseAsRoot(), tokens };
     parsed.set(key, syntax);
     return syntax;
   } catch (error) {

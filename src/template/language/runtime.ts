@@ -333,10 +333,7 @@ export class Runtime implements Dialect {
         positional.length > parameters.length ||
         [...keywords.keys()].some((name) => !names.includes(name))
       ) {
-        this.objectTo(
-          "the macro has no parameter for an argument",
-          "declare the parameter, or remove the argument",
-        );
+        refuse("the macro has no parameter for an argument", "declare the parameter, or remove the argument");
       }
 
       if (keywords.has("caller")) scope.names.set("caller", keywords.get("caller"));
@@ -345,10 +342,7 @@ export class Runtime implements Dialect {
         if (value !== undefined) {
           scope.names.set(name, value);
         } else {
-          scope.names.set(
-            name,
-            fallback ? fallback(scope) : new Missing(`the argument ${name}`, { isExpected: true }),
-          );
+          scope.names.set(name, fallback ? fallback(scope) : new Missing(`the argument ${name}`));
         }
       }
 
@@ -360,18 +354,8 @@ export class Runtime implements Dialect {
     return refuse("template not found", "a template cannot include, import or extend a file; use a macro");
   }
 
-  /** Warnings never quote a value, which may be a password. */
-  protected warn(message: string, remedy: string | undefined): void {
-    this.host.warn(`line ${this.line}: ${message}; ${remedy}`);
-  }
-
-  /** Refuses something that only draws a warning in a .njk file. */
-  protected objectTo(message: string, remedy: string): void {
-    refuse(message, remedy);
-  }
-
+  /** Ansible prints none as nothing. */
   protected printNone(): string {
-    this.warn("none is printed as nothing, as in Ansible", 'add | default("", true) if that is intended');
     return "";
   }
 
@@ -381,7 +365,7 @@ export class Runtime implements Dialect {
   }
 
   protected undefinedVariable(name: string): Missing {
-    return new Missing(() => this.host.undefinedError(name), { isExpected: true });
+    return new Missing(() => this.host.undefinedError(name));
   }
 
   /** The scope that `set` changes. */
@@ -418,7 +402,7 @@ export class Runtime implements Dialect {
   /** Returns the names that an assignment sets. The key of a namespace is set at once. */
   private bindings(scope: Scope, target: Target, value: unknown): [string, unknown][] {
     if (typeof target === "string") {
-      return [[target, value === undefined ? new Missing(target, { isExpected: true }) : value]];
+      return [[target, value === undefined ? new Missing(target) : value]];
     }
 
     if (!Array.isArray(target)) {
@@ -439,7 +423,7 @@ export class Runtime implements Dialect {
 
     const items = itemsOf(value);
     if (items.length !== target.length) {
-      this.objectTo(
+      refuse(
         `${items.length} values are assigned to ${target.length} names`,
         "write one name for each value",
       );
@@ -451,9 +435,8 @@ export class Runtime implements Dialect {
   /** JavaScript keeps neither the type of a key, nor the order of keys that are numbers. */
   private inOrder(value: unknown): unknown {
     if (isTable(value) && Object.keys(value).some((key) => /^(-?\d+(\.\d+)?|true|false)$/.test(key))) {
-      this.warn(
-        "keys that are numbers or booleans become text, and integers come first, in rising order",
-        "use a list if their type or order matters",
+      this.host.warn(
+        `line ${this.line}: keys that are numbers or booleans become text, and integers come first, in rising order; use a list if their type or order matters`,
       );
     }
 

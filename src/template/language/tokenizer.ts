@@ -55,7 +55,6 @@ const decode = (literal: string): string =>
 export class Tokenizer {
   /** Without the white space inside tags, and without the contents of raw blocks. */
   readonly tokens: Token[] = [];
-  readonly warnings: string[] = [];
   readonly lexer: Lexer;
   readonly isJinja: boolean;
   /** The offset of the token that is being read. */
@@ -107,14 +106,12 @@ export class Tokenizer {
     return token;
   }
 
-  private stringOf({ start, value, lineno }: Token): string {
+  private stringOf({ start, value }: Token): string {
     const decoded = decode(this.text.slice(start, this.lexer.index));
     if (this.isJinja) return decoded;
 
     if (decoded !== value) {
-      this.warnings.push(
-        `line ${lineno + 1}: a backslash in a string is dropped, unlike in Jinja2; double it or remove it`,
-      );
+      refuse("a backslash in a string would be dropped", "double it or remove it");
     }
 
     return value;

@@ -12,8 +12,6 @@ export function refuse(message: string, hint?: string): never {
 interface Leniency {
   /** What it counts as, except for `default` and `is defined`. */
   readonly substitute?: unknown;
-  /** A .njk file may test it without a warning. */
-  readonly isExpected?: boolean;
 }
 
 /** A variable, key or item that does not exist. Its fields are private, so that no template can read them. */

@@ -11,7 +11,11 @@ function isConsistent(backupStart, recoveryEnd) {
 
   const CONTROL = `Minimum recovery ending location:     ${recoveryEnd}\nBackup start location:                ${backupStart}`;
   const env = { PATH: process.env.PATH, PG_DIRECTORY: "/nonexistent", CONTROL };
-  const { status, stderr } = spawnSync("bash", ["-c", script], { env, encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
+  const { status, stderr } = spawnSync("bash", ["-c", script], {
+    env,
+    encoding: "utf8",
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   assert.is(stderr, "");
   return status === 0;
 }

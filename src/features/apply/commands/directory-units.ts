@@ -22,7 +22,6 @@ import { instancesOf } from "../../datasets/options/replica-set.ts";
 import { declaresReplicaSet } from "../../replica-sets/commands/replica-set.ts";
 import { givenTwice, locate, settingsName, type Tree } from "./directory.ts";
 import { isFallback, rivalOf } from "./fallback-proxy.ts";
-import { withoutStamp } from "./renderings.ts";
 import type { DirectorySettings, RenderedSource } from "./settings.ts";
 
 /** A unit of a directory, with its drop-ins and files. */
@@ -46,15 +45,10 @@ export async function readUnits(
 }> {
   const warnings: Warning[] = [...settings.warnings];
   const files = tree.units.map(parseUnitArgument);
-  const [renderings, generated] = await Promise.all([
-    renderAll(tree, settings.rendered, warnings),
-    generate(
-      client,
-      tree,
-      files.filter(({ name }) => isQuadlet(name)),
-      warnings,
-    ),
-  ]);
+  const results = await renderAll(tree, settings.rendered, warnings);
+  const renderings = results.filter(({ name }) => !isQuadlet(name));
+  const quadlets = [...files, ...results].filter(({ name }) => isQuadlet(name));
+  const generated = await generate(client, tree, quadlets, warnings);
 
   // The entry for a fallback proxy gives way to a unit of the same name, such as the user's own ingress.service.
   const hasNamesake = (unit: UnitArgument): boolean =>
@@ -74,13 +68,6 @@ export async function readUnits(
 
   const units = new Map(known.map((unit) => [unit.name, unit]));
 
-  // A typing error in one value must not give a deployed service the tags of all values as text.
-  for (const { name, rendered: text, expansionError } of rendered) {
-    const deployed = units.get(name)?.text;
-    if (expansionError && deployed !== undefined && withoutStamp(deployed) !== withoutStamp(text))
-      throw expansionError;
-  }
-
   // Instances have no files. They come from flotilla.toml, as in start = ["web@1"], or from a replica set, which always has three.
   for (const instance of namedInstances(settings, byName)) byName.set(instance.name, instance);
 
@@ -94,7 +81,7 @@ export async function readUnits(
 
   // The directory may have only web@.service, because `scale` created the instances. They follow their template.
   const followers = followersAmong(known, byName);
-  refuseLoneDropIns(tree, [...byName.values()]);
+  refuseLoneDropIns(tree, [...byName.values(), ...quadlets]);
 
   const all = await Promise.all([
     ...[...byName.values()].map((unit) => read(tree, unit, false, units)),
@@ -220,10 +207,16 @@ async function generate(
 ): Promise<UnitArgument[]> {
   if (quadlets.length === 0) return [];
 
+  const places = new Map<string, string>();
+  for (const { name, path } of quadlets) {
+    const other = places.get(name);
+    if (other !== undefined) throw givenTwice(name, other, path);
+    places.set(name, path);
+  }
+
   // Refuses drop-ins from outside the directory before the generator receives them.
   for (const { path } of quadlets) await readDropIns(`${path}.d`, tree.read);
   const { generateQuadletArguments } = await import("../../containers/commands/quadlet.ts");
-  const places = new Map(quadlets.map(({ name, path }) => [name, path]));
 
   return generateQuadletArguments(client, quadlets, (one) => warnings.push(one), places);
 }
@@ -252,6 +245,7 @@ const instanceOf = (name: string, template: UnitArgument): UnitArgument => ({
   path: join(dirname(template.path), name),
   template: { name: template.name, path: template.path },
   inputs: template.inputs,
+  quadlet: template.quadlet,
   ...(template.rendered === undefined ? {} : { rendered: template.rendered }),
 });
 

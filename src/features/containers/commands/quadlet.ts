@@ -1,7 +1,7 @@
 // The cluster runs only systemd units. When a user submits a Quadlet file, such as app.container, flotillactl has
 // Podman's generator on a machine turn it into a service, and submits that.
 
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, normalize } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitArgument } from "../../../cli/arguments/unit-args.ts";
 import { tell } from "../../../cli/output/terminal.ts";
@@ -27,9 +27,16 @@ export async function generateQuadletArguments(
   const given = units.filter(({ name }) => isQuadlet(name));
   if (given.length === 0) return [...units];
 
+  // A rendered file counts as lying beside its template.
+  const pathOf = ({ name, path }: UnitArgument): string => join(dirname(path), name);
+  const rendered = new Map(given.map((unit) => [pathOf(unit), unit.rendered]));
+  const read = async (path: string): Promise<string | undefined> =>
+    rendered.get(normalize(path)) ?? readText(path);
+
   const groups: Sources[] = [];
-  for (const { name, path } of given) {
-    const group = await collect(path, places);
+  for (const unit of given) {
+    const { name, path } = unit;
+    const group = await collect(pathOf(unit), places, read);
     if (!group.has(name)) throw missing(name, path);
     groups.push(group);
   }
@@ -47,7 +54,9 @@ export async function generateQuadletArguments(
     for (const { name, source, text } of answer.units) {
       // The path is beside the source, where the service's drop-ins and files are looked for.
       const path = join(dirname(sources.get(source)?.path ?? ""), name);
-      services.set(name, { name, path, template: undefined, rendered: text });
+      const origin = given.find((unit) => unit.name === source)?.rendered;
+      const quadlet = origin === undefined ? undefined : { name: source, text: origin };
+      services.set(name, { name, path, template: undefined, rendered: text, quadlet });
     }
   }
 
@@ -118,10 +127,11 @@ function refuseUnsupported(files: readonly QuadletFile[]): void {
 async function collect(
   path: string,
   places: ReadonlyMap<string, string>,
+  read: typeof readText,
   found: Sources = new Map(),
 ): Promise<Sources> {
   const name = basename(path);
-  const text = found.has(name) ? undefined : await readText(path);
+  const text = found.has(name) ? undefined : await read(path);
   if (text === undefined) return found;
 
   const dropIns = await readDropIns(`${path}.d`);
@@ -135,10 +145,10 @@ async function collect(
 
   // The generator gives an instance the drop-ins of its template.
   const template = places.get(templateOf(name));
-  if (template !== undefined) await collect(template, places, found);
+  if (template !== undefined) await collect(template, places, read, found);
 
   for (const other of files.flatMap((file) => quadletsNamedIn(file.text))) {
-    await collect(places.get(other) ?? join(dirname(path), other), places, found);
+    await collect(places.get(other) ?? join(dirname(path), other), places, read, found);
   }
 
   return found;

@@ -97,12 +97,9 @@ export function refuseMissingPassword(unit: Unit): void {
   const [first] = files;
   if (!first || files.some(({ variables }) => names.some((name) => variables.get(name)))) return;
 
-  const [fault] = first.faults;
   throw new FlotillaError("backup-password", `${first.name} sets no password for the backups`, {
     at: unit.name,
-    hint: fault
-      ? `line ${fault.line}: ${fault.message}`
-      : "add the line RESTIC_PASSWORD='PASSWORD' to that file",
+    hint: "add the line RESTIC_PASSWORD='PASSWORD' to that file",
   });
 }
 

@@ -93,12 +93,11 @@ export const programScripts = (program: string, kind = "files"): string[] =>
   ].map(scriptOf);
 
 /** A program for `sh -e`, without comments. Its first argument names the function to call. */
-export const programText = (program: string, kind = "files"): string => asProgram(programScripts(program, kind));
+export const programText = (program: string, kind = "files"): string =>
+  asProgram(programScripts(program, kind));
 
 function asProgram(scripts: readonly string[]): string {
-  const lines = scripts
-    .flatMap((script) => script.split("\n"))
-    .filter((line) => !/^\s*(#|$)/.test(line));
+  const lines = scripts.flatMap((script) => script.split("\n")).filter((line) => !/^\s*(#|$)/.test(line));
   return [...lines, '"$@" </dev/null'].join("\n");
 }
 

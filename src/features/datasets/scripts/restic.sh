@@ -78,7 +78,8 @@ list_readable() (
     case " $* " in *' latest '*) break ;; esac
     [ -n "$broken" ] || break
     [ -n "$ids" ] || ids=$(restic_until_refused list snapshots --no-lock --quiet) || break
-    rest=$(printf '%s\n' "$ids" | grep -v "^$broken") && [ "$rest" != "$ids" ] || break
+    rest=$(printf '%s\n' "$ids" | grep -v "^$broken") || break
+    [ "$rest" != "$ids" ] || break
     echo "could not load snapshot $broken" >&2
 
     ids=$rest status=0

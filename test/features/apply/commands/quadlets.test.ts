@@ -179,6 +179,23 @@ test("drop-ins for a whole type are refused, until each unit has them", async ({
   assert.not.match(await run(0, "apply site"), "drop-ins");
 });
 
+test("templates of Quadlet files are converted, and find each other", async ({ write, run, units }) => {
+  write({
+    "site/db.container.j2": container("Volume=data.volume:{{ path }}"),
+    "site/storage/data.volume.njk": "[Volume]\nVolumeName={{ name | default('shopdata') }}\n",
+    "site/flotilla.toml":
+      'submit = ["*"]\n[[render]]\ntemplate = "db.container.j2"\nset = { path = "/data" }',
+    "other/web.container.j2": container("Volume=cache:{{ path }}"),
+  });
+
+  await run(0, "apply site");
+  assert.match(units.get("db.service").text, "-v shopdata:/data");
+  await run(0, "apply site --dry-run");
+
+  await run(0, "submit other/web.container.j2 --set path=/cache");
+  assert.match(units.get("web.service").text, "-v cache:/cache");
+});
+
 test("a warning names the line of the Quadlet file", async ({ write, run }) => {
   write({ "site/a.container": container("User=1000", "Pull=newer", "Volume=/data") });
   assert.match(await run(7, "apply site --dry-run"), /site\/a.container:4: .* is lost at every start/);

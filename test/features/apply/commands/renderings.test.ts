@@ -211,7 +211,7 @@ test("a reader can neither see the digest of a project nor have a guess confirme
   for (const { digest } of renderings) assert.not.match(JSON.stringify([...context.units]), digest);
 });
 
-test("a value that cannot be expanded changes no deployed unit", async ({ run, write, units }) => {
+test("a value that cannot be expanded creates and changes no unit", async ({ run, write, units }) => {
   const apply = (status: number, values: string) => {
     write({
       "d/a.service.j2": "[Service]\nExecStart=/bin/a {{ v }} {{ n }}\n",
@@ -222,15 +222,25 @@ test("a value that cannot be expanded changes no deployed unit", async ({ run, w
     return run(status, "apply d");
   };
 
-  for (const _ of [1, 2]) assert.match(await apply(0, "v: '{{n}}-{{id}}'\nn: 1"), "id has no value");
-  assert.match(await apply(0, "v: 'x{#9#}z'\nn: 1"), "Ansible removes it");
+  assert.match(await apply(1, "v: '{{ vault_password }}'\nn: 1"), "vault_password has no value");
+  assert.is(units.size, 0);
+
+  await apply(0, "v: !unsafe 'x{#9#}z'\nn: 1");
   assert.match(await apply(1, "v: '{{ n }}{{ typo }}'\nn: 1"), "typo has no value");
   assert.match(units.get("a.service").text, "x{#9#}z 1");
 });
 
-test("a command whose path may contain a space is not split silently", async ({ run }) => {
+test("a shipped template's refusal names the user's line", async ({ run, write }) => {
+  write({
+    "d/flotilla.toml":
+      '\n[[render]]\ntemplate = "backup.service"\nset = { directory = "/a", follow = "copy.key" }',
+  });
+  assert.match(await run(1, "apply d"), /Error: d\/flotilla.toml\S*.* follow=copy.key is not supported/);
+});
+
+test("quotes keep the path of a command together", async ({ run }) => {
   const render = (command) => run(0, "render instance@.service --set name=x --set", `command=${command}`);
-  assert.match(await render("/opt/my app/run"), 'is split into ["/opt/my","app/run"]');
+  assert.match(await render("/opt/app/run serve"), "ExecStart=/opt/app/run serve");
   assert.not.match(await render("/bin/sh scripts/run"), "Warning");
 
   const quoted = await render('"/opt/my app/run"');

@@ -169,15 +169,27 @@ test("the newest readable snapshot is found, whether or not restic's listing fai
   const lenient = `restic() { echo 'Ignoring "44444444": failed to load snapshot 44444444' >&2; echo '[${snapshot("2", "db")}]'; }`;
   const call = (restic, commands) => run(["restic", "history"], `${restic}\n${commands}`);
   for (const restic of [strict, lenient]) {
-    assert.match(call(restic, 'find_latest db 2>&1; echo "$id"'), /^warning: using 22222222, .*\n22222222\n$/);
-    assert.match(call(restic, "(FLOTILLA_NEWEST=2; find_latest db) 2>&1 || echo refused"), /backup-damaged.*\nrefused/);
+    assert.match(
+      call(restic, 'find_latest db 2>&1; echo "$id"'),
+      /^warning: using 22222222, .*\n22222222\n$/,
+    );
+    assert.match(
+      call(restic, "(FLOTILLA_NEWEST=2; find_latest db) 2>&1 || echo refused"),
+      /backup-damaged.*\nrefused/,
+    );
   }
 
   const listed = JSON.parse(call(strict, "query snapshots --no-lock --json --tag=db,stay-1"));
-  assert.equal(listed.map((one) => one.short_id), ["11111111", "22222222"]);
+  assert.equal(
+    listed.map((one) => one.short_id),
+    ["11111111", "22222222"],
+  );
 
   const offline = "restic() { echo 'Fatal: unable to open repository' >&2; return 1; }";
-  assert.is(call(offline, "(find_latest db) 2>&1 || echo failed"), "Fatal: unable to open repository\nfailed\n");
+  assert.is(
+    call(offline, "(find_latest db) 2>&1 || echo failed"),
+    "Fatal: unable to open repository\nfailed\n",
+  );
 });
 
 test.run();

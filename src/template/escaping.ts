@@ -1,12 +1,10 @@
 // systemd interprets `%`, `$` and quotes in a unit file, so a value that a template inserts may not reach the program
 // as it was given. This file finds such values in the rendered text, and names the filter that would protect them. The
-// warnings never quote a value, which may be a password.
+// messages never quote a value, which may be a password.
 
 import { type Assignment, parseUnitFile } from "../core/unit/file.ts";
 import { splitWords } from "../core/unit/values.ts";
-import { isJinjaFile } from "./file-name.ts";
 import { quote, quoteExec } from "./filter.ts";
-import { quoteForShell } from "./language/ansible.ts";
 import { parseSyntax } from "./language/parser.ts";
 import { namesUsedAs } from "./plain.ts";
 import { type Settings, type Template, textsIn } from "./template.ts";
@@ -14,11 +12,17 @@ import { type Settings, type Template, textsIn } from "./template.ts";
 export const assignmentsOf = (text: string): Assignment[] =>
   parseUnitFile(text, "unit").entries.filter((entry) => entry.kind === "assignment");
 
-/** Warns of values that appear in the unit without the escaping that they need. */
-export function escapingWarnings(template: Template, settings: Settings, text: string): string[] {
+/** Describes the values that appear in the unit without the escaping that they need. */
+export function findUnescaped(
+  template: Template,
+  settings: Settings,
+  text: string,
+  printed: ReadonlyMap<string, number>,
+): string[] {
   const intended = namesUsedAs(template, "safe");
   const assignments = assignmentsOf(text);
-  const warnings = Object.entries(settings)
+  const outputs = [...printed.keys()];
+  const found = Object.entries(settings)
     .filter(([name]) => !intended.includes(name))
     .flatMap(([name, input]) =>
       textsIn(input).flatMap((given) =>
@@ -27,24 +31,24 @@ export function escapingWarnings(template: Template, settings: Settings, text: s
           if (
             [quote(given), quoteExec(given)].some((one) => /^".*\s/.test(one) && isInQuotes(one, assignment))
           ) {
-            return `${at}: the value of ${name} is quoted twice, so systemd will split it; remove the quotes around it`;
+            return `${at}: the value of ${name} is quoted twice, so systemd would split it; remove the quotes around it`;
           }
 
-          // Ansible's quote changes only the apostrophes.
-          const parts = assignment.value.includes(quoteForShell(given)) ? given.split("'") : [given];
-          const [effect] = parts.flatMap((part) => reinterpretation(part, assignment) ?? []);
-          return effect === undefined || (parts.length === 1 && isInOtherValue(given, assignment, settings))
+          // The template itself may contain the same text, such as %i.
+          const isPrinted = outputs.some((output) => output.includes(given));
+          const effect = isPrinted ? reinterpretation(given, assignment) : undefined;
+          return effect === undefined || isInOtherValue(given, assignment, settings)
             ? []
-            : `${at}: systemd will ${effect} in the value of ${name} in ${assignment.key}=; ${remedyFor(given, assignment, template)}`;
+            : `${at}: systemd would ${effect} in the value of ${name} in ${assignment.key}=; ${remedyFor(given, assignment)}`;
         }),
       ),
     );
 
-  return [...new Set(warnings)];
+  return [...new Set(found)];
 }
 
-/** Warns of a % or $ in text that a filter has changed, so that no value matches it. `printed` has the template's line for each text. */
-export function computedTextWarnings(
+/** Describes each % or $ in text that a filter has changed, so that no value matches it. `printed` has the template's line for each text. */
+export function findUnescapedResults(
   template: Template,
   settings: Settings,
   text: string,
@@ -56,11 +60,11 @@ export function computedTextWarnings(
   const intended = [...literals, ...namesUsedAs(template, "safe").flatMap((name) => textsIn(settings[name]))];
 
   const unchanged = [
-    ...textsIn([settings, template.parameters]).flatMap((given) => [given, quoteForShell(given)]),
+    ...textsIn([settings, template.parameters]),
     ...tokens.filter(({ type }) => type === "data").map(({ value }) => value.trim()),
   ];
 
-  const warnings = [...printed].flatMap(([output, line]) => {
+  const found = [...printed].flatMap(([output, line]) => {
     const signs = output.replace(/%%|\$\$/g, " ").match(/%[a-zA-Z\d]|\$\{/g);
     if (!signs || tokens.some(({ value, lineno }) => value === "safe" && lineno + 1 === line)) return [];
 
@@ -71,11 +75,11 @@ export function computedTextWarnings(
       if (!sign || !value.includes(output.trim())) return [];
 
       const filter = sign === "%" ? "percent" : "quoteExec";
-      return `line ${line}: systemd will expand the ${sign} that an expression prints in ${key}=; add the filter ${filter}, or safe if that is intended`;
+      return `line ${line}: systemd would expand the ${sign} that an expression prints in ${key}=; add the filter ${filter}, or safe if that is intended`;
     });
   });
 
-  return [...new Set(warnings)];
+  return [...new Set(found)];
 }
 
 /** Whether the text occurs only as a part of other values, which a filter has escaped. */
@@ -95,23 +99,20 @@ const isInQuotes = (text: string, { key, value }: Assignment): boolean =>
   value.includes(text) &&
   splitWords(`${value.slice(0, value.indexOf(text))}"`, "drop") !== undefined;
 
-function remedyFor(given: string, assignment: Assignment, template: Template): string {
+function remedyFor(given: string, assignment: Assignment): string {
   const { key, value } = assignment;
   if (isCommand(key) && value === given && /\s/.test(given)) {
     return "use the filter safe if that is intended, or else quoteExec on a list of the words";
   }
 
   const use = (filter: string): string => `use the filter ${filter}, or safe if that is intended`;
-  if (!isInQuotes(given, assignment)) return use(filterFor(key, template));
+  if (!isInQuotes(given, assignment)) return use(filterFor(key));
 
-  return use(
-    /["'\\$]/.test(given) ? `${filterFor(key, template)} in place of the quotes around it` : "percent",
-  );
+  return use(/["'\\$]/.test(given) ? `${filterFor(key)} in place of the quotes around it` : "percent");
 }
 
-function filterFor(key: string, { source }: Template): string {
+function filterFor(key: string): string {
   if (isCommand(key)) return "quoteExec";
-  if (key === "Environment" && isJinjaFile(source)) return "environment on the whole NAME=value";
   return key === "Environment" ? "quote (percent escapes only %)" : "percent";
 }
 
@@ -136,14 +137,18 @@ function reinterpretation(given: string, { key, value }: Assignment): string | u
   return /\S\s+\S/.test(given) ? "split at the spaces" : undefined;
 }
 
-/** Warns of variables and specifiers that the shipped instance@.service passes on literally, unlike a unit file. */
-export const literalWarnings = (text: string): string[] =>
-  assignmentsOf(text).flatMap(({ key, value }) => {
-    const hasShell = /sh -\w*c /.test(value);
-    const hasVariable = key === "ExecStart" && !hasShell && /\$\$[{a-zA-Z_]/.test(value);
-    if (!hasVariable && !/%%[a-zA-Z]/.test(value)) return [];
+/** Describes what the shipped instance@.service would pass on literally, although it is meant to be expanded. */
+export function findUnexpanded(text: string): string[] {
+  const valuesOf = (name: string): string[] =>
+    assignmentsOf(text).flatMap(({ key, value }) => (key === name ? value : []));
+  const [command = ""] = valuesOf("ExecStart");
+  const environment = valuesOf("Environment").flatMap((value) => splitWords(value, "drop") ?? []);
+  const variables = /sh -\w*c /.test(command) ? [] : [...command.matchAll(/\$\$\{?(\w+)/g)];
 
-    return key === "Environment"
-      ? "specifiers such as %i are not expanded in environment; to use the instance name, begin the command with /usr/bin/env NAME=%i"
-      : "variables, and specifiers other than %i, are not expanded in command; to expand variables, use /bin/sh -c '...'";
-  });
+  return [
+    variables.some(([, name]) => environment.some((one) => one.startsWith(`${name}=`))) &&
+      "variables are not expanded in command; use /bin/sh -c '...'",
+    environment.some((one) => /%%i\b/.test(one)) &&
+      "%i is not expanded in environment; begin the command with /usr/bin/env NAME=%i",
+  ].filter((one) => one !== false);
+}
