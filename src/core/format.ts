@@ -23,6 +23,7 @@ export const introducedIn = {
   "stopped-backups": 19,
   "file-owners": 19,
   "kept-migrations": 19,
+  "unseen-starts": 19,
 } as const satisfies Record<string, number>;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -76,7 +76,8 @@ export function datasetOf(view: View, unit: string): Dataset {
 /** A repeated request gets its first answer. @throws FlotillaError `machine-alive` */
 async function expectDataUnreachable(leader: Leader, unit: string, key: string): Promise<void> {
   const { newestData, answers, units } = leader.view.state;
-  const machine = newestData.get(unit)?.machine;
+  const dataset = newestData.get(unit);
+  const machine = (dataset?.unseen ?? dataset)?.machine;
   if (machine !== undefined && units.has(unit) && !answers.has(key)) {
     await refuseIfReached(leader, machine, `the newest data of ${unit} are probably intact`);
   }

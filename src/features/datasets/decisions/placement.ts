@@ -18,7 +18,7 @@ import type { Refusal } from "../../../core/schedule/refusal.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted, movingTo } from "../../../core/schedule/wanted.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { departureOf, isLossAccepted, unsavedMs } from "../state/dataset.ts";
+import { departureOf, isLossAccepted, unsavedMs, unseenStartOf } from "../state/dataset.ts";
 import { describeLocation, describeWrites } from "../state/events.ts";
 import { declaredPaths, isProtected, localStateOf } from "./data-loss.ts";
 import { futureBackupUnit } from "./final-backup.ts";
@@ -162,10 +162,30 @@ export function hasUnsavedDataOn(view: View, unit: string, machine: string): boo
     return unitsWithData(view, [unit]).length > 0;
   }
 
-  return newestData.get(unit)?.machine === machine && isWanted(view, unit) && pendingLossMs(view, unit) > 0;
+  if (!isWanted(view, unit)) return false;
+  if (unseenMachineOf(view, unit)?.machine === machine) return true;
+  return newestData.get(unit)?.machine === machine && pendingLossMs(view, unit) > 0;
 }
 
-function requiredMachineOf(view: View, unit: string): RequiredMachine | undefined {
+const requiredMachineOf = (view: View, unit: string): RequiredMachine | undefined =>
+  unseenMachineOf(view, unit) ?? recordedMachineOf(view, unit);
+
+/** The machine on which the service may have written since the data on record, unless its limit lets it fail over from there. */
+function unseenMachineOf(view: View, unit: string): RequiredMachine | undefined {
+  const unseen = unseenStartOf(view.state, unit);
+  if (!unseen || !isProtected(view, unit)) return undefined;
+
+  const { machine, ms } = unseen;
+  const hasLimit = isRestored(view, unit) && !staysWithState(view, unit);
+  const mayFailOver = hasLimit && ms <= maxDataLossMs(view, unit);
+  if (mayFailOver && !canRunOn(view, unit, view.state.machines.get(machine))) return undefined;
+
+  const limit = hasLimit && !mayFailOver ? ` (${describeLimit(view, unit)})` : "";
+  const reason = `${unit} may have started on machine ${machine} before that failed, and starting elsewhere may lose ${describeWrites(ms)}${limit}`;
+  return { machine, reason: `${reason}${describeWayOut(view, unit, machine)}` };
+}
+
+function recordedMachineOf(view: View, unit: string): RequiredMachine | undefined {
   const { state } = view;
   const dataset = state.newestData.get(unit);
   const lossMs = pendingLossMs(view, unit);

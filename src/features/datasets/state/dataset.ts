@@ -16,6 +16,7 @@ import {
   type Placement,
 } from "../../../core/cluster/state.ts";
 import { hooksOf } from "../../../core/feature.ts";
+import { supports } from "../../../core/format.ts";
 import type { Proof } from "../../../core/lease/proof.ts";
 import type { KeyPair } from "../../../core/machine/ssh/keys.ts";
 import type { BackupSucceeded } from "./backups.ts";
@@ -204,8 +205,9 @@ function withLostWrites(
 }
 
 /** Records in the placement history which writes a restored snapshot lacks, and returns their duration; null if it is unknown. */
-function noteLoss({ state }: ApplyContext, { unit }: Placement, before: NewestData): number | null {
-  const missingMs = recordedLossMs(state, before, departureOf(state, unit, before));
+function noteLoss({ state }: ApplyContext, { unit, machine }: Placement, before: NewestData): number | null {
+  const unseenMs = before.unseen && before.unseen.machine !== machine ? before.unseen.ms : 0;
+  const missingMs = recordedLossMs(state, before, departureOf(state, unit, before)) + unseenMs;
   const history = state.stays.get(unit) ?? [];
   const present = history.at(-1);
 
@@ -273,6 +275,8 @@ interface DatasetFields {
   readonly restoredAt?: number | undefined;
   /** Meaningless while the service is placed on the dataset's machine. */
   readonly departure?: Departure | undefined;
+  /** A later placement on another machine, which failed before a leader had seen whether the service ran there. */
+  readonly unseen?: UnseenStart | undefined;
   /** The cluster's generation when a loss was accepted. The consent does not cover data of later placements. */
   readonly acceptedIn?: number | undefined;
   /** Directories that lossless moves left behind, and that may be deleted. */
@@ -285,6 +289,13 @@ interface DatasetFields {
   readonly fallback?: Fallback | undefined;
   /** Secret: no view, event or message shows them. */
   readonly keys?: ReplicationKeys | undefined;
+}
+
+export interface UnseenStart {
+  readonly machine: string;
+  readonly stay: number;
+  /** How long the service may have written there. */
+  readonly ms: number;
 }
 
 interface ReplicationKeys {
@@ -491,7 +502,8 @@ export function savedThroughOf({ backups, newestData }: ClusterState, record: st
 export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Proof): void {
   const { unit, machine, bootId } = placement;
   const { newestData, machines, backups } = ctx.state;
-  if (newestData.get(unit)?.machine !== machine) return;
+  const dataset = newestData.get(unit);
+  if (!dataset) return;
 
   const { status, suspected } = machines.get(machine) ?? {};
   const isStopped = proof.kind === "stopped";
@@ -501,6 +513,12 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
 
   // A backup after the fence shows that a clock was wrong.
   const endedAt = stoppedAt < (backups.get(unit)?.at ?? 0) ? latestAt : Math.min(latestAt, stoppedAt);
+
+  if (dataset.machine !== machine) {
+    // Before an orderly stop, the leader asks the machine whether the service has run.
+    if (!isStopped) noteUnseenStart(ctx, placement, dataset, endedAt);
+    return;
+  }
 
   // The dates of the machine may be from before a step of the clock.
   const { forwardMs = 0 } = backups.get(unit) ?? {};
@@ -519,8 +537,38 @@ export function noteDeparture(ctx: ApplyContext, placement: Placement, proof: Pr
       ...(inForce(ctx.state, "partial-comparisons") && { evidence }),
     };
 
-    return { departure, ...(fallback ? { copy: fallback.copy } : {}) };
+    return {
+      departure,
+      ...(fallback && { copy: fallback.copy }),
+      ...(dataset.unseen && { unseen: undefined }),
+    };
   });
+}
+
+/** The service may have started just as its machine was cut off, and then accepted writes until `endedAt`. */
+function noteUnseenStart(
+  ctx: ApplyContext,
+  placement: Placement,
+  dataset: NewestData,
+  endedAt: number,
+): void {
+  const { unit, machine, since } = placement;
+  const stay = placementNumberOf(placement);
+  const mayHaveRun = ctx.state.units.get(unit)?.desired === "launched" && dataset.staleStay !== stay;
+  if (!mayHaveRun || !supports(ctx.state, "unseen-starts")) return;
+
+  const earlierMs = dataset.unseen?.machine === machine ? dataset.unseen.ms : 0;
+  const ms = earlierMs + Math.max(UNSAVED_MS_MIN, endedAt - since);
+  updateDataset(ctx, unit, () => ({ unseen: { machine, stay, ms } }));
+}
+
+/** The writes of an unseen start, unless a person has given them up. An earlier consent does not cover them. */
+export function unseenStartOf(
+  { newestData, placements }: ClusterState,
+  unit: string,
+): UnseenStart | undefined {
+  const { unseen, acceptedIn = -1 } = newestData.get(unit) ?? {};
+  return unseen && acceptedIn < unseen.stay && !placements.has(unit) ? unseen : undefined;
 }
 
 /**
