@@ -13,6 +13,7 @@ import { parseGenerated, type QuadletFile, serviceOf } from "./options.ts";
 import { withAddedSteps } from "./scripts/added-steps.ts";
 import { bridgeAdmission } from "./scripts/bridges.ts";
 import { changedNetworkRemoval } from "./scripts/changed-network.ts";
+import { withDatabaseLogs } from "./scripts/database-logs.ts";
 import { withoutWaivedChecks } from "./scripts/dependency-checks.ts";
 import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
@@ -180,7 +181,9 @@ export const hooks: ScriptHooks = {
       startingPortRefusal,
       endReport,
     ].map((of) => of(view, stored, machine));
-    const adapted = withJobRecord(view, withPinnedMounts(view, withoutWaivedChecks(view, supplied)));
-    return { record: steps.reduce(withAddedSteps, adapted) };
+
+    // A container could replace the log of a pinned file with a link, so the pins come first, and hide such files.
+    const pinned = withPinnedMounts(view, withoutWaivedChecks(view, supplied));
+    return { record: steps.reduce(withAddedSteps, withJobRecord(view, withDatabaseLogs(pinned))) };
   },
 };

@@ -9,6 +9,7 @@ export const startWordsOf = (text: string): string[] => START_LINE.exec(text)?.[
 
 interface VolumeWord {
   readonly source: string;
+  readonly target: string;
   readonly options: readonly string[];
   /** The position in the word at which an option can be added; undefined if the word is only partly understood. */
   readonly end: number | undefined;
@@ -18,9 +19,15 @@ interface VolumeWord {
 export function parseVolumeWord(word: string, previous: string | undefined): VolumeWord | undefined {
   const isQuoted = word.startsWith('"');
   const open = isQuoted ? word.replace(/"$/, "") : word;
-  const [parsed, flag, source, options] = /^"?(--volume=)?([^:]+):[^:]+(?::([\w,]+))?/.exec(word) ?? [];
+  const [parsed, flag, source, target = "", options] =
+    /^"?(--volume=)?([^:]+):([^:]+)(?::([\w,]+))?/.exec(word) ?? [];
   if (source === undefined || (!flag && previous !== "-v")) return undefined;
 
   const isWhole = parsed?.startsWith(open) && !open.endsWith(":") && (!isQuoted || open !== word);
-  return { source, options: options?.split(",") ?? [], end: isWhole ? open.length : undefined };
+  return {
+    source,
+    target: target.replace(/"$/, ""),
+    options: options?.split(",") ?? [],
+    end: isWhole ? open.length : undefined,
+  };
 }

@@ -218,6 +218,39 @@ other_volumes() {
   echo "OTHER_VOLUMES=${options# }" >"$RUNTIME_DIRECTORY/@volumes"
 }
 
+# database_log FILE TARGET OPTIONS follows other_volumes. If FILE is a SQLite database, or may become one, this mounts its
+# write-ahead log and the index of that log from beside it. The rollback journal cannot be mounted, because a commit deletes it.
+database_log() {
+  [ -f "$1" ] || return 0
+  read -r volumes <"$RUNTIME_DIRECTORY/@volumes"
+  # A VOLUME of the image may have the log already.
+  parent=${2%/*}
+  while [ -n "$parent" ]; do
+    case "$volumes " in *":$parent:z "*) return 0 ;; esac
+    parent=${parent%/*}
+  done
+  if [ -L "$1-wal" ] || [ -L "$1-shm" ]; then fail "$1-wal or $1-shm is a symbolic link: remove it"; fi
+  if [ -s "$1-wal" ]; then
+    # SQLite would delete the log of a database that has been emptied, and fail on a mount point.
+    [ -s "$1" ] || rm -f "$1-wal"
+  elif [ -s "$1" ] && ! head -c 15 "$1" | grep -qaxF 'SQLite format 3'; then
+    [ ! -e "$1-wal" ] || rm -f "$1-wal" "$1-shm"
+    return 0
+  fi
+  mask=$(printf %o $((0777 & ~0$(stat -Lc %a "$1"))))
+  for suffix in -wal -shm; do
+    # Root may lack these rights on a network file system, where a file that is no database must still be usable.
+    if ! (umask "$mask" && set -C && { [ -e "$1$suffix" ] || : >"$1$suffix"; } && chown -h --reference="$1" "$1$suffix"); then
+      [ ! -s "$1-wal" ] || fail "cannot mount $1$suffix, which belongs to the database $1"
+      echo "<4>Cannot create $1$suffix: if $1 is a SQLite database, mount its directory instead" >&2
+      return 0
+    fi
+    volumes="$volumes --volume=\"$1$suffix:$2$suffix${3:+:$3}\""
+  done
+  sync -d "${1%/*}/"
+  printf '%s\n' "$volumes" >"$RUNTIME_DIRECTORY/@volumes"
+}
+
 # Podman's default is 2,048 processes and threads, and Docker has none. Without the controller, crun would refuse even this option.
 lift_task_limit() {
   if grep -qsw pids /sys/fs/cgroup/cgroup.controllers; then echo TASK_LIMIT=--pids-limit=-1; else echo TASK_LIMIT=; fi >"$RUNTIME_DIRECTORY/@tasks"

@@ -218,7 +218,7 @@ class Planner {
   }
 
   /**
-   * SQLite keeps committed rows in a journal beside the database. If only the file is mounted, the journal is among the
+   * SQLite repairs an interrupted commit from a journal beside the database. If only the file is mounted, the journal is among the
    * container's own files, which Docker keeps at a restart, but Quadlet does not.
    */
   refuseDatabaseFiles(mounts: readonly Mount[]): void {
@@ -233,7 +233,7 @@ class Planner {
       if (mount.isReadOnly || keepsJournal || !this.#isSqlite(mount)) continue;
 
       value.refuse(
-        `mounts the SQLite database ${source} as a single file, so every restart would lose the committed rows in its journal; mount a directory at ${directory}, or move the database into one (docs/reference/compose.md, "SQLite")`,
+        `mounts the SQLite database ${source} as a single file, so a restart would discard its rollback journal, which can lose committed rows; mount a directory at ${directory}, or move the database into one (docs/reference/compose.md, "SQLite")`,
       );
     }
   }
