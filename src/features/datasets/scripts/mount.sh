@@ -93,6 +93,22 @@ mount_early() {
 
 is_mounted_early() { read -r invocation 2>/dev/null <"${RESTORE_REQUEST:-}.mounted" && [ "$invocation" = "${INVOCATION_ID:-}" ]; }
 
+# With DynamicUser=, systemd moves an existing state directory to private/, unless something is there already, as our mount would
+# be. It then fails, so this moves the directory first.
+move_to_private() {
+  case :${BACKUP_MOUNTS:-} in *:/var/lib/private/*) ;; *) return 0 ;; esac
+  [ "$(systemctl show -P DynamicUser -- "$BACKUP_TAG.service")" = yes ] || return 0
+  for name in $(systemctl show -P StateDirectory -- "$BACKUP_TAG.service"); do
+    public=/var/lib/$name private=/var/lib/private/$name
+    if [ ! -d "$public" ] || has_link "$public" || has_entries "$private"; then continue; fi
+    expect_no_link "$private"
+    install -d -m 0700 /var/lib/private
+    mkdir -p "${private%/*}"
+    mv -T "$public" "$private"
+    sync -d "${public%/*}" "${private%/*}"
+  done
+}
+
 # Takes in the directories with which the service last ran, if they are not yet part of the dataset.
 import_paths() {
   dataset=$BACKUP_DIRECTORY former='' outgrown=''
@@ -106,6 +122,7 @@ import_paths() {
   expect_no_link "$dataset"
   each_path refuse_mount_below
   unmount_paths
+  move_to_private
   each_path find_outgrown .dataset
   find_outgrown "" "${BACKUP_FORMER:-}"
   each_path check_path
