@@ -18,7 +18,7 @@ import type { DatasetPaths } from "../state/dataset.ts";
 import { isDisposable, localStateOf } from "./data-loss.ts";
 import { shareDirectory } from "./layout.ts";
 import { inheritedMachineOf, isPinned } from "./placement.ts";
-import { directoriesOf } from "./saved-directories.ts";
+import { directoriesOf, withoutPrivate } from "./saved-directories.ts";
 import { specOf } from "./spec.ts";
 
 interface Conflict {
@@ -76,7 +76,10 @@ export function searchFor(view: View, unit: string, planned?: DatasetPaths): Sea
 
   const { directory, mounts } = planned ?? specOf(catalog, unit);
   const saved = directory === undefined ? [] : directoriesOf({ directory, ...(mounts && { mounts }) });
-  const all = [...saved, ...localStateOf(catalog, unit).map(({ text }) => text)];
+
+  // The files of a service that had no DynamicUser= before are not below private/ yet.
+  const visible = saved.map(withoutPrivate);
+  const all = [...saved, ...visible, ...localStateOf(catalog, unit).map(({ text }) => text)];
 
   // The conversion of a project has looked at the paths of its containers, and a pin is the user's own choice.
   if (all.length === 0 || known.compose?.service !== undefined || isPinned(view, unit)) return undefined;

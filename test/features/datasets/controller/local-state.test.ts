@@ -215,6 +215,13 @@ for (const [kind, text] of Object.entries({ "Data=": declared, "StateDirectory="
   });
 }
 
+test("a first start with DynamicUser= goes to files that are not private yet", async () => {
+  const { submit, home, leader } = await cluster("m3 /var/lib/app");
+  assert.is(await submit(app, `${declared}[Service]\nDynamicUser=yes\nStateDirectory=app\n`), "ok");
+  assert.is(home(app), "m3");
+  leader.end();
+});
+
 test("existing files are recorded for the service alone, and not for its archive unit", async () => {
   const { requests, outcome, replica, leader } = await cluster("m3 /var/lib/app");
   const text = `${declared}DataBackup=/srv/backups\nSecret=restic.env\n`;
