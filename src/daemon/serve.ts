@@ -16,7 +16,8 @@ import type { Credentials } from "../core/raft/connection.ts";
 import { createStrangerLimit } from "../core/raft/stranger-limit.ts";
 import { FlotillaError } from "../util/error.ts";
 
-const HANDSHAKE_MS_MAX = 3_000;
+/** As long as the client waits for a slow connection. */
+const HANDSHAKE_MS_MAX = 10_000;
 
 type Handle = (request: IncomingMessage, response: ServerResponse, entrance: Entrance) => void;
 
@@ -168,7 +169,9 @@ function turnAway(response: ServerResponse, connectionsMax: number): Promise<voi
 
 /** Without a request there is no response object to write to. */
 function refuseRaw(code: string | undefined, socket: Duplex): void {
-  if (code === "ECONNRESET" || !socket.writable) return void socket.destroy();
+  // Node also reports errors of the connection here, such as a slow TLS handshake. A client retries after a disconnection.
+  const isOfRequest = code === "ERR_HTTP_REQUEST_TIMEOUT" || code?.startsWith("HPE_");
+  if (!isOfRequest || !socket.writable) return void socket.destroy();
 
   const [status, ours, message] =
     code === "HPE_HEADER_OVERFLOW"

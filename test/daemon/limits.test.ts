@@ -1,10 +1,14 @@
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
+import * as https from "node:https";
 import { type AddressInfo, connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { createSender } from "../../src/api/client/sender.ts";
 import { limit, serverLimits } from "../../src/daemon/serve.ts";
+import { systemClock } from "../../src/util/clock.ts";
+import { createAuthority } from "../core/raft/certificates.ts";
 
 const servers: Server[] = [];
 
@@ -58,6 +62,29 @@ test("headers without end are refused by length and by time, with a code", async
   const slow = await impatient.send("GET / HTTP/1.1\r\nHost: ");
   assert.match(slow, /^HTTP\/1\.1 408 .*"code":"request-timeout"/s);
   assert.match(await send("what?\r\n\r\n"), /^HTTP\/1\.1 400 .*"code":"request-malformed"/s);
+});
+
+test("a slow TLS handshake gets a disconnection, which the client retries", async () => {
+  const credentials = await (await createAuthority()).issue("m1");
+  const server = https.createServer(credentials);
+  servers.push(server);
+
+  // The first handshake is reported as late when the client has already sent its request.
+  let connections = 0;
+  server.on("secureConnection", (socket) => {
+    const late = Object.assign(new Error("TLS handshake timeout"), { code: "ERR_TLS_HANDSHAKE_TIMEOUT" });
+    if (++connections === 1) server.emit("tlsClientError", late, socket);
+  });
+
+  limit(server, "secureConnection", 8, (_request, response) => void response.end("served"));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+
+  const { port } = server.address() as AddressInfo;
+  const tls = { ...credentials, checkServerIdentity: () => undefined };
+  const endpoint = { kind: "https", host: "127.0.0.1", port, tls } as const;
+  const { send } = createSender({ endpoint, clock: systemClock, retryForMs: 60_000 });
+  assert.is(await send({ method: "GET", path: "/" }), "served");
+  assert.is(connections, 2);
 });
 
 test.run();
