@@ -103,7 +103,7 @@ export function logTo(write: Writer): Log {
 
 /** Text from a machine must not look like another record. */
 export const inOneLine = (text: string): string =>
-  text.replace(/\s*\n\s*/g, " | ").replace(/(?!\t)\p{Cc}/gu, "?");
+  text.replace(/(?<!\s)\s*\n\s*/g, " | ").replace(/(?!\t)\p{Cc}/gu, "?");
 
 function journalFields(fields: Fields): Record<string, string> {
   const pairs = Object.entries(fields)

@@ -1,9 +1,9 @@
 // nunjucks compiles a template to JavaScript, and by itself would let it run any code, for any time. This file confines
 // it: a template cannot reach JavaScript, and its size, iterations and CPU time are limited.
 
-import { createContext, Script } from "node:vm";
 import type nunjucks from "nunjucks";
 import { FlotillaError } from "../util/error.ts";
+import { withinCpuTime } from "../util/time-limit.ts";
 
 /** In characters, for the output and for each intermediate value. No unit file may be larger. */
 const SIZE_MAX = 256 * 1024;
@@ -84,32 +84,9 @@ export function standardFunctions(environment: nunjucks.Environment): ReadonlyMa
   return new Map(Object.entries({ range: boundedRange, cycler, joiner }));
 }
 
-const context = createContext({});
-const script = new Script("work()");
-
-/**
- * Runs a function without side effects, and interrupts it even inside a regular expression. The timeout of vm is wall-clock
- * time, so a run that a busy host has starved of CPU is repeated for the remaining CPU time.
- * @throws FlotillaError `template-limit`
- */
-export function withTimeLimit<Result>(work: () => Result): Result {
-  let remainingMs = CPU_MS_MAX;
-  for (let timeout = CPU_MS_MAX; remainingMs > 0; ) {
-    const before = process.cpuUsage();
-    try {
-      return script.runInContext(Object.assign(context, { work }), { timeout: Math.ceil(timeout) });
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw error;
-
-      const { user, system } = process.cpuUsage(before);
-      const usedMs = (user + system) / 1000;
-      remainingMs -= usedMs;
-      timeout *= Math.min(4, remainingMs / usedMs);
-    }
-  }
-
-  throw exceeded(`${CPU_MS_MAX / 1000} s of CPU time`);
-}
+/** Runs a function without side effects, and interrupts it even inside a regular expression. @throws FlotillaError `template-limit` */
+export const withTimeLimit = <Result>(work: () => Result): Result =>
+  withinCpuTime(CPU_MS_MAX, work, () => exceeded(`${CPU_MS_MAX / 1000} s of CPU time`));
 
 export type Callable = (...args: unknown[]) => unknown;
 

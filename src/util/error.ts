@@ -44,7 +44,7 @@ export function describeError(error: unknown): string {
 
 /** In an HTTP URL the user name alone may be a token. A password with a slash makes the URL invalid, but errors quote those too. */
 const credentials =
-  /(?<=https?:\/\/)[^\s/]*@|(?<=:\/\/)[^\s/:]*:[^\s/]*@|(?<=:\/\/)[^\s/:@[]*:(?!\d*\/)[^\s"'@]*@/gi;
+  /(?<=https?:\/\/)[^\s/]*@|(?<=:\/\/)[^\s/:]*:[^\s/]*@|(?<=:\/\/)[^\s/:@[]*:(?!\d*\/)[^\s"'@]{0,1000}@/gi;
 
 /** Removes `user:password@` from URLs. */
 export const withoutUrlCredentials = (text: string): string => text.replace(credentials, "");

@@ -4,6 +4,7 @@
 
 import type { Leader } from "../../core/leader/leader.ts";
 import type { Submitted } from "../../core/leader/requests/submit.ts";
+import { mapInTurns } from "../../core/leader/requests/turns.ts";
 import { type FileWarning, filesToVerify } from "../../core/machine/systemd/verify.ts";
 import {
   desireRequest,
@@ -36,15 +37,20 @@ const UNITS_MAX = 300;
  * should know. These are only warnings: if no machine can check the files, there are none. Never rejects.
  */
 export async function verifyGiven(
-  { view, controllers }: Pick<Leader, "view" | "controllers">,
+  leader: Pick<Leader, "clock" | "view" | "controllers">,
   units: SubmitRequest["units"],
 ): Promise<readonly FileWarning[]> {
   if (units.length > UNITS_MAX) return [];
 
-  const files = units.flatMap(({ name, text, files }) => filesToVerify(name, text, files));
-  for (const machine of view.state.machines.keys()) {
+  // The submission itself refuses what cannot be read.
+  const files = await mapInTurns(leader, units, ({ name, text, files }) =>
+    filesToVerify(name, text, files),
+  ).catch(() => undefined);
+  if (!files) return [];
+
+  for (const machine of leader.view.state.machines.keys()) {
     try {
-      const fileWarnings = await controllers.get(machine)?.link?.verifyUnits(files);
+      const fileWarnings = await leader.controllers.get(machine)?.link?.verifyUnits(files.flat());
       if (fileWarnings) return fileWarnings.filter(({ isFatal }) => !isFatal);
     } catch {
       // The next machine may be able to check them.

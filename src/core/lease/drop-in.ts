@@ -88,9 +88,10 @@ export const requiringGate = (unit: string, dropInText: string): string =>
 function containerCleanup({ text }: PushedUnit): string[] {
   if (!text.includes("[X-Container]")) return [];
 
-  const removal = /^ExecStopPost=(-(?:\/bin\/sh -c '.*' \S+ )?\S*podman .*\brm (?:-v )?-f -i \S+)$/m.exec(
-    withConditionalRemoval(text),
-  )?.[1];
+  const removal =
+    /^ExecStopPost=(?=.{0,4096}$)(-(?:\/bin\/sh -c '.*' \S+ )?\S*podman .*\brm (?:-v )?-f -i \S+)$/m.exec(
+      withConditionalRemoval(text),
+    )?.[1];
   return removal === undefined ? [] : [`ExecStartPre=${removal}`];
 }
 

@@ -202,9 +202,11 @@ export function createCatalog(): Catalog {
     const unit = units.get(name);
     if (!unit) return;
 
-    units.delete(name);
     for (const set of [globals, withConflicts, namingInstances]) set.delete(name);
     for (const index of Object.values(indexes)) index.forget(unit);
+
+    // Last, so that a removal can be repeated after a check was interrupted in it.
+    units.delete(name);
   };
 
   return {
@@ -264,10 +266,13 @@ export function closureOf(start: string, next: (name: string) => Iterable<string
   return [...seen].sort();
 }
 
-/** `/a/b` -> `/`, `/a`, `/a/b`: a path needs every mount above it, as RequiresMountsFor= does. */
+/** A mount unit is named after its mount point, and a name has at most so many characters. */
+const MOUNT_POINT_LENGTH_MAX = 255;
+
+/** `/a/b` -> `/`, `/a`, `/a/b`: a normalized path needs every mount above it, as RequiresMountsFor= does. */
 function withAncestors(path: string): string[] {
-  const parts = path.split("/").filter((part) => part !== "");
-  return ["/", ...parts.map((_, i) => `/${parts.slice(0, i + 1).join("/")}`)];
+  const names = path.slice(0, MOUNT_POINT_LENGTH_MAX + 1).matchAll(/[^/]+/g);
+  return ["/", ...Array.from(names, ({ 0: name, index }) => path.slice(0, index + name.length))];
 }
 
 /**

@@ -84,12 +84,12 @@ export function unmatchedMetadata(
   wanted: readonly { readonly key: string; readonly value: string }[],
   given: Readonly<Record<string, string>>,
 ): string | undefined {
-  for (const { key } of wanted) {
-    const values = wanted.filter((pair) => pair.key === key).map((pair) => pair.value);
-    if (!values.includes(given[key] ?? "")) return values.map((value) => `${key}=${value}`).join(" or ");
-  }
-
-  return undefined;
+  const matched = new Set(wanted.filter(({ key, value }) => value === given[key]).map(({ key }) => key));
+  const unmatched = wanted.find(({ key }) => !matched.has(key));
+  return (
+    unmatched &&
+    wanted.flatMap(({ key, value }) => (key === unmatched.key ? `${key}=${value}` : [])).join(" or ")
+  );
 }
 
 export function isGlobalLoadedOn(view: View, name: string, machine: Enrolment): boolean {

@@ -8,7 +8,7 @@ type Token = "star" | ((character: string) => boolean);
  * are `[a-z]` and `[^a-z]`, and a backslash quotes. An invalid pattern matches nothing.
  */
 export function matchGlob(pattern: string, name: string): boolean {
-  const tokens = parsePattern([...pattern]);
+  const tokens = parsePattern(pattern);
   if (tokens === undefined) return false;
 
   const characters = [...name];
@@ -38,12 +38,14 @@ export function matchGlob(pattern: string, name: string): boolean {
 }
 
 /** Whether the pattern is invalid, and so matches nothing. */
-export const isMalformedGlob = (pattern: string): boolean => parsePattern([...pattern]) === undefined;
+export const isMalformedGlob = (pattern: string): boolean => parsePattern(pattern) === undefined;
 
-function parsePattern(pattern: string[]): Token[] | undefined {
+function parsePattern(text: string): Token[] | undefined {
+  // Reversed, because removing the first element of a long array takes linear time.
+  const pattern = [...text].reverse();
   const tokens: Token[] = [];
   while (pattern.length > 0) {
-    const next = pattern.shift();
+    const next = pattern.pop();
     if (next === "*") {
       tokens.push("star");
     } else if (next === "?") {
@@ -53,7 +55,7 @@ function parsePattern(pattern: string[]): Token[] | undefined {
       if (inside === undefined) return undefined;
       tokens.push(inside);
     } else {
-      const literal = next === "\\" ? pattern.shift() : next;
+      const literal = next === "\\" ? pattern.pop() : next;
       if (literal === undefined) return undefined;
       tokens.push((character) => character === literal);
     }
@@ -63,17 +65,17 @@ function parsePattern(pattern: string[]): Token[] | undefined {
 }
 
 function parseClass(pattern: string[]): Token | undefined {
-  const isNegated = pattern[0] === "^";
-  if (isNegated) pattern.shift();
+  const isNegated = pattern.at(-1) === "^";
+  if (isNegated) pattern.pop();
 
   const ranges: (readonly [number, number])[] = [];
-  while (pattern[0] !== "]" || ranges.length === 0) {
+  while (pattern.at(-1) !== "]" || ranges.length === 0) {
     const low = parseBound(pattern);
     if (low === undefined) return undefined;
 
     let high: number | undefined = low;
-    if (pattern[0] === "-") {
-      pattern.shift();
+    if (pattern.at(-1) === "-") {
+      pattern.pop();
       high = parseBound(pattern);
     }
 
@@ -81,7 +83,7 @@ function parseClass(pattern: string[]): Token | undefined {
     ranges.push([low, high]);
   }
 
-  pattern.shift();
+  pattern.pop();
   return (character) => {
     const point = character.codePointAt(0) ?? 0;
     return ranges.some(([low, high]) => low <= point && point <= high) !== isNegated;
@@ -89,9 +91,9 @@ function parseClass(pattern: string[]): Token | undefined {
 }
 
 function parseBound(pattern: string[]): number | undefined {
-  let next = pattern.shift();
+  let next = pattern.pop();
   if (next === "-" || next === "]") return undefined;
 
-  if (next === "\\") next = pattern.shift();
+  if (next === "\\") next = pattern.pop();
   return next?.codePointAt(0);
 }

@@ -223,10 +223,15 @@ function containerOf(
   return /^[A-Za-z0-9][A-Za-z0-9_.-]*$/.test(name) ? { runtime, name } : undefined;
 }
 
+const REMEDY_LENGTH_MAX = 1_000;
+
 /** The line with an option that keeps the container within reach of the fence. */
 function remedyFor({ key, value, wholeValue }: ExecCommand, program: string, sub: string): string {
   const option = program === "podman" ? "--cgroups=split" : `--cgroup-parent=${slice}`;
   const corrected = value.replace(new RegExp(`(${program}\\b.*?\\s${sub})(\\s)`), `$1 ${option}$2`);
+
+  // Each of thousands of commands would repeat their whole line.
+  if (wholeValue.length > REMEDY_LENGTH_MAX && wholeValue !== value) return `${key}=... ${corrected} ...`;
   return `${key}=${wholeValue.replace(value, () => corrected)}`;
 }
 

@@ -33,7 +33,9 @@ function mentionsIn(unit: Unit): readonly Mention[] {
   const ctx = contextOf(unit);
   const found = bindingOptions
     .flatMap(([section, key]) => valuesOf(ctx, section, key))
-    .flatMap(({ text }) => [...text.matchAll(/(\d+(?:\.\d+){3}|(?:[\da-f]*:){2,}[\da-f]*)\]?(?::(\d+))?/gi)])
+    .flatMap(({ text }) => [
+      ...text.matchAll(/((?<!\d)\d+(?:\.\d+){3}|(?:[\da-f]{0,64}:){2,}[\da-f]*)\]?(?::(\d+))?/gi),
+    ])
     .flatMap(([, text = "", port]) => {
       const ip = parseAddress(text)?.ip;
       return ip === undefined ? [] : { ip, port: port === undefined ? undefined : Number(port) };

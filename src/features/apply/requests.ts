@@ -7,7 +7,7 @@ import type { Desired, UnitRecord } from "../../core/cluster/state.ts";
 import { type Outcome, outcomesOf } from "../../core/cluster/units.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { asIf, refuseUnloadable, refuseUnstartable } from "../../core/leader/requests/checks.ts";
-import { type GivenUnit, mapInTurns } from "../../core/leader/requests/given-unit.ts";
+import type { GivenUnit } from "../../core/leader/requests/given-unit.ts";
 import { divideSubmission } from "../../core/leader/requests/large-submissions.ts";
 import { refuseSecondRunsOnRequest } from "../../core/leader/requests/own-files.ts";
 import {
@@ -17,6 +17,7 @@ import {
   withSidekicks,
 } from "../../core/leader/requests/requests.ts";
 import { refuseParts, type Submitted, submitUnits } from "../../core/leader/requests/submit.ts";
+import { mapInTurns, timedCheck } from "../../core/leader/requests/turns.ts";
 import { reasonToLeave } from "../../core/schedule/eviction.ts";
 import { createView, type View } from "../../core/schedule/view.ts";
 import { orphans } from "../../core/schedule/wanted.ts";
@@ -42,7 +43,7 @@ export async function dryRun(
   given: readonly GivenUnit[],
   requests: readonly PlannedRequest[],
 ): Promise<readonly Submitted[]> {
-  const copy = createCopy(real.view);
+  const copy = createCopy(real);
   const { view } = copy;
   const leader: Leader = { ...real, view };
   const definitions = new Map(given.map((unit) => [unit.name, unit]));
@@ -72,7 +73,7 @@ export async function dryRun(
       const how = { desired: undefined, replace: true };
       const submitted = await submitUnits(leader, names.map(definitionOf), how, async (command, parsed) => {
         const outcomes = outcomesOf(view.state, command);
-        bytes += (await divideSubmission(view, command, parsed)).bytes;
+        bytes += (await divideSubmission(leader, command, parsed)).bytes;
         await copy.submit(parsed, command);
         return outcomes;
       });
@@ -81,7 +82,10 @@ export async function dryRun(
     } else {
       refuseParts(view, names);
       await refuseSecondRunsOnRequest(leader, names, action);
-      copy.desire(desireCommand(leader, withSidekicks(view, names, action), action).names, action);
+      const command = await timedCheck(leader, names, () =>
+        desireCommand(leader, withSidekicks(view, names, action), action),
+      );
+      copy.desire(command.names, action);
     }
   }
 
@@ -105,7 +109,8 @@ function replacedInPlace({ catalog }: View, requests: readonly PlannedRequest[])
 }
 
 /** A view whose units and placements can be changed. It shares the rest of the state, which the checks only read. */
-function createCopy({ state, catalog }: View) {
+function createCopy(leader: Leader) {
+  const { state, catalog } = leader.view;
   const [units, placements] = [new Map(state.units), new Map(state.placements)];
   const view = createView(
     { ...state, units, placements },
@@ -122,7 +127,7 @@ function createCopy({ state, catalog }: View) {
     destroy,
     submit: async (parsed: readonly Unit[], command?: CommandOf<"submit">): Promise<void> => {
       const delays = new Map(command?.units.map((unit) => [unit.name, dataDelayFields(unit)]));
-      await mapInTurns(parsed, (unit) => {
+      await mapInTurns(leader, parsed, (unit) => {
         const { name, text, hash, attachments: files } = unit;
         const known: Pick<UnitRecord, "desired" | "generation"> = units.get(name) ?? {
           desired: "inactive",
@@ -171,29 +176,29 @@ export interface Checked {
 /** Predicts a submission with `replace`, including its errors. Changes nothing. */
 export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): Promise<readonly Checked[]> {
   const { view } = leader;
-  const checked: Checked[] = [];
+  let checked: readonly Checked[] = [];
   await refuseUnloadable(leader, given);
 
   await submitUnits(leader, given, { desired: undefined, replace: true }, async (command, units) => {
     const outcomes = outcomesOf(view.state, command);
     const live = await mapInTurns(
+      leader,
       units,
       (unit) => isLiveChange(view.catalog.get(unit.name), unit) && unit.name,
     );
 
-    asIf(view, units, () => {
-      for (const { name, outcome } of outcomes) {
-        const machine = view.state.machines.get(view.state.placements.get(name)?.machine ?? "");
-        const leaves = outcome === "replaced" && machine ? reasonToLeave(view, name, machine) : undefined;
-        checked.push({
-          name,
-          outcome,
-          ...(leaves === undefined ? {} : { leaves }),
-          ...(live.includes(name) && { isLive: true }),
-        });
-      }
-    });
+    const predict = ({ name, outcome }: Checked): Checked => {
+      const machine = view.state.machines.get(view.state.placements.get(name)?.machine ?? "");
+      const leaves = outcome === "replaced" && machine ? reasonToLeave(view, name, machine) : undefined;
+      return {
+        name,
+        outcome,
+        ...(leaves === undefined ? {} : { leaves }),
+        ...(live.includes(name) && { isLive: true }),
+      };
+    };
 
+    checked = await timedCheck(leader, units, () => asIf(view, units, () => outcomes.map(predict)));
     return outcomes;
   });
 

@@ -74,7 +74,7 @@ export const artifactPath = ({ hash, name }: Pick<Artifact, "hash" | "name">): s
   `${artifactDirectory}/${hash}/${name}`;
 
 /** Whether a unit file or drop-in sets Artifact=. This is much cheaper than parsing it. */
-export const mentionsArtifact = (text: string): boolean => /^\s*Artifact\b/m.test(text);
+export const mentionsArtifact = (text: string): boolean => /^[ \t]*Artifact\b/m.test(text);
 
 /** Whether a unit file or drop-in may need an artifact or a bundle. */
 export const mayUseStore = (text: string): boolean =>

@@ -5,8 +5,9 @@
 import pLimit from "p-limit";
 import { untilAnyReachable } from "../../core/leader/first-observation.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { type GivenUnit, mapInTurns, readGiven } from "../../core/leader/requests/given-unit.ts";
+import { type GivenUnit, readGiven } from "../../core/leader/requests/given-unit.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
+import { mapInTurns } from "../../core/leader/requests/turns.ts";
 import { sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import {
@@ -107,14 +108,15 @@ const hints: Readonly<Record<string, string>> = {
 };
 
 /** The artifacts of these units, by their hashes. */
-async function usesOf({ view }: Leader, given: readonly GivenUnit[]): Promise<Map<string, ArtifactUse[]>> {
+async function usesOf(leader: Leader, given: readonly GivenUnit[]): Promise<Map<string, ArtifactUse[]>> {
+  const { view } = leader;
   const units = given.filter(
     ({ name, text, files, filesOf }) =>
       mayUseStore(text) || files || filesOf || view.state.units.get(name)?.files,
   );
 
   const byHash = new Map<string, ArtifactUse[]>();
-  for (const unit of await mapInTurns(units, (one) => readGiven(view, one))) {
+  for (const unit of await mapInTurns(leader, units, (one) => readGiven(view, one))) {
     for (const use of useOf(unit)) {
       byHash.set(use.artifact.hash, [...(byHash.get(use.artifact.hash) ?? []), use]);
     }

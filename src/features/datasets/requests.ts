@@ -9,7 +9,7 @@ import type { MachineRecord } from "../../core/cluster/state.ts";
 import { hooksOf } from "../../core/feature.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { asIf } from "../../core/leader/requests/checks.ts";
-import { isChange, mapInTurns, TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
+import { isChange } from "../../core/leader/requests/given-unit.ts";
 import type {
   EvictionCause,
   Preparation,
@@ -18,6 +18,7 @@ import type {
 } from "../../core/leader/requests/hooks.ts";
 import { proposeInTurn, type RequestContext } from "../../core/leader/requests/requests.ts";
 import { notSeparately } from "../../core/leader/requests/submit.ts";
+import { mapInTurns } from "../../core/leader/requests/turns.ts";
 import { addedWaitS } from "../../core/lease/tolerance.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import type { View } from "../../core/schedule/view.ts";
@@ -245,6 +246,7 @@ declare module "../../core/leader/requests/submit.ts" {
 
 export const hooks: RequestHooks = {
   beforeSubmit: checkPasswords,
+  listsOf: ({ ownState }) => ({ "state directories and volumes": ownState }),
   prepare,
   checkSubmission: {
     prepared: ({ leader, units }) => refuseSecondBackupUnit(leader.view, units),
@@ -276,9 +278,6 @@ export const hooks: RequestHooks = {
   checkEviction,
 };
 
-/** Fewer than TURN_UNITS, because a service with Data= has several derived units. */
-const TURN_SERVICES = 3;
-
 async function prepare(
   { leader, units, options: { renewal } }: Submission,
   kept: ReadonlySet<Unit>,
@@ -291,13 +290,12 @@ async function prepare(
   );
 
   await checkExistingFiles(leader, units, storages);
-  await mapInTurns(units, (unit) => isChange(leader.view, unit) && refuseMissingPassword(unit));
+  await mapInTurns(leader, units, (unit) => isChange(leader.view, unit) && refuseMissingPassword(unit));
   return {
     partsFor: (unit) => {
       const storage = storages.get(unit.name);
       return storage ? derivedUnitsFor(unit, storage) : [];
     },
-    unitsPerTurn: storages.size > TURN_SERVICES ? TURN_SERVICES : TURN_UNITS,
     warnings: new Map([...storages].flatMap(([name, { warning }]) => (warning ? [[name, warning]] : []))),
   };
 }

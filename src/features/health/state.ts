@@ -160,7 +160,8 @@ export const hooks: StateHooks = {
     if (inForce({ format }, "earlier-definitions") || !inForce(state, "earlier-definitions")) return;
 
     for (const { name, hash, text, files = [] } of state.units.values()) {
-      if (/^\s*Port\s*=/m.test(wholeText(text, files))) state.earlierDefinitions.set(name, hash);
+      if (/^[^\S\n\r\u2028\u2029]*Port\s*=/m.test(wholeText(text, files)))
+        state.earlierDefinitions.set(name, hash);
     }
   },
   destroyed: ({ state }, unit) => void state.earlierDefinitions.delete(unit),

@@ -96,8 +96,8 @@ export function describeUpstreams(
   if (proxy) {
     const routes = declaredRoutes(facts.view, proxy.isShared ? routed : []).map(({ route, names }) => {
       const routeIn = ({ routes }: FlotillaOptions) =>
-        routes.find((own) => urlOf(own) === urlOf(route)) ??
-        routes.find((own) => claimOf(own) === claimOf(route));
+        routes.find((own) => own.host === route.host && urlOf(own) === urlOf(route)) ??
+        routes.find((own) => own.host === route.host && claimOf(own) === claimOf(route));
 
       return { ...route, addresses: addressesOf(endpointsOf(facts, names, routeIn)) };
     });
@@ -153,7 +153,7 @@ function declaredRoutes({ catalog }: View, routed: Iterable<string>): { route: R
   for (const name of withoutOutdatedTemplates([...routed]).sort()) {
     for (const route of catalog.get(name)?.flotilla.routes ?? []) {
       const names = units.get(claimOf(route)) ?? [];
-      if (!names.includes(name)) names.push(name);
+      if (names.at(-1) !== name) names.push(name);
       units.set(claimOf(route), names);
       found.set(urlOf(route), { route, names });
     }

@@ -57,7 +57,8 @@ function checkRoutes(
   const all = [...kept, ...given];
 
   for (const unit of given) refuseBadPunycode(unit);
-  for (const [name, route] of newRoutes(view, before, given)) refuseConflicts(name, route, all);
+  const owners = servicesByKey(all);
+  for (const [name, route] of newRoutes(view, before, given)) refuseConflicts(name, route, owners);
   refuseOversizedProxy(view, before, all);
 
   for (const proxy of all.filter(({ flotilla }) => flotilla.proxy)) {
@@ -134,15 +135,33 @@ function refuseBadPunycode({ name, flotilla }: Unit): void {
   }
 }
 
-function refuseConflicts(name: string, route: Route, all: readonly Unit[]): void {
-  const serviceWith = (conflicts: (other: Route) => boolean): string | undefined => {
-    const rival = all.find(
-      (other) => other.flotilla.routes.some(conflicts) && serviceOf(other.name) !== serviceOf(name),
-    );
-    return rival && serviceOf(rival.name);
+const schemeKeyOf = (host: string, isSecure: boolean): string => `${isSecure ? "https" : "http"} ${host}`;
+
+type ServicesByKey = ReadonlyMap<string, ReadonlySet<string>>;
+
+/** The services with routes, by `claimOf` and by `schemeKeyOf`. */
+function servicesByKey(units: readonly Unit[]): ServicesByKey {
+  const services = new Map<string, Set<string>>();
+  for (const { name, flotilla } of units) {
+    const service = serviceOf(name);
+    for (const key of flotilla.routes.flatMap((route) => [
+      claimOf(route),
+      schemeKeyOf(route.host, route.isSecure),
+    ])) {
+      services.set(key, (services.get(key) ?? new Set()).add(service));
+    }
+  }
+
+  return services;
+}
+
+function refuseConflicts(name: string, route: Route, services: ServicesByKey): void {
+  const serviceWith = (key: string): string | undefined => {
+    const [first, second] = services.get(key) ?? [];
+    return first === serviceOf(name) ? second : first;
   };
 
-  const owner = serviceWith((other) => claimOf(other) === claimOf(route));
+  const owner = serviceWith(claimOf(route));
   if (owner) {
     throw new FlotillaError("route-taken", `${claimOf(route)} is already routed to ${owner}`, {
       at: name,
@@ -151,7 +170,7 @@ function refuseConflicts(name: string, route: Route, all: readonly Unit[]): void
   }
 
   // The paths of the one service would reach the other one when a client uses the other scheme.
-  const neighbor = serviceWith(({ host, isSecure }) => host === route.host && isSecure !== route.isSecure);
+  const neighbor = serviceWith(schemeKeyOf(route.host, !route.isSecure));
   if (neighbor) {
     throw new FlotillaError(
       "route-taken",
@@ -251,13 +270,14 @@ function bytesOfSites(view: View, units: readonly Unit[]): number {
   const { state } = view;
   const hostLength = Math.max(0, ...[...state.machines.values()].map(({ address }) => address.length));
   const address = "x".repeat(hostLength + "[]:65535".length);
-  const routes = new Map<string, ServedRoute>();
+  const routes = new Map<string, ServedRoute & { addresses: string[] }>();
 
   for (const { flotilla, fleet, isTemplate } of units) {
     for (const route of flotilla.routes) {
       const count = isTemplate ? 0 : fleet.isGlobal ? state.machines.size : 1;
-      const known = routes.get(urlOf(route))?.addresses ?? [];
-      routes.set(urlOf(route), { ...route, addresses: [...known, ...Array<string>(count).fill(address)] });
+      const addresses = routes.get(urlOf(route))?.addresses ?? [];
+      addresses.push(...Array<string>(count).fill(address));
+      routes.set(urlOf(route), { ...route, addresses });
     }
   }
 
@@ -319,6 +339,10 @@ async function prepare(submission: Submission): Promise<Preparation> {
 
 export const hooks: RequestHooks = {
   prepare,
+  listsOf: ({ flotilla: { routes, proxy, upstreams } }) => ({
+    routes: [...routes, ...(proxy?.routes ?? [])],
+    upstreams,
+  }),
   checkSubmission: {
     expanded: ({ leader, given, units }) => {
       const predecessors = new Set(given.flatMap(({ routesOf = [] }) => routesOf));

@@ -3,8 +3,8 @@
 
 import type { Leader } from "../../core/leader/leader.ts";
 import { asIf } from "../../core/leader/requests/checks.ts";
-import { TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
+import { TURN_UNITS, timedCheck } from "../../core/leader/requests/turns.ts";
 import { reasonToLeave } from "../../core/schedule/eviction.ts";
 import { refuseGlobal } from "../../core/schedule/fleet-rules.ts";
 import { withUsers } from "../../core/schedule/wanted.ts";
@@ -37,20 +37,18 @@ async function checkRestart(
   const restarted = [...new Set([...names, ...withUsers(view, names)])];
   const checks = new Map<string, StartCheck[]>();
 
-  const addCheck = (unit: string): void => {
+  const checksOf = (unit: string) => {
     const machines = machinesServing(leader, unit);
     const check = machines.length > 0 && certainCheckOf(view, unit, nestedMountsOf(view, unit));
-    if (check) for (const id of machines) checks.set(id, [...(checks.get(id) ?? []), check]);
+    return check ? machines.map((id) => ({ id, check })) : [];
   };
 
   for (let index = 0; index < restarted.length; index += TURN_UNITS) {
     if (index > 0) await new Promise(setImmediate);
     const batch = restarted.slice(index, index + TURN_UNITS);
-    asIf(
-      view,
-      definitions.filter(({ name }) => batch.includes(name)),
-      () => batch.forEach(addCheck),
-    );
+    const changed = definitions.filter(({ name }) => batch.includes(name));
+    const found = await timedCheck(leader, batch, () => asIf(view, changed, () => batch.flatMap(checksOf)));
+    for (const { id, check } of found) checks.set(id, [...(checks.get(id) ?? []), check]);
   }
 
   await refuseFailingStarts(leader, checks, "start-impossible", (unit) =>

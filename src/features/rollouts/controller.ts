@@ -180,7 +180,8 @@ async function beginStep(
     try {
       command = await stepCommand(leader, rollout, units, machine !== undefined);
     } catch (error) {
-      if (!(error instanceof FlotillaError)) throw error;
+      // The units passed their checks when the rollout began, so a slow check is worth another try.
+      if (!(error instanceof FlotillaError) || error.code === "check-too-slow") throw error;
       if (rollout.phase === "updating") {
         return proposeAdvance(leader, rollout, reversal(facts, rollout, describeError(error)));
       }

@@ -9,14 +9,8 @@ import { awaitedBy } from "../../core/leader/awaited-units.ts";
 import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
-import { asIf, refuseUnloadable, refuseUnstartable } from "../../core/leader/requests/checks.ts";
-import {
-  type GivenUnit,
-  isChange,
-  mapInTurns,
-  readGiven,
-  refuseNewFaults,
-} from "../../core/leader/requests/given-unit.ts";
+import { asIf, mapAsIf, refuseUnloadable, refuseUnstartable } from "../../core/leader/requests/checks.ts";
+import { type GivenUnit, isChange, readGiven, refuseNewFaults } from "../../core/leader/requests/given-unit.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import {
   bytesOf,
@@ -30,6 +24,7 @@ import {
   restartCommand,
 } from "../../core/leader/requests/requests.ts";
 import { type Submitted, submitUnits, warningsFor } from "../../core/leader/requests/submit.ts";
+import { mapInTurns, timedCheck } from "../../core/leader/requests/turns.ts";
 import { isRunning } from "../../core/reconcile/plan.ts";
 import { isGlobalLoadedOn } from "../../core/schedule/fleet-rules.ts";
 import type { View } from "../../core/schedule/view.ts";
@@ -153,7 +148,7 @@ export async function planRelease(
     return [];
   });
 
-  const units = (await mapInTurns(given, (unit) => readGiven(view, unit))).filter((unit) =>
+  const units = (await mapInTurns(leader, given, (unit) => readGiven(view, unit))).filter((unit) =>
     isChange(view, unit),
   );
 
@@ -167,7 +162,7 @@ export async function planRelease(
     return index;
   };
 
-  const changes = await mapInTurns(units, ({ name, text, hash, attachments: files }) => {
+  const changes = await mapInTurns(leader, units, ({ name, text, hash, attachments: files }) => {
     const known = view.state.units.get(name);
     return [name, { ...(known && { from: indexOf(known) }), to: indexOf({ text, hash, files }) }] as const;
   });
@@ -179,27 +174,39 @@ export async function planRelease(
   };
 
   const wereGlobal = new Set(view.catalog.globals);
-  const release = asIf(view, units, () => ({
-    command: units.length > 0 ? beginCommand(leader, units, plan, wereGlobal) : undefined,
-    units: units.map(
-      ({ name }): Submitted => ({
-        name,
-        outcome: view.state.units.has(name) ? "replaced" : "created",
-        warnings: warningsFor(view, name, true),
-      }),
-    ),
-  }));
+  const begin = () => (units.length > 0 ? beginCommand(leader, units, plan, wereGlobal) : undefined);
+  const command = await timedCheck(leader, submitted, () => asIf(view, units, begin));
 
-  return { ...release, submitted, bytes: release.command ? await checkSize(release.command, submitted) : 0 };
+  const results = await mapAsIf(
+    leader,
+    units,
+    units,
+    ({ name }, planned): Submitted => ({
+      name,
+      outcome: view.state.units.has(name) ? "replaced" : "created",
+      warnings: warningsFor(planned, name, true),
+    }),
+  );
+
+  return {
+    command,
+    units: results,
+    submitted,
+    bytes: command ? await checkSize(leader, command, submitted) : 0,
+  };
 }
 
 /** Refuses a rollout that does not fit into the log, or that would stop at a step that does not. Returns the size of the command. */
-async function checkSize(command: CommandOf<"rollout-begin">, submitted: readonly Unit[]): Promise<number> {
+async function checkSize(
+  leader: Leader,
+  command: CommandOf<"rollout-begin">,
+  submitted: readonly Unit[],
+): Promise<number> {
   const bytes = bytesOf(command);
   refuseOversized(bytes, `the rollout of ${command.plan.name}`, SHRINK_HINT);
 
   const byName = new Map(submitted.map((unit) => [unit.name, unit]));
-  await mapInTurns(command.steps, ({ units }) => {
+  await mapInTurns(leader, command.steps, ({ units }) => {
     const names = units.flatMap((name) => [name, ...ownedBy(byName.get(name))]);
     const definitions = names.map((name) => [byName.get(name)?.text, byName.get(name)?.attachments]);
     refuseOversized(bytesOf(definitions), `the change of ${listBriefly(units)}`, SHRINK_HINT);

@@ -4,7 +4,6 @@
 
 import type { Command } from "../../core/cluster/command.ts";
 import type { Leader } from "../../core/leader/leader.ts";
-import { TURN_UNITS } from "../../core/leader/requests/given-unit.ts";
 import type { Preparation, RequestHooks, Submission } from "../../core/leader/requests/hooks.ts";
 import type { View } from "../../core/schedule/view.ts";
 import type { Unit } from "../../core/unit/unit.ts";
@@ -67,7 +66,7 @@ async function prepare({ leader, units }: Submission, kept: ReadonlySet<Unit>): 
     if (warning) warnings.set(unit.name, warning);
   }
 
-  return { partsFor: () => [], unitsPerTurn: TURN_UNITS, warnings };
+  return { partsFor: () => [], warnings };
 }
 
 const formerVolume = (view: View, { name, flotilla }: Unit): string | undefined =>

@@ -3,6 +3,7 @@
 // running unit is not stopped for a definition that cannot start. submit.ts and requests.ts call them.
 
 import { describeError, FlotillaError } from "../../../util/error.ts";
+import { withCleanup } from "../../../util/time-limit.ts";
 import { callByAddress } from "../../cluster/machine-names.ts";
 import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
@@ -10,20 +11,22 @@ import { filesToVerify, overridingPath } from "../../machine/systemd/verify.ts";
 import { ADOPTION_HINT } from "../../reconcile/own-files.ts";
 import { isRunning } from "../../reconcile/plan.ts";
 import { type Growth, refuseGrowth } from "../../schedule/capacity.ts";
+import { createCatalog } from "../../schedule/catalog.ts";
 import { collisionsOf, type MachineCollision } from "../../schedule/collisions.ts";
 import { refusals } from "../../schedule/constraint.ts";
 import { admits } from "../../schedule/fleet-rules.ts";
 import type { View } from "../../schedule/view.ts";
-import { isWanted } from "../../schedule/wanted.ts";
+import { isWanted, storedUnits } from "../../schedule/wanted.ts";
 import { wholeText } from "../../unit/attachment.ts";
 import { hasLine } from "../../unit/file.ts";
 import { refuseUnplaceable } from "../../unit/name.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
-import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven } from "./given-unit.ts";
+import { changesInPlace, type GivenUnit, isChange, readGiven } from "./given-unit.ts";
 import type { UnitWarning } from "./hooks.ts";
 import { refuseForeignStops } from "./own-files.ts";
+import { mapInTurns, TURN_UNITS, timedCheck } from "./turns.ts";
 
 /** Refuses a unit that the cluster cannot take, at all or in this desired state. */
 export function checkUnit(unit: Unit, desired: Desired | undefined, format: number): void {
@@ -93,11 +96,12 @@ const belongsToMachine =
 export function checkGroups(view: View, units: readonly Unit[]): void {
   const { catalog } = view;
   asIf(view, units, () => {
+    const names = units.map(({ name }) => name);
+    refuseCycle("MachineOf=", names, (name) => catalog.get(name)?.fleet.machineOf ?? []);
+    refuseCycle("After=", names, (name) => catalog.get(name)?.flotilla.after ?? []);
+
     const checked = new Set<readonly string[]>();
     for (const unit of units) {
-      refuseCycle("MachineOf=", unit.name, (name) => catalog.get(name)?.fleet.machineOf ?? []);
-      refuseCycle("After=", unit.name, (name) => catalog.get(name)?.flotilla.after ?? []);
-
       const group = catalog.group(unit.name);
       if (!checked.has(group)) refuseSplit(view, unit.name);
       checked.add(group);
@@ -108,15 +112,36 @@ export function checkGroups(view: View, units: readonly Unit[]): void {
 /** Returns the result of `read` as if the cluster had these units. */
 export function asIf<T>({ catalog }: View, units: readonly Unit[], read: () => T): T {
   const before = units.map((unit) => ({ name: unit.name, unit: catalog.get(unit.name) }));
-  try {
+
+  const assume = (): T => {
     for (const unit of units) catalog.set(unit);
     return read();
-  } finally {
+  };
+
+  return withCleanup(assume, () => {
     for (const { name, unit } of before) {
       if (unit) catalog.set(unit);
       else catalog.delete(name);
     }
+  });
+}
+
+/** Like `mapInTurns`, with a view in which the cluster has these units. @throws FlotillaError `check-too-slow` */
+export async function mapAsIf<Item, Result>(
+  leader: Leader,
+  units: readonly Unit[],
+  items: readonly Item[],
+  check: (item: Item, view: View) => Result,
+): Promise<Result[]> {
+  const { view } = leader;
+  if (units.length <= TURN_UNITS) {
+    return timedCheck(leader, items, () => asIf(view, units, () => items.map((item) => check(item, view))));
   }
+
+  // The leader's own catalog must be right between the turns.
+  const draft = { ...view, catalog: createCatalog() };
+  await mapInTurns(leader, [...storedUnits(view), ...units], draft.catalog.set);
+  return mapInTurns(leader, items, (item) => check(item, draft));
 }
 
 function refuseSplit({ catalog, homeOf }: View, name: string): void {
@@ -149,28 +174,57 @@ const cycles = {
   ],
 } as const;
 
+/** Refuses the first of `names` that lies on a cycle. */
 function refuseCycle(
   option: keyof typeof cycles,
-  name: string,
+  names: readonly string[],
   peersOf: (unit: string) => readonly string[],
 ): void {
   const [code, hint] = cycles[option];
-  const paths = [[name]];
-  const seen = new Set<string>();
+  const candidates = leadingToCycles(names, peersOf);
 
-  for (const path of paths) {
-    for (const peer of peersOf(path.at(-1) ?? "")) {
-      if (peer === name) {
-        throw new FlotillaError(code, `${option} forms a cycle: ${[...path, name].join(" -> ")}`, {
-          at: name,
-          hint,
-        });
+  for (const name of names.filter((one) => candidates.has(one))) {
+    const paths = new Map([[name, name]]);
+    for (const [last, path] of paths) {
+      for (const peer of peersOf(last)) {
+        if (peer === name) {
+          throw new FlotillaError(code, `${option} forms a cycle: ${path} -> ${name}`, { at: name, hint });
+        }
+
+        if (!paths.has(peer)) paths.set(peer, `${path} -> ${peer}`);
       }
-
-      if (!seen.has(peer)) paths.push([...path, peer]);
-      seen.add(peer);
     }
   }
+}
+
+/** The units from which a cycle can be reached. It takes linear time, whereas a search from each unit of a chain would not. */
+function leadingToCycles(
+  names: readonly string[],
+  peersOf: (unit: string) => readonly string[],
+): Set<string> {
+  const units = new Set(names);
+  const namers = new Map<string, string[]>(names.map((name) => [name, []]));
+  for (const unit of units) {
+    for (const peer of peersOf(unit)) {
+      if (!units.has(peer)) namers.set(peer, []);
+      units.add(peer);
+      namers.get(peer)?.push(unit);
+    }
+  }
+
+  // Removes the units without peers, then those that name only removed units, and so on.
+  const peersLeft = new Map([...units].map((unit) => [unit, peersOf(unit).length]));
+  const removed = [...units].filter((unit) => peersLeft.get(unit) === 0);
+  for (const unit of removed) {
+    units.delete(unit);
+    for (const namer of namers.get(unit) ?? []) {
+      const left = (peersLeft.get(namer) ?? 0) - 1;
+      peersLeft.set(namer, left);
+      if (left === 0) removed.push(namer);
+    }
+  }
+
+  return units;
 }
 
 /**
@@ -299,19 +353,21 @@ export async function refuseUnloadable(leader: Leader, given: readonly GivenUnit
   const { view, controllers, log } = leader;
   await untilObserved(leader);
 
-  const byMachine = new Map<string, Unit[]>();
-  await mapInTurns(given, (file) => {
+  const changes = await mapInTurns(leader, given, (file) => {
     const { name } = file;
     const machines = view.catalog.globals.has(name) ? [...controllers.keys()] : [view.homeOf(name) ?? ""];
     const machine = machines.find((id) => isRunning({ active: controllers.get(id)?.units?.of(name).active }));
-    if (machine === undefined) return;
+    if (machine === undefined) return [];
 
     const unit = readGiven(view, file);
-    if (isChange(view, unit)) byMachine.set(machine, [...(byMachine.get(machine) ?? []), unit]);
+    return isChange(view, unit)
+      ? [{ machine, name, files: filesToVerify(name, unit.text, unit.attachments) }]
+      : [];
   });
 
-  const verify = async ([machine, units]: [string, Unit[]]): Promise<void> => {
-    const files = units.flatMap(({ name, text, attachments }) => filesToVerify(name, text, attachments));
+  const verify = async (machine: string): Promise<void> => {
+    const units = changes.flat().filter((change) => change.machine === machine);
+    const files = units.flatMap((unit) => unit.files);
     const warnings = await controllers
       .get(machine)
       ?.link?.verifyUnits(files)
@@ -338,7 +394,7 @@ export async function refuseUnloadable(leader: Leader, given: readonly GivenUnit
     );
   };
 
-  await Promise.all([...byMachine].map(verify));
+  await Promise.all([...new Set(changes.flat().map(({ machine }) => machine))].map(verify));
 }
 
 /** Refuses to stop running units that could not start again: those that `given` changes, and the `restarted` ones. */
@@ -349,7 +405,7 @@ export async function refuseUnstartable(
 ): Promise<void> {
   const { view } = leader;
   const known = given.filter(({ name }) => view.state.units.has(name));
-  const definitions = await mapInTurns(known, (file) => {
+  const definitions = await mapInTurns(leader, known, (file) => {
     const unit = readGiven(view, file);
     return isChange(view, unit) && !changesInPlace(view, unit) ? [unit] : [];
   });

@@ -1,5 +1,4 @@
-// Parses the units of a request, and compares them with the cluster's definitions. A request may have thousands, so
-// `mapInTurns` spreads that work over several turns of the event loop, which lets leases be renewed in between.
+// Parses the units of a request, and compares them with the cluster's definitions.
 
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
@@ -97,41 +96,4 @@ export const changesInPlace = (view: View, unit: Unit): boolean =>
 export function isChange({ state }: View, { name, text, attachments }: Unit): boolean {
   const known = state.units.get(name);
   return known?.text !== text || !isSameFiles(known.files ?? [], attachments);
-}
-
-/** How many units are parsed in one turn of the event loop. */
-export const TURN_UNITS = 25;
-
-/** Fewer units fill a turn if they are long. */
-const TURN_CHARACTERS = 64 * 1024;
-
-/** A renewal takes several turns and a round trip. After a unit of this length, it gets the time for them. */
-const LONG_UNIT_CHARACTERS = 2 * TURN_CHARACTERS;
-const LONG_UNIT_PAUSE_MS = 50;
-
-/** The length of a submitted or parsed unit with its drop-ins; 0 for any other item. */
-function lengthOf(item: unknown): number {
-  const { text = "", attachments = [], files = attachments } = item as Partial<GivenUnit & Unit>;
-  return files.reduce((sum, file) => sum + (file.kind === "drop-in" ? file.text.length : 0), text.length);
-}
-
-export async function mapInTurns<Item, Result>(
-  items: readonly Item[],
-  map: (item: Item) => Result,
-  perTurn = TURN_UNITS,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  let characters = 0;
-  for (const item of items) {
-    const length = lengthOf(item);
-    characters += length;
-    if (results.push(map(item)) % perTurn !== 0 && characters < TURN_CHARACTERS) continue;
-
-    characters = 0;
-    await new Promise((resolve) =>
-      length < LONG_UNIT_CHARACTERS ? setImmediate(resolve) : setTimeout(resolve, LONG_UNIT_PAUSE_MS),
-    );
-  }
-
-  return results;
 }

@@ -28,8 +28,6 @@ export type Stage = "parsed" | "prepared" | "expanded";
 export interface Preparation {
   /** Further generated units. They replace those that the cluster has. */
   partsFor(unit: Unit): readonly Unit[];
-  /** How many calls of `partsFor` fit into one turn of the event loop. */
-  readonly unitsPerTurn: number;
   /** By the names of units. */
   readonly warnings: ReadonlyMap<string, string>;
 }
@@ -67,6 +65,8 @@ interface SubmissionHooks {
   beforeSubmit?(leader: Leader, given: readonly GivenUnit[]): Promise<void>;
   /** Checks one unit by itself, also when only its desired state changes. */
   checkUnit?(unit: Unit): void;
+  /** The lists of a unit that are compared in pairs, and are therefore limited, by what they contain. */
+  listsOf?(unit: Unit): Readonly<Record<string, readonly unknown[]>>;
   readonly checkSubmission?: { readonly [S in Stage]?: (submission: Submission) => void };
   /** Asks the machines what the generated units depend on. The `kept` units keep the generated units that they have. */
   prepare?(submission: Submission, kept: ReadonlySet<Unit>): Promise<Preparation>;

@@ -12,7 +12,8 @@ import type { Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { resultOf } from "../propose.ts";
 import { asIf } from "./checks.ts";
-import { isChange, mapInTurns } from "./given-unit.ts";
+import { isChange } from "./given-unit.ts";
+import { mapInTurns, timedCheck } from "./turns.ts";
 
 type SubmitCommand = CommandOf<"submit">;
 
@@ -51,14 +52,14 @@ export async function proposeSubmission(
   key: string,
   expectSpace: (bytes: number) => void,
 ): Promise<unknown> {
-  const { view, propose, clients } = leader;
-  const { state } = view;
+  const { propose, clients } = leader;
+  const { state } = leader.view;
 
   // A repeated request may be divided differently, so only the last part is remembered. The others change nothing twice.
   const lastKey = `${key}/last`;
   if (state.answers.has(lastKey)) return outcomesOf(state, whole);
 
-  const { commands, bytes } = await divideSubmission(view, whole, units);
+  const { commands, bytes } = await divideSubmission(leader, whole, units);
   if (commands[0] === whole || state.answers.has(key)) return resultOf(await propose(whole, key));
 
   const outcomes = outcomesOf(state, whole);
@@ -88,11 +89,14 @@ interface Division {
  * @throws FlotillaError `proposal-too-large` if units that have to change together do not fit
  */
 export async function divideSubmission(
-  view: View,
+  leader: Leader,
   whole: SubmitCommand,
   units: readonly Unit[],
 ): Promise<Division> {
-  const sizes = new Map(await mapInTurns(whole.units, (unit) => [unit.name, bytesOf(unit) + 1] as const));
+  const { view } = leader;
+  const sizes = new Map(
+    await mapInTurns(leader, whole.units, (unit) => [unit.name, bytesOf(unit) + 1] as const),
+  );
 
   const sizeOf = (names: readonly string[]): number =>
     names.reduce((sum, name) => sum + (sizes.get(name) ?? 0), 0);
@@ -101,17 +105,19 @@ export async function divideSubmission(
   if (bytes <= COMMAND_BYTES_MAX) return { commands: [whole], bytes };
 
   const changed = new Set(
-    (await mapInTurns(units, (unit) => (isChange(view, unit) ? unit.name : []))).flat(),
+    (await mapInTurns(leader, units, (unit) => (isChange(view, unit) ? unit.name : []))).flat(),
   );
 
-  const { inactive, active } = inseparable(view, whole, units, changed);
+  const { inactive, active } = await timedCheck(leader, units, () =>
+    inseparable(view, whole, units, changed),
+  );
   const { desired, ...definitions } = whole;
   const commands: Division["commands"][number][] = [
     ...pack(inactive, sizeOf).map((names) => partOf(view, definitions, names)),
     ...pack(active, sizeOf).map((names) => partOf(view, whole, names)),
   ];
 
-  await mapInTurns(commands, (command) => {
+  await mapInTurns(leader, commands, (command) => {
     const names = command.kind === "submit" ? command.units.map(({ name }) => name) : [];
     refuseOversized(bytesOf(command), `the change of ${listBriefly(names)}`, SHRINK_HINT);
   });

@@ -2,7 +2,7 @@
 // their parts: generated units that go with their owner, such as a backup unit. All units of a request are accepted or
 // refused together. Start at `submitUnits`; checks.ts has the core's checks.
 
-import { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import type { CommandOf } from "../../cluster/command.ts";
 import { nameMachines } from "../../cluster/machine-names.ts";
 import type { Desired } from "../../cluster/state.ts";
@@ -25,15 +25,18 @@ import {
   checkGroups,
   checkNewNames,
   checkUnit,
+  mapAsIf,
   refuseOutgrown,
   refuseTakenClaims,
   warningsOfClaims,
 } from "./checks.ts";
 import { refuseUnplaceableExclusive } from "./exclusivity.ts";
-import { changesInPlace, type GivenUnit, isChange, mapInTurns, readGiven, TURN_UNITS } from "./given-unit.ts";
+import { changesInPlace, type GivenUnit, isChange, readGiven } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
+import { refuseLongLists } from "./long-lists.ts";
 import { warningsOfNamedUnits } from "./named-units.ts";
 import { type Competitors, comingExclusive, refuseSecondRuns } from "./own-files.ts";
+import { mapInTurns, timedCheck } from "./turns.ts";
 
 /** The result for one submitted unit, with warnings for its author. */
 export interface Submitted {
@@ -59,41 +62,47 @@ export async function submitUnits(
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
   const { desired, replace } = options;
-  const wanted = await mapInTurns(given, (unit) => readGiven(view, unit));
+  const wanted = await mapInTurns(leader, given, (unit) => readGiven(view, unit));
   const submission: Submission = { leader, given, options, units: wanted };
 
-  await mapInTurns(wanted, (unit) => checkUnit(unit, desired, view.state.format));
-  checkStage("parsed", submission);
+  await mapInTurns(leader, wanted, (unit) => checkUnit(unit, desired, view.state.format));
+  if (!options.isStep)
+    await mapInTurns(leader, wanted, (unit) => isChange(view, unit) && refuseLongLists(unit));
+  await checkStage("parsed", submission);
 
   await checkNewNames(leader, wanted);
   for (const unit of wanted) if (view.state.units.get(unit.name)?.text !== unit.text) refuseEmpty(unit);
 
   // New parts would restart a running unit, although its definition is the same.
-  const kept = new Set(wanted.filter((unit) => keepsParts(view, unit, replace && !isUp(leader, unit.name))));
+  const keeps = await mapInTurns(leader, wanted, (unit) =>
+    keepsParts(view, unit, replace && !isUp(leader, unit.name)),
+  );
+  const kept = new Set(wanted.filter((_, index) => keeps[index]));
   const preparations: Preparation[] = [];
   for (const { prepare } of hooksOf("requests")) {
     if (prepare) preparations.push(await prepare(submission, kept));
   }
 
-  refuseTaken(view, wanted);
-  checkStage("prepared", submission);
+  await timedCheck(leader, wanted, () => refuseTaken(view, wanted));
+  await checkStage("prepared", submission);
 
-  const parts = await mapInTurns(
-    wanted,
-    (unit) => [...partsFor(view, unit, kept.has(unit)), ...preparations.flatMap((one) => one.partsFor(unit))],
-    Math.min(TURN_UNITS, ...preparations.map(({ unitsPerTurn }) => unitsPerTurn)),
-  );
+  const parts = await mapInTurns(leader, wanted, (unit) => [
+    ...partsFor(view, unit, kept.has(unit)),
+    ...preparations.flatMap((one) => one.partsFor(unit)),
+  ]);
 
   const units = [...parts.flat(), ...wanted];
-  checkGroups(view, units);
-  checkStage("expanded", { ...submission, units });
-  if (replace) refuseOutgrown(view, units);
+  await timedCheck(leader, units, () => checkGroups(view, units));
+  await checkStage("expanded", { ...submission, units });
+  if (replace) await timedCheck(leader, units, () => refuseOutgrown(view, units));
 
   // Without `replace`, a known unit keeps its definition.
   const resulting = units.map((unit) => (replace ? unit : (view.catalog.get(unit.name) ?? unit)));
-  refuseTakenClaims(view, resulting, desired);
-  if (!options.isStep) refuseFaults(view, resulting);
-  if ((desired ?? "launched") === "launched") refuseUnplaceableExclusive(leader, resulting);
+  await timedCheck(leader, units, () => refuseTakenClaims(view, resulting, desired));
+  if (!options.isStep) await refuseFaults(leader, resulting);
+  if ((desired ?? "launched") === "launched") {
+    await timedCheck(leader, units, () => refuseUnplaceableExclusive(leader, resulting));
+  }
 
   const affected = namesOf(
     resulting.filter((unit) => (desired ?? "inactive") !== "inactive" || isChange(view, unit)),
@@ -110,35 +119,42 @@ export async function submitUnits(
 
   const takeovers = await refuseSecondRuns(
     leader,
-    asIf(view, resulting, coming),
+    await timedCheck(leader, units, () => asIf(view, resulting, coming)),
     namesOf(wanted).filter((name) => !view.state.units.has(name)),
   );
 
-  const outcomes = await agree(submitCommand({ ...submission, units }), units);
+  const command = await timedCheck(leader, units, () => submitCommand({ ...submission, units }));
+  const outcomes = await agree(command, units);
   const asked = new Set(namesOf(wanted));
   const own = (outcomes as Omit<Submitted, "warnings">[]).filter(({ name }) => asked.has(name));
 
-  return mapInTurns(own, (one) => {
+  // The units are stored by now, so a slow check can no longer refuse them.
+  const ofState = await mapInTurns(leader, own, ({ name }) => warningsFor(view, name, false, asked)).catch(
+    (error) => {
+      if (!hasCode(error, "check-too-slow")) throw error;
+      return own.map(() => [{ line: 1, message: `warnings may be missing, because ${error.message}` }]);
+    },
+  );
+
+  return own.map((one, index) => {
     const found = [
       takeovers.get(one.name) ?? [],
       ...preparations.map(({ warnings }) => warnings.get(one.name) ?? []),
     ].flat();
 
     const named = found.map((text) => ({ line: 1, message: nameMachines(text, view.state.machines) }));
-    return { ...one, warnings: [...warningsFor(view, one.name, false, asked), ...named] };
+    return { ...one, warnings: [...(ofState[index] ?? []), ...named] };
   });
 }
 
 /** @throws FlotillaError `unit-file-invalid` */
-function refuseFaults(view: View, units: readonly Unit[]): void {
-  const changed = units.filter((unit) => isChange(view, unit));
+async function refuseFaults(leader: Leader, units: readonly Unit[]): Promise<void> {
+  const changed = units.filter((unit) => isChange(leader.view, unit));
   const names = new Set(namesOf(changed));
 
-  asIf(view, changed, () => {
-    for (const unit of changed) {
-      const fault = findingsFor(view, unit, true, names).find(({ isFault }) => isFault);
-      if (!fault) continue;
-
+  await mapAsIf(leader, changed, changed, (unit, view) => {
+    const fault = findingsFor(view, unit, true, names).find(({ isFault }) => isFault);
+    if (fault) {
       throw new FlotillaError("unit-file-invalid", fault.message, {
         at: unit.name,
         hint: "nothing was changed",
@@ -157,8 +173,11 @@ const findingsFor = (
   ...warningsOfNamedUnits(view, unit, submitted),
 ];
 
-function checkStage(stage: Stage, submission: Submission): void {
-  for (const { checkSubmission } of hooksOf("requests")) checkSubmission?.[stage]?.(submission);
+async function checkStage(stage: Stage, submission: Submission): Promise<void> {
+  for (const { checkSubmission } of hooksOf("requests")) {
+    const check = checkSubmission?.[stage];
+    if (check) await timedCheck(submission.leader, submission.units, () => check(submission));
+  }
 }
 
 const namesOf = (units: readonly Unit[]): string[] => units.map(({ name }) => name);
@@ -197,8 +216,8 @@ function submitCommand(submission: Submission): CommandOf<"submit"> {
 /** The implicit instances that cease to be so with these definitions. */
 function endedInstances(view: View, units: readonly Unit[]): ImplicitInstance[] {
   const before = [...implicitInstances(view.catalog).values()];
-  if (before.length === 0) return [];
 
+  // Also if there were none, because the new instances must be parsed while that can still be refused.
   const after = asIf(view, units, () => implicitInstances(view.catalog));
   return before.filter(({ unit }) => !after.has(unit.name));
 }

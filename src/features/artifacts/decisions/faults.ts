@@ -40,14 +40,14 @@ export function usedPathsOf(unit: Unit): UsedPath[] {
 
   const use = (word: string, role: UsedPath["role"], needsInterpreter = false): void => {
     const text = unit.isTemplate ? word : expandSpecifiers(word, ctx.name);
-    const match = /^(?:[\w-]+=)?\$\{ARTIFACT\}(?:\/+([^%$*?\\\s]*))?$/.exec(text ?? "");
+    const match = /^(?:[\w-]+=)?\$\{ARTIFACT\}(?:\/+(?!\/)([^%$*?\\\s]*))?$/.exec(text ?? "");
     if (match) used.push({ path: match[1] ?? "", role, needsInterpreter });
   };
 
   use(values("WorkingDirectory").at(-1) ?? "", "directory");
 
   let needsInterpreter =
-    !/^\s*(RequiresMountsFor\s*=|(Requires|BindsTo|Wants)\s*=.*\.(service|mount)\b)/m.test(
+    !/^[ \t]*(RequiresMountsFor\s*=|(Requires|BindsTo|Wants)\s*=.*\.(service|mount)\b)/m.test(
       wholeText(unit.text, unit.attachments),
     );
 

@@ -27,7 +27,7 @@ export interface AdaptedFiles {
 const containerSection = /^\[Container\][ \t]*\n(?:(?!\[).*(?:\n|$))*/gm;
 
 /** An assignment that neither continues a line nor is continued. */
-const assignment = /(?<!\\\n)^[ \t]*(\w+)[ \t]*=[ \t]*(.*[^\s\\])[ \t]*$/gm;
+const assignment = /(?<!\\\n)^[ \t]*(\w+)[ \t]*=[ \t]*(?![ \t])(.*[^\s\\])[ \t]*$/gm;
 
 /** The text of a Quadlet file with its drop-ins. */
 const wholeText = (files: readonly QuadletFile[], source: string): string =>

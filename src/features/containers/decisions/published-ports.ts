@@ -33,7 +33,8 @@ function rangesOf(unit: Unit): PortRange[] {
 /** The container's port to which this TCP port of the machine leads. */
 export function containerPortOf(unit: Unit, port: number): number | undefined {
   for (const { value } of listOf(contextOf(unit), "X-Container", "PublishPort")) {
-    const [, first, last = first, target] = /(\d+)(?:-(\d+))?:(\d+)(?:-\d+)?(?:\/tcp)?$/.exec(value) ?? [];
+    const [, first, last = first, target] =
+      /(?<!\d)(\d+)(?:-(\d+))?:(\d+)(?:-\d+)?(?:\/tcp)?$/.exec(value) ?? [];
     if (Number(first) <= port && port <= Number(last)) return Number(target) + port - Number(first);
   }
 

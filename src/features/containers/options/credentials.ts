@@ -10,6 +10,6 @@ export function servesOnlyPull({ text, attachments, flotilla }: Unit, file: Atta
   if (!flotilla.image || !isCredentials(file)) return false;
 
   const others = attachments.filter((one) => one !== file).map((one) => one.text);
-  const uses = [text, ...others].join("\n").replace(/^\s*Secret\s*=.*/gm, "");
+  const uses = [text, ...others].join("\n").replace(/^[ \t]*Secret\s*=.*/gm, "");
   return !uses.includes(file.name) && !/flotilla-files\/%n(?!\/\.?\w)/.test(uses);
 }

@@ -11,7 +11,7 @@ export interface PodmanObject {
 
 /** The network or volume that the service with this text creates, if any. */
 export function objectOf(kind: "Network" | "Volume", text = ""): PodmanObject | undefined {
-  const name = /^ExecStart=.* create --ignore (?:.* )?([\w.%-]+)$/m.exec(text)?.[1];
+  const name = /^ExecStart=(?=.* create --ignore ).* ([\w.%-]+)$/m.exec(text)?.[1];
   if (name === undefined || !text.includes(`[X-${kind}]`)) return undefined;
 
   const settings = parseUnitFile(text, name).entries.flatMap((entry) =>

@@ -1,7 +1,6 @@
 // Compares new definitions with the volumes and containers that Podman already has on the machines.
 
 import { givenName } from "../../../core/cluster/machine-names.ts";
-import { TURN_UNITS } from "../../../core/leader/requests/given-unit.ts";
 import type { Preparation, RequestHooks, Submission } from "../../../core/leader/requests/hooks.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -15,7 +14,7 @@ async function prepare(submission: Submission): Promise<Preparation> {
     if (warning) warnings.set(unit.name, warning);
   }
 
-  return { partsFor: () => [], unitsPerTurn: TURN_UNITS, warnings };
+  return { partsFor: () => [], warnings };
 }
 
 /** Names the owner's containers that a start of these units would set aside, by unit. */

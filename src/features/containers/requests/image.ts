@@ -3,6 +3,7 @@
 
 import type { Leader } from "../../../core/leader/leader.ts";
 import { type GivenUnit, readGiven } from "../../../core/leader/requests/given-unit.ts";
+import { timedCheck } from "../../../core/leader/requests/turns.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import { isEligible, isInstalled } from "../../artifacts/decisions/delivery.ts";
@@ -30,7 +31,7 @@ export const resolveImage = (leader: Leader, given: GivenUnit): Promise<Resoluti
 
 async function resolve(leader: Leader, given: GivenUnit): Promise<Resolution> {
   const { view, controllers, artifacts } = leader;
-  const unit = readGiven(view, given);
+  const unit = await timedCheck(leader, [given], () => readGiven(view, given));
   const wanted = wantedImageOf(unit);
   if (!wanted) throw new FlotillaError("request-invalid", `${unit.name} has no image that can be pinned`);
 

@@ -44,7 +44,7 @@ const unreachable =
 /** The name that Docker would pull. */
 function dockerNameOf(reference: string): string {
   if (!reference.includes("/")) return `docker.io/library/${reference}`;
-  return /^([^/]*[.:][^/]*|localhost)\//.test(reference) ? reference : `docker.io/${reference}`;
+  return /^([^/.:]*[.:][^/]*|localhost)\//.test(reference) ? reference : `docker.io/${reference}`;
 }
 
 /** Has Podman pull an image, which is cheap if it has the image already. The machine's tags stay as they are. */

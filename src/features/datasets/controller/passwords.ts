@@ -2,7 +2,8 @@
 // tries it before the submission is accepted.
 
 import type { Leader } from "../../../core/leader/leader.ts";
-import { type GivenUnit, mapInTurns, readGiven } from "../../../core/leader/requests/given-unit.ts";
+import { type GivenUnit, readGiven } from "../../../core/leader/requests/given-unit.ts";
+import { mapInTurns } from "../../../core/leader/requests/turns.ts";
 import type { Catalog } from "../../../core/schedule/catalog.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
 import { attachedFile, parseEnvironmentFile } from "../../../core/unit/environment-file.ts";
@@ -47,7 +48,9 @@ export async function checkPasswords(leader: Leader, given: readonly GivenUnit[]
     return known && dataSecretOf(known);
   });
 
-  const changes = await mapInTurns(withSecret, (one) => changedPasswords(view.catalog, readGiven(view, one)));
+  const changes = await mapInTurns(leader, withSecret, (one) =>
+    changedPasswords(view.catalog, readGiven(view, one)),
+  );
   for (const [by, password] of new Map(changes.flat())) {
     const home = view.state.machines.get(view.homeOf(by) ?? "");
     if (!home || !controllers.get(home.id)?.link) continue;

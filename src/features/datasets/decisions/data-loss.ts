@@ -110,15 +110,25 @@ function unreplicatedDirectoriesOf(catalog: Catalog, name: string): StateDirecto
 export function directoriesLeftByMove(catalog: Catalog, name: string): StateDirectory[] {
   const all = unreplicatedDirectoriesOf(catalog, name);
 
+  // In this order, each directory is directly followed by those inside it.
+  const keyOf = ({ kind, text }: StateDirectory): string =>
+    `${kind === "container"} ${text.replace(/\/?$/, "/")}`;
+
   // Data= is the most specific statement about a directory, and has its own remedy.
-  const ranked = all.toSorted(
-    (a, b) => a.text.length - b.text.length || Number(b.kind === "data") - Number(a.kind === "data"),
-  );
+  const ranked = all
+    .map((one) => ({ one, key: keyOf(one), rank: one.kind === "data" ? 0 : 1 }))
+    .sort((a, b) => (a.key === b.key ? a.rank - b.rank : a.key < b.key ? -1 : 1));
 
-  const contains = (outer: StateDirectory, inner: StateDirectory): boolean =>
-    (outer.kind === "container") === (inner.kind === "container") && isBelow(inner.text, outer.text);
+  const outermost = new Set<StateDirectory>();
+  let outer: string | undefined;
+  for (const { one, key } of ranked) {
+    if (outer !== undefined && key.startsWith(outer)) continue;
 
-  return all.filter((one) => ranked.find((other) => contains(other, one)) === one);
+    outer = key;
+    outermost.add(one);
+  }
+
+  return all.filter((one) => outermost.has(one));
 }
 
 /** The directories that a unit would lack after a failover. */

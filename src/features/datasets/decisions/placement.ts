@@ -281,8 +281,9 @@ export function unitsWithData(view: View, units: Iterable<string>): string[] {
   });
 }
 
-export const isPinned = ({ catalog }: View, unit: string): boolean =>
-  catalog.group(unit).some((name) => catalog.get(name)?.fleet.machineId !== undefined);
+export const isPinned = ({ catalog }: View, unit: string): boolean => pinnedInGroup(catalog, unit).length > 0;
+
+const pinnedInGroup = groupFilter(({ fleet }) => fleet.machineId !== undefined);
 
 /** Returns the losses that a planned move of these units would cause. */
 export function lossesOfMove(view: View, units: Iterable<string>): PlannedLoss[] {

@@ -36,7 +36,7 @@ const decode = (value: string): string =>
 
 export function parseLocation(text: string): Location | undefined {
   const fields = new Map(
-    [...text.matchAll(/(\w+)=(\S+)/g)].map(([, key, value = ""]) => [key, decode(value)]),
+    [...text.matchAll(/\b(\w+)=(\S+)/g)].map(([, key, value = ""]) => [key, decode(value)]),
   );
 
   const kind = [...policies, "undeclared" as const, "local" as const].find(

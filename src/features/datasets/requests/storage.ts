@@ -5,8 +5,9 @@
 
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { asIf } from "../../../core/leader/requests/checks.ts";
-import { isChange, TURN_UNITS } from "../../../core/leader/requests/given-unit.ts";
+import { mapAsIf } from "../../../core/leader/requests/checks.ts";
+import { isChange } from "../../../core/leader/requests/given-unit.ts";
+import { TURN_UNITS } from "../../../core/leader/requests/turns.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow, normalizePath } from "../../../core/unit/values.ts";
@@ -157,18 +158,21 @@ export async function checkExistingFiles(
   const names = units.filter(isNew).map(({ name }) => name);
   if (names.length === 0) return;
 
-  const searches = asIf(view, units, () =>
-    names.flatMap((name) => searchFor(view, name, storages.get(name)?.paths) ?? []),
-  );
+  const searches = (
+    await mapAsIf(
+      leader,
+      units,
+      names,
+      (name, planned) => searchFor(planned, name, storages.get(name)?.paths) ?? [],
+    )
+  ).flat();
   if (searches.length === 0) return;
 
   const findings = await findFiles(leader, searches);
-  asIf(view, units, () => {
-    for (const search of searches) {
-      const { conflict } = decideFirstStart(view, search, findings);
-      if (conflict) {
-        throw new FlotillaError("data-ambiguous", conflict.message, { at: search.unit, hint: conflict.hint });
-      }
+  await mapAsIf(leader, units, searches, (search, planned) => {
+    const { conflict } = decideFirstStart(planned, search, findings);
+    if (conflict) {
+      throw new FlotillaError("data-ambiguous", conflict.message, { at: search.unit, hint: conflict.hint });
     }
   });
 }

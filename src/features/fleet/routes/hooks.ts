@@ -66,7 +66,7 @@ function writeToken(page: number): string {
 }
 
 function readToken(token: string): number {
-  const odd = /[^A-Za-z0-9_-]/.exec(token.replace(/=+$/, ""));
+  const odd = /[^A-Za-z0-9_-]/.exec(token.replace(/(?<!=)=+$/, ""));
   if (odd || token.length % 4 !== 0) {
     throw invalid(`illegal base64 data at input byte ${odd?.index ?? Math.floor(token.length / 4) * 4}`);
   }

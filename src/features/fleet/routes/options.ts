@@ -54,7 +54,7 @@ const line = ({ name, value }: UnitOption): string => {
   const lines = value.split("\n");
   const isComment = (text: string) => /^[ \t]*[#;]/.test(text);
   const last = lines.findLastIndex((text, at) => at === 0 || !isComment(text));
-  const isOpen = (/\\+$/.exec(lines[last] ?? "")?.[0].length ?? 0) % 2 === 1;
+  const isOpen = (/(?<!\\)\\+$/.exec(lines[last] ?? "")?.[0].length ?? 0) % 2 === 1;
   const end = !isOpen ? "" : last === lines.length - 1 ? " " : "\n";
 
   return `${name}=${value}${end}\n`;

@@ -180,10 +180,13 @@ export function caddySites(
     if (!sites.has(originOf(site))) sites.set(originOf(site), lines());
   };
 
+  const byOrigin = new Map<string, ServedRoute[]>(declared.map((route) => [originOf(route), []]));
+  for (const route of declared) byOrigin.get(originOf(route))?.push(route);
+
   for (const route of declared) {
     add(route, () => [
       ...(route.isSecure ? secureImports : ["import site"]),
-      ...proxyLines(declared.filter((other) => originOf(other) === originOf(route))),
+      ...proxyLines(byOrigin.get(originOf(route)) ?? []),
     ]);
   }
 

@@ -47,7 +47,7 @@ const readExposures = ({ view, controllers, log }: Leader): Promise<(Exposure & 
 /** Warns only of what a submission newly exposes, because the cluster cannot see a remedy such as the provider's firewall. */
 export async function warnOfExposure({ leader, units }: Submission): Promise<Preparation> {
   const warnings = new Map<string, string>();
-  const preparation = { partsFor: () => [], unitsPerTurn: Number.POSITIVE_INFINITY, warnings };
+  const preparation = { partsFor: () => [], warnings };
   const isRouted = (unit: Unit): boolean => !unit.isTemplate && sitesOf(unit).length > 0;
   const routed = units.filter(isRouted);
   if (routed.length === 0) return preparation;

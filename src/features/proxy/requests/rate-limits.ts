@@ -31,7 +31,10 @@ function exceededLimit(machines: number, hosts: readonly string[]): string | und
   }
 
   const domains = [...new Set(hosts)].map(domainOf);
-  const countOf = (domain: string): number => domains.filter((other) => other === domain).length;
+  const counts = new Map<string, number>();
+  const countOf = (domain: string): number => counts.get(domain) ?? 0;
+  for (const domain of domains) counts.set(domain, countOf(domain) + 1);
+
   const full = domains.find((domain) => countOf(domain) * machines > weeklyLimits.perDomain);
   return full && `${weeklyLimits.perDomain} a week for the ${countOf(full)} hosts of ${full}`;
 }

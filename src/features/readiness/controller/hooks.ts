@@ -5,7 +5,7 @@
 import type { Controller, ControllerHooks } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue } from "../../../core/leader/queue.ts";
-import { mapInTurns } from "../../../core/leader/requests/given-unit.ts";
+import { mapInTurns } from "../../../core/leader/requests/turns.ts";
 import { nestedMountsOf } from "../../containers/scripts/pinned-mounts.ts";
 import { specOf } from "../../datasets/decisions/spec.ts";
 import { updateObstacles } from "../decisions/obstacles.ts";
@@ -148,6 +148,7 @@ export const hooks: ControllerHooks = {
 
     const checks = (
       await mapInTurns(
+        leader,
         running,
         (unit) => certainCheckOf(leader.view, unit, nestedMountsOf(leader.view, unit)) ?? [],
       )

@@ -1,6 +1,5 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { mapInTurns } from "../../../../src/core/leader/requests/given-unit.ts";
 import { maxEntryBytes } from "../../../../src/core/raft/proposals.ts";
 import { parseUnit, parseUnitWith } from "../../../../src/core/unit/unit.ts";
 import { dryRun } from "../../../../src/features/apply/requests.ts";
@@ -44,7 +43,7 @@ async function withLog(run: (cluster, log: { left: number; submissions: number }
 
 const desiredOf = ({ replica }) => [...replica.state.units.values()].map(({ desired }) => desired);
 
-test("long units are parsed in separate turns, and only once while their files are the same", async () => {
+test("a long unit is parsed only once while its files are the same", () => {
   const text = `[X-Flotilla]\nSecret=s\n[Service]\nExecStart=/bin/x\n${"Environment=A=b\n".repeat(5_000)}`;
   const read = (secret) => parseUnitWith("a.service", text, [{ kind: "file", name: "s", text: secret }]);
   assert.is(read("one").flotilla, read("one").flotilla);
@@ -52,11 +51,6 @@ test("long units are parsed in separate turns, and only once while their files a
   const stored = structuredClone(read("one").attachments);
   assert.is(parseUnit("a.service", text, "a.service", stored).attachments, stored);
   assert.equal([read("two").attachments[0].text, read("two").attachments[0].isSecret], ["two", true]);
-
-  const order = [];
-  setImmediate(() => order.push("heartbeat"));
-  await mapInTurns([{ text }, { text }], () => order.push("unit"));
-  assert.equal(order, ["unit", "heartbeat", "unit"]);
 });
 
 test("an interrupted submission has started nothing, and the same request completes it", () =>

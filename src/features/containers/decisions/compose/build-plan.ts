@@ -52,7 +52,7 @@ const definitionOf = ({ image, alias, published, at, ...definition }: Build): ob
 
 /** The images in FROM, in the option `from` of COPY and RUN, and in additional contexts. */
 function referencesOf({ options }: Build, dockerfile: string): string[] {
-  const text = dockerfile.replace(/^\s*#.*\n/gm, "").replace(/\\\r?\n|["']/g, "");
+  const text = dockerfile.replace(/^[ \t]*#.*\n/gm, "").replace(/\\\r?\n|["']/g, "");
 
   const find = (pattern: RegExp, source = text): string[] =>
     [...source.matchAll(pattern)].map(([, one = ""]) => one);
@@ -65,14 +65,14 @@ function referencesOf({ options }: Build, dockerfile: string): string[] {
       (_, bare, braced, fallback = "") => values.get(bare ?? braced) || fallback,
     );
 
-  const defaults = find(/^\s*ARG\s(.*)/gim).flatMap((line) => line.split(/\s+/));
+  const defaults = find(/^[ \t]*ARG\s(.*)/gim).flatMap((line) => line.split(/\s+/));
   for (const pair of [...find(/^--build-arg=(.*)/gm, options.join("\n")), ...defaults]) {
     const [, name, value = ""] = /^(\w+)=(.*)/.exec(pair) ?? [];
     if (name && !values.has(name)) values.set(name, expand(value));
   }
 
-  const stages = find(/^\s*FROM\s.*\sAS\s+(\S+)/gim);
-  const bases = [...text.matchAll(/^\s*FROM\s+(?:--\S+\s+)*(\S+)(?:\s+AS\s+(\S+))?/gim)];
+  const stages = find(/^[ \t]*FROM\s.*\sAS\s+(\S+)/gim);
+  const bases = [...text.matchAll(/^[ \t]*FROM\s+(?:--\S+\s+)*(\S+)(?:\s+AS\s+(\S+))?/gim)];
   return [
     // A stage may be named after its image.
     ...bases.flatMap(([, image = "", stage]) => (image !== stage && stages.includes(image) ? [] : image)),

@@ -45,7 +45,7 @@ export const phrases: readonly (readonly [RegExp, string])[] = [
     "restore a project only into another project",
   ],
   [/without Data=\S+,/g, "without volumes,"],
-  [/Port=\S.*?:PORT in \[X-Flotilla\]/g, "that port under ports"],
+  [/Port=\S.{0,99}?:PORT in \[X-Flotilla\]/g, "that port under ports"],
   [
     /only one unit can hold an address; .*/g,
     "choose another x-flotilla.address, or share a proxy with x-flotilla.routes",
