@@ -38,6 +38,13 @@ export function renderKeepingLines(
   );
 }
 
+/** Whether only a block tag, a line break and an indentation precede an offset. It looks backwards, to take constant time. */
+function isAfterIndentation(text: string, offset: number): boolean {
+  const pattern = /(?<=[^-]%\}\r?\n[ \t]+)/y;
+  pattern.lastIndex = offset;
+  return pattern.test(text);
+}
+
 /** Adds tags that print markers. Line numbers and all other output stay the same. */
 function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): string {
   let result = "";
@@ -62,7 +69,7 @@ function withMarkers(text: string, { tokens }: Syntax, isInCaptures: boolean): s
         insert(start, `{{- "${isItem ? ITEM : BREAK}" }}`);
       }
 
-      const isIndented = value === "{%" && /[^-]%\}\r?\n[ \t]+$/.test(text.slice(0, start));
+      const isIndented = value === "{%" && isAfterIndentation(text, start);
       if (isIndented && captures === 0) insert(start, `{% if true %}${INDENTATION}{% endif %}`);
     }
 

@@ -4,6 +4,7 @@
 import { basename, dirname, join } from "node:path";
 import { digestOf } from "../util/digest.ts";
 import { FlotillaError, hasCode } from "../util/error.ts";
+import { expectShallow } from "../util/nesting.ts";
 import { readSettings } from "../util/text-file.ts";
 import { parseToml } from "../util/toml.ts";
 import { findUnescaped, findUnescapedResults, findUnexpanded } from "./escaping.ts";
@@ -180,7 +181,7 @@ export function parseSets(sets: readonly string[]): Settings {
 /** Some of Node's messages quote the text around a mistake, which may be a password. */
 function parseJson(text: string): unknown {
   try {
-    return JSON.parse(text);
+    return expectShallow(JSON.parse(text));
   } catch (error) {
     if (!String(error).endsWith("is not valid JSON")) throw error;
     throw new SyntaxError("it is not valid JSON; look for a value without double quotes, or a surplus comma");

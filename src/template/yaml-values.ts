@@ -1,9 +1,21 @@
 // The values for a template may come from a YAML file that was written for Ansible. This file reads it by Ansible's
 // rules, so that each value means the same here.
 
-import { isMap, isNode, isScalar, type Node, type Pair, Scalar, visit } from "yaml";
+import {
+  isAlias,
+  isCollection,
+  isMap,
+  isNode,
+  isPair,
+  isScalar,
+  type Node,
+  type Pair,
+  Scalar,
+  visit,
+} from "yaml";
 import { FlotillaError } from "../util/error.ts";
-import { parseYamlDocument } from "../util/yaml.ts";
+import { DEPTH_MAX, tooDeep } from "../util/nesting.ts";
+import { hasMoreValues, parseYamlDocument } from "../util/yaml.ts";
 import { TaggedText } from "./file-values.ts";
 import type { ParsedValues } from "./numbers.ts";
 
@@ -17,11 +29,66 @@ const isMerge = ({ key }: Pair): boolean => isScalar(key) && key.source === "<<"
 
 const isUnsafe = (node: unknown): boolean => isNode(node) && node.tag === "!unsafe";
 
+/** The first two apply with the aliases expanded. The library searches all earlier aliases to resolve one. */
+const limits = { values: 500_000, characters: 64 * 2 ** 20, aliases: 10_000 } as const;
+
+const tooLarge = `with its aliases expanded, the file exceeds ${limits.values} values or 64 MiB`;
+
+interface Size {
+  values: number;
+  characters: number;
+  height: number;
+}
+
+/** Refuses unsupported tags, and a document that would exceed the limits, without expanding its aliases. */
+function checkNodes(root: unknown, errorAt: (offset: number | undefined, message: string) => Error): void {
+  const anchors = new Map<string, Node>();
+  const sizes = new Map<Node, Size>();
+  let aliases = 0;
+
+  const measure = (node: unknown, depth: number): Size => {
+    const size = { values: 1, characters: isScalar(node) ? (node.source?.length ?? 0) : 0, height: 0 };
+    if (!isNode(node)) return size;
+
+    const refuse = (message: string): never => {
+      throw errorAt(node.range?.[0], message);
+    };
+
+    if (isAlias(node)) {
+      if (++aliases > limits.aliases) refuse(`the file has more than ${limits.aliases} aliases`);
+      const target = anchors.get(node.source);
+      return target ? (sizes.get(target) ?? refuse("a value contains itself")) : size;
+    }
+
+    if (depth > DEPTH_MAX) refuse(tooDeep);
+    if (/:(binary|omap|pairs|set)$/.test(node.tag ?? "")) refuse(`${node.tag} is not supported`);
+    if (node.anchor) anchors.set(node.anchor, node);
+
+    for (const item of isCollection(node) ? node.items : []) {
+      for (const child of isPair(item) ? [item.key, item.value] : [item]) {
+        const { values, characters, height } = measure(child, depth + 1);
+        size.values += values;
+        size.characters += characters;
+        size.height = Math.max(size.height, height + 1);
+      }
+    }
+
+    if (size.height > DEPTH_MAX) refuse(tooDeep);
+    if (size.values > limits.values || size.characters > limits.characters) refuse(tooLarge);
+    if (node.anchor) sizes.set(node, size);
+    return size;
+  };
+
+  measure(root, 0);
+}
+
 /**
  * Reads YAML as Ansible does. Text with tags becomes a TaggedText, and a value that cannot be used a FlotillaError. The parser
  * needs about a kilobyte for each value, so both results come from one document.
  */
 export function parseYaml(text: string, file: string): ParsedValues {
+  if (hasMoreValues(text, limits.values)) throw new Error(tooLarge);
+
   const { document, lineCounter } = parseYamlDocument(text, {
     version: "1.1",
     customTags: [
@@ -42,21 +109,10 @@ export function parseYaml(text: string, file: string): ParsedValues {
     new Error(`line ${text.slice(0, offset).split("\n").length}: ${message}`);
 
   const [problem] = [...document.errors, ...document.warnings];
-  if (problem) throw errorAt(problem.pos[0], problem.message);
+  if (problem)
+    throw errorAt(problem.pos[0], problem.code === "RESOURCE_EXHAUSTION" ? tooDeep : problem.message);
 
-  // The library would search the whole document for each alias.
-  const anchors = new Map<string, Node>();
-  visit(document, {
-    Value(_, node) {
-      const { tag = "", range, anchor } = node;
-      if (/:(binary|omap|pairs|set)$/.test(tag)) throw errorAt(range?.[0], `${tag} is not supported`);
-      if (anchor) anchors.set(anchor, node);
-    },
-    Alias(_, node, ancestors) {
-      const target = anchors.get(node.source);
-      if (target && ancestors.includes(target)) throw errorAt(node.range?.[0], "a value contains itself");
-    },
-  });
+  checkNodes(document.contents, errorAt);
 
   const inexact: Scalar[] = [];
   visit(document, {
@@ -91,8 +147,10 @@ export function parseYaml(text: string, file: string): ParsedValues {
     },
   });
 
-  const content = document.toJS() ?? {};
+  // The library would refuse a hundred uses of one anchor.
+  const options = { maxAliasCount: -1 };
+  const content = document.toJS(options) ?? {};
   for (const node of inexact) node.value = node.source;
 
-  return { content, quoted: document.toJS() ?? {} };
+  return { content, quoted: document.toJS(options) ?? {} };
 }

@@ -1,4 +1,5 @@
 import { parse, TomlError } from "smol-toml";
+import { expectShallow, tooDeep } from "./nesting.ts";
 
 /** An error quotes the lines around its place. The URL and the headers of a webhook are credentials. */
 const secretValue =
@@ -6,16 +7,23 @@ const secretValue =
 
 /** In a table of headers, any key may have a secret value. */
 const anyValue = /^(\d+: +[^=\n]*=).*$/gm;
-const headersTable = /^\s*\[.*\bheaders\b.*\]/m;
+const headersTable = /^[ \t]*\[(?=.*\]).*\bheaders\b/m;
 
-/** Parses TOML that a person wrote. Throws a TomlError, which shows the place. */
+/** The part of a quoted line that is not shown. */
+const longLine = /^(.{200}).+/gm;
+
+/** Parses TOML that a person wrote. A syntax error is a TomlError, which shows the place. */
 export function parseToml(text: string): Record<string, unknown> {
   try {
-    return parse(text);
+    return expectShallow(parse(text));
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
 
-    error.message = error.message.replace(headersTable.test(text) ? anyValue : secretValue, "$1 ***");
+    if (error.message.includes("excessively nested")) throw new Error(tooDeep);
+
+    error.message = error.message
+      .replace(longLine, "$1...")
+      .replace(headersTable.test(text) ? anyValue : secretValue, "$1 ***");
     throw error;
   }
 }

@@ -2,6 +2,7 @@
 // this file parses strictly first, and repairs the indentation if that fails.
 
 import {
+  CST,
   type Document,
   type DocumentOptions,
   isScalar,
@@ -26,6 +27,24 @@ const REPARSED_MAX = 2 * 2 ** 20;
 export function parseYamlDocument(text: string, options: Options): Parsed {
   const strict = parseStrictly(text, options);
   return parseLeniently(text, options, strict) ?? strict;
+}
+
+/**
+ * Whether a text certainly has more values than `limit`. The parser needs about a kilobyte for each, and the lexer nothing.
+ * Each separator is followed by a value, which may be empty.
+ */
+export function hasMoreValues(text: string, limit: number): boolean {
+  if (text.length <= limit) return false;
+
+  let [values, separators] = [0, 0];
+  for (const token of new Lexer().lex(text)) {
+    const type = CST.tokenType(token) ?? "";
+    if (/^(alias|flow-(map|seq)-start|(\w+-quoted-)?scalar)$/.test(type)) values++;
+    if (/^(comma|seq-item-ind|map-value-ind)$/.test(type)) separators++;
+    if (Math.max(values, separators) > limit) return true;
+  }
+
+  return false;
 }
 
 function parseStrictly(text: string, options: Options): Parsed {

@@ -7,4 +7,9 @@ test("an error shows its place, but no secret beside it", () => {
   assert.throws(() => parseToml('token = "hunter2"\nname =\n'), /\n1: +token = \*\*\*\n/);
 });
 
+test("an error shows only the beginning of a long line", () => {
+  const isShort = ({ message }) => /\n1: +a = "x+\.\.\.\n/.test(message) && message.length < 1_000;
+  assert.throws(() => parseToml(`a = "${"x".repeat(100_000)}" b`), isShort);
+});
+
 test.run();

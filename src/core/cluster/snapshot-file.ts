@@ -86,7 +86,7 @@ export function decodeBackup(given: string, at: string): Backup {
 
 /** Throws "snapshot-invalid", "snapshot-damaged", "snapshot-format"; `at` names the file. */
 export function verifyBackup(text: string, at: string): VerifiedBackup {
-  const [first = "", state = "", sum = "", end] = text.split("\n");
+  const [first = "", state = "", sum = "", end] = text.split("\n", 4);
   const head = headOf(first, at);
 
   if (end !== "" || sumOf(`${first}\n${state}\n`) !== sum) {
@@ -108,10 +108,13 @@ export function verifyBackup(text: string, at: string): VerifiedBackup {
   };
 }
 
+/** A header has about 200 characters. Parsing a long line of another file could take gigabytes. */
+const HEAD_LENGTH_MAX = 4_096;
+
 function headOf(line: string, at: string): z.infer<typeof headSchema> {
   let head: unknown;
   try {
-    head = JSON.parse(line);
+    head = line.length > HEAD_LENGTH_MAX ? undefined : JSON.parse(line);
   } catch {
     head = undefined; // It is refused below.
   }

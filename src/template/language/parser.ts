@@ -6,6 +6,7 @@
 import nunjucks from "nunjucks";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { isJinjaFile } from "../file-name.ts";
+import { withTimeLimit } from "../sandbox.ts";
 import { type Token, Tokenizer } from "./tokenizer.ts";
 import { integer, refuse } from "./values.ts";
 
@@ -381,21 +382,48 @@ class Parser extends parser.Parser {
 }
 
 /** A directory may render the same template hundreds of times. */
+/** The compiler and the checks of a template are recursive. */
+const DEPTH_MAX = 300;
+
+/** Whether a syntax tree has more levels than this. The body of a tag is no level of its own. */
+function isDeeper(node: unknown, levels: number): boolean {
+  if (typeof node !== "object" || node === null) return false;
+
+  const isList = Array.isArray(node) || /^(Root|NodeList)$/.test((node as Node).typename);
+  const left = isList ? levels : levels - 1;
+  return left < 0 || Object.values(node).some((child) => isDeeper(child, left));
+}
+
 const parsed = new Map<string, Syntax>();
 
-/** @throws FlotillaError `template-render` for a syntax error */
+/** @throws FlotillaError `template-render` for a syntax error, `template-limit` */
 export function parseSyntax(text: string, source: string): Syntax {
   const key = `${isJinjaFile(source)} ${text}`;
   const known = parsed.get(key);
   if (known) return known;
 
-  const tokenizer = new Tokenizer(text, isJinjaFile(source));
-  const { tokens } = tokenizer;
+  let tokenizer = new Tokenizer(text, isJinjaFile(source));
   try {
-    const syntax = { root: new Parser(tokenizer).parseAsRoot(), tokens };
+    const root = withTimeLimit(() => {
+      // The work may be repeated.
+      tokenizer = new Tokenizer(text, isJinjaFile(source));
+      return new Parser(tokenizer).parseAsRoot();
+    });
+
+    if (isDeeper(root, DEPTH_MAX)) throw new RangeError("the syntax tree is too deep");
+
+    const syntax = { root, tokens: tokenizer.tokens };
     parsed.set(key, syntax);
     return syntax;
   } catch (error) {
+    if (error instanceof RangeError && /call stack|too deep/.test(error.message)) {
+      throw new FlotillaError("template-limit", `the template is nested more than ${DEPTH_MAX} levels deep`, {
+        at: source,
+        hint: "each tag, elif, operator and filter is a level; use a loop or a table instead",
+      });
+    }
+
+    const { tokens } = tokenizer;
     const message = describeError(error);
     const tag = tokens.findLast(({ type }) => type.endsWith("-start"));
     const { start } = message.includes("end of comment") ? tokenizer : (tag ?? tokenizer);

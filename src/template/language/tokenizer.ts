@@ -28,6 +28,9 @@ const { lexer } = nunjucks as unknown as { lexer: { lex(text: string, options: o
 /** A tag on a line of its own leaves no empty line. line-breaks.ts keeps these options from joining settings. */
 const whitespaceOptions = { trimBlocks: true, lstripBlocks: true } as const;
 
+/** Words, operators, comments and pieces of text. */
+const TOKENS_MAX = 100_000;
+
 const escapes: Readonly<Record<string, string>> = {
   a: "\x07",
   b: "\b",
@@ -102,7 +105,10 @@ export class Tokenizer {
 
     const isRaw = this.tokens.at(-1)?.value === "raw" && this.tokens.at(-2)?.type === "block-start";
     if (this.isJinja && !isRaw && /^(block-end|comment)$/.test(type)) this.trimAfter(value);
-    if (type !== "whitespace") this.tokens.push(token);
+    if (type !== "whitespace" && this.tokens.push(token) > TOKENS_MAX) {
+      refuse(`the template exceeds the limit of ${TOKENS_MAX} tokens`, "move long lists into a values file");
+    }
+
     return token;
   }
 

@@ -57,4 +57,10 @@ test("a stored snapshot that has its format and events in `actual` opens whole",
   assert.equal(decodeBackup(withChecksum(head, wrapped), "f"), backup);
 });
 
+test("a long first line is not parsed", () => {
+  const [head, state] = text.split("\n");
+  const padded = (length: number) => codeOf(withChecksum(head.padEnd(length), state));
+  assert.equal([padded(4_096), padded(4_097)], ["read", "snapshot-invalid"]);
+});
+
 test.run();

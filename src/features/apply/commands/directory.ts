@@ -9,6 +9,7 @@ import { isUnitFile } from "../../../cli/arguments/unit-args.ts";
 import { readText } from "../../../cli/units/local-unit.ts";
 import { findShippedDirectory } from "../../../template/find.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { DEPTH_MAX } from "../../../util/nesting.ts";
 import { isQuadlet, sourceOfGenerated } from "../../containers/options.ts";
 
 /** The settings file of a directory. */
@@ -126,6 +127,17 @@ async function pathsBelow(
       !entry.isFile());
 
   const visit = async (directory: string): Promise<void> => {
+    if (relative(root, directory).split(sep).length > DEPTH_MAX) {
+      throw new FlotillaError(
+        "directory-unreadable",
+        `directories are nested more than ${DEPTH_MAX} levels deep`,
+        {
+          at: root,
+          hint: "check the path, or move the deep directory elsewhere",
+        },
+      );
+    }
+
     expectInside(directory);
     const entries = await entriesOf(directory);
     const real = await realpath(directory);

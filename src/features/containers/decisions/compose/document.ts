@@ -2,7 +2,7 @@
 // expanded, within limits, because a small file can expand to an enormous one. values.ts reads the tree.
 
 import { type Document, isAlias, isMap, isScalar, isSeq, type ParsedNode, visit } from "yaml";
-import { parseYamlDocument } from "../../../../util/yaml.ts";
+import { hasMoreValues, parseYamlDocument } from "../../../../util/yaml.ts";
 import type { Findings } from "./findings.ts";
 
 /** A YAML value with its file and line. Scalars are never converted: `0123`, `no` and `22:22` stay as they are written. */
@@ -42,6 +42,8 @@ class Refusal extends Error {
 
 /** Parses a YAML file, and expands its aliases and merge keys. Undefined after an error. */
 export function parseYaml(text: string, file: string, findings: Findings): Node | undefined {
+  if (hasMoreValues(text, limits.values)) return findings.refuse({ at: file }, tooLarge);
+
   try {
     const { document, lineCounter } = parseYamlDocument(text, { schema: "failsafe" });
     const placeOf = (offset: number): string => `${file}:${Math.max(1, lineCounter.linePos(offset).line)}`;
@@ -90,6 +92,7 @@ function refuseLookalikes(
 }
 
 const tooDeep = `values are nested more than ${limits.depth} levels deep`;
+const tooLarge = `with its aliases expanded, the file exceeds ${limits.values} values or 4 MiB`;
 
 type Expand = (node: ParsedNode | null, at: string, depth: number) => Node;
 
@@ -103,7 +106,7 @@ function createExpander(placeOf: (offset: number) => string): Expand {
     deepest = Math.max(deepest, depth);
     if (depth > limits.depth) throw new Refusal(at, tooDeep);
     if (values > limits.values || characters > limits.characters) {
-      throw new Refusal(at, `with its aliases expanded, the file exceeds ${limits.values} values or 4 MiB`);
+      throw new Refusal(at, tooLarge);
     }
   };
 

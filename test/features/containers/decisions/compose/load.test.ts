@@ -143,6 +143,8 @@ test("files that are malformed or expand without bound are refused, without thei
       },
       /exceeds 100000 values/,
     ],
+    // The bracket is not closed, so the file has not been parsed.
+    [{ "compose.yaml": `x: [${"a,".repeat(400_000)}` }, /exceeds 100000 values/],
     [{ "compose.yaml": "x: &a [*a]" }, /no anchor/],
     [{ "compose.yaml": `x: ${"[".repeat(60)}${"]".repeat(60)}` }, /nested more than 50/],
     [{ "compose.yaml": web("image: b") }, /:4 the key image appears twice/],
