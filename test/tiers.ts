@@ -21,6 +21,7 @@ export const costlyFiles = inFolder(
   features/apply/commands/images cli/left-behind released/renderings features/readiness/commands
   template/backup template/caddy-traffic features/artifacts/commands
   features/rollouts/unfinished-rollbacks features/apply/commands/admission core/raft/tls-transport
+  core/leader/requests/turns template/limits
   core/leader/large-group runner/run features/apply/commands/renames features/apply/commands/apply
   features/datasets/controller/slow-snapshots cli/roles released/members daemon/incidents
   features/readiness/controller features/datasets/routes/backup-into api/server/access

@@ -221,11 +221,12 @@ export function warnOfInstall(ctx: ParseContext): void {
  * `companions` are the units of which that is known.
  */
 export function warnOfSidekick(ctx: ParseContext, companions: readonly string[]): void {
+  const known = new Set(companions);
   for (const option of ["WantedBy", "RequiredBy"] as const) {
+    const line = assignmentsIn(ctx, "Install").find(({ key }) => key === option)?.line ?? 1;
     for (const name of readInstall(ctx, option)) {
-      if (!name.endsWith(".service") || companions.includes(name)) continue;
+      if (!name.endsWith(".service") || known.has(name)) continue;
 
-      const line = assignmentsIn(ctx, "Install").find(({ key }) => key === option)?.line ?? 1;
       const way = `add MachineOf=${name} to [X-Fleet], or start both`;
       warn(ctx, line, `${option}=${name} does not start this unit together with ${name}: ${way}`);
     }

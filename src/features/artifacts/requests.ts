@@ -110,13 +110,12 @@ const hints: Readonly<Record<string, string>> = {
 /** The artifacts of these units, by their hashes. */
 async function usesOf(leader: Leader, given: readonly GivenUnit[]): Promise<Map<string, ArtifactUse[]>> {
   const { view } = leader;
-  const units = given.filter(
-    ({ name, text, files, filesOf }) =>
-      mayUseStore(text) || files || filesOf || view.state.units.get(name)?.files,
-  );
+  const mayUse = ({ name, text, files, filesOf }: GivenUnit) =>
+    mayUseStore(text) || files || filesOf || view.state.units.get(name)?.files;
 
+  const units = await mapInTurns(leader, given, (one) => (mayUse(one) ? readGiven(view, one) : []));
   const byHash = new Map<string, ArtifactUse[]>();
-  for (const unit of await mapInTurns(leader, units, (one) => readGiven(view, one))) {
+  for (const unit of units.flat()) {
     for (const use of useOf(unit)) {
       byHash.set(use.artifact.hash, [...(byHash.get(use.artifact.hash) ?? []), use]);
     }

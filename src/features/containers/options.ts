@@ -170,7 +170,7 @@ export const bundleOf = ({ reference, id, layers }: PinnedImage): Bundle => ({
   title: `the image ${reference}`,
 });
 
-export const mentionsPin = (text: string): boolean => /^\s*PinnedImage\b/m.test(text);
+export const mentionsPin = (text: string): boolean => /^[ \t]*PinnedImage\b/m.test(text);
 
 declare module "../../core/unit/flotilla.ts" {
   interface FlotillaOptions {

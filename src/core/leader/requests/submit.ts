@@ -66,8 +66,7 @@ export async function submitUnits(
   const submission: Submission = { leader, given, options, units: wanted };
 
   await mapInTurns(leader, wanted, (unit) => checkUnit(unit, desired, view.state.format));
-  if (!options.isStep)
-    await mapInTurns(leader, wanted, (unit) => isChange(view, unit) && refuseLongLists(unit));
+  for (const unit of wanted) if (!options.isStep && isChange(view, unit)) refuseLongLists(unit);
   await checkStage("parsed", submission);
 
   await checkNewNames(leader, wanted);

@@ -108,7 +108,7 @@ function likenessAmong(units: readonly Unit[], isOwned: boolean): (unit: Unit) =
   const words = new Set(units.flatMap(({ name }) => parseUnitName(name).prefix.match(word) ?? []));
 
   return ({ text }) => {
-    const program = isOwned ? /^\s*ExecStart\s*=\s*(?:\S*\/)?(\S+)/m.exec(text)?.[1] : undefined;
+    const program = isOwned ? /^[ \t]*ExecStart\s*=\s*(?:\S*\/)?(\S+)/m.exec(text)?.[1] : undefined;
     return (program ?? text)
       .replace(word, (one) => (words.has(one) ? "%n" : one))
       .replace(/%n([-_.](%n|\d+))*/g, "%n");

@@ -100,7 +100,7 @@ function missing(name: string, path: string): FlotillaError {
 /** Refuses builds and pods. A pod starts its containers outside their services, so no lease could end them for certain. */
 function refuseUnsupported(files: readonly QuadletFile[]): void {
   for (const { name, text } of files) {
-    const [, build] = /^\s*Image\s*=\s*([^\s/:]+\.build)\s*$/m.exec(text) ?? [];
+    const [, build] = /^[ \t]*Image\s*=\s*([^\s/:]+\.build)\s*$/m.exec(text) ?? [];
     if (build !== undefined) {
       throw new FlotillaError(
         "quadlet-invalid",
@@ -111,7 +111,7 @@ function refuseUnsupported(files: readonly QuadletFile[]): void {
       );
     }
 
-    const [, pod] = /^\s*Pod\s*=\s*(\S+)/m.exec(text) ?? [];
+    const [, pod] = /^[ \t]*Pod\s*=\s*(\S+)/m.exec(text) ?? [];
     if (pod === undefined) continue;
 
     throw new FlotillaError("quadlet-pod", `${name} belongs to pod ${pod}, but pods are not supported`, {

@@ -29,18 +29,25 @@ export interface Command {
   readonly line: number;
 }
 
+/** The usual limit of Linux for a command line. Many uses of a long variable would otherwise take gigabytes. */
+const EXPANDED_MAX = 2 * 2 ** 20;
+
 /** The commands of an option such as ExecStart=, including those of an inline shell script. */
 export function readCommands(ctx: ParseContext, key: string): Command[] {
   const assignments = listOf(ctx, "Service", key);
   if (assignments.length === 0) return [];
 
   const variables = readVariables(ctx);
+  let expanded = 0;
+
+  const substitute = (whole: string, braced: string, bare: string): string => {
+    const value = variables.get(braced ?? bare) ?? whole;
+    expanded += value.length;
+    return expanded > EXPANDED_MAX ? whole : value;
+  };
 
   const expand = (word: string): string[] => {
-    const text = expandKnown(ctx, word).replace(
-      /\$\$?(?:\{(\w+)\}|(\w+))/g,
-      (whole, braced, bare) => variables.get(braced ?? bare) ?? whole,
-    );
+    const text = expandKnown(ctx, word).replace(/\$\$?(?:\{(\w+)\}|(\w+))/g, substitute);
     return /^\$\w+$/.test(word) ? (splitWords(text, "drop") ?? []) : [text];
   };
 

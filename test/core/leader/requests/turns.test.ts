@@ -8,8 +8,10 @@ import { hooksOf } from "../../../../src/core/feature.ts";
 import { asIf } from "../../../../src/core/leader/requests/checks.ts";
 import { mapInTurns, timedCheck } from "../../../../src/core/leader/requests/turns.ts";
 import { defaultLease } from "../../../../src/core/lease/bound.ts";
+import { contextOf } from "../../../../src/core/unit/parse-context.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { dryRun } from "../../../../src/features/apply/requests.ts";
+import { readCommands } from "../../../../src/features/datasets/options/state-directories.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { cpuMs } from "../../../cpu-time.ts";
 import { type Leading, leading } from "../leading.ts";
@@ -96,7 +98,7 @@ test("lists that are compared in pairs have a limit, which the refusal names", (
     }
   }));
 
-test("the reported units are accepted: many blank lines, directories and hosts", () =>
+test("a unit is accepted with many blank lines, directories and hosts", () =>
   withLeader(async ({ start: startUnits, home }) => {
     const list = (item: (n: number) => string) => Array.from({ length: 1_999 }, (_, n) => item(n));
     const units = {
@@ -110,6 +112,12 @@ test("the reported units are accepted: many blank lines, directories and hosts",
       assert.ok(home(name), name);
     }
   }));
+
+test("many uses of a long variable are not all expanded", () => {
+  const text = `[Service]\nEnvironment=A=${"a".repeat(100_000)}\nExecStart=/bin/app ${"$A".repeat(10_000)}\n`;
+  const [{ words }] = readCommands(contextOf({ name: "a.service", text, attachments: [] }), "ExecStart");
+  assert.ok(words[1].length < 3_000_000);
+});
 
 /** Many times what a unit needs. Work that is quadratic in the size limit takes minutes. Unlike elapsed time, it ignores the host's load. */
 const UNIT_CPU_MS_MAX = 15_000;
