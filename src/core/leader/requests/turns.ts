@@ -2,7 +2,7 @@
 // a turn that takes too long is interrupted, and after a long one no check runs for a while, whatever its request. A
 // check must be safe to interrupt and to repeat.
 
-import { type Clock, sleep } from "../../../util/clock.ts";
+import { type Clock, sleep, systemClock } from "../../../util/clock.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { withinCpuTime } from "../../../util/time-limit.ts";
 import { electionSlowdown } from "../../lease/bound.ts";
@@ -75,8 +75,10 @@ function tryTwice<Result>(
   current: () => unknown,
 ): Promise<Result> {
   const limitMs = TURN_MS_MAX * electionSlowdown(leader.view.state.lease) + extraMs;
-  const attempt = () =>
-    takeTurn(leader.clock, () => withinCpuTime(limitMs, check, () => tooSlow(limitMs, current())));
+  const limited = () => withinCpuTime(limitMs, check, () => tooSlow(limitMs, current()));
+
+  // A simulation must be repeatable, so nothing in it depends on real time.
+  const attempt = () => takeTurn(leader.clock, leader.clock === systemClock ? limited : check);
 
   return attempt().catch((error) => {
     if (!hasCode(error, "check-too-slow")) throw error;

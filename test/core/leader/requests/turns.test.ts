@@ -6,12 +6,14 @@ import { explain } from "../../../../src/api/server/explain.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
 import { hooksOf } from "../../../../src/core/feature.ts";
 import { asIf } from "../../../../src/core/leader/requests/checks.ts";
+import { createRequests } from "../../../../src/core/leader/requests/requests.ts";
 import { mapInTurns, timedCheck } from "../../../../src/core/leader/requests/turns.ts";
 import { defaultLease } from "../../../../src/core/lease/bound.ts";
 import { contextOf } from "../../../../src/core/unit/parse-context.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
 import { dryRun } from "../../../../src/features/apply/requests.ts";
 import { readCommands } from "../../../../src/features/datasets/options/state-directories.ts";
+import { systemClock } from "../../../../src/util/clock.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";
 import { cpuMs } from "../../../cpu-time.ts";
 import { type Leading, leading } from "../leading.ts";
@@ -21,10 +23,11 @@ const service = "[Service]\nExecStart=/bin/app\n";
 const start = { desired: "launched", replace: true } as const;
 const endless = () => /(a+)+b/.test("a".repeat(100));
 
+/** Only on the system's clock do the checks of `requests` have a time limit. */
 async function withLeader(run: (cluster: Leading) => Promise<void>) {
   const cluster = await leading("m1", "m2");
   try {
-    await run(cluster);
+    await run({ ...cluster, requests: createRequests({ ...cluster.leader, clock: systemClock }) });
   } finally {
     cluster.leader.end();
   }
@@ -80,7 +83,8 @@ test("after a long check, the checks of all requests rest", async () => {
 });
 
 test("lists that are compared in pairs have a limit, which the refusal names", () =>
-  withLeader(async ({ requests }) => {
+  withLeader(async ({ leader }) => {
+    const requests = createRequests(leader);
     const cases = {
       "a list in StateDirectory=": /has \d+ state directories and volumes, and the limit is 2000$/,
       "many Route=": /has \d+ routes, and the limit is 2000$/,
