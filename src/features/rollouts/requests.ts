@@ -10,7 +10,12 @@ import { servingStatusOn } from "../../core/leader/decisions/status.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import { asIf, mapAsIf, refuseUnloadable, refuseUnstartable } from "../../core/leader/requests/checks.ts";
-import { type GivenUnit, isChange, readGiven, refuseNewFaults } from "../../core/leader/requests/given-unit.ts";
+import {
+  type GivenUnit,
+  isChange,
+  readGiven,
+  refuseNewFaults,
+} from "../../core/leader/requests/given-unit.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import {
   bytesOf,
@@ -105,7 +110,7 @@ export async function requestRollout(
   }
 
   const given = "units" in request ? request.units : request.rollback.map((unit) => formerUnit(view, unit));
-  if ("units" in request) await refuseNewFaults(view, given);
+  if ("units" in request) await refuseNewFaults(leader, given);
   await refuseUnloadable(leader, given);
   for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
   await refuseUnstartable(leader, given);

@@ -8,6 +8,8 @@ import { hasSameValues } from "../../unit/file.ts";
 import { isLiveChange } from "../../unit/live-change.ts";
 import { isFault, refuseFaults, type Warning } from "../../unit/parse-context.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
+import type { Leader } from "../leader.ts";
+import { mapInTurns } from "./turns.ts";
 
 /** A unit as a user submits it. */
 export interface GivenUnit {
@@ -61,8 +63,9 @@ const faultsOf = (unit: Unit | undefined): Warning[] =>
  * Refuses faults that the cluster does not have yet. A stored unit can thus still be started, scaled and renamed.
  * @throws FlotillaError `unit-file-invalid`
  */
-export async function refuseNewFaults(view: View, given: readonly GivenUnit[]): Promise<void> {
-  const faults = await mapInTurns(given, (one) => {
+export async function refuseNewFaults(leader: Leader, given: readonly GivenUnit[]): Promise<void> {
+  const { view } = leader;
+  const faults = await mapInTurns(leader, given, (one) => {
     const found = faultsOf(readGiven(view, one));
     if (found.length === 0) return [];
 

@@ -33,4 +33,5 @@ export function refuseLongLists(unit: Unit): void {
   }
 
   expect(unit.claims.length, ITEMS_MAX, "ports and addresses");
+  expect(unit.mountsFor.length, ITEMS_MAX, "paths in RequiresMountsFor= or implied by other options");
 }

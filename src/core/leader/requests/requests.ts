@@ -141,7 +141,7 @@ export async function requestSubmission(
 ): Promise<readonly Submitted[]> {
   const { view } = leader;
   await untilObserved(leader);
-  await refuseNewFaults(view, given);
+  await refuseNewFaults(leader, given);
   if (options.replace) await refuseUnloadable(leader, given);
   for (const { beforeSubmit } of hooksOf("requests")) if (beforeSubmit) await beforeSubmit(leader, given);
 

@@ -268,7 +268,8 @@ interface Mounted {
 /** The generator copies the settings of a Quadlet file. Its author knows those, and not the command that they become. */
 function lineInQuadlet(ctx: ParseContext, { target }: ContainerMount): number | undefined {
   const settings = ["Volume", "Mount"].flatMap((key) => listOf(ctx, "X-Container", key));
-  return settings.findLast(({ value }) => value.split(/[:,=]/).includes(target))?.line;
+  return settings.findLast(({ value }) => value.includes(target) && value.split(/[:,=]/).includes(target))
+    ?.line;
 }
 
 function describeMount(ctx: ParseContext, mount: ContainerMount, line: number, runtime?: Runtime): Mounted {

@@ -87,6 +87,7 @@ test("lists that are compared in pairs have a limit, which the refusal names", (
     const requests = createRequests(leader);
     const cases = {
       "a list in StateDirectory=": /has \d+ state directories and volumes, and the limit is 2000$/,
+      "a list in RequiresMountsFor=": /has \d+ paths in RequiresMountsFor= .* the limit is 2000$/,
       "many Route=": /has \d+ routes, and the limit is 2000$/,
       "a list in Port=": /has \d+ ports and addresses, and the limit is 2000$/,
       "a list in Conflicts=": /has \d+ characters in Conflicts= or Replaces=, and the limit is 8000$/,
