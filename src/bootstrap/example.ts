@@ -38,7 +38,7 @@ name = "harbour"
 # mesh = "10.77.0.0/16"
 
 # true: the mesh admits each machine only from its public_address, so that a booted copy cannot take its place. false: the mesh
-# follows a machine, or its copy, to any address and port. Default: true for a new mesh; an existing one stays as it is.
+# follows a machine, or its copy, to any address and port. Default: true; an existing mesh without the filter needs the key.
 # mesh_filter = true
 
 # true: only these machines can read or send traffic on their network, so DataStandby=sync does not use WireGuard.

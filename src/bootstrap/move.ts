@@ -80,8 +80,7 @@ export async function findMove(pass: Admitted, targets: readonly TargetMachine[]
   );
 
   let answer: Promise<void> | undefined;
-  const confirm = (): Promise<void> =>
-    (answer ??= confirmOriginalsOff(pass, doubtful, isYesEnough(pass, targets, moved)));
+  const confirm = (): Promise<void> => (answer ??= confirmOriginalsOff(pass, doubtful));
 
   // In a mesh, the leader takes a copy for its original as soon as the peers admit it. Elsewhere the enrolment waits for the lease, and
   // asks if that is not enough. This also protects a cluster of one machine, whose scripts may answer with `machine confirm-dead`.
@@ -113,7 +112,7 @@ export async function expectNoCopies<One extends Run>(
   if (withoutFailed(run, targets).length < targets.length) throw secondCluster();
 
   const doubtful = moved.filter(({ mayBeCopy }) => mayBeCopy);
-  await confirmOriginalsOff(run, doubtful, isYesEnough(run, targets, moved));
+  await confirmOriginalsOff(run, doubtful);
   return { ...run, vouch: async () => true };
 }
 
@@ -151,22 +150,6 @@ function mayLeadItself(
     machine.isMember && membersWithData(run, targets).every((member) => member.machine === machine);
 
   return run.file.mesh !== undefined && isOnlyMember && ready.every((id) => id === facts.machineId);
-}
-
-/**
- * Scripts pass --yes to accept host keys, so it must not start a copy of a cluster that may still run. It answers only for
- * the moves in a mesh in which a member is stopped, or keeps its `public_address`.
- */
-function isYesEnough(run: Run, targets: readonly TargetMachine[], moved: readonly MovedMachine[]): boolean {
-  const keepsAddress = (listed: ListedMachine): boolean =>
-    moved.every(
-      ({ machine, former }) => machine !== listed || recordedAddress(run, former) === operatorAddress(listed),
-    );
-
-  return (
-    run.file.mesh !== undefined &&
-    membersWithData(run, targets).some(({ machine, survey }) => !survey.isActive || keepsAddress(machine))
-  );
 }
 
 /** Whether the other members are no majority. One that the same edit adds has no vote yet, and does not count as having stayed. */
@@ -325,11 +308,7 @@ const isCopy = (machine: ListedMachine, at: string): FlotillaError =>
   );
 
 /** Rejects with "not-confirmed". */
-async function confirmOriginalsOff(
-  run: Run,
-  doubtful: readonly MovedMachine[],
-  acceptsYes: boolean,
-): Promise<void> {
+async function confirmOriginalsOff(run: Run, doubtful: readonly MovedMachine[]): Promise<void> {
   if (doubtful.length === 0) return;
 
   const originals = doubtful.map(({ machine, from }) => `${machine.name} at ${from}`).join(", ");
@@ -337,7 +316,7 @@ async function confirmOriginalsOff(
   const question = `Nothing answers for ${originals}, but ${risk}. Are they off for good`;
 
   const ask = async (): Promise<void> => {
-    if (await run.vouch(question, acceptsYes)) return;
+    if (await run.vouch(question)) return;
 
     throw new FlotillaError(
       "not-confirmed",

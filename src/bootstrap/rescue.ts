@@ -168,9 +168,9 @@ async function recordRescue(run: Run, targets: readonly TargetMachine[]): Promis
     }
 
     const askedAtMs = run.clock.now();
-    if (!(await run.confirm(`R${plan.slice(1)}`))) {
+    if (!(await run.vouch(`R${plan.slice(1)}`))) {
       throw new FlotillaError("not-confirmed", "nothing was changed", {
-        hint: "confirm at the prompt, or use --yes",
+        hint: `make sure that the lost machines are powered off; then confirm at the prompt, or run: echo off | ${run.commandLine}`,
       });
     }
 

@@ -120,8 +120,8 @@ export interface Run {
   progress(text: string): void;
   /** Asks the user; false without a terminal. */
   confirm(question: string): Promise<boolean>;
-  /** Asks whether machines are off. Without a terminal, the word `off` on the standard input agrees. */
-  vouch(question: string, isYesEnough: boolean): Promise<boolean>;
+  /** Asks whether machines are off. Without a terminal, the word `off` on the standard input agrees, but --yes does not. */
+  vouch(question: string): Promise<boolean>;
   /** The command that has started this run, for a shell. */
   readonly commandLine: string;
 }

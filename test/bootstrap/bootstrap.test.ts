@@ -130,23 +130,22 @@ test("one machine grows to four without a restart", async () => {
   assert.equal([fleet.cluster.members.size, fleet.cluster.enrolled.size], [3, 4]);
 });
 
-test("a mesh keeps its filter, or does without, until cluster.toml chooses", async () => {
+test("a mesh keeps its filter, and one without it stops bootstrap until cluster.toml chooses", async () => {
   const fleet = openFleet();
   const filtered = () => fleet.snapshot().machines.filter(({ mesh }) => mesh.unit.includes("xfrm")).length;
-  const warns = async (file: object) =>
-    (await fleet.run(file)).warnings.some(({ message }) => message.includes("the mesh has no filter"));
 
   await converge(fleet, fullFile(1));
   await converge(fleet, fullFile(1, 2));
   await converge(fleet, fullFile(1, 2, 3));
-  assert.equal([filtered(), await warns(fullFile(1, 2, 3))], [3, false]);
+  assert.is(filtered(), 3);
 
   const declined = { ...fullFile(1, 2, 3), mesh_filter: false };
   assert.ok((await converge(fleet, declined)).includes("m1: admit the mesh's peers from any address"));
-  assert.equal([filtered(), await warns(declined)], [0, false]);
+  assert.is(filtered(), 0);
 
-  await converge(fleet, fullFile(1, 2, 3, 4));
-  assert.equal([filtered(), await warns(fullFile(1, 2, 3, 4))], [0, true]);
+  const before = fleet.snapshot();
+  assert.match(await fleet.run(fullFile(1, 2, 3, 4)).then(JSON.stringify, String), "the mesh has no filter");
+  assert.equal(fleet.snapshot(), before);
 
   await converge(fleet, { ...fullFile(1, 2, 3, 4), mesh_filter: true });
   assert.is(filtered(), 4);

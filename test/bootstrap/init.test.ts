@@ -194,6 +194,30 @@ test("earlyoom is off if it does not suit one of the machines, and the file says
   assert.match(text, "because m2 uses ZFS");
 });
 
+test("earlyoom is on only if no machine has services of its own", () => {
+  const system = ["ssh.service", "systemd-journald.service", "session-4.scope", "serial-getty@ttyS0.service"];
+
+  const fileWith = (...lines) =>
+    formatClusterFile({
+      name: "harbour",
+      machines: draftMachines([onLan(2)[0], onLan(2, ...lines)[1]]),
+      pool: { size: "8G", reason: null },
+      packagesOf: () => [],
+    });
+
+  assert.match(fileWith(...system.map((unit) => `running-unit ${unit}`)), /^earlyoom = true$/m);
+  for (const line of [
+    "running-unit mosquitto.service",
+    "running-unit docker-1f.scope",
+    "lingering-user ann",
+  ]) {
+    assert.match(
+      fileWith(line),
+      /could kill .* on m2; to accept that, set earlyoom = true.*\nearlyoom = false$/m,
+    );
+  }
+});
+
 test("bootstrap reads from the cluster file what init has found", () => {
   const [first, second] = onLan(2, "package-manager apt-get") as [FoundMachine, FoundMachine];
   const other = { ...second, host: "b.example.org", user: "ops", port: 2222, packageManager: "dnf" };

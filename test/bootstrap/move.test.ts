@@ -226,24 +226,17 @@ test("an unclear answer draws one warning", async () => {
   );
 });
 
-for (const [networks, hasMesh, isAnswered] of [
-  [[NEW], false, false],
-  [[NEW, OLD], false, false],
-  [[NEW, NEW, NEW], false, false],
-  [[NEW, NEW, NEW], true, false],
-  [[NEW, NEW, OLD], true, true],
+for (const [networks, hasMesh] of [
+  [[NEW], false],
+  [[NEW, OLD], false],
+  [[NEW, NEW, NEW], false],
+  [[NEW, NEW, NEW], true],
+  [[NEW, NEW, OLD], true],
 ] as const) {
-  const move = `a move to ${networks.join(", ")} ${hasMesh ? "with" : "without"} a mesh`;
-
-  test(`--yes ${isAnswered ? "answers" : "does not answer"} for ${move}`, async () => {
+  test(`--yes does not answer for a move to ${networks.join(", ")} ${hasMesh ? "with" : "without"} a mesh`, async () => {
     const file = await moveTo(networks, hasMesh);
-    const vouch = async (_question, isYesEnough) => isYesEnough;
-
-    const { failures } = await fleet.run(file, { lookFor: silence, confirm: agree, vouch });
-    assert.equal(
-      failures.slice(0, 1).map(({ message }) => message.split(":")[0]),
-      isAnswered ? [] : ["cannot know whether the former machines are off"],
-    );
+    const { failures } = await fleet.run(file, { lookFor: silence, confirm: agree });
+    assert.match(failures[0].message, "cannot know whether the former machines are off");
   });
 }
 
@@ -265,11 +258,11 @@ for (const hasMesh of [false, true]) {
   const rescue = { isRescuing: true, lookFor: silence, confirm: agree };
   const survivors = `survivors that have moved ${hasMesh ? "with" : "without"} a mesh`;
 
-  test(`a rescue of ${survivors} asks once, and gives them their new addresses`, async () => {
+  test(`a rescue of ${survivors} asks about their originals and the lost machines, and gives them their new addresses`, async () => {
     const file = await loseMajority(hasMesh);
     const former = fleet.machine("m1").state.member.cluster;
 
-    assert.is((await finish(file, rescue)).length, 1);
+    assert.is((await finish(file, rescue)).length, 2);
     assert.is.not(fleet.machine("m1").state.member.cluster, former);
   });
 
@@ -285,6 +278,10 @@ for (const hasMesh of [false, true]) {
       );
 
     assert.is(await refusalOf({}), "not-confirmed");
+    assert.is(
+      await refusalOf({ vouch: async (question) => !question.startsWith("Rescue") }),
+      "not-confirmed",
+    );
     for (const original of ["m1", "m4"]) {
       const lookFor = async ({ name }) => (name === original ? [{ kind: "machine", at: "its alias" }] : []);
       assert.is(await refusalOf({ lookFor, vouch: agree }), "move-refused");

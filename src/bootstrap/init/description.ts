@@ -51,6 +51,8 @@ export interface Description {
   readonly drbdVersion: string | undefined;
   /** Why earlyoom does not suit the machine: `is a container`. */
   readonly earlyoomObstacle: string | undefined;
+  /** The running services and containers that are no part of the operating system. */
+  readonly ownServices: readonly string[];
   /** In the kernel, or as wireguard-go. */
   readonly hasWireGuard: boolean;
   readonly hasMeshTools: boolean;
@@ -62,6 +64,17 @@ export interface Description {
 
 /** Networks of containers and virtual machines end at the machine. */
 const localInterface = /^(docker|podman|br-|cni|flannel|veth|virbr|lx[cd]br|incusbr)/;
+
+/** What a fresh server of a supported distribution or a provider runs. An unknown unit counts as the user's, which is the safe side. */
+const systemUnits = `systemd-* init session-* user@* getty@* *-getty *-getty@* dbus dbus-* ssh ssh@* sshd sshd@* cron crond atd rsyslog
+  chrony chronyd ntp ntpd ntpsec NetworkManager networkd-dispatcher networking ifup@* dhcpcd ModemManager wpa_supplicant polkit udisks2
+  upower fwupd packagekit snapd unattended-upgrades apt-daily* auditd irqbalance multipathd iscsid lvm2-* mdmonitor smartd smartmontools
+  acpid haveged rngd tuned firewalld fail2ban sssd* gssproxy rpcbind rpc-* exim4 uuidd earlyoom cloud-* qemu-guest-agent open-vm-tools
+  vgauth vmtoolsd hv-* walinuxagent waagent google-* *amazon-ssm-agent droplet-agent do-agent flotilla-mesh`;
+
+const systemUnit = new RegExp(
+  `^(${systemUnits.split(/\s+/).join("|").replaceAll("*", ".*")})\\.(service|scope)$`,
+);
 
 /** Reads the lines of describe.sh. */
 export function parseDescription(output: string): Description {
@@ -90,6 +103,10 @@ export function parseDescription(output: string): Description {
     absentModules: valuesOf("absent-module"),
     drbdVersion: valuesOf("drbd")[0],
     earlyoomObstacle: valuesOf("earlyoom-obstacle")[0],
+    ownServices: [
+      ...valuesOf("running-unit").filter((unit) => !systemUnit.test(unit)),
+      ...valuesOf("lingering-user").map((user) => `the services of user ${user}`),
+    ],
     hasWireGuard: valuesOf("wireguard").length > 0,
     hasMeshTools: valuesOf("mesh-tools").length > 0,
     meshAddress: valuesOf("address")

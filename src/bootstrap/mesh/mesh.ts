@@ -115,7 +115,7 @@ export function expectUnusedAddresses(run: Run, targets: readonly TargetMachine[
   }
 }
 
-/** A new cluster's machines are not changed if one is unfit. Rejects with "connections-missing" or "mesh-failed". */
+/** A new cluster's machines are not changed if one is unfit. Rejects with "mesh-refused", "connections-missing" or "mesh-failed". */
 async function* planMesh(run: Pass, targets: readonly TargetMachine[], subnet: string): AsyncGenerator<Plan> {
   const isBlocked = (): boolean =>
     run.quorum.kind === "found" && withoutFailed(run, targets).length < targets.length;
@@ -139,6 +139,9 @@ async function* planMesh(run: Pass, targets: readonly TargetMachine[], subnet: s
   });
 
   if (isBlocked()) return;
+
+  const isFilterWanted = wantsFilter(run.file, surveyed, run.state.founding() === "none" && !run.restore);
+  if (isFilterWanted === undefined) throw undecidedFilter();
 
   adviseOnFirewalls(run, surveyed);
   await checkPort(run, surveyed);
@@ -181,12 +184,7 @@ async function* planMesh(run: Pass, targets: readonly TargetMachine[], subnet: s
     .map((target) => ({ ...target, peers: peersIn(target) }))
     .filter(({ mesh, peers }) => !mesh.isFiltered && peers.length > 0);
 
-  const isWanted = wantsFilter(run.file, keyed, run.state.founding() === "none" && !run.restore);
-  if (isWanted) {
-    yield planFilters(run, unfiltered);
-  } else if (isWanted === undefined && unfiltered.length > 0) {
-    warnOfCopies(run);
-  }
+  if (isFilterWanted) yield planFilters(run, unfiltered);
 
   const absent = [...new Set(joined.flatMap(peersIn).map(({ address }) => address))].filter(
     (address) => !joined.some((target) => target.address === address),
@@ -407,7 +405,8 @@ async function planFilters(run: Run, targets: readonly Change[]): Promise<Plan> 
     const mesh = await surveyMesh(target.connection, mayLoadModules(run));
     const obstacle = judgeFilter(run.file, { ...target, mesh }, target.peers);
     if (obstacle) {
-      run.report.warn(target.machine.name, obstacle);
+      // Without the key, nobody has considered the risk.
+      run.report[run.file.mesh_filter === undefined ? "fail" : "warn"](target.machine.name, obstacle);
       return [];
     }
 
@@ -418,13 +417,14 @@ async function planFilters(run: Run, targets: readonly Change[]): Promise<Plan> 
   return planChanges(run, changes.flat());
 }
 
-function warnOfCopies({ report }: Run): void {
-  report.warn("cluster", {
-    message:
-      "the mesh has no filter, so a booted copy of a machine would take its place, and its exclusive units could run twice",
-    hint: "at the top of cluster.toml, set mesh_filter = true to keep copies out, or mesh_filter = false if the machines' addresses or source ports can change; see docs/guides/mesh.md",
-  });
-}
+const undecidedFilter = (): FlotillaError =>
+  new FlotillaError(
+    "mesh-refused",
+    "the mesh has no filter, so a booted copy of a machine would take its place, and its exclusive units could run twice",
+    {
+      hint: "at the top of cluster.toml, set mesh_filter = true to keep copies out, or mesh_filter = false if the machines' addresses or source ports can change; see docs/guides/mesh.md",
+    },
+  );
 
 const ROTATION = "replace the key of the mesh";
 

@@ -64,7 +64,7 @@ export function peersOf(
  */
 export function wantsFilter(
   file: ClusterFile,
-  nodes: readonly MeshNode[],
+  nodes: readonly Pick<MeshNode, "mesh">[],
   isNewCluster: boolean,
 ): boolean | undefined {
   const isNew = isNewCluster || nodes.every(({ mesh }) => mesh.config.peers.length === 0);

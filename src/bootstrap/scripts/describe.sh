@@ -46,6 +46,10 @@ command -v btrfs >/dev/null || can_install btrfs-progs || echo 'pool-lacks btrfs
 
 sh -c "${1:-}" | sed 's/^/earlyoom-obstacle /'
 command -v earlyoom >/dev/null || can_install earlyoom || echo 'earlyoom-obstacle lacks it in its package lists, which may need an update'
+systemctl list-units --type=service,scope --state=running --plain --no-legend 2>/dev/null | awk '{ print "running-unit", $1 }'
+for path in /var/lib/systemd/linger/*; do
+  [ ! -e "$path" ] || echo "lingering-user ${path##*/}"
+done
 
 for module in drbd loop xfs wireguard; do
   [ -d /sys/module/$module ] || modprobe -qn $module 2>/dev/null || echo "absent-module $module"

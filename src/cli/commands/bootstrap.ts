@@ -35,7 +35,7 @@ function defineBootstrap(command: Command): void {
   command
     .argument("[cluster.toml]", "cluster file that lists the machines and members")
     .option("-n, --dry-run", "show the changes without making them")
-    .option("-y, --yes", "accept the host keys of unknown machines")
+    .option("-y, --yes", "accept the host keys of unknown machines and jump hosts, and confirm --recover")
     .option("--json", "print the result as JSON")
     .option(
       "--state-dir <directory>",
@@ -128,7 +128,7 @@ function defineUninstall(command: Command): void {
     .argument("<cluster.toml>", "cluster file that lists all machines")
     .option("--keep-services", "leave each service enabled on its present machine, as a plain systemd unit")
     .option("-n, --dry-run", "show the changes without making them")
-    .option("-y, --yes", "do not ask for confirmation")
+    .option("-y, --yes", "do not ask for confirmation, and accept unknown host keys")
     .option("--json", "print the result as JSON")
     .option(
       "--state-dir <directory>",
@@ -165,7 +165,7 @@ function defineInit(command: Command): void {
       parseLimit,
     )
     .option("--jump <host>", "reach the machines through this SSH host, as [USER@]HOST[:PORT]")
-    .option("-y, --yes", "accept the host keys of unknown machines, and ask no questions")
+    .option("-y, --yes", "accept the host keys of unknown machines and jump hosts, and ask no questions")
     .option("--json", "print the result as JSON")
     .addHelpText(
       "after",
@@ -185,8 +185,8 @@ neither of them, or without a terminal, nothing may be lost, so services wait.
 If the machines share no private network and all have WireGuard, cluster.toml
 gives them an encrypted mesh; see docs/guides/mesh.md.
 
-Bootstrap will install earlyoom, which may kill any program when memory runs
-out. To decline it, set earlyoom = false in cluster.toml.
+Unless a machine runs services of its own, cluster.toml turns on earlyoom, which
+may kill any program when memory runs out. To decline it, set earlyoom = false.
 
 The first three machines become members. Of three or more, a single one that is
 too small for a pool becomes a witness, which votes but runs no units.

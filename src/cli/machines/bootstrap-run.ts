@@ -119,9 +119,10 @@ export async function withMachines<Result>(
     return options.yes ?? confirm(question, signal);
   };
 
-  // Not "yes", which a script may pipe into every run, to trust the jump host.
-  const vouch = async (question: string, isYesEnough: boolean): Promise<boolean> =>
-    isYesEnough && options.yes ? ask(question) : (await readAnswer()) === "off" || confirm(question, signal);
+  // Neither --yes nor "yes" agrees, because a script gives those to every run, to trust host keys. One "off" covers the whole run.
+  let piped: Promise<string | undefined> | undefined;
+  const vouch = async (question: string): Promise<boolean> =>
+    (await (piped ??= readAnswer())) === "off" || confirm(question, signal);
 
   try {
     const restore = options.restore === undefined ? undefined : readBackup(options.restore);

@@ -67,7 +67,7 @@ export function createFleet() {
       restore = undefined,
       lookFor = () => assert.unreachable("no machine is lost"),
       confirm = async (_question: string) => isUninstalling,
-      vouch = async (_question: string, _isYesEnough: boolean) => false,
+      vouch = async (_question: string) => false,
       isRescuing = false,
     } = {},
   ): Promise<Report> {

@@ -82,7 +82,7 @@ test("the upgrade adds the filter only by the owner's choice, and restarts nothi
   peer = rig.machines.find((machine) => machine !== home);
 
   const before = await invocations();
-  await run(bootstrap, { expect: "the mesh has no filter" });
+  await run(bootstrap, { status: "1", expect: "the mesh has no filter" });
   assert.equal(await onEach("ip xfrm policy"), ["", "", ""]);
 
   await run("sed -i 's/^#mesh_filter/mesh_filter/' cluster.toml");
@@ -155,7 +155,7 @@ test("a changed address is named, and one bootstrap brings the machine back", as
   await peer.boot();
   await untilStatus(`public address has probably changed from ${former}`);
 
-  await run(`sed -i 's/"${former}"/"${peer.address}"/' cluster.toml; ${bootstrap}`);
+  await run(`sed -i 's/"${former}"/"${peer.address}"/' cluster.toml; echo off | ${bootstrap}`);
   assert.not.match(await untilHealthy(), "--ttl");
   assert.not.match(await shell(home, "ip xfrm policy"), `${former}/`);
 });

@@ -150,13 +150,10 @@ test("once the filter is declined, the mesh follows ports and addresses", async 
   assert.match(await shell(member, "wg show flmesh endpoints"), `${moved}:7400`);
 });
 
-test("without the key, bootstrap and the status name the risk, and no filter is added", async () => {
+test("without the key, bootstrap stops, and adds no filter", async () => {
   await choose("# undecided");
-  await run(bootstrap, { expect: "the mesh has no filter" });
+  await run(bootstrap, { status: "1", expect: "the mesh has no filter" });
   assert.equal(await onEach("ip xfrm policy"), ["", "", ""]);
-
-  await untilStatus("the mesh has no filter on (m\\d.*){3}");
-  await run("flotillactl cluster status --check");
 });
 
 test.run();

@@ -242,7 +242,9 @@ test("a machine is a peer until the cluster has removed it, and another takes it
 test("members that return after a rescue retire through the mesh, and a rotation locks them out", async () => {
   await Promise.all([m2.vanish(), m4.vanish()]);
   list(m1);
-  await bootstrap("--rescue", { expect: "the mesh still admits" });
+  await run("echo off | flotillactl bootstrap cluster.toml --yes --rescue", {
+    expect: "the mesh still admits",
+  });
   await bootstrap("", { expect: "the mesh still admits" });
 
   await m2.boot();

@@ -39,7 +39,9 @@ const [settings, first, second] = readFileSync(clusterFile, "utf8")
 
 function bootstrap(tables: string[], options = "") {
   writeFileSync(clusterFile, settings + tables.join(""));
-  return run(`flotillactl bootstrap cluster.toml --yes ${options}`);
+  return run(
+    `${options === "--rescue" ? "echo off | " : ""}flotillactl bootstrap cluster.toml --yes ${options}`,
+  );
 }
 
 const ports = { left: 7001, right: 7002 };

@@ -17,7 +17,7 @@ const [replace, askedRescue, consent] = stepsOfPage("guides/disaster-recovery.md
   .filter(({ skip }) => skip?.includes("lost-machines"))
   .map(({ text }) => text.trim());
 
-const rescue = `${askedRescue} --yes`;
+const rescue = `echo off | ${askedRescue} --yes`;
 
 async function run(text: string, more: { status?: string; expect?: string; until?: string } = {}) {
   const output = await reader.run({ at: "lost-machines", text, ...more });
@@ -108,7 +108,7 @@ test("a rescue changes nothing while a machine may be alive, or without consent"
   listMachines(m1);
   await run(rescue, { status: "1", expect: "m2 (would count as lost|answers this host)" });
   await m2.vanish();
-  await run(askedRescue, { status: "1", expect: "nothing was changed" });
+  await run(`${askedRescue} --yes`, { status: "1", expect: "nothing was changed" });
   await run(`${rescue} --dry-run`, { expect: "lost for good: m2, m4" });
   assert.is(await identity(), before);
 });

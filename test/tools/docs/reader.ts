@@ -54,7 +54,7 @@ export async function openReader(rig: Rig) {
       };
     }
 
-    if (/^flotillactl bootstrap cluster\.toml/m.test(script)) {
+    if (/^(echo off \| )?flotillactl bootstrap cluster\.toml/m.test(script)) {
       await prepareBootstrap(rig, `${home}/cluster.toml`, flotillactl, {
         heedsWarnings: true,
         isFromInit,

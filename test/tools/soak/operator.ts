@@ -43,13 +43,13 @@ export function createOperator(rig: Rig, installed: string, note: (line: string)
         else resolve({ code: child.exitCode ?? 130, stdout, stderr });
       });
 
-      child.stdin?.end();
+      child.stdin?.end(args.includes("--rescue") ? "off\n" : undefined);
       if (interruptMs !== undefined) setTimeout(() => child.kill("SIGINT"), interruptMs).unref();
     });
 
   const type = async (args: readonly string[], interruptMs?: number) => {
     const prefix = interruptMs === undefined ? "" : `timeout --signal INT ${interruptMs / 1000} `;
-    note(`${prefix}flotillactl ${commandLine(args)}`);
+    note(`${args.includes("--rescue") ? "echo off | " : ""}${prefix}flotillactl ${commandLine(args)}`);
 
     const result = await run(args, interruptMs);
     if (result.code !== 0) failures++;

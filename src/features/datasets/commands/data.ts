@@ -335,12 +335,12 @@ function oneDirectory(dataset: DatasetView, id: string, path: string | undefined
 }
 
 export function define(command: Command): void {
-  const change = (name: string, description: string, units = "<unit>"): Command =>
+  const change = (name: string, description: string, units = "<unit>", yesAlso = ""): Command =>
     command
       .command(name)
       .description(description)
       .argument(units, "service name")
-      .option("-y, --yes", "do not ask for confirmation");
+      .option("-y, --yes", `do not ask for confirmation${yesAlso}`);
 
   addListing(
     command
@@ -357,6 +357,8 @@ export function define(command: Command): void {
     change(
       "import",
       "move the data of a service into the pool, or import those of a Compose project; it is down meanwhile",
+      "<unit>",
+      ", and prefer the machine's version of a file that differs",
     ),
   ).action(importData);
 

@@ -59,7 +59,13 @@ export const earlyoomObstacleScript = (): string =>
 export const earlyoom: Step = {
   suggest({ machines }) {
     const unfit = machines.find(({ earlyoomObstacle }) => earlyoomObstacle !== undefined);
-    const obstacle = unfit && `${unfit.name} ${unfit.earlyoomObstacle}`;
+    const busy = machines.find(({ ownServices }) => ownServices.length > 0);
+
+    // Nothing restarts a program of the machine's own elsewhere, and it may have unsaved state.
+    const obstacle = unfit
+      ? `${unfit.name} ${unfit.earlyoomObstacle}`
+      : busy &&
+        `it could kill ${busy.ownServices[0]} on ${busy.name}; to accept that, set earlyoom = true in cluster.toml`;
 
     return {
       settings: [
