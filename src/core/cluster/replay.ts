@@ -1,4 +1,4 @@
-// A log is compacted only when it is large, so a member that starts may replay entries that were written below the floor.
+// A log is not compacted at an upgrade, so a member that starts may replay entries that were written below the floor.
 // A handler must treat each entry as it did then. Otherwise the log opens with other placements, and without an error.
 // Only handlers may import this module: all other code runs at the floor or above.
 

@@ -2,13 +2,13 @@
 // proposals, and after each turn has ready.ts do the resulting I/O. It pauses during long work, so that heartbeats are
 // still sent.
 
-import { sleep } from "../../util/clock.ts";
+import { every, sleep } from "../../util/clock.ts";
 import { describeError, FlotillaError, hasCode } from "../../util/error.ts";
 import { isFormatUnknown } from "../format.ts";
 import { Message, MessageType, quietTicks, roleOf } from "./engine.ts";
 import type { MemberOptions } from "./member.ts";
 import { duePromotion } from "./member-changes.ts";
-import { type Core, handleReady } from "./ready.ts";
+import { type Core, compact, handleReady } from "./ready.ts";
 import { stepChecked } from "./stale-log.ts";
 import { createTicker } from "./ticker.ts";
 
@@ -26,6 +26,9 @@ export interface Loop {
 /** After so many milliseconds the engine pauses for the clock and the network. */
 const turnMs = 20;
 
+/** The log has secrets that the state has dropped, and that of a quiet cluster would take months to be compacted for its size. */
+const COMPACTION_MS = 30 * 60_000;
+
 // Raft repeats what is lost; memory is not.
 const maxWaitingMessages = 4096;
 
@@ -39,11 +42,19 @@ export function startLoop(
   let waitingMessages = 0;
   let lastSlowdown = slowdown?.();
   let isRunning = false;
+  let isCompactionDue = false;
   let onIdle = () => {};
+
+  const stopCompacting = every(clock, COMPACTION_MS, () => {
+    // A member that is still joining has no state to save.
+    isCompactionDue = core.applied > 0 && core.log.size().added !== 0;
+    wake();
+  });
 
   const halt = (error: FlotillaError) => {
     core.stopped ??= error;
     ticker.cancel();
+    stopCompacting();
     core.proposals.close(error);
     core.reads.abandon(error);
   };
@@ -53,13 +64,7 @@ export function startLoop(
     lastSlowdown = slowdown?.();
     core.node.tick();
     takeLeave(core);
-
-    const promotion = duePromotion(core);
-    if (!promotion) return;
-
-    core.proposals
-      .add(promotion)
-      .catch((error) => log("info", `could not promote a learner: ${describeError(error)}`));
+    promoteWhenDue(core, log);
   };
 
   const ticker = createTicker(clock, tickMs, tick, () => {
@@ -99,10 +104,18 @@ export function startLoop(
 
         runTasks();
         armTick();
-        if (!core.node.hasReady()) break;
+        const hasReady = core.node.hasReady();
+        if (hasReady) {
+          await handleReady(core, core.node.ready());
+          takeLeave(core);
+        }
 
-        await handleReady(core, core.node.ready());
-        takeLeave(core);
+        if (isCompactionDue && !core.stopped) {
+          isCompactionDue = false;
+          await compact(core);
+        } else if (!hasReady) {
+          break;
+        }
       }
     } catch (cause) {
       halt(failed(cause));
@@ -147,6 +160,15 @@ export function startLoop(
       if (isRunning) await new Promise<void>((resolve) => (onIdle = resolve));
     },
   };
+}
+
+function promoteWhenDue(core: Core, log: MemberOptions["log"]): void {
+  const promotion = duePromotion(core);
+  if (!promotion) return;
+
+  core.proposals
+    .add(promotion)
+    .catch((error) => log("info", `could not promote a learner: ${describeError(error)}`));
 }
 
 /**

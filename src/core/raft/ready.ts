@@ -206,8 +206,11 @@ function noteRole({ node, roles, proposals, reads }: Core): void {
 
 async function compactWhenDue(core: Core): Promise<void> {
   const { base, added } = core.log.size();
-  if (added < Math.max(core.compactBytes, 2 * base)) return;
+  if (added >= Math.max(core.compactBytes, 2 * base)) await compact(core);
+}
 
+/** Replaces the applied entries by a snapshot. Call it only between two turns of the engine. */
+export async function compact(core: Core): Promise<void> {
   const hardState = core.node.raft.hardState();
   await core.log.rewrite({
     snapshot: currentSnapshot(core),

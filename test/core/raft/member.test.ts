@@ -109,6 +109,33 @@ test("the log is compacted, and the state is whole after it", async () => {
   await again.member.close();
 });
 
+test("a quiet log loses what the state has dropped, within an hour", async () => {
+  const slow = [];
+  const after = (delayMs, run) => {
+    if (delayMs < 60_000) return systemClock.after(delayMs, run);
+    slow.push({ delayMs, run });
+    return () => {};
+  };
+
+  const disk = openDisk(join(root, "quiet"));
+  const { member, machine } = await open(disk, { clock: { ...systemClock, after } });
+  await member.propose("a former secret");
+  machine.items = ["its successor"];
+  assert.match(String(await disk.read("log")), "a former secret");
+
+  assert.ok(slow[0].delayMs < 3_600_000);
+  slow[0].run();
+  await member.propose("later");
+  await member.confirmLeadership();
+  await member.close();
+  assert.not.match(String(await disk.read("log")), "a former secret");
+
+  const again = await open(disk);
+  await again.member.confirmLeadership();
+  assert.equal(again.machine.items, ["its successor", "later"]);
+  await again.member.close();
+});
+
 test("a command that is too large is refused, and so are changes of members that make no sense", async () => {
   const { member } = await open(openDisk(join(root, "refused")));
   await member.confirmLeadership();
