@@ -81,6 +81,14 @@ test("the container of run answers to none of the service's names, and no proces
   assert.is((await ended).code, 0);
 });
 
+test("variables reach a container, and override its own", async () => {
+  const variables = ["-e", "NAME=a 'b'", "-e", "HOME=/h", "-e", "a.b=c", "-e", "TEXT=x\ny"];
+  for (const mode of ["exec", "run"]) {
+    const printed = await output(mode, ...variables, "blog-db", "printenv", "NAME", "HOME", "a.b", "TEXT");
+    assert.is(printed, "a 'b'\n/h\nc\nx\ny\n");
+  }
+});
+
 test("run creates the network and volume of a container that is only loaded", async () => {
   write("job.network", "[Network]");
   write("job.volume", "[Volume]");

@@ -8,6 +8,7 @@ import { openScene } from "../fixtures/scene.ts";
 const scene = await openScene(import.meta.url, "[lease]\nttl_ms = 15000\n", postgresqlPackages);
 const { rig, expect, refused, write, home } = scene;
 const units = `${rig.directory}/units`;
+const asOperator = (...args) => expect("--ssh-identity-file", rig.keyFile, ...args);
 const [first, second] = ['first "$ecret\\', "second-$ecret"];
 
 const render = (template, ...settings) =>
@@ -33,8 +34,21 @@ test("Redis needs its password, which exec and the backups have", async () => {
   const machine = await home("app-redis.service");
   await until("Redis answers", async () => (await redis(machine, first, "-p 6380 SET a 1")) === "OK");
   assert.match(await redis(machine, undefined, "-p 6380 GET a"), "NOAUTH");
-  assert.is((await expect("exec", "app-redis", "redis-cli", "-p", "6380", "GET", "a")).trim(), "1");
+  assert.is((await asOperator("exec", "app-redis", "redis-cli", "-p", "6380", "GET", "a")).trim(), "1");
   await expect("backup", "run", "app-redis");
+});
+
+test("the variables of exec and run override the service's, and are on no command line", async () => {
+  const script = 'printenv REDISCLI_AUTH TEXT; cat /proc/[0-9]*/cmdline | grep -ac "[$]ecret" || :';
+  for (const mode of ["exec", "run"]) {
+    const variables = ["-e", `REDISCLI_AUTH=${first}%n`, "-e", "TEXT=a\n`b`"];
+    assert.is(
+      await asOperator(mode, ...variables, "app-redis", "sh", "-c", script),
+      `${first}%n\na\n\`b\`\n0\n`,
+    );
+  }
+
+  assert.is(await scene.onAll("ls /run | grep variables || :"), "");
 });
 
 test("a changed file changes the password of postgres", async () => {

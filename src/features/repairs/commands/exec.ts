@@ -9,7 +9,7 @@ import { exitCodes, runExitHooks, usageError } from "../../../cli/exit.ts";
 import { tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { describeError } from "../../../util/error.ts";
-import { type Overrides, unitCommandLine } from "../scripts/command.ts";
+import { type Overrides, unitCommandLine, variablesCommandLine } from "../scripts/command.ts";
 import { locateService, type Remote, startRemote } from "./remote.ts";
 import { commandId, withReservation } from "./reservation.ts";
 
@@ -49,7 +49,20 @@ async function runCommand(
   // A terminal would alter redirected output.
   const hasTerminal = options.tty !== false && isatty(0) && isatty(1);
 
-  const run = (id: string): Promise<number> => {
+  const sendVariables = async (id: string, variables: readonly string[]): Promise<number> => {
+    const remote = startRemote(options, machine, variablesCommandLine(id), "pipe", session.signal);
+    remote.stdout.resume();
+    remote.stderr.pipe(process.stderr, { end: false });
+
+    // If ssh has ended early, its status says why.
+    remote.child.stdin?.on("error", () => {}).end(variables.map((one) => `${one}\0`).join(""));
+    return remote.status;
+  };
+
+  const run = async (id: string): Promise<number> => {
+    const status = options.env?.length ? await sendVariables(id, options.env) : 0;
+    if (status !== 0) return status;
+
     const line = unitCommandLine({ mode, unit: unit.name, id, hasTerminal, words }, options);
     const remote = startRemote(options, machine, line, hasTerminal ? "terminal" : "inherit", session.signal);
     forwardOutput(remote);
@@ -112,7 +125,11 @@ const defineAs =
         "run as this user, by name or ID",
         matching(/^\w[\w.-]*(:\w[\w.-]*)?$/, "USER or USER:GROUP"),
       )
-      .option("-e, --env <name[=value]>", "set an environment variable; can be repeated", addVariable)
+      .option(
+        "-e, --env <name[=value]>",
+        "set an environment variable; a name alone passes yours on, and keeps its value off every command line; can be repeated",
+        addVariable,
+      )
       .option("-w, --workdir <directory>", "run in this directory", matching(/^\//, "an absolute path"))
       .option("-i, --interactive", "pass stdin to the command, as is the default")
       .option("-t, --tty", "give the command a terminal if there is one, as is the default")

@@ -52,12 +52,15 @@ without() {
 # on the machine instead: see copy.sh.
 in_container() {
   local mode=$1 name=$2 pid=$4 io=(--interactive --detach-keys=) command=("${@:7:$6}") podman=() options=() container='' maps=''
-  local access=$3 option value lock
+  local access=$3 option value lock given=''
   [ "$3" = --pipe ] || io+=(--tty)
   # podman exec fails while a snapshot has paused the container. Any later pause includes this unit: see pause.sh.
   for lock in $5; do [ ! -e "$lock" ] || flock --shared "$lock" true; done
   shift $((6 + $6))
-  while [[ $1 == --* ]]; do io+=("$1=$2") && shift 2; done
+  while [[ $1 == --* ]]; do
+    [ "$1" != --env-file ] || given=$'\n'$(<"$2")
+    io+=("$1=$2") && shift 2
+  done
   while [ $# -gt 0 ] && [ "$1" != run ]; do podman+=("$1") && shift; done
   shift
   while [[ $1 == -* ]]; do
@@ -75,6 +78,8 @@ in_container() {
     esac
     case $option in
       --name) container=$value ;;
+      # These would override the file with the user's variables.
+      -e | --env) [[ $given == *$'\n'"${value%%=*}="* ]] || options+=("$option=$value") ;;
       --network | --net)
         [[ $value != *:* ]] || value=${value%%:*}:$(without 'alias|ip|ip6|mac' "${value#*:}")
         options+=("--network=${value%:}")

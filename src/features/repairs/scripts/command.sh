@@ -2,9 +2,9 @@
 # Runs a command in (exec) or beside (run) a service, as a transient unit. A drop-in gives that unit the service's own lines, so
 # systemd reads the secrets, and the fence of an exclusive service covers it.
 # Arguments: ENTRYPOINT USER DIRECTORY VARIABLES MODE SERVICE NAME --pty|--pipe COUNT WORDS START_SCRIPT WATCH_SCRIPT SSH_CLIENT.
-# The first four may be empty. ENTRYPOINT, DIRECTORY, WORDS and each line of VARIABLES are quoted for ExecStart=.
+# The first four may be empty. ENTRYPOINT, DIRECTORY and WORDS are quoted for ExecStart=. VARIABLES is a file of assignments.
 entrypoint=$1 user=$2 workdir=$3 variables=()
-[ -z "$4" ] || mapfile -t variables <<<"$4"
+[ -z "$4" ] || { mapfile -d '' variables <"$4" && rm "$4"; } || exit
 shift 4
 mode=$1 unit=$2 name=$3 io=$4 count=$5 words=$6
 directory=@UNITS@/$name.service.d permit=@FILES@/$unit/$name not_active=3
@@ -113,6 +113,24 @@ share_directories() {
   done
 }
 
+# Distributes the user's variables over two files, because every user can see a command line. Podman's own environment stays as it is,
+# except for a value with a line break, which its file cannot hold.
+sort_variables() {
+  local variable key value special
+  for_systemd='' for_podman='' podman_variables=''
+  for variable in "${variables[@]}"; do
+    key=${variable%%=*} value=${variable#*=}
+    if [[ $is_container && $value != *[$'\n\r']* ]]; then for_podman+=$variable$'\n' && continue; fi
+    [[ $key =~ ^[A-Za-z_][A-Za-z0-9_]*$ ]] ||
+      refuse 1 "systemd cannot pass the variable $key" "use only letters, digits and _ in its name, or run: env $key=VALUE COMMAND"
+    for special in "\\" '"' '$' '`'; do value=${value//"$special"/\\"$special"}; done
+    for_systemd+="$key=\"$value\""$'\n' podman_variables+=" --env $key"
+  done
+  # The last file overrides Environment= and the service's own files.
+  [ -z "$for_systemd" ] || settings+=("EnvironmentFile=$directory/variables")
+  [ -z "$for_podman" ] || podman_variables+=" --env-file $directory/variables.podman"
+}
+
 # Without its requirements, the command could write to a bare mount point, or to data that were not restored.
 check_requirements() {
   local other start
@@ -209,9 +227,10 @@ settings+=("User=${shown[User]}" "Group=${shown[Group]}")
 for key in Requires BindsTo Requisite; do shown[$key]=${shown[$key]//\"/} && shown[$key]=${shown[$key]//\\\\/\\}; done
 read -ra required <<<"${shown[Requires]} ${shown[BindsTo]} ${shown[Requisite]}"
 starter="/bin/bash $directory/start.sh"
+sort_variables
 if [ "$is_container" ]; then
   locks=$(printf '/run/%s-pause ' "${unit%.service}" "${required[@]%.service}")
-  overrides="${user:+--user $user} ${workdir:+--workdir $workdir} ${variables[*]/#/--env }" access=$io
+  overrides="${user:+--user $user} ${workdir:+--workdir $workdir} $podman_variables" access=$io
   overrides+=${entrypoint:+ --entrypoint $entrypoint}
   [ "$verb" != cp ] || access=--copy
   command="$starter $mode $name $access $pid '${locks//\\/\\\\}' $count $words $overrides ${start#"${start%%[!-+!]*}"}"
@@ -219,8 +238,8 @@ if [ "$is_container" ]; then
   if [ "$mode" = exec ]; then settings+=(ExitType=cgroup); else settings+=(Delegate=yes); fi
 else
   [ -z "$user" ] || resolve_user
-  # Unlike Environment=, this overrides the service's files of variables. Its own root directory may lack the program.
-  [[ ! $workdir${variables[*]} && ($mode == exec || $root) ]] || words="/usr/bin/env ${workdir:+--chdir $workdir} -- ${variables[*]} $words"
+  # env finds the program through the command's PATH. The service's own root directory may lack it.
+  [[ ! $workdir && ($mode == exec || $root) ]] || words="/usr/bin/env ${workdir:+--chdir $workdir} -- $words"
   if [ "$mode" = exec ]; then command="+$starter enter $pid '${user:+$uid $gid $groups}' $words"
   else
     command=$words
@@ -248,6 +267,8 @@ fi
 mkdir "$directory" || exit
 printf %s "$7" >"$directory/start.sh"
 printf %s "$8" >"$directory/watch.sh"
+(umask 077; printf %s "$for_systemd" >"$directory/variables"; printf %s "$for_podman" >"$directory/variables.podman")
+[[ ! $for_podman || ! ${shown[User]} ]] || chown -- "${shown[User]}" "$directory/variables.podman"
 # SIGKILL, because the service's own stop waits for the command. No timeout, because a process that survives must block that stop.
 printf '%s\n' '[Unit]' "${asserts[@]}" "${order[@]}" StartLimitIntervalSec=infinity StartLimitBurst=1 \
   '[Service]' "${settings[@]}" "${steps[@]}" RuntimeDirectoryPreserve=yes IgnoreSIGPIPE=no \

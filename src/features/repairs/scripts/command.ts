@@ -54,6 +54,15 @@ export const asRoot = (words: readonly string[]): string[] => [
   ...words,
 ];
 
+const variablesFile = (id: string): string => `/run/${commandPrefix}${id}.variables`;
+
+/**
+ * Every user can see a command line, and sudo logs it. The variables of a command therefore arrive beforehand, as the standard input of
+ * this command line. Each ends with a NUL.
+ */
+export const variablesCommandLine = (id: string): string[] =>
+  asRoot(["sh", "-c", 'umask 077; cat >"$1"', "sh", variablesFile(id)]);
+
 /** The command line that runs it on the unit's machine. */
 export function unitCommandLine(
   { mode, unit, id, hasTerminal, words }: UnitCommand,
@@ -74,7 +83,7 @@ export function unitCommandLine(
     entrypoint === undefined ? "" : execWord(entrypoint), // ENTRYPOINT
     user, // USER
     workdir === undefined ? "" : execWord(workdir), // DIRECTORY
-    env.map(execWord).join("\n"), // VARIABLES
+    env.length === 0 ? "" : variablesFile(id), // VARIABLES
     mode, // MODE
     unit, // SERVICE
     `${commandPrefix}${id}`, // NAME

@@ -56,9 +56,15 @@ test("every word after the unit reaches the machine, and a login that runs nothi
 
 test("the options of Compose reach the machine, also in a group of flags", async () => {
   for (const mode of ["exec", "run"]) {
-    await ctl(mode, "--rm", "-itu", "git", "-eA=b", "-e", "UNSET", "-w", "/x", "blog-db", "ls", "-u");
-    assert.match(server.commands.pop() ?? "", / git \S*"\/x"\S* \S*"A=b"\S* \w+ blog-db.service .*"ls" "-u"/);
+    await ctl(mode, "--rm", "-itu", "git", "-e", "UNSET", "-w", "/x", "blog-db", "ls", "-u");
+    assert.match(server.commands.pop() ?? "", / git \S*"\/x"\S* \S+ \w+ blog-db.service .*"ls" "-u"/);
   }
+});
+
+test("the value of a variable is on no command line", async () => {
+  await ctl("exec", "-eA=hunter2", "blog-db", "ls");
+  assert.match(server.commands.at(-1), /cat >.*\.variables/);
+  assert.not.match(server.commands.join("\n"), "hunter2");
 });
 
 test("an entry point needs no command", async () => {

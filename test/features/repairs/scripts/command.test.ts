@@ -71,6 +71,21 @@ test("run keeps the container's settings, but not its identity", () => {
   assert.match(podmanArguments("run", "--pipe", "run --name a -v /a:/b:ro,Z image"), "label=disable");
 });
 
+test("the user's variables replace those of the service's command line", () => {
+  const file = `${directory}/variables`;
+  writeFileSync(file, "B=new\nA.b=new\n");
+
+  const [before, after] = starter("run", "--pipe", "run --name a -e A.b=old --env=B --env AB=old image")
+    .join("\0")
+    .split(`\0${podman}\0`)
+    .map((part) => part.split("\0"));
+
+  const { stdout } = spawnSync("bash", [...before, "--env-file", file, podman, ...after], {
+    encoding: "utf8",
+  });
+  assert.match(stdout, new RegExp(`^run --env=AB=old --name=new .* --env-file=${file} image`));
+});
+
 test("run changes no owner under a running container", () => {
   const own = "--userns=auto:size=9 -v=/a:/b:U -v=/U:/U:ro,U,z --mount=type=bind,U=true,dst=/d,chown,src=/c";
   const tmpfs = "--mount=type=tmpfs,dst=/t,U=true";
