@@ -5,7 +5,7 @@
 import type { Leader } from "../../core/leader/leader.ts";
 import type { InPieces } from "../../core/schedule/draft.ts";
 import { type Entry, parseUnitFile } from "../../core/unit/file.ts";
-import { isSecretSetting, keyIn, maskEnvironmentFlags } from "../../core/unit/secrets.ts";
+import { isSecretSetting, keyIn, maskArguments } from "../../core/unit/secrets.ts";
 import { withoutUrlCredentials } from "../../util/error.ts";
 import type { UnitView } from "../contract/unit.ts";
 import { isKnownUnit } from "../routes/leading.ts";
@@ -15,7 +15,7 @@ const HIDDEN = "(hidden: requires a token)";
 
 /** The value of an option, for callers that may not see secrets. */
 export const hideValue = (key: string, value: string): string =>
-  isSecretSetting(key) ? HIDDEN : withoutUrlCredentials(maskEnvironmentFlags(value));
+  isSecretSetting(key) ? HIDDEN : withoutUrlCredentials(maskArguments(value));
 
 /** A unit file, for callers that may not see secrets. */
 export const hideValues = (text: string): string =>

@@ -13,10 +13,23 @@ export const keyIn = (line: string): string => /^[\s#;]*(\w+)\s*=/.exec(line)?.[
 /** Within a quoted command for a shell, the quotes of a word are escaped. */
 const word = /(?:\\"[^"\n]*\\"|"(?:[^"\\\n]|\\[\s\S])*"?|'(?:[^'\\\n]|\\[\s\S])*'?|\\.|[^\s"'\\])+/g;
 
-/** The flag may be inside the quotes of its value, or on the line before. */
+const gap = String.raw`(?:[ \t]|\\\r?\n)+`;
+
+/**
+ * The flag may be inside the quotes of its value, or on the line before. An attached value, as in `-eNAME=VALUE`, looks like the
+ * option `-expire=30`, which is therefore masked too.
+ */
 const environmentFlag = new RegExp(
-  String.raw`(?<![\w-])((?:--env|-e)(?:[ \t]|\\\r?\n)+|--env=|-e=|(?=["']--env=))(${word.source})`,
+  String.raw`(?<![\w-])((?:--env|-e)${gap}|--env=|-e=|-e(?=["']?\w{1,200}=)|(?=["'](?:--env=|-e\w{1,200}=)))(${word.source})`,
   "g",
+);
+
+/** Only the end of the name counts, because the value of `--password-file` is no secret. */
+const secretName = String.raw`-(?!-?(?:no|ask|skip)-)(?:[\w.-]{0,60}(?:password|passwd|passphrase|token|[-_.]pass|\w[-_.]secret|(?:secret|api)[-_]?key)|pass|-requirepass|-masterauth)`;
+
+const secretOption = new RegExp(
+  String.raw`(?<![\w-])(${secretName}(?:=|["']?${gap}(?!["']?-))|(?=["']${secretName}=))(${word.source})`,
+  "gi",
 );
 
 /** Gives the text that replaces a secret. `name` identifies it within the text, as the name of a variable does. */
@@ -33,11 +46,17 @@ function mask(value: string, name: RegExp, hide: Hide): string {
 /** Unlike systemd, a container accepts dots and hyphens in the name of a variable. */
 const variable = /^\\?["']?((?:--env=)?[\w.%-]+=)/;
 
-/** Podman's generator repeats the environment of a container in its command line. */
-export const maskEnvironmentFlags = (text: string, hide: Hide = asterisks): string =>
-  text.replace(environmentFlag, (all, flag: string, value: string) =>
-    variable.test(value) ? flag + mask(value, variable, hide) : all,
-  );
+/** Masks the variables and the passwords of a command line. Podman's generator repeats the environment of a container there. */
+export const maskArguments = (text: string, hide: Hide = asterisks): string =>
+  text
+    .replace(environmentFlag, (all, flag: string, value: string) =>
+      variable.test(value) ? flag + mask(value, variable, hide) : all,
+    )
+    .replace(secretOption, (_, flag: string, value: string) =>
+      flag === ""
+        ? mask(value, variable, hide)
+        : flag + mask(value, /^()/, (_name, secret) => hide(flag.trim(), secret)),
+    );
 
 function maskSetting(setting: string, hide: Hide): string {
   const start = setting.indexOf("=") + 1;
@@ -53,7 +72,7 @@ function maskSetting(setting: string, hide: Hide): string {
 
 /** Masks the secrets in any text, which need not be a valid unit file. Every line keeps its number. */
 export function maskSecrets(text: string, hide: Hide = asterisks): string {
-  const lines = maskEnvironmentFlags(text, hide).split("\n");
+  const lines = maskArguments(text, hide).split("\n");
   const masked: string[] = [];
 
   for (let start = 0, end = 1; start < lines.length; start = end++) {

@@ -1,11 +1,11 @@
 import fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { maskEnvironmentFlags, maskSecrets } from "../../../src/core/unit/secrets.ts";
+import { maskArguments, maskSecrets } from "../../../src/core/unit/secrets.ts";
 
 test("variables on a command line are masked in every spelling", () => {
   assert.is(
-    maskEnvironmentFlags(`run -e A=x --env "B=x x" "--env=C=x x" --env=D=x\\x20x --env \\\n E=x`),
+    maskArguments(`run -e A=x --env "B=x x" "--env=C=x x" --env=D=x\\x20x --env \\\n E=x`),
     "run -e A=*** --env B=*** --env=C=*** --env=D=*** --env \\\n E=***",
   );
 });
@@ -19,6 +19,27 @@ test("so are names that only a container accepts, and the spellings of a shell's
   );
 });
 
+test("so are the attached form of -e, and options that are named as passwords or tokens", () => {
+  for (const [line, masked] of [
+    [`run -eA=x -e"B=x x" "-eC=x x" image`, "run -eA=*** -eB=*** -eC=*** image"],
+    [
+      "redis --requirepass x --masterauth 'x x' --port 1",
+      "redis --requirepass *** --masterauth *** --port 1",
+    ],
+    [
+      `a --password=x "--db.root-password=x x" -pass x b`,
+      "a --password=*** --db.root-password=*** -pass *** b",
+    ],
+    [`a "--API_TOKEN" "x" --client-secret \\\n x`, `a "--API_TOKEN" *** --client-secret \\\n ***`],
+  ]) {
+    assert.is(maskSecrets(line), masked);
+  }
+
+  const harmless =
+    "a --password-file /p --no-password db --password --port 1 --bypass x --secret db,type=env";
+  assert.is(maskSecrets(harmless), harmless);
+});
+
 test("other flags stay", () => {
   const line = "sh -e script; sed -e 's/a=b/c/'; run --env HOME --env-file=a=b --re-e a=b";
   assert.is(maskSecrets(line), line);
@@ -29,6 +50,8 @@ test("every line keeps its number, on which a diff relies", () => {
     "Environment=",
     "SetCredential=",
     "--env ",
+    "-e",
+    "--token",
     "A=",
     "x",
     '"',
