@@ -27,6 +27,8 @@ export interface Session {
   /** How the client reaches the cluster. */
   readonly connection: ClientOptions;
   readonly workstation: Workstation;
+  /** The files with this client's own credentials. */
+  readonly keyFiles: readonly string[];
 }
 
 /** @throws FlotillaError `usage` for an invalid endpoint, `file-unreadable` for a missing key */
@@ -68,9 +70,17 @@ export async function openSession(command: Command): Promise<Session> {
     warn: (message) => tell(`Warning: ${message}`),
   };
 
+  const keyFiles = [
+    options.keyFile,
+    options.tokenFile,
+    options.passphraseFile,
+    options.sshIdentityFile,
+  ].flatMap((path) => path ?? []);
+
   return {
     client,
     workstation,
+    keyFiles,
     clock: systemClock,
     signal,
     end: () => interruption.abort(),

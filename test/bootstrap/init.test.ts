@@ -22,7 +22,12 @@ import {
   type FoundMachine,
   formatClusterFile,
 } from "../../src/bootstrap/init/draft.ts";
-import { createFiles, excludeFromImages, findComposeFiles } from "../../src/bootstrap/init/files.ts";
+import {
+  createFiles,
+  excludeFromGit,
+  excludeFromImages,
+  findComposeFiles,
+} from "../../src/bootstrap/init/files.ts";
 import { inspectForDraft } from "../../src/bootstrap/init/inspect.ts";
 import {
   dnsRecords,
@@ -521,6 +526,27 @@ test("the lists of files that builds ignore keep their lines, and get each name 
   assert.match(
     readFileSync(join(directory, ".containerignore"), "utf8"),
     /^node_modules\n#.*\na\.flotilla\n$/,
+  );
+});
+
+test("git ignores the secret files of projects and units", () => {
+  const directory = newDirectory();
+  const secrets = ["restic.env", "shop/db.txt", "shop/auth.json", "units/broker.pw", "units/redis.password"];
+
+  createFiles(directory, [
+    { path: ".gitignore", text: "*.log" },
+    { path: "shop/compose.yaml", text: "services: { a: { image: a } }\nsecrets: { db: { file: db.txt } }" },
+    { path: "units/broker.service.d/a.conf", text: "[X-Flotilla]\nSecret=broker.pw\n" },
+    ...secrets.map((path) => ({ path, text: "x" })),
+  ]);
+
+  assert.equal([excludeFromGit(directory), excludeFromGit(directory)], [[".gitignore"], []]);
+
+  const git = (...args) => execFileSync("git", ["-C", directory, ...args], { encoding: "utf8" });
+  git("init", "-q");
+  assert.is(
+    git("ls-files", "--others", "--exclude-standard"),
+    ".gitignore\nshop/compose.yaml\nunits/broker.service.d/a.conf\n",
   );
 });
 

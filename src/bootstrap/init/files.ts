@@ -1,5 +1,5 @@
 // The work of `flotillactl init` in the current directory. It finds an existing Compose project, creates the new files
-// without replacing any, and keeps the cluster's keys out of container images.
+// without replacing any, and keeps keys and passwords out of container images and git.
 
 import {
   appendFileSync,
@@ -12,6 +12,11 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { composeFilesIn } from "../../features/containers/commands/compose-files.ts";
+import {
+  filesBelow,
+  findSecretFiles,
+  ignorePattern,
+} from "../../features/containers/commands/secret-files.ts";
 import { syncPath } from "../../util/durable-file.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { readSettings } from "../../util/text-file.ts";
@@ -68,20 +73,33 @@ export function excludeFromImages(directory: string, names: readonly string[]): 
     (file, index) => index === 0 || existsSync(join(directory, file)),
   );
 
-  return files.filter((file) => {
-    const at = join(directory, file);
-    try {
-      const text = existsSync(at) ? readSettings(at) : "";
-      const missing = names.filter((name) => !text.split(/\r?\n/).includes(name));
-      const lines = ["# The cluster's file and keys belong in no image.", ...missing, ""];
+  return files.filter((file) =>
+    addLines(directory, file, "# The cluster's file and keys belong in no image.", names),
+  );
+}
 
-      if (missing.length > 0) {
-        appendFileSync(at, [...(text === "" ? [] : [""]), ...lines].join("\n"), { flush: true });
-      }
+/** Returns the files that got new lines. @throws FlotillaError `file-not-written` */
+export function excludeFromGit(directory: string): string[] {
+  const usual = ["*.env", "*.password", "auth.json"];
+  const others = filesBelow(directory, findSecretFiles(directory)).filter(
+    (path) => !/(\.env|\.password|(^|\/)auth\.json|(^|\/)cluster\.toml)$/.test(path),
+  );
 
-      return missing.length > 0;
-    } catch (cause) {
-      throw new FlotillaError("file-not-written", `cannot add ${names.join(" and ")}`, { at: file, cause });
-    }
-  });
+  const lines = [...usual, ...others.map((path) => `/${ignorePattern(path)}`)];
+  return addLines(directory, ".gitignore", "# Passwords stay out of git.", lines) ? [".gitignore"] : [];
+}
+
+/** Appends the lines that the file lacks, below a comment. Returns whether there were any. */
+function addLines(directory: string, file: string, comment: string, lines: readonly string[]): boolean {
+  const at = join(directory, file);
+  try {
+    const text = existsSync(at) ? readSettings(at) : "";
+    const missing = lines.filter((line) => !text.split(/\r?\n/).includes(line));
+    if (missing.length === 0) return false;
+
+    appendFileSync(at, [...(text === "" ? [] : [""]), comment, ...missing, ""].join("\n"), { flush: true });
+    return true;
+  } catch (cause) {
+    throw new FlotillaError("file-not-written", `cannot add ${lines.join(", ")}`, { at: file, cause });
+  }
 }

@@ -174,8 +174,9 @@ Checks the machines over SSH, and changes nothing on them. Writes cluster.toml
 into the current directory, whose name becomes that of the cluster, and an
 example application into app/. If the directory or its subdirectories have
 Compose files, those are the application; if they build images, the cluster's
-files are added to .dockerignore. No file is replaced. The lease rides out a
-network failure of 5 s, and grows if the measured round trip exceeds 200 ms.
+files are added to .dockerignore. Secret files are added to .gitignore. No file
+is replaced. The lease rides out a network failure of 5 s, and grows if the
+measured round trip exceeds 200 ms.
 
 In a terminal, it asks what a service with data should do when its machine
 dies: fail over without loss, fail over and lose the last writes, or wait.

@@ -20,7 +20,13 @@ import {
   explainDraft,
   formatClusterFile,
 } from "../../bootstrap/init/draft.ts";
-import { createFiles, excludeFromImages, findComposeFiles, isTaken } from "../../bootstrap/init/files.ts";
+import {
+  createFiles,
+  excludeFromGit,
+  excludeFromImages,
+  findComposeFiles,
+  isTaken,
+} from "../../bootstrap/init/files.ts";
 import { type Inspection, inspectForDraft } from "../../bootstrap/init/inspect.ts";
 import {
   dnsRecords,
@@ -382,7 +388,7 @@ export async function runInit(
     packagesOf: (machine) => packagesOn(application, machine),
   };
 
-  const extended = excludeFromBuilds(composeFiles, statePath);
+  const extended = [...excludeFromBuilds(composeFiles, statePath), ...excludeFromGit(".")];
   const applicationFiles = filesFor(application, machines).map((one) => withUpdater(one, proxy, withUnits));
   const files = [{ path: clusterFileName, text: formatClusterFile(draft) }, ...applicationFiles];
   createFiles(".", files);
@@ -408,7 +414,7 @@ export async function runInit(
     ...table(machines),
     "",
     `Created ${created.join(", ")}`,
-    ...extended.map((path) => `Added the cluster's files to ${path}`),
+    ...extended.map((path) => `Added the files with keys and passwords to ${path}`),
     ...describeProjects(composeFiles, created),
     ...explainDraft(draft),
     "No backup outside the cluster is configured; see docs/guides/backups.md",

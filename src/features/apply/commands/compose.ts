@@ -28,7 +28,7 @@ import { isQuadlet, serviceOf } from "../../containers/options.ts";
 import type { PullPolicy } from "../../containers/state.ts";
 import { refuseBlankedValues } from "./blanked-values.ts";
 import { createBoundary, readTree, type Tree } from "./directory.ts";
-import type { SourceUnit } from "./directory-units.ts";
+import { renderedSecrets, type SourceUnit } from "./directory-units.ts";
 import type { Plan } from "./plan.ts";
 import type { DirectorySettings } from "./settings.ts";
 import type { ReadRequest } from "./sources.ts";
@@ -65,7 +65,7 @@ export interface ComposeTree {
  * without them keeps that meaning, unless the file has `x-flotilla`.
  */
 export async function readComposeTree(
-  { client, signal }: Pick<Session, "client" | "signal">,
+  { client, signal, keyFiles }: Pick<Session, "client" | "signal" | "keyFiles">,
   {
     directory,
     isPruning,
@@ -114,7 +114,7 @@ export async function readComposeTree(
     conversion = convertIn(directory, file, boundary, { ...cluster, survey, pulledImages });
   }
 
-  const how = { isPruning, pruneData, dryRun };
+  const how = { isPruning, pruneData, dryRun, otherSecrets: await otherSecretsOf(conversion, own, keyFiles) };
   const staged = await stageProject(directory, conversion, present, { client, signal }, how);
 
   const listStaged = (): string[] => pathsIn(staged.directory);
@@ -185,6 +185,9 @@ export async function readComposeTree(
 
   return treeOf(staged, conversion);
 }
+
+const otherSecretsOf = async ({ builds }: Conversion, own: Tree, keyFiles: readonly string[]) =>
+  builds.length > 0 ? [...keyFiles, ...(await renderedSecrets(own))] : [];
 
 const isOfService = ({ name, services }: Conversion, unit: Described): boolean =>
   projectOf(unit) === name &&

@@ -2,7 +2,7 @@
 // that directory.ts has found: it renders templates, converts Quadlet files and adds instances. plan.ts compares the
 // result with the cluster.
 
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import {
@@ -153,6 +153,17 @@ async function read(
 }
 
 /** Each .njk file is rendered once, unless flotilla.toml has entries for it. A .j2 file needs an entry: it may serve another tool. */
+/** The secret files of the directory's rendered units. */
+export async function renderedSecrets(tree: Tree): Promise<string[]> {
+  const { readDirectorySettings } = await import("./settings.ts");
+  const { secretsNamedIn } = await import("../../containers/commands/secret-files.ts");
+  const sources = tree.settings === undefined ? [] : readDirectorySettings(tree.settings).rendered;
+
+  return (await renderAll(tree, sources, [])).flatMap(({ path, rendered = "" }) =>
+    secretsNamedIn(rendered).map((name) => resolve(dirname(path), name)),
+  );
+}
+
 async function renderAll(
   tree: Tree,
   sources: readonly RenderedSource[],

@@ -2,14 +2,14 @@
 // Podman or Docker, for the processors of the machines that may run them. image.ts then pins and delivers them.
 
 import { spawn } from "node:child_process";
-import { statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { showProgress } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { FlotillaError } from "../../../util/error.ts";
-import { readBytes } from "../../../util/text-file.ts";
+import { readBytes, readSettings } from "../../../util/text-file.ts";
 import { planBuilds } from "../decisions/compose/build-plan.ts";
 import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
@@ -20,6 +20,7 @@ import {
   emulationWarning,
   type MachinePlatform,
 } from "../decisions/compose/platform.ts";
+import { filesBelow, ignorePattern } from "./secret-files.ts";
 
 interface Engine {
   readonly program: string;
@@ -42,6 +43,8 @@ interface Directories {
   /** That of the project. */
   readonly directory: string;
   readonly scratch: string;
+  /** The files that no build may see. */
+  readonly secretFiles: readonly string[];
 }
 
 /** The end of the output that an error shows, in characters. */
@@ -89,13 +92,74 @@ export async function buildImages(
 
 const DOCKERFILE_BYTES_MAX = 16 * 2 ** 20;
 
-/** Empty if there is none, which the engine reports. */
-function readDockerfile({ inline, dockerfile, context }: Build, { directory }: Directories): string {
+function findDockerfile({ dockerfile, context }: Build, directory: string): string | undefined {
   const paths = dockerfile ? [dockerfile] : dockerfileNames.map((name) => join(context, name));
-  const found = paths
+  return paths
     .map((path) => resolve(directory, path))
     .find((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
-  return inline ?? (found ? new TextDecoder().decode(readBytes(found, DOCKERFILE_BYTES_MAX)) : "");
+}
+
+/** Empty if there is none, which the engine reports. */
+function readDockerfile(build: Build, { directory }: Directories): string {
+  const found = findDockerfile(build, directory);
+  return build.inline ?? (found ? new TextDecoder().decode(readBytes(found, DOCKERFILE_BYTES_MAX)) : "");
+}
+
+/** No ignore file is relied on for an additional context. */
+export const findSecretsInOtherContexts = (
+  directory: string,
+  { at, otherContexts }: Build,
+  secretFiles: readonly string[],
+): Finding[] =>
+  [...otherContexts].flatMap(([name, path]) =>
+    filesBelow(resolve(directory, path), secretFiles).map((file) => ({
+      kind: "error" as const,
+      at,
+      message: `the additional context ${name} contains the secret file ${file}; name a subdirectory`,
+    })),
+  );
+
+/** The text of the ignore file that the engine would read. */
+function readIgnoreFile({ program }: Engine, build: Build, directory: string): string {
+  const suffixes = program === "podman" ? [".containerignore", ".dockerignore"] : [".dockerignore"];
+  const dockerfile = build.inline === undefined ? findDockerfile(build, directory) : undefined;
+
+  const found = [
+    ...(dockerfile ? suffixes.map((suffix) => dockerfile + suffix) : []),
+    ...suffixes.map((suffix) => resolve(directory, build.context, suffix)),
+  ].find((path) => existsSync(path));
+
+  // With --ignorefile, Podman 4 matches nothing to a pattern that begins with a slash.
+  return found ? readSettings(found).replace(/^[ \t]*(!?)\/+(?=\S)/gm, "$1") : "";
+}
+
+/**
+ * The options that name the Dockerfile, and that keep `hidden` out of the context. The user's files stay as they are. Docker
+ * has no option for an ignore file, but reads the one beside the Dockerfile, so that is copied.
+ */
+function fileOptions(
+  engine: Engine,
+  build: Build,
+  hidden: readonly string[],
+  directories: Directories,
+): string[] {
+  const { directory, scratch } = directories;
+  const copy = join(scratch, "Dockerfile");
+  const ignoreFile = `${copy}.dockerignore`;
+  const isPodman = engine.program === "podman";
+
+  if (hidden.length > 0) {
+    const lines = [readIgnoreFile(engine, build, directory), ...hidden.map(ignorePattern), ""];
+    writeFileSync(ignoreFile, lines.join("\n"));
+  }
+
+  const ignoring = hidden.length > 0 && isPodman ? [`--ignorefile=${ignoreFile}`] : [];
+  if (build.inline === undefined && (hidden.length === 0 || isPodman)) {
+    return [...(build.dockerfile ? [`--file=${resolve(directory, build.dockerfile)}`] : []), ...ignoring];
+  }
+
+  writeFileSync(copy, readDockerfile(build, directories));
+  return [`--file=${copy}`, ...ignoring];
 }
 
 const explicitPlatform = ({ options }: Build): string | undefined =>
@@ -139,17 +203,19 @@ async function findEngine(
 }
 
 async function buildImage(
-  { program, build }: Engine,
-  { image, at, context, otherContexts, secrets, dockerfile, inline, options }: Build,
-  { directory, scratch }: Directories,
+  engine: Engine,
+  build: Build,
+  directories: Directories,
   signal: AbortSignal,
 ): Promise<void> {
-  const file =
-    inline === undefined ? dockerfile && resolve(directory, dockerfile) : join(scratch, ".Dockerfile");
-  if (file && inline !== undefined) writeFileSync(file, inline);
+  const { program } = engine;
+  const { image, at, context, otherContexts, secrets, options } = build;
+  const { directory, secretFiles } = directories;
+  const hidden = filesBelow(resolve(directory, context), secretFiles);
+  const scratch = mkdtempSync(join(directories.scratch, ".build-"));
 
   const words = [
-    ...(file ? [`--file=${file}`] : []),
+    ...fileOptions(engine, build, hidden, { ...directories, scratch }),
     ...options,
     ...[...otherContexts].map(([name, path]) => `--build-context=${name}=${resolve(directory, path)}`),
     ...[...secrets].map(([id, path]) => `--secret=id=${id},src=${resolve(directory, path)}`),
@@ -157,13 +223,21 @@ async function buildImage(
   ];
 
   showProgress(`building ${image}`);
-  const result = await run(program, [...build, ...words], signal).finally(() => showProgress(undefined));
+
+  // Docker's legacy builder would not read the ignore file.
+  const variables = hidden.length > 0 ? { DOCKER_BUILDKIT: "1" } : {};
+  const result = await run(program, [...engine.build, ...words], signal, variables).finally(() => {
+    showProgress(undefined);
+    rmSync(scratch, { recursive: true });
+  });
   if (result?.isGood) return;
 
   const output = result?.output.trimEnd() ?? "";
   const remedy = /exec format error/i.test(output)
     ? "; a build for another processor needs emulation, such as the package qemu-user-static"
-    : "";
+    : hidden.length > 0
+      ? `; the context lacks the secret files ${hidden.join(", ")}, which a build can get through build.secrets`
+      : "";
 
   throw new FlotillaError("compose-build", `${program} cannot build ${image}:\n${output}`, {
     at,
@@ -176,9 +250,10 @@ function run(
   program: string,
   words: readonly string[],
   signal: AbortSignal,
+  variables: NodeJS.ProcessEnv = {},
 ): Promise<{ readonly isGood: boolean; readonly output: string } | undefined> {
   // An attestation has a timestamp, which would make every build a new release.
-  const env = { ...process.env, BUILDX_NO_DEFAULT_ATTESTATIONS: "1" };
+  const env = { ...process.env, ...variables, BUILDX_NO_DEFAULT_ATTESTATIONS: "1" };
   return new Promise((done, reject) => {
     const child = spawn(program, words, { env, signal, stdio: ["ignore", "pipe", "pipe"] });
     let output = "";

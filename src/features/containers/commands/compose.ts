@@ -3,7 +3,7 @@
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { onExit } from "../../../cli/exit.ts";
 import type { Session } from "../../../cli/session.ts";
@@ -13,8 +13,9 @@ import type { Conversion } from "../decisions/compose/convert.ts";
 import type { Finding } from "../decisions/compose/findings.ts";
 import { refuseForeignUnits } from "../decisions/names.ts";
 import { findKeysInContext, findKeysInOtherContexts } from "./cluster-keys.ts";
-import { buildImages } from "./compose-build.ts";
+import { buildImages, findSecretsInOtherContexts } from "./compose-build.ts";
 import { listArchives, refuseFindings, writeArchive } from "./compose-files.ts";
+import { findSecretFiles } from "./secret-files.ts";
 
 export { convertIn, filesIn } from "./compose-files.ts";
 
@@ -26,18 +27,36 @@ export interface StagedProject {
   revise(conversion: Conversion): StagedProject;
 }
 
+interface Staging extends Pruning {
+  readonly dryRun?: boolean | undefined;
+  /** Secret files that neither a project nor a unit file names. */
+  readonly otherSecrets: readonly string[];
+}
+
 /** Prepares a project for `apply`. `known` are the units of the cluster. @throws FlotillaError `compose-invalid`, `compose-build` */
 export async function stageProject(
   directory: string,
   conversion: Conversion,
   known: readonly UnitView[],
   { client, signal }: Pick<Session, "client" | "signal">,
-  { dryRun, ...pruning }: Pruning & { readonly dryRun?: boolean | undefined },
+  { dryRun, otherSecrets, ...pruning }: Staging,
 ): Promise<StagedProject> {
   const { listings, findings: ofArchives } = listArchives(directory, conversion);
+  const contexts = conversion.builds.flatMap(({ context, otherContexts }) => [
+    ".",
+    context,
+    ...otherContexts.values(),
+  ]);
+  const secretFiles = [
+    ...otherSecrets,
+    ...conversion.secretFiles.map((path) => resolve(directory, path)),
+    ...[...new Set(contexts.map((path) => resolve(directory, path)))].flatMap(findSecretFiles),
+  ];
+
   const ofBuilds = conversion.builds.flatMap((build) => [
     ...findKeysInContext(directory, build),
     ...findKeysInOtherContexts(directory, build),
+    ...findSecretsInOtherContexts(directory, build, secretFiles),
   ]);
 
   const judge = (one: Conversion): Finding[] => {
@@ -66,6 +85,7 @@ export async function stageProject(
   const ofPlatforms = await buildImages({ client, signal }, conversion, known, {
     directory,
     scratch: staged,
+    secretFiles,
   });
 
   for (const listing of listings) writeArchive(listing, join(staged, listing.name));

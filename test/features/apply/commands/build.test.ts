@@ -37,6 +37,40 @@ test("Docker builds for the machines if Podman's virtual machine is stopped", as
   );
 });
 
+test("no build sees a secret file, and the user's ignore file still counts", async ({
+  apply,
+  write,
+  place,
+}) => {
+  write({
+    "shop/.dockerignore": "/*.log\n!restic.env",
+    "shop/restic.env": "RESTIC_PASSWORD=x",
+    "shop/keys/db[1].txt": "x",
+    "shop/.env": "A=b",
+    "shop/web.env": "A=b",
+    "shop/job.service": "[Service]\nExecStart=/bin/job\n[X-Flotilla]\nSecret=job.key\n",
+    "shop/job.key": "x",
+    "shop/flotilla.toml": '[[render]]\ntemplate = "redis.service"\nset = { local = true, password = "pw" }',
+    "shop/pw": "x",
+  });
+
+  const top = 'secrets: { db: { file: "keys/db[1].txt" } }\nx-flotilla: {}';
+  const keep = (option, suffix) =>
+    `${on("amd64")}; for word; do case $word in ${option}=*) /bin/cat "\${word#*=}${suffix}" >ignored; esac; done`;
+
+  for (const engines of [
+    { podman: keep("--ignorefile", "") },
+    { podman: stopped, docker: keep("--file", ".dockerignore") },
+  ]) {
+    write({ ignored: "" });
+    await apply(0, engines, "env_file: web.env", top);
+    assert.is(
+      readFileSync(place("ignored"), "utf8"),
+      "*.log\n!restic.env\njob.key\nkeys/db\\[1\\].txt\npw\nrestic.env\n",
+    );
+  }
+});
+
 test("a native build and an explicit platform stay as they are", async ({ apply }) => {
   assert.match(await apply(0, { podman: on("amd64") }), /^podman build (?!.*--platform)/m);
   assert.equal(

@@ -52,6 +52,8 @@ export interface Conversion extends Pick<Layout, "questions" | "undeclaredPaths"
   readonly directories: readonly string[];
   /** See `Project.sources`. */
   readonly sources: ReadonlySet<string>;
+  /** The files that are read as secrets, apart from those of `env_file`. They need not exist. */
+  readonly secretFiles: readonly string[];
   readonly findings: readonly Finding[];
   /** A file has `x-flotilla`, so it is meant for a cluster. */
   readonly hasExtension: boolean;
@@ -76,6 +78,7 @@ const nothing = {
   services: [],
   newAbsences: [],
   directories: [],
+  secretFiles: [],
   sources: new Set<string>(),
 };
 
@@ -88,7 +91,8 @@ export function convertProject(file: string, files: ProjectFiles, script: string
   if (!project) return { ...nothing, name: defaultName(files.name), hasExtension, findings: findings.list() };
 
   const { name, sources } = project;
-  for (const path of privateFilesOf(project)) sources.add(project.files.locate(path));
+  const { secretFiles, environmentFiles } = privateFilesOf(project);
+  for (const path of [...secretFiles, ...environmentFiles]) sources.add(path);
 
   const services = [...project.services];
   const { mounts, machine, questions, undeclaredPaths } = planLayout(
@@ -169,6 +173,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     newAbsences: converted.flatMap((one) => one.newAbsences),
     directories: directoriesOf(project),
     sources,
+    secretFiles,
     hasExtension,
     findings: findings.list(),
   };
@@ -197,7 +202,7 @@ function directoriesOf(project: Project): string[] {
 }
 
 /** The files that may contain passwords, even if no active service reads them. */
-function privateFilesOf(project: Project): string[] {
+function privateFilesOf(project: Project): Record<"secretFiles" | "environmentFiles", string[]> {
   const root = project.root.reportingTo(createFindings());
 
   const each = (key: string) =>
@@ -206,20 +211,18 @@ function privateFilesOf(project: Project): string[] {
       .entries()
       .map(([, value]) => value);
 
-  const paths = [
-    ...each("secrets").map((secret) => secret.get("file")),
-    ...each("services")
-      .flatMap((service) => service.get("env_file").items())
-      .map((item) => (item.node?.kind === "map" ? item.get("path") : item)),
-  ];
+  const secrets = each("secrets").flatMap((secret) => secret.get("file").text() ?? []);
+  const environment = each("services")
+    .flatMap((service) => service.get("env_file").items())
+    .flatMap((item) => (item.node?.kind === "map" ? item.get("path") : item).text() ?? []);
 
   const hook = parseAddressHook(root.get("x-flotilla").get("address_hook").text() ?? "");
-  return [
-    "restic.env",
-    "auth.json",
-    ...(hook ? [hook.file] : []),
-    ...paths.flatMap((path) => path.text() ?? []),
-  ];
+  return {
+    secretFiles: ["restic.env", "auth.json", ...(hook ? [hook.file] : []), ...secrets].map(
+      project.files.locate,
+    ),
+    environmentFiles: environment.map(project.files.locate),
+  };
 }
 
 /**
