@@ -63,15 +63,17 @@ test("the dry run checks a download, and prints no password", async ({ write, ru
 
   const url = `http://ci:hunter2@127.0.0.1:${server.address().port}/app`;
   const hash = createHash("sha256").update(program).digest("hex");
-  write({
-    "d/a.service": `[Service]\nExecStart=\${ARTIFACT}\n[X-Flotilla]\nArtifact=${url} sha256:${hash}\n`,
-  });
+  const writeUnit = (source) =>
+    write({
+      "d/a.service": `[Service]\nExecStart=\${ARTIFACT}\n[X-Flotilla]\nArtifact=${source} sha256:${hash}\n`,
+    });
 
+  writeUnit(url.replace("ci:hunter2@", ""));
+  assert.match(await run(1, "apply d --dry-run --json"), "CRLF");
+
+  writeUnit(url);
   const output = await run(1, "apply d --dry-run --json");
-  for (const expected of ["+Artifact=http://***@", "can read the credentials", "CRLF"]) {
-    assert.match(output, expected);
-  }
-
+  assert.match(output, "can read the credentials");
   assert.not.match(output, "hunter2");
 });
 

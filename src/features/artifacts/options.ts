@@ -12,7 +12,7 @@ import {
   invalidOption,
   type OptionContext,
 } from "../../core/unit/option.ts";
-import { listOf, type ParseContext, warn } from "../../core/unit/parse-context.ts";
+import { fault, listOf, type ParseContext } from "../../core/unit/parse-context.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import { FlotillaError } from "../../util/error.ts";
 
@@ -174,12 +174,12 @@ const options: readonly FlotillaOption[] = [
 ];
 
 /** systemd shows the text of a unit to every user. */
-function warnOfCredentials(ctx: ParseContext): void {
+function checkCredentials(ctx: ParseContext): void {
   const artifact = listOf(ctx, "X-Flotilla", "Artifact").at(-1);
   if (!artifact || !/^https?:\/\/[^\s/]*@/.test(artifact.value)) return;
 
   const remedy = "download the file first, and give its path";
-  warn(ctx, artifact.line, `every user of the machine can read the credentials in Artifact=: ${remedy}`);
+  fault(ctx, artifact.line, `every user of the machine can read the credentials in Artifact=: ${remedy}`);
 }
 
-export const hooks: OptionHooks = { options, warn: warnOfCredentials };
+export const hooks: OptionHooks = { options, warn: checkCredentials };

@@ -13,11 +13,12 @@ const warningsFor = (repository) =>
     `Environment=A=1 "RESTIC_REPOSITORY=${repository}"`,
   ].flatMap((lines) => parseUnit("a.service", `[Service]\nExecStart=/bin/true\n${lines}\n`).warnings);
 
-test("a password in a repository's URL draws a warning that does not repeat it", () => {
+test("a password in a repository's URL is a fault, whose message does not repeat it", () => {
   const warnings = warningsFor("rest:https://me:hunter2@192.0.2.1/a");
   assert.is(warnings.length, 2);
 
-  for (const { message } of warnings) {
+  for (const { message, code } of warnings) {
+    assert.is(code, "fault");
     assert.match(message, /every user.*secret file/);
     assert.not.match(message, "hunter2");
   }

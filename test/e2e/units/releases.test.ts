@@ -71,7 +71,7 @@ test("a wrong download or a full disk is refused before anything stops", async (
   const server = createServer((_, response) => response.end(program(3))).listen(0, "127.0.0.1");
   await once(server.unref(), "listening");
 
-  const url = `http://ci:password@127.0.0.1:${server.address().port}/app`;
+  const url = `http://127.0.0.1:${server.address().port}/app`;
   const startOfFirst = async () => startOf(await scene.home("app@1.service"), "app@1.service");
   const before = await startOfFirst();
   writeUnit(`${url} sha256:${hashOf(4)}`);

@@ -11,10 +11,10 @@ import { isUnitName } from "../../../core/unit/name.ts";
 import { invalidOption, type OptionContext, readOption } from "../../../core/unit/option.ts";
 import {
   contextOf,
+  fault,
   lastOf,
   listOf,
   type ParseContext,
-  warn,
   wordsOf,
 } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
@@ -78,12 +78,12 @@ export function readBackup(ctx: OptionContext): BackupOptions | undefined {
 }
 
 /** systemd shows the text and the variables of a unit to every user. */
-export function warnOfRepositoryPassword(ctx: ParseContext): void {
+export function checkRepositoryPassword(ctx: ParseContext): void {
   const assignments = [...listOf(ctx, section, "DataBackup"), ...listOf(ctx, "Service", "Environment")];
   for (const { key, value, line } of assignments) {
     if (!/(^DataBackup|\bRESTIC_REPOSITORY)=\S*:\/\/[^\s/:]*:[^\s/]*@/.test(`${key}=${value}`)) continue;
     const remedy = `set RESTIC_REPOSITORY in the secret file${key === "DataBackup" ? ", and DataBackup=yes" : " instead"}`;
-    warn(ctx, line, `every user of the machine can read the repository's password in ${key}=: ${remedy}`);
+    fault(ctx, line, `every user of the machine can read the repository's password in ${key}=: ${remedy}`);
   }
 }
 

@@ -15,10 +15,10 @@ import {
 import { normalizePath, parseBoolean } from "../../../core/unit/values.ts";
 import {
   type BackupOptions,
+  checkRepositoryPassword,
   dataSecretOf,
   readBackup,
   variableOf,
-  warnOfRepositoryPassword,
 } from "./backup.ts";
 import type { VolumeDefinition } from "./container-commands.ts";
 import { type DataOptions, derivedNames, hasSnapshots, isDerived, readData } from "./data.ts";
@@ -240,7 +240,7 @@ export const hooks: OptionHooks = {
     // Backup and restore units have no setup of their own: they act briefly on behalf of their service.
     ...((hasOption(ctx, "Backup") || hasOption(ctx, "Restore")) && { setup: undefined }),
   }),
-  warn: warnOfRepositoryPassword,
+  warn: checkRepositoryPassword,
   partsOf({ name, flotilla: { data } }) {
     if (!data) return [];
 
