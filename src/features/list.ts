@@ -10,6 +10,7 @@ import { datasets } from "./datasets/feature.ts";
 import { diagnosis } from "./diagnosis/feature.ts";
 import { dns } from "./dns/feature.ts";
 import { escapes } from "./escapes/feature.ts";
+import { firewall } from "./firewall/feature.ts";
 import { fleet } from "./fleet/feature.ts";
 import { health } from "./health/feature.ts";
 import { incidents } from "./incidents/feature.ts";
@@ -38,6 +39,7 @@ export const features: readonly Feature[] = [
   escapes,
   rollouts,
   proxy,
+  firewall,
   health,
   repairs,
   dns,

@@ -15,7 +15,6 @@ import { bridgeAdmission } from "./scripts/bridges.ts";
 import { changedNetworkRemoval } from "./scripts/changed-network.ts";
 import { withDatabaseLogs } from "./scripts/database-logs.ts";
 import { withoutWaivedChecks } from "./scripts/dependency-checks.ts";
-import { maintainFirewall } from "./scripts/firewall.ts";
 import { imageInstaller } from "./scripts/image.ts";
 import { withJobRecord } from "./scripts/job.ts";
 import { findNamesakes, namesakeRescue } from "./scripts/namesake.ts";
@@ -158,7 +157,6 @@ const operations = (bind: BindOperation) => ({
   examineContainer: bind(examineContainer, 1),
   findNamesakes: bind(findNamesakes, 1),
   findPausedContainers: bind(findPausedContainers, 1),
-  maintainFirewall: bind(maintainFirewall, 1),
   readPlatform: bind(readPlatform, 1),
   readVolumeDevice: bind(readVolumeDevice, 1),
 });

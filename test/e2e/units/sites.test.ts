@@ -34,7 +34,7 @@ test("status names the host, the machines and Caddy's reason, and remains succes
   writeProxy(`issuer = "https://127.0.0.1:9/directory"`);
   const { code, stderr } = await ctl(["apply", directory]);
   assert.is(code, 0, stderr);
-  assert.is(stderr.match(/in plain text.*port 8080 bypasses/g)?.length, 1, stderr);
+  assert.is(stderr.match(/in plain text/g)?.length, 1, stderr);
 
   await waitUntil(LIMIT_MS, "status warns", async () =>
     (await expect("cluster", "status")).includes("for visitors"),

@@ -7,6 +7,7 @@ const name = "shop-web.service";
 
 const container = `[Unit]
 X-ComposeProject=shop
+X-ComposeService=web
 [X-Container]
 PublishPort=8080:80
 PublishPort=[::]:5000-5010:5000-5010/udp

@@ -196,7 +196,7 @@ test("a machine that joins or leaves is named with the DNS records that no updat
   assert.equal(await advise("add", "192.0.2.44", { address: "10.0.0.44" }), []);
 });
 
-test("plain text and open ports on public addresses draw one warning each", async () => {
+test("plain text between public addresses draws one warning", async () => {
   const warningsOf = async (name, text) => {
     const { units } = await client.submit({ units: [{ name, text }], replace: true });
     return units[0].warnings.map(({ message }) => message).join();
@@ -206,10 +206,9 @@ test("plain text and open ports on public addresses draw one warning each", asyn
   assert.is(await warningsOf("lan.service", routed("http://lan.test")), "");
 
   cluster.machines.m1.link.readExposure = async () => ({ publicAddresses: ["192.0.2.49"] });
-  assert.match(await warningsOf("a.service", routed("a.test")), /plain text.*VPN.*port 8000 bypasses/);
+  assert.match(await warningsOf("a.service", routed("a.test")), /plain text.*VPN/);
   assert.is(await warningsOf("a.service", routed("a.test www.a.test")), "");
-  assert.match(await warningsOf("b.service", routed("b.test")), /^port 8000 .* 192.0.2.49; restrict/);
-  assert.is(await warningsOf("c.service", `${routed("c.test")}[Service]\nIPAddressDeny=any\n`), "");
+  assert.is(await warningsOf("b.service", routed("b.test")), "");
 });
 
 test("a handshake finds the certificate's dates, a wrong name and a closed port", async () => {

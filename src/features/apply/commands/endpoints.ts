@@ -6,12 +6,12 @@ import { isLaunched } from "../../../api/contract/unit-status.ts";
 import { showProgress, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { firewallSettings } from "../../containers/decisions/published-ports.ts";
+import { publishedPortsOf } from "../../containers/decisions/published-ports.ts";
 import { projectsAmong } from "../../containers/options/compose.ts";
 
 /** Tells which ports these new or changed units open. */
 export function tellPublicPorts(units: readonly Unit[]): void {
-  const ports = firewallSettings(units, []).publicPorts.map(({ first, last }) =>
+  const ports = publishedPortsOf(units).publicPorts.map(({ first, last }) =>
     first === last ? first : `${first}-${last}`,
   );
   if (ports.length === 0) return;

@@ -1,5 +1,5 @@
 // A container's published port is useless if the machine's firewall blocks it. This file derives the ports that each
-// machine must admit, and turns the result of test connections into a warning. ../controller.ts applies both.
+// machine must admit, and turns the result of the test connections of ../controller.ts into a warning.
 
 import { contextOf, listOf, valuesOf } from "../../../core/unit/parse-context.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
@@ -46,34 +46,30 @@ const isLoopback = ({ address = "" }: PortRange): boolean => address.startsWith(
 /** The name of a Port= that is published on loopback, and forwarded only for the machines of the cluster. */
 export const privatePortName = "route";
 
+/** Above the ports that Linux assigns by itself, where services rarely listen. */
+export const FIRST_PRIVATE_PORT = 61_000;
+
+/** Replicas reach these ports of their project's services without `expose`: those of MySQL, PostgreSQL, Redis and MongoDB. */
+export const databasePorts = [3306, 5432, 6379, 27_017];
+
 export const privatePortOf = ({ compose, flotilla }: Unit): number | undefined =>
   compose && flotilla.ports.find(({ name }) => name === privatePortName)?.port;
 
-export interface FirewallSettings {
+export interface PublishedPorts {
   readonly publicPorts: readonly PortRange[];
   /** Those of Compose units that lack X-ComposeProject=. An upgrade must expose nothing, so ufw's rules for incoming connections apply. */
   readonly filteredPorts: readonly PortRange[];
-  readonly privatePorts: readonly number[];
-  /** The addresses that may connect to the private ports. */
-  readonly machines: readonly string[];
 }
 
-/** The settings for a machine that has these containers. */
-export function firewallSettings(units: readonly Unit[], machines: readonly string[]): FirewallSettings {
-  const privatePorts = units.flatMap((unit) => privatePortOf(unit) ?? []);
-
+/** The ports that a machine with these containers admits. */
+export function publishedPortsOf(units: readonly Unit[]): PublishedPorts {
   const portsOf = (isEarlier: boolean): PortRange[] =>
     units
       .filter(({ text }) => (recordedGeneration(text) === 1) === isEarlier)
       .flatMap(rangesOf)
       .filter((range) => !isLoopback(range));
 
-  return {
-    publicPorts: portsOf(false),
-    filteredPorts: portsOf(true),
-    privatePorts,
-    machines: privatePorts.length > 0 ? machines : [],
-  };
+  return { publicPorts: portsOf(false), filteredPorts: portsOf(true) };
 }
 
 export interface Target {

@@ -11,6 +11,8 @@ import { scriptVersion } from "../../../util/shell-script.ts";
 export interface AddedSteps {
   readonly name: string;
   readonly script: string;
+  /** Further files for the script, by their names. */
+  readonly inputs?: Readonly<Record<string, string>>;
   /** The lines for [Service], given the path of the script on the machine. */
   lines(path: string): readonly string[];
 }
@@ -21,14 +23,16 @@ export const dropInOf = (name: string): string => `zy-flotilla-${name}.conf`;
 export function withAddedSteps(record: UnitRecord, steps: AddedSteps | undefined): UnitRecord {
   if (!steps) return record;
 
-  const { name, script, lines } = steps;
+  const { name, script, inputs = {}, lines } = steps;
   const file = `flotilla-${name}.sh`;
   const dropIn = `[Service]\n${lines(`${filesDirectory}/%n/${file}`).join("\n")}\n`;
 
   const files: Attachment[] = [
-    { kind: "file", name: file, text: script, mode: 0o600, isSecret: false },
+    ...Object.entries({ [file]: script, ...inputs }).map(
+      ([name, text]): Attachment => ({ kind: "file", name, text, mode: 0o600, isSecret: false }),
+    ),
     { kind: "drop-in", name: dropInOf(name), text: dropIn, mode: dropInMode, isSecret: false },
   ];
 
-  return withSuppliedFiles(record, files, scriptVersion(script + dropIn));
+  return withSuppliedFiles(record, files, scriptVersion(files.map(({ text }) => text).join("")));
 }

@@ -1,15 +1,15 @@
 // A container reaches another machine with the address of its own machine, but a service on the same machine with an address of
 // its bridge. A service that admits its machine's address must admit those bridges too, or a failover would lock containers out.
 
-import { BlockList, isIP, isIPv6 } from "node:net";
+import { type BlockList, isIP } from "node:net";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { unitDirectory } from "../../../core/lease/paths.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { wholeText } from "../../../core/unit/attachment.ts";
-import { parseWithDropIns } from "../../../core/unit/file.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
-import { familyOf } from "../../../util/networks.ts";
+import { familyOf, listOf } from "../../../util/networks.ts";
 import { shellScript } from "../../../util/shell-script.ts";
+import { allowedNetworks, type Definition } from "../decisions/allowed-networks.ts";
 import { type AddedSteps, dropInOf } from "./added-steps.ts";
 
 /** The names that Podman and Docker give their bridges. bash reads this expression too. */
@@ -23,23 +23,7 @@ const WATCHER = "flotilla-bridges.service";
 export const withoutSubnets = (path: string, text: string): string =>
   path.endsWith(`/${DROP_IN}`) ? text.replace(/^IPAddressAllow=.*\n/gm, "") : text;
 
-/** The networks of a service's IPAddressAllow=. Symbolic names other than `any` cover neither a machine nor a bridge. */
-function allowedBy({ name, text, files = [] }: Pick<UnitRecord, "name" | "text" | "files">): BlockList {
-  const lines = parseWithDropIns(name, text, name, files).sections.get("Service") ?? [];
-  const values = lines.filter(({ key }) => key === "IPAddressAllow").map(({ value }) => value);
-  const words = values.slice(values.lastIndexOf("") + 1).flatMap((value) => value.split(/\s+/));
-  const list = new BlockList();
-
-  for (const word of words.flatMap((one) => (one === "any" ? ["0.0.0.0/0", "::/0"] : one))) {
-    const [, address = "", length] = /^([^/]+)(?:\/(\d+))?$/.exec(word) ?? [];
-    const bits = isIPv6(address) ? 128 : 32;
-    if (isIP(address) && Number(length ?? bits) <= bits) {
-      list.addSubnet(address, Number(length ?? bits), familyOf(address));
-    }
-  }
-
-  return list;
-}
+const allowedBy = (definition: Definition): BlockList => listOf(allowedNetworks(definition));
 
 /** Those of these IP addresses that a unit's IPAddressAllow= does not list. */
 export function unlistedAmong({ name, text, attachments }: Unit, addresses: readonly string[]): string[] {

@@ -11,8 +11,9 @@ import { imageOf } from "./images.ts";
 import { type Project, readSource } from "./load.ts";
 import { type Mount, targetsOf } from "./mounts.ts";
 import { networkOwnerOf, writeNetworks, writePorts } from "./networks.ts";
-import { warnOfProxySettings } from "./proxy-labels.ts";
+import { checkProxySettings } from "./proxy-labels.ts";
 import { literal } from "./quoting.ts";
+import { writeReplicaLinks } from "./replica-links.ts";
 import { refuseResolver } from "./resolver.ts";
 import { writeRoutes } from "./routes.ts";
 import { hookCommands, writeCommand, writeEnvironment, writeHealth, writeLifecycle } from "./runtime.ts";
@@ -92,7 +93,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
 
   const ports = writePorts(unit, project, service);
   writeRoutes(unit, project, service, ports);
-  warnOfProxySettings(project, service, environment, ports);
+  checkProxySettings(project, service, environment, ports);
 
   const mounts = around.mounts.get(name) ?? [];
   const isReplicated = replicas !== undefined;
@@ -128,7 +129,7 @@ export function convertService(around: Surroundings, name: string, service: Valu
 
   // This also runs after the container has exited.
   for (const line of hooks("pre_stop")) unit.add("Service", "ExecStop", `-${line}`);
-  if (isApart && replicas > 0) warnOfSeparation(around, name, service);
+  if (isApart) writeReplicaLinks(unit, project, service, around.replicas);
   if (isReplicated && !(replicas === 0 && storage.data)) checkReplicated(service, storage, mounts);
 
   const places = [...environment.values()].map(({ at }) => at);
@@ -230,15 +231,7 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
     const own = awaiting.find(({ of }) => of === name);
     if (!own) unit.add("Unit", "X-ComposeAfterStart", other);
 
-    if (!isInGroup) {
-      if (condition !== "service_completed_successfully") {
-        value.warn(
-          `is outside the replicas' network: connect to a published port of ${project.name}-${on}.flotilla`,
-        );
-      }
-
-      continue;
-    }
+    if (!isInGroup) continue;
 
     // The other unit's start then lasts until it is healthy, which may be never.
     const lasts = awaiting.length > 0 && awaiting.every((one) => one.condition === "service_healthy");
@@ -262,15 +255,6 @@ function writeOrder(unit: UnitWriter, around: Surroundings, name: string, servic
   }
 }
 
-function warnOfSeparation({ project }: Surroundings, name: string, service: Value): void {
-  const other = [...project.services.keys()].find((one) => one !== name);
-  if (other === undefined) return;
-
-  service.warn(
-    `has replicas, which share no network with other services, so names such as ${other} do not resolve; publish the port under ports and connect to ${project.name}-${other}.flotilla, or remove the replicas`,
-  );
-}
-
 function checkReplicated(service: Value, { data }: Storage, mounts: readonly Mount[]): void {
   const implied = mounts.filter(({ isImplied }) => isImplied).map(({ target }) => target);
   if (data && data !== service) {
@@ -287,7 +271,7 @@ function checkReplicated(service: Value, { data }: Storage, mounts: readonly Mou
     service.get("network_mode").refuse("cannot name a service if this one has replicas");
   }
 
-  for (const key of ["networks", "container_name"]) {
-    if (service.get(key).isSet) service.get(key).warn("is ignored, because the service has replicas");
+  if (service.get("container_name").isSet) {
+    service.get("container_name").warn("is ignored, because the service has replicas");
   }
 }

@@ -7,7 +7,7 @@ import { mapNode, type Node, type Text, textNode } from "./document.ts";
 
 /** These may be a list of `KEY=VALUE` or of names, and are merged as mappings. */
 const mappings =
-  /^(services\/\*\/(((post_start|pre_stop)\/)?environment|labels|annotations|sysctls|depends_on|networks|build\/(args|labels|additional_contexts))|networks\/\*\/labels)$/;
+  /^(services\/\*\/(((post_start|pre_stop)\/)?environment|(deploy\/)?labels|annotations|sysctls|depends_on|networks|build\/(args|labels|additional_contexts))|networks\/\*\/labels)$/;
 
 /** These may be a single value. */
 const lists = /^services\/\*\/(dns|dns_search|env_file|tmpfs)$/;

@@ -2,10 +2,11 @@
 // networks, aliases and published ports. A published port is also declared with Port=, so that the scheduler keeps
 // other users of it off the machine.
 
+import { isIP } from "node:net";
 import { isTranslated, parseAddress, parseAddressHook } from "../../../addresses/options.ts";
 import type { Project } from "./load.ts";
 import { literal, quote } from "./quoting.ts";
-import { definedSettings, NOT_ISOLATED, networkNameOf } from "./shared-networks.ts";
+import { definedBinding, definedSettings, NOT_ISOLATED, networkNameOf } from "./shared-networks.ts";
 import { type OutputFile, UnitWriter } from "./unit.ts";
 import { type Form, forms, type Value } from "./values.ts";
 
@@ -24,6 +25,17 @@ export function networkOwnerOf(
     ([key, one]) => (one.get("container_name").text() ?? `${name}-${key}-1`) === other,
   )?.[0];
 }
+
+/** The keys of the networks that a service has by its file. */
+export function joinedBy(service: Value): string[] {
+  if (service.get("network_mode").isSet) return [];
+
+  const given = service.get("networks").entries();
+  return given.length > 0 ? given.map(([key]) => key) : ["default"];
+}
+
+export const isInternal = ({ root }: Project, key: string): boolean =>
+  root.get("networks").get(key).get("internal").boolean() === true;
 
 /** Connects a container of the group to its networks, and returns their keys. `aliases` are its names there. */
 export function writeNetworks(
@@ -54,8 +66,7 @@ export function writeNetworks(
     return [];
   }
 
-  const given = service.get("networks").entries();
-  const joined = given.length > 0 ? given : [["default", service.get("networks").get("default")] as const];
+  const joined = joinedBy(service).map((key) => [key, service.get("networks").get(key)] as const);
 
   const declared = new Set([
     "default",
@@ -111,13 +122,13 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   const isExternal = network.get("external").boolean();
   const name = networkNameOf(whole, key);
 
-  if (network.get("driver").oneOf("bridge", "overlay", "macvlan") === "overlay") {
-    network.get("driver").warn("is replaced by bridge, because the project runs on one machine");
-  }
+  // A bridge serves for an overlay, because the project runs on one machine.
+  network.get("driver").oneOf("bridge", "overlay", "macvlan");
 
   unit.identify("Network", key);
   unit.add("Network", "NetworkName", name);
   if (isGrouping) unit.add("Unit", "X-ComposeNetwork", name);
+  unit.add("Unit", "X-ComposeHostBinding", ownBinding(whole, key));
 
   if (isExternal) {
     unit.add("Unit", "X-ComposeExternal", "yes");
@@ -130,7 +141,7 @@ export function convertNetwork(whole: Project, key: string, isGrouping: boolean)
   if (network.get("enable_ipv6").boolean()) unit.add("Network", "IPv6", "true");
 
   if (network.get("driver").text() === "macvlan") writeMacvlan(unit, network);
-  else writeDriverOptions(unit, network.get("driver_opts"));
+  else writeDriverOptions(unit, whole, key);
 
   if (!isMacvlan(whole, key)) unit.add("Network", "Options", NOT_ISOLATED);
   const ipam = network.get("ipam").check("network.ipam");
@@ -187,24 +198,90 @@ function writeMacvlan(unit: UnitWriter, network: Value): void {
   );
 }
 
-const driverOptionRemedies = new Map([
-  ["bridge.host_binding_ipv4", "put the address before each item of ports"],
-  ["bridge.enable_icc", "to separate containers, give them different networks with internal: true"],
-  ["bridge.enable_ip_masquerade", "to prevent outgoing connections, set internal: true"],
-  ["enable_ipv6", "set enable_ipv6"],
-]);
+const DRIVER_PREFIX = "com.docker.network.";
 
-function writeDriverOptions(unit: UnitWriter, options: Value): void {
-  for (const [key, value] of options.entries()) {
-    const name = key.replace("com.docker.network.", "");
-    if (name === "driver.mtu") {
+/** Docker gives this address to the ports that name none. */
+function ownBinding({ root }: Project, key: string): string | undefined {
+  const option = root
+    .get("networks")
+    .get(key)
+    .get("driver_opts")
+    .get(`${DRIVER_PREFIX}bridge.host_binding_ipv4`);
+  const ip = option.text();
+  if (ip !== undefined && !isIP(ip)) return option.refuse("must be an IP address");
+  return ip === "0.0.0.0" ? undefined : ip;
+}
+
+/** Docker publishes a port on one of the container's networks. Which one depends on its version, so the narrower choice counts. */
+function defaultBinding(project: Project, service: Value): string {
+  const bindings = new Set(
+    joinedBy(service)
+      .filter((key) => !isInternal(project, key))
+      .flatMap(
+        (key) => ownBinding(project, key) ?? definedBinding(project, networkNameOf(project, key)) ?? [],
+      ),
+  );
+
+  if (bindings.size > 1) {
+    service
+      .get("ports")
+      .refuse("needs an address before each port, because its networks differ in host_binding_ipv4");
+  }
+
+  return [...bindings][0] ?? "";
+}
+
+/** Docker reads these values as Go does. */
+const isFalse = (value: Value): boolean => /^(0|f|false)$/i.test(value.text() ?? "");
+
+/** Whether at most one container can be on the network. */
+function hasOneUser({ root, services }: Project, key: string): boolean {
+  const users = [...services.values()].filter((service) => joinedBy(service).includes(key));
+  return users.length < 2 && !root.get("networks").get(key).get("name").isSet;
+}
+
+/** For an option that would close something: how to close it here, or nothing if the network is as closed without it. */
+function remedyFor(project: Project, key: string, name: string, value: Value): string[] | undefined {
+  switch (name) {
+    case "bridge.enable_icc":
+      return isFalse(value) && !hasOneUser(project, key)
+        ? ["to separate containers, give them different networks"]
+        : [];
+    case "bridge.enable_ip_masquerade":
+      return isFalse(value) && !isInternal(project, key)
+        ? ["to prevent outgoing connections, set internal: true"]
+        : [];
+    case "bridge.inhibit_ipv4":
+      return isFalse(value)
+        ? []
+        : ["the machine always has an address on the bridge; remove the option, and set internal: true"];
+    case "bridge.gateway_mode_ipv4":
+    case "bridge.gateway_mode_ipv6":
+      return value.text() === "nat"
+        ? []
+        : ["only nat is; remove the option, and bind private ports to 127.0.0.1"];
+    default:
+      return undefined;
+  }
+}
+
+function writeDriverOptions(unit: UnitWriter, project: Project, key: string): void {
+  for (const [option, value] of project.root.get("networks").get(key).get("driver_opts").entries()) {
+    const name = option.replace(DRIVER_PREFIX, "");
+    const remedies = remedyFor(project, key, name, value);
+
+    if (remedies) {
+      for (const remedy of remedies) value.refuse(`is not supported: ${remedy}`);
+    } else if (name === "driver.mtu") {
       for (const mtu of value.texts(forms.count)) unit.add("Network", "Options", `mtu=${mtu}`);
     } else if (name === "bridge.name") {
       for (const bridge of value.texts([/^[\w.-]{1,15}$/, "the name of an interface"])) {
         unit.add("Network", "PodmanArgs", `--interface-name=${bridge}`);
       }
-    } else {
-      value.warn(`is ignored: ${driverOptionRemedies.get(name) ?? "it applies to Docker's driver"}`);
+    } else if (option !== `${DRIVER_PREFIX}bridge.host_binding_ipv4`) {
+      value.warn(
+        `is ignored: ${name === "enable_ipv6" ? "set enable_ipv6" : "it applies to Docker's driver"}`,
+      );
     }
   }
 }
@@ -244,20 +321,24 @@ function rangeOf(text: string): { readonly first: number; readonly count: number
 
 const isLoopback = (ip = ""): boolean => /^(127\.|\[?::1\]?$)/.test(ip);
 
+const addressOf = (project: Project, service: Value, item: Value): string =>
+  shortPort.exec(portText(item))?.[1] || defaultBinding(project, service);
+
 /** Whether a client on another machine can connect to a service. */
-const isReachable = (service: Value): boolean =>
+export const isReachable = (project: Project, service: Value): boolean =>
   service.get("x-flotilla").get("routes").isSet ||
   service.get("network_mode").text() === "host" ||
   service
     .get("ports")
     .items()
-    .some((item) => !isLoopback(shortPort.exec(portText(item))?.[1]));
+    .some((item) => !isLoopback(addressOf(project, service, item)));
 
 /** Of a longer range, only the first ports are reserved. */
 const RESERVED_MAX = 16;
 
 /** Publishes and reserves the ports of a container. */
-export function writePorts(unit: UnitWriter, { root, services }: Project, service: Value): Published[] {
+export function writePorts(unit: UnitWriter, project: Project, service: Value): Published[] {
+  const { root, services } = project;
   const virtual = root
     .get("x-flotilla")
     .get("address")
@@ -272,17 +353,18 @@ export function writePorts(unit: UnitWriter, { root, services }: Project, servic
   if (
     !isPinned &&
     service.get("ports").items().length > 0 &&
-    ![service, ...services.values()].some(isReachable)
+    ![service, ...services.values()].some((one) => isReachable(project, one))
   ) {
     service
       .get("ports")
       .warn(
-        "is bound to loopback, like all ports of the project, so only its current machine can connect; add routes in x-flotilla, or remove the address",
+        "is bound to loopback, like all ports of the project, so only its current machine can connect; a site can get routes in x-flotilla, and x-flotilla.machine keeps the project in place",
       );
   }
 
   return (isHost ? [] : service.get("ports").items()).flatMap((item): Published[] => {
-    const [, ip = "", given = "", inside = "", kind = "tcp"] = shortPort.exec(portText(item)) ?? [];
+    const [, , given = "", inside = "", kind = "tcp"] = shortPort.exec(portText(item)) ?? [];
+    const ip = addressOf(project, service, item);
     const choice = rangeOf(given);
     const isChoice = choice !== undefined && choice.count > 1 && rangeOf(inside)?.count === 1;
 
@@ -304,18 +386,20 @@ export function writePorts(unit: UnitWriter, { root, services }: Project, servic
     unit.add("Container", "PublishPort", `${prefix}${inside}${suffix}`);
     const isVirtual = virtual.includes(ip.replace(/[[\]]/g, ""));
     if (!isPinned && !isVirtual && !/^(|0\.0\.0\.0|127\..*|\[::1?\])$/.test(bound)) {
-      item.warn("is bound to an address that other machines may lack after a failover; remove the address");
+      item.warn(
+        "is bound to an address that other machines may lack, where it cannot start; set x-flotilla.machine or x-flotilla.address",
+      );
     }
 
     if (isVirtual && isTranslated(hook)) {
-      item.warn(
+      item.refuse(
         "is bound to an address that the provider translates, so it gets no clients; remove the address",
       );
     }
 
-    if (outside === "53" && /^(|0\.0\.0\.0)$/.test(bound)) {
-      item.warn(
-        "collides with Podman's DNS server on port 53; set x-flotilla.address, and put that address before the port",
+    if (outside === "53" && bound === "" && joinedBy(service).length > 0) {
+      item.refuse(
+        "collides with Podman's DNS server on port 53; set x-flotilla.address, and put that address before the port, or 0.0.0.0 if the machines' containers.conf has another dns_bind_port",
       );
     }
 

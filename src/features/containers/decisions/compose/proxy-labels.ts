@@ -1,17 +1,20 @@
-// A Compose file may configure a reverse proxy by labels. This file warns that they have no effect, and suggests the
-// keys that replace them.
+// A Compose file may configure a reverse proxy by labels. They have no effect here. This file suggests the keys that
+// replace them, and refuses a service that would be reachable without the protection that they gave it.
 //
 // Traefik, nginx-proxy and caddy-docker-proxy read labels and variables through Docker's socket, which no machine has.
 
 import type { Text } from "./document.ts";
 import type { Project } from "./load.ts";
-import { type Published, publishesProxyPort } from "./networks.ts";
+import { isReachable, networkOwnerOf, type Published, publishesProxyPort } from "./networks.ts";
 import { exposedPorts, route, whyUnroutable } from "./routes.ts";
 import type { Value } from "./values.ts";
 
-/** The name of a middleware does not tell what it does, so each counts. */
 const protectingLabel =
-  /^traefik\..*(\.middlewares$|\.tls\.options$|\.(basic|digest|forward)?auth\.|(white|allow)list)|^caddy.*(auth|import|_ip)|^swag_auth/i;
+  /^traefik\..*(\.tls\.options$|\.(basic|digest|forward)?auth\.|(white|allow)list)|^caddy.*(auth|import|_ip)|^swag_auth/i;
+
+/** The kinds of Traefik's middlewares that turn no visitor away. */
+const harmlessKind =
+  /^(addprefix|buffering|circuitbreaker|compress|contenttype|errors|grpcweb|headers|inflightreq|ratelimit|redirect(regex|scheme)|replacepath(regex)?|retry|stripprefix(regex)?)$/i;
 
 const ruleLabel = /^traefik\.(http\.routers\.[^.]+|(.+\.)?frontend)\.rule$/i;
 const portLabel = /^traefik\.(http\.services\.[^.]+\.loadbalancer\.server\.)?port$/i;
@@ -38,34 +41,95 @@ function routesOf(rule: string): string[] {
   });
 }
 
-/** Warns of settings for a proxy, and names the keys that replace them. */
-export function warnOfProxySettings(
+type Labels = readonly (readonly [name: string, value: Value])[];
+
+function labelsOf(service: Value): Labels {
+  const isDisabled = service.get("labels").get("traefik.enable").text() === "false";
+  return service
+    .get("labels")
+    .entries()
+    .filter(([name]) => !isDisabled || !name.startsWith("traefik."));
+}
+
+/** The name of a middleware does not tell what it does, so it is harmless only if the project defines it as such. */
+function harmlessMiddlewares({ services }: Project): Set<string> {
+  const definitions = [...services.values()].flatMap(labelsOf).flatMap(([label]) => {
+    const [, name, kind = ""] = /^traefik\.http\.middlewares\.([^.]+)\.([^.]+)/i.exec(label) ?? [];
+    return name === undefined ? [] : { name, isHarmless: harmlessKind.test(kind) };
+  });
+
+  const names = new Set(definitions.map(({ name }) => name));
+  for (const { name, isHarmless } of definitions) if (!isHarmless) names.delete(name);
+  return names;
+}
+
+/** The settings with which a proxy would turn some visitors of the service away. */
+function protectionsOf(project: Project, service: Value, environment: ReadonlyMap<string, Text>): Value[] {
+  const labels = [service, service.get("deploy")].flatMap(labelsOf);
+  let harmless: Set<string> | undefined;
+
+  const protects = (name: string, value: Value): boolean => {
+    if (ruleLabel.test(name)) return restriction.test(value.text() ?? "");
+    if (!/^traefik\..*\.middlewares$/i.test(name)) return protectingLabel.test(name);
+
+    harmless ??= harmlessMiddlewares(project);
+    return wordsOf(value.text()).some((one) => !harmless?.has(one.replace(/@docker$/, "")));
+  };
+
+  const isLocal = environment.get("NETWORK_ACCESS")?.text === "internal";
+
+  return [
+    ...labels.flatMap(([name, value]) => (protects(name, value) ? value : [])),
+    ...(isLocal ? [service.get("environment").get("NETWORK_ACCESS")] : []),
+  ];
+}
+
+/** The routes for the labels of caddy-docker-proxy. A site whose only upstreams are below paths serves only those. */
+function caddyRoutes(labels: Labels): string[] {
+  return labels.flatMap(([site, hosts]) => {
+    if (!/^caddy(_\d+)?$/.test(site)) return [];
+
+    const paths = labels.flatMap(([name, value]) => {
+      if (!name.startsWith(`${site}.`) || !/reverse_proxy(_\d+)?$/.test(name)) return [];
+
+      // The path precedes the upstreams, or is the argument of the directive around them.
+      const outer = name.slice(0, name.lastIndexOf("."));
+      const matchers = [
+        value,
+        ...labels.flatMap(([other, one]) => (other === outer && other !== site ? one : [])),
+      ];
+      return matchers.flatMap((one) => /^\/[^\s*]*/.exec(one.text() ?? "")?.[0] ?? [])[0] ?? "";
+    });
+
+    const prefixes = paths.length === 0 || paths.includes("") ? [""] : paths;
+    return wordsOf(hosts.text()?.replaceAll("https://", "")).flatMap((host) =>
+      prefixes.map((path) => host + path),
+    );
+  });
+}
+
+/** Refuses or warns of settings for a proxy, and names the keys that replace them. */
+export function checkProxySettings(
   project: Project,
   service: Value,
   environment: ReadonlyMap<string, Text>,
   ports: readonly Published[],
 ): void {
-  const isDisabled = service.get("labels").get("traefik.enable").text() === "false";
-  const labels = service
-    .get("labels")
-    .entries()
-    .filter(([name]) => !isDisabled || !name.startsWith("traefik."));
+  const labels = labelsOf(service);
 
   const texts = (pattern: RegExp): string[] =>
     labels.flatMap(([name, value]) => (pattern.test(name) ? (value.text() ?? []) : []));
 
   const variable = (name: string): string | undefined => environment.get(name)?.text;
 
-  const unprotected =
-    "has no effect, so routes and published ports admit everyone; if it protects the site, put those on a proxy service that has the same check in its configuration file";
-
-  for (const [name, value] of labels) {
-    if (protectingLabel.test(name) || (ruleLabel.test(name) && restriction.test(value.text() ?? ""))) {
-      value.warn(unprotected);
-    }
+  const protections = protectionsOf(project, service, environment);
+  const owner = project.services.get(networkOwnerOf(project, service) ?? "") ?? service;
+  for (const value of protections.length > 0 && isReachable(project, owner) ? protections : []) {
+    value.refuse(
+      "would have no effect, so routes and published ports would admit everyone; put the check into the proxy's directives, as basicauth or remote_ip (docs/guides/ingress.md), remove the service's ports, and then remove this setting",
+    );
   }
 
-  if (variable("NETWORK_ACCESS") === "internal") service.warn(`sets NETWORK_ACCESS, which ${unprotected}`);
   for (const [name, value] of labels) {
     if (/^traefik\.(tcp|udp)\.routers\.[^.]+\.entrypoints$/i.test(name)) {
       value.warn("has no effect; publish the port under ports");
@@ -74,7 +138,7 @@ export function warnOfProxySettings(
 
   const found = [
     ...texts(ruleLabel).flatMap(routesOf),
-    ...texts(/^caddy(_\d+)?$/).flatMap((text) => wordsOf(text.replaceAll("https://", ""))),
+    ...caddyRoutes(labels),
     ...wordsOf(variable("VIRTUAL_HOST")).map((host) => host + (variable("VIRTUAL_PATH") ?? "")),
   ];
 
@@ -105,6 +169,10 @@ export function warnOfProxySettings(
       `x-flotilla: { routes: [${[...routes].join(", ") || "HOST"}], port: ${target} }`,
       port === undefined ? ", if it listens on port 80" : "",
       new Set(texts(portLabel)).size > 1 ? ", without the hosts of its other ports" : "",
+      texts(/^caddy.*handle_path(_\d+)?$|\.stripprefix\./i).length > 0
+        ? "; a route keeps its prefix in the path, which these labels remove"
+        : "",
+      protections.length > 0 ? "; first put its access checks into the proxy's directives" : "",
       remedy ? `; ${remedy}` : "",
       occupied.length > 0
         ? `; the cluster's proxy needs ports 80 and 443, so remove those from ${occupied.join(", ")}`

@@ -2,9 +2,9 @@
 // so it needs a port of the service's machine. This file chooses that port, and writes the routes into the unit.
 
 import { createHash } from "node:crypto";
-import { privatePortName } from "../published-ports.ts";
+import { FIRST_PRIVATE_PORT, privatePortName } from "../published-ports.ts";
 import type { Project } from "./load.ts";
-import { isProxyPort, networkOwnerOf, type Published } from "./networks.ts";
+import { isInternal, isProxyPort, joinedBy, networkOwnerOf, type Published } from "./networks.ts";
 import type { UnitWriter } from "./unit.ts";
 import type { Form, Value } from "./values.ts";
 
@@ -18,8 +18,7 @@ export function exposedPorts(service: Value): number[] {
   return texts.map((text) => Number(text.replace("/tcp", ""))).filter((port) => port > 0);
 }
 
-/** Above the ports that Linux assigns by itself, where services rarely listen. */
-const PRIVATE_PORTS = { first: 61_000, count: 4_000 };
+const PRIVATE_PORTS = { first: FIRST_PRIVATE_PORT, count: 4_000 };
 
 /** A service keeps its port. A new one gets one that follows from its name, unless that is taken. */
 function privatePortFor({ name, services, files }: Project, stem: string): number {
@@ -48,13 +47,7 @@ export function whyUnroutable(project: Project, service: Value): string | undefi
   const mode = service.get("network_mode").text();
   if (mode !== undefined) return mode === "none" ? "remove network_mode: none" : undefined;
 
-  const keys = service
-    .get("networks")
-    .entries()
-    .map(([key]) => key);
-
-  const isInternal = (key: string) => project.root.get("networks").get(key).get("internal").boolean();
-  return (keys.length > 0 ? keys : ["default"]).every(isInternal)
+  return joinedBy(service).every((key) => isInternal(project, key))
     ? "add a network that is not internal"
     : undefined;
 }

@@ -64,11 +64,18 @@ export const NOT_ISOLATED = "isolate=false";
 
 const settingKeys = ["Driver", "Internal", "IPv6", "Options", "PodmanArgs", "Subnet", "Gateway", "IPRange"];
 
-/** The settings of the project that defines an external network, because either unit may be the first to create it. */
-export function definedSettings(project: Project, name: string): (readonly [key: string, value: string])[] {
-  const owner = peersOf(project).find(
+const definerOf = (project: Project, name: string): Peer | undefined =>
+  peersOf(project).find(
     ({ network, text }) => network === name && valuesOf(text, "X-ComposeExternal").length === 0,
   );
+
+/** The `host_binding_ipv4` that another project has given a network. */
+export const definedBinding = (project: Project, name: string): string | undefined =>
+  valuesOf(definerOf(project, name)?.text ?? "", "X-ComposeHostBinding")[0];
+
+/** The settings of the project that defines an external network, because either unit may be the first to create it. */
+export function definedSettings(project: Project, name: string): (readonly [key: string, value: string])[] {
+  const owner = definerOf(project, name);
 
   return (
     settingKeys

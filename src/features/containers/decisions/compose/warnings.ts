@@ -21,7 +21,6 @@ const ordinaryKinds: readonly RegExp[] = [
   /^the variable (\S+) is not set/,
   /^(\S+) is followed by a comment/,
   /^(\S+) publishes (\d+), whereas Docker/,
-  /^services\.(\S+) has replicas, which share no network/,
 ];
 
 /** The project may not work, or may lose or expose data. The most serious kind is last. */
@@ -33,9 +32,7 @@ const seriousKinds: readonly RegExp[] = [
   / does not show what containers write to (.+?); (.+)/,
   / read the private file (.+), which some programs refuse/,
   /^(\S+) is bound to an address that other machines/,
-  /^(\S+) is bound to an address that the provider/,
   /^(\S+) is bound to loopback/,
-  /^(\S+) collides with Podman's DNS server/,
   /^(\S+) has no-new-privileges/,
   /^services\.(\S+) has .+ no proxy can read here; add (.+)/,
   /^(.+?)(?:, which)? names Docker's DNS server/,
@@ -46,7 +43,6 @@ const seriousKinds: readonly RegExp[] = [
   /^no container mounts (.+) any more/,
   / writes to (.+), which is not replicated, so the project/,
   / writes to (.+), which is not replicated, unless/,
-  /^(\S+) .*has no effect, so routes and published ports admit everyone/,
   /^(\S+) mounts Docker's socket, which is left out/,
 ];
 

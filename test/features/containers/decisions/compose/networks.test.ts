@@ -102,11 +102,52 @@ for (const line of ["expose: [3000]", 'ports: ["127.0.0.1:81:3000"]', 'ports: ["
   });
 }
 
-test("port 53 on all addresses draws a warning", () => {
-  const warns = (port: string): boolean =>
-    /DNS server/.test(convert({ "compose.yaml": web(`ports: ["${port}"]`) }).reports.join());
+test("port 53 on all addresses is refused", () => {
+  const isRefused = (port: string): boolean =>
+    /error .*DNS server/.test(convert({ "compose.yaml": web(`ports: ["${port}"]`) }).reports.join());
 
-  assert.equal(["53:53/udp", "192.0.2.9:53:53/udp", "5353:53"].map(warns), [true, false, false]);
+  assert.equal(["53:53/udp", "192.0.2.9:53:53/udp", "5353:53"].map(isRefused), [true, false, false]);
+});
+
+const withOption = (option: string): string => `{ driver_opts: { com.docker.network.bridge.${option} } }`;
+
+test("a network's host binding applies to the ports without an address, also in other projects", () => {
+  const { apply } = createCluster();
+  const ports = 'ports: [81:80, 82, "0.0.0.0:83:80", { target: 80, published: 84 }]';
+  const expected = ["127.0.0.1:81:80", "127.0.0.1::82", "0.0.0.0:83:80", "127.0.0.1:84:80"];
+
+  const own = apply(
+    "shop",
+    "m1",
+    `${web(ports)}networks: { default: ${withOption("host_binding_ipv4: 127.0.0.1")} }`,
+  );
+  assert.equal(own.values("shop-web.container", "PublishPort"), expected);
+  assert.equal(own.values("shop-web.container", "Port"), ["tcp-83:83"]);
+
+  const guest = apply(
+    "blog",
+    "m1",
+    `${web(ports)}networks: { default: { external: true, name: shop_default } }`,
+  );
+  assert.equal(guest.values("blog-web.container", "PublishPort"), expected);
+});
+
+test("an option that closes a network is refused, unless the network is as closed without it", () => {
+  const reportsOf = (option: string, others = "  db: { image: d }\n"): string =>
+    convert({
+      "compose.yaml": `${web()}${others}networks: { default: ${withOption(option)} }`,
+    }).reports.join();
+
+  assert.match(reportsOf('enable_icc: "false"'), /^error .*different networks/);
+  assert.match(reportsOf("enable_ip_masquerade: 0"), /^error .*internal: true/);
+  assert.match(reportsOf("gateway_mode_ipv4: isolated"), /^error /);
+  assert.match(reportsOf("host_binding_ipv4: localhost"), /^error .*IP address/);
+  assert.equal([reportsOf("enable_icc: true"), reportsOf("enable_icc: false", "")], ["", ""]);
+});
+
+test("replicas cannot be only on internal networks", () => {
+  const file = `${web("scale: 2")}networks: { default: { internal: true } }`;
+  assert.match(convert({ "compose.yaml": file }).reports.join(), /^error .*outgoing connections/);
 });
 
 test("projects with the same container name or loopback port are not grouped", () => {

@@ -154,21 +154,20 @@ test("COMPOSE_FILE in a subdirectory reads its files there, and keeps the layout
   assert.match(warnings, "in place of live/top");
 });
 
-test("a network's driver options are translated, or draw a remedy", () => {
+test("a network's driver options are translated", () => {
   const options = ["driver.mtu: 1400", "bridge.name: br0", "bridge.host_binding_ipv4: 127.0.0.1"];
   const { text, warnings } = accept(
     `${web()}networks: { default: { driver_opts: { ${options.map((one) => `com.docker.network.${one}`)} } } }`,
   );
   assert.match(text("shop-default.network"), "Options=mtu=1400\nPodmanArgs=--interface-name=br0\n");
-  assert.match(warnings, "each item of ports");
+  assert.is(warnings, "");
   assert.match(
     accept(`${web()}networks: { default: { external: { name: n } } }`).text("shop-default.network"),
     "NetworkName=n\n",
   );
 });
 
-test("replicas are told how to reach other services, and zero replicas keep their data", () => {
-  assert.match(accept(`${web("scale: 2")}  db: { image: d }`).warnings, "connect to shop-db.flotilla");
+test("zero replicas keep their data", () => {
   const { units, text } = accept(web("scale: 0", "volumes: [./data:/d]"));
   assert.equal(units, ["shop.service"]);
   assert.match(text("shop.service"), "\nData=");
@@ -184,6 +183,11 @@ test("the lines that replace a proxy's settings work as they are printed", () =>
     ],
     ["labels: ['traefik.frontend.rule=Host:a.test']", "a.test=tcp-80"],
     ["labels: { caddy: a.test, caddy.reverse_proxy: '{{upstreams 5000}}' }", "a.test=tcp-5000"],
+    ["labels: { caddy: a.test, caddy.reverse_proxy: '/api/* {{upstreams 80}}' }", "a.test/api=tcp-80"],
+    [
+      "labels: { caddy: a.test, caddy.handle_path: /e/*, caddy.handle_path.0_reverse_proxy: '{{upstreams 81}}' }",
+      "a.test/e=tcp-81",
+    ],
     ["environment: { VIRTUAL_HOST: 'a.test, b.test', VIRTUAL_PORT: 81 }", "a.test=tcp-81", "b.test=tcp-81"],
   ] as const) {
     const [, ...lines] = /add (x-flotilla: \{.*\})/.exec(accept(web(given)).warnings) ?? [];
@@ -196,19 +200,43 @@ test("the lines that replace a proxy's settings work as they are printed", () =>
   }
 });
 
-test("a protecting label draws a warning, also beside routes", () => {
+test("the advice for a label that removes a prefix says that a route keeps it", () => {
+  const labels = "labels: { caddy: a.test, caddy.handle_path: /e/*, caddy.handle_path.reverse_proxy: x }";
+  assert.match(accept(web(labels)).warnings, /routes: \[a.test\/e\].*keeps its prefix/);
+});
+
+test("a protecting label is refused on a service that others can reach", () => {
   for (const label of [
     "traefik.http.routers.r.middlewares=sso@file",
     "traefik.http.middlewares.m.basicauth.users=me:hunter2",
+    "traefik.http.middlewares.m.ipallowlist.sourcerange=192.0.2.0/24",
     "traefik.http.routers.r.rule=Host(`a.test`) && ClientIP(`192.0.2.1`)",
     "caddy.forward_auth=sso",
   ]) {
-    const { warnings } = accept(
-      web(`labels: ["${label}"]`, "ports: [81:80]", "x-flotilla: { routes: [a.test] }"),
-    );
-    assert.match(warnings, "admit everyone");
-    assert.not.match(warnings, "hunter2");
+    for (const labels of [`labels: ["${label}"]`, `deploy: { labels: ["${label}"] }`]) {
+      for (const door of [
+        "ports: [81:80]",
+        "x-flotilla: { routes: [a.test], port: 80 }",
+        "network_mode: host",
+        "network_mode: service:vpn\n  vpn: { image: v, ports: [81:80] }",
+      ]) {
+        const reports = convert({ "compose.yaml": web(labels, door) }).reports.join("\n");
+        assert.match(reports, /^error .*admit everyone.*directives/m, `${labels} ${door}`);
+        assert.not.match(reports, "hunter2");
+      }
+
+      accept(web(labels, "ports: [127.0.0.1:81:80]"));
+    }
   }
+});
+
+test("middlewares that turn nobody away are accepted", () => {
+  const labels = [
+    "routers.r.middlewares=zip@docker,tls",
+    "middlewares.zip.compress=true",
+    "middlewares.tls.redirectscheme.scheme=https",
+  ];
+  accept(web(`labels: ${JSON.stringify(labels.map((one) => `traefik.http.${one}`))}`, "ports: [81:80]"));
 });
 
 test("each value that names Docker's DNS server is reported once", () => {

@@ -19,7 +19,6 @@ const serious = [
   ["volumes: [./no-#.conf:/a.conf]", "no-two.conf"],
   ["ports: [192.0.2.1:80:80]", "two"],
   ["ports: [127.0.0.1:80:80]", "two"],
-  ["ports: [53:53/udp]", "two"],
   ["security_opt: [no-new-privileges]", "two"],
   [
     "environment: [VIRTUAL_HOST=#.test]",
@@ -28,7 +27,6 @@ const serious = [
   ["command: ask 127.0.0.11", "two"],
   ["volumes: [#:/data]", "volumes.two"],
   ["volumes: [/srv/#:/data]", "/srv/two"],
-  ["labels: [swag_auth=yes]", "two"],
   ["volumes: [/var/run/docker.sock:/var/run/docker.sock]", "two"],
 ];
 

@@ -12,6 +12,6 @@ mv settings.$$ settings
 mv script.$$ firewall.sh
 # A repair may start Podman's DNS server, which has to outlive this service.
 systemctl -q is-active flotilla-firewall.service ||
-  systemd-run --quiet --collect --unit=flotilla-firewall.service --description='Firewall rules of containers' \
+  systemd-run --quiet --collect --unit=flotilla-firewall.service --description='Firewall rules of units' \
     -p Restart=on-failure -p KillMode=process /bin/bash $directory/firewall.sh
 [ ! -e errors ] || grep . errors | tail -n 1 | grep . || echo 'a command failed without a message'
