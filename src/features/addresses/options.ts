@@ -10,7 +10,7 @@ import {
   type OptionContext,
   readOption,
 } from "../../core/unit/option.ts";
-import { type Item, isSet, lastOf, valuesOf, warn } from "../../core/unit/parse-context.ts";
+import { type Item, isSet, lastOf, valuesOf } from "../../core/unit/parse-context.ts";
 import { parseBoolean } from "../../core/unit/values.ts";
 
 /** An address that follows a unit from machine to machine. */
@@ -139,16 +139,6 @@ function checkTranslated(ctx: OptionContext, { line }: Item, { provider }: Addre
 
   if (provider === "digitalocean" && ips.length > 1) {
     throw invalidOption(ctx, line, "a Droplet can have only one Reserved IP", "remove the other addresses");
-  }
-
-  for (const item of bindingOptions.flatMap(([name, key]) => valuesOf(quiet, name, key))) {
-    for (const ip of ips.filter((one) => item.text.split(/[^\d.]+/).includes(one))) {
-      warn(
-        ctx,
-        item.line,
-        `${provider} translates ${ip}, so a socket that is bound to it gets no clients; listen on 0.0.0.0`,
-      );
-    }
   }
 }
 

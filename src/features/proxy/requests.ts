@@ -313,7 +313,7 @@ function warningsOfUpstreams({ state, catalog }: View, { flotilla }: Unit): Unit
 
     const unit = [...state.units.keys()].find(lacksPort);
     const message = `${unit} gets no requests, because it lacks Port=${upstream.portName ?? "NAME"}:PORT in [X-Flotilla]`;
-    return unit === undefined ? [] : { line: 1, message };
+    return unit === undefined ? [] : { line: 1, message, isFault: true };
   });
 }
 

@@ -2,6 +2,7 @@ import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitWith } from "../../../src/core/unit/unit.ts";
+import { hooks } from "../../../src/features/addresses/requests.ts";
 import { addressUnitsFor } from "../../../src/features/addresses/scripts.ts";
 import { instancesOf } from "../../../src/features/datasets/options/replica-set.ts";
 import { describeReady, lostIn } from "../../../src/features/readiness/commands/ready.ts";
@@ -69,11 +70,13 @@ test("what a provider cannot route is refused, and a socket that it cannot reach
   assert.throws(() => parse(service("aws:cloud.env", "2001:db8::1")), /only IPv4/);
   assert.throws(() => parse(`${service("digitalocean:cloud.env")}Address=203.0.113.8`), /only one/);
 
-  const warnings = (provider: string, bound: string) =>
-    parse(service(`${provider}:cloud.env`, "203.0.113.9", `/bin/app ${bound}:80`)).warnings.length;
+  const faults = (provider: string, bound: string) =>
+    hooks
+      .warnings(undefined, parse(service(`${provider}:cloud.env`, "203.0.113.9", `/bin/app ${bound}:80`)))
+      .filter(({ isFault }) => isFault).length;
 
   assert.equal(
-    [warnings("aws", "203.0.113.9"), warnings("aws", "203.0.113.90"), warnings("hetzner", "203.0.113.9")],
+    [faults("aws", "203.0.113.9"), faults("aws", "203.0.113.90"), faults("hetzner", "203.0.113.9")],
     [1, 0, 0],
   );
 });
@@ -104,7 +107,10 @@ test("a Compose project takes a provider or a script", () => {
 
   assert.match(project("aws:other.env").reports.join(), "does not exist");
   assert.match(project("azure:cloud.env").reports.join(), "hetzner:FILE");
-  assert.match(project("aws:cloud.env", 'ports: ["203.0.113.9:80:80"]').reports.join(), "gets no clients");
+  assert.match(
+    project("aws:cloud.env", 'ports: ["203.0.113.9:80:80"]').reports.join(),
+    /^error .*gets no clients/,
+  );
 });
 
 test("a Droplet gets only one Reserved IP", async () => {
