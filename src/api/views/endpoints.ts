@@ -1,32 +1,44 @@
 // Works out the addresses at which clients reach a service, for listings and for the end of an apply.
 
-import type { View } from "../../core/schedule/view.ts";
+import { isIPv6 } from "node:net";
+import type { Leader } from "../../core/leader/leader.ts";
 import type { Unit } from "../../core/unit/unit.ts";
 import type { NamedPort } from "../../core/unit/values.ts";
 import { privatePortOf } from "../../features/containers/decisions/published-ports.ts";
 import { urlOf } from "../../features/proxy/options.ts";
 
 /** Where clients reach a service of a Compose project. */
-export function endpointsOf(view: View, name: string): string[] | undefined {
+export function endpointsOf(leader: Leader, name: string): string[] | undefined {
+  const { view } = leader;
   const unit = view.catalog.get(name);
   if (!unit?.compose || unit.flotilla.ports.length === 0) return undefined;
-  return serviceEndpoints(view, name, view.homeOf(name) ?? "");
+  return serviceEndpoints(leader, name, view.homeOf(name) ?? "");
 }
 
 /** Where clients reach any service while it runs on this machine. */
-export function serviceEndpoints({ catalog, state }: View, name: string, machineId: string): string[] {
+export function serviceEndpoints(leader: Leader, name: string, machineId: string): string[] {
+  const { catalog, state } = leader.view;
   const unit = catalog.get(name);
   if (!unit) return [];
 
   // Replicas run outside the group, which has the virtual addresses.
   const virtual = [name, ...unit.requires].flatMap((one) => catalog.get(one)?.flotilla.addresses ?? []);
   const machine = state.machines.get(machineId);
-  const hosts = virtual.length > 0 || !machine ? virtual.map(({ ip }) => ip) : [machine.address];
+  const usual = virtual.length > 0 || !machine ? virtual.map(({ ip }) => ip) : [machine.address];
+
+  // A published port answers on every IPv4 address of its machine. Only the service itself knows where another port does.
+  const others =
+    unit.compose && machine
+      ? [machine.address, machine.publicAddress ?? [], leader.publicAddresses.of(machineId)]
+      : [];
+  const hosts = [...usual, ...others.flat().filter((host) => !isIPv6(host))];
   const ports = unit.flotilla.ports.filter(({ port }) => port !== privatePortOf(unit));
 
   return [
     ...unit.flotilla.routes.map(urlOf),
-    ...ports.flatMap((port) => hosts.map((host) => formatEndpoint(boundAddressOf(unit, port) ?? host, port))),
+    ...new Set(
+      ports.flatMap((port) => hosts.map((host) => formatEndpoint(boundAddressOf(unit, port) ?? host, port))),
+    ),
   ];
 }
 

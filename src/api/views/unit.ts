@@ -260,7 +260,7 @@ export function viewUnit(leader: Leader, name: string): UnitView | undefined {
     dependents: dependentsOf(leader.view, name),
     startsAfter: isOrdered ? step.after : undefined,
     move,
-    endpoints: endpointsOf(leader.view, name),
+    endpoints: endpointsOf(leader, name),
     replication: replicationOf(leader, name),
     proxy: proxyOf(leader, name),
     siteFaults: leader.sites.faultsOf(name),

@@ -212,7 +212,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     }),
     findEscapes: async () => [],
     tryHandshake: async () => ({ validFromMs: 0, validToMs: Date.UTC(3000, 0) }),
-    readExposure: async () => ({ publicAddresses: [], isNetworkPrivate: false }),
+    readExposure: async () => ({ publicAddresses: [], sourceAddresses: [], isNetworkPrivate: false }),
     readAccountIds: async () => [],
     hasChangedData: async () => false,
     listFileOwners: async () => undefined,

@@ -57,7 +57,7 @@ async function usageOn(
   const services = units.map((unit) => ({
     unit,
     machine,
-    endpoints: serviceEndpoints(leader.view, unit, record.id),
+    endpoints: serviceEndpoints(leader, unit, record.id),
   }));
 
   try {

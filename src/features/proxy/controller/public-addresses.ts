@@ -1,5 +1,5 @@
-// Reads the public addresses of the machines, for the units that publish them in DNS. The cluster's state has only the address at
-// which the machines reach each other.
+// Reads the public addresses of the machines, for the units that publish them in DNS, and to tell where a published port
+// answers. The cluster's state may have only the address at which the machines reach each other.
 
 import type { WatchSubject } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
@@ -17,14 +17,17 @@ declare module "../../../core/leader/leader.ts" {
 interface PublicAddresses extends LeaderComponent {
   /** Adds the variable that dns-records.sh reads, if the unit updates DNS records. */
   addTo(unit: Unit, file: UpstreamFile): UpstreamFile;
+  /** Empty until the machine has been read. */
+  of(machine: string): readonly string[];
 }
 
 const isUpdater = (unit: Unit | undefined): boolean => (unit?.flotilla.publishedHosts.length ?? 0) > 0;
 
-/** A machine is read once for each connection, and only while there is an updater. */
+/** A machine is read once for each connection, and only once there is an updater or a Compose project. */
 export function createPublicAddresses(leader: Leader): PublicAddresses {
   const { view, controllers } = leader;
   const updaters = new Set<string>();
+  let hasProjects = false;
   const found = new Map<string, { readonly link: MachineLink; readonly addresses: readonly string[] }>();
 
   const unreadLink = (machine: string): MachineLink | undefined => {
@@ -47,6 +50,7 @@ export function createPublicAddresses(leader: Leader): PublicAddresses {
   return {
     look: (changed, subject?: WatchSubject) => {
       for (const name of subject === "machines" ? [] : changed) {
+        hasProjects ||= view.catalog.get(name)?.compose !== undefined;
         if (isUpdater(view.catalog.get(name))) {
           updaters.add(name);
         } else {
@@ -54,10 +58,11 @@ export function createPublicAddresses(leader: Leader): PublicAddresses {
         }
       }
 
-      if (updaters.size > 0) {
+      if (updaters.size > 0 || hasProjects) {
         queue.look(controllers.keys());
       }
     },
+    of: (machine) => found.get(machine)?.addresses ?? [],
     addTo: (unit, file) => {
       if (!isUpdater(unit)) {
         return file;

@@ -35,7 +35,19 @@ test("apply ends with the addresses of the project", async ({ write, run, cluste
   assert.match(output, "shop-db.service: will be launched");
 
   write(shop(`ports: ["8080:80"]`, "x-flotilla: { address: 192.0.2.77/24 }"));
-  assert.match(await run(0, "apply shop"), "publishes web at 192.0.2.77:8080\n");
+  assert.match(await run(0, "apply shop"), `publishes web at 192.0.2.77:8080, ${address}:8080\n`);
+});
+
+test("apply names the public address at which a port answers too", async ({ write, run, cluster }) => {
+  for (const { link } of Object.values(cluster.machines)) {
+    link.readExposure = async () => ({
+      publicAddresses: [],
+      sourceAddresses: ["198.51.100.7", "2001:db8::7"],
+    });
+  }
+
+  write(shop(`ports: ["8080:80", "192.0.2.9:81:81"]`));
+  assert.match(await run(0, "apply shop"), /publishes web at \S+:8080, 198.51.100.7:8080, 192.0.2.9:81\n/);
 });
 
 test("ready, cluster status and diff name the project and its services", async ({ write, run, cluster }) => {
