@@ -2,18 +2,20 @@
 // that the manual does not list, or if Flotilla's reports disagree with the machines.
 import { argumentReaders, parseCommandLine } from "../../command-line.ts";
 import { openContainerRig, podmanPackages } from "../../rig/podman.ts";
-import type { Machine, Rig } from "../../rig/rig.ts";
+import type { Rig } from "../../rig/rig.ts";
 import { describeReport, describeScore, hasFailed } from "../report.ts";
 import { dockerPackages, openDocker } from "./docker.ts";
 import { openFlotilla } from "./flotilla.ts";
 import { comparePlays } from "./judge.ts";
+import { describeDifferences, findConnections } from "./networks.ts";
 import { play, type Side } from "./play.ts";
 import { generateProject, type Project } from "./projects.ts";
 import { readPlay } from "./recording.ts";
 
-const usage = `usage: just oracle-compose [OPTION]... [SEED | FIRST-LAST]...
+const usage = `usage: just oracle-compose [OPTION]... [SEED | FIRST-LAST | networks]...
 
 Compares Flotilla with Docker Compose, with a generated project for each seed (default 1-100, or 1-20 on three machines).
+"networks", which is also a default on one machine, compares who can connect to whom in two fixed projects.
 
   --machines N      1 (default) adds a reboot; 3 adds a move, a drain and a power cut
   --commit COMMIT   play this commit instead of the working tree
@@ -47,7 +49,8 @@ if (values.reuse.some((side) => side !== "compose" && side !== "flotilla")) {
 
 const machines = values.machines === "1" ? 1 : 3;
 const commit = values.commit === undefined ? undefined : resolveCommit(values.commit);
-const ranges = positionals.length > 0 ? positionals : [machines === 1 ? "1-100" : "1-20"];
+const asked = positionals.length > 0 ? positionals : machines === 1 ? ["1-100", "networks"] : ["1-20"];
+const ranges = asked.filter((word) => word !== "networks");
 const projects = [...new Set(ranges.flatMap(seedsOf))].map((seed) => generateProject(seed, machines));
 
 const directories = {
@@ -60,13 +63,11 @@ type SideName = keyof typeof directories;
 const projectsToPlay = (side: SideName): Project[] =>
   projects.filter((project) => !(values.reuse.includes(side) && readPlay(directories[side], project)));
 
-/** Both sides play at the same time. Flotilla has the first machines of the rig, and Docker the last one. */
-async function playBatch(batches: Readonly<Record<SideName, readonly Project[]>>): Promise<void> {
-  const clusterSize = batches.flotilla.length > 0 ? machines : 0;
-  const rig = await openContainerRig(
+const openMachines = (count: number): Promise<Rig> =>
+  openContainerRig(
     {
       name: `oracle-${process.pid}`,
-      machines: clusterSize + (batches.compose.length > 0 ? 1 : 0),
+      machines: count,
       profile: [],
       packages: [...podmanPackages, ...dockerPackages, "busybox-static"],
       say: console.log,
@@ -74,33 +75,52 @@ async function playBatch(batches: Readonly<Record<SideName, readonly Project[]>>
     ["/var/lib/containers", "/var/lib/docker"],
   );
 
-  const playSide = async (
-    side: SideName,
-    own: Machine[],
-    open: (part: Rig) => Promise<Side>,
-  ): Promise<void> => {
-    if (own.length === 0) {
+/** Flotilla has the first machines of the rig, and Docker the rest. Each has its own part of the storage. */
+function openSide(rig: Rig, side: SideName, clusterSize: number): Promise<Side> {
+  const { directory, mountPoint } = rig.storage;
+  const storage = { ...rig.storage, directory: `${directory}/${side}`, mountPoint: `${mountPoint}/${side}` };
+
+  return side === "flotilla"
+    ? openFlotilla({ ...rig, machines: rig.machines.slice(0, clusterSize), storage }, commit)
+    : openDocker({ ...rig, machines: rig.machines.slice(clusterSize), storage });
+}
+
+/** Both sides play at the same time. */
+async function playBatch(batches: Readonly<Record<SideName, readonly Project[]>>): Promise<void> {
+  const clusterSize = batches.flotilla.length > 0 ? machines : 0;
+  const rig = await openMachines(clusterSize + (batches.compose.length > 0 ? 1 : 0));
+
+  const playSide = async (side: SideName): Promise<void> => {
+    if (batches[side].length === 0) {
       return;
     }
 
-    const { directory, mountPoint } = rig.storage;
-    const storage = {
-      ...rig.storage,
-      directory: `${directory}/${side}`,
-      mountPoint: `${mountPoint}/${side}`,
-    };
-
     console.log(`Playing ${batches[side].length} projects, into ${directories[side]}.`);
-    await play(await open({ ...rig, machines: own, storage }), batches[side], directories[side]);
+    await play(await openSide(rig, side, clusterSize), batches[side], directories[side]);
   };
 
-  await Promise.all([
-    playSide("flotilla", rig.machines.slice(0, clusterSize), (part) => openFlotilla(part, commit)),
-    playSide("compose", rig.machines.slice(clusterSize), openDocker),
-  ]);
-
+  await Promise.all([playSide("flotilla"), playSide("compose")]);
   await rig.down();
 }
+
+/** Returns whether the same connections succeed on both sides. */
+async function compareNetworks(): Promise<boolean> {
+  const rig = await openMachines(2);
+  const [compose, flotilla] = await Promise.all([
+    openSide(rig, "compose", 1).then((side) => findConnections(side, "docker")),
+    openSide(rig, "flotilla", 1).then((side) => findConnections(side, "podman")),
+  ]);
+  await rig.down();
+
+  const differences = describeDifferences(compose, flotilla);
+  for (const line of [...(values.verbose ? compose : []), ...differences]) console.log(line);
+  console.log(
+    `Networks: ${compose.length} connections succeed with Compose; ${differences.length} differences.`,
+  );
+  return compose.length > 0 && differences.length === 0;
+}
+
+const areNetworksAlike = !asked.includes("networks") || (await compareNetworks());
 
 const [forCompose, forFlotilla] = [projectsToPlay("compose"), projectsToPlay("flotilla")];
 
@@ -117,5 +137,5 @@ for (const report of reports.filter((each) => values.verbose || hasFailed(each))
   console.log(`\n${describeReport(report, values.verbose)}\n`);
 }
 
-console.log(describeScore(reports));
-process.exit(reports.some(hasFailed) ? 1 : 0);
+if (reports.length > 0) console.log(describeScore(reports));
+process.exit(reports.some(hasFailed) || !areNetworksAlike ? 1 : 0);

@@ -56,7 +56,7 @@ export const readLog = ({ storage }: Rig, { name }: Project): string[] =>
   readFileSync(`${storage.directory}/${LOGS}/${name}`, "utf8").split("\n").slice(0, -1);
 
 /** Undefined if the port does not answer. */
-const fetchPage = (host: string, port: number): Promise<string | undefined> =>
+export const fetchPage = (host: string, port: number): Promise<string | undefined> =>
   new Promise((resolve) => {
     const options = { host, port, agent: false, signal: AbortSignal.timeout(ANSWER_LIMIT_MS) };
     const onError = (): void => resolve(undefined);
