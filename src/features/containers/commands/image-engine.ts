@@ -42,7 +42,7 @@ type Manifest = readonly [{ readonly Config: string; readonly Layers: readonly s
 /**
  * Finds an image in Podman, or else in Docker. Without one, `lack` has the answer of each engine.
  * `knownId` is the image that the cluster has.
- * @throws FlotillaError `image-unreadable`
+ * @throws FlotillaError `image-ambiguous`, `image-unreadable`
  */
 export async function findLocalImage(
   reference: string,
@@ -69,6 +69,11 @@ export async function findLocalImage(
   }
 
   const { shownId, layers, config } = chosen;
+  if ("layers" in docker && docker.layers.join() !== layers.join()) {
+    throw new FlotillaError("image-ambiguous", `Podman and Docker have different images named ${reference}`, {
+      hint: `nothing was changed; remove the outdated one with podman rmi ${reference} or docker rmi ${reference}`,
+    });
+  }
 
   const unreadable = (cause: unknown): never => {
     if (signal.aborted) throw new FlotillaError("interrupted", "interrupted");
@@ -93,24 +98,11 @@ export async function findLocalImage(
   return {
     found: { id, layers, ...volumes, pathOf: (hash) => pathOf(hash).catch(unreadable) },
     lack: "",
-    warning: warningOf(reference, podman, docker, id !== knownId),
+    warning:
+      "problem" in podman && podman.isInstalled && id !== knownId
+        ? `${reference} comes from Docker, not from Podman (${podman.problem})`
+        : undefined,
   };
-}
-
-function warningOf(
-  reference: string,
-  podman: Inspection,
-  docker: Inspection,
-  isNew: boolean,
-): string | undefined {
-  if ("problem" in podman) {
-    return podman.isInstalled && isNew
-      ? `${reference} comes from Docker, not from Podman (${podman.problem})`
-      : undefined;
-  }
-
-  if ("problem" in docker || docker.layers.join() === podman.layers.join()) return undefined;
-  return `${reference} comes from Podman, but Docker has a different image of that name; remove the outdated one`;
 }
 
 async function inspect(engine: string, reference: string, signal: AbortSignal): Promise<Inspection> {

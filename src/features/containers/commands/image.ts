@@ -109,7 +109,7 @@ function createPinner(session: Session, options: PinOptions, defaultPolicy: Pull
     if (local.filesOf !== undefined) return {};
 
     const wanted = wantedImageOf(unit);
-    if (unit.flotilla.image) warnOfEditedSource(local, present.get(unit.name), warn);
+    if (unit.flotilla.image) refuseEditedSource(local, present.get(unit.name));
     if (!wanted) return {};
 
     const { reference } = wanted;
@@ -288,18 +288,14 @@ async function isOnMachines(session: Session, local: LocalUnit): Promise<boolean
 }
 
 /** In an exported directory the service is the definition, which a user who edits the Quadlet file does not expect. */
-function warnOfEditedSource(
-  { unit }: LocalUnit,
-  known: UnitView | undefined,
-  warn: PinOptions["warn"],
-): void {
+function refuseEditedSource({ unit }: LocalUnit, known: UnitView | undefined): void {
   const source = sourceOfGenerated(unit.text);
   const textIn = (files: UnitView["files"] = []) => files.find(({ name }) => name === source)?.text;
   if (known?.text !== unit.text || textIn(known.files) === textIn(unit.attachments)) return;
 
-  warn({
+  throw new FlotillaError("quadlet-invalid", `the change of ${source} would have no effect`, {
     at: unit.name,
-    message: `the change of ${source} has no effect until you delete ${unit.name} beside it`,
+    hint: `nothing was changed; delete ${unit.name} beside it, so that it is generated again`,
   });
 }
 

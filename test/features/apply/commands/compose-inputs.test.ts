@@ -179,4 +179,10 @@ test("apply names a container that it will set aside", async ({ write, run, clus
   assert.match(await run(0, "apply shop"), /has another container named db; .* db-replaced-0123/);
 });
 
+test("cp --from takes a project for its only container", async ({ write, run }) => {
+  write({ "shop/compose.yaml": web("image: w") });
+  await run(0, "apply shop");
+  assert.match(await run(1, "cp --from latest shop:/data/a ."), "shop-web.service has no saved data");
+});
+
 test.run();

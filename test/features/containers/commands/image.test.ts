@@ -102,16 +102,14 @@ test("a local tag that exists nowhere does not replace a running image", async (
   assert.match((await pin(typo, failure({ isOnMachine: true }), options)).warning, "is not pinned");
 });
 
-test("the choice between two engines is reported if it matters", async () => {
+test("the choice between two engines is refused if it matters", async () => {
   const local = [generated("localhost/web")];
   engine("podman", `echo ${one.id} ${hashOf("a")}`);
   engine("docker", `echo ${two.id} ${hashOf("a")}`);
   assert.is((await pin(local)).warning, "");
 
   engine("docker", `echo ${two.id} ${hashOf("b")}`);
-  const { ids, warning } = await pin(local);
-  assert.equal(ids, [one.id]);
-  assert.match(warning, "comes from Podman, but Docker has a different image");
+  assert.is((await pin(local).catch((error) => error)).code, "image-ambiguous");
 });
 
 test("a unit that failed for lack of its local image gets it once it is built", async () => {
@@ -281,11 +279,11 @@ test("a container can be submitted before its image exists, unless it is running
   assert.is(await outcomeOf(web, failure(), { isIdle: true, known }), "image-pull");
 });
 
-test("an edit of an exported Quadlet file is said to have no effect", async () => {
+test("an edit of an exported Quadlet file is refused, because it would have no effect", async () => {
   const [unit] = (await pin([web], one)).pinned;
   const knownWith = (text: string) => [{ ...unit, files: [{ ...unit.attachments[0], text }] }];
   assert.is((await pin([unit], one, { known: knownWith("[Container]\n") })).warning, "");
-  assert.match((await pin([unit], one, { known: knownWith("") })).warning, "web.container has no effect");
+  assert.match(await pin([unit], one, { known: knownWith("") }).catch(String), "would have no effect");
 });
 
 test("an image of Docker's containerd store is known by its configuration and its uncompressed layers", async () => {
