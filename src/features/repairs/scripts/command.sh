@@ -90,9 +90,9 @@ read_service() {
         expand && steps+=("$(quiet_step "${line#*=}")") ;;
       '[Service]'?*)
         expand
-        if [ "$key" = ExecStart ]; then read -r start <<<"${line#*=}"; elif inherits "$key"; then settings+=("$line"); fi
-        # A command is no run of a Compose job.
-        start=${start#*/flotilla-job.sh start }
+        # A command is no run of a Compose job, so it starts without job.sh.
+        if [ "$key" = ExecStart ]; then read -r start <<<"${line#*=}" && start=${start#*/flotilla-job.sh start }
+        elif inherits "$key"; then settings+=("$line"); fi
         ;;
     esac
   done <<<"$1"
