@@ -574,6 +574,7 @@ function pendingFor(
   if (first === awaitedVolume) return leader.syncVolumes.describeWait(name);
   if (first !== undefined && awaitedBy(view, name).includes(first)) return { after: first };
   if (isDelivery(first)) return `delivery of ${first}`;
+  if (first !== undefined && leader.startOrder.isDelayed(name, placement.machine)) return `start of ${first}`;
 
   const retry = outlooks.find(({ pending }) => pending !== undefined)?.pending;
   if (retry !== undefined) return retry;

@@ -122,5 +122,8 @@ export function createAwaitedUnits(view: View, controllers: ReadonlyMap<string, 
     return awaited && `${unit} ${isActive ? "would wait" : "waits"} for ${describe(awaited)}`;
   };
 
-  return { firstMissing, describe, whyStranded };
+  const isStrandedBy = (unit: string, awaited: string): boolean =>
+    awaitedBy(view, unit).includes(awaited) && staysDown(awaited, unit);
+
+  return { firstMissing, describe, whyStranded, isStrandedBy };
 }

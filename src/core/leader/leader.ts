@@ -219,8 +219,7 @@ function createLeader(
     hooks.reduce<string | undefined>((found, feature) => found ?? ask(feature), undefined);
 
   const startOrder = createStartOrder(
-    view,
-    controllers,
+    { view, controllers, clock: options.clock, isUndecided: (unit) => leader.placer.isUndecided(unit) },
     (unit) => firstOf((feature) => feature.restartsAfter?.(leader, unit)),
     (...step) => firstOf((feature) => feature.awaitedDelivery?.(leader, ...step)),
   );

@@ -29,6 +29,8 @@ export interface Placer {
   consider(units: Iterable<string>, all: boolean): void;
   /** Why a unit has no machine. */
   refusals(unit: string): readonly Refusal[];
+  /** Whether a unit without a placement may get one in a moment. */
+  isUndecided(unit: string): boolean;
   end(): void;
 }
 
@@ -159,8 +161,7 @@ export function createPlacer(
   return {
     consider,
     refusals: (unit) => refused.get(unit) ?? [],
-    end: () => {
-      isOver = true;
-    },
+    isUndecided: (unit) => dirty.has(unit) || !refused.has(unit),
+    end: () => void (isOver = true),
   };
 }

@@ -1,6 +1,6 @@
 // systemd orders units only on one machine. With After= in [X-Flotilla], a unit waits for units on any machine, and
 // stops before them. This file tells the machines' controllers which unit a start or a stop must wait for, and wakes
-// them when it has ended.
+// them when it has ended. local-order.ts adds the order of starts on one machine.
 
 import type { MachineRecord } from "../cluster/state.ts";
 import { isRunning } from "../reconcile/plan.ts";
@@ -11,10 +11,11 @@ import type { View } from "../schedule/view.ts";
 import { stopsBefore } from "../schedule/wanted.ts";
 import { awaitedBy, createAwaitedUnits } from "./awaited-units.ts";
 import { isUnobserved } from "./decisions/situation.ts";
+import { createLocalOrder, type LocalOrder, type LocalOrderOptions } from "./local-order.ts";
 import type { MachineController } from "./machines/controller.ts";
 
 /** Orders starts and stops across machines, by `[X-Flotilla] After=` and by the rules of features. */
-export interface StartOrder {
+export interface StartOrder extends LocalOrder {
   /**
    * The unit that must be active before `unit` starts, and is not. For a global unit, its instance on `machine` counts if there
    * is one.
@@ -67,12 +68,12 @@ function stopsBeforeRequirers(view: View, unit: string, machine: string): string
 }
 
 export function createStartOrder(
-  view: View,
-  controllers: ReadonlyMap<string, MachineController>,
+  options: Omit<LocalOrderOptions, "isStrandedBy">,
   restartsAfter: (unit: string) => string | undefined = () => undefined,
   awaitedDelivery: (step: "start" | "stop", unit: string, machine: string) => string | undefined = () =>
     undefined,
 ): StartOrder {
+  const { view, controllers } = options;
   const seenOn = (machine: string, unit: string) => controllers.get(machine)?.units?.of(unit);
 
   const isLaunched = (unit: string) => view.state.units.get(unit)?.desired === "launched";
@@ -119,7 +120,8 @@ export function createStartOrder(
 
   const isStaying = (machine: MachineRecord | undefined) => machine?.status === "up" && !machine.isRemoving;
 
-  const { firstMissing, describe, whyStranded } = createAwaitedUnits(view, controllers);
+  const { firstMissing, describe, whyStranded, isStrandedBy } = createAwaitedUnits(view, controllers);
+  const { queuesAfter, isDelayed } = createLocalOrder({ ...options, isStrandedBy });
 
   const awaitedUnit = (unit: string, machine: string): string | undefined =>
     restartsAfter(unit) ?? firstMissing(unit, machine);
@@ -127,7 +129,9 @@ export function createStartOrder(
   return {
     startsAfter: (unit, machine) =>
       noteWaiting(unit, awaitedUnit(unit, machine) ?? awaitedDelivery("start", unit, machine)),
-    isAwaitingTurn: (unit, machine) => awaitedUnit(unit, machine) !== undefined,
+    queuesAfter: (unit, machine) => noteWaiting(unit, queuesAfter(unit, machine)),
+    isDelayed,
+    isAwaitingTurn: (unit, machine) => awaitedUnit(unit, machine) !== undefined || isDelayed(unit, machine),
     stopsAfter: (unit, machine) => {
       const delivery = isStaying(view.state.machines.get(machine)) && awaitedDelivery("stop", unit, machine);
       if (delivery) return noteWaiting(unit, delivery);

@@ -40,6 +40,8 @@ export interface Catalog {
   followers(name: string): Set<string>;
   /** Units that come after this one by systemd's After= and Before=, where both are on one machine. */
   successors(name: string): Set<string>;
+  /** The units that have this one among their successors. */
+  predecessors(name: string): Set<string>;
   /** Units with a claim that overlaps this one. */
   claimants(claim: Claim): string[];
   readonly globals: ReadonlySet<string>;
@@ -86,6 +88,7 @@ const createIndexes = () => ({
   installedBy: createIndex(targetsNamedBy),
   followers: createIndex((unit) => unit.flotilla.after),
   successors: createIndex((unit) => unit.order.after),
+  predecessors: createIndex((unit) => unit.order.before),
   claims: createIndex((unit) => unit.claims.flatMap((claim) => [claim.space, claimKey(claim)])),
 });
 
@@ -105,7 +108,10 @@ const knownIn =
 function weakRelations(
   units: ReadonlyMap<string, Unit>,
   indexes: ReturnType<typeof createIndexes>,
-): Pick<Catalog, "named" | "namers" | "components" | "wholes" | "followers" | "successors" | "claimants"> {
+): Pick<
+  Catalog,
+  "named" | "namers" | "components" | "wholes" | "followers" | "successors" | "predecessors" | "claimants"
+> {
   const known = knownIn(units);
 
   return {
@@ -116,6 +122,8 @@ function weakRelations(
     followers: (name) => known(indexes.followers.of(name), name),
     successors: (name) =>
       known([...indexes.successors.of(name), ...(units.get(name)?.order.before ?? [])], name),
+    predecessors: (name) =>
+      known([...indexes.predecessors.of(name), ...(units.get(name)?.order.after ?? [])], name),
     claimants: (claim) =>
       [...new Set(searchKeys(claim).flatMap((key) => [...indexes.claims.of(key)]))].filter((name) =>
         units.get(name)?.claims.some((other) => overlap(claim, other)),

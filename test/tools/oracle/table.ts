@@ -406,6 +406,19 @@ const cases: Scenario[] = [
     steps: ["start all.target", "start all.target", "leader", "start all.target"],
   },
   {
+    name: "case-ordered-start",
+    units: {
+      "app.service": daemon(afterDb),
+      "db.service": daemon(),
+      "setup.service": job("Before=db.service", "[Service]", "RemainAfterExit=yes"),
+    },
+    steps: [
+      "start setup.service db.service app.service",
+      "stop app.service db.service setup.service",
+      "start setup.service db.service app.service",
+    ],
+  },
+  {
     name: "case-stopped-timer",
     units: { "slow.timer": timer, "slow.service": slowJob() },
     steps: ["start slow.timer", "stop slow.timer", "leader", "finish slow.service"],

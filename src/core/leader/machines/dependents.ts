@@ -170,28 +170,6 @@ export function restartsAfter(
 const isResumable = (name: string, { requests }: Present, seen: Seen): boolean =>
   isAlive(seen) && !isPart(name) && openRequest(requests, seen)?.kind !== "stop";
 
-/**
- * The exclusive unit whose start has to reach systemd before that of its component `unit`. After= orders only jobs that
- * systemd has at the same time.
- */
-export function returnsAfter(
-  { context: { view }, machineId, observedUnits }: ConnectedMachine,
-  unit: string,
-): string | undefined {
-  const { order } = view.catalog.get(unit) ?? {};
-
-  return [...view.catalog.wholes(unit)].find((whole) => {
-    const wanted = wantedOn(view, machineId, whole);
-    const isExclusiveStart = wanted.kind === "launched" && wanted.exclusive && !wanted.rests;
-
-    return (
-      isExclusiveStart &&
-      order?.after.includes(whole) &&
-      observedUnits.of(whole).started !== wanted.generation
-    );
-  });
-}
-
 const isStop = (step: Step): boolean => step.do === "stop" || step.do === "restart";
 
 /**

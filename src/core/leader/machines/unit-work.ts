@@ -25,7 +25,7 @@ import type { View } from "../../schedule/view.ts";
 import { isWanted } from "../../schedule/wanted.ts";
 import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
-import { createDependentRestarts, restartsAfter, returnsAfter } from "./dependents.ts";
+import { createDependentRestarts, restartsAfter } from "./dependents.ts";
 import { createClasses } from "./guards.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 import { createUnusedUnits } from "./unused-units.ts";
@@ -296,7 +296,7 @@ function predecessorOf(
   if (step.do === "start" || step.do === "restart") {
     return (
       context.order.startsAfter(unit, machineId) ??
-      returnsAfter(machine, unit) ??
+      context.order.queuesAfter(unit, machineId) ??
       (step.exclusive ? undefined : restartsAfter(machine, unit, step, hasFailed))
     );
   }

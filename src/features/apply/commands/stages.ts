@@ -67,6 +67,23 @@ export function stagesOf(
   const isNewInProject = (name: string): boolean =>
     byName.get(name)?.contents === "new" && !!catalog.get(name)?.compose;
 
+  const neededBy = (key: string): string[] =>
+    (groups.get(key) ?? [])
+      .flatMap(({ name }) => [...closureOf(name, needsOf(catalog)), ...proxiesOf(name)])
+      .filter((name) => byName.has(name) && groupOf(name) !== key);
+
+  const orderedBefore = (key: string): Change[] =>
+    (groups.get(key) ?? [])
+      .flatMap((change) => predecessorsOf(change, catalog, byName))
+      .filter(({ name }) => groupOf(name) !== key);
+
+  const earlierGroups = new Map(
+    [...groups.keys()].map((key) => [
+      key,
+      [...neededBy(key), ...orderedBefore(key).map(nameOf)].map(groupOf),
+    ]),
+  );
+
   /** The stage of each group that has one so far. */
   const levels = new Map<string, number>();
 
@@ -86,10 +103,7 @@ export function stagesOf(
     levels.set(key, 0);
 
     const grouped = groups.get(key) ?? [];
-    const needed = grouped
-      .flatMap(({ name }) => [...closureOf(name, needsOf(catalog)), ...proxiesOf(name)])
-      .filter((name) => byName.has(name) && groupOf(name) !== key);
-
+    const needed = neededBy(key);
     const own = grouped.filter((change) => rolled.has(change));
 
     // The services of a new Compose project share one stage. The cluster starts them in order, and continues to do so if
@@ -104,10 +118,16 @@ export function stagesOf(
     const levelAfter = (names: readonly string[]) =>
       Math.max(0, ...names.map((name) => levelOf(groupOf(name)) + gapAfter(name)));
 
-    // This comes before `turns` is read, because a dependency may be an instance of the same template, and take its turn.
-    const leastLevel = levelAfter(needed);
-
+    // The cluster orders the units that one request starts. A restart has a request of its own, and so needs a later stage.
+    // Order yields to needs, so a cycle is ignored.
     const instances = grouped.filter(needsVerification);
+    const levelsInOrder = orderedBefore(key)
+      .filter(({ name }) => !closureOf(groupOf(name), (one) => earlierGroups.get(one) ?? []).includes(key))
+      .map((first) => levelOf(groupOf(first.name)) + Number(instances.length > 0 || rolled.has(first)));
+
+    // This comes before `turns` is read, because a dependency may be an instance of the same template, and take its turn.
+    const leastLevel = Math.max(levelAfter(needed), ...levelsInOrder);
+
     const templates = new Set(instances.flatMap(({ name }) => parseUnitName(name).template ?? []));
     const former = [...templates].flatMap((template) => turns.get(template) ?? []);
     const level = Math.max(leastLevel, levelAfter(former));
@@ -128,6 +148,19 @@ export function stagesOf(
 
   // A dependency cycle may leave a level empty.
   return stages.filter((stage) => stage !== undefined);
+}
+
+const isStarted = (change: Change): boolean =>
+  needsVerification(change) ||
+  (change.desired === "launched" && (change.known?.desired !== "launched" || change.isRetried === true));
+
+/** The changes that start a unit which After= or Before= in [Unit] orders before this one, unless they are on different machines. */
+function predecessorsOf(change: Change, catalog: Catalog, byName: ReadonlyMap<string, Change>): Change[] {
+  const machine = change.known?.machine?.id;
+
+  return [...(isStarted(change) ? catalog.predecessors(change.name) : [])]
+    .flatMap((name) => byName.get(name) ?? [])
+    .filter((first) => isStarted(first) && (!machine || (first.known?.machine?.id ?? machine) === machine));
 }
 
 /** Finds the step of each unit. A rollout joins a template with its instances and with the groups of the running instances. */

@@ -530,4 +530,30 @@ test("a proxy gets its new certificate before a service gets the host that needs
   }
 });
 
+test("a release restarts the units of one machine in the order of After=, and a first start takes one stage", async () => {
+  const m = await scene("m1");
+
+  const files = (version) => ({
+    "a.service": service(`a ${version}`, "[Unit]\nAfter=b.service\n"),
+    "b.service": service(`b ${version}`),
+    "c.service": service(`c ${version}`, "[Unit]\nBefore=b.service\n"),
+    // The need wins over the opposite order.
+    "x.service": service(`x ${version}`, "[Unit]\nAfter=y.service\n"),
+    "y.service": service(`y ${version}`, "[X-Flotilla]\nAfter=x.service\n"),
+  });
+
+  const applied = async () =>
+    (await m.apply()).map((stage) => stage.sort().join(" ").replaceAll(".service", ""));
+
+  try {
+    m.write(files(1));
+    assert.equal(await applied(), ["a b c x", "y"]);
+
+    m.write(files(2));
+    assert.equal(await applied(), ["c x", "b y", "a"]);
+  } finally {
+    await m.end();
+  }
+});
+
 test.run();
