@@ -109,8 +109,11 @@ export function unitStatus(facts: StatusFacts): UnitStatus {
 }
 
 /** The status of whichever process runs. Clients are served by the previous one until a restart really begins. */
-export const servingStatus = ({ systemd, rest, health, role }: StatusFacts): UnitStatus =>
-  unitStatus({ systemd, rest, health, role });
+export function servingStatus({ systemd, rest, health, role }: StatusFacts): UnitStatus {
+  // A timer may have run a completed job again.
+  const hasFailedSince = rest === "done" && typeof systemd !== "string" && systemd.active === "failed";
+  return unitStatus({ systemd, rest: hasFailedSince ? undefined : rest, health, role });
+}
 
 function processCode({ active, sub }: { readonly active: string; readonly sub: string }): StatusCode {
   if (active === "failed") return "process-failed";

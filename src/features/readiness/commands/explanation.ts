@@ -141,7 +141,8 @@ export function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: 
   }
 
   if (unit.repair) return [`${name} is reserved for a command on ${on}. A stop ends that command.`];
-  if (rests === "done") return [`${name} completed successfully on ${on}.`, suggest(`restart ${name}`)];
+  if (rests === "done" && active !== "failed")
+    return [`${name} completed successfully on ${on}.`, suggest(`restart ${name}`)];
   if (rests === "given-up") {
     return [
       `${name} failed too often on ${on} and will not be restarted automatically.`,
