@@ -11,10 +11,7 @@ test("a check covers the units that it names, or fails", async ({ write, run }) 
   await run(0, "start --no-block good", escaped);
 
   assert.match(await run(1, "ready --no-look --unit good Good"), "Good.service does not exist");
-  assert.match(
-    await run(0, "rollout status --wait new@.service"),
-    /Warning: .*new@.service.* does not exist/,
-  );
+  assert.match(await run(1, "rollout status --wait new@.service"), /new@.service.* does not exist/);
   await run(0, "rollout status --wait e");
   await run(0, "ready --no-look --unit good");
 

@@ -296,12 +296,30 @@ test("start of a running target beside a job's file runs the target's jobs, or w
   done.length = 0;
   write({ "other.service": service("Description=changed") });
   assert.match(await run(0, "start --replace batch.target other.service"), /Warning: .*start batch.target/);
+  await run(0, "start --replace batch.target other.service");
   write({ "other.service": service("Description=rolled") });
   await run(0, "start --replace --rolling batch.target other.service");
   assert.not.ok(done.includes("start batch.target"));
 
   write({ "a.service": `${job}Nice=1\n` });
   assert.match(await run(0, "start --replace batch.target a.service"), /Warning: .*start batch.target/);
+});
+
+test("a job that was once started by hand is shown as failed when a later run fails", async ({
+  write,
+  run,
+  cluster,
+}) => {
+  write({ "nightly.service": "[Service]\nType=oneshot\nExecStart=/bin/job\n" });
+  await run(0, "start nightly.service");
+
+  const machine = machineOf(cluster, "nightly.service");
+  machine.become("nightly.service", "inactive");
+  assert.match(await run(null, "why nightly"), "completed successfully");
+
+  machine.become("nightly.service", "failed");
+  assert.match(await run(null, "why nightly"), "nightly.service has failed");
+  assert.match(await run(null, "ps"), /nightly.* failed/);
 });
 
 test("a second start skips a finished job, and reports a failed requirement once", async ({

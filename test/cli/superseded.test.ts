@@ -109,16 +109,23 @@ test("a repeated apply waits for the verification that the first has begun", asy
   assert.match(await run(6, "apply new --timeout=1"), "verification of the new revision");
 });
 
-test("apply warns of an unchanged unit that is still starting", async ({ cluster, write, run }) => {
+test("a repeated apply fails until an unchanged unit has become ready", async ({ cluster, write, run }) => {
   write({ "new/app.service": text("1") });
   const held = holdJob(cluster, APP);
   await run(6, "apply new --timeout=1");
   const finish = await held;
 
-  assert.match(await run(0, "apply new --timeout=1"), "Warning: still starting: app.service");
+  assert.match(await run(6, "apply new --timeout=1"), APP);
 
   finish();
-  assert.not.match(await run(0, "apply new"), "still starting");
+  await run(0, "apply new");
+
+  const machine = cluster.machines[cluster.home(APP)];
+  machine.become(APP, "activating/start");
+  assert.match(await run(6, "apply new --timeout=1"), APP);
+
+  machine.become(APP, "active");
+  await run(0, "apply new");
 });
 
 test("apply and a repeated unload wait for a stop", async ({ cluster, write, run }) => {

@@ -317,7 +317,9 @@ async function sendRequest(
     one.known === undefined || isDifferent(one) || mayDifferInSecrets(one) || (replace && isReworded(one));
 
   if (!candidates.some(mustSubmit)) {
-    if (desired !== undefined) await client.desire({ names, desired, keepsJobs });
+    // A release that is repeated must not run the migration that it has spared the first time.
+    const isRelease = replace && names.some((name) => !name.endsWith(".target"));
+    if (desired !== undefined) await client.desire({ names, desired, keepsJobs: isRelease || keepsJobs });
     return [];
   }
 

@@ -2,7 +2,6 @@
 
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { isLaunched } from "../../../api/contract/unit-status.ts";
-import { tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import { throwOnFailures } from "../../../cli/units/failures.ts";
 import { definitionsOf } from "../../../cli/units/request.ts";
@@ -24,7 +23,7 @@ export function patienceFor(starting: readonly UnitView[], timeoutMs: number, no
   return Math.min(timeoutMs, Math.max(OLD_START_MS, ...remainders));
 }
 
-/** A start that is merely slow draws a warning. A release that is still being verified can be rolled back, so it has to end. */
+/** Fails unless the starts succeed. A release that is still being verified can be rolled back, so it gets the whole timeout. */
 export async function awaitEarlierStarts(
   session: Session,
   { units, known }: DirectorySurvey,
@@ -34,8 +33,10 @@ export async function awaitEarlierStarts(
   const unchanged = new Set(units.map(({ unit }) => unit.name));
   for (const { name } of [...plan.changes, ...plan.prerequisites, ...plan.stuck]) unchanged.delete(name);
 
+  // After TimeoutStartSec=, the cluster's start has ended, and Restart= begins the next attempt.
   const isStarting = ({ trial, runsOnce, observed }: UnitView): boolean =>
-    trial ?? (!runsOnce && observed.some(({ start }) => start === "under-way"));
+    trial ??
+    (!runsOnce && observed.some(({ start, active }) => start === "under-way" || active === "activating"));
 
   const starting = known.filter((unit) => unchanged.has(unit.name) && isLaunched(unit) && isStarting(unit));
   const revised = starting.filter(({ trial }) => trial).map(({ name }) => name);
@@ -49,13 +50,5 @@ export async function awaitEarlierStarts(
     isPatient: false,
   });
 
-  const slow = failures.filter(({ name, isLate }) => isLate && !revised.includes(name));
-  if (slow.length > 0) {
-    tell(
-      `Warning: still starting: ${slow.map(({ name }) => name).join(", ")}; see flotillactl why ${slow[0]?.name}`,
-    );
-  }
-
-  const failed = failures.filter((failure) => !slow.includes(failure));
-  await throwOnFailures(session, failed, timeoutMs);
+  await throwOnFailures(session, failures, timeoutMs);
 }

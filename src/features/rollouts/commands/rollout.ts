@@ -8,7 +8,6 @@ import { formatTable } from "../../../cli/output/table.ts";
 import { print, printJson, reserveStdoutForJson, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { expandProjects, unitsToCheck } from "../../../cli/units/selection.ts";
-import { hasCode } from "../../../util/error.ts";
 import type { RolloutView } from "../routes/hooks.ts";
 import { completeReversal, describeActivity, followRollout, isInProgress } from "./follow.ts";
 
@@ -52,13 +51,9 @@ async function status(given: string | undefined, options: StatusOptions, command
     rollouts.push(rollout);
   }
 
-  // A pipeline waits for earlier rollouts before its first deployment too, but the name may also be misspelt.
-  if (options.wait && given !== undefined && rollouts.length === 0) {
-    await unitsToCheck(session.client, [given]).catch((error) => {
-      if (!hasCode(error, "unit-not-found")) throw error;
-      tell(`Warning: ${error.message}`);
-    });
-  }
+  // A misspelt name must not pass for a rollout that has succeeded.
+  if (options.wait && given !== undefined && rollouts.length === 0)
+    await unitsToCheck(session.client, [given]);
 
   if (options.json) return printJson(rollouts);
   if (rollouts.length === 0) return tell(`No rollouts${given === undefined ? "" : ` of ${given}`}`);

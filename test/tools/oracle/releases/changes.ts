@@ -3,4 +3,17 @@
 import type { Exception } from "../compare.ts";
 import type { Trial } from "./judge.ts";
 
-export const changes: readonly Exception<Trial>[] = [];
+export const changes: readonly Exception<Trial>[] = [
+  {
+    row: "rollout status --wait fails for a name that does not exist",
+    explains: ({ step, candidate }, { kind }) =>
+      kind === "status" &&
+      step.startsWith("rollout status --wait ") &&
+      candidate.output.includes("does not exist"),
+  },
+  {
+    row: "apply fails while an unchanged unit is still starting",
+    explains: ({ step, reference, candidate }, { kind }) =>
+      kind === "status" && step.startsWith("apply") && reference.status === 0 && candidate.status === 6,
+  },
+];
