@@ -21,6 +21,7 @@ import { describeStatus } from "../../core/unit/status.ts";
 import { isPart } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
 import { isRestored } from "../datasets/decisions/spec.ts";
+import { assignedInGroup } from "../replica-sets/decisions/hooks.ts";
 import type { VolumeReboots } from "../sync-volumes/controller/reboots.ts";
 import type { DrainProgress } from "./controller/drains.ts";
 import { applyMove } from "./decisions/rebalance.ts";
@@ -344,6 +345,10 @@ export function inRebootOrder<Each extends RebootCandidate>(candidates: readonly
   });
 }
 
+/** Whether a drain moves the unit. */
+export const isMovable = (view: View, unit: string): boolean =>
+  view.state.units.has(unit) && assignedInGroup(view.catalog, unit).length === 0;
+
 /** The units of each group on a machine, in the order in which a drain moves them. */
 function groupsOn(view: View, machine: string): string[][] {
   const here = [...view.placedOn(machine)].sort();
@@ -395,7 +400,8 @@ export function* planRebootMoves(
     const left = machines.slice(index).map((machine) => ({ machine, bootId: "" }));
     draft.state.rebootRound = { startedAt: 0, left, done: [], mayInterrupt: false, stopped: null };
 
-    for (const units of groupsOn(draft, from)) {
+    // A replica set hands its primary over, and its instances stay.
+    for (const units of groupsOn(draft, from).filter(([unit = ""]) => isMovable(draft, unit))) {
       try {
         const { to } = planMove(draft, units[0] ?? "", undefined, whyAway);
         applyMove(draft, { units, to });

@@ -19,9 +19,9 @@ import { directoriesLeftByMove } from "../../datasets/decisions/data-loss.ts";
 import { unitsWithData } from "../../datasets/decisions/placement.ts";
 import { primaryUnitOf } from "../../datasets/options/replica-set.ts";
 import { machineOfPrimary } from "../../datasets/state/replica-set.ts";
-import { assignedInGroup, mustLeave, switchingOver } from "../../replica-sets/decisions/hooks.ts";
+import { mustLeave, switchingOver } from "../../replica-sets/decisions/hooks.ts";
 import type { ReplicaSetRecord } from "../../replica-sets/state/replica-sets.ts";
-import { BUSY_MS_MAX, isJobRunning, mayStay } from "../decisions.ts";
+import { BUSY_MS_MAX, isJobRunning, isMovable, mayStay } from "../decisions.ts";
 import { mayLoseData } from "../state.ts";
 
 /** Longest wait for the move of one group before the next one begins, in milliseconds. */
@@ -77,9 +77,6 @@ interface Stuck {
   readonly returned: boolean;
   readonly untilMs: number;
 }
-
-const isMovable = (view: View, unit: string): boolean =>
-  view.state.units.has(unit) && assignedInGroup(view.catalog, unit).length === 0;
 
 type IsStuck = (unit: string) => boolean;
 

@@ -57,4 +57,18 @@ test("a service's standby reboots before its machine", () =>
     );
   }));
 
+test("the instances of a replica set stay, and need no --interrupt", () =>
+  withCluster(async ({ start, home }, plan) => {
+    const text =
+      "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nPrimaryHook=/bin/hook\nData=/srv/db\nPort=db:5432\n";
+    await start(Object.fromEntries([1, 2, 3].map((n) => [`db@${n}.service`, text])));
+    assert.ok(home("db@1.service"));
+
+    const groups = (await plan()).flatMap(({ groups }) => groups);
+    assert.equal(
+      groups.filter(({ to }) => !to),
+      [],
+    );
+  }));
+
 test.run();
