@@ -5,7 +5,7 @@
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
-import { describeError, hasCode } from "../../../util/error.ts";
+import { describeError, FlotillaError, hasCode } from "../../../util/error.ts";
 import { replicaLocationOf } from "../decisions/replica-checks.ts";
 import { chooseSnapshot } from "../decisions/restore.ts";
 import { type BackupRoles, snapshotSpecOf } from "../decisions/spec.ts";
@@ -81,6 +81,19 @@ export async function listHistory(
   );
 
   return { snapshots, holders: new Map([...unlisted].map(([id, { machine }]) => [id, machine])), problems };
+}
+
+/** A new restic standby gets its repository with the first snapshot, so the advice to create one would be wrong. */
+export function explainNewStandby({ view }: Leader, roles: BackupRoles, error: unknown): never {
+  const isStandby =
+    view.catalog.get(roles.by)?.flotilla.backup?.isForMachine && !snapshotSpecOf(view.catalog, roles).isBtrfs;
+  const isEmpty = view.state.backups.get(roles.unit)?.at == null;
+  if (!hasCode(error, "backup-unreachable") || !isStandby || !isEmpty) throw error;
+
+  throw new FlotillaError(error.code, `the standby of ${roles.unit} is new, and has no snapshot yet`, {
+    hint: `wait for the first one, or run flotillactl backup run ${roles.unit}`,
+    cause: error,
+  });
 }
 
 /** btrfs-copy.sh describes the names. */

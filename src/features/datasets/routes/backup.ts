@@ -15,7 +15,7 @@ import { withDeadline } from "../../../core/machine/ssh/lifetime.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { linkTo } from "../controller/link.ts";
-import { listHistory, openSnapshot } from "../controller/snapshot-history.ts";
+import { explainNewStandby, listHistory, openSnapshot } from "../controller/snapshot-history.ts";
 import { awaitFirstStandby } from "../controller/standbys.ts";
 import { recordVerification } from "../controller/verifications.ts";
 import {
@@ -170,7 +170,11 @@ export const backupRoutes = [
         return { ...known, output: SET_ASIDE };
       }
 
-      const list = (from?: FormerStandby) => perform({ do: "list", from });
+      const list = (from?: FormerStandby) =>
+        perform({ do: "list", from }).catch((error) =>
+          from ? Promise.reject(error) : explainNewStandby(leading.leader, backupRoles, error),
+        );
+
       const open = () => openSnapshot(leading.leader, backupRoles, list, body);
       switch (body.do) {
         case "run":

@@ -103,4 +103,29 @@ test("snapshots are listed by their serial numbers, whatever their dates", async
   );
 });
 
+test("a restic standby that has no snapshot yet is not taken for a missing repository", async () => {
+  const failure = new FlotillaError("backup-unreachable", "no repository", { hint: "backup init" });
+  const cluster = await served(["m1", "m2"], { backup: () => Promise.reject(failure) });
+
+  for (const { link } of Object.values(cluster.machines)) {
+    link.lookAhead = async (_mounts, _units, questions = []) => ({
+      answers: new Map(questions.map((one) => [one, /^(pool|subvolume) /.test(one) ? "missing" : "found"])),
+    });
+  }
+
+  try {
+    await cluster.start({
+      [unit]: "[Service]\nExecStart=/bin/x\n[X-Flotilla]\nData=/srv/app\nDataStandby=yes\n",
+    });
+    await cluster.pass(5_000);
+
+    for (const action of ["list", "verify"]) {
+      const { json } = await cluster.ask("POST", "/v1/backups", { body: { unit, do: action } });
+      assert.match(JSON.stringify(json), /has no snapshot yet.*backup run/);
+    }
+  } finally {
+    await cluster.end();
+  }
+});
+
 test.run();
