@@ -7,7 +7,7 @@
 import type { Enrolment, MachineRecord } from "../cluster/state.ts";
 import { matchGlob } from "../unit/glob.ts";
 import type { Unit } from "../unit/unit.ts";
-import { closureOf } from "./catalog.ts";
+import { closureOf, groupFilter } from "./catalog.ts";
 import { type Refusal, type Refuse, witnessRefusal } from "./refusal.ts";
 import type { View } from "./view.ts";
 
@@ -19,6 +19,16 @@ export const admits = (
   !machine.isWitness &&
   (machineId ?? machine.id) === machine.id &&
   !unmatchedMetadata(metadata, machine.metadata);
+
+const constrainedInGroup = groupFilter(
+  ({ fleet }) => fleet.machineId !== undefined || fleet.metadata.length > 0,
+);
+
+/** Whether the group of a unit could ever run on the machine. */
+export const admitsGroup = ({ catalog }: View, name: string, machine: Enrolment): boolean =>
+  [name, ...constrainedInGroup(catalog, name)]
+    .flatMap((member) => catalog.get(member) ?? [])
+    .every(({ fleet }) => admits(machine, fleet));
 
 /** MachineID=, MachineMetadata= and Conflicts=, with fleet's semantics. */
 export function refuseByFleet(

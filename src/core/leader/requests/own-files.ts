@@ -7,8 +7,8 @@ import { withDeadline } from "../../machine/ssh/lifetime.ts";
 import type { RunningUnit } from "../../machine/systemd/unit-state.ts";
 import { ADOPTION_HINT, findOwnRuns, isInTheWay, wouldBeHidden } from "../../reconcile/own-files.ts";
 import { isRunning } from "../../reconcile/plan.ts";
-import { isExclusive } from "../../schedule/exclusive.ts";
-import { admits } from "../../schedule/fleet-rules.ts";
+import { takesLease } from "../../schedule/exclusive.ts";
+import { admitsGroup } from "../../schedule/fleet-rules.ts";
 import type { Leader } from "../leader.ts";
 
 /** A machine that has just failed must not hold up the request. */
@@ -19,7 +19,7 @@ const STOP_LIMIT_MS = 20_000;
 
 type OwnRun = RunningUnit & { readonly where: string };
 
-/** Asks every connected machine. What this misses is caught when the unit is installed, and by `cluster status`. */
+/** Asks every connected machine that runs units. What this misses is caught when the unit is installed, and by `cluster status`. */
 async function findRuns(
   { view, controllers, clock, log }: Leader,
   names: readonly string[],
@@ -28,7 +28,7 @@ async function findRuns(
 ): Promise<OwnRun[]> {
   const found = [...view.state.machines.values()].map(async (machine) => {
     const { link, units } = controllers.get(machine.id) ?? {};
-    if (!link || !units) return [];
+    if (!link || !units || machine.isWitness) return [];
 
     const asked = names.filter((name) => isAsked(machine, name));
     const limit = { clock, limitMs, what: "the list of units", at: machine.id };
@@ -69,17 +69,16 @@ export function comingExclusive({ view, controllers }: Leader, names: readonly s
   };
 
   const isComing = (name: string, group: readonly string[]): boolean =>
-    isExclusive(catalog, name) &&
+    takesLease(view, name) &&
     !isLeased(name) &&
     !(catalog.get(name)?.runsOnce && state.placements.has(name) && group.some(isLeased));
 
   // An established redis.service that is pinned to one machine must start again, although another machine has a Redis of its own.
-  const machinesFor = (name: string): string[] => {
-    const members = state.stays.has(name) ? catalog.group(name).flatMap((one) => catalog.get(one) ?? []) : [];
-    return [...state.machines.values()]
-      .filter((machine) => members.every(({ fleet }) => admits(machine, fleet)))
+  // A new one may be meant to take over from that Redis.
+  const machinesFor = (name: string): string[] =>
+    [...state.machines.values()]
+      .filter((machine) => !state.stays.has(name) || admitsGroup(view, name, machine))
       .map(({ id }) => id);
-  };
 
   const groups = new Set(names.map((name) => catalog.group(name)));
   const coming = [...groups].flatMap((group) => group.filter((name) => isComing(name, group)));

@@ -1,5 +1,5 @@
 // The lease cannot keep a machine's owner from starting a unit of the same name from their own file. The leader therefore
-// asks every machine from time to time.
+// asks the machines from time to time. On one that cannot run the cluster's unit, the name stands for another service.
 
 import { isDeepStrictEqual } from "node:util";
 import { callByAddress } from "../../../core/cluster/machine-names.ts";
@@ -7,6 +7,7 @@ import type { Leader } from "../../../core/leader/leader.ts";
 import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import type { RunningUnit } from "../../../core/machine/systemd/unit-state.ts";
 import { findOwnRuns } from "../../../core/reconcile/own-files.ts";
+import { admitsGroup } from "../../../core/schedule/fleet-rules.ts";
 import type { Escape } from "../state.ts";
 
 interface SecondRunWatch extends LeaderComponent {
@@ -63,7 +64,7 @@ export function watchSecondRuns(leader: Leader): SecondRunWatch {
     of: (unit) =>
       [...searches].flatMap(([id, { found }]) => {
         const [run, machine] = [found.find(({ name }) => name === unit), state.machines.get(id)];
-        if (!run || !machine) return [];
+        if (!run || !machine || !admitsGroup(view, unit, machine)) return [];
 
         return {
           unit,

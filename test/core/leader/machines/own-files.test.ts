@@ -2,6 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { dropIn } from "../../../../src/core/lease/drop-in.ts";
 import { findOwnRuns } from "../../../../src/core/reconcile/own-files.ts";
+import { machine } from "../../cluster/state.ts";
 import { leading } from "../leading.ts";
 
 const NOTES = "notes.service";
@@ -139,6 +140,24 @@ test("a second run of an exclusive unit is known while it lasts", async () => {
   other.link.findRunning = async () => [];
   await pass(11_000);
   assert.is(leader.escapes.of(NOTES), undefined);
+});
+
+test("a namesake on a witness, or on a machine that the group cannot use, is no second run", async () => {
+  const beside = await leading("m1", { ...machine("m2"), isWitness: true });
+  runOwn(beside.machines.m2);
+  await beside.start({ [NOTES]: exclusive });
+
+  const pinned = await leading("m1", "m2");
+  await pinned.start({
+    [NOTES]: exclusive,
+    "side.service": `[Unit]\nRequires=${NOTES}\n${plain}[X-Fleet]\nMachineID=m1\n`,
+  });
+  runOwn(pinned.machines.m2);
+
+  for (const { leader, machines, pass } of [beside, pinned]) {
+    await pass(11_000);
+    assert.equal([machines.m1.active.get(NOTES), leader.escapes.of(NOTES)], ["active", undefined]);
+  }
 });
 
 test("a process in the lease's slice is never the owner's, even without a gate or a note of its start", async () => {
