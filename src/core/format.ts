@@ -19,6 +19,8 @@ export const floorFormat = 18;
 /** The format that introduced each feature above the floor, as in `"feature-name": 19`. A released format never gains a feature. */
 export const introducedIn = {
   "loss-limit": 19,
+  "leased-timers": 19,
+  "recorded-waits": 19,
   "rendering-digests": 19,
   "stopped-backups": 19,
   "file-owners": 19,

@@ -4,7 +4,7 @@
 import { z } from "zod";
 import type { HistoryEntry } from "../../core/cluster/placement-history.ts";
 import type { ClusterState, Placement } from "../../core/cluster/state.ts";
-import { isExclusive } from "../../core/schedule/exclusive.ts";
+import { takesLease } from "../../core/schedule/exclusive.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { machineRef, revision, unitName } from "../contract/common.ts";
 import { type HistoryEntryView, historyAnswer, reason } from "../contract/unit.ts";
@@ -105,7 +105,7 @@ function groupsOf({ leader }: Leading) {
     return {
       units,
       machine: home === undefined ? null : machineRefOf({ leader }, home),
-      exclusive: units.some((each) => isExclusive(catalog, each)),
+      exclusive: units.some((each) => takesLease(leader.view, each)),
       reasons: [...reasons.values()],
     };
   });

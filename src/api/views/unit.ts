@@ -17,7 +17,7 @@ import { isEndless } from "../../core/lease/bound.ts";
 import { leftRunningBy } from "../../core/reconcile/unused.ts";
 import { closureOf } from "../../core/schedule/catalog.ts";
 import { collisionsOf } from "../../core/schedule/collisions.ts";
-import { failoverDelayMs, isExclusive } from "../../core/schedule/exclusive.ts";
+import { failoverDelayMs, isExclusive, takesLease } from "../../core/schedule/exclusive.ts";
 import { refuseGlobal } from "../../core/schedule/fleet-rules.ts";
 import { whyReserved } from "../../core/schedule/hooks.ts";
 import { refusalsOfRestore } from "../../core/schedule/schedule.ts";
@@ -181,7 +181,8 @@ function pendingOfInstance(leader: Leader, name: string): string | undefined {
 }
 
 /** The replicated facts about a unit. Only the leader knows the rest. */
-function replicatedFields({ state, catalog }: View, name: string) {
+function replicatedFields(view: View, name: string) {
+  const { state, catalog } = view;
   const record = state.units.get(name);
   const unit = catalog.get(name);
   const placement = state.placements.get(name);
@@ -198,7 +199,7 @@ function replicatedFields({ state, catalog }: View, name: string) {
     type: unit?.type ?? name.slice(name.lastIndexOf(".") + 1),
     isGlobal: unit?.fleet.isGlobal ?? false,
     isTemplate: unit?.isTemplate ?? false,
-    isExclusive: placement?.exclusive ?? isExclusive(catalog, name),
+    isExclusive: placement?.exclusive ?? takesLease(view, name),
     desired: record?.desired ?? "inactive",
     machine: machine ? refer(machine) : null,
     rests: state.rests.get(name)?.kind ?? null,

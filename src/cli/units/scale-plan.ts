@@ -45,14 +45,14 @@ function numberOf(template: string, name: string): number | undefined {
 
 /** Why destroying an instance may lose data; undefined: it has no data of its own. */
 export function lossOf(
-  { name, isExclusive }: UnitView,
+  { name, type, isExclusive }: UnitView,
   backupUnits: readonly BackupUnit[],
 ): string | undefined {
   const { template } = parseUnitName(name);
   const backupUnit = backupUnits.find(({ of }) => of === name || of === template);
   if (backupUnit) return `it has data that ${backupUnit.by} backs up`;
 
-  return isExclusive ? "it is exclusive and may have data" : undefined;
+  return isExclusive && type !== "timer" ? "it is exclusive and may have data" : undefined;
 }
 
 /** A unit whose Backup= names another one, or its template. */

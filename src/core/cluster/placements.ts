@@ -5,6 +5,7 @@
 // checks are what keeps an exclusive unit from running twice. Start at `place` and `release`.
 
 import { hooksOf } from "../feature.ts";
+import { introducedIn } from "../format.ts";
 import type { Proof } from "../lease/proof.ts";
 import {
   type ApplyContext,
@@ -52,6 +53,7 @@ export const placementCommands = {
   // The log has this name for the cancellation of a move.
   stay: decision(cancelMove),
   "renew-generation": decision(renewGeneration),
+  "join-lease": decision(joinLease, { format: introducedIn["leased-timers"] }),
   // The log has this name for the end of an unfenced copy.
   caught: decision(forgetUnfencedCopy),
 };
@@ -247,6 +249,29 @@ function renewGeneration(
     });
 
     if (fencedAt !== undefined) for (const hooks of hooksOf("state")) hooks.fenced?.(ctx, unit, fencedAt);
+  }
+
+  return done();
+}
+
+/** Makes the placements of timers exclusive. Each counts as an unfenced copy until its machine has the gate. */
+function joinLease(
+  ctx: ApplyContext,
+  { held: placed, delayS }: { held: PlacementRefs; delayS?: number },
+): Answer {
+  if (!arePlacementsCurrent(ctx.state, placed)) return placementsChanged(placed);
+
+  for (const { unit } of placed.units) {
+    const placement = ctx.state.placements.get(unit) as Placement;
+    if (placement.exclusive || unfencedElsewhere(ctx.state, unit, placed.machine)) continue;
+
+    ctx.state.placements.set(unit, {
+      ...placement,
+      exclusive: true,
+      ...(delayS === undefined ? {} : { delayS }),
+    });
+    noteUnfencedCopy(ctx, placed.machine, unit);
+    ctx.changes.units.add(unit);
   }
 
   return done();

@@ -39,6 +39,8 @@ export interface UnitRecord {
   readonly isInterrupted?: true;
   /** For a job: when its last definition that had completed was replaced, in milliseconds since the epoch. */
   readonly completedUntil?: number;
+  /** It has not run since it was started, because this unit in its After= is down. */
+  readonly waitsFor?: string;
 }
 
 /** A unit's file and its attached files. */

@@ -2,11 +2,12 @@
 // desired state. The leader then places or stops the unit accordingly. Start at `submit`.
 
 import { hooksOf } from "../feature.ts";
+import { introducedIn } from "../format.ts";
 import { type Attachment, isSameFiles } from "../unit/attachment.ts";
-import { type ApplyContext, decision, done, refused, request } from "./command.ts";
+import { type ApplyContext, decision, done, type PlacementRefs, refused, request } from "./command.ts";
 import type { UnitOnMachine, WithReason } from "./events.ts";
 import { forgetFailures } from "./failures.ts";
-import { noteUnfencedCopy, startAgain } from "./placements.ts";
+import { arePlacementsCurrent, noteUnfencedCopy, placementsChanged, startAgain } from "./placements.ts";
 import { inForce } from "./replay.ts";
 import type { Answer, ClusterState, Desired, UnitRecord } from "./state.ts";
 import { type RequestKind, withRequest } from "./unit-requests.ts";
@@ -20,7 +21,23 @@ export const unitCommands = {
   destroy: request(destroy),
   "timer-stamp": decision(noteStamp),
   "also-stopped": decision(noteOtherStop),
+  "note-wait": decision(noteWait, { format: introducedIn["recorded-waits"] }),
 };
+
+/** Sets `waitsFor` of the units, or clears it. */
+function noteWait(
+  { state, changes }: ApplyContext,
+  { held: placed, awaited }: { held: PlacementRefs; awaited?: string },
+): Answer {
+  if (!arePlacementsCurrent(state, placed)) return placementsChanged(placed);
+
+  for (const { waitsFor: _, ...record } of placed.units.flatMap(({ unit }) => state.units.get(unit) ?? [])) {
+    state.units.set(record.name, awaited === undefined ? record : { ...record, waitsFor: awaited });
+    changes.units.add(record.name);
+  }
+
+  return done();
+}
 
 function noteOtherStop(ctx: ApplyContext, { unit, machine, reason }: UnitOnMachine & WithReason): Answer {
   ctx.tell({ kind: "also-stopped", unit, machine, reason });

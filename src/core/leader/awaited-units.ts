@@ -1,9 +1,13 @@
 // With After= in [X-Flotilla], a start waits until other units are up. This file decides whether it still has to. A unit that ran
-// before a move or a failover must run again, even if an operator has meanwhile stopped a unit that it once waited for.
+// before a move or a failover must run again, even if an operator has meanwhile stopped a unit that it once waited for. One that
+// was still waiting keeps waiting, so the cluster records that.
 
+import type { Decision } from "../cluster/command.ts";
+import { supports } from "../format.ts";
 import { isGlobalLoadedOn } from "../schedule/fleet-rules.ts";
 import { anyFeature, firstAnswer } from "../schedule/hooks.ts";
 import { isUnverified, type View } from "../schedule/view.ts";
+import type { Situation } from "./decisions/situation.ts";
 import { statusOn } from "./decisions/status.ts";
 import type { MachineController } from "./machines/controller.ts";
 
@@ -23,11 +27,20 @@ export function startsAfterStopOf({ state }: View, unit: string, awaited: string
   return stopped !== undefined && stopped.desired !== "launched" && stopped.generation < generation;
 }
 
+/** Whether `awaited` is a job that has failed, or that the unit has waited for in vain. A stop does not do a migration's work. */
+export function lacksJob(now: Pick<Situation, "view" | "machines">, unit: string, awaited: string): boolean {
+  const { catalog, state } = now.view;
+  if (!catalog.get(awaited)?.isOneshot) return false;
+
+  const { code } = statusOn(now, awaited, state.placements.get(awaited)?.machine);
+  return code === "process-failed" || state.units.get(unit)?.waitsFor === awaited;
+}
+
 /** Whether the present start of a unit continues an earlier run, unlike an operator's start or a release. */
 function isResumed(view: View, unit: string, awaited: string): boolean {
   const { units, stays } = view.state;
   const record = units.get(unit);
-  if (!record || isUnverified(view, unit)) return false;
+  if (!record || record.waitsFor !== undefined || isUnverified(view, unit)) return false;
 
   const history = stays.get(unit) ?? [];
   const hasArrived =
@@ -72,8 +85,11 @@ export function createAwaitedUnits(view: View, controllers: ReadonlyMap<string, 
     return [...controllers.keys()].some((id) => isReachedOn(id, awaited));
   };
 
-  const isWaived = (unit: string, awaited: string, resumes: boolean): boolean =>
-    anyFeature((hooks) => hooks.waivesAfter?.({ view, machines: controllers }, unit, awaited, resumes));
+  const isWaived = (unit: string, awaited: string, resumes: boolean): boolean => {
+    const now = { view, machines: controllers };
+    const isExempt = resumes && !lacksJob(now, unit, awaited);
+    return anyFeature((hooks) => hooks.waivesAfter?.(now, unit, awaited, isExempt));
+  };
 
   const firstMissing = (unit: string, machine: string): string | undefined =>
     awaitedBy(view, unit).find(
@@ -125,5 +141,26 @@ export function createAwaitedUnits(view: View, controllers: ReadonlyMap<string, 
   const isStrandedBy = (unit: string, awaited: string): boolean =>
     awaitedBy(view, unit).includes(awaited) && staysDown(awaited, unit);
 
-  return { firstMissing, describe, whyStranded, isStrandedBy };
+  /** An ordinary wait ends by itself, and is not worth two log entries. */
+  const waitDecision = (unit: string, machine: string): Decision | undefined => {
+    const [record, placement] = [view.state.units.get(unit), view.state.placements.get(unit)];
+    if (!record || placement?.machine !== machine || !supports(view.state, "recorded-waits"))
+      return undefined;
+
+    const { bootId, generation } = placement;
+    const held = { machine, bootId, units: [{ unit, generation }] };
+    const started = seenOn(machine, unit)?.started ?? 0;
+    if (started === generation)
+      return record.waitsFor === undefined ? undefined : { kind: "note-wait", held };
+
+    const awaited = controllers.get(machine)?.waitsFor(unit);
+    if (awaited === undefined || awaited === record.waitsFor || !isStrandedBy(unit, awaited))
+      return undefined;
+
+    // A release may still be rolled back to the revision that has run.
+    const hasRun = started > record.generation || isResumed(view, unit, awaited) || isUnverified(view, unit);
+    return hasRun ? undefined : { kind: "note-wait", held, awaited };
+  };
+
+  return { firstMissing, describe, whyStranded, isStrandedBy, waitDecision };
 }

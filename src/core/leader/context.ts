@@ -68,7 +68,7 @@ export interface LeaderContext extends LeaderServices {
   /** The largest errors of the machine's clock and of any member's. */
   clockErrors(machine: MachineRecord): ClockErrors;
   /** The units that a start or stop has to wait for: see StartOrder. */
-  readonly order: Pick<StartOrder, "startsAfter" | "stopsAfter">;
+  readonly order: Pick<StartOrder, "startsAfter" | "queuesAfter" | "stopsAfter" | "waitDecision">;
   /** The current input for decisions. */
   situation(): Situation;
   /** Notifies all controllers that the observed state of these units has changed. */

@@ -2,6 +2,7 @@
 // stops before them. This file tells the machines' controllers which unit a start or a stop must wait for, and wakes
 // them when it has ended. local-order.ts adds the order of starts on one machine.
 
+import type { Decision } from "../cluster/command.ts";
 import type { MachineRecord } from "../cluster/state.ts";
 import { isRunning } from "../reconcile/plan.ts";
 import { openRequest } from "../reconcile/requests.ts";
@@ -25,6 +26,8 @@ export interface StartOrder extends LocalOrder {
   isAwaitingTurn(unit: string, machine: string): boolean;
   /** Says if a unit waits for one that nobody will start, or would do so on another machine. */
   whyStranded(unit: string): string | undefined;
+  /** The decision that records such a wait of a unit that has not run yet, or its end, if the state lacks that. */
+  waitDecision(unit: string, machine: string): Decision | undefined;
   /** The unit that has to stop before `unit` on `machine`, and still runs. */
   stopsAfter(unit: string, machine: string): string | undefined;
   /** Describes the state of an awaited unit, for a message. */
@@ -120,7 +123,10 @@ export function createStartOrder(
 
   const isStaying = (machine: MachineRecord | undefined) => machine?.status === "up" && !machine.isRemoving;
 
-  const { firstMissing, describe, whyStranded, isStrandedBy } = createAwaitedUnits(view, controllers);
+  const { firstMissing, describe, whyStranded, isStrandedBy, waitDecision } = createAwaitedUnits(
+    view,
+    controllers,
+  );
   const { queuesAfter, isDelayed } = createLocalOrder({ ...options, isStrandedBy });
 
   const awaitedUnit = (unit: string, machine: string): string | undefined =>
@@ -155,6 +161,7 @@ export function createStartOrder(
     },
     describe,
     whyStranded,
+    waitDecision,
     look: (units) => {
       for (const unit of units) {
         const waiting = waiters.get(unit) ?? [];

@@ -111,7 +111,8 @@ export function plan(wanted: Wanted, seen: Seen, isPrepared: (unit: string) => b
     return { steps: [...push, ...planOutside(wanted, seen)], waitsFor: undefined };
   }
 
-  if (keepsRunning(wanted, seen)) return planKeptStart(wanted, seen, push, isPrepared);
+  if (keepsRunning(wanted, seen) || joinsLease(wanted, seen))
+    return planKeptStart(wanted, seen, push, isPrepared);
 
   // It ran, and its work may be half done. The next leader must not start it again.
   const hasFailed = wanted.runsOnce && seen.asked === wanted.generation && seen.active === "failed";
@@ -270,6 +271,12 @@ export function keepsRunning({ kind, keptStart, exclusive, generation }: Present
   return !exclusive || seen.gate === keptStart || seen.gate === generation;
 }
 
+/** A restart would stop the units that require the timer, and repeat its OnActiveSec=. */
+function joinsLease(wanted: Present, seen: Seen): boolean {
+  const isCurrent = wanted.kind === "needed" || seen.started === wanted.generation;
+  return wanted.joinsLease === true && needsGate(wanted, seen) && isCurrent && isUp(seen);
+}
+
 /** Carries a running unit over into the wanted generation. */
 function planKeptStart(
   wanted: Present,
@@ -278,7 +285,9 @@ function planKeptStart(
   isPrepared: (unit: string) => boolean,
 ): Plan {
   const { exclusive, generation, where, outside } = wanted;
-  const reason = "the unit never ran the revision that was rolled back";
+  const reason = wanted.joinsLease
+    ? "the timer has become exclusive"
+    : "the unit never ran the revision that was rolled back";
   const mark = markStarted(wanted, reason);
   if (!exclusive || seen.gate === generation) return { steps: [...push, mark], waitsFor: undefined };
 

@@ -11,7 +11,7 @@ import { loginEnvironment, outsideNote } from "../lease/outsiders.ts";
 import { type DelayClass, filesDirectory, leaseSlice, namesOf, unitDirectory } from "../lease/paths.ts";
 import { closureOf } from "../schedule/catalog.ts";
 import { reasonToLeave } from "../schedule/eviction.ts";
-import { delayClassOf, isExclusive, isPlacedAs } from "../schedule/exclusive.ts";
+import { delayClassOf, isPlacedAs, takesLease } from "../schedule/exclusive.ts";
 import { isGlobalLoadedOn, replacerOf } from "../schedule/fleet-rules.ts";
 import { whyReserved } from "../schedule/hooks.ts";
 import { implicitInstances, implicitInstancesOf } from "../schedule/implicit-instances.ts";
@@ -46,6 +46,8 @@ export type Wanted =
       readonly runsOnSince?: number | undefined;
       /** An earlier generation whose start, if it still runs, counts as the start of this one. */
       readonly keptStart?: number | undefined;
+      /** It is a timer that has started without the lease. It has no process, and so comes under the lease without a restart. */
+      readonly joinsLease?: boolean;
       /** It runs once, and is done when it ends. */
       readonly runsOnce: boolean;
       /** systemd passes its restart on to other units, even if it is not running. */
@@ -133,6 +135,9 @@ export function wantedOn(view: View, machineId: string, name: string): Wanted {
     generation: placement?.generation ?? record.generation,
     runsOnSince: placement && runsOnSince(view.state, placement),
     keptStart: placement?.keptStart,
+    ...(exclusive &&
+      unit.type === "timer" &&
+      view.state.loose.get(machineId)?.includes(name) && { joinsLease: true }),
     runsOnce: unit.runsOnce,
     where: exclusive ? unit.mount?.where : undefined,
     outside: exclusive ? outsideNote(unit.outsiders) : undefined,
@@ -311,7 +316,7 @@ function pushed(view: View, stored: UnitRecord, isExclusive: boolean, machine: s
 function wantedOnTarget(view: View, record: UnitRecord, machine: string): Wanted {
   const { name } = record;
   const placement = view.state.placements.get(name);
-  const exclusive = isExclusive(view.catalog, name);
+  const exclusive = takesLease(view, name, view.state.machines.get(machine));
   const files = pushed(view, record, exclusive, machine, exclusive ? delayClassOf(view, name) : undefined);
 
   // No placement records this copy. If the unit became exclusive while the machine is unreachable, nothing would wait for it.

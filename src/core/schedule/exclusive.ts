@@ -2,11 +2,13 @@
 // that follows from its mounts or from the units that require it. This file derives which units are exclusive, which
 // devices they use, and how long their failover is delayed.
 
-import type { Placement } from "../cluster/state.ts";
+import { unfencedElsewhere } from "../cluster/placements.ts";
+import type { MachineRecord, Placement } from "../cluster/state.ts";
+import { supports } from "../format.ts";
 import { isEndless, type LeaseParameters } from "../lease/bound.ts";
 import type { DelayClass } from "../lease/paths.ts";
 import { isDevice } from "../unit/mount.ts";
-import type { Unit } from "../unit/unit.ts";
+import { isPart, type Unit } from "../unit/unit.ts";
 import { type Catalog, closureOf, groupFilter } from "./catalog.ts";
 import { anyFeature, firstAnswer } from "./hooks.ts";
 import type { View } from "./view.ts";
@@ -29,6 +31,24 @@ export function isExclusive(catalog: Catalog, name: string): boolean {
       needsOwnMount(catalog, unit) ||
       impliesExclusive(catalog.get(unit)),
   );
+}
+
+/** Whether a unit is placed as an exclusive one, on `machine` if that is known. */
+export const takesLease = (view: View, name: string, machine?: MachineRecord): boolean =>
+  isExclusive(view.catalog, name) || isLeasedTimer(view, name, machine);
+
+/**
+ * A timer that is cut off would repeat each date of its successor, so it is exclusive by default. Its service and its
+ * requirements are not: a run may finish, and an application that a timer is bound to must not stop with the quorum.
+ *
+ * The default never keeps a timer from running. It does without the lease on a machine that cannot fence, and while a copy
+ * without a lease may run elsewhere. A generated timer starts and stops with its owner.
+ */
+export function isLeasedTimer({ state, catalog }: View, name: string, machine?: MachineRecord): boolean {
+  if (!name.endsWith(".timer") || statedFor(catalog, name) !== undefined || isPart(name)) return false;
+  if (!supports(state, "leased-timers")) return false;
+
+  return !machine || (machine.isExclusiveCapable && unfencedElsewhere(state, name, machine.id) === undefined);
 }
 
 /** Whether a unit that is not in the catalog is exclusive by its own definition. */
@@ -93,7 +113,7 @@ export function resourcesOf(catalog: Catalog, name: string): readonly string[] {
 /**
  * Whether a placement still matches the unit's definition. If the unit has become exclusive, or mounts another device,
  * nothing protects it, so it must stop and be placed again (lease.md, rules 14 and 15). An exclusive placement remains
- * exclusive.
+ * exclusive, unless a timer opts out of its default.
  */
 export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: Placement): boolean {
   const { catalog } = view;
@@ -101,6 +121,7 @@ export function isPlacedAs(view: View, { unit, exclusive, resources, delayS }: P
 
   // A running process cannot change its slice.
   if (exclusive && definition && anyFeature((hooks) => hooks.hasOwnFencing?.(definition))) return false;
+  if (exclusive && definition?.type === "timer" && definition.flotilla.exclusive === false) return false;
   if (exclusive && delayS !== delayClassOf(view, unit)) return false;
   if (catalog.globals.has(unit) || (!exclusive && isExclusive(catalog, unit))) return false;
 

@@ -10,7 +10,7 @@ import { hooksOf } from "../feature.ts";
 import { templateOf } from "../unit/name.ts";
 import { refusals } from "./constraint.ts";
 import { reasonToLeave } from "./eviction.ts";
-import { delayClassOf, isExclusive, resourcesOf } from "./exclusive.ts";
+import { delayClassOf, isExclusive, resourcesOf, takesLease } from "./exclusive.ts";
 import { firstAnswer } from "./hooks.ts";
 import { byMachine, type Refusal } from "./refusal.ts";
 import { mayReturnTo } from "./removal.ts";
@@ -41,9 +41,7 @@ export function schedule(view: View, name: string, rule: PlacementRule = () => [
   const missing = unplaced.filter((unit) => missingPeer(view, unit) === undefined);
   if (missing.length === 0) return { kind: "refused", refusals: refusalsOfPeers(view, unplaced) };
 
-  const waiting = missing.some((unit) => isExclusive(view.catalog, unit))
-    ? refusalsOfRestore(view.state)
-    : [];
+  const waiting = missing.some((unit) => takesLease(view, unit)) ? refusalsOfRestore(view.state) : [];
   if (waiting.length > 0) return { kind: "refused", refusals: waiting };
 
   const machines = candidates(view, group);
@@ -142,7 +140,7 @@ function decide(view: View, units: readonly string[], machine: MachineRecord, ba
     machine: machine.id,
     bootId: machine.bootId ?? "",
     units: units.map((unit) => {
-      const exclusive = isExclusive(view.catalog, unit);
+      const exclusive = takesLease(view, unit, machine);
       const delayS = exclusive ? delayClassOf(view, unit) : undefined;
       const resources = resourcesOf(view.catalog, unit);
       return { unit, exclusive, resources, ...(delayS === undefined ? {} : { delayS }) };

@@ -40,7 +40,7 @@ export const coreOptions: readonly FlotillaOption[] = [
     value: "yes|no",
     meaning:
       "Whether the unit must never run twice in the cluster. An exclusive unit is bound to its machine's " +
-      "lease, and starts elsewhere only after a proof that it has stopped. Default: yes if the unit has " +
+      "lease, and starts elsewhere only after a proof that it has stopped. Default: yes for a timer, if the unit has " +
       "Data= or Address=, if its group has its own mount, if it requires a mount unit of the cluster, or " +
       "if an exclusive unit requires it; otherwise no.",
     read: (ctx) => ({ exclusive: readExclusive(ctx) }),
@@ -66,7 +66,8 @@ export const coreOptions: readonly FlotillaOption[] = [
     meaning:
       "Units that must be active, on any machine, before this unit starts. A Type=oneshot unit must have " +
       "completed; if a new definition of it fails, that holds back only units that have changed since. " +
-      "A unit that was stopped does not hold back a restart, move or failover of this one. Otherwise a start waits, and the " +
+      "A unit that was stopped does not hold back a restart, move or failover of this one, unless it is a job that " +
+      "has failed, or this one was still waiting. Otherwise a start waits, and the " +
       "command names the unit; a move that would wait for one that has failed or does not exist is refused. " +
       "A replica set, named by its template, must have a primary. " +
       "For a global unit, the instance on the same machine must be active. The option only " +

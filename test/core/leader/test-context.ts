@@ -60,7 +60,12 @@ export function testContext(
     reach: async () => new Map(),
     voters: () =>
       ["a", "b", "c"].map((id) => ({ id, address: `${id}:7400`, isVoter: true }) as ClusterMember),
-    order: { startsAfter: () => undefined, stopsAfter: () => undefined },
+    order: {
+      startsAfter: () => undefined,
+      queuesAfter: () => undefined,
+      stopsAfter: () => undefined,
+      waitDecision: () => undefined,
+    },
     clockErrors: () => ({ machinePpm: 1500, memberPpm: 1500 }),
     observed: () => {},
     situation: () => ({

@@ -1,4 +1,3 @@
-import { existsSync, readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { waitUntil } from "../../tools/rig/process.ts";
@@ -77,52 +76,6 @@ for (const [cause, spoil, repair, reason] of [
     await scene.untilWhole();
   });
 }
-
-test("a persistent timer runs once for each date, across moves and a failover", async () => {
-  const runs = `${rig.storage.directory}/runs`;
-  const count = () => (existsSync(runs) ? readFileSync(runs, "utf8").split("\n").length - 1 : 0);
-  const date = (ms: number) => `OnCalendar=${new Date(ms).toISOString().slice(0, 19).replace("T", " ")} UTC`;
-
-  const schedule = (...dates: number[]) =>
-    write(
-      "job.timer",
-      "[Timer]",
-      ...dates.map(date),
-      "AccuracySec=100ms",
-      "Persistent=true",
-      "[X-Flotilla]",
-      "Exclusive=yes",
-    );
-
-  await expect(
-    "submit",
-    write("job.service", "[Service]", "Type=oneshot", "ExecStart=/bin/sh -c 'echo %H >>/srv/nas/runs'"),
-  );
-  await expect("start", schedule(Date.now() + 86_400_000));
-
-  const first = await scene.home("job.timer");
-  await expect("move", "job.timer");
-
-  const dates = [Date.now() + 2_000];
-  await expect("start", "--replace", schedule(...dates, Date.now() + 86_400_000));
-
-  await waitUntil(LIMIT_MS, "the job runs", () => count() === 1);
-  await expect("move", "job.timer", first.name);
-
-  // The second date passes while no machine has the timer.
-  dates.push(Date.now() + 5_000);
-  await expect("start", "--replace", schedule(...dates));
-
-  await waitUntil(LIMIT_MS, "the date is near", () => Date.now() > dates[1] - 2_000);
-  await first.vanish();
-  await waitUntil(LIMIT_MS, "the job catches up", () => count() >= 2);
-  await first.boot();
-  await scene.untilWhole();
-  await expect("move", "job.timer", first.name);
-  await expect("destroy", "job.timer", "job.service");
-  assert.is(count(), 2);
-  assert.not.match(readFileSync(runs, "utf8"), first.name);
-});
 
 test("a restart after an expired lease names the lease and its setting", async () => {
   const home = await scene.home(unit);

@@ -6,13 +6,12 @@ import { sleep } from "../../../util/clock.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
 import type { Decision, PlacementRefs } from "../../cluster/command.ts";
 import { awaitedMachines } from "../../cluster/restore.ts";
-import { isNewStamp } from "../../cluster/units.ts";
 import { hooksOf } from "../../feature.ts";
 import { isLeaseTarget } from "../../lease/paths.ts";
 import type { MachineLink } from "../../machine/link.ts";
 import { createExecutor } from "../../reconcile/execute.ts";
 import type { ConnectedMachine, FailureFile } from "../../reconcile/hooks.ts";
-import { createFailedSteps, type ObservedUnits } from "../../reconcile/observed-units.ts";
+import { createFailedSteps } from "../../reconcile/observed-units.ts";
 import { checkOwner } from "../../reconcile/own-files.ts";
 import { isAlive, plan, type Step } from "../../reconcile/plan.ts";
 import { openRequest } from "../../reconcile/requests.ts";
@@ -27,6 +26,7 @@ import type { LeaderContext } from "../context.ts";
 import { proposeUntilTaken, resultOf } from "../propose.ts";
 import { createDependentRestarts, restartsAfter } from "./dependents.ts";
 import { createClasses } from "./guards.ts";
+import { createTimerStamps, leaseDecision } from "./timers.ts";
 import type { UnitQueue } from "./unit-queue.ts";
 import { createUnusedUnits } from "./unused-units.ts";
 
@@ -56,6 +56,11 @@ interface UnitWorkOptions extends ConnectedMachine {
   readonly onWake: (unit: string) => void;
 }
 
+const removalChecks = () =>
+  hooksOf("scripts")
+    .flatMap((hooks) => hooks.beforeRemovalStep ?? [])
+    .reverse();
+
 export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const { context, machineId, link, observedUnits, tries, onWake } = options;
   const { clock, view, log } = context;
@@ -64,10 +69,6 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
   const failedSteps = createFailedSteps(link, observedUnits);
   const unused = createUnusedUnits(options, onWake);
   const stamps = createTimerStamps(context, machineId, link, observedUnits);
-
-  const removalChecks = hooksOf("scripts")
-    .flatMap((hooks) => hooks.beforeRemovalStep ?? [])
-    .reverse();
 
   const { decide, renewGeneration, execute } = createSteps(options);
 
@@ -92,7 +93,7 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
 
     log("debug", `${step.do}: ${step.reason}`, { machine: machineId, unit });
     if (wanted.kind !== "absent") await restartDependents(unit, wanted, step);
-    else for (const check of removalChecks) await check(options, unit);
+    else for (const check of removalChecks()) await check(options, unit);
 
     const isDeparture = step.do === "stop" && (wanted.kind === "absent" || wanted.kind === "loaded");
     if (isDeparture || step.do === "stop-unused") await unused.announce(unit, wanted, step);
@@ -153,6 +154,10 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
       if (!step && isUnfenced(view, machineId, unit) && (wanted.kind === "absent" || wanted.exclusive)) {
         await decide(unit, { kind: "caught", machine: machineId, bootId: link.inventory.bootId, unit });
       }
+
+      // A refusal needs no handling: the placement has changed, and so the unit is settled again.
+      const finding = (!step || predecessor !== undefined) && findingOf(options, unit, wanted, step);
+      if (finding) await context.propose(finding);
 
       // Once the unit is gone, its failures do not count for its next start here.
       if (!step && wanted.kind === "absent") tries.succeed(unit);
@@ -266,6 +271,20 @@ function createSteps(options: UnitWorkOptions) {
   });
 
   return { decide, renewGeneration, execute };
+}
+
+/** What the cluster has to record about a unit that is settled, or that waits to take `step`. */
+function findingOf(
+  { context, machineId, observedUnits }: ConnectedMachine,
+  unit: string,
+  wanted: Wanted,
+  step: Step | undefined,
+): Decision | undefined {
+  if (wanted.kind === "absent" || observedUnits.of(unit).isForeign) return undefined;
+  return (
+    context.order.waitDecision(unit, machineId) ??
+    (step ? undefined : leaseDecision(context.view, unit, machineId))
+  );
 }
 
 /** Whether the unit may still run on the machine without a lease. `loose` is the stored name of these units. */
@@ -418,64 +437,4 @@ async function readFailure(
   }
 
   return undefined;
-}
-
-/**
- * systemd keeps the last run of a timer with Persistent= on the machine's disk. The cluster keeps a copy and gives it to the
- * timer's next machine, where systemd then catches up on a missed date and does not repeat an earlier one.
- */
-interface TimerStamps {
-  /** Whether `exchange` has to come before `step`, or before the work ends if there is no step. */
-  isDue(unit: string, step: Step | undefined): boolean;
-  /** Gives the cluster and the machine the newer of their two stamps. */
-  exchange(unit: string, step: Step | undefined): Promise<void>;
-  /** Whether the timer is placed here and the machine has not received its stamp yet. No unit may start it until then. */
-  isMissing(unit: string): boolean;
-}
-
-function createTimerStamps(
-  { view, propose, clock }: LeaderContext,
-  machineId: string,
-  link: MachineLink,
-  observedUnits: ObservedUnits,
-): TimerStamps {
-  const { state, catalog } = view;
-  const exchanged = new Map<string, { readonly generation: number | undefined; readonly moment: unknown }>();
-
-  /** Changes whenever the timer elapses, and when it has stopped for good. */
-  const momentOf = (unit: string, step: Step | undefined): unknown =>
-    step?.do === "release" ? step.do : observedUnits.of(unit).state;
-
-  const generationHere = (unit: string): number | undefined => {
-    const isPersistent = catalog.get(unit)?.isPersistent ?? state.timers.has(unit);
-    const placement = isPersistent && state.placements.get(unit);
-    return placement && placement.machine === machineId ? placement.generation : undefined;
-  };
-
-  const isMissing = (unit: string): boolean => {
-    const generation = generationHere(unit);
-    if (generation === undefined) exchanged.delete(unit);
-    return generation !== exchanged.get(unit)?.generation;
-  };
-
-  return {
-    isMissing,
-    isDue: (unit, step) => {
-      // A stop never waits. The exchange follows it, before the release.
-      if (step?.do === "ungate" || step?.do === "stop") return false;
-      if (isMissing(unit)) return true;
-
-      const isLast = step === undefined || step.do === "release";
-      return isLast && exchanged.has(unit) && exchanged.get(unit)?.moment !== momentOf(unit, step);
-    },
-    exchange: async (unit, step) => {
-      const before = { generation: generationHere(unit), moment: momentOf(unit, step) };
-      const stampMs = await link.advanceStamp(unit, state.timers.get(unit));
-      if (stampMs !== undefined && isNewStamp(state, unit, stampMs, clock.wall())) {
-        resultOf(await propose({ kind: "timer-stamp", unit, stampMs }), unit);
-      }
-
-      exchanged.set(unit, before);
-    },
-  };
 }

@@ -45,7 +45,7 @@ export async function blockedRemovals(
 
   for (const unit of plan.removed.filter((one) => !plan.scaledAway.includes(one))) {
     if (unit.backup) block("pruneData", `${unit.name} has data that ${unit.backup.by} backs up`);
-    else if (unit.isExclusive) {
+    else if (unit.isExclusive && unit.type !== "timer") {
       const data = isContainerWithoutData(unit) ? NO_DATA : " and may have data";
       block("pruneData", `${unit.name} is exclusive${data}`);
     }

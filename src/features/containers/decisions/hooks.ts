@@ -1,6 +1,6 @@
 // The rules in which the containers of a Compose project differ from other units in the leader's decisions.
 
-import { startsAfterStopOf } from "../../../core/leader/awaited-units.ts";
+import { lacksJob, startsAfterStopOf } from "../../../core/leader/awaited-units.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import { isUnverified, parseDefinition, type View } from "../../../core/schedule/view.ts";
@@ -24,7 +24,8 @@ export const hooks: DecisionHooks = {
     // The operator has stopped this one service, and the rest of the project is to run without it.
     const isProjectUp = state.units.get(`${own.compose.project}.service`)?.desired === "launched";
     const hasRun = state.units.get(awaited)?.revision !== undefined;
-    if (isProjectUp && hasRun && startsAfterStopOf(now.view, unit, awaited)) return true;
+    if (isProjectUp && hasRun && startsAfterStopOf(now.view, unit, awaited) && !lacksJob(now, unit, awaited))
+      return true;
 
     const machine = state.placements.get(awaited)?.machine;
     const { code } = statusOn(now, awaited, machine);

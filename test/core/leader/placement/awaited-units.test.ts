@@ -91,6 +91,59 @@ test("a container keeps waiting for a job that is stopped before it has complete
   assert.not.ok(runs());
 });
 
+const job = "Type=oneshot\nRemainAfterExit=yes\n";
+
+for (const [kind, units] of Object.entries({
+  "a unit": { ...plain, [db]: service(`${job}[X-Fleet]\nMachineID=m3\n`) },
+  "a container": project(job),
+})) {
+  test(`a failed migration holds ${kind} back through a stop, a move, a drain, a restart and a failover`, async () => {
+    for (const action of ["move", "drain", "restart", "cutPower"]) {
+      const cluster = await open();
+      const { machines, replica } = cluster;
+      const all = Object.values(machines);
+
+      for (const machine of all) {
+        const { start } = machine.link;
+        machine.results.set(`start ${db}`, "failed");
+        machine.link.start = (unit) => {
+          if (unit === db) machine.become(db, "failed");
+          return start(unit);
+        };
+      }
+
+      await cluster.start(units);
+      await cluster.desire([db], "loaded");
+      await cluster[action]();
+      assert.not.ok(
+        all.some(({ done }) => done.includes(`start ${app}`)),
+        action,
+      );
+
+      for (const { results } of all) results.clear();
+      await cluster.desire([db], "launched");
+      assert.equal([cluster.runs(), replica.state.units.get(app).waitsFor], [true, undefined], action);
+    }
+  });
+
+  test(`${kind} fails over after its completed migration was stopped`, async () => {
+    const { start, desire, cutPower, runs } = await open();
+    await start(units);
+    await desire([db], "loaded");
+    await cutPower();
+    assert.ok(runs());
+  });
+}
+
+test("a unit that has never run keeps waiting for a stopped server when it moves", async () => {
+  const { start, desire, move, runs } = await open();
+  await start(plain);
+  await desire([app, db], "loaded");
+  await desire([app], "launched");
+  await move();
+  assert.not.ok(runs());
+});
+
 test("a container restarts while a server that it depends on has failed, but not while a job has", async () => {
   for (const [ofDb, isRestarted] of [
     ["", true],
