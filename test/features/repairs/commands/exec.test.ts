@@ -63,8 +63,10 @@ test("the options of Compose reach the machine, also in a group of flags", async
 
 test("the value of a variable is on no command line", async () => {
   await ctl("exec", "-eA=hunter2", "blog-db", "ls");
-  assert.match(server.commands.at(-1), /cat >.*\.variables/);
-  assert.not.match(server.commands.join("\n"), "hunter2");
+
+  const sent = server.commands.splice(0).join("\n");
+  assert.match(sent, /cat >.*\.variables/);
+  assert.not.match(sent, "hunter2");
 });
 
 test("an entry point needs no command", async () => {
