@@ -1,4 +1,4 @@
-import { isIP, isIPv6 } from "node:net";
+import { isIP } from "node:net";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
 import { parseWithDropIns } from "../../../core/unit/file.ts";
 
@@ -14,7 +14,7 @@ export function allowedNetworks({ name, text, files = [] }: Definition): string[
     .flatMap((one) => (one === "any" ? ["0.0.0.0/0", "::/0"] : one))
     .flatMap((word) => {
       const [, address = "", given] = /^([^/%]+)(?:\/(\d+))?$/.exec(word) ?? [];
-      const bits = isIPv6(address) ? 128 : 32;
+      const bits = isIP(address) === 6 ? 128 : 32;
       const length = Number(given ?? bits);
       return isIP(address) && length <= bits ? `${address}/${length}` : [];
     });

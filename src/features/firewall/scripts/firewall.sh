@@ -384,7 +384,8 @@ if [ $# -gt 0 ]; then
   exit 0
 fi
 
-trap 'remove_rules; exit 0' TERM
+# In a shutdown, services may outlive this one.
+trap '[ "$(systemctl is-system-running)" = stopping ] || remove_rules; exit 0' TERM
 script=$(<"$0") repaired='' pause=1
 # The settings may arrive before the first unit.
 while compgen -G '@FILES@/*/*.container' >/dev/null || compgen -G '@FILES@/*/@DECLARATIONS@' >/dev/null ||
