@@ -90,8 +90,7 @@ clients = ${JSON.stringify(rig.machines.map(({ address }) => address))}
 
   const { code, stderr } = await ctl(["apply", project]);
   assert.is(code, 0, stderr);
-  assert.match(stderr, "port 8080 bypasses the proxy");
-  assert.is(stderr.match(/Warning: .*blog-web/g).length, 1, stderr);
+  assert.not.match(stderr, /Warning: .*blog-web/);
   assert.is(stderr.match(/^Uploaded /gm)?.length, 1, stderr);
 });
 
