@@ -235,10 +235,10 @@ test("only Docker repeats completed services for an unchanged file", async () =>
   await compare(page("seed"), "ran ran", "ran");
 });
 
-test("a reboot keeps data and host names; only Flotilla starts the services without a restart policy", async () => {
+test("a reboot keeps data and host names, and repeats no job", async () => {
   await both(inside("web", "echo before >/s/seed"));
   for (const { machine } of [docker, flotilla]) await machine.reboot();
-  await compare(page("seed"), "before", "before ran", 120_000);
+  await compare(page("seed"), "before", "before", 120_000);
   await compare(inside("web", "wc -l </s/db; uniq /s/db | wc -l; cat /notes.txt"), "3 1 shipped written");
 });
 

@@ -157,7 +157,8 @@ test("a snapshot pauses the containers together, and a move loses nothing", asyn
   assert.is.not((await home("shop.service")).name, first.name);
 
   await waitUntil(60_000, "the site is up", isUp);
-  assert.match(await inside("web", "cat /uploads/migrated"), "changed");
+  assert.match(await inside("db", "cat /data/seed"), "changed");
+  assert.match(await inside("web", "cat /uploads/migrated"), "seed", "the job has not run again");
 });
 
 /** Makes the next pause of a snapshot last for 40 s, which exceeds the start period and the time to stop. Resolves when it begins. */
