@@ -93,6 +93,7 @@ mount_early() {
 
 is_mounted_early() { read -r invocation 2>/dev/null <"${RESTORE_REQUEST:-}.mounted" && [ "$invocation" = "${INVOCATION_ID:-}" ]; }
 
+# begin supplied
 # With DynamicUser=, systemd moves an existing state directory to private/, unless something is there already, as our mount would
 # be. It then fails, so this moves the directory first.
 move_to_private() {
@@ -108,6 +109,7 @@ move_to_private() {
     sync -d "${public%/*}" "${private%/*}"
   done
 }
+# end supplied
 
 # Takes in the directories with which the service last ran, if they are not yet part of the dataset.
 import_paths() {
@@ -122,7 +124,9 @@ import_paths() {
   expect_no_link "$dataset"
   each_path refuse_mount_below
   unmount_paths
+  # begin supplied
   move_to_private
+  # end supplied
   each_path find_outgrown .dataset
   find_outgrown "" "${BACKUP_FORMER:-}"
   each_path check_path
