@@ -15,4 +15,6 @@ export const renderingRevisions: Readonly<Record<string, number>> = {
   "redis-sentinel.service": 1,
   // The former password of the superuser stayed valid after its file had changed.
   "postgresql.service": 1,
+  // Any host could mount the volume.
+  "gluster-volume.service": 1,
 };

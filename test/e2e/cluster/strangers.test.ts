@@ -95,7 +95,7 @@ const settingsFor = (peers) => ({
   "restore.service": { directory: "/mnt/data/app-redis-data", repository: `${storage.mountPoint}/backups` },
 });
 
-/** These only configure Gluster's own server, whose ports the guide to security leaves to a firewall. */
+/** These only configure Gluster's own server, which this image lacks. storage/gluster checks whom a volume admits. */
 const undeployed = ["gluster-brick.service", "gluster-volume.service", "gluster.mount"];
 
 const site = `[Service]

@@ -65,6 +65,8 @@ test("three machines become its servers, and whichever makes the volume, it is m
     assert.ok(info.includes(line), info);
   }
 
+  assert.match(info, /^auth\.allow: 127\.0\.0\.1,10\.0\.0\.0\/8,.*,m1,m2,m3$/m);
+
   await Promise.all(rig.machines.map((machine) => machine.exec("systemctl", "start", mount)));
   await shell(m1, "echo from m1 >/mnt/gluster/here");
   assert.is(await shell(m3, "cat /mnt/gluster/here"), "from m1\n");
