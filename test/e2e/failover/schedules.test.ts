@@ -120,7 +120,7 @@ test("a date runs once during a partition", async () => {
 
   // It comes under the lease while it runs, as after an upgrade.
   const timer = (more = "") =>
-    write("tick.timer", "[Timer]", "OnCalendar=*:*:0/5", "AccuracySec=100ms", more);
+    write("tick.timer", "[Timer]", "OnCalendar=*:*:0/5", "AccuracySec=100ms", "Persistent=true", more);
   await expect("start", timer("[X-Flotilla]\nExclusive=no"));
   await expect("start", "--replace", timer());
   await waitUntil(LIMIT_MS, "the job runs", () => lines().length > 0);
