@@ -119,7 +119,7 @@ test("stop names the machine of an implicit instance that it leaves running", as
   assert.match(await run(0, "stop app"), /; on .*, run systemctl stop queue@1.service\n/);
 });
 
-test("apply loads a handler without running it, and warns if it can be elsewhere", async ({
+test("apply loads a handler without running it, and refuses one that can be elsewhere", async ({
   write,
   run,
   units,
@@ -129,7 +129,11 @@ test("apply loads a handler without running it, and warns if it can be elsewhere
     "d/alert.service": service("", "Type=oneshot\n"),
   });
 
-  assert.match(await run(0, "apply d"), "add MachineOf=app.service to [X-Fleet] of alert.service");
+  assert.match(await run(1, "apply d"), "add MachineOf=app.service to [X-Fleet] of alert.service");
+  assert.is(units.size, 0);
+
+  write({ "d/alert.service": service("", "Type=oneshot\n[X-Fleet]\nMachineOf=app.service\n") });
+  await run(0, "apply d");
   assert.equal(
     [units.get("app.service").desired, units.get("alert.service").desired],
     ["launched", "loaded"],
@@ -143,7 +147,7 @@ test("apply launches an application that a job names, and says why it only loads
 }) => {
   write({
     "d/app.service": service("OnFailure=page.service"),
-    "d/page.service": service(),
+    "d/page.service": service("", "[X-Fleet]\nMachineOf=app.service\n"),
     "d/setup.service": service("OnSuccess=app.service", "Type=oneshot\n[X-Fleet]\nMachineOf=app.service\n"),
   });
 
@@ -196,7 +200,7 @@ test("apply launches an application again that was running when it was stopped",
   units,
 }) => {
   write({
-    "d/setup.service": service("OnSuccess=app.service", "Type=oneshot\n"),
+    "d/setup.service": service("OnSuccess=app.service", "Type=oneshot\n[X-Fleet]\nMachineOf=app.service\n"),
     "d/app.service": service(),
   });
   await run(0, "apply d");
