@@ -152,7 +152,6 @@ async function read(
   return withTypeFaults({ ...local, isFollower, inputs: unit.inputs }, tree.directory);
 }
 
-/** Each .njk file is rendered once, unless flotilla.toml has entries for it. A .j2 file needs an entry: it may serve another tool. */
 /** The secret files of the directory's rendered units. */
 export async function renderedSecrets(tree: Tree): Promise<string[]> {
   const { readDirectorySettings } = await import("./settings.ts");
@@ -164,6 +163,7 @@ export async function renderedSecrets(tree: Tree): Promise<string[]> {
   );
 }
 
+/** Each .njk file is rendered once, unless flotilla.toml has entries for it. A .j2 file needs an entry: it may serve another tool. */
 async function renderAll(
   tree: Tree,
   sources: readonly RenderedSource[],

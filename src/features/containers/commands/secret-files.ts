@@ -1,7 +1,7 @@
 // Users keep passwords in files beside their projects. This file finds those that Flotilla reads as secrets, so that builds
 // leave them out and `init` has git ignore them. Compose's .env and env_file do not count, because a Dockerfile may need them.
 
-import { existsSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { type Dirent, existsSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { readSettings } from "../../../util/text-file.ts";
 import { composeFileNames } from "../options/compose.ts";
@@ -16,15 +16,22 @@ export const secretsNamedIn = (unitText: string): string[] =>
 
 const isFile = (path: string): boolean => existsSync(path) && statSync(path).isFile();
 
-/** A build context may have directories that this user cannot read. Neither can the build. */
-function entriesOf(folder: string): string[] {
+const unreadable = ["ENOENT", "ENOTDIR", "EACCES", "file-unreadable", "file-not-text", "file-too-large"];
+
+/** A build context may contain anything. What this client cannot read is no part of a unit or a project that it applies. */
+function ifReadable<T>(read: () => readonly T[]): readonly T[] {
   try {
-    return readdirSync(folder).map((name) => join(folder, name));
+    return read();
   } catch (error) {
-    if (["ENOENT", "ENOTDIR", "EACCES"].includes((error as NodeJS.ErrnoException).code ?? "")) return [];
+    if (unreadable.includes((error as NodeJS.ErrnoException).code ?? "")) return [];
     throw error;
   }
 }
+
+const listing = (folder: string): readonly Dirent[] =>
+  ifReadable(() => readdirSync(folder, { withFileTypes: true }));
+
+const entriesOf = (folder: string): string[] => listing(folder).map(({ name }) => join(folder, name));
 
 function secretFilesIn(folder: string): string[] {
   const entries = entriesOf(folder);
@@ -43,19 +50,26 @@ function secretFilesIn(folder: string): string[] {
 
   return [
     "restic.env",
-    ...units.filter(isFile).flatMap((path) => secretsNamedIn(readSettings(path))),
-    ...(project ? convertIn(folder, project).secretFiles : []),
+    ...units.filter(isFile).flatMap((path) => ifReadable(() => secretsNamedIn(readSettings(path)))),
+    ...(project ? ifReadable(() => convertIn(folder, project).secretFiles) : []),
     ...(has("flotilla.toml") ? entries.filter((path) => path.endsWith(".password")) : []),
     ...(isCluster ? ["cluster.toml", ...(ofDevices ?? [])] : []),
   ].map((path) => resolve(folder, path));
 }
 
-/** The secret files of the projects and units in a directory and in its immediate subdirectories. They need not exist. */
-export function findSecretFiles(directory: string): string[] {
-  const root = resolve(directory);
-  const folders = entriesOf(root).filter((path) => !/\/(\.[^/]*|node_modules)$/.test(path));
-  return [root, ...folders].flatMap(secretFilesIn);
+/** Units are often in a directory such as deploy/production/db. The limit keeps the search short in a large repository. */
+const DEPTH_MAX = 4;
+
+function foldersFrom(folder: string, depth: number): string[] {
+  const below = (depth > 0 ? listing(folder) : []).filter(
+    (entry) => entry.isDirectory() && !/^(\.|node_modules$)/.test(entry.name),
+  );
+  return [folder, ...below.flatMap(({ name }) => foldersFrom(join(folder, name), depth - 1))];
 }
+
+/** The secret files of the projects and units in and below a directory. They need not exist. */
+export const findSecretFiles = (directory: string): string[] =>
+  foldersFrom(resolve(directory), DEPTH_MAX).flatMap(secretFilesIn);
 
 /** Those of the files that exist below `root`, relative to it. For a link, its target counts too. */
 export function filesBelow(root: string, paths: readonly string[]): string[] {
@@ -67,5 +81,5 @@ export function filesBelow(root: string, paths: readonly string[]): string[] {
   return [...new Set(found)].filter((path) => !path.startsWith("../")).sort();
 }
 
-/** The path as a pattern of .gitignore or .dockerignore. */
-export const ignorePattern = (path: string): string => path.replace(/[\\*?[\]]|^[!#]/g, "\\$&");
+/** The path as a pattern of .gitignore or .dockerignore. Podman 4 passes characters such as + on to a regular expression. */
+export const ignorePattern = (path: string): string => path.replace(/[\\*?[\]+(){}|^]|^[!#]/g, "\\$&");

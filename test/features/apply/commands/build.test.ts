@@ -45,16 +45,21 @@ test("no build sees a secret file, and the user's ignore file still counts", asy
   write({
     "shop/.dockerignore": "/*.log\n!restic.env",
     "shop/restic.env": "RESTIC_PASSWORD=x",
-    "shop/keys/db[1].txt": "x",
+    "shop/keys/db+[1].txt": "x",
     "shop/.env": "A=b",
     "shop/web.env": "A=b",
     "shop/job.service": "[Service]\nExecStart=/bin/job\n[X-Flotilla]\nSecret=job.key\n",
     "shop/job.key": "x",
+    "shop/units/mail/mail.service": "[Service]\nExecStart=/bin/mail\n[X-Flotilla]\nSecret=a.key\n",
+    "shop/units/mail/mail.service.d/b.conf": "[X-Flotilla]\nSecret=b.key\n",
+    "shop/units/mail/a.key": "x",
+    "shop/vendor/foreign.service": "\0",
+    "shop/units/mail/b.key": "x",
     "shop/flotilla.toml": '[[render]]\ntemplate = "redis.service"\nset = { local = true, password = "pw" }',
     "shop/pw": "x",
   });
 
-  const top = 'secrets: { db: { file: "keys/db[1].txt" } }\nx-flotilla: {}';
+  const top = 'secrets: { db: { file: "keys/db+[1].txt" } }\nx-flotilla: {}';
   const keep = (option, suffix) =>
     `${on("amd64")}; for word; do case $word in ${option}=*) /bin/cat "\${word#*=}${suffix}" >ignored; esac; done`;
 
@@ -66,7 +71,7 @@ test("no build sees a secret file, and the user's ignore file still counts", asy
     await apply(0, engines, "env_file: web.env", top);
     assert.is(
       readFileSync(place("ignored"), "utf8"),
-      "*.log\n!restic.env\njob.key\nkeys/db\\[1\\].txt\npw\nrestic.env\n",
+      "*.log\n!restic.env\njob.key\nkeys/db\\+\\[1\\].txt\npw\nrestic.env\nunits/mail/a.key\nunits/mail/b.key\n",
     );
   }
 });
