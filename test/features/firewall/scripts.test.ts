@@ -36,9 +36,10 @@ const standIns = `podman() {
 nft() { [ -n "$HAS_NFT" ] && case $1 in -f) cat >&3 ;; --version) echo 'nftables v1.0.6' ;; esac; }
 ip() { [ "$2" != rule ] || echo "$*" >&3; }
 systemctl() { return 3; }
+getent() { [ -n "$HAS_DNS" ] && echo "192.0.2.7 STREAM $2"; }
 exec 3>&1`;
 
-function protect(name, settings, HAS_NFT) {
+function protect(name, settings, HAS_NFT, HAS_DNS = "") {
   const [files, run] = [`${directory}/${name}`, `${directory}/${name}/run`];
   for (const path of [run, `${files}/shop-db.service`]) mkdirSync(path, { recursive: true });
   writeFileSync(`${files}/shop-db.service/shop-db.container`, "");
@@ -49,7 +50,7 @@ function protect(name, settings, HAS_NFT) {
   if (settings) writeFileSync(`${run}/settings`, settings);
 
   const script = firewallScript.replaceAll(filesDirectory, files).replace("/run/flotilla-firewall", run);
-  const options = { encoding: "utf8", env: { PATH: process.env["PATH"], HAS_NFT } };
+  const options = { encoding: "utf8", env: { PATH: process.env["PATH"], HAS_NFT, HAS_DNS } };
   const { status, stdout, stderr } = spawnSync(
     "bash",
     ["--norc", "-c", `${standIns}\n${script}`, "bash", "protect", "192.0.2.9"],
@@ -84,6 +85,13 @@ test("a unit is protected before the leader has sent any settings", () => {
   const rules = protect("boot", undefined, "yes");
   assert.match(rules, / ip saddr 192.0.2.9 accept\ntcp dport 8081 ip saddr 198.51.100.0\/24 accept\ndrop/);
   assert.match(rules, 'oifname "podman1" drop');
+});
+
+test("a machine that is known by its name stays admitted while DNS fails", () => {
+  for (const hasDns of ["yes", ""]) {
+    const rules = protect("names", "\n\n61000\nm1.example 192.0.2.1\n", "yes", hasDns);
+    assert.match(rules, " ip saddr 192.0.2.7 accept\n");
+  }
 });
 
 test("without nft, routing rules keep a routed port from answering", () => {

@@ -171,11 +171,13 @@ allow_forwarding() {
   done
 }
 
-# Prints the IP addresses of these hosts.
+# Prints the IP addresses of these hosts. While DNS fails, its last answer counts, or the other machines' proxies would be locked out.
 resolve() {
-  local host
+  local host answer
   for host; do
-    if [[ $host == *:* || $host != *[^0-9.]* ]]; then echo "${host%\%*}"; else getent ahosts "$host" | cut -d' ' -f1; fi
+    if [[ $host == *:* || $host != *[^0-9.]* ]]; then echo "${host%\%*}" && continue; fi
+    if answer=$(getent ahosts "$host"); then echo "$answer" >"$directory/host-$host"; fi
+    [ ! -e "$directory/host-$host" ] || cut -d' ' -f1 "$directory/host-$host"
   done | sort -u
 }
 
