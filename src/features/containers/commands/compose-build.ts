@@ -124,8 +124,9 @@ function readIgnoreFile({ program }: Engine, build: Build, directory: string): s
   const suffixes = program === "podman" ? [".containerignore", ".dockerignore"] : [".dockerignore"];
   const dockerfile = build.inline === undefined ? findDockerfile(build, directory) : undefined;
 
+  // Podman prefers .dockerignore beside the Dockerfile, but .containerignore in the context.
   const found = [
-    ...(dockerfile ? suffixes.map((suffix) => dockerfile + suffix) : []),
+    ...(dockerfile ? suffixes.toReversed().map((suffix) => dockerfile + suffix) : []),
     ...suffixes.map((suffix) => resolve(directory, build.context, suffix)),
   ].find((path) => existsSync(path));
 

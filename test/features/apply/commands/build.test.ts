@@ -76,6 +76,17 @@ test("no build sees a secret file, and the user's ignore file still counts", asy
   }
 });
 
+test("of the ignore files beside a Dockerfile, Podman's choice counts", async ({ apply, write }) => {
+  write({
+    "shop/Dockerfile.containerignore": "unused",
+    "shop/Dockerfile.dockerignore": "used",
+    "shop/restic.env": "RESTIC_PASSWORD=x",
+  });
+
+  const record = `for word; do case $word in --ignorefile=*) /bin/cat "\${word#*=}" >>calls; esac; done`;
+  assert.match(await apply(0, { podman: `${on("amd64")}; ${record}` }), "\nused\nrestic.env\n");
+});
+
 test("a native build and an explicit platform stay as they are", async ({ apply }) => {
   assert.match(await apply(0, { podman: on("amd64") }), /^podman build (?!.*--platform)/m);
   assert.equal(
