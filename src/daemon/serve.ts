@@ -182,7 +182,7 @@ function refuseRaw(code: string | undefined, socket: Duplex): void {
         ]
       : code === "ERR_HTTP_REQUEST_TIMEOUT"
         ? ["408 Request Timeout", "request-timeout", "timed out waiting for the request"]
-        : ["400 Bad Request", "request-malformed", "malformed HTTP request"];
+        : ["400 Bad Request", "request-malformed", `malformed HTTP request (${code})`];
 
   const body = `${JSON.stringify({ error: { code: ours, message } })}\n`;
   const head = `Content-Type: application/json\r\nContent-Length: ${body.length}\r\nConnection: close`;

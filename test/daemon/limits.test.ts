@@ -87,4 +87,24 @@ test("a slow TLS handshake gets a disconnection, which the client retries", asyn
   assert.is(connections, 2);
 });
 
+test("a request that arrives too slowly is sent again", async () => {
+  const server = createServer();
+  servers.push(server);
+
+  let requests = 0;
+  limit(server, "connection", 8, (request, response) => {
+    if (++requests > 1) return void response.end("served");
+    server.emit(
+      "clientError",
+      Object.assign(new Error(), { code: "ERR_HTTP_REQUEST_TIMEOUT" }),
+      request.socket,
+    );
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+
+  const endpoint = { kind: "http", host: "127.0.0.1", port: (server.address() as AddressInfo).port } as const;
+  const { send } = createSender({ endpoint, clock: systemClock, retryForMs: 60_000 });
+  assert.is(await send({ method: "GET", path: "/" }), "served");
+});
+
 test.run();

@@ -279,7 +279,7 @@ export function createSender(options: ClientOptions) {
  * either it was not accepted, or its idempotency key identifies it.
  */
 const transientCodes =
-  /^(not-leader|no-leader|leadership-lost|proposal-refused|member-closed|member-busy|endpoint-lost)$/;
+  /^(not-leader|no-leader|leadership-lost|proposal-refused|member-closed|member-busy|endpoint-lost|request-timeout)$/;
 
 /** Whether another try may succeed. A server that was never reached is not retried. */
 export function isTransient(error: unknown, wasReached: boolean): boolean {
