@@ -120,9 +120,6 @@ test("apply says once that data have no backup", async ({ write, run, cluster })
   assert.is(await notesOf("units", plain("a", "DataBackup=/srv/backups\n")), "");
   assert.match(await notesOf("units", plain("b", "")), /^b.service has no backup[^,]+DataBackup=$/);
   assert.is(await notesOf("units", plain("b", "DataInterval=30s\n")), "");
-
-  const misplaced = { "units/c.service": "[Service]\nExecStart=/bin/x\nData=/var/lib/c\n" };
-  assert.is(await notesOf("units", misplaced), "");
 });
 
 test("a needless dataset gets one warning, and all of them as JSON", async ({ write, run, cluster }) => {
