@@ -218,6 +218,30 @@ other_volumes() {
   echo "OTHER_VOLUMES=${options# }" >"$RUNTIME_DIRECTORY/@volumes"
 }
 
+# bytes_at FILE OFFSET COUNT
+bytes_at() { od -An -tx1 -j"$2" -N"$3" "$1" 2>/dev/null || true; }
+
+# is_checkpointed FILE tells whether the database has all of its write-ahead log. The index says so if it has copied as many frames as it
+# counts. After a power cut the index may be outdated, so the log must have its salt, and no further frame with that.
+is_checkpointed() {
+  [ -s "$1-wal" ] && [ -s "$1-shm" ] && salt=$(bytes_at "$1-shm" 32 8) && [ -n "$salt" ] || return 1
+  [ "$salt" = "$(bytes_at "$1-wal" 16 8)" ] && [ "$(bytes_at "$1-shm" 16 4)" = "$(bytes_at "$1-shm" 96 4)" ] || return 1
+  frames=$(od -An -tu4 -j16 -N4 "$1-shm") && page=$(od -An -tu4 --endian=big -j8 -N4 "$1-wal") || return 1
+  [ "$salt" != "$(bytes_at "$1-wal" $((32 + frames * (24 + page) + 8)) 8)" ]
+}
+
+# empty_used_log FILE. SQLite deletes the log when it closes a database, but cannot delete a mount point. It would later apply that log
+# to whatever has replaced the file, such as a backup. Another container, or a program of the machine, may be using the log.
+empty_used_log() (
+  [ -f "$1-shm" ] || return 0
+  exec 9>>"$1-shm"
+  flock --wait 10 9 && is_checkpointed "$1" || return 0
+  name=$(printf %s "${1##*/}" | sed 's/ /\\040/g')
+  ! grep -qsF "/$name-wal " /proc/[0-9]*/mountinfo || return 0
+  ! grep -q ":$(stat -Lc %i "$1") " /proc/locks || return 0
+  : >"$1-wal"
+)
+
 # database_log FILE TARGET OPTIONS follows other_volumes. If FILE is a SQLite database, or may become one, this mounts its
 # write-ahead log and the index of that log from beside it. The rollback journal cannot be mounted, because a commit deletes it.
 database_log() {
@@ -230,6 +254,7 @@ database_log() {
     parent=${parent%/*}
   done
   if [ -L "$1-wal" ] || [ -L "$1-shm" ]; then fail "$1-wal or $1-shm is a symbolic link: remove it"; fi
+  [ ! -s "$1-wal" ] || empty_used_log "$1"
   if [ -s "$1-wal" ]; then
     # SQLite would delete the log of a database that has been emptied, and fail on a mount point.
     [ -s "$1" ] || rm -f "$1-wal"

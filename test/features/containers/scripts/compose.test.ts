@@ -17,6 +17,7 @@ import * as assert from "uvu/assert";
 import type { UnitRecord } from "../../../../src/core/cluster/state.ts";
 import { composeScript } from "../../../../src/features/containers/scripts/compose.ts";
 import { withSuppliedScript } from "../../../../src/features/containers/scripts/supplied-script.ts";
+import { missing, testUnless } from "../../../needs.ts";
 import { releasedComposeScript } from "../../../released/compose-script.ts";
 
 const top = realpathSync(mkdtempSync(`${tmpdir()}/flotilla-`));
@@ -120,6 +121,60 @@ test("a VOLUME of the image gets a directory unless it is mounted, and stops a r
     /^1 the image keeps data in \/var\/a\+b/,
   );
   assert.is(call("other_volumes", "--image=db", "-", "/mounted", "/var/a+b"), "0");
+});
+
+const withSqlite = testUnless(missing("sqlite3"));
+
+/** Runs SQLite, and keeps its log and index as mounts would, which it cannot delete. */
+function sqlite(file: string, ...statements: string[]): string {
+  const words = [file, ".filectrl persist_wal 1", ...statements];
+  const { status, stdout, stderr } = spawnSync("sqlite3", words, { encoding: "utf8" });
+  assert.is(status, 0, stderr);
+  return stdout.trim().split("\n").at(-1) ?? "";
+}
+
+function mountLog(file: string): void {
+  write(runtime, { "@volumes": "OTHER_VOLUMES=\n" });
+  assert.is(call("database_log", file, "/store", ""), "0");
+}
+
+const table = (row: string) => [
+  "PRAGMA journal_mode=WAL",
+  "CREATE TABLE t(a)",
+  `INSERT INTO t VALUES('${row}')`,
+];
+
+withSqlite("the log of a database that was closed is not applied to a file that replaces it", () => {
+  sqlite(`${top}/backup`, ...table("restored"));
+  sqlite(`${top}/closed`, ...table("replaced"));
+  writeFileSync(`${top}/closed`, readFileSync(`${top}/backup`));
+
+  mountLog(`${top}/closed`);
+  assert.is(sqlite(`${top}/closed`, "SELECT a FROM t"), "restored");
+});
+
+withSqlite("rows that only the log has are kept, even if a power cut has left an outdated index", () => {
+  for (const kind of ["present", "outdated", "missing"]) {
+    const file = `${top}/${kind}`;
+    sqlite(file, ...table("first"));
+    const index = readFileSync(`${file}-shm`);
+    sqlite(file, ".dbconfig no_ckpt_on_close on", "INSERT INTO t VALUES('second')");
+    if (kind !== "present") writeFileSync(`${file}-shm`, kind === "outdated" ? index : "");
+
+    mountLog(file);
+    assert.is(sqlite(file, "SELECT count(*) FROM t"), "2", kind);
+  }
+});
+
+withSqlite("the log of a database that is open is left alone", () => {
+  const file = `${top}/open`;
+  write(runtime, { "@volumes": "OTHER_VOLUMES=\n" });
+  write(top, { "prepare.sh": composeScript() });
+  const prepare = `.system RUNTIME_DIRECTORY=${runtime} sh ${top}/prepare.sh database_log ${file} /store z`;
+
+  sqlite(file, ...table("first"), "PRAGMA wal_checkpoint", prepare);
+  assert.match(readFileSync(`${runtime}/@volumes`, "utf8"), "/store-wal");
+  assert.ok(readFileSync(`${file}-wal`).length > 0);
 });
 
 test("a missing working directory gets a volume, but never within another mount", () => {
