@@ -7,12 +7,29 @@ import type { Catalog } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
+import { parseVolumeWord, startWordsOf } from "../decisions/start-line.ts";
 import { dataDirectoryOf } from "../options/compose.ts";
+import { objectOf, settingOf } from "../options/objects.ts";
 import { withAddedSteps } from "./added-steps.ts";
 import { kindByPorts } from "./servers.ts";
 
 /** A disposable directory is empty on the next machine. The other lines need a running container. */
 const needsEveryStart = /^X-ComposeStorage=kind=disposable |^ExecStartPost=(podman exec |.* await_health )/m;
+
+/** Whether a job leaves its result in the machine's memory: in a tmpfs volume, or in the kernel, as one that runs sysctl does. */
+function hasVolatileResult(catalog: Catalog, { text, requires }: Unit): boolean {
+  const words = startWordsOf(text);
+  const written = words
+    .flatMap((word, index) => parseVolumeWord(word, words[index - 1]) ?? [])
+    .flatMap(({ source, options }) => (options.includes("ro") ? [] : source));
+
+  const writesTmpfs = requires
+    .flatMap((other) => objectOf("Volume", catalog.get(other)?.text) ?? [])
+    .some((volume) => settingOf(volume, "Type") === "tmpfs" && written.includes(volume.name));
+
+  const writesData = written.some((source) => source.startsWith(dataDirectoryOf("")));
+  return writesTmpfs || (words.includes("--privileged") && !writesData);
+}
 
 /** Whether the project's dataset records that this container has completed. */
 export function isRecordedJob(catalog: Catalog, unit: Unit): boolean {
@@ -21,7 +38,9 @@ export function isRecordedJob(catalog: Catalog, unit: Unit): boolean {
 
   const project = `${compose.project}.service`;
   const hasData = catalog.get(project)?.flotilla.data !== undefined;
-  return hasData && [...catalog.requirements(name)].includes(project) && !needsEveryStart.test(text);
+  if (!hasData || ![...catalog.requirements(name)].includes(project)) return false;
+
+  return !needsEveryStart.test(text) && !hasVolatileResult(catalog, unit);
 }
 
 /** Starts the container through job.sh. If it is no oneshot service, only the leader can tell its completion: see servers.sh. */

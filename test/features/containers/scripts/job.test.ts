@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
+import { isRecordedJob } from "../../../../src/features/containers/scripts/job.ts";
 import { shellScript, withDurableWrites } from "../../../../src/util/shell-script.ts";
 
 const test = suite("the record of a completed job");
@@ -74,6 +75,34 @@ test("another definition or secret runs, even if it was installed before the job
     install(hash, secret);
     complete(`old ${secret}`);
     assert.ok(runs(`new ${secret}`));
+  }
+});
+
+test("a job whose result is in the machine's memory is not recorded", () => {
+  const volume = (name, type) => ({
+    text: `[X-Volume]\nType=${type}\n[Service]\nExecStart=podman volume create --ignore ${name}\n`,
+  });
+  const units = {
+    "shop.service": { flotilla: { data: {} } },
+    "memory.service": volume("memory", "tmpfs"),
+    "nas.service": volume("nas", "nfs"),
+  };
+  const catalog = { get: (name) => units[name], requirements: () => ["shop.service"] };
+
+  for (const [options, expected] of [
+    ["-v memory:/keys", false],
+    ["--privileged", false],
+    ["-v memory:/keys:ro", true],
+    ["-v nas:/files", true],
+    ["--privileged -v /var/lib/flotilla-compose/shop/volumes/db:/db:z", true],
+  ]) {
+    const job = {
+      compose: { project: "shop", service: "job" },
+      isOneshot: true,
+      requires: ["memory.service", "nas.service"],
+      text: `ExecStart=podman run ${options} image\n`,
+    };
+    assert.is(isRecordedJob(catalog, job), expected, options);
   }
 });
 
