@@ -30,8 +30,13 @@ const UNSAFE = "if the braces are meant for another program, write !unsafe befor
 /** Docker's {{json .Config}}, which Jinja2 would read as a key of the variable json. */
 const isGoTemplate = (text: string): boolean => /\{\{-? *\w+ +\.[A-Z]/.test(text);
 
+/** A variable beside Docker's tags, as in `{{json .Config}} {{ password }}`, is not Docker's. */
+const hasVariable = (text: string): boolean =>
+  /\{\{-? *(?!(?:end|else|break|continue|print(?:ln)?)\b)[a-z_][\w.]* *(?:\||-?\}\})/i.test(text);
+
 /** Whether a text seems to have a tag of Jinja2. Docker's {{.Name}} is none. */
-export const hasTag = (text: string): boolean => /\{\{\s*[\w("'[]|\{%/.test(text) && !isGoTemplate(text);
+export const hasTag = (text: string): boolean =>
+  isGoTemplate(text) ? hasVariable(text) : /\{\{\s*[\w("'[]|\{%/.test(text);
 
 /** Undefined if the text is no valid template. */
 function parseValue({ text }: TaggedText): Node | undefined {

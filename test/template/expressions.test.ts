@@ -252,6 +252,8 @@ const doublings = Array.from({ length: 40 }, (_, n) => `v${n}: "{{ v${n + 1} }}{
 for (const [body, given, expected] of [
   ["{{ a }} {{ b }}", "a: '{{.Name}}'\nb: '{{json .Config}}'", /^{{.Name}} {{json .Config}}/],
   ["{{ a }}", `h: one\na: "21:{{ 60 | random(seed=h) }}"`, "21:53"],
+  ["{{ a }}", "a: '{{range .Ports}}{{.}}{{println}}{{end}}'", /^{{range .Ports}}/],
+  ["{{ a }}", "a: '{{json .Config}} {{ vault_password }}'", /^refused 2: in a .* is no valid template/],
   ["{{ a }}", "a: '{{b'", /^refused 2: in a .* is no valid template/],
   ["{{ a }}", ["a={{b}}"], "{{b}}"],
   ["{{ a }}", { a: "{{b}}" }, /^refused .*not be expanded/],
