@@ -130,13 +130,16 @@ function describeChange(change: Change, call: Call): string {
 }
 
 /** Instances differ as their template does, so the same difference is shown once. `shown` has the unit of each. */
-function differenceFor({ name, contents, local, known }: Change, shown: Map<string, string>): string[] {
+function differenceFor(change: Change, shown: Map<string, string>): string[] {
+  const { name, contents, local, known, changedSecrets = [] } = change;
   if (contents === "same" || contents === "new") return [];
 
   const lines = shortDifferenceOf(local, known);
   if (lines.length === 1) return lines;
   if (lines.length === 0) {
-    return [`secret changed: ${describeSecrets(local) || "inherited from its template"}`];
+    return [
+      `secret changed: ${changedSecrets.join(", ") || describeSecrets(local) || "inherited from its template"}`,
+    ];
   }
 
   const body = lines.filter((line) => !/^(---|\+\+\+) /.test(line)).join("\n");

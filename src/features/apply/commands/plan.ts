@@ -156,6 +156,8 @@ export interface Change extends Candidate {
   readonly desired: DesiredState;
   /** Why it is not launched, unless flotilla.toml says so. */
   readonly whyLoaded?: string | undefined;
+  /** The secrets that differ, if the unit sends several, and its text is the same. */
+  readonly changedSecrets?: readonly string[];
   /** Why the unit must leave its machine. */
   readonly leaves: string | undefined;
   /** Its new settings take effect without a restart. */

@@ -12,8 +12,8 @@ import { serviceOf } from "../../proxy/options.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { Tree } from "./directory.ts";
 import type { SourceUnit } from "./directory-units.ts";
-import { requestCheck } from "./dry-run.ts";
-import { isOwned, type Plan, planApply, toCheck } from "./plan.ts";
+import { hasSecretValue, requestCheck } from "./dry-run.ts";
+import { type Change, isOwned, type Plan, planApply, toCheck } from "./plan.ts";
 import { keepRenderings } from "./renderings.ts";
 import { type ReadOptions, readSources } from "./sources.ts";
 import { inherits } from "./succession.ts";
@@ -66,8 +66,32 @@ export async function survey(
     isProject: compose !== undefined,
     warnings: [...(compose?.warnings ?? []), ...sources.warnings],
     staleImages: sources.staleImages ?? [],
-    plan,
+    plan: { ...plan, changes: await withChangedSecrets(session, plan.changes) },
   };
+}
+
+/** The cluster compares a unit as a whole, so each of several secrets takes a request. */
+async function withChangedSecrets({ client }: Session, changes: readonly Change[]): Promise<Change[]> {
+  const result: Change[] = [];
+  for (const change of changes) {
+    const { contents, known, local } = change;
+    const sent = local.files.filter(({ name }) =>
+      known?.files?.some((one) => one.name === name && one.isSecret),
+    );
+    if (contents !== "changed" || known?.text !== local.unit.text || sent.length < 2) {
+      result.push(change);
+      continue;
+    }
+
+    const changedSecrets: string[] = [];
+    for (const { name, text } of sent) {
+      if (!(await hasSecretValue(client, known, name, text))) changedSecrets.push(name);
+    }
+
+    result.push({ ...change, changedSecrets });
+  }
+
+  return result;
 }
 
 /** Checks the artifacts on this host, and has the cluster validate and compare the definitions. */

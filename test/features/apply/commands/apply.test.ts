@@ -263,6 +263,15 @@ test("one secret for another is a change that only the cluster sees", async ({ m
   );
 });
 
+test("of several secrets, the plan names those that have changed", async ({ m }) => {
+  const unit = service("vault", "[X-Flotilla]\nSecret=a\nSecret=b\nSecret=c\n");
+  m.write({ "vault.service": unit, a: "1", b: "2", c: "3" });
+  await m.apply();
+
+  m.write({ "vault.service": unit, a: "4", b: "2", c: "5" });
+  assert.match(await m.plan(), "secret changed: a, c\n");
+});
+
 test("whoever needs others comes after them, and instances change one by one", async ({ m }) => {
   const files = (version: string) => ({
     "db.service": service(`db ${version}`),
