@@ -91,6 +91,11 @@ function faultOfValue(quoted: string, rest: string): string | undefined {
     return "a quote is not closed, so systemd takes the following lines as part of the value; close the quote";
   }
 
+  // A password may begin with #, and a title may contain "#5".
+  if (/(^|[ \t])#[ \t]/.test(rest) || (quoted !== "" && rest.startsWith("#"))) {
+    return "systemd takes a comment after a value as part of it; put the comment on its own line, or the whole value in quotes";
+  }
+
   // An escape such as \$ is deliberate. A backslash before the next assignment is the end of a password.
   if (/\\\r?\n\w+=/.test(rest) || rest.replace(/\\[ \t\n"'`$#\\]/g, "").includes("\\")) {
     return "systemd removes a backslash outside quotes; to keep it, put the value in single quotes";
