@@ -1,11 +1,9 @@
 // The endpoints that list, submit, start, stop, move and inspect units. A handler passes its request to
-// core/leader/requests/, and turns the result into the answer of ../contract/unit.ts. Submitted files are also shown to
-// systemd on one machine, for its warnings.
+// core/leader/requests/, and turns the result into the answer of ../contract/unit.ts.
 
-import type { Leader } from "../../core/leader/leader.ts";
 import type { Submitted } from "../../core/leader/requests/submit.ts";
-import { mapInTurns } from "../../core/leader/requests/turns.ts";
-import { type FileWarning, filesToVerify } from "../../core/machine/systemd/verify.ts";
+import { verifyGiven } from "../../core/leader/requests/verification.ts";
+import type { FileWarning } from "../../core/machine/systemd/verify.ts";
 import {
   desireRequest,
   destroyRequest,
@@ -16,7 +14,6 @@ import {
   moveRequest,
   restartRequest,
   revisionAnswer,
-  type SubmitRequest,
   statusAnswer,
   statusRequest,
   submitAnswer,
@@ -29,49 +26,6 @@ import { directoriesLeft, leftBehindField } from "../views/machine.ts";
 import { unitsText, withPublicText, withText, writeUnits } from "../views/unit-cache.ts";
 import { confirmed, inTurns, machineRefOf, revisionAfter, revisionOf } from "./leading.ts";
 
-/** Larger requests are not verified, because their files are generated rather than written by hand. */
-const UNITS_MAX = 300;
-
-/**
- * Asks a machine's systemd what it does not understand in submitted files. systemd ignores a misspelt option, so its author
- * should know. These are only warnings: if no machine can check the files, there are none. Never rejects.
- */
-export async function verifyGiven(
-  leader: Pick<Leader, "clock" | "view" | "controllers">,
-  units: SubmitRequest["units"],
-): Promise<readonly FileWarning[]> {
-  if (units.length > UNITS_MAX) return [];
-
-  // The submission itself refuses what cannot be read.
-  const files = await mapInTurns(leader, units, ({ name, text, files }) =>
-    filesToVerify(name, text, files),
-  ).catch(() => undefined);
-  if (!files) return [];
-
-  for (const machine of leader.view.state.machines.keys()) {
-    try {
-      const fileWarnings = await leader.controllers.get(machine)?.link?.verifyUnits(files.flat());
-      if (fileWarnings) return fileWarnings.filter(({ isFatal }) => !isFatal);
-    } catch {
-      // The next machine may be able to check them.
-    }
-  }
-
-  return [];
-}
-
-/** As verifyGiven, for any number of units, since the requests of a dry run may each be small enough to be checked. */
-export async function verifyInParts(
-  ...[leader, units]: Parameters<typeof verifyGiven>
-): Promise<readonly FileWarning[]> {
-  const fileWarnings: FileWarning[] = [];
-  for (let start = 0; start < units.length; start += UNITS_MAX) {
-    fileWarnings.push(...(await verifyGiven(leader, units.slice(start, start + UNITS_MAX))));
-  }
-
-  return fileWarnings;
-}
-
 /** Adds systemd's warnings about the submitted files to the warnings of their units. */
 export const withFileWarnings = (
   submitted: readonly Submitted[],
@@ -81,7 +35,7 @@ export const withFileWarnings = (
     const isOfUnit = ({ name }: FileWarning) => name === unit.name || name.startsWith(`${unit.name}.d/`);
     const more = fileWarnings
       .filter(isOfUnit)
-      .map(({ name, ...rest }) => (name === unit.name ? rest : { dropIn: name, ...rest }));
+      .map(({ name, line, message }) => ({ ...(name !== unit.name && { dropIn: name }), line, message }));
     return { ...unit, warnings: [...unit.warnings, ...more] };
   });
 
@@ -126,13 +80,13 @@ export const unitRoutes = [
         acceptsDataLoss: body.acceptDataLoss,
       };
 
-      const fileWarnings = verifyGiven(leading.leader, body.units);
+      const fileWarnings = await verifyGiven(leading.leader, body.units);
       const units = (await leading.requests.submit(body.units, how, key)).map((unit) => ({
         ...unit,
         filesVersion: leading.leader.view.state.units.get(unit.name)?.filesVersion,
       }));
 
-      return { ...revisionOf(leading), units: withFileWarnings(units, await fileWarnings) };
+      return { ...revisionOf(leading), units: withFileWarnings(units, fileWarnings) };
     },
   }),
   route("POST /v1/desired", "operate", {

@@ -34,6 +34,15 @@ function checkAssignment(ctx: OptionContext, { section, key, value, line, text }
     fault(ctx, line, `${key}= is ignored in [${section}]: move it to [${sections.join("] or [")}]`);
   }
 
+  // Both halves of the URL escape in caf%c3%a9 are valid specifiers, so systemd says nothing.
+  if (key === "Environment" && /%[c-f][\da-f]%[89ab][\da-f]/i.test(value.replaceAll("%%", ""))) {
+    fault(
+      ctx,
+      line,
+      "systemd would expand the URL escapes in Environment= as specifiers: write each % as %%",
+    );
+  }
+
   // A backslash that continues its line is not part of the value.
   if (/(?<!\\)(\\\\)*\\$/.test(value) && /\\[ \t]+[\r\n]*$/.test(text)) {
     fault(

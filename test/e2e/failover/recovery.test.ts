@@ -41,7 +41,7 @@ test("a definition that systemd rejects is refused, and the process keeps runnin
   const home = await scene.home(unit);
   const before = await startOf(home, unit);
   const { stderr } = await scene.refused("start", "--replace", definition("ExecStrat"));
-  assert.match(stderr, /nothing was changed.*db.service:3: Unknown key.*ExecStrat.*no ExecStart=/s);
+  assert.match(stderr, /db.service:3: correct or remove this line.*Unknown key.*ExecStrat/s);
   assert.is(await startOf(home, unit), before);
 });
 

@@ -6,6 +6,7 @@ import { hooksOf } from "../../feature.ts";
 import type { UnitTexts } from "../../reconcile/hooks.ts";
 import { packFiles, runScript, type ScratchFile, withFiles } from "../script.ts";
 import type { Connection } from "../ssh/ssh.ts";
+import { isDropped } from "./dropped-lines.ts";
 
 const LIMIT_MS = 5_000;
 
@@ -17,6 +18,8 @@ export interface FileWarning {
   readonly message: string;
   /** systemd does not load the unit at all. This concerns the whole unit, and `line` is 1. */
   readonly isFatal?: true;
+  /** The line is a mistake, and the unit would run without it. */
+  readonly isFault?: true;
 }
 
 /** A unit file and its drop-ins, without other attachments: those may be secrets. */
@@ -37,31 +40,36 @@ export function filesToVerify(
   ];
 }
 
+export const verifyScript = (): string =>
+  withFiles("-t flotilla-verify.XXXXXX", shellScript("core/machine/systemd/verify.sh"));
+
 /** What the machine's systemd reports about unit files and drop-ins, with each line: misspelt options and the like. */
 export async function verifyUnits(
   connection: Connection,
   files: readonly ScratchFile[],
 ): Promise<readonly FileWarning[]> {
-  const text = withFiles(
-    "-t flotilla-verify.XXXXXX",
-    `cd "$d" && systemd-analyze verify --man=no -- $(ls | grep -v '\\.d$') 2>&1`,
-  );
-
   const stdin = packFiles(files);
   const { stdout } = await runScript(connection, {
     shell: "sh",
-    text,
+    text: verifyScript(),
     asUser: true,
     stdin,
     limitMs: LIMIT_MS,
   });
 
-  return parseFileWarnings(stdout);
+  return parseFileWarnings(stdout, files);
 }
 
-/** The first line is the directory. Other lines count only if they name a line of a file in it, or reject a unit. */
-export function parseFileWarnings(output: string): readonly FileWarning[] {
+/**
+ * The first line is the directory. Other lines count only if they name a key that systemd knows or a line of one of the
+ * files, or reject a unit.
+ */
+export function parseFileWarnings(
+  output: string,
+  files: readonly ScratchFile[] = [],
+): readonly FileWarning[] {
   const [directory = "", ...lines] = output.split("\n");
+  const keys = lines.flatMap((text) => /^(\w+)=[A-Z]/.exec(text)?.[1] ?? []);
   const seen = new Set<string>();
   return lines.flatMap((text): FileWarning[] => {
     const [, unit] = /^Unit (\S+) (?:has a bad unit file setting|failed to load properly)/.exec(text) ?? [];
@@ -74,8 +82,22 @@ export function parseFileWarnings(output: string): readonly FileWarning[] {
 
     seen.add(text);
     const [, name, line, message] = /^([^:]+):(\d+): (.+)$/.exec(text.slice(directory.length + 1)) ?? [];
-    return name && line && message ? [{ name, line: Number(line), message }] : [];
+    if (!name || !line || !message) return [];
+
+    const file = files.find((one) => one.name === name);
+    const assignment = assignmentAt(file?.text ?? "", Number(line));
+
+    // systemd checks a template with the instance "i", which is no port for ListenStream=%i.
+    const needsInstance = name.includes("@.") && /^(?!\s*Environment\s*=).*%[iI]/.test(assignment);
+    const isFault = file !== undefined && !needsInstance && isDropped(message, assignment, keys);
+    return [{ name, line: Number(line), message, ...(isFault && { isFault }) }];
   });
+}
+
+/** systemd names the last line of a continued assignment. */
+function assignmentAt(text: string, line: number): string {
+  const lines = text.split(/\r?\n/, line).filter((one) => !/^\s*[#;]/.test(one));
+  return lines.join("\n").replaceAll("\\\n", " ").split("\n").at(-1) ?? "";
 }
 
 /** The machine's own file for a unit, which systemd prefers to the cluster's. */

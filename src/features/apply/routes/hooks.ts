@@ -10,13 +10,14 @@ import { desiredState, submitAnswer, submitOutcome, submitRequest } from "../../
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { confirmed, type Leading, refer, revisionOf } from "../../../api/routes/leading.ts";
 import type { ConnectOptionsOf } from "../../../api/routes/machine-requests.ts";
-import { verifyInParts, withFileWarnings } from "../../../api/routes/unit.ts";
+import { withFileWarnings } from "../../../api/routes/unit.ts";
 import { route } from "../../../api/server/route.ts";
 import { includes, type Role } from "../../../core/cluster/credentials.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { GivenUnit } from "../../../core/leader/requests/given-unit.ts";
 import { reinstall } from "../../../core/leader/requests/missing-files.ts";
+import { verifyInParts } from "../../../core/leader/requests/verification.ts";
 import { overSsh } from "../../../core/machine/ssh/ssh.ts";
 import { plan } from "../../../core/reconcile/plan.ts";
 import { pushedFilesOf, type Wanted, wantedOn } from "../../../core/reconcile/wanted.ts";
@@ -95,7 +96,7 @@ export const checkRoutes = [
 
       return {
         ...revisionOf(leading),
-        units: withFileWarnings(units, await verifyInParts(leading.leader, body.units)),
+        units: withFileWarnings(units, await verifyInParts(leading.leader, given)),
         missingArtifacts: await missingArtifacts(leading.leader, given),
       };
     },

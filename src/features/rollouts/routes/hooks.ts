@@ -23,10 +23,11 @@ import {
 } from "../../../api/contract/unit.ts";
 import type { RouteHooks } from "../../../api/hooks.ts";
 import { type Leading, machineRefOf, revisionAfter, revisionOf } from "../../../api/routes/leading.ts";
-import { verifyGiven, withFileWarnings } from "../../../api/routes/unit.ts";
+import { withFileWarnings } from "../../../api/routes/unit.ts";
 import { route } from "../../../api/server/route.ts";
 import { hideValues } from "../../../api/views/unit-cache.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { verifyGiven } from "../../../core/leader/requests/verification.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { replacedUnitOf } from "../decisions/hooks.ts";
@@ -201,13 +202,13 @@ const routes = [
     body: rolloutRequest,
     answer: rolloutAnswer,
     handle: async ({ leading, body, key }) => {
-      const warnings = "units" in body ? verifyGiven(leading.leader, body.units) : [];
+      const warnings = "units" in body ? await verifyGiven(leading.leader, body.units) : [];
       const { name, units } = await requestRollout(leading.requests, body, key);
       const rollout = leading.leader.view.state.rollouts.get(name ?? "");
 
       return {
         ...revisionOf(leading),
-        units: withFileWarnings(units, await warnings),
+        units: withFileWarnings(units, warnings),
         rollout: rollout ? viewRollout(leading, rollout) : null,
       };
     },

@@ -16,6 +16,9 @@ const jsonIn = (output: string) => JSON.parse(output.slice(0, output.indexOf("\n
 const instances = (text: (number: number) => string) =>
   Object.fromEntries([1, 2, 3, 4, 5, 6].map((number) => [`w@${number}.service.d/a.conf`, text(number)]));
 
+const droppedIn = (name: string, text: string) =>
+  text.includes("user=") ? [{ name, line: 3, message: "Unknown key 'user'", isFault: true }] : [];
+
 interface Case {
   /** Applied first. */
   readonly before?: Record<string, string>;
@@ -43,6 +46,15 @@ const cases: Record<string, Case> = {
     before: { "w@.service": service(), "flotilla.toml": 'start = ["w@{1..2}"]' },
     files: { "w@.service": service("ExecStartPre=podman run -v /w image") },
     warnings: [/^d\/w@.service:3 .* is lost at every start/m],
+  },
+  "a line that systemd would drop": {
+    files: { "a.service": service(), "b.service": service("user=nobody") },
+    refusal: /b.service:3: correct or remove this line.*Unknown key 'user'/,
+  },
+  "a line that systemd would drop, in a rollout": {
+    before: { "w@.service": service(), "flotilla.toml": 'start = ["w@{1..2}"]' },
+    files: { "w@.service": service("user=nobody") },
+    refusal: /w@.service:3: correct or remove this line/,
   },
   "a misspelt section": {
     files: { "a.service": service("[X-Flotila]\nData=/srv/a") },
@@ -89,7 +101,7 @@ for (const [name, { before, files, warnings = [], refusal }] of Object.entries(c
     for (const { link } of Object.values(cluster.machines)) {
       link.verifyUnits = async (given) =>
         given.flatMap(({ name, text }) =>
-          text.includes("Restrat") ? { name, line: 4, message: "Unknown key" } : [],
+          text.includes("Restrat") ? { name, line: 4, message: "Unknown key" } : droppedIn(name, text),
         );
     }
 
@@ -119,6 +131,37 @@ for (const [name, { before, files, warnings = [], refusal }] of Object.entries(c
     assert.is(JSON.stringify([...units]), stored);
   });
 }
+
+test("a stored file with a dropped line can be scaled and restored, but not changed", async ({
+  cluster,
+  write,
+  run,
+  units,
+}) => {
+  // No machine reports the line yet.
+  write({ "d/w@.service": service("user=nobody"), "d/flotilla.toml": 'start = ["w@1"]' });
+  await run(0, "apply d");
+
+  for (const { link } of Object.values(cluster.machines)) {
+    link.verifyUnits = async (given) => given.flatMap(({ name, text }) => droppedIn(name, text));
+  }
+
+  write({ "d/flotilla.toml": 'start = ["w@{1..2}"]' });
+  assert.match(await run(0, "apply d"), /Warning: .*Unknown key 'user'/);
+
+  write({ "d/w@.service": service("user=nobody", "sleep 8"), "b.service": service("user=x") });
+  const stored = JSON.stringify([...units]);
+  for (const command of ["start b.service", "submit b.service", "submit --replace d/w@.service"]) {
+    assert.match(await run(1, command), /service:3: correct or remove this line/);
+  }
+
+  assert.is(JSON.stringify([...units]), stored);
+
+  write({ "d/w@.service": service("User=nobody") });
+  await run(0, "apply d");
+  await run(0, "rollback w@.service");
+  assert.match(units.get("w@1.service").text, "user=nobody");
+});
 
 test("a dry run downloads an artifact that the cluster lacks, and compares its checksum", async ({
   write,
