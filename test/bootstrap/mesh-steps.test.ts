@@ -22,7 +22,10 @@ const machine = [1, 2].map((n) => ({
   public_address: `192.0.2.${n}`,
 }));
 
-const file = parseClusterFile({ name: "a", mesh: "10.77.0.0/16", machine }, "cluster.toml");
+const file = parseClusterFile(
+  { name: "a", mesh: "10.77.0.0/16", mesh_filter: true, machine },
+  "cluster.toml",
+);
 
 const cleanups: (() => void)[] = [];
 

@@ -10,8 +10,8 @@ test("a time, a duration or an event", () => {
   assert.equal(parseSince("1 hour 30min", now), { kind: "moment", atMs: now - 5_400_000 });
   assert.equal(parseSince("12.3", now), { kind: "event", index: 12, place: 3 });
 
-  for (const text of ["", "yesterday", "10", "1.2.3", "-5s"]) {
-    assert.throws(() => parseSince(text, now), /Expected an ISO 8601 time/, text);
+  for (const text of ["", "soon", "10", "1.2.3"]) {
+    assert.throws(() => parseSince(text, now), /Expected an event ID/, text);
   }
 });
 

@@ -23,8 +23,11 @@ for (const kind of kindNames) {
     const { name, text } = renderTemplate(await findTemplate("backup.service"), { kind, directory });
     for (const unit of [derived, parseUnit(name, text)]) {
       assert.match(unit.text, `\nEnvironment=BACKUP_KIND=${kind}\n`);
-      assert.is(unit.flotilla.backup.isForStopped, !dataKinds.get(kind).needsRunningService);
     }
+
+    // Only the programs that the leader supplies can save a stopped MariaDB.
+    assert.ok(derived.flotilla.backup.isForStopped);
+    assert.is(parseUnit(name, text).flotilla.backup.isForStopped, !dataKinds.get(kind).suppliedScript);
   });
 }
 

@@ -15,8 +15,16 @@ const service = (...options: string[]) =>
 
 const withData = (...options: string[]) => service("Data=/var/lib/db", "DataStandby=btrfs", ...options);
 
+/** The leader closes its connections when the lease changes, and a fake machine has only one. */
+async function setLease({ requests, cutOff, pass }, lease, key) {
+  await requests.setLease(lease, key);
+  for (const id of ["m1", "m2"]) cutOff(id)();
+  await pass(3_000);
+}
+
 test("new data get a delay that fits their loss limit, unless the cluster has a default", async () => {
-  const { start, leader, requests, pass } = await leading("m1", "m2");
+  const cluster = await leading("m1", "m2");
+  const { start, leader } = cluster;
 
   const delayOf = async (name: string, text: string) => {
     await start({ [name]: text.replace("/db", `/${name}`) });
@@ -30,11 +38,8 @@ test("new data get a delay that fits their loss limit, unless the cluster has a 
   assert.is(await delayOf("a.service", withData("FailoverDelay=0")), 0);
   assert.is(await delayOf("a.service", service("Exclusive=yes")), 0);
 
-  await requests.setLease({ failoverDelayMs: 7_000 }, "default");
-
-  // New data wait for the machines, which reconnect after that change.
-  const [delayS] = await Promise.all([delayOf("b.service", withData()), pass(6_000)]);
-  assert.is(delayS, 7);
+  await setLease(cluster, { failoverDelayMs: 7_000 }, "default");
+  assert.is(await delayOf("b.service", withData()), 7);
 });
 
 test("an endless default also covers data that were declared before, but not a unit's own delay", async () => {
@@ -58,10 +63,11 @@ test("only the machine of a member that the quorum needs gets an endless hold", 
 });
 
 test("a longer lease shortens the delay of new data by as much, and no later lease changes that", async () => {
-  const { start, leader, requests, pass, replica } = await leading("m1", "m2");
+  const cluster = await leading("m1", "m2");
+  const { start, leader, replica } = cluster;
 
   const delayOf = async (name: string, ...options: string[]) => {
-    await Promise.all([start({ [name]: withData(...options).replace("/db", `/${name}`) }), pass(6_000)]);
+    await start({ [name]: withData(...options).replace("/db", `/${name}`) });
 
     // A placement keeps its delay, which would hide a change.
     const unplaced = { ...leader.view, state: { ...replica.state, placements: new Map() } };
@@ -69,12 +75,12 @@ test("a longer lease shortens the delay of new data by as much, and no later lea
   };
 
   assert.is(await delayOf("old.service"), 30);
-  await requests.setLease({ ttlMs: 9_000, graceMs: 1_500 }, "longer");
+  await setLease(cluster, { ttlMs: 9_000, graceMs: 1_500 }, "longer");
   assert.is(await delayOf("old.service", "DataInterval=5s"), 30);
   assert.is(await delayOf("new.service"), 22);
   assert.is(await delayOf("new.service", "DataInterval=5s", "MaxDataLoss=30s"), 2);
 
-  await requests.setLease({ ttlMs: 45_000 }, "longest");
+  await setLease(cluster, { ttlMs: 45_000 }, "longest");
   assert.is(await delayOf("new.service"), 22);
   assert.is(await delayOf("newest.service"), 0);
 });

@@ -6,8 +6,10 @@ import { declaredPaths } from "../../../../src/features/datasets/decisions/data-
 import { forgetDataset } from "../../../../src/features/datasets/requests.ts";
 import { leading } from "../../../core/leader/leading.ts";
 
-const service = (...lines) =>
-  `[Service]\nExecStart=/bin/x\n[X-Flotilla]\nDataStandby=restic\n${lines.join("\n")}\n`;
+const service = (...lines) => {
+  const standby = lines.some((line) => line.startsWith("DataStandby=")) ? [] : ["DataStandby=restic"];
+  return `[Service]\nExecStart=/bin/x\n[X-Flotilla]\n${[...standby, ...lines].join("\n")}\n`;
+};
 
 const files = [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=p" }];
 const dataOf = (...lines) => parseUnit("app.service", service(...lines)).flotilla.data;

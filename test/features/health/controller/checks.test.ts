@@ -190,7 +190,7 @@ test("checks that fail during the pause of a snapshot do not count", async () =>
 test("a pause does not use up the start period", async () => {
   const { machines, start, pass, leader } = await leading("m1");
   machines["m1"]?.sick.set("80", { ...ill, isPaused: true });
-  await start({ [unit]: text("HealthStartPeriod=10s\n") });
+  await start({ [unit]: text("").replace("HealthStartPeriod=0", "HealthStartPeriod=10s") });
   await pass(60_000);
   machines["m1"]?.sick.set("80", ill);
   await pass(6_000);
