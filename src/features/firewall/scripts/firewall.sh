@@ -292,7 +292,7 @@ keep_filter() {
   systemctl -q is-active $keeper ||
     systemd-run --quiet --collect --unit=$keeper --description='Keeps firewall rules through a reload' -E HOME=$directory \
       -p StandardOutput=null -p StandardError=journal /bin/sh -c "exec nft --interactive <>$directory/keeper" || return
-  timeout 5 tee "$directory/keeper" <<<"include \"$directory/kept.nft\"" >/dev/null
+  timeout 5 dd of="$directory/keeper" status=none <<<"include \"$directory/kept.nft\""
 }
 
 stop_keeper() { ! systemctl -q is-active $keeper || systemctl stop $keeper; }
