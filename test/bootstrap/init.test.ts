@@ -531,11 +531,21 @@ test("the lists of files that builds ignore keep their lines, and get each name 
 
 test("git ignores the secret files of projects and units", () => {
   const directory = newDirectory();
-  const secrets = ["restic.env", "shop/db.txt", "shop/auth.json", "units/broker.pw", "units/redis.password"];
+  const secrets = [
+    "restic.env",
+    "shop/db.txt",
+    "shop/auth.json",
+    "shop/prod.vars",
+    "units/broker.pw",
+    "units/redis.password",
+  ];
 
   createFiles(directory, [
     { path: ".gitignore", text: "*.log" },
-    { path: "shop/compose.yaml", text: "services: { a: { image: a } }\nsecrets: { db: { file: db.txt } }" },
+    {
+      path: "shop/compose.yaml",
+      text: "services: { a: { image: a, env_file: prod.vars } }\nsecrets: { db: { file: db.txt } }",
+    },
     { path: "units/broker.service.d/a.conf", text: "[X-Flotilla]\nSecret=broker.pw\n" },
     ...secrets.map((path) => ({ path, text: "x" })),
   ]);

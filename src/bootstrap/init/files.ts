@@ -81,7 +81,7 @@ export function excludeFromImages(directory: string, names: readonly string[]): 
 /** Returns the files that got new lines. @throws FlotillaError `file-not-written` */
 export function excludeFromGit(directory: string): string[] {
   const usual = ["*.env", "*.password", "auth.json"];
-  const others = filesBelow(directory, findSecretFiles(directory)).filter(
+  const others = filesBelow(directory, findSecretFiles(directory, "git")).filter(
     (path) => !/(\.env|\.password|(^|\/)auth\.json|(^|\/)cluster\.toml)$/.test(path),
   );
 

@@ -50,7 +50,9 @@ export async function stageProject(
   const secretFiles = [
     ...otherSecrets,
     ...conversion.secretFiles.map((path) => resolve(directory, path)),
-    ...[...new Set(contexts.map((path) => resolve(directory, path)))].flatMap(findSecretFiles),
+    ...[...new Set(contexts.map((path) => resolve(directory, path)))].flatMap((context) =>
+      findSecretFiles(context, "build"),
+    ),
   ];
 
   const ofBuilds = conversion.builds.flatMap((build) => [

@@ -1,5 +1,5 @@
 // Users keep passwords in files beside their projects. This file finds those that Flotilla reads as secrets, so that builds
-// leave them out and `init` has git ignore them. Compose's .env and env_file do not count, because a Dockerfile may need them.
+// leave them out and `init` has git ignore them. Builds keep Compose's .env and env_file, because a Dockerfile may need them.
 
 import { type Dirent, existsSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
@@ -33,7 +33,14 @@ const listing = (folder: string): readonly Dirent[] =>
 
 const entriesOf = (folder: string): string[] => listing(folder).map(({ name }) => join(folder, name));
 
-function secretFilesIn(folder: string): string[] {
+type Reader = "build" | "git";
+
+function secretFilesOfProject(folder: string, project: string, reader: Reader): readonly string[] {
+  const { secretFiles, environmentFiles } = convertIn(folder, project);
+  return reader === "git" ? [...secretFiles, ...environmentFiles] : secretFiles;
+}
+
+function secretFilesIn(folder: string, reader: Reader): string[] {
   const entries = entriesOf(folder);
   const has = (name: string): boolean => entries.includes(join(folder, name));
 
@@ -51,7 +58,7 @@ function secretFilesIn(folder: string): string[] {
   return [
     "restic.env",
     ...units.filter(isFile).flatMap((path) => ifReadable(() => secretsNamedIn(readSettings(path)))),
-    ...(project ? ifReadable(() => convertIn(folder, project).secretFiles) : []),
+    ...(project ? ifReadable(() => secretFilesOfProject(folder, project, reader)) : []),
     ...(has("flotilla.toml") ? entries.filter((path) => path.endsWith(".password")) : []),
     ...(isCluster ? ["cluster.toml", ...(ofDevices ?? [])] : []),
   ].map((path) => resolve(folder, path));
@@ -68,8 +75,8 @@ function foldersFrom(folder: string, depth: number): string[] {
 }
 
 /** The secret files of the projects and units in and below a directory. They need not exist. */
-export const findSecretFiles = (directory: string): string[] =>
-  foldersFrom(resolve(directory), DEPTH_MAX).flatMap(secretFilesIn);
+export const findSecretFiles = (directory: string, reader: Reader): string[] =>
+  foldersFrom(resolve(directory), DEPTH_MAX).flatMap((folder) => secretFilesIn(folder, reader));
 
 /** Those of the files that exist below `root`, relative to it. For a link, its target counts too. */
 export function filesBelow(root: string, paths: readonly string[]): string[] {

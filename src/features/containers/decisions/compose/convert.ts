@@ -54,6 +54,7 @@ export interface Conversion extends Pick<Layout, "questions" | "undeclaredPaths"
   readonly sources: ReadonlySet<string>;
   /** The files that are read as secrets, apart from those of `env_file`. They need not exist. */
   readonly secretFiles: readonly string[];
+  readonly environmentFiles: readonly string[];
   readonly findings: readonly Finding[];
   /** A file has `x-flotilla`, so it is meant for a cluster. */
   readonly hasExtension: boolean;
@@ -79,6 +80,7 @@ const nothing = {
   newAbsences: [],
   directories: [],
   secretFiles: [],
+  environmentFiles: [],
   sources: new Set<string>(),
 };
 
@@ -174,6 +176,7 @@ export function convertProject(file: string, files: ProjectFiles, script: string
     directories: directoriesOf(project),
     sources,
     secretFiles,
+    environmentFiles,
     hasExtension,
     findings: findings.list(),
   };
