@@ -1,6 +1,8 @@
 import "../features.ts";
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -112,6 +114,40 @@ test("any password reaches systemd, a shell and the sentinel's configuration, an
   } finally {
     rmSync(directory, { recursive: true });
   }
+});
+
+test("with a password, the health check logs in, and fails while Redis loads or cannot write", async () => {
+  const directory = mkdtempSync(`${tmpdir()}/redis-health-`);
+  let pong = "";
+
+  const server = createServer((socket) => {
+    let received = "";
+    socket.on("data", (chunk) => {
+      received += chunk;
+      if (!received.endsWith("PING\n")) return;
+      socket.end(received === 'AUTH "a b"\nPING\n' ? `+OK\r\n${pong}\r\n` : "-NOAUTH\r\n");
+    });
+  });
+
+  try {
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    writeFileSync(`${directory}/auth`, 'REDISCLI_AUTH="a b"\n');
+
+    const { unit } = await rendered("redis.service", { health: "yes", port: `${server.address().port}` });
+    const command = unit.flotilla.health.check.command.replace("/run/app-redis.service.", `${directory}/`);
+
+    for (pong of ["+PONG", "-LOADING", "-MISCONF"]) {
+      const [status] = await once(spawn("sh", ["-c", command], { stdio: "ignore" }), "exit");
+      assert.is(status === 0, pong === "+PONG", pong);
+    }
+  } finally {
+    server.close();
+    rmSync(directory, { recursive: true });
+  }
+
+  const { text } = await rendered("redis@.service");
+  assert.match(text, /^HealthCheck=exec:.*%n.auth; redis-cli -p 6379 PING \| grep -qx PONG$/m);
+  assert.match((await rendered("redis@.service", { password: "none" })).text, "HealthCheck=redis:6379");
 });
 
 test("sentinels are everywhere, or where the metadata says", async () => {

@@ -133,7 +133,8 @@ const checkOptions: readonly FlotillaOption[] = [
     meaning:
       "The health check that the leader runs while the unit is active. tcp: connects to PORT on 127.0.0.1 " +
       "of the unit's machine. http: sends a GET request there and expects a status from 200 to 399. " +
-      "redis: expects a reply to PING. exec: runs COMMAND with sh, as root and outside the unit, discards " +
+      "redis: expects a reply to PING; it cannot log in, so it misses a full disk or loading if there is a password. " +
+      "exec: runs COMMAND with sh, as root and outside the unit, discards " +
       "its output and expects exit status 0. Checks use the leader's SSH connection, so no additional " +
       "port needs to be open. Default: no health check. Cannot be combined with Global=.",
     isCommand,
