@@ -101,6 +101,34 @@ test("a unit that lists no unset variables is released while its environment sta
   assert.match(units.get("shop-web.service").text, "w:2");
 });
 
+for (const [file, keys] of [
+  ["app.env", "image: w; env_file: app.env"],
+  [".env", "image: w; environment: [KEY]"],
+]) {
+  test(`a new service is refused if an unset variable cuts a value of ${file}`, async (workspace) => {
+    const { write, run, units } = workspace;
+    const hash = "$2a$10$bY3ZpvQN/nTFHFSZ";
+    write({ "shop/compose.yaml": web(keys), [`shop/${file}`]: `KEY=${hash}` });
+
+    const refusal = await run(1, "apply shop");
+    assert.match(refusal, /within the value of KEY is not set; put the value in single quotes/);
+    assert.not.match(refusal, "bY3ZpvQN");
+    assert.is(units.size, 0);
+
+    write({ [`shop/${file}`]: `KEY='${hash}'\nWHOLE=$NEVER\nMEANT=a\${NEVER:-}` });
+    await run(0, "apply shop");
+    assert.match(secretsOf(units)[0].text, `KEY=${hash}\n`);
+  });
+}
+
+test("a service that already runs with a cut value can still be applied", async ({ write, run }) => {
+  write({ "shop/compose.yaml": web("image: w; env_file: app.env"), "shop/app.env": "KEY=ab$cd" });
+  await run(0, "render shop/compose.yaml -o former");
+  await run(0, "apply former");
+  await run(0, "diff shop");
+  await run(0, "apply shop");
+});
+
 test("secrets that a checkout lacks keep the cluster's values", async ({ write, run, units, place }) => {
   const file = (tag: number) =>
     web(

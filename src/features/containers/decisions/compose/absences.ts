@@ -15,6 +15,8 @@ export interface Absence {
   /** What is absent, and how to say that this is intended. */
   readonly problem: string;
   readonly remedy: string;
+  /** It removes a part of a value in an environment file. That is a mistake even in a first deployment. */
+  readonly cutsValue?: true;
 }
 
 /** An absence that the deployed units do not list. */
@@ -35,7 +37,7 @@ function placesIn(node: Node | undefined, isSkipped: (key: string) => boolean = 
 
 /** Lists the absences of a service in its unit, and returns those that are new. `environment` has the places of its variables. */
 export function recordAbsences(
-  { absences, sharedAbsences, root, files }: Project,
+  { absences, sharedAbsences, root, files, findings }: Project,
   unit: UnitWriter,
   [name, service]: readonly [string, Value],
   environment: readonly string[],
@@ -53,6 +55,10 @@ export function recordAbsences(
   return [...absences.values()].flatMap((absence): NewAbsence | [] => {
     const isShared = shared.has(absence.at) || sharedAbsences.has(absence);
     if (!isShared && !own.has(absence.at)) return [];
+
+    if (deployed === undefined && absence.cutsValue) {
+      findings.refuse(absence, `${absence.problem}; ${absence.remedy}`);
+    }
 
     const listed = encodeURIComponent(absence.name);
     if (deployed === undefined || valuesOf(deployed, KEY).includes(listed)) {

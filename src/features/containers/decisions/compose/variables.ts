@@ -7,29 +7,26 @@ import type { Findings } from "./findings.ts";
 
 export type Lookup = (name: string) => string | undefined;
 
-/** Replaces the variables in a text. */
-export type Interpolate = (text: string, place: { readonly at: string }, lookup: Lookup) => string;
+/** Replaces the variables in a text. `key` is the name whose value the text is in an environment file. */
+export type Interpolate = (
+  text: string,
+  place: { readonly at: string },
+  lookup: Lookup,
+  key?: string,
+) => string;
 
 const token = /\$\$|\$([A-Za-z_]\w*)|\$\{(?:([A-Za-z_]\w*)(\}|:?[-?+]))?|\}|[^$}]+|\$/g;
 
 /** The values of all variables share one size limit, because each may consist of several others. */
 export function createInterpolate(findings: Findings, onUnset: (absence: Absence) => void): Interpolate {
   let room = limits.characters;
-  return (text, place, lookup) => {
+  return (text, place, lookup, key) => {
     const tokens = text.matchAll(token);
+    const unset = new Set<string>();
 
     const use = (name: string): string => {
       const value = lookup(name);
-      if (value === undefined) {
-        const problem = `the variable ${name} is not set`;
-        findings.warn(place, `${problem}, and counts as empty`);
-        onUnset({
-          at: place.at,
-          name,
-          problem,
-          remedy: `set it, or write \${${name}:-} if it is to be empty`,
-        });
-      }
+      if (value === undefined) unset.add(name);
 
       room -= value?.length ?? 0;
       return (room < 0 ? findings.refuse(place, "the variables expand to more than 4 MiB") : value) ?? "";
@@ -76,9 +73,30 @@ export function createInterpolate(findings: Findings, onUnset: (absence: Absence
       return depth > 0 ? invalid() : result;
     };
 
-    return read(0, true);
+    const result = read(0, true);
+    for (const name of unset) {
+      const absence = { at: place.at, name, ...(key && result ? describeCut(key) : describeUnset(name)) };
+      findings.warn(place, `${absence.problem}, and counts as empty`);
+      onUnset(absence);
+    }
+
+    return result;
   };
 }
+
+type Description = Omit<Absence, "at" | "name">;
+
+const describeUnset = (name: string): Description => ({
+  problem: `the variable ${name} is not set`,
+  remedy: `set it, or write \${${name}:-} if it is to be empty`,
+});
+
+/** The variable is not named, because it may be a part of a password, as in `$2a$10$bY3ZpvQN/nTFHFSZ`. */
+const describeCut = (key: string): Description => ({
+  problem: `a variable within the value of ${key} is not set`,
+  remedy: `put the value in single quotes to keep its dollar signs, set the variable, or write \${NAME:-} if it is to be empty`,
+  cutsValue: true,
+});
 
 /** Interpolates the values of a document. Keys stay as they are. */
 export function interpolateAll(node: Node, interpolate: (node: Text) => string): Node {
@@ -143,7 +161,7 @@ export function parseEnvironment(
 
     const value =
       single?.replaceAll("\\'", "'") ??
-      (template === undefined ? lookup(name) : interpolate(template, place, known));
+      (template === undefined ? lookup(name) : interpolate(template, place, known, name));
     if (value !== undefined) variables.set(name, textNode(place.at, value));
   }
 
