@@ -92,7 +92,7 @@ function faultOfValue(quoted: string, rest: string): string | undefined {
   }
 
   // A password may begin with #, and a title may contain "#5".
-  if (/(^|[ \t])#[ \t]/.test(rest) || (quoted !== "" && rest.startsWith("#"))) {
+  if (/^#[ \t]|(?<!\\)[ \t]#(?!\d)/.test(rest) || (quoted !== "" && rest.startsWith("#"))) {
     return "systemd takes a comment after a value as part of it; put the comment on its own line, or the whole value in quotes";
   }
 

@@ -20,6 +20,7 @@ test("a line that systemd ignores or changes is named, without its contents", ()
     ["A=hunter2\\\nB=1\n", 1, "backslash"],
     ["A=hunter2 # production\n", 1, "comment after"],
     ["A='hunter2' #production\n", 1, "comment after"],
+    ["A=hunter2 #production\n", 1, "comment after"],
     ["A= # unused\n", 1, "comment after"],
     ["A=1\nB='hunter2\nC=1\n", 2, "not closed"],
     ['A="hunter2\nB="two"\n', 1, "not closed"],
@@ -42,10 +43,10 @@ test("correct files have no fault", () => {
     "",
     "A=a\\$b\\ c \\\n  d\n",
     "# C:\\\n\nA=1",
-    "A=#fff\nB='a # b'\n",
+    "A=#fff\nB='a # b'\nC=pa#ss\nD=a\\ #b\n",
     "A=it's\r\n; note\r\n",
     'A=\'a\\b\'\n B = "c\\"d"',
-    'KEY="a\nb=="\nC=$D #e\n',
+    'KEY="a\nb=="\nC=$D #5\n',
   ]) {
     assert.equal(parseEnvironmentFile(text).faults, [], text);
   }
