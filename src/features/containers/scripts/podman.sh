@@ -37,9 +37,18 @@ load() {
   sync -d "${marker%/*}"
 }
 
+# Podman 5 stores the environment of every container in a file that all users of the machine may read.
+hide_database() {
+  database=/var/lib/containers/storage/db.sql
+  [ ! -O $database ] || chmod go= $database
+}
+
 case $1 in
   # Podman's helper processes must not inherit the lock.
-  load) { flock 9 && load >/dev/null 9<&-; } 9<"$directory" ;;
+  load)
+    { flock 9; load >/dev/null 9<&-; } 9<"$directory"
+    hide_database
+    ;;
   # Podman refuses while a container uses the image, and keeps an image that has another name.
   unload) if podman image exists "$tag"; then podman rmi --no-prune "$tag" >/dev/null; fi ;;
 esac
