@@ -94,7 +94,10 @@ test("no file from outside the directory is read", async ({ write, link, remove,
     await expectRefusal();
   }
 
-  for (const block of ['template = "../d-private"', 'template = "redis.service"\nvalues = "../d-private.njk"']) {
+  for (const block of [
+    'template = "../d-private"',
+    'template = "redis.service"\nvalues = "../d-private.njk"',
+  ]) {
     write({ "d/flotilla.toml": `[[render]]\n${block}` });
     await expectRefusal();
   }
