@@ -21,7 +21,7 @@ function containerReservationOf(unit: Unit): number {
   let bytes = containerReservations.get(unit);
   if (bytes === undefined) {
     const [, number = "0", suffix = ""] =
-      /^[^#;\n]*--memory-reservation[= ]([\d.]+) ?([kmgt]?)/im.exec(unit.text) ?? [];
+      /^[^#;\n\r\u2028\u2029]*--memory-reservation[= ]([\d.]+) ?([kmgt]?)/im.exec(unit.text) ?? [];
     bytes = parseSize(`${number}${suffix.toUpperCase()}`) ?? 0;
     containerReservations.set(unit, bytes);
   }
