@@ -198,7 +198,7 @@ function warningsOfAccess(view: View, unit: Unit): UnitWarning[] {
   const missing = unlistedAmong(unit, addresses);
   const message = `IPAddressAllow= lacks ${missing.join(", ")}, so instances on these machines cannot replicate; add them to the template's clients parameter`;
 
-  return missing.length === 0 ? [] : [{ line: denial.line, message, isFault: true }];
+  return missing.length === 0 ? [] : [{ line: denial.line, message }];
 }
 
 export const hooks: RequestHooks = {

@@ -50,7 +50,7 @@ test("a logical slot that does not follow the primary is named, and the former p
   assert.is(await sqlOn(primary.host, "SELECT count(*) FROM pg_replication_slots WHERE plugin <> ''"), "0");
 });
 
-test("a clients parameter that would lock out the standbys is refused", async () => {
+test("a corrected clients parameter reaches a primary that locks out its standbys", async () => {
   await scene.expect("destroy", "db@*");
   await scene.expect("data", "forget", "db@.service", "--yes");
 
@@ -67,6 +67,8 @@ test("a clients parameter that would lock out the standbys is refused", async ()
   const wrong = await applyWith("192.0.2.0/24", "--timeout=20");
   assert.is.not(wrong.code, 0, wrong.stdout + wrong.stderr);
   assert.match(wrong.stderr, /IPAddressAllow= lacks/);
+
+  await untilInSync(scene, 0);
 
   const corrected = await applyWith("any", "--timeout=120");
   assert.is(corrected.code, 0, corrected.stderr);
