@@ -239,7 +239,7 @@ function explainsImplicitInstance(trial: Trial, difference: Difference): boolean
     return !flotilla.isSuccess && (difference.kind === "status" || isUntouched(trial, difference.unit));
   }
 
-  // Such an instance does not start, nor does a unit that requires it.
+  // Such an instance does not start, and a unit that requires it or has it as its handler does not either.
   const isExclusiveInstance = (name: string): boolean =>
     isImplicit(name) &&
     !words.includes(name) &&
@@ -249,7 +249,8 @@ function explainsImplicitInstance(trial: Trial, difference: Difference): boolean
       ));
 
   const lacksInstance = (name: string): boolean =>
-    [...reachedFrom(scenario, name, REQUIREMENTS)].some(isExclusiveInstance) && isUntouched(trial, name);
+    [...reachedFrom(scenario, name, [...REQUIREMENTS, "OnFailure", "OnSuccess"])].some(isExclusiveInstance) &&
+    isUntouched(trial, name);
 
   return difference.kind === "status" ? words.some(lacksInstance) : lacksInstance(difference.unit);
 }
