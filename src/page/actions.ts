@@ -154,8 +154,12 @@ function moveQuestion(
         ...(to === "" ? {} : { machine: to }),
       });
 
-      const launched = units.filter((one) => context.live.cluster.units.get(one)?.desired === "launched");
-      const moved = await untilReached(context.live, [...new Set([name, ...launched])], "launched");
+      // A completed job does not run again on the target.
+      const launched = units.filter((one) => {
+        const unit = context.live.cluster.units.get(one);
+        return unit?.desired === "launched" && unit.rests !== "done";
+      });
+      const moved = await untilReached(context.live, launched, "launched");
       if (moved.some((unit) => unit.machine?.id !== machine.id)) {
         throw new Error(`${name} does not run on ${callMachine(machine)}; its events say why`);
       }
