@@ -125,8 +125,11 @@ async function rename(site: Site, service: Service): Promise<Command[]> {
   if (!life.hasCopies) return [careless];
 
   // The directory follows the name, so the data are copied. Clients change to the new port afterwards.
+  // The refusal of a template names the command that lets the new service start beside the former.
+  const chooseMachine = () => site.flotillactl("data", "import", `${name}.service`, "--from", "m1", "--yes");
   const commands = await inTurn(
     () => site.flotillactl("stop", former.name),
+    ...(isTemplate(life) ? [chooseMachine] : []),
     () => apply(site, life, renamed),
     () => site.flotillactl("backup", "restore", former.name, "--into", name, "--yes"),
     destroy,
