@@ -41,6 +41,7 @@ export const costlyFiles = inFolder(
   features/repairs/controller features/addresses/hooks core/leader/placement/ports features/repairs/commands/cp
   api/watch api/contract/health cli/contexts features/datasets/routes/missing-copy
   features/datasets/controller/declared-data features/datasets/scripts/stamps features/containers/objects
+  features/repairs/commands/forward
   tools/demo/demo released/removed-templates`,
 );
 
@@ -70,7 +71,7 @@ export const clientPaths = [
 /** These tests of the client use /proc or util-linux themselves. */
 export const linuxClientFiles = [
   ...inFolder("test/cli", "machine-names shells socket-owner ssh"),
-  "test/features/repairs/commands/cp.test.ts",
+  ...inFolder("test/features/repairs/commands", "cp forward"),
 ];
 
 /** The rig tests of `just ci`. Long files come first, so that parallel rigs end together. */

@@ -54,7 +54,7 @@ test("every command and subcommand has an example", () => {
 
 /** The commands that change nothing themselves. */
 const reading =
-  / (list(-.+)?|status|show|diff|ps|top|ui|ready|why|logs|journal|events|history|cat|templates|completion|fd-forward|version)$/;
+  / (list(-.+)?|status|show|diff|ps|top|ui|ready|why|logs|journal|events|history|cat|templates|completion|(fd-)?forward|version)$/;
 
 test("every command that changes something says what status 0 promises, in one sentence", () => {
   for (const command of treeOf(flotillactl).filter((one) => one.commands.length === 0)) {

@@ -1,6 +1,7 @@
 // Operators need to run a command or copy files where a service's data are, even while the service is down. `exec`,
 // `run` and `cp` do that. For a stopped service, the cluster first reserves it, so that it neither starts nor moves
-// during the command; that reservation is called a repair. Start at commands/exec.ts and state.ts.
+// during the command; that reservation is called a repair. Start at commands/exec.ts and state.ts. `forward` uses the
+// same login to reach a service's port.
 
 import { guardAfterOperand } from "../../cli/arguments/command-line.ts";
 import type { Feature } from "../../core/feature.ts";
@@ -47,6 +48,14 @@ export const repairs: Feature = {
         "--from set-aside shop:/ lost",
       ],
       load: () => import("./commands/cp.ts"),
+    },
+    {
+      name: "forward",
+      group: "monitoring",
+      before: "ssh",
+      summary: "make a port of a service or container reachable on this computer",
+      examples: ["shop-db 5432", "web@1 8080:80"],
+      load: () => import("./commands/forward.ts"),
     },
   ],
 };

@@ -63,6 +63,15 @@ const variablesFile = (id: string): string => `/run/${commandPrefix}${id}.variab
 export const variablesCommandLine = (id: string): string[] =>
   asRoot(["sh", "-c", 'umask 077; cat >"$1"', "sh", variablesFile(id)]);
 
+/** How many bytes of a forwarded connection each end may send ahead, so that a slow reader holds up no other connection. */
+export const RELAY_WINDOW = 1_048_576;
+
+/** The command line of the far end of `forward`. */
+export function relayCommandLine(unit: string, port: number): string[] {
+  const text = shellScript("features/repairs/scripts/relay.sh", { WINDOW: RELAY_WINDOW });
+  return asRoot(scriptCommand({ shell: "sh", text, name: "flotilla-forward", args: [unit, String(port)] }));
+}
+
 /** The command line that runs it on the unit's machine. */
 export function unitCommandLine(
   { mode, unit, id, hasTerminal, words }: UnitCommand,
