@@ -75,7 +75,7 @@ const secret = (name) => `${MARK}-${name}`;
 
 const ports = { published: 8080, routed: 8081, database: 6379 };
 
-/** Only what has no default is set, and the ports that two servers would share. */
+/** Only what has no default is set, the ports that two servers would share, and what the rig has no name server to tell. */
 const settingsFor = (peers) => ({
   "apply.service": { repository: `${storage.mountPoint}/units.git` },
   "apply.timer": {},
@@ -83,7 +83,11 @@ const settingsFor = (peers) => ({
   "backup.timer": {},
   "bind.mount": { what: `${storage.mountPoint}/data` },
   "caddy.service": {},
-  "dns-records.service": { hosts: ["site.test"], script: "records.sh" },
+  "dns-records.service": {
+    hosts: ["site.test"],
+    script: "records.sh",
+    addresses: peers.map((peer, index) => `${peer}=${publicAddresses[index]}`),
+  },
   "instance@.service": { name: "idle", command: ["/bin/sleep", "infinity"] },
   "mariadb.service": {},
   "nfs.mount": { server: rig.hostAddress, export: "/data", where: "/mnt/nfs" },
