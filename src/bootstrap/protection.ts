@@ -3,7 +3,7 @@
 // A new release may judge unchanged units differently, so an upgrade compares the result of `ready` before and after.
 
 import type { Client } from "../api/client/client.ts";
-import { describeLostProtection } from "../features/readiness/commands/ready.ts";
+import { describeLostProtection } from "../features/readiness/commands/report.ts";
 import type { ReadyAnswer } from "../features/readiness/routes/contract.ts";
 import { sleep } from "../util/clock.ts";
 import { describeError } from "../util/error.ts";

@@ -5,7 +5,7 @@ import { createClient } from "../../../src/api/client/client.ts";
 import { findProblems } from "../../../src/api/contract/health.ts";
 import { describeProblem } from "../../../src/api/contract/problem.ts";
 import { askForStatus, formatStatus } from "../../../src/cli/commands/cluster.ts";
-import { describeReady, lostIn } from "../../../src/features/readiness/commands/ready.ts";
+import { describeReady, lostIn } from "../../../src/features/readiness/commands/report.ts";
 import { readyAnswer } from "../../../src/features/readiness/routes/contract.ts";
 import { parseAnswers } from "../../../src/features/readiness/scripts.ts";
 import { renderArgument } from "../../../src/template/settings.ts";

@@ -5,7 +5,7 @@ import { parseUnitWith } from "../../../src/core/unit/unit.ts";
 import { hooks } from "../../../src/features/addresses/requests.ts";
 import { addressUnitsFor } from "../../../src/features/addresses/scripts.ts";
 import { instancesOf } from "../../../src/features/datasets/options/replica-set.ts";
-import { describeReady, lostIn } from "../../../src/features/readiness/commands/ready.ts";
+import { describeReady, lostIn } from "../../../src/features/readiness/commands/report.ts";
 import { inspectTargets } from "../../../src/features/readiness/controller/inspection.ts";
 import { readyAnswer } from "../../../src/features/readiness/routes/contract.ts";
 import { renderArgument } from "../../../src/template/settings.ts";

@@ -8,7 +8,7 @@ import { worded } from "../../../src/core/cluster/events.ts";
 import { rebootNoteFile } from "../../../src/core/lease/paths.ts";
 import { decideShortage, wasAnyMachineShort } from "../../../src/features/memory/decisions/readings.ts";
 import { explain } from "../../../src/features/readiness/commands/explanation.ts";
-import { describeReady } from "../../../src/features/readiness/commands/ready.ts";
+import { describeReady } from "../../../src/features/readiness/commands/report.ts";
 import { MIB } from "../../../src/util/sizes.ts";
 import { served } from "../../api/served.ts";
 import { fakeMachine } from "../../core/leader/link.ts";

@@ -8,7 +8,7 @@ import { parseUnit } from "../../../src/core/unit/unit.ts";
 import { adviseOnRecords } from "../../../src/features/proxy/commands/dns-advice.ts";
 import { listeningAddress } from "../../../src/features/proxy/decisions/caddy-text.ts";
 import { tryHandshake } from "../../../src/features/proxy/scripts/sites.ts";
-import { describeReady } from "../../../src/features/readiness/commands/ready.ts";
+import { describeReady } from "../../../src/features/readiness/commands/report.ts";
 import { findTemplate } from "../../../src/template/find.ts";
 import { renderTemplate } from "../../../src/template/render.ts";
 import { systemClock } from "../../../src/util/clock.ts";

@@ -3,7 +3,7 @@ import * as assert from "uvu/assert";
 import { type Client, createClient } from "../../../src/api/client/client.ts";
 import { askForStatus } from "../../../src/cli/commands/cluster.ts";
 import { subjectsOf } from "../../../src/daemon/monitor/subjects.ts";
-import { describeReady } from "../../../src/features/readiness/commands/ready.ts";
+import { describeReady } from "../../../src/features/readiness/commands/report.ts";
 import { systemClock } from "../../../src/util/clock.ts";
 import { type ServedCluster, served } from "../../api/served.ts";
 

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { unitsAnswer } from "../../../../src/api/contract/unit.ts";
 import { explain } from "../../../../src/features/readiness/commands/explanation.ts";
-import { describeReady } from "../../../../src/features/readiness/commands/ready.ts";
+import { describeReady } from "../../../../src/features/readiness/commands/report.ts";
 import { readyAnswer } from "../../../../src/features/readiness/routes/contract.ts";
 import { whyAnswer } from "../../../../src/features/readiness/routes/why.ts";
 import { FlotillaError } from "../../../../src/util/error.ts";

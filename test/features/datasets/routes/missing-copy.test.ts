@@ -4,7 +4,7 @@ import { dataProblems } from "../../../../src/api/contract/data-problems.ts";
 import { findProblems } from "../../../../src/api/contract/health.ts";
 import { describeProblem } from "../../../../src/api/contract/problem.ts";
 import { viewUnit } from "../../../../src/api/views/unit.ts";
-import { describeReady } from "../../../../src/features/readiness/commands/ready.ts";
+import { describeReady } from "../../../../src/features/readiness/commands/report.ts";
 import { readyAnswer } from "../../../../src/features/readiness/routes/contract.ts";
 import { served } from "../../../api/served.ts";
 import { database, saver, unit, unitsOf } from "../decisions/database.ts";

@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { describeReady, lostIn } from "../../../../src/features/readiness/commands/ready.ts";
+import { describeReady, lostIn } from "../../../../src/features/readiness/commands/report.ts";
 import { readyAnswer } from "../../../../src/features/readiness/routes/contract.ts";
 import { served } from "../../../api/served.ts";
 
