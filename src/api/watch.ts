@@ -35,16 +35,19 @@ export interface SharedView {
   revision(): number;
   /** The messages that bring a viewer from that revision to the current one. */
   since(revision: number): readonly (string | Buffer)[];
+  /** Whether there has been no leader for longer than an election, so that exclusive units may have stopped. */
+  isOutdated(): boolean;
   onChange(listener: () => void): () => void;
   /** Called when the last viewer has left. */
   clear(): void;
 }
 
-function createSharedView(clock: Pick<Clock, "wall">): SharedView {
+function createSharedView(clock: Pick<Clock, "wall" | "now">): SharedView {
   const known = new Map(parts.map((part) => [part, new Map<string, string>()]));
   const textsOf = (part: Part) => known.get(part) ?? new Map<string, string>();
   const listeners = new Set<() => void>();
   let leader: string | null = null;
+  let leaderChangedMs = clock.now();
   let revision = 0;
   let changes: { readonly revision: number; readonly text: string }[] = [];
   let whole: { readonly revision: number; readonly text: Buffer } | undefined;
@@ -69,6 +72,7 @@ function createSharedView(clock: Pick<Clock, "wall">): SharedView {
     take: (message, isWhole = false) => {
       const isNewLeader = message.leader !== undefined && message.leader !== leader;
       if (message.leader !== undefined) leader = message.leader;
+      if (isNewLeader) leaderChangedMs = clock.now();
       if (revision === 0 && !isWhole) return;
 
       const pieces = isNewLeader ? [`"leader":${JSON.stringify(leader)}`] : [];
@@ -103,6 +107,7 @@ function createSharedView(clock: Pick<Clock, "wall">): SharedView {
       if (whole?.revision !== revision) whole = { revision, text: writeWhole() };
       return [whole.text];
     },
+    isOutdated: () => revision > 0 && leader === null && clock.now() - leaderChangedMs > LEADER_WAIT_MS,
     onChange: (listener) => {
       listeners.add(listener);
       return () => void listeners.delete(listener);
@@ -145,7 +150,11 @@ const nameOfMachine = (id: string): string => `machine ${id}`;
 const machineIn = (name: string): string | undefined => /^machine (.+)$/.exec(name)?.[1];
 
 /** Returns a function that observes the named items, and the machines and volumes that depend on them. */
-function createObserver(leading: Pick<Leading, "leader" | "consensus">, clock: Pick<Clock, "now">) {
+function createObserver(
+  leading: Pick<Leading, "leader" | "consensus">,
+  clock: Pick<Clock, "now">,
+  keepsOldStates: boolean,
+) {
   const { leader } = leading;
   const { state, catalog } = leader.view;
   const lastMachines = new Map<string, string | undefined>();
@@ -199,7 +208,7 @@ function createObserver(leading: Pick<Leading, "leader" | "consensus">, clock: P
       isEarly: false,
     };
 
-    const early = connectingMachines(leader, clock.now());
+    const early = keepsOldStates ? connectingMachines(leader, clock.now()) : new Set<string>();
 
     const isEarly = (name: string): boolean =>
       early.size > 0 &&
@@ -291,7 +300,7 @@ async function followLeader(
     };
   }, signal);
 
-  const observe = createObserver(leading, clock);
+  const observe = createObserver(leading, clock, !shared.isOutdated());
   try {
     while (!signal.aborted && !isOver) {
       const isFirst = shared.revision() === 0;

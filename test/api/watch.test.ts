@@ -5,6 +5,7 @@ import { emptyCluster, takeMessage } from "../../src/api/client/watched-cluster.
 import { machineViewer } from "../../src/api/routes/machine.ts";
 import { viewUnit } from "../../src/api/views/unit.ts";
 import { createWatch, type WatchOptions } from "../../src/api/watch.ts";
+import { lead } from "../../src/core/leader/leader.ts";
 import { viewVolumes } from "../../src/features/volumes/routes/hooks.ts";
 import type { FlotillaError } from "../../src/util/error.ts";
 import { type Leading, leading } from "../core/leader/leading.ts";
@@ -228,6 +229,35 @@ test("a change of leaders tells only who leads, and what is different then", asy
 
   viewer.leave();
   after.leader.end();
+});
+
+test("after a long time without a leader, the old states do not pass for the new leader's", async () => {
+  for (const [leaderlessMs, state] of [
+    [300, "active"],
+    [5_000, "unknown"],
+  ] as const) {
+    const [before, after] = [await leading("m1"), await leading("m1")];
+    for (const member of [before, after]) await member.start({ "a.service": service });
+
+    let now: Leading | undefined = before;
+    const viewer = view(createWatch(options(before, { leading: () => now as never })));
+    await before.pass(1_500);
+    now = undefined;
+    before.leader.end();
+    await before.pass(leaderlessMs);
+
+    after.leader.end();
+    const leader = lead({ ...after.options, clock: before.clock, connect: () => new Promise(() => {}) });
+    now = { ...after, leader };
+    await before.pass(900);
+    assert.equal(
+      [viewer.cluster.leader, viewer.cluster.units.get("a.service")?.observed[0]?.active],
+      ["here", state],
+    );
+
+    viewer.leave();
+    leader.end();
+  }
 });
 
 test("a removed member leaves the view", async () => {
