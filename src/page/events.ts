@@ -1,20 +1,24 @@
 // The web UI's list of the cluster's events.
 
 import type { VNode } from "preact";
+import { searchFor } from "../api/client/conditions.ts";
+import { keywordsOf } from "../api/client/event-kinds.ts";
+import { clockTime } from "../api/contract/words.ts";
 import type { ViewContext } from "./actions.ts";
 import { formatAddress } from "./address.ts";
-import { eventLine, h, rowsOf } from "./pieces.ts";
+import { eventList, eventWords, h, rowsOf } from "./pieces.ts";
 
-export function eventsView({ live, address, nowMs, redraw }: ViewContext): readonly VNode[] {
+export function eventsView(context: ViewContext): readonly VNode[] {
+  const { live, address, nowMs, redraw } = context;
   const text = address.query["q"] ?? "";
-  const words = text.toLowerCase().split(/\s+/);
-  const isFound = (line: string) => words.every((word) => line.toLowerCase().includes(word));
+  const isFound = searchFor(text);
+  const found = live.events.filter(
+    (event) =>
+      text === "" ||
+      isFound(`${clockTime(event.at, nowMs)} ${keywordsOf(event)} ${eventWords(context, event)}`),
+  );
 
-  const found = live.events
-    .filter((event) => isFound(`${event.kind} ${event.text ?? event.message}`))
-    .reverse();
-
-  const { rows, more } = rowsOf(`events ${text}`, found, redraw);
+  const { rows, more } = rowsOf(`events ${text}`, found.reverse(), redraw);
 
   const search = ({ target }: Event) => {
     history.replaceState(null, "", formatAddress("events", "", { q: (target as HTMLInputElement).value }));
@@ -34,11 +38,7 @@ export function eventsView({ live, address, nowMs, redraw }: ViewContext): reado
         oninput: search,
       }),
     ),
-    h(
-      "ol",
-      { class: "events", key: "events" },
-      rows.map((event) => eventLine(event, nowMs)),
-    ),
+    rows.length > 0 ? eventList(context, rows) : h("p", {}, "No matching events."),
     h("div", { key: "more" }, more),
   ];
 }

@@ -12,15 +12,11 @@ import {
 import type { ViewContext } from "./actions.ts";
 import { h, machineLink, time, unitLink } from "./pieces.ts";
 
-interface Loss extends LostWritesView {
-  readonly unit: UnitView;
-}
+export const lossCards = (context: ViewContext, units: readonly UnitView[]): readonly VNode[] =>
+  units.flatMap((unit) => unit.lostWrites?.map((loss) => lossCard(context, unit, loss)) ?? []);
 
-export const lossesIn = (units: ReadonlyMap<string, UnitView>): readonly Loss[] =>
-  [...units.values()].flatMap((unit) => unit.lostWrites?.map((lost) => ({ ...lost, unit })) ?? []);
-
-export function lossCard({ live, nowMs }: ViewContext, loss: Loss): VNode {
-  const { unit, machine, at } = loss;
+function lossCard({ live, nowMs }: ViewContext, unit: UnitView, loss: LostWritesView): VNode {
+  const { machine, at } = loss;
   const isReachable = live.cluster.machines.get(machine.id)?.status === "ready";
   const command = recoveryCommand(unit.name, loss);
   const invitation =

@@ -1,25 +1,20 @@
 // Two views of the web UI: the table of all machines, and the page of one machine.
 
 import type { VNode } from "preact";
-import {
-  conditionOfMachine,
-  machineWord,
-  selectUnits,
-  unitsOn,
-  usersUnits,
-} from "../api/client/conditions.ts";
+import { selectUnits, showMachine, unitsOn, withoutIds } from "../api/client/conditions.ts";
 import type { MachineView } from "../api/contract/machine.ts";
+import { machineStateReason } from "../api/contract/machine-problems.ts";
 import { callMachine } from "../api/contract/problem.ts";
 import { plural } from "../api/contract/words.ts";
+import { machinesKnownAs } from "../cli/machines/names.ts";
 import { GIB } from "../util/sizes.ts";
 import type { ViewContext } from "./actions.ts";
 import { machineActions } from "./actions.ts";
+import { assessed, noticeSection } from "./notices.ts";
 import { sortMachines } from "./overview.ts";
-import { type Children, facts, h, latestEvents, machineLink, rowsOf, section, state } from "./pieces.ts";
+import { type Children, facts, h, latestEvents, machineLink, rowsOf, section, stateMark } from "./pieces.ts";
 import { unitTable } from "./units.ts";
 import { usageOf } from "./usage.ts";
-
-const EVENTS = 20;
 
 export function machinesView(context: ViewContext): readonly VNode[] {
   const { cluster } = context.live;
@@ -30,7 +25,7 @@ export function machinesView(context: ViewContext): readonly VNode[] {
       "tr",
       { key: machine.id },
       h("th", { scope: "row" }, machineLink(machine), h("span", { class: "soft" }, addressOf(machine))),
-      h("td", {}, state(conditionOfMachine(machine), machineWord(machine))),
+      h("td", {}, stateMark(showMachine(machine))),
       h("td", { class: "number" }, machine.units),
       h("td", { class: "wide" }, usageOf(context, { machine: machine.id })),
       h("td", { class: "wide" }, reservation(machine)),
@@ -77,9 +72,13 @@ function reservation({ capacity, reserved }: MachineView): Children {
   ];
 }
 
+/** The machine that the address names, by its ID, name or IP address. */
+export const addressedMachine = ({ live, address }: ViewContext): MachineView | undefined =>
+  machinesKnownAs([...live.cluster.machines.values()], address.name)[0];
+
 export function machineView(context: ViewContext): readonly VNode[] {
-  const { live, address, nowMs, redraw } = context;
-  const machine = live.cluster.machines.get(address.name);
+  const { live, redraw } = context;
+  const machine = addressedMachine(context);
   if (!machine) {
     return [
       h("h1", { tabindex: -1 }, "Unknown machine"),
@@ -87,9 +86,20 @@ export function machineView(context: ViewContext): readonly VNode[] {
     ];
   }
 
-  const here = unitsOn(usersUnits(live.cluster.units.values()), machine.id);
-  const units = selectUnits(here, { text: "", order: "state" });
-  const { rows, more } = rowsOf(`machine ${machine.id}`, units, redraw);
+  const { notices, show } = assessed(context);
+  const here = selectUnits(
+    unitsOn([...live.cluster.units.values()], machine.id),
+    { text: "", order: "state" },
+    show,
+  );
+  const globals = here.filter(({ isGlobal }) => isGlobal);
+  const { rows, more } = rowsOf(
+    machine.id,
+    here.filter(({ isGlobal }) => !isGlobal),
+    redraw,
+  );
+  const usage = (unit: string): string => usageOf(context, { unit, machine: machine.id });
+  const reason = machineStateReason(machine);
   const events = live.events.filter((event) => event.machine === machine.id);
   const { drain, metadata, capacity, fence } = machine;
 
@@ -98,8 +108,14 @@ export function machineView(context: ViewContext): readonly VNode[] {
     h(
       "p",
       { class: "lead", key: "state" },
-      state(conditionOfMachine(machine), machineWord(machine)),
-      machine.statusReason && ` · ${machine.statusReason}`,
+      stateMark(showMachine(machine)),
+      reason && ` · ${withoutIds(reason, live.cluster.machines)}`,
+    ),
+    noticeSection(
+      context,
+      notices.filter(
+        (one) => one.machine === machine.id || here.some(({ name }) => one.units.includes(name)),
+      ),
     ),
     machineActions(context, machine),
     facts({
@@ -116,17 +132,15 @@ export function machineView(context: ViewContext): readonly VNode[] {
         .map(([key, value]) => `${key}=${value}`)
         .join(", "),
       "Fencing device": fence && (fence.run.kind === "agent" ? fence.run.name : fence.run.line),
-      Draining:
-        drain && `${plural(drain.left, "unit")} left${drain.moving ? `, moving ${drain.moving}` : ""}`,
+      "Moving away": drain?.moving,
     }),
     section(
-      plural(units.length, "unit"),
+      plural(machine.units, "unit"),
       null,
-      units.length > 0
-        ? unitTable(rows, { usage: (unit) => usageOf(context, { unit, machine: machine.id }) })
-        : null,
+      rows.length > 0 && unitTable(context, rows, { usage }),
       more,
     ),
-    events.length > 0 ? section("Events", null, latestEvents(events, EVENTS, nowMs)) : null,
+    globals.length > 0 ? section("Global units", null, unitTable(context, globals, { usage })) : null,
+    events.length > 0 ? section("Events", null, latestEvents(context, events)) : null,
   ].filter((one) => one !== null);
 }

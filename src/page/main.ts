@@ -2,12 +2,13 @@
 // address, and draws it again whenever the cluster changes.
 
 import type { VNode } from "preact";
+import { callMachine } from "../api/contract/problem.ts";
 import type { ViewContext } from "./actions.ts";
 import { type Address, formatAddress, type Place, parseAddress } from "./address.ts";
 import { dialog, lastChange } from "./dialog.ts";
 import { eventsView } from "./events.ts";
 import { closeLog, settleLog } from "./logs.ts";
-import { machinesView, machineView } from "./machines.ts";
+import { addressedMachine, machinesView, machineView } from "./machines.ts";
 import { overview, verdictOf } from "./overview.ts";
 import { draw, h, mark } from "./pieces.ts";
 import { connect, keepToken, knownToken, type Live, takeTokenFromAddress } from "./requests.ts";
@@ -88,7 +89,8 @@ function titleOf(context: ViewContext): string {
   if (silence) return `⚠ ${silence} · Flotilla`;
 
   const { place, name } = address;
-  const page = name || menu.find(([one]) => one === place)?.[1] || "";
+  const machine = place === "machine" && addressedMachine(context);
+  const page = (machine ? callMachine(machine) : name) || menu.find(([one]) => one === place)?.[1] || "";
   const isWell = live.state === "live" && verdictOf(context).condition === "well";
   return `${isWell || live.state !== "live" ? "" : "⚠ "}${page} · Flotilla`;
 }

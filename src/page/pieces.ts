@@ -2,12 +2,14 @@
 // UI uses Preact without JSX, so every view calls `h`.
 
 import { type ComponentChildren, createElement, render, type VNode } from "preact";
-import type { Condition } from "../api/client/conditions.ts";
+import { type Condition, type Shown, showMachine, withoutIds } from "../api/client/conditions.ts";
+import { isFailure } from "../api/client/event-kinds.ts";
 import type { MachineRef } from "../api/contract/common.ts";
 import type { EventView } from "../api/contract/member.ts";
 import { callMachine } from "../api/contract/problem.ts";
 import { clockTime } from "../api/contract/words.ts";
 import { formatTimeSpan } from "../core/unit/values.ts";
+import type { ViewContext } from "./actions.ts";
 import { formatAddress } from "./address.ts";
 
 /** Nothing is drawn for false, null and undefined. */
@@ -36,11 +38,22 @@ export const mark = (condition: Condition): VNode =>
 export const state = (condition: Condition, words: string): VNode =>
   h("span", { class: `state ${condition}` }, mark(condition), words);
 
+export const stateMark = ({ condition, words }: Shown): VNode => state(condition, words);
+
 export const unitLink = (name: string, label: string = name): VNode =>
   h("a", { class: "name", href: formatAddress("unit", name) }, label);
 
 export const machineLink = (machine: MachineRef): VNode =>
   h("a", { class: "name", href: formatAddress("machine", machine.id) }, callMachine(machine));
+
+/** A link to a machine, with its state unless it is ready. */
+export function machineWithState({ live }: ViewContext, id: string): Children {
+  const machine = live.cluster.machines.get(id);
+  if (!machine) return "a removed machine";
+
+  const shown = showMachine(machine);
+  return [machineLink(machine), shown.condition === "well" ? null : [" ", stateMark(shown)]];
+}
 
 /** `3 min ago`, with the exact time as a tooltip. */
 export const ago = (atMs: number, nowMs: number): VNode =>
@@ -68,28 +81,26 @@ export const facts = (each: Readonly<Record<string, Children>>): VNode =>
     ),
   );
 
-/** The text of an event, without the IDs that follow machine names. */
-const wordsOf = ({ message, text = message }: EventView): string =>
-  text.replaceAll(/ \([0-9a-f]{32}(, [^)]*)?\)/g, "");
+export const eventWords = ({ live }: ViewContext, { message, text = message }: EventView): string =>
+  withoutIds(text, live.cluster.machines);
 
-export const eventLine = (event: EventView, nowMs: number): VNode =>
+export const eventList = (context: ViewContext, events: readonly EventView[]): VNode =>
   h(
-    "li",
-    { key: event.id ?? `${event.index} ${event.message}` },
-    time(event.at, nowMs),
-    h("span", {}, wordsOf(event)),
+    "ol",
+    { class: "events", key: "events" },
+    events.map((event) =>
+      h(
+        "li",
+        { key: event.id ?? `${event.index} ${event.message}` },
+        time(event.at, context.nowMs),
+        h("span", {}, isFailure(event) && [mark("trouble"), " "], eventWords(context, event)),
+      ),
+    ),
   );
 
 /** The last `count` events, newest first. */
-export const latestEvents = (events: readonly EventView[], count: number, nowMs: number): VNode =>
-  h(
-    "ol",
-    { class: "events" },
-    events
-      .slice(-count)
-      .reverse()
-      .map((event) => eventLine(event, nowMs)),
-  );
+export const latestEvents = (context: ViewContext, events: readonly EventView[], count = 20): VNode =>
+  eventList(context, events.slice(-count).reverse());
 
 /** The number of rows that a list shows at first, and adds each time the user scrolls to its end. */
 const ROWS = 100;

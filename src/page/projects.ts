@@ -2,16 +2,17 @@
 // age of its backup.
 
 import type { VNode } from "preact";
-import { conditionOfUnit, stateWords } from "../api/client/conditions.ts";
 import { isOutdated } from "../api/client/watched-cluster.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { membershipOf, type ProjectUnits, projectsAmong } from "../features/containers/options/compose.ts";
 import type { ViewContext } from "./actions.ts";
-import { ago, type Children, facts, h, machineLink, section, state, unitLink } from "./pieces.ts";
+import { copyAge } from "./data.ts";
+import { assessed } from "./notices.ts";
+import { facts, h, machineLink, machineWithState, section, state, stateMark, unitLink } from "./pieces.ts";
 
 /** The Compose projects, if there are any. */
-export function projectsSection({ live: { cluster }, nowMs }: ViewContext): VNode | null {
-  const all = [...cluster.units.values()];
+export function projectsSection(context: ViewContext): VNode | null {
+  const all = [...context.live.cluster.units.values()];
   const projects = projectsAmong(all.filter(({ compose, isTemplate }) => compose && !isTemplate));
   if (projects.length === 0) return null;
 
@@ -19,11 +20,15 @@ export function projectsSection({ live: { cluster }, nowMs }: ViewContext): VNod
   return section(
     "Projects",
     null,
-    projects.map((one) => project(one, backedUp.has(`${one.name}.service`), nowMs)),
+    projects.map((one) => project(context, one, backedUp.has(`${one.name}.service`))),
   );
 }
 
-function project({ name, services, units }: ProjectUnits<UnitView>, hasData: boolean, nowMs: number): VNode {
+function project(
+  context: ViewContext,
+  { name, services, units }: ProjectUnits<UnitView>,
+  hasData: boolean,
+): VNode {
   const { machine, move, backup, archive } = units.find((unit) => unit.name === `${name}.service`) ?? {};
   const endpoints = [...new Set(units.flatMap(({ endpoints = [] }) => endpoints))];
 
@@ -40,29 +45,28 @@ function project({ name, services, units }: ProjectUnits<UnitView>, hasData: boo
     { class: "project", key: name },
     h("h3", {}, unitLink(`${name}.service`, name)),
     facts({
-      Services: containers.map((unit) => serviceLine(name, unit)),
+      Services: containers.map((unit) => serviceLine(context, name, unit)),
       Address: endpoints.length > 0 ? endpoints.map(endpointLine) : isKnown && "none",
       Machine: [machine ? machineLink(machine) : "none", target],
       Standby: !hasData
         ? isKnown && "not needed"
         : backup?.copiedTo
-          ? machineLink(backup.copiedTo)
+          ? machineWithState(context, backup.copiedTo.id)
           : state("changing", "none yet"),
-      "Latest copy": hasData && ageOf(backup, nowMs),
-      "Latest backup": archive && ageOf(archive, nowMs),
+      "Latest copy": hasData && copyAge(context, backup),
+      "Latest backup": archive && copyAge(context, archive),
     }),
   );
 }
 
-function serviceLine(project: string, unit: UnitView): VNode {
+function serviceLine(context: ViewContext, project: string, unit: UnitView): VNode {
   const label = unit.name.slice(project.length + 1, -".service".length);
-  const words = unit.health?.status === "unhealthy" ? "unhealthy" : stateWords(unit);
   return h(
     "span",
     { class: "line", key: unit.name },
     unitLink(unit.name, label),
     " ",
-    state(conditionOfUnit(unit), words),
+    stateMark(assessed(context).show(unit)),
   );
 }
 
@@ -80,12 +84,4 @@ function endpointLine(endpoint: string): VNode {
     { class: "line", key: endpoint },
     href ? h("a", { href, rel: "noreferrer" }, href) : endpoint,
   );
-}
-
-function ageOf(backup: UnitView["backup"], nowMs: number): Children {
-  const fault = backup?.problem ? "damaged" : backup?.failingSince ? "failing" : backup?.isLate && "overdue";
-  return [
-    backup?.at ? ago(Date.parse(backup.at), nowMs) : "none yet",
-    fault && [" ", state("trouble", fault)],
-  ];
 }

@@ -1,16 +1,14 @@
-// The web UI's page of one unit or Compose project. If something is wrong, it begins with the cause and the log.
+// The web UI's page of one unit or Compose project. If something is wrong, it begins with the problems, their
+// cause and the log.
 
 import type { VNode } from "preact";
-import {
-  conditionOfUnit,
-  conditions,
-  countConditions,
-  derivedUnits,
-  stateWords,
-} from "../api/client/conditions.ts";
+import { conditionOfUnit, derivedUnits, type Shown, withoutIds, worstOf } from "../api/client/conditions.ts";
+import { lossNotes, outageNotes } from "../api/client/history-notes.ts";
+import { noticesAbout, unitsOfService } from "../api/client/service.ts";
 import { isOutdated } from "../api/client/watched-cluster.ts";
 import { runProblem } from "../api/contract/run-problem.ts";
 import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/unit.ts";
+import { isLaunched } from "../api/contract/unit-status.ts";
 import { spanWords } from "../api/contract/words.ts";
 import { inTermsOf } from "../features/containers/decisions/compose/hints.ts";
 import {
@@ -18,13 +16,18 @@ import {
   isProjectService,
   otherMembersAmong,
 } from "../features/containers/decisions/project-units.ts";
-import { countStates, explainCause, isFailing } from "../features/readiness/commands/explanation.ts";
+import { countStates, isFailing, stateOf } from "../features/diagnosis/commands/service-state.ts";
+import { explainCause } from "../features/readiness/commands/explanation.ts";
 import { foldReasons } from "../features/readiness/commands/reasons.ts";
 import type { WhyAnswer } from "../features/readiness/routes/why.ts";
+import { describeRevision } from "../features/rollouts/commands/revision-state.ts";
 import type { RevisionsAnswer } from "../features/rollouts/routes/hooks.ts";
 import { unitActions, type ViewContext } from "./actions.ts";
+import { copies, readiness } from "./data.ts";
 import { fetched, polled, waitingWords } from "./dialog.ts";
 import { logSection } from "./logs.ts";
+import { lossCards } from "./lost-writes.ts";
+import { assessed, noticeSection } from "./notices.ts";
 import {
   ago,
   type Children,
@@ -33,20 +36,18 @@ import {
   latestEvents,
   machineLink,
   section,
-  state,
+  stateMark,
   time,
   unitLink,
 } from "./pieces.ts";
 import { unitTable } from "./units.ts";
 import { usageOf } from "./usage.ts";
 
-const EVENTS = 20;
-
 /** Each cause costs a request. An unreachable machine is one cause for a whole project. */
 const CAUSES = 3;
 
 export function unitView(context: ViewContext): readonly VNode[] {
-  const { live, address, nowMs } = context;
+  const { live, address } = context;
   const unit = live.cluster.units.get(address.name);
   if (!unit) {
     return [
@@ -55,10 +56,9 @@ export function unitView(context: ViewContext): readonly VNode[] {
     ];
   }
 
-  const derived = derivedUnits(live.cluster.units.values(), unit);
-  const members = otherMembersAmong([...live.cluster.units.values()], [unit]).filter(
-    ({ isTemplate }) => !isTemplate,
-  );
+  const all = [...live.cluster.units.values()];
+  const derived = derivedUnits(all, unit);
+  const members = otherMembersAmong(all, [unit]).filter(({ isTemplate }) => !isTemplate);
   const containers = members.filter(isProjectService);
   const whole = [...members, unit];
   const events = live.events.filter((event) => whole.some(({ name }) => name === event.unit));
@@ -67,33 +67,48 @@ export function unitView(context: ViewContext): readonly VNode[] {
   const log = logSection(context, unit.name.replace(/\.service$/, ""), whole);
   const usage = (name: string): string => usageOf(context, { unit: name });
 
+  const service = unitsOfService(all, unit);
+  const notices = noticesAbout(assessed(context).notices, service);
+  const isWanted = live.isCurrent && !unit.isGlobal && service.some(isLaunched);
+  const { isSafe, report = null } = isWanted ? readiness(context, service) : { isSafe: true };
+
+  // A project's own unit stays active whatever its containers do.
+  const { show } = assessed(context);
+  const { condition, words }: Shown = isProject(unit)
+    ? { condition: worstOf(containers.map((one) => show(one).condition)), words: countStates(containers) }
+    : show(unit);
+
+  const risk = notices.length > 0 ? "trouble" : isSafe === undefined ? "unknown" : !isSafe && "changing";
+
   return [
     h("h1", { tabindex: -1, key: "title", class: "name" }, unit.name),
     h(
       "p",
       { class: "lead", key: "state" },
-      isProject(unit) ? projectState(containers) : state(conditionOfUnit(unit), stateWords(unit)),
+      stateMark({ condition: (condition === "well" && risk) || condition, words }),
       unit.description && ` · ${unit.description}`,
     ),
+    noticeSection(context, notices),
     ...troubled.slice(0, conditionOfUnit(unit) === "unknown" ? 1 : CAUSES).map((one) => cause(context, one)),
+    ...lossCards(context, service),
+    isSafe === false ? report : null,
     unitActions(context, unit, members),
-    isProject(unit) ? section("Containers", null, unitTable(containers, { usage })) : null,
+    isProject(unit) ? section("Containers", null, unitTable(context, containers, { usage })) : null,
     troubled.length > 0 ? log : null,
     details(context, unit),
+    copies(context, service),
+    isSafe === false ? null : report,
     troubled.length > 0 ? null : log,
-    derived.length === 0 ? null : section("Derived units", null, unitTable(derived)),
+    derived.length === 0 ? null : section("Derived units", null, unitTable(context, derived)),
     ...(live.isCurrent
-      ? [isProject(unit) ? null : revisions(context, unit), placementHistory(context, unit)]
+      ? [
+          ...(isProject(unit) ? containers : [unit]).map((one) => revisions(context, one)),
+          placementHistory(context, unit),
+        ]
       : []),
-    events.length === 0 ? null : section("Events", null, latestEvents(events, EVENTS, nowMs)),
+    events.length === 0 ? null : section("Events", null, latestEvents(context, events)),
     live.isCurrent ? unitFile(context, unit) : null,
   ].filter((one) => one !== null);
-}
-
-/** A project's own unit stays active whatever its containers do. */
-function projectState(containers: readonly UnitView[]): VNode {
-  const counts = countConditions(containers);
-  return state(conditions.find((one) => counts.has(one)) ?? "resting", countStates(containers));
 }
 
 const hasCause = (unit: UnitView): boolean =>
@@ -112,7 +127,7 @@ function cause(context: ViewContext, unit: UnitView): VNode {
   const answer = polled<WhyAnswer>(
     context,
     `/v1/units/${encodeURIComponent(unit.name)}/why`,
-    stateWords(unit),
+    `${stateOf(unit)} ${unit.machine?.id}`,
   );
   if (answer.kind !== "here") return waitingWords(answer);
 
@@ -122,7 +137,7 @@ function cause(context: ViewContext, unit: UnitView): VNode {
   const lines = [
     ...explainCause({ ...answer.value, unit }, [], context.nowMs),
     ...foldReasons(refusals).map((line) => inTermsOf(unit, line)),
-  ];
+  ].map((line) => withoutIds(line, context.live.cluster.machines));
 
   return h(
     "ul",
@@ -140,25 +155,24 @@ function revisions(context: ViewContext, { name, hash, trial, filesVersion }: Un
 
   const lines = answer.value.revisions
     .toReversed()
-    .map(({ number, since, status, reason }) =>
+    .map((one) =>
       h(
         "li",
-        { key: number },
-        since === null ? h("span") : time(Date.parse(since), context.nowMs),
-        h(
-          "div",
-          {},
-          `Revision ${number}, ${status === "trial" ? "being verified" : status.replace("-", " ")}`,
-          reason && `: ${reason}`,
-        ),
+        { key: one.number },
+        one.since === null ? h("span") : time(Date.parse(one.since), context.nowMs),
+        h("div", {}, `Revision ${one.number}, ${describeRevision(one)}`),
       ),
     );
-  return section("Revisions", null, h("ol", { class: "steps" }, lines));
+  return section(
+    name === context.address.name ? "Revisions" : `Revisions of ${name}`,
+    null,
+    h("ol", { class: "steps" }, lines),
+  );
 }
 
 function details(context: ViewContext, unit: UnitView): VNode {
   const { nowMs } = context;
-  const { backup, health, replication } = unit;
+  const { health } = unit;
   const seen = unit.observed.map(({ machine, active, sub, since }) =>
     h(
       "span",
@@ -183,24 +197,19 @@ function details(context: ViewContext, unit: UnitView): VNode {
       : unit.isExclusive
         ? "exclusive: never runs on two machines at once"
         : null,
-    Replication:
-      replication &&
-      `${replication.role}${replication.lagBytes === undefined ? "" : `, ${replication.lagBytes.toLocaleString("en")} bytes behind`}`,
     Health: health && [health.status, health.since ? [", ", ago(Date.parse(health.since), nowMs)] : null],
-    [backup?.copiedTo ? "Copy" : "Backup"]: backup && [
-      backup.at === null ? "none yet" : ago(Date.parse(backup.at), nowMs),
-      `, by ${backup.by}`,
-      backup.isLate ? " (overdue)" : "",
-    ],
-    "Last verified": backup?.verifiedAt && ago(Date.parse(backup.verifiedAt), nowMs),
   });
 }
 
-function placementHistory(context: ViewContext, { name, machine }: UnitView): VNode | null {
+function placementHistory(
+  context: ViewContext,
+  { name, machine, downSince, lostWrites }: UnitView,
+): VNode | null {
   const path = `/v1/units/${encodeURIComponent(name)}/history`;
-  const answer = fetched<HistoryAnswer>(context, path, machine?.id ?? "");
+  const answer = polled<HistoryAnswer>(context, path, `${machine?.id} ${downSince} ${lostWrites?.length}`);
   if (answer.kind !== "here" || answer.value.stays.length === 0) return null;
 
+  const words = (text: string): string => withoutIds(text, context.live.cluster.machines);
   const entry = (one: HistoryEntryView): VNode =>
     h(
       "li",
@@ -210,7 +219,7 @@ function placementHistory(context: ViewContext, { name, machine }: UnitView): VN
         "div",
         {},
         machineLink(one.machine),
-        one.reason ? `: ${one.reason}` : "",
+        one.reason ? words(`: ${one.reason}`) : "",
         one.awayMs
           ? h(
               "span",
@@ -223,7 +232,7 @@ function placementHistory(context: ViewContext, { name, machine }: UnitView): VN
           : h(
               "p",
               { class: "soft" },
-              `Left: ${one.why ?? "not recorded"}${one.proven ? `; proof: ${one.proven}` : ""}`,
+              words(`Left: ${one.why ?? "not recorded"}${one.proven ? `; proof: ${one.proven}` : ""}`),
             ),
       ),
     );
@@ -231,6 +240,9 @@ function placementHistory(context: ViewContext, { name, machine }: UnitView): VN
   return section(
     "Placement history",
     null,
+    [...lossNotes(answer.value), ...outageNotes(answer.value)].map((note) =>
+      h("p", { class: "problem" }, note),
+    ),
     h("ol", { class: "steps" }, [...answer.value.stays].reverse().map(entry)),
   );
 }

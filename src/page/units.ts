@@ -3,23 +3,28 @@
 import type { VNode } from "preact";
 import {
   type Condition,
-  conditionLabels,
-  conditionOfUnit,
   conditions,
-  countConditions,
   type Filter,
   locationOf,
   type SortOrder,
   selectUnits,
   sortOrders,
-  stateWords,
   usersUnits,
 } from "../api/client/conditions.ts";
-import { isOutdated } from "../api/client/watched-cluster.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import type { ViewContext } from "./actions.ts";
 import { type Address, formatAddress } from "./address.ts";
-import { type Children, h, machineLink, mark, rowsOf, state, unitLink } from "./pieces.ts";
+import { copyAge } from "./data.ts";
+import { assessed } from "./notices.ts";
+import { type Children, h, machineLink, mark, rowsOf, stateMark, unitLink } from "./pieces.ts";
+
+const labels: Readonly<Record<Condition, string>> = {
+  trouble: "With problems",
+  changing: "Changing",
+  unknown: "Unknown",
+  well: "OK",
+  resting: "Inactive",
+};
 
 const filterOf = ({ query }: Address): Filter => ({
   text: query["q"] ?? "",
@@ -27,29 +32,23 @@ const filterOf = ({ query }: Address): Filter => ({
   order: sortOrders.find((one) => one === query["sort"]) ?? "state",
 });
 
-/** Cached, because sorting thousands of units takes longer than drawing a hundred. */
-let selected:
-  | { readonly version: number; readonly key: string; readonly units: readonly UnitView[] }
-  | undefined;
-
 export function unitsView(context: ViewContext): readonly VNode[] {
   const { live, address, redraw } = context;
   const filter = filterOf(address);
-  const key = JSON.stringify(filter);
-  const all = live.cluster.units;
+  const { show } = assessed(context);
+  const all = usersUnits(live.cluster.units.values());
+  const units = selectUnits(all, filter, show);
+  const { rows, more } = rowsOf(JSON.stringify(filter), units, redraw);
 
-  if (selected?.version !== live.version || selected.key !== key) {
-    selected = { version: live.version, key, units: selectUnits(usersUnits(all.values()), filter) };
-  }
-
-  const { units } = selected;
-  const { rows, more } = rowsOf(key, units, redraw);
   return [
     h("h1", { tabindex: -1, key: "title" }, "Units"),
-    filters(context, filter),
+    filters(
+      all.map((unit) => show(unit).condition),
+      filter,
+    ),
     units.length === 0
       ? h("p", { key: "units" }, "No matching units.")
-      : unitTable(rows, { order: filter.order, sort: (order) => applyFilter(filter, { order }) }),
+      : unitTable(context, rows, { order: filter.order, sort: (order) => applyFilter(filter, { order }) }),
     h("div", { key: "more" }, more),
   ];
 }
@@ -61,10 +60,7 @@ function applyFilter(filter: Filter, change: Partial<Filter>): void {
   dispatchEvent(new HashChangeEvent("hashchange"));
 }
 
-function filters({ live }: ViewContext, filter: Filter): VNode {
-  const units = usersUnits(live.cluster.units.values());
-  const counts = countConditions(units);
-
+function filters(all: readonly Condition[], filter: Filter): VNode {
   const choice = (condition: Condition | undefined, label: string, count: number): VNode =>
     h(
       "button",
@@ -95,10 +91,10 @@ function filters({ live }: ViewContext, filter: Filter): VNode {
     h(
       "div",
       { class: "choices", role: "group", "aria-label": "State" },
-      choice(undefined, "All", units.length),
+      choice(undefined, "All", all.length),
       conditions
-        .filter((one) => counts.has(one))
-        .map((one) => choice(one, conditionLabels[one], counts.get(one) ?? 0)),
+        .filter((one) => all.includes(one))
+        .map((one) => choice(one, labels[one], all.filter((other) => other === one).length)),
     ),
   );
 }
@@ -113,7 +109,11 @@ interface TableOptions {
   usage?(unit: string): string;
 }
 
-export function unitTable(units: readonly UnitView[], { order, sort, usage }: TableOptions = {}): VNode {
+export function unitTable(
+  context: ViewContext,
+  units: readonly UnitView[],
+  { order, sort, usage }: TableOptions = {},
+): VNode {
   const heading = (one: SortOrder): VNode =>
     h(
       "th",
@@ -145,21 +145,14 @@ export function unitTable(units: readonly UnitView[], { order, sort, usage }: Ta
     h(
       "tbody",
       {},
-      units.map((unit) => (usage ? row(unit, usage(unit.name)) : cachedRow(unit))),
+      units.map((unit) =>
+        row(context, unit, usage ? usage(unit.name) : unit.backup && copyAge(context, unit.backup)),
+      ),
     ),
   );
 }
 
-/** A unit that has not changed has the same row, which is then not drawn again. */
-const rows = new WeakMap<UnitView, VNode>();
-
-function cachedRow(unit: UnitView): VNode {
-  const drawn = rows.get(unit) ?? row(unit, backupWords(unit));
-  rows.set(unit, drawn);
-  return drawn;
-}
-
-function row(unit: UnitView, lastColumn: string): VNode {
+function row(context: ViewContext, unit: UnitView, lastColumn: Children): VNode {
   return h(
     "tr",
     { key: unit.name },
@@ -170,7 +163,7 @@ function row(unit: UnitView, lastColumn: string): VNode {
       // On a narrow screen the machine stands here instead of in a column of its own.
       h("span", { class: "soft narrow" }, locationOf(unit)),
     ),
-    h("td", {}, state(conditionOfUnit(unit), stateWords(unit))),
+    h("td", {}, stateMark(assessed(context).show(unit))),
     h("td", { class: "machine" }, whereIs(unit)),
     h("td", { class: "wide" }, unit.health?.status ?? ""),
     h("td", { class: "wide" }, lastColumn),
@@ -178,13 +171,3 @@ function row(unit: UnitView, lastColumn: string): VNode {
 }
 
 const whereIs = (unit: UnitView): Children => (unit.machine ? machineLink(unit.machine) : locationOf(unit));
-
-function backupWords(unit: UnitView): string {
-  const { backup } = unit;
-  if (!backup) return "";
-  if (isOutdated(unit)) return "unknown";
-  if (backup.problem || backup.failingSince) return "failed";
-  if (backup.isLate) return "overdue";
-
-  return backup.at === null ? "none yet" : "up to date";
-}

@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import type { Condition } from "../api/client/conditions.ts";
+import { volumeProblem } from "../api/contract/data-problems.ts";
 import { callMachine } from "../api/contract/problem.ts";
 import { plural } from "../api/contract/words.ts";
 import type { VolumeView } from "../features/volumes/routes/contract.ts";
@@ -56,7 +57,7 @@ const row = (volume: VolumeView): VNode =>
     h(
       "td",
       {},
-      state(volume.problem ? "trouble" : (conditions[volume.state] ?? "changing"), volume.state),
+      state(volumeProblem(volume) ? "trouble" : (conditions[volume.state] ?? "changing"), volume.state),
       volume.problem ? h("span", { class: "soft" }, volume.problem.message) : null,
       h("span", { class: "soft narrow" }, volume.owners.map(callMachine).join(", ")),
     ),

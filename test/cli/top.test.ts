@@ -47,7 +47,7 @@ test("what needs attention comes first, and every machine and unit has a line", 
   const text = textOf(lines);
   assert.match(
     text,
-    /^12:00:10 {2}Needs attention: 1\n3 machines, 2 units, 0 members, leader 172\.21\.8\.11\n! db\.service failed on/,
+    /^12:00:10 {2}1 problem needs attention\n1 of 2 units running, 3 of 3 machines ready, 0 of 0 members up, leader 172\.21\.8\.11\n! db\.service failed on/,
   );
   assert.is(lines[0].condition, "trouble");
   assert.ok(text.indexOf("\ndb.service") < text.indexOf("\napp.service"));

@@ -59,11 +59,12 @@ test("it shows an outage from its first moment to its end", async () => {
   const back = cluster.cutOff(from);
   await browser.until(shows("became unreachable"));
   await browser.until(shows("left"));
-  await browser.until(shows("resolved after"), 20_000);
+  await browser.until(shows("machine still down, services back after"), 20_000);
   assert.ok(await browser.run(shows("redis.service → w")));
 
   back();
-  await browser.until(shows(`${from} is reachable again`), 20_000);
+  await browser.until(shows(`${from} came back`), 20_000);
+  await browser.until(shows("resolved after"));
 });
 
 test("an outage that outlasts its machine's return stays in the headline, and in time order", async () => {
@@ -80,10 +81,7 @@ test("an outage that outlasts its machine's return stays in the headline, and in
   await browser.until(shows("slow.service → w"), 60_000);
   back();
 
-  await browser.until(
-    `${card}.innerText.includes("is reachable again") && !${shows("Needs attention")}`,
-    60_000,
-  );
+  await browser.until(`${card}.innerText.includes("came back") && !${shows("Needs attention")}`, 60_000);
 
   const headline = await browser.run(h1);
   for (const { sick } of others) sick.clear();

@@ -1,15 +1,16 @@
 import "../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { assess } from "../../src/api/client/assessment.ts";
 import {
-  conditionOfUnit,
   derivedUnits,
-  noticesIn,
   selectUnits,
-  stateWords,
+  showUnit,
   usersUnits,
+  withoutIds,
 } from "../../src/api/client/conditions.ts";
-import { outagesIn } from "../../src/api/client/outages.ts";
+import { outagesIn, showOutage } from "../../src/api/client/outages.ts";
+import { noticesAbout, unitsOfService } from "../../src/api/client/service.ts";
 import { emptyCluster } from "../../src/api/client/watched-cluster.ts";
 import type { MachineView } from "../../src/api/contract/machine.ts";
 import type { UnitView } from "../../src/api/contract/unit.ts";
@@ -34,31 +35,34 @@ function clusterOf(machines: readonly MachineView[], units: readonly UnitView[])
   return cluster;
 }
 
+const noticesIn = (cluster) => assess(cluster, [], 0).notices;
+
 const seen = (active: string, sub: string, machine = w1) => [{ machine, load: "loaded", active, sub }];
 
 test("a unit is called what a person would call it", () => {
   const told = (more: Partial<UnitView>, on: MachineView | undefined = w1) => {
     const unit = unitView("a.service", on, more);
-    return `${conditionOfUnit(unit)}: ${stateWords(unit)}`;
+    const { condition, words } = showUnit(unit, false);
+    return `${condition}: ${words}`;
   };
 
   assert.is(told({}), "well: running");
   assert.is(told({ observed: seen("failed", "failed") }), "trouble: failed");
   assert.is(told({ observed: seen("activating", "auto-restart") }), "changing: crashing");
   assert.is(told({ observed: seen("unknown", "unknown") }), "unknown: unknown");
-  assert.is(told({ desired: "loaded", observed: seen("inactive", "dead") }), "resting: dead");
+  assert.is(told({ desired: "loaded", observed: seen("inactive", "dead") }), "resting: stopped");
   assert.is(told({ desired: "launched", machine: null, observed: [] }), "trouble: waiting");
-  assert.is(told({ rests: "done", observed: seen("inactive", "dead") }), "resting: dead");
-  assert.is(told({ movingTo: w2 }), "changing: moving");
+  assert.is(told({ rests: "done", observed: seen("inactive", "dead") }), "resting: exited");
+  assert.is(told({ movingTo: w2 }), "changing: running (moving)");
 
   const everywhere = [...seen("active", "mounted"), ...seen("inactive", "dead", w2)];
   assert.is(
     told({ isGlobal: true, type: "mount", machine: null, observed: everywhere }),
-    "well: 1 of 2 active",
+    "well: running (1 of 2 active)",
   );
   assert.is(
     told({ isTemplate: true, desired: "inactive", machine: null, observed: [] }),
-    "resting: inactive",
+    "resting: template",
   );
 });
 
@@ -138,12 +142,20 @@ test("units are found by words and state, in the order of people", () => {
   ];
 
   const found = (text: string, more = {}) =>
-    selectUnits(units, { text, order: "name", ...more }).map(({ name }) => name);
+    selectUnits(units, { text, order: "name", ...more }, (unit) => showUnit(unit, false)).map(
+      ({ name }) => name,
+    );
 
   assert.equal(found(""), ["app@2.service", "app@10.service", "db.service"]);
   assert.equal(found("", { order: "state" })[0], "db.service");
   assert.equal(found("APP w1"), ["app@10.service"]);
   assert.equal(found("", { condition: "trouble" }), ["db.service"]);
+
+  units.push(
+    unitView("ill.service", w1, { health: { status: "unhealthy", reason: "refused", since: null } }),
+    unitView("off.service", w1, { desired: "loaded", observed: seen("inactive", "dead") }),
+  );
+  assert.equal([found("unhealthy"), found("stopped")], [["ill.service"], ["off.service"]]);
 });
 
 test("an address leads back to where it was", () => {
@@ -312,6 +324,115 @@ test("a lost machine is one cause, with its member and its units", () => {
   assert.equal(noticesIn(cluster), [
     { units: [], machine: lost.id, affected: ["db.service"], what: "w2 is lost", why: "no answer" },
   ]);
+});
+
+const shownOutages = (cluster, events) =>
+  assess(cluster, events, 100_000).outages.map((outage) => {
+    const { condition, words } = showOutage(cluster, outage, 100_000);
+    return `${condition}: ${words}`;
+  });
+
+const recovered = (at, downMs, more = {}) =>
+  reworded({ at, kind: "recovered", unit: "db.service", machine: w1.id, downMs, ...more });
+
+test("an outage is resolved only when its machine and its services are back", () => {
+  const units = [unitView("db.service", w1)];
+  const [up, down] = [clusterOf([w1, w2], units), clusterOf([w1, { ...w2, status: "lost" }], units)];
+  const [suspect, ...rest] = failover("db.service");
+  const begun = [{ ...suspect, since: 1_000 }, ...rest];
+  const event = (at, kind) => eventView(at, kind, "", { machine: w2.id });
+
+  const events = [...begun, recovered(6_000, 5_000)];
+  assert.equal(shownOutages(down, events), ["changing: machine still down, services back after 5.0 s"]);
+
+  events.push(event(31_000, "machine-up"));
+  assert.equal(shownOutages(up, events), ["well: resolved after 30.0 s, services back after 5.0 s"]);
+
+  assert.equal(shownOutages(down, [...events, event(40_000, "suspect"), event(45_000, "lost")]), [
+    "changing: machine still down",
+    "resting: resolved after 30.0 s, services back after 5.0 s, but the machine is down again",
+  ]);
+
+  const stop = reworded({ at: 9_000, kind: "desired", unit: "db.service", from: "launched", to: "loaded" });
+  assert.equal(shownOutages(up, [...begun, event(8_000, "machine-up"), stop]), [
+    "resting: ended after 8.0 s, 1 unit not recovered",
+  ]);
+
+  const undated = [...begun, event(5_500, "machine-up"), recovered(6_000, 5_000, { isLowerBound: true })];
+  assert.equal(shownOutages(up, undated), ["well: resolved after at least 5.0 s"]);
+});
+
+test("a service that was down without a failover has an outage too", () => {
+  const cluster = clusterOf([w1], [unitView("db.service", w1)]);
+  const about = { unit: "db.service", machine: w1.id };
+  const restarted = eventView(20_000, "restarted", "", about);
+  const end = recovered(21_000, 20_000);
+
+  const blip = [
+    eventView(2_000, "suspect", "", { machine: w1.id, since: 1_500 }),
+    eventView(9_000, "machine-up", "", { machine: w1.id }),
+  ];
+
+  const reboot = [
+    reworded({ at: 20_000, kind: "released", ...about, proof: { kind: "new-boot" } }),
+    eventView(20_100, "placed", "", about),
+  ];
+
+  for (const events of [[restarted], [...blip, restarted], reboot]) {
+    assert.equal(shownOutages(cluster, [...events, end]), ["well: resolved after 20.0 s"]);
+  }
+});
+
+test("a cluster is not healthy before its machines have answered and its units run", () => {
+  const verdictOn = (machine, observed) =>
+    assess(clusterOf([machine], [unitView("a.service", machine, { observed })]), [], 0).verdict.words;
+
+  assert.is(
+    verdictOn({ ...w1, status: "connecting" }, seen("unknown", "unknown")),
+    "Connecting to 1 machine",
+  );
+  assert.is(verdictOn(w1, seen("activating", "start")), "Waiting for 1 unit");
+  assert.is(verdictOn(w1, seen("active", "running")), "Cluster is healthy");
+});
+
+test("a service has the notices of its replica set, its mounts and the machines of its copies", () => {
+  const lost = machineView(3, { status: "lost" });
+  const instance = (n, role) =>
+    unitView(`pg@${n}.service`, w1, { replication: { template: "pg@.service", role } });
+  const holders = [{ machine: lost.id, isCurrent: false }];
+
+  const units = [
+    ...[instance(1, "primary"), instance(2, "standby"), instance(3, "rebuilding")],
+    unitView("app.service", w1),
+    unitView("d.mount", w1, { dependents: ["app.service"], observed: seen("failed", "failed") }),
+    unitView("sync.service", w1, { syncVolume: { state: "mirrored", problem: null, holders } }),
+    unitView("other.service", w1),
+  ];
+
+  const notices = noticesIn(clusterOf([w1, lost], units));
+  const about = (name) =>
+    noticesAbout(
+      notices,
+      unitsOfService(
+        units,
+        units.find((unit) => unit.name === name),
+      ),
+    ).map(({ what }) => what);
+
+  assert.equal(["pg@2.service", "app.service", "sync.service", "other.service"].map(about), [
+    ["has 2 of 3 instances in sync"],
+    ["failed on w1"],
+    ["w3 is lost"],
+    [],
+  ]);
+});
+
+test("machines are called by name, except in a path", () => {
+  const { machines } = clusterOf([w1, w2], []);
+  assert.is(
+    withoutIds(`w1 (${w1.id}, 192.0.2.1) lost ${w2.id}: see /srv/${w2.id}`, machines),
+    `w1 lost w2: see /srv/${w2.id}`,
+  );
 });
 
 test.run();

@@ -1,32 +1,35 @@
-// The web UI and `flotillactl top` summarize the cluster in the same way. This file reduces each unit and machine to
-// one of five conditions, filters and sorts units, and combines problems that have one cause into one notice.
-// ../contract/health.ts finds the problems.
+// The web UI and `flotillactl top` show the states that the commands print, in one of five colors. This file reduces
+// each unit and machine to such a condition, filters and sorts units, and combines problems that have one cause into one
+// notice. assessment.ts applies it to the whole cluster.
 
-import { findProblems } from "../contract/health.ts";
+import { stateOf } from "../../features/diagnosis/commands/service-state.ts";
 import type { MachineView } from "../contract/machine.ts";
-import { isUnavailable } from "../contract/machine-problems.ts";
+import { isUnavailable, machineState } from "../contract/machine-problems.ts";
 import type { EventView } from "../contract/member.ts";
 import { callMachine, needsAttention, type Problem } from "../contract/problem.ts";
 import { runProblem } from "../contract/run-problem.ts";
 import type { Observed, UnitView } from "../contract/unit.ts";
-import { isRunning, processStatus, statusOn } from "../contract/unit-status.ts";
-import { compareNames, plural } from "../contract/words.ts";
+import { isRunning, statusOn } from "../contract/unit-status.ts";
+import { compareNames } from "../contract/words.ts";
 import { isOutdated, type WatchedCluster } from "./watched-cluster.ts";
 
 /** The overall status of a unit or machine, most urgent first. The values also appear in URLs and as CSS classes. */
 export const conditions = ["trouble", "changing", "unknown", "well", "resting"] as const;
 export type Condition = (typeof conditions)[number];
 
-export const conditionLabels: Readonly<Record<Condition, string>> = {
-  trouble: "Unhealthy",
-  changing: "Changing",
-  unknown: "Unknown",
-  well: "Running",
-  resting: "Inactive",
-};
+/** A state as it is shown. */
+export interface Shown {
+  readonly condition: Condition;
+  readonly words: string;
+}
+
+/** The worst of the conditions. */
+export const worstOf = (all: readonly Condition[]): Condition =>
+  conditions.find((one) => all.includes(one)) ?? "resting";
 
 const isBetweenCrashes = (on: Observed): boolean => on.isCrashing === true && isRunning(on);
 
+/** Whether the unit runs as requested. It may have other problems. */
 export function conditionOfUnit(unit: UnitView): Condition {
   const { observed, pending, movingTo, trial } = unit;
   if (isOutdated(unit)) return "unknown";
@@ -43,49 +46,47 @@ export function conditionOfUnit(unit: UnitView): Condition {
   return states.includes("ready") ? "well" : "resting";
 }
 
-/** The systemd state of a unit on one machine, or a count for a unit on several machines. */
-export function stateWords(unit: UnitView): string {
-  const [first, ...others] = unit.observed;
-  if (isOutdated(unit)) return "unknown";
-  if (unit.movingTo) return "moving";
-  if (!first) return unit.desired === "launched" && !unit.isTemplate ? "waiting" : unit.desired;
-  if (unit.replication && isRunning(first)) return unit.replication.role;
-  if (others.length === 0) {
-    if (processStatus(first).code === "restarting" || isBetweenCrashes(first)) return "crashing";
-    return first.active === "active" || first.active === "inactive" ? first.sub : first.active;
-  }
+/** The state that `ps` and `why` print, and what else there is to know. `hasProblem`: the cluster's problems name the unit. */
+export function showUnit(unit: UnitView, hasProblem: boolean): Shown {
+  const { observed, replication, movingTo, isTemplate } = unit;
+  if (isOutdated(unit)) return { condition: "unknown", words: "unknown" };
 
-  return `${unit.observed.filter(isRunning).length} of ${unit.observed.length} active`;
+  const condition = conditionOfUnit(unit);
+  const isUnexplained = hasProblem && condition !== "unknown" && !runProblem(unit);
+  const details = [
+    observed.length > 1 && `${observed.filter(isRunning).length} of ${observed.length} active`,
+    observed.some(isRunning) && replication?.role,
+    movingTo && "moving",
+    isUnexplained && "needs attention",
+  ].filter(Boolean);
+
+  return {
+    condition: isUnexplained ? "trouble" : condition,
+    words: `${isTemplate ? "template" : stateOf(unit)}${details.length > 0 ? ` (${details.join(", ")})` : ""}`,
+  };
 }
 
-/** The state of a machine in one word. */
-export const machineWord = ({ status, isRebooting }: MachineView): string =>
-  isRebooting ? "rebooting" : status;
-
-export function conditionOfMachine(machine: MachineView): Condition {
-  if (isUnavailable(machine)) return "trouble";
-  const word = machineWord(machine);
-  return word === "ready" ? "well" : word === "unknown" ? "unknown" : "changing";
-}
-
-/** How many members there are, and who leads them. */
-export function membersWords({ machines, members, leader }: WatchedCluster): string {
-  const leading = [...machines.values()].find(({ role }) => role === "leader");
-  const count = plural(members.size, "member");
-  if (leader === null) return `${count}, no leader`;
-
-  return leading ? `${count}, leader ${callMachine(leading)}` : count;
-}
-
-export const countConditions = (units: Iterable<UnitView>): ReadonlyMap<Condition, number> => {
-  const counts = new Map<Condition, number>();
-  for (const unit of units) {
-    const condition = conditionOfUnit(unit);
-    counts.set(condition, (counts.get(condition) ?? 0) + 1);
-  }
-
-  return counts;
+const machineConditions: Readonly<Record<string, Condition>> = {
+  ready: "well",
+  drained: "resting",
+  unknown: "unknown",
 };
+
+/** The state that `list-machines` prints. */
+export function showMachine(machine: MachineView): Shown {
+  const words = machineState(machine);
+  const isTrouble = isUnavailable(machine) || Boolean(machine.drain?.stuck.length);
+  return { condition: isTrouble ? "trouble" : (machineConditions[words] ?? "changing"), words };
+}
+
+/** Replaces the IDs of machines with their names. An ID in a path stays. */
+export const withoutIds = (text: string, machines: WatchedCluster["machines"]): string =>
+  text
+    .replaceAll(/ \([0-9a-f]{32}(, [^)]*)?\)/g, "")
+    .replaceAll(/(?<![\w/.@-])[0-9a-f]{32}(?![\w/-])/g, (id) => {
+      const machine = machines.get(id);
+      return machine ? callMachine(machine) : id;
+    });
 
 export const sortOrders = ["state", "name", "machine"] as const;
 export type SortOrder = (typeof sortOrders)[number];
@@ -100,10 +101,14 @@ export interface Filter {
 export const locationOf = ({ machine, isGlobal }: UnitView): string =>
   machine ? callMachine(machine) : isGlobal ? "all machines" : "";
 
-const textOf = (unit: UnitView): string =>
-  [unit.name, unit.description, locationOf(unit), stateWords(unit), unit.machine?.address]
-    .join(" ")
-    .toLowerCase();
+const textOf = (unit: UnitView, { words }: Shown): string =>
+  [unit.name, unit.description, locationOf(unit), words, unit.machine?.address].join(" ");
+
+/** Returns a test for whether a line has all words of a search. */
+export function searchFor(text: string): (line: string) => boolean {
+  const words = text.toLowerCase().split(/\s+/);
+  return (line) => words.every((word) => line.toLowerCase().includes(word));
+}
 
 /** Derived units are shown on the page of the unit that they belong to. */
 export const usersUnits = (units: Iterable<UnitView>): readonly UnitView[] =>
@@ -138,26 +143,22 @@ export function derivedUnits(
 export function selectUnits(
   units: Iterable<UnitView>,
   { text, condition, order }: Filter,
+  show: (unit: UnitView) => Shown,
 ): readonly UnitView[] {
-  const words = text
-    .toLowerCase()
-    .split(/\s+/)
-    .filter((word) => word !== "");
-
-  const found = [...units].filter((unit) => {
-    if (condition !== undefined && conditionOfUnit(unit) !== condition) return false;
-    return words.length === 0 || words.every((word) => textOf(unit).includes(word));
-  });
-
-  const rank = (unit: UnitView): string =>
+  const isFound = searchFor(text);
+  const rank = (unit: UnitView, shown: Shown): string =>
     order === "state"
-      ? String(conditions.indexOf(conditionOfUnit(unit)))
+      ? String(conditions.indexOf(shown.condition))
       : order === "machine"
         ? locationOf(unit)
         : "";
 
-  return found
-    .map((unit) => ({ unit, rank: rank(unit) }))
+  return [...units]
+    .flatMap((unit) => {
+      const shown = show(unit);
+      const isMeant = shown.condition === (condition ?? shown.condition) && isFound(textOf(unit, shown));
+      return isMeant ? { unit, rank: rank(unit, shown) } : [];
+    })
     .sort((a, b) => compareNames(a.rank, b.rank) || compareNames(a.unit.name, b.unit.name))
     .map(({ unit }) => unit);
 }
@@ -179,16 +180,15 @@ export interface Notice {
 const consequences: readonly string[] = ["unit-unreachable", "unit-waiting"];
 
 /** The problems that need attention, one entry for each cause. */
-export function noticesIn(cluster: WatchedCluster, events: readonly EventView[] = []): readonly Notice[] {
-  const problems = findProblems({
-    leader: cluster.leader,
-    members: [...cluster.members.values()],
-    machines: [...cluster.machines.values()],
-    units: [...cluster.units.values()],
-    volumes: [...cluster.volumes.values()],
-  }).filter(needsAttention);
-
-  const { causes, affected } = foldIntoMachines(cluster, foldIntoOwners(cluster, problems));
+export function noticesIn(
+  cluster: WatchedCluster,
+  problems: readonly Problem[],
+  events: readonly EventView[],
+): readonly Notice[] {
+  const { causes, affected } = foldIntoMachines(
+    cluster,
+    foldIntoOwners(cluster, problems.filter(needsAttention)),
+  );
 
   const suspectedAt = (id: string): number | undefined => {
     const event = events.findLast(({ kind, machine }) => machine === id && kind === "suspect");
@@ -209,7 +209,7 @@ export function noticesIn(cluster: WatchedCluster, events: readonly EventView[] 
       ...(subject === undefined ? {} : { machine: subject }),
       ...(kind === "machine-unavailable" && hit ? { affected: hit } : {}),
       what: summary,
-      ...(detail === undefined ? {} : { why: detail }),
+      ...(detail === undefined ? {} : { why: withoutIds(detail, cluster.machines) }),
       ...(Number.isFinite(sinceMs) ? { sinceMs } : {}),
     });
   }

@@ -5,7 +5,8 @@
 import type { EventView } from "../contract/member.ts";
 import type { UnitView } from "../contract/unit.ts";
 import { servingStatusOn } from "../contract/unit-status.ts";
-import { isProjectSupport } from "./conditions.ts";
+import { plural, spanWords } from "../contract/words.ts";
+import { isProjectSupport, type Shown, withoutIds } from "./conditions.ts";
 import type { WatchedCluster } from "./watched-cluster.ts";
 
 /** A unit that had to leave a lost machine. */
@@ -35,11 +36,14 @@ export interface Outage {
   readonly backMs?: number;
   /** When all services were ready again; undefined: one is not yet. */
   readonly overMs?: number;
+  /** It may have begun earlier, or ended later, than is known. */
+  readonly isLowerBound?: true;
 }
 
 interface Draft {
   readonly machine: string;
-  readonly sinceMs: number;
+  sinceMs: number;
+  isLowerBound?: true;
   readonly why: string;
   lostMs?: number;
   proof?: string;
@@ -89,6 +93,9 @@ export function outagesIn(
   /** The latest failover of each unit. */
   const arrivals = new Map<string, Arrival>();
 
+  /** The last release or restart of each unit, which says why it was down if its machine was never suspect. */
+  const interruptions = new Map<string, EventView>();
+
   const note = (unit: string, arrival: Arrival): void => {
     arrival.outage.units.set(unit, arrival);
     arrivals.set(unit, arrival);
@@ -102,11 +109,13 @@ export function outagesIn(
     const draft = isAfterReboot ? returned.get(machine) : open.get(machine);
     if (kind === "machine-up") returned.set(machine, draft);
 
+    if (kind === "released" || kind === "restarted") interruptions.set(unit, event);
+
     if (kind === "recovered" && since !== undefined) {
-      noteRecovery(
-        drafts.filter(({ sinceMs }) => sinceMs >= since),
-        event,
-      );
+      const passed = drafts.filter(({ sinceMs, units }) => sinceMs >= since && units.has(unit));
+      const own = passed.length > 0 ? undefined : outageInPlace(drafts, interruptions.get(unit), since, at);
+      if (own && failsOver(cluster.units.get(unit))) note(unit, { outage: own, placedMs: at });
+      noteRecovery(own ? [own] : passed, event);
     }
 
     const arrival = arrivals.get(unit);
@@ -151,11 +160,40 @@ export function outagesIn(
 }
 
 /** A service may pass through several machines, and their outages, before it is ready. */
-function noteRecovery(outages: readonly Draft[], { unit = "", machine = "", at }: EventView): void {
+function noteRecovery(
+  outages: readonly Draft[],
+  { unit = "", machine = "", at, since = at, isLowerBound }: EventView,
+): void {
   for (const arrival of outages.flatMap(({ units }) => units.get(unit) ?? [])) {
     arrival.to = machine;
     arrival.healthyMs = at;
   }
+
+  const [first] = outages;
+  if (first)
+    Object.assign(first, { sinceMs: Math.min(first.sinceMs, since) }, isLowerBound && { isLowerBound });
+}
+
+/**
+ * Finds or adds the outage of a service that has not failed over, because its machine returned in time, or because all
+ * members were down as well.
+ */
+function outageInPlace(
+  drafts: Draft[],
+  interruption: EventView | undefined,
+  sinceMs: number,
+  atMs: number,
+): Draft | undefined {
+  const { kind, proof, machine = "", at = atMs } = interruption ?? {};
+  if (at < sinceMs || (kind !== "restarted" && proof !== "new-boot")) return undefined;
+
+  const known = drafts.findLast((draft) => draft.machine === machine && (draft.backMs ?? atMs) >= sinceMs);
+  if (known) return known;
+
+  const why = kind === "restarted" ? "no leader renewed its lease" : "it rebooted";
+  const added: Draft = { machine, sinceMs, why, backMs: at, recordsRecovery: true, units: new Map() };
+  drafts.push(added);
+  return added;
 }
 
 /** Notes what an event says about a unit's start after its failover. Returns true if the failover goes on to another machine. */
@@ -250,8 +288,88 @@ function finish(
     )
     .map((one) => ({ ...one, unit: cluster.units.get(one.unit)?.partOf ?? one.unit }));
 
-  return { ...draft, units: shown, ...(isOver && overMs !== undefined ? { overMs } : {}) };
+  // Without its `recovered` event, only the start of a service is known, and not when it was ready.
+  const isEstimated = moved.some(({ unit, runsMs }) => {
+    const { awaitsRecovery, healthyMs } = units.get(unit) ?? {};
+    return runsMs !== undefined && awaitsRecovery && healthyMs === undefined;
+  });
+
+  return {
+    ...draft,
+    why: withoutIds(draft.why, cluster.machines),
+    ...(draft.proof && { proof: withoutIds(draft.proof, cluster.machines) }),
+    ...(isEstimated && { isLowerBound: true }),
+    units: shown,
+    ...(isOver && overMs !== undefined ? { overMs } : {}),
+  };
 }
 
 const isToRun = (unit: UnitView | undefined): boolean =>
   unit?.desired === "launched" && unit.rests !== "done";
+
+/** How long an outage is shown after its end. */
+const SHOWN_MS = 30 * 60_000;
+
+/** A machine that was removed is no longer expected back. */
+const isMachineAway = ({ machines }: WatchedCluster, { machine, backMs }: Outage): boolean =>
+  backMs === undefined && machines.has(machine);
+
+/** The outages worth showing: first those whose services are down, then those whose machines are, then the recent ones. */
+export function recentOutages(
+  cluster: WatchedCluster,
+  events: readonly EventView[],
+  nowMs: number,
+): readonly Outage[] {
+  const rank = (outage: Outage): number =>
+    outage.overMs === undefined ? 0 : isMachineAway(cluster, outage) ? 1 : 2;
+
+  const isShown = (outage: Outage): boolean => {
+    const { machine, units, overMs = 0, backMs = 0, lostMs } = outage;
+
+    // A planned reboot is no outage, unless a unit is down for it.
+    if (units.length === 0 && cluster.machines.get(machine)?.isRebooting) return false;
+    if (rank(outage) < 2) return true;
+
+    return (lostMs !== undefined || units.length > 0) && nowMs - Math.max(overMs, backMs) < SHOWN_MS;
+  };
+
+  return outagesIn(cluster, events, nowMs)
+    .filter(isShown)
+    .sort((a, b) => rank(a) - rank(b));
+}
+
+/** An outage is resolved only if its machine and all of its services are back, with their data. */
+export function showOutage(cluster: WatchedCluster, outage: Outage, nowMs: number): Shown {
+  const { machine, sinceMs, overMs, backMs, units, isLowerBound } = outage;
+  const span = (untilMs: number): string =>
+    `${isLowerBound ? "at least " : ""}${spanWords(Math.max(0, untilMs - sinceMs))}`;
+  if (overMs === undefined) return { condition: "trouble", words: `ongoing for ${span(nowMs)}` };
+
+  const losses = [...cluster.units.values()]
+    .flatMap(({ lostWrites = [] }) => lostWrites)
+    .filter((loss) => loss.machine.id === machine && Date.parse(loss.at) >= sinceMs);
+
+  const unrecovered = units.filter(({ runsMs }) => runsMs === undefined).length;
+  const flaws = [
+    unrecovered > 0 && `${plural(unrecovered, "unit")} not recovered`,
+    losses.length > 0 && `${losses.some(({ changes }) => changes) ? "" : "perhaps "}with lost writes`,
+  ].filter(Boolean);
+
+  const services = units.length > 0 && unrecovered === 0 && `services back after ${span(overMs)}`;
+  if (isMachineAway(cluster, outage)) {
+    return {
+      condition: "changing",
+      words: ["machine still down", services, ...flaws].filter(Boolean).join(", "),
+    };
+  }
+
+  const endMs = Math.max(overMs, backMs ?? 0);
+  const end = `${flaws.length > 0 ? "ended" : "resolved"} after ${span(endMs)}`;
+  const isDownAgain = ["suspect", "lost"].includes(cluster.machines.get(machine)?.status ?? "");
+  return {
+    condition: flaws.length > 0 || isDownAgain ? "resting" : "well",
+    words: [end, endMs > overMs && services, ...flaws, isDownAgain && "but the machine is down again"]
+      .filter(Boolean)
+      .join(", "),
+  };
+}

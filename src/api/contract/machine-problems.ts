@@ -4,6 +4,7 @@
 import type { MachineView } from "./machine.ts";
 import { callMachine, type Problem, problem } from "./problem.ts";
 import type { WatchedMember } from "./watch.ts";
+import { plural } from "./words.ts";
 
 export function* maintenanceProblems(machines: readonly MachineView[]): Generator<Problem> {
   const until = machines.find(({ maintenance }) => maintenance)?.maintenance?.until;
@@ -72,10 +73,24 @@ export const isUnavailable = ({ status, statusReason, isRebooting }: MachineView
 export const isPresumedReachable = ({ status, statusReason }: MachineView): boolean =>
   status === "ready" || (status === "connecting" && statusReason === null);
 
+/** The state of a machine in one word. A drain shows only if it is otherwise ready, and a planned reboot hides any other status. */
+export const machineState = ({ status, drain, isRebooting }: MachineView): string =>
+  isRebooting ? "rebooting" : status !== "ready" || !drain ? status : drain.left > 0 ? "draining" : "drained";
+
+/** Why the machine is in that state, or what comes next. */
+export function machineStateReason({ status, statusReason, drain, isRebooting }: MachineView): string | null {
+  if (isRebooting) return "run flotillactl machine reboot --status to see the progress";
+  if (!drain || (status !== "ready" && statusReason !== null)) return statusReason;
+
+  const { left, stuck } = drain;
+  if (left === 0) return "run flotillactl machine undrain to schedule units on it again";
+  return `${plural(left, "unit")} left${stuck.length > 0 ? `, ${stuck.length} unable to move` : ""}`;
+}
+
 export function* machineProblems(view: MachineView): Generator<Problem> {
-  const { id, address, name, status, statusReason, drain, isRebooting } = view;
+  const { id, address, name, statusReason, drain } = view;
   const machine = { id, address, name };
-  const state = isRebooting ? "rebooting" : status === "ready" && drain ? "drained" : status;
+  const state = machineState(view);
 
   if (state !== "ready") {
     yield problem(

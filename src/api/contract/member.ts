@@ -125,6 +125,10 @@ export const clusterEvent = z.strictObject({
     .number()
     .optional()
     .describe("for `suspect` and `recovered`: when the outage began, on the clock of `at`"),
+  isLowerBound: z
+    .literal(true)
+    .optional()
+    .describe("for `recovered`: the outage may have begun before `since`"),
   reason: z.string().optional().describe("for `suspect`: why the machine is suspect"),
   proof: z.string().optional().describe("for `released`: the kind of proof, as in a unit's history"),
   proven: z.string().optional().describe("for `released`: a description of the proof"),

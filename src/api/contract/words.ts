@@ -20,3 +20,6 @@ export function clockTime(atMs: number, nowMs: number): string {
 /** `4.6 s`, `3 min` */
 export const spanWords = (ms: number): string =>
   ms < 60_000 ? `${(ms / 1000).toFixed(1)} s` : formatTimeSpan(ms);
+
+/** To the second: `2026-01-31T12:00:00Z`. */
+export const shortTime = (text: string): string => text.replace(/\.\d+Z$/, "Z");

@@ -63,7 +63,7 @@ function fieldsOf({ machines, stays }: Context, event: ClusterEvent): Partial<Ev
       return { ...(event.failure && { failure: event.failure }), ...(isFailover && { isFailover }) };
     }
     case "recovered":
-      return { since: event.at - event.downMs };
+      return { since: event.at - event.downMs, ...(event.isLowerBound && { isLowerBound: true }) };
     default:
       return {};
   }

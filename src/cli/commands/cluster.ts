@@ -3,6 +3,7 @@
 
 import type { Command } from "commander";
 import type { Client } from "../../api/client/client.ts";
+import { type Counts, countCluster, formatCount } from "../../api/contract/counts.ts";
 import { type ClusterView, findProblems } from "../../api/contract/health.ts";
 import type { MachinesAnswer } from "../../api/contract/machine.ts";
 import type { MemberView } from "../../api/contract/member.ts";
@@ -105,12 +106,8 @@ export function define(cluster: Command): void {
 }
 
 /** The whole cluster in a few lines: counts and problems. */
-export interface ClusterStatus {
+export interface ClusterStatus extends Counts {
   readonly leader: string | null;
-  readonly members: Count;
-  readonly machines: Count;
-  /** Counts the units that should run. */
-  readonly units: Count;
   readonly replicas: readonly ReplicaSet[];
   /** Absent if no Compose project is launched. */
   readonly projects?: readonly ProjectStatus[];
@@ -128,11 +125,6 @@ interface ProjectStatus {
   /** The services that should run, and those of them that are not healthy. */
   readonly services: readonly string[];
   readonly unhealthy: readonly string[];
-}
-
-interface Count {
-  readonly good: number;
-  readonly all: number;
 }
 
 export const askForStatus = async (client: Client): Promise<ClusterStatus> =>
@@ -168,9 +160,7 @@ export function statusOf(
 
   return {
     leader,
-    members: count(members, ({ status }) => status === "up"),
-    machines: count(machines, ({ status }) => status === "ready"),
-    units: count(units.filter(isLaunched), isHealthy),
+    ...countCluster(cluster),
     replicas: [...countReplicas(units).values()],
     ...(projects.length > 0 && { projects }),
     isHealthy: !findings.some(affectsHealth),
@@ -197,11 +187,6 @@ function asInLists({ kind, unit, machine }: Problem, { machines, units }: Cluste
   return `${unit} has failed on ${failedOn.join(", ")}: flotillactl journal ${unit}`;
 }
 
-const count = <Item>(items: readonly Item[], isCounted: (item: Item) => boolean): Count => ({
-  good: items.filter(isCounted).length,
-  all: items.length,
-});
-
 /** A thousand units may wait for one missing machine. */
 const LINES_MAX = 30;
 
@@ -210,11 +195,10 @@ export function formatStatus(
   views: readonly UnitView[],
 ): string[] {
   const launched = views.filter(isLaunched);
-  const of = ({ good, all }: Count) => `${good} of ${all}`;
   return [
-    `members   ${of(members)} up, ${leader === null ? "no leader" : `leader ${leader}`}`,
-    `machines  ${of(machines)} ready`,
-    `units     ${of(units)} ${healthWord(launched)}`,
+    `members   ${formatCount(members)} up, ${leader === null ? "no leader" : `leader ${leader}`}`,
+    `machines  ${formatCount(machines)} ready`,
+    `units     ${formatCount(units)} ${healthWord(launched)}`,
     ...replicas.map(({ template, healthy, desired }) => {
       const word = healthWord(launched.filter(({ replicaOf }) => replicaOf === template));
       return `replicas  ${healthy} of ${desired} ${word}: ${template}`;

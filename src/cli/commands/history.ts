@@ -2,7 +2,9 @@
 // --contents, --revision or --diff it shows the unit's earlier definitions instead.
 
 import { type Command, Option } from "commander";
+import { lossNotes, outageNotes } from "../../api/client/history-notes.ts";
 import type { HistoryAnswer, HistoryEntryView } from "../../api/contract/unit.ts";
+import { shortTime } from "../../api/contract/words.ts";
 import { isProjectService } from "../../features/containers/decisions/project-units.ts";
 import { type Comparison, comparisonIn, revisionIn } from "../../features/rollouts/commands/revision.ts";
 import { formatMachine, nameColumn } from "../machines/names.ts";
@@ -24,9 +26,6 @@ export interface HistoryOptions {
   readonly diff?: Comparison;
 }
 
-/** To the second: `2026-01-31T12:00:00Z`. */
-export const shortTime = (text: string) => text.replace(/\.\d+Z$/, "Z");
-
 type Column = (entry: HistoryEntryView, unit: string, isFull: boolean) => string;
 
 const columns: Readonly<Record<string, Column>> = {
@@ -40,35 +39,14 @@ const columns: Readonly<Record<string, Column>> = {
   why: ({ why, until }) => why ?? (until === null ? "current placement" : "-"),
 };
 
-function tellNotes(answers: readonly HistoryAnswer[]): void {
-  for (const { unit, isGlobal, stays } of answers) {
-    for (const { since, missingMs } of stays.toReversed()) {
-      if (missingMs) {
-        tell(
-          `Unit ${unit} may have lost up to ${(missingMs / 1000).toFixed(1)} s of writes at ${shortTime(since)}, when it was restored from a snapshot.`,
-        );
-      }
-    }
+function tellNotes(answer: HistoryAnswer): void {
+  const { unit, isGlobal, stays } = answer;
+  for (const note of [...lossNotes(answer), ...outageNotes(answer)]) tell(note);
 
-    for (const { since, awayMs, isAwayLowerBound } of stays.toReversed()) {
-      if (isAwayLowerBound && awayMs !== null) {
-        tell(
-          `Unit ${unit} was away for at least ${(awayMs / 1000).toFixed(1)} s before ${shortTime(since)}; no leader saw that outage begin.`,
-        );
-      }
-    }
-
-    for (const { since, downMs } of stays.flatMap(({ outages = [] }) => outages).reverse()) {
-      const period =
-        downMs === null ? "has been down since" : `was down for ${(downMs / 1000).toFixed(1)} s from`;
-      tell(`Unit ${unit} ${period} ${shortTime(since)}, because no leader renewed its lease.`);
-    }
-
-    if (isGlobal) {
-      tell(`Unit ${unit} is global: it runs on every eligible machine and has no placement history.`);
-    } else if (stays.length === 0) {
-      tell(`Unit ${unit} has never been scheduled.`);
-    }
+  if (isGlobal) {
+    tell(`Unit ${unit} is global: it runs on every eligible machine and has no placement history.`);
+  } else if (stays.length === 0) {
+    tell(`Unit ${unit} has never been scheduled.`);
   }
 }
 
@@ -130,6 +108,6 @@ shown.`,
 
       const header = options.legend ? [chosen.map(({ name }) => name.toUpperCase())] : [];
       printLines(formatTable([...header, ...withoutRepeatedRows(cells, given)]));
-      tellNotes(answers);
+      for (const answer of answers) tellNotes(answer);
     });
 }

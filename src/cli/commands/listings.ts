@@ -3,6 +3,7 @@
 
 import type { Command } from "commander";
 import type { MachineView } from "../../api/contract/machine.ts";
+import { machineState, machineStateReason } from "../../api/contract/machine-problems.ts";
 import { describeProblem } from "../../api/contract/problem.ts";
 import type { Observed, UnitView } from "../../api/contract/unit.ts";
 import { formatCpu, formatSize } from "../../core/unit/values.ts";
@@ -137,15 +138,6 @@ const unitFileListing: Listing<UnitView> = {
   }),
 };
 
-/** Shows a drain only for machines that are otherwise ready. A planned reboot hides any other status. */
-const shownStatus = ({ status, drain, isRebooting }: MachineView): string =>
-  isRebooting ? "rebooting" : status !== "ready" || !drain ? status : drain.left > 0 ? "draining" : "drained";
-
-const drainReason = ({ left, stuck }: NonNullable<MachineView["drain"]>): string => {
-  if (left === 0) return "run flotillactl machine undrain to schedule units on it again";
-  return `${left} ${left === 1 ? "unit" : "units"} left${stuck.length > 0 ? `, ${stuck.length} unable to move` : ""}`;
-};
-
 const machineListing: Listing<MachineView> = {
   columns: {
     machine: (machine, isFull) => formatId(machine.id, isFull),
@@ -156,8 +148,8 @@ const machineListing: Listing<MachineView> = {
         .sort()
         .map((key) => `${key}=${metadata[key]}`)
         .join(","),
-    status: shownStatus,
-    state: shownStatus,
+    status: machineState,
+    state: machineState,
     role: (machine) => machine.role ?? "-",
     witness: ({ isWitness }) => (isWitness ? "yes" : "no"),
     units: (machine) => String(machine.units),
@@ -198,16 +190,11 @@ const machineListing: Listing<MachineView> = {
 /** fleet removes an absent machine from the list. Here it stays in the list, so a warning says that it is absent. */
 export function machineNotes(machines: readonly MachineView[]): string[] {
   return machines
-    .filter((machine) => shownStatus(machine) !== "ready")
+    .filter((machine) => machineState(machine) !== "ready")
     .map((machine) => {
-      const why = machine.isRebooting
-        ? "run flotillactl machine reboot --status to see the progress"
-        : machine.drain
-          ? drainReason(machine.drain)
-          : machine.statusReason;
-
+      const why = machineStateReason(machine);
       const reason = why === null ? "" : `: ${why}`;
-      return `Warning: machine ${callMachine(machine)} is ${shownStatus(machine)}${reason}`;
+      return `Warning: machine ${callMachine(machine)} is ${machineState(machine)}${reason}`;
     });
 }
 

@@ -4,25 +4,22 @@
 
 import { emitKeypressEvents, type Key } from "node:readline";
 import type { Command } from "commander";
-import type { Condition } from "../../api/client/conditions.ts";
+import { type Assessment, assess } from "../../api/client/assessment.ts";
 import {
-  conditionOfMachine,
-  conditionOfUnit,
+  type Condition,
   conditions,
-  machineWord,
-  membersWords,
   type Notice,
-  noticesIn,
   selectUnits,
-  stateWords,
+  showMachine,
+  withoutIds,
 } from "../../api/client/conditions.ts";
-import { type Outage, outagesIn } from "../../api/client/outages.ts";
-import { emptyCluster, type WatchedCluster } from "../../api/client/watched-cluster.ts";
+import { type Outage, showOutage } from "../../api/client/outages.ts";
+import { emptyCluster, type WatchedCluster, withoutObservations } from "../../api/client/watched-cluster.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
 import type { EventView } from "../../api/contract/member.ts";
 import { callMachine } from "../../api/contract/problem.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
-import { clockTime, compareNames, plural, spanWords } from "../../api/contract/words.ts";
+import { clockTime, compareNames, spanWords } from "../../api/contract/words.ts";
 import { EVENTS_MAX } from "../../core/cluster/events.ts";
 import { formatCpu, formatSize } from "../../core/unit/values.ts";
 import { onExit } from "../exit.ts";
@@ -49,8 +46,6 @@ export interface Line {
   readonly condition?: Condition;
 }
 
-/** How long an outage is shown after it ends, in milliseconds. */
-const OUTAGE_MS = 30 * 60_000;
 const EVENTS = 3;
 
 /** The largest share of the screen for problems, and for machines. */
@@ -61,26 +56,23 @@ const GAP = 2;
 
 /** The cluster on one screen: problems, machines, units and recent events. */
 export function drawCluster(
-  cluster: WatchedCluster,
+  watched: WatchedCluster,
   events: readonly EventView[],
   frame: Frame,
 ): readonly Line[] {
   const { height, nowMs } = frame;
   const share = Math.max(3, Math.floor(height * SHARE));
-  const notices = noticesIn(cluster, events);
-  const isRecent = ({ overMs }: Outage): boolean => overMs === undefined || nowMs - overMs < OUTAGE_MS;
+  const cluster = watched.leader === null ? withoutObservations(watched) : watched;
+  const { verdict, summary, notices, losses, outages, show } = assess(cluster, events, nowMs);
 
   const alarms = [
-    ...outagesIn(cluster, events, nowMs)
-      .filter(isRecent)
-      .map((outage) => outageLine(cluster, outage, nowMs)),
-    ...notices.map((notice) => noticeLine(notice, nowMs)),
+    ...[...notices, ...losses].map((notice) => noticeLine(notice, nowMs)),
+    ...outages.map((outage) => outageLine(cluster, outage, nowMs)),
   ];
 
-  const verdict = notices.length === 0 ? "Cluster is healthy" : `Needs attention: ${notices.length}`;
   const above: Line[] = [
-    { text: `${clockTime(nowMs, nowMs)}  ${verdict}`, condition: notices.length === 0 ? "well" : "trouble" },
-    { text: summaryOf(cluster) },
+    { text: `${clockTime(nowMs, nowMs)}  ${verdict.words}`, condition: verdict.condition },
+    { text: summary },
     ...shorten(alarms, share),
     { text: "" },
     ...machineLines(cluster, share),
@@ -88,34 +80,20 @@ export function drawCluster(
   ];
 
   const below = events.slice(-EVENTS).map(({ at, message, text = message }): Line => {
-    return { text: `${clockTime(at, nowMs)}  ${text.replace(/ \([0-9a-f]{32}\)/g, "")}` };
+    return { text: `${clockTime(at, nowMs)}  ${withoutIds(text, cluster.machines)}` };
   });
   const room = height - above.length - below.length - 1;
 
-  return [...above, ...unitLines(cluster, frame, Math.max(2, room)), { text: "" }, ...below].slice(0, height);
+  return [...above, ...unitLines(cluster, show, frame, Math.max(2, room)), { text: "" }, ...below].slice(
+    0,
+    height,
+  );
 }
 
-const summaryOf = (cluster: WatchedCluster): string =>
-  [plural(cluster.machines.size, "machine"), plural(cluster.units.size, "unit"), membersWords(cluster)].join(
-    ", ",
-  );
-
-function outageLine({ machines }: WatchedCluster, outage: Outage, nowMs: number): Line {
-  const { machine, sinceMs, lostMs, overMs, units } = outage;
-  const known = machines.get(machine);
-  const name = known ? callMachine(known) : machine.slice(0, 8);
-  const [from, count] = [`${clockTime(sinceMs, nowMs)}  ${name}`, plural(units.length, "unit")];
-
-  if (lostMs === undefined && overMs === undefined) {
-    return {
-      text: `${from} is unreachable. Its units will fail over once they are proven to have stopped`,
-      condition: "changing",
-    };
-  }
-
-  if (overMs === undefined) return { text: `${from} is lost: failing over ${count}`, condition: "changing" };
-  const end = units.length === 0 ? "recovered" : `was lost: ${count} failed over`;
-  return { text: `${from} ${end} after ${spanWords(overMs - sinceMs)}` };
+function outageLine(cluster: WatchedCluster, outage: Outage, nowMs: number): Line {
+  const name = callMachine(cluster.machines.get(outage.machine) ?? { id: outage.machine, address: "" });
+  const { condition, words } = showOutage(cluster, outage, nowMs);
+  return { text: `${clockTime(outage.sinceMs, nowMs)}  Outage of ${name}: ${words}`, condition };
 }
 
 function noticeLine(
@@ -125,11 +103,14 @@ function noticeLine(
   const name = first === undefined ? "" : `${first}${others.length > 0 ? ` and ${others.length} more` : ""} `;
   const since = sinceMs === undefined ? "" : `, since ${clockTime(sinceMs, nowMs)}`;
   const effect = affected ? `; affects ${affected.join(", ")}` : "";
-  return { text: `! ${name}${what}${since}${why ? `: ${why}` : ""}${effect}`, condition: "trouble" };
+  return {
+    text: `! ${name}${what}${since}${why ? `: ${why.replaceAll(/\s*\n\s*/g, " ")}` : ""}${effect}`,
+    condition: "trouble",
+  };
 }
 
 function machineLines({ machines }: WatchedCluster, room: number): readonly Line[] {
-  const rankOf = (machine: MachineView): number => conditions.indexOf(conditionOfMachine(machine));
+  const rankOf = (machine: MachineView): number => conditions.indexOf(showMachine(machine).condition);
   const sorted = [...machines.values()].sort(
     (a, b) => rankOf(a) - rankOf(b) || compareNames(callMachine(a), callMachine(b)),
   );
@@ -140,13 +121,13 @@ function machineLines({ machines }: WatchedCluster, room: number): readonly Line
     return {
       cells: [
         callMachine(machine),
-        machineWord(machine) + wait,
+        showMachine(machine).words + wait,
         role ?? "-",
         String(units),
         `${formatSize(reserved.memoryBytes)}/${capacity ? formatSize(capacity.memoryBytes) : "?"}`,
         `${formatCpu(reserved.cpuMilli)}/${capacity?.cpus ?? "?"}`,
       ],
-      condition: conditionOfMachine(machine),
+      condition: showMachine(machine).condition,
     };
   });
 
@@ -159,20 +140,25 @@ function machineLines({ machines }: WatchedCluster, room: number): readonly Line
 
 function unitLines(
   { units }: WatchedCluster,
+  show: Assessment["show"],
   { filter, scrolled, nowMs }: Frame,
   room: number,
 ): readonly Line[] {
-  const all = selectUnits(units.values(), { text: filter, order: "state" });
+  const all = selectUnits(units.values(), { text: filter, order: "state" }, show);
   const left = all.slice(Math.max(0, Math.min(scrolled, all.length - room + 1)));
   const seen = left.length < room ? left : left.slice(0, room - 2);
-  const rows = seen.map((unit): Row => ({ cells: cellsOf(unit, nowMs), condition: conditionOfUnit(unit) }));
+  const rows = seen.map((unit): Row => {
+    const { condition, words } = show(unit);
+    return { cells: cellsOf(unit, words, nowMs), condition };
+  });
+
   const lines = alignRows(["UNIT", "MACHINE", "STATE", "SINCE", ""], rows);
 
   return seen === left ? lines : [...lines, { text: `and ${left.length - seen.length} more` }];
 }
 
 /** The cells of a unit's row: its machine, its status and a remark. */
-function cellsOf(unit: UnitView, nowMs: number): string[] {
+function cellsOf(unit: UnitView, state: string, nowMs: number): string[] {
   const { name, machine, isGlobal, observed, pending, health } = unit;
   const { since } = observed[0] ?? {};
   const isAlone = observed.length === 1 && since !== undefined;
@@ -180,9 +166,9 @@ function cellsOf(unit: UnitView, nowMs: number): string[] {
   return [
     name,
     machine ? callMachine(machine) : isGlobal ? "all machines" : "-",
-    stateWords(unit),
+    state,
     isAlone ? clockTime(Date.parse(since), nowMs) : "-",
-    pending ?? (health?.status === "unhealthy" ? `unhealthy: ${health.reason}` : ""),
+    pending ?? (health?.status === "unhealthy" ? (health.reason ?? "") : ""),
   ];
 }
 

@@ -7,6 +7,9 @@ export const volumeStatus = z
   .strictObject({
     state: z.enum(["creating", "mirrored", "degraded", "rebuilding", "waiting"]),
     copies: z.int().describe("how many copies have every acknowledged write"),
+    holders: z
+      .array(z.strictObject({ machine: z.string().describe("the machine ID"), isCurrent: z.boolean() }))
+      .describe("where the copies are, and whether each is known to have every acknowledged write"),
     bytes: z.number(),
     usedBytes: z.number().nullable().describe("null while it is not mounted"),
     isFull: z.boolean().describe("it is nearly full, and cannot grow"),

@@ -1,5 +1,7 @@
+// The words for the state of a unit or project, which `ps`, `why`, `top` and the web UI all use.
+
 import type { Observed, UnitView } from "../../../api/contract/unit.ts";
-import { servingStatusOn } from "../../../api/contract/unit-status.ts";
+import { isRunning, processStatus, servingStatusOn } from "../../../api/contract/unit-status.ts";
 import { PAUSED_REASON } from "../../containers/options/compose.ts";
 import type { CheckFailure } from "../routes/contract.ts";
 
@@ -41,6 +43,29 @@ export function serviceStateOn(unit: UnitView, on: Observed | undefined): Servic
   if (unit.health?.reason === PAUSED_REASON) return "paused";
 
   return on.sub === "exited" ? "exited" : "running";
+}
+
+/** The most informative observation of a unit: a failed one, or else a running one. */
+export const mainObservation = ({ observed }: UnitView): Observed | undefined =>
+  observed.find((on) => processStatus(on).state === "failed") ?? observed.find(isRunning) ?? observed[0];
+
+export const isFailing = (unit: UnitView): boolean =>
+  servingStatusOn(unit, mainObservation(unit)).state === "failed" ||
+  serviceStateOn(unit, mainObservation(unit)) === "crashing";
+
+/** The state of a unit in one word, with the result of its health check. */
+export function stateOf(unit: UnitView): string {
+  const state = serviceStateOn(unit, mainObservation(unit));
+  return state === "running" && unit.health?.status === "unhealthy" ? "unhealthy" : state;
+}
+
+/** `1 crashing, 2 running` */
+export function countStates(containers: readonly UnitView[]): string {
+  const states = containers.toSorted((a, b) => Number(isFailing(b)) - Number(isFailing(a))).map(stateOf);
+  const counts = [...new Set(states)].map(
+    (state) => `${states.filter((one) => one === state).length} ${state}`,
+  );
+  return counts.join(", ") || "no containers";
 }
 
 export const describeCheck = (heading: string, { command, reason, output }: CheckFailure): string[] => [

@@ -2,8 +2,7 @@
 // that text, often with the command to run next. ../routes/why.ts supplies the facts.
 
 import type { MachineRef } from "../../../api/contract/common.ts";
-import type { HistoryEntryView, Observed, UnitView } from "../../../api/contract/unit.ts";
-import { isRunning, processStatus, servingStatusOn } from "../../../api/contract/unit-status.ts";
+import type { HistoryEntryView, UnitView } from "../../../api/contract/unit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { basisOf, wasMovedManually } from "../../../cli/units/earlier-sentences.ts";
 import { formatFailoverDelay, formatSize, formatTimeSpan } from "../../../core/unit/values.ts";
@@ -16,24 +15,6 @@ import type { WhyAnswer } from "../routes/why.ts";
 import { foldReasons, shortName, someOf } from "./reasons.ts";
 
 export type CheckedAnswer = WhyAnswer & { readonly check?: CheckFailure | null | undefined };
-
-export const isFailing = (unit: UnitView): boolean =>
-  servingStatusOn(unit, mainObservation(unit)).state === "failed" ||
-  serviceStateOn(unit, mainObservation(unit)) === "crashing";
-
-export function stateOf(unit: UnitView): string {
-  const state = serviceStateOn(unit, mainObservation(unit));
-  return state === "running" && unit.health?.status === "unhealthy" ? "unhealthy" : state;
-}
-
-/** `1 crashing, 2 running` */
-export function countStates(containers: readonly UnitView[]): string {
-  const states = containers.toSorted((a, b) => Number(isFailing(b)) - Number(isFailing(a))).map(stateOf);
-  const counts = [...new Set(states)].map(
-    (state) => `${states.filter((one) => one === state).length} ${state}`,
-  );
-  return counts.join(", ") || "no containers";
-}
 
 /** Explains a unit, with suggested commands. `journal` is the end of its journal, if it has failed. */
 export function explain(answer: CheckedAnswer, journal: readonly string[], nowMs: number): string[] {
@@ -83,10 +64,6 @@ function explainVerification(unit: string, backup: BackupView, nowMs: number): s
 }
 
 export const suggest = (command: string): string => `    flotillactl ${command}`;
-
-/** The most informative observation of a unit: a failed one, or else a running one. */
-export const mainObservation = ({ observed }: UnitView): Observed | undefined =>
-  observed.find((on) => processStatus(on).state === "failed") ?? observed.find(isRunning) ?? observed[0];
 
 export function explainState({ unit, stays, machineProblem }: WhyAnswer, nowMs: number): string[] {
   const { name, desired, machine, observed, rests } = unit;

@@ -13,17 +13,14 @@ import { describeError } from "../../../util/error.ts";
 import { otherMembersOf } from "../../containers/commands/compose-project.ts";
 import { isProject, isProjectService } from "../../containers/decisions/project-units.ts";
 import { lastOutputOf } from "../../diagnosis/commands/log-reader.ts";
+import { countStates, isFailing, mainObservation, stateOf } from "../../diagnosis/commands/service-state.ts";
 import { killProblem } from "../../memory/routes/problems.ts";
 import {
   type CheckedAnswer,
-  countStates,
   explain,
   explainCause,
   explainDetails,
   explainState,
-  isFailing,
-  mainObservation,
-  stateOf,
   suggest,
 } from "./explanation.ts";
 import { shortName } from "./reasons.ts";

@@ -2,8 +2,9 @@
 // history`.
 
 import type { Command } from "commander";
+import { shortTime } from "../../../api/contract/words.ts";
 import { formatContents } from "../../../cli/commands/cat.ts";
-import { type HistoryOptions, shortTime } from "../../../cli/commands/history.ts";
+import type { HistoryOptions } from "../../../cli/commands/history.ts";
 import { chooseColumns, formatHash } from "../../../cli/output/listing.ts";
 import { withoutRepeatedRows } from "../../../cli/output/project-rows.ts";
 import { formatTable } from "../../../cli/output/table.ts";
@@ -14,17 +15,16 @@ import { isProjectService } from "../../containers/decisions/project-units.ts";
 import type { RevisionsAnswer, RevisionView } from "../routes/hooks.ts";
 import { revisionNotFound } from "../state/revisions.ts";
 import { differenceOfRevisions, isCurrent } from "./revision.ts";
+import { describeRevision } from "./revision-state.ts";
 
 type Column = (revision: RevisionView, unit: string, isFull: boolean) => string;
-
-const words = { current: "current", trial: "on trial", former: "former", "not-kept": "not kept" } as const;
 
 const columns: Readonly<Record<string, Column>> = {
   unit: (_, unit) => unit,
   revision: ({ number }) => String(number),
   since: ({ since }) => (since === null ? "-" : shortTime(since)),
   hash: ({ hash }, _, isFull) => formatHash(hash, isFull),
-  state: ({ status, reason }) => words[status] + (reason === null ? "" : `: ${reason}`),
+  state: describeRevision,
 };
 
 /** Lists the revisions of units, prints one revision of each, or compares two. */

@@ -35,6 +35,7 @@ const RECHECK_MS = 5_000;
 const notCreated = {
   state: "creating",
   copies: 0,
+  holders: [],
   usedBytes: null,
   isFull: false,
   progress: null,

@@ -151,7 +151,14 @@ export function describeVolume(
     !deleted.includes(machine) &&
     (seen.reportOf(machine)?.disk ?? "current") === "current";
 
-  const copies = (phase === "mirrored" && secondary ? [primary, secondary] : [primary]).filter(isGood).length;
+  const current = (phase === "mirrored" && secondary ? [primary, secondary] : [primary]).filter(isGood);
+  const copies = current.length;
+  const waiting = whyWaiting(view, name, volume, seen);
+  const isUsable = waiting === undefined && phase !== "creating";
+  const holders = [primary, secondary ?? []]
+    .flat()
+    .map((copy) => ({ machine: copy.machine, isCurrent: isUsable && current.includes(copy) }));
+
   const [problem = null] = [primary, secondary ?? []].flat().flatMap(({ machine }) => {
     const text = seen.reportOf(machine)?.problem;
     if (text === undefined) return [];
@@ -159,8 +166,7 @@ export function describeVolume(
   });
 
   const usedBytes = own?.usedBytes ? own.bytes - own.availableBytes : null;
-  const status = { copies, bytes, usedBytes, isFull, progress: null, problem };
-  const waiting = whyWaiting(view, name, volume, seen);
+  const status = { copies, holders, bytes, usedBytes, isFull, progress: null, problem };
   if (waiting !== undefined) return { ...status, state: "waiting", copies: 0, problem: waiting };
   if (phase === "creating") return { ...status, state: "creating", copies: 0 };
   if (copies === 2) return { ...status, state: "mirrored" };
