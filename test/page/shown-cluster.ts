@@ -2,6 +2,7 @@ import { createHash, randomUUID } from "node:crypto";
 import { bundlePage } from "../../src/build/bundle-page.mjs";
 import { servePage } from "../../src/cli/commands/ui.ts";
 import type { Role } from "../../src/core/cluster/credentials.ts";
+import type { Enrolment } from "../../src/core/cluster/state.ts";
 import { systemClock } from "../../src/util/clock.ts";
 import { type ServedCluster, served } from "../api/served.ts";
 import { machine } from "../core/cluster/state.ts";
@@ -10,11 +11,14 @@ import { machine } from "../core/cluster/state.ts";
 export interface ShownCluster extends ServedCluster {
   /** The page's address for somebody with this role. */
   addressFor(role: Role): Promise<string>;
+  /** Lets time pass, while the machines keep reporting their clocks. */
+  advance(ms: number): Promise<void>;
   /** Ends the servers of those addresses. */
   disconnect(): void;
 }
 
 const TICK_MS = 50;
+const STEP_MS_MAX = 4 * TICK_MS;
 
 /** Machines `w1` to `wN`. */
 export const enrolments = (count: number) =>
@@ -36,9 +40,12 @@ export const manyUnits: Readonly<Record<string, string>> = {
   "srv-d.mount": "[Mount]\nWhat=/dev/d\nWhere=/srv/d\nType=ext4\n",
 };
 
-/** The time of the machines is that of the browser. */
-export async function showCluster(machines: number): Promise<ShownCluster> {
-  const cluster = await served(enrolments(machines), {
+/** The time of the machines is that of the browser. With `isPaused`, it passes only in `advance`. */
+export async function showCluster(
+  machines: number | readonly Enrolment[],
+  isPaused = false,
+): Promise<ShownCluster> {
+  const cluster = await served(typeof machines === "number" ? enrolments(machines) : machines, {
     page: await bundlePage(),
     front: { clock: systemClock },
   });
@@ -48,16 +55,23 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
   const beganMs = Date.now() - cluster.clock.now();
   Object.assign(cluster.clock, { wall: () => beganMs + cluster.clock.now() });
 
-  let isOver = false;
+  const advance = async (ms: number): Promise<void> => {
+    for (let leftMs = ms; leftMs > 0; leftMs -= STEP_MS_MAX) {
+      // Leases are renewed from a machine's last reading of its clock.
+      const reading = { machineCs: Math.floor(cluster.clock.now() / 10), receivedAtMs: cluster.clock.now() };
+      for (const { link } of Object.values(cluster.machines)) Object.assign(link.reading, reading);
+      await cluster.pass(Math.min(leftMs, STEP_MS_MAX));
+    }
+  };
+
+  let isOver = isPaused;
   const going = (async () => {
     for (let last = performance.now(); !isOver; ) {
       await new Promise((resolve) => setTimeout(resolve, TICK_MS));
       const now = performance.now();
 
-      // Leases are renewed from a machine's last reading of its clock. On a busy host time goes slower here.
-      const reading = { machineCs: Math.floor(cluster.clock.now() / 10), receivedAtMs: cluster.clock.now() };
-      for (const { link } of Object.values(cluster.machines)) Object.assign(link.reading, reading);
-      await cluster.pass(Math.min(now - last, 4 * TICK_MS));
+      // On a busy host time goes slower here.
+      await advance(Math.min(now - last, STEP_MS_MAX));
       last = now;
     }
   })();
@@ -79,6 +93,7 @@ export async function showCluster(machines: number): Promise<ShownCluster> {
       servers.push(server);
       return server.address;
     },
+    advance,
     disconnect,
     end: async () => {
       isOver = true;
