@@ -4,12 +4,12 @@ import type { VNode } from "preact";
 import { withoutIds } from "../api/client/conditions.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import type { BackupView } from "../features/datasets/routes/backup-view.ts";
-import { describeReady, isReady, restrictTo } from "../features/readiness/commands/report.ts";
+import { describeSelection, isReady, restrictTo } from "../features/readiness/commands/report.ts";
 import type { ReadyAnswer } from "../features/readiness/routes/contract.ts";
 import type { ViewContext } from "./actions.ts";
 import { fetched, polled, waitingWords } from "./dialog.ts";
 import { assessed } from "./notices.ts";
-import { ago, type Children, facts, h, machineWithState, section, state } from "./pieces.ts";
+import { ago, type Children, facts, h, line, machineWithState, section, state } from "./pieces.ts";
 
 export function copyAge({ nowMs }: ViewContext, backup: BackupView | undefined): Children {
   const fault = backup?.problem ? "damaged" : backup?.failingSince ? "failing" : backup?.isLate && "overdue";
@@ -21,19 +21,15 @@ export function copyAge({ nowMs }: ViewContext, backup: BackupView | undefined):
 
 /** The copies of the data of these units, if they have any. */
 export function copies(context: ViewContext, units: readonly UnitView[]): VNode | null {
-  const line = (...inner: readonly Children[]): VNode => h("span", { class: "line" }, inner);
   const first = <Key extends keyof UnitView>(key: Key) => units.find((unit) => unit[key])?.[key];
-  const [dataset, backup, archive, volume] = [
-    first("dataset"),
-    first("backup"),
-    first("archive"),
-    first("syncVolume"),
-  ];
+  const dataset = first("dataset");
+  const backup = first("backup");
+  const volume = first("syncVolume");
   const instances = units.filter(({ replication }) => replication);
   if (!dataset && !backup && !volume && instances.length === 0) return null;
 
   const standby = backup?.copiedTo || backup?.lacksStandby ? backup : undefined;
-  const stored = standby ? archive : (archive ?? backup);
+  const stored = first("archive") ?? (standby ? undefined : backup);
 
   return facts({
     "Newest data": dataset && `${dataset.directory} on ${dataset.machine}`,
@@ -86,9 +82,7 @@ export function readiness(
   const title = "If a machine fails";
   if (!answer) return { report: section(title, null, waitingWords(looked.kind === "here" ? quick : looked)) };
 
-  // The warnings are among the notices.
-  const problems = answer.problems.filter(({ severity }) => severity === "critical");
-  const [verdict = "", ...lines] = describeReady({ ...answer, problems }, context.nowMs, true);
+  const [verdict = "", ...lines] = describeSelection(answer, context.nowMs);
   return {
     isSafe: !failing,
     report: section(

@@ -10,7 +10,7 @@ import {
   recoveryCommand,
 } from "../features/datasets/routes/lost-writes.ts";
 import type { ViewContext } from "./actions.ts";
-import { h, machineLink, time, unitLink } from "./pieces.ts";
+import { card, h, machineLink, time, unitLink } from "./pieces.ts";
 
 export const lossCards = (context: ViewContext, units: readonly UnitView[]): readonly VNode[] =>
   units.flatMap((unit) => unit.lostWrites?.map((loss) => lossCard(context, unit, loss)) ?? []);
@@ -24,15 +24,10 @@ function lossCard({ live, nowMs }: ViewContext, unit: UnitView, loss: LostWrites
       ? ""
       : ` To ${loss.older ? "use them instead" : "read them"}${isReachable ? "" : " when it is back"}:`;
 
-  return h(
-    "section",
+  return card(
     { class: "outage loss", key: `loss ${unit.name} ${at}` },
-    h(
-      "div",
-      { class: "head" },
-      h("h2", {}, unitLink(unit.name, projectOf(unit)), ` ${describeLostWrites(loss)}`),
-      time(Date.parse(at), nowMs),
-    ),
+    [unitLink(unit.name, projectOf(unit)), ` ${describeLostWrites(loss)}`],
+    time(Date.parse(at), nowMs),
     h(
       "p",
       {},

@@ -12,63 +12,47 @@ import type { ViewContext } from "./actions.ts";
 import { machineActions } from "./actions.ts";
 import { assessed, noticeSection } from "./notices.ts";
 import { sortMachines } from "./overview.ts";
-import { type Children, facts, h, latestEvents, machineLink, rowsOf, section, stateMark } from "./pieces.ts";
+import {
+  bar,
+  type Children,
+  facts,
+  h,
+  latestEvents,
+  machineLink,
+  rowsOf,
+  section,
+  soft,
+  stateMark,
+  table,
+  title,
+} from "./pieces.ts";
 import { unitTable } from "./units.ts";
 import { usageOf } from "./usage.ts";
 
-export function machinesView(context: ViewContext): readonly VNode[] {
-  const { cluster } = context.live;
-  const columns = ["Machine", "State", "Units"];
-
-  const row = (machine: MachineView): VNode =>
-    h(
-      "tr",
-      { key: machine.id },
-      h("th", { scope: "row" }, machineLink(machine), h("span", { class: "soft" }, addressOf(machine))),
-      h("td", {}, stateMark(showMachine(machine))),
-      h("td", { class: "number" }, machine.units),
-      h("td", { class: "wide" }, usageOf(context, { machine: machine.id })),
-      h("td", { class: "wide" }, reservation(machine)),
-      h("td", { class: "wide" }, roleOf(machine)),
-    );
-
-  return [
-    h("h1", { tabindex: -1 }, "Machines"),
-    h(
-      "table",
-      { class: "machines" },
-      h(
-        "thead",
-        {},
-        h(
-          "tr",
-          {},
-          columns.map((column) => h("th", { scope: "col" }, column)),
-          ["CPU and memory of services", "Reserved", "Member"].map((column) =>
-            h("th", { scope: "col", class: "wide" }, column),
-          ),
-        ),
-      ),
-      h("tbody", {}, sortMachines(cluster.machines.values()).map(row)),
-    ),
-  ];
-}
-
-const addressOf = ({ address, name }: MachineView): string => (name ? address : "");
-const roleOf = ({ role }: MachineView): string => role ?? "";
+export const machinesView = (context: ViewContext): readonly VNode[] => [
+  title("Machines"),
+  table(
+    "machines",
+    3,
+    ["Machine", "State", "Units", "CPU and memory of services", "Reserved", "Member"],
+    sortMachines(context.live.cluster.machines.values()).map((machine) => [
+      [machineLink(machine), machine.name && soft(machine.address)],
+      stateMark(showMachine(machine)),
+      machine.units,
+      usageOf(context, { machine: machine.id }),
+      reservation(machine),
+      machine.role,
+    ]),
+  ),
+];
 
 /** The share of the machine's memory that its units reserve, if known. */
 function reservation({ capacity, reserved }: MachineView): Children {
   if (!capacity || reserved.memoryBytes === 0) return null;
 
-  const share = Math.min(100, (100 * reserved.memoryBytes) / capacity.memoryBytes);
   return [
     `${(reserved.memoryBytes / GIB).toFixed(1)} of ${(capacity.memoryBytes / GIB).toFixed(1)} GiB `,
-    h(
-      "span",
-      { class: "bar", "aria-hidden": "true" },
-      h("span", { class: "well", style: { width: `${share}%` } }),
-    ),
+    bar("well", reserved.memoryBytes / capacity.memoryBytes),
   ];
 }
 
@@ -76,12 +60,12 @@ function reservation({ capacity, reserved }: MachineView): Children {
 export const addressedMachine = ({ live, address }: ViewContext): MachineView | undefined =>
   machinesKnownAs([...live.cluster.machines.values()], address.name)[0];
 
-export function machineView(context: ViewContext): readonly VNode[] {
+export function machineView(context: ViewContext): readonly (VNode | null)[] {
   const { live, redraw } = context;
   const machine = addressedMachine(context);
   if (!machine) {
     return [
-      h("h1", { tabindex: -1 }, "Unknown machine"),
+      title("Unknown machine"),
       h("p", {}, "This machine is not in the cluster. It may have been removed."),
     ];
   }
@@ -104,20 +88,20 @@ export function machineView(context: ViewContext): readonly VNode[] {
   const { drain, metadata, capacity, fence } = machine;
 
   return [
-    h("h1", { tabindex: -1, key: "title" }, callMachine(machine)),
+    title(callMachine(machine)),
     h(
       "p",
       { class: "lead", key: "state" },
       stateMark(showMachine(machine)),
       reason && ` · ${withoutIds(reason, live.cluster.machines)}`,
     ),
+    machineActions(context, machine),
     noticeSection(
       context,
       notices.filter(
         (one) => one.machine === machine.id || here.some(({ name }) => one.units.includes(name)),
       ),
     ),
-    machineActions(context, machine),
     facts({
       Address: machine.address,
       "Public address": machine.publicAddress,
@@ -142,5 +126,5 @@ export function machineView(context: ViewContext): readonly VNode[] {
     ),
     globals.length > 0 ? section("Global units", null, unitTable(context, globals, { usage })) : null,
     events.length > 0 ? section("Events", null, latestEvents(context, events)) : null,
-  ].filter((one) => one !== null);
+  ];
 }

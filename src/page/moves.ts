@@ -5,7 +5,7 @@ import type { Move } from "../api/client/moves.ts";
 import { spanWords } from "../api/contract/words.ts";
 import { projectOf } from "../features/containers/options/compose.ts";
 import type { ViewContext } from "./actions.ts";
-import { h, machineLink, state, unitLink } from "./pieces.ts";
+import { card, h, machineLink, state, unitLink } from "./pieces.ts";
 
 export function moveCard({ live, nowMs }: ViewContext, { unit, to, step, isOutage }: Move): VNode {
   const project = projectOf(unit);
@@ -15,15 +15,10 @@ export function moveCard({ live, nowMs }: ViewContext, { unit, to, step, isOutag
   const subject =
     project === undefined ? unitLink(unit.name) : ["Project ", unitLink(`${project}.service`, project)];
 
-  return h(
-    "section",
+  return card(
     { class: isOutage ? "outage" : "", key: `move ${project ?? unit.name}` },
-    h(
-      "div",
-      { class: "head" },
-      h("h2", {}, subject, " is moving to ", machineLink(to)),
-      isOutage ? state("trouble", `down${duration}`) : state("changing", "available"),
-    ),
+    [subject, " is moving to ", machineLink(to)],
+    isOutage ? state("trouble", `down${duration}`) : state("changing", "available"),
     h("p", {}, `Current step: ${step}.`),
   );
 }

@@ -3,9 +3,8 @@
 import type { VNode } from "preact";
 import { type Assessment, assess } from "../api/client/assessment.ts";
 import type { Notice } from "../api/client/conditions.ts";
-import { plural } from "../api/contract/words.ts";
 import type { ViewContext } from "./actions.ts";
-import { type Children, h, mark, section, time, unitLink } from "./pieces.ts";
+import { type Children, h, listOf, mark, section, time, unitLink } from "./pieces.ts";
 
 /** Cached, because finding the problems of thousands of units is expensive. */
 let cached: { readonly stamp: string; readonly value: Assessment } | undefined;
@@ -16,13 +15,7 @@ export function assessed({ live, nowMs }: ViewContext): Assessment {
   return cached.value;
 }
 
-const NAMES = 3;
-
-function unitNames(units: readonly string[]): Children {
-  const left = units.length - NAMES;
-  const names = units.slice(0, NAMES).flatMap((name, at) => [at > 0 ? ", " : "", unitLink(name)]);
-  return [names, left > 0 ? ` and ${plural(left, "other")}` : null];
-}
+const unitNames = (units: readonly string[]): Children => listOf(units.map((name) => unitLink(name)));
 
 export function noticeSection({ live, nowMs }: ViewContext, notices: readonly Notice[]): VNode | null {
   if (!live.isCurrent || notices.length === 0) return null;

@@ -22,15 +22,21 @@ import { lossCards } from "./lost-writes.ts";
 import { moveCard } from "./moves.ts";
 import { assessed, noticeSection } from "./notices.ts";
 import {
+  bar,
   type Children,
+  card,
   h,
   latestEvents,
+  listOf,
   machineLink,
   mark,
   section,
+  soft,
   state,
   stateMark,
+  step,
   time,
+  title,
   unitLink,
 } from "./pieces.ts";
 import { projectsSection } from "./projects.ts";
@@ -45,17 +51,17 @@ function outageCard(context: ViewContext, outage: Outage): VNode {
   const place = live.cluster.machines.get(machine) ?? { id: machine, address: "" };
   const shown = showOutage(live.cluster, outage, nowMs);
 
-  return h(
-    "section",
+  return card(
     {
       class: `outage ${shown.condition === "trouble" ? "" : "over"} ${shown.condition}`,
-      key: `outage ${machine} ${sinceMs}`,
+      key: `${machine} ${sinceMs}`,
     },
-    h("div", { class: "head" }, h("h2", {}, "Outage of ", machineLink(place)), stateMark(shown)),
+    ["Outage of ", machineLink(place)],
+    stateMark(shown),
     h(
       "ol",
       { class: "steps" },
-      step(sinceMs, nowMs, [callMachine(place), " became unreachable: ", outage.why]),
+      step(time(sinceMs, nowMs), `${callMachine(place)} became unreachable: ${outage.why}`),
       lostMs === undefined && backMs === undefined ? leaseCountdown(context, outage) : null,
       laterSteps(context, outage, callMachine(place)),
     ),
@@ -67,15 +73,12 @@ function laterSteps(context: ViewContext, outage: Outage, name: string): Childre
   const { nowMs } = context;
   const { lostMs, backMs, overMs = Infinity, proof = "proof not recorded" } = outage;
   const steps: [atMs: number, line: Children][] = [];
-  if (backMs !== undefined) steps.push([backMs, step(backMs, nowMs, [name, " came back."])]);
-  if (lostMs !== undefined) steps.push([lostMs, step(lostMs, nowMs, [`Safe to fail over: ${proof}.`])]);
+  if (backMs !== undefined) steps.push([backMs, step(time(backMs, nowMs), `${name} came back.`)]);
+  if (lostMs !== undefined) steps.push([lostMs, step(time(lostMs, nowMs), `Safe to fail over: ${proof}.`)]);
   if ((lostMs ?? backMs) !== undefined) steps.push([overMs, arrivals(context, outage)]);
 
   return steps.sort(([a], [b]) => a - b).map(([, line]) => line);
 }
-
-const step = (atMs: number, nowMs: number, words: readonly Children[]): VNode =>
-  h("li", {}, time(atMs, nowMs), h("div", {}, words));
 
 /** Exclusive units cannot start elsewhere until the lease of the machine has expired. */
 function leaseCountdown({ live, nowMs }: ViewContext, { machine, sinceMs }: Outage): Children {
@@ -87,22 +90,11 @@ function leaseCountdown({ live, nowMs }: ViewContext, { machine, sinceMs }: Outa
   if (deadlineMs === undefined) return null;
 
   const leftMs = Math.max(0, deadlineMs - nowMs);
-  const share = Math.min(100, (100 * (nowMs - sinceMs)) / Math.max(1, deadlineMs - sinceMs));
-  return h(
-    "li",
-    { class: "now" },
+  return step(
     time(deadlineMs, nowMs),
-    h(
-      "div",
-      {},
-      `Waiting for its lease to expire before failing over ${bound.length === 0 ? "its units" : plural(bound.length, "exclusive unit")}: `,
-      h("strong", {}, `${(leftMs / 1000).toFixed(1)} s left`),
-      h(
-        "span",
-        { class: "bar", "aria-hidden": "true" },
-        h("span", { class: "changing", style: { width: `${share}%` } }),
-      ),
-    ),
+    `Waiting for its lease to expire before failing over ${bound.length === 0 ? "its units" : plural(bound.length, "exclusive unit")}: `,
+    h("strong", {}, `${(leftMs / 1000).toFixed(1)} s left`),
+    bar("changing", (nowMs - sinceMs) / Math.max(1, deadlineMs - sinceMs)),
   );
 }
 
@@ -141,18 +133,11 @@ function arrivals({ live, nowMs }: ViewContext, outage: Outage): Children {
     );
   };
 
-  const words = `${running} of ${plural(units.length, "unit")} recovered.`;
-  return h(
-    "li",
-    {},
-    overMs === undefined ? h("span", { class: "soft" }, "now") : time(overMs, nowMs),
-    h(
-      "div",
-      {},
-      words,
-      h("ul", { class: "arrivals" }, units.slice(0, UNITS_PER_CARD).map(arrival)),
-      left > 0 ? h("p", { class: "soft" }, `and ${plural(left, "other")}`) : null,
-    ),
+  return step(
+    overMs === undefined ? soft("now") : time(overMs, nowMs),
+    `${running} of ${plural(units.length, "unit")} recovered.`,
+    h("ul", { class: "arrivals" }, units.slice(0, UNITS_PER_CARD).map(arrival)),
+    left > 0 && soft(`and ${plural(left, "other")}`),
   );
 }
 
@@ -180,14 +165,12 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
       "div",
       { class: `verdict ${condition}`, key: "verdict" },
       mark(condition),
-      h("div", {}, h("h1", { tabindex: -1 }, words), live.isCurrent && h("p", {}, summary)),
+      h("div", {}, title(words), live.isCurrent && h("p", {}, summary)),
     ),
     live.isCurrent ? noticeSection(context, notices) : silenceSection(context),
     ...lossCards(context, [...live.cluster.units.values()]),
     ...moves.slice(0, OUTAGES).map((move) => moveCard(context, move)),
-    moves.length > OUTAGES
-      ? h("p", { key: "other moves" }, `${plural(moves.length - OUTAGES, "other move")} in progress`)
-      : null,
+    moves.length > OUTAGES ? h("p", {}, `${plural(moves.length - OUTAGES, "other move")} in progress`) : null,
     ...outages.slice(0, OUTAGES).map((outage) => outageCard(context, outage)),
     otherOutages(context, outages.slice(OUTAGES)),
     projectsSection(context),
@@ -202,16 +185,8 @@ export function overview(context: ViewContext): readonly (VNode | null)[] {
 
 /** Where a switch or a site is lost, there is an outage for each machine. */
 function otherOutages({ live }: ViewContext, outages: readonly Outage[]): VNode | null {
-  if (outages.length === 0) return null;
-
-  const machines = outages.flatMap(({ machine }) => live.cluster.machines.get(machine) ?? []);
-  const links = sortMachines(machines).flatMap((machine, at) => [at > 0 ? ", " : "", machineLink(machine)]);
-  return h(
-    "p",
-    { key: "other outages" },
-    `${plural(outages.length, "other machine")} also had an outage: `,
-    links,
-  );
+  const links = outages.flatMap(({ machine }) => live.cluster.machines.get(machine) ?? []).map(machineLink);
+  return links.length > 0 ? h("p", {}, "Other outages: ", listOf(links, Infinity)) : null;
 }
 
 function machinesSection(context: ViewContext): VNode {
@@ -253,7 +228,7 @@ function tile(context: ViewContext, machine: MachineView, units: readonly UnitVi
       { class: `tile ${shown.condition}`, href: formatAddress("machine", machine.id) },
       h("span", { class: "name" }, callMachine(machine)),
       shown.condition !== "well" && stateMark(shown),
-      h("span", { class: "soft" }, plural(machine.units, "unit")),
+      soft(plural(machine.units, "unit")),
       h(
         "span",
         { class: "services" },
@@ -269,7 +244,7 @@ function tile(context: ViewContext, machine: MachineView, units: readonly UnitVi
               h("span", { class: "unseen" }, ` ${words}`),
             ),
           ),
-        launched.length > SERVICES && h("span", { class: "soft" }, `and ${launched.length - SERVICES} more`),
+        launched.length > SERVICES && soft(`and ${launched.length - SERVICES} more`),
       ),
     ),
   );

@@ -7,10 +7,10 @@ import { isFailure } from "../api/client/event-kinds.ts";
 import type { MachineRef } from "../api/contract/common.ts";
 import type { EventView } from "../api/contract/member.ts";
 import { callMachine } from "../api/contract/problem.ts";
-import { clockTime } from "../api/contract/words.ts";
+import { clockTime, plural } from "../api/contract/words.ts";
 import { formatTimeSpan } from "../core/unit/values.ts";
 import type { ViewContext } from "./actions.ts";
-import { formatAddress } from "./address.ts";
+import { type Address, formatAddress } from "./address.ts";
 
 /** Nothing is drawn for false, null and undefined. */
 export type Children = ComponentChildren | readonly Children[];
@@ -30,6 +30,25 @@ export const h = (tag: string, props: Props = {}, ...inner: readonly Children[])
 /** Renders the children into `parent`, changing only what differs. */
 export const draw = (parent: Element, ...inner: readonly Children[]): void =>
   render(inner as ComponentChildren, parent);
+
+export const title = (words: string, style?: string): VNode =>
+  h("h1", { tabindex: -1, key: "title", class: style }, words);
+
+export const soft = (...inner: readonly Children[]): VNode => h("span", { class: "soft" }, inner);
+export const line = (...inner: readonly Children[]): VNode => h("span", { class: "line" }, inner);
+
+export const bar = (condition: Condition, share: number): VNode =>
+  h(
+    "span",
+    { class: "bar", "aria-hidden": "true" },
+    h("span", { class: condition, style: { width: `${Math.min(100, 100 * share)}%` } }),
+  );
+
+/** The first `max` items, and the number of the others. */
+export const listOf = (items: readonly Children[], max = 3): Children => [
+  items.slice(0, max).map((item, at) => [at > 0 && ", ", item]),
+  items.length > max && ` and ${plural(items.length - max, "other")}`,
+];
 
 /** Each condition has its own shape, so that it can be recognized without color. */
 export const mark = (condition: Condition): VNode =>
@@ -66,8 +85,66 @@ export const ago = (atMs: number, nowMs: number): VNode =>
 export const time = (atMs: number, nowMs: number): VNode =>
   h("time", { datetime: new Date(atMs).toISOString() }, clockTime(atMs, nowMs));
 
-export const section = (title: string, more: Children, ...inner: readonly Children[]): VNode =>
-  h("section", { key: title }, h("div", { class: "head" }, h("h2", {}, title), more), ...inner);
+/** A line of a timeline. */
+export const step = (when: Children, ...inner: readonly Children[]): VNode =>
+  h("li", {}, when, h("div", {}, inner));
+
+export const card = (props: Props, heading: Children, more: Children, ...inner: readonly Children[]): VNode =>
+  h("section", props, h("div", { class: "head" }, h("h2", {}, heading), more), ...inner);
+
+export const section = (heading: string, more: Children, ...inner: readonly Children[]): VNode =>
+  card({ key: heading }, heading, more, ...inner);
+
+/** The first cell of a row is its heading. A narrow screen shows only the first `narrow` columns. */
+export function table(
+  name: string,
+  narrow: number,
+  headings: readonly Children[],
+  rows: readonly (readonly Children[])[],
+): VNode {
+  const cells = (row: readonly Children[], scope: string): VNode =>
+    h(
+      "tr",
+      {},
+      row.map((cell, at) => {
+        const isHeading = scope === "col" || at === 0;
+        return h(isHeading ? "th" : "td", { scope: isHeading && scope, class: at >= narrow && "wide" }, cell);
+      }),
+    );
+
+  return h(
+    "table",
+    { key: name, class: name },
+    h("thead", {}, cells(headings, "col")),
+    h(
+      "tbody",
+      {},
+      rows.map((row) => cells(row, "row")),
+    ),
+  );
+}
+
+/** A filter is kept in the address, without an entry in the browser's history. */
+export function setQuery({ address }: ViewContext, change: Address["query"]): void {
+  history.replaceState(null, "", formatAddress(address.place, "", { ...address.query, ...change }));
+  dispatchEvent(new HashChangeEvent("hashchange"));
+}
+
+export const searchBar = (context: ViewContext, label: string, more?: Children): VNode =>
+  h(
+    "search",
+    { class: "filters", key: "filters" },
+    h("input", {
+      type: "search",
+      value: context.address.query["q"] ?? "",
+      placeholder: label,
+      "aria-label": label,
+      autocomplete: "off",
+      spellcheck: false,
+      oninput: ({ target }) => setQuery(context, { q: (target as HTMLInputElement).value }),
+    }),
+    more,
+  );
 
 /** A definition list. Empty values are omitted. */
 export const facts = (each: Readonly<Record<string, Children>>): VNode =>

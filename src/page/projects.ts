@@ -8,7 +8,17 @@ import { membershipOf, type ProjectUnits, projectsAmong } from "../features/cont
 import type { ViewContext } from "./actions.ts";
 import { copyAge } from "./data.ts";
 import { assessed } from "./notices.ts";
-import { facts, h, machineLink, machineWithState, section, state, stateMark, unitLink } from "./pieces.ts";
+import {
+  facts,
+  h,
+  line,
+  machineLink,
+  machineWithState,
+  section,
+  state,
+  stateMark,
+  unitLink,
+} from "./pieces.ts";
 
 /** The Compose projects, if there are any. */
 export function projectsSection(context: ViewContext): VNode | null {
@@ -61,13 +71,7 @@ function project(
 
 function serviceLine(context: ViewContext, project: string, unit: UnitView): VNode {
   const label = unit.name.slice(project.length + 1, -".service".length);
-  return h(
-    "span",
-    { class: "line", key: unit.name },
-    unitLink(unit.name, label),
-    " ",
-    stateMark(assessed(context).show(unit)),
-  );
+  return line(unitLink(unit.name, label), " ", stateMark(assessed(context).show(unit)));
 }
 
 /** The protocol of a published port is unknown, so only routes and the customary ports of web servers are links. */
@@ -79,9 +83,5 @@ function urlOf(endpoint: string): string | undefined {
 
 function endpointLine(endpoint: string): VNode {
   const href = urlOf(endpoint);
-  return h(
-    "span",
-    { class: "line", key: endpoint },
-    href ? h("a", { href, rel: "noreferrer" }, href) : endpoint,
-  );
+  return line(href ? h("a", { href, rel: "noreferrer" }, href) : endpoint);
 }

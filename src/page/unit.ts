@@ -2,7 +2,7 @@
 // cause and the log.
 
 import type { VNode } from "preact";
-import { conditionOfUnit, derivedUnits, type Shown, withoutIds, worstOf } from "../api/client/conditions.ts";
+import { conditionOfUnit, derivedUnits, withoutIds, worstOf } from "../api/client/conditions.ts";
 import { lossNotes, outageNotes } from "../api/client/history-notes.ts";
 import { noticesAbout, unitsOfService } from "../api/client/service.ts";
 import { isOutdated } from "../api/client/watched-cluster.ts";
@@ -11,12 +11,14 @@ import type { HistoryAnswer, HistoryEntryView, UnitView } from "../api/contract/
 import { isLaunched } from "../api/contract/unit-status.ts";
 import { spanWords } from "../api/contract/words.ts";
 import { inTermsOf } from "../features/containers/decisions/compose/hints.ts";
+import { isProject, otherMembersAmong } from "../features/containers/decisions/project-units.ts";
 import {
-  isProject,
-  isProjectService,
-  otherMembersAmong,
-} from "../features/containers/decisions/project-units.ts";
-import { countStates, isFailing, stateOf } from "../features/diagnosis/commands/service-state.ts";
+  countStates,
+  countsForProject,
+  isFailing,
+  serviceStateOn,
+  stateOf,
+} from "../features/diagnosis/commands/service-state.ts";
 import { explainCause } from "../features/readiness/commands/explanation.ts";
 import { foldReasons } from "../features/readiness/commands/reasons.ts";
 import type { WhyAnswer } from "../features/readiness/routes/why.ts";
@@ -34,10 +36,14 @@ import {
   facts,
   h,
   latestEvents,
+  line,
   machineLink,
   section,
+  soft,
   stateMark,
+  step,
   time,
+  title,
   unitLink,
 } from "./pieces.ts";
 import { unitTable } from "./units.ts";
@@ -46,20 +52,17 @@ import { usageOf } from "./usage.ts";
 /** Each cause costs a request. An unreachable machine is one cause for a whole project. */
 const CAUSES = 3;
 
-export function unitView(context: ViewContext): readonly VNode[] {
+export function unitView(context: ViewContext): readonly (VNode | null)[] {
   const { live, address } = context;
   const unit = live.cluster.units.get(address.name);
   if (!unit) {
-    return [
-      h("h1", { tabindex: -1 }, address.name),
-      h("p", {}, "This unit is not in the cluster. It may have been destroyed."),
-    ];
+    return [title(address.name), h("p", {}, "This unit is not in the cluster. It may have been destroyed.")];
   }
 
   const all = [...live.cluster.units.values()];
   const derived = derivedUnits(all, unit);
   const members = otherMembersAmong(all, [unit]).filter(({ isTemplate }) => !isTemplate);
-  const containers = members.filter(isProjectService);
+  const containers = members.filter(countsForProject);
   const whole = [...members, unit];
   const events = live.events.filter((event) => whole.some(({ name }) => name === event.unit));
 
@@ -67,32 +70,32 @@ export function unitView(context: ViewContext): readonly VNode[] {
   const log = logSection(context, unit.name.replace(/\.service$/, ""), whole);
   const usage = (name: string): string => usageOf(context, { unit: name });
 
+  const { show, ...assessment } = assessed(context);
   const service = unitsOfService(all, unit);
-  const notices = noticesAbout(assessed(context).notices, service);
+  const notices = noticesAbout(assessment.notices, service);
   const isWanted = live.isCurrent && !unit.isGlobal && service.some(isLaunched);
   const { isSafe, report = null } = isWanted ? readiness(context, service) : { isSafe: true };
 
   // A project's own unit stays active whatever its containers do.
-  const { show } = assessed(context);
-  const { condition, words }: Shown = isProject(unit)
+  const { condition, words } = isProject(unit)
     ? { condition: worstOf(containers.map((one) => show(one).condition)), words: countStates(containers) }
     : show(unit);
 
   const risk = notices.length > 0 ? "trouble" : isSafe === undefined ? "unknown" : !isSafe && "changing";
 
   return [
-    h("h1", { tabindex: -1, key: "title", class: "name" }, unit.name),
+    title(unit.name, "name"),
     h(
       "p",
       { class: "lead", key: "state" },
       stateMark({ condition: (condition === "well" && risk) || condition, words }),
       unit.description && ` · ${unit.description}`,
     ),
+    unitActions(context, unit, members),
     noticeSection(context, notices),
     ...troubled.slice(0, conditionOfUnit(unit) === "unknown" ? 1 : CAUSES).map((one) => cause(context, one)),
     ...lossCards(context, service),
     isSafe === false ? report : null,
-    unitActions(context, unit, members),
     isProject(unit) ? section("Containers", null, unitTable(context, containers, { usage })) : null,
     troubled.length > 0 ? log : null,
     details(context, unit),
@@ -108,7 +111,7 @@ export function unitView(context: ViewContext): readonly VNode[] {
       : []),
     events.length === 0 ? null : section("Events", null, latestEvents(context, events)),
     live.isCurrent ? unitFile(context, unit) : null,
-  ].filter((one) => one !== null);
+  ];
 }
 
 const hasCause = (unit: UnitView): boolean =>
@@ -131,19 +134,21 @@ function cause(context: ViewContext, unit: UnitView): VNode {
   );
   if (answer.kind !== "here") return waitingWords(answer);
 
-  const refusals = unit.machine
-    ? []
-    : unit.reasons.filter(({ machine, constraint }) => machine && constraint !== "machine");
+  // Those of a launched unit are in its notice.
+  const refusals =
+    unit.machine || isLaunched(unit)
+      ? []
+      : unit.reasons.filter(({ machine, constraint }) => machine && constraint !== "machine");
   const lines = [
     ...explainCause({ ...answer.value, unit }, [], context.nowMs),
-    ...foldReasons(refusals).map((line) => inTermsOf(unit, line)),
-  ].map((line) => withoutIds(line, context.live.cluster.machines));
+    ...foldReasons(refusals).map((text) => inTermsOf(unit, text)),
+  ].map((text) => withoutIds(text, context.live.cluster.machines));
 
   return h(
     "ul",
     { class: "why", key: `cause ${unit.name}` },
-    lines.map((line) =>
-      h("li", {}, /^ +flotillactl /.test(line) ? h("code", { class: "soft" }, line) : line),
+    lines.map((text) =>
+      h("li", {}, /^ +flotillactl /.test(text) ? h("code", { class: "soft" }, text) : text),
     ),
   );
 }
@@ -156,11 +161,9 @@ function revisions(context: ViewContext, { name, hash, trial, filesVersion }: Un
   const lines = answer.value.revisions
     .toReversed()
     .map((one) =>
-      h(
-        "li",
-        { key: one.number },
-        one.since === null ? h("span") : time(Date.parse(one.since), context.nowMs),
-        h("div", {}, `Revision ${one.number}, ${describeRevision(one)}`),
+      step(
+        one.since ? time(Date.parse(one.since), context.nowMs) : soft(),
+        `Revision ${one.number}, ${describeRevision(one)}`,
       ),
     );
   return section(
@@ -173,13 +176,11 @@ function revisions(context: ViewContext, { name, hash, trial, filesVersion }: Un
 function details(context: ViewContext, unit: UnitView): VNode {
   const { nowMs } = context;
   const { health } = unit;
-  const seen = unit.observed.map(({ machine, active, sub, since }) =>
-    h(
-      "span",
-      { class: "line", key: machine.id },
-      machineLink(machine),
-      isProject(unit) ? "" : ` ${active}${sub === "" || sub === active ? "" : ` (${sub})`}`,
-      since ? [" since ", time(Date.parse(since), nowMs)] : null,
+  const seen = unit.observed.map((on) =>
+    line(
+      machineLink(on.machine),
+      !isProject(unit) && ` ${serviceStateOn(unit, on)}`,
+      on.since && [" since ", time(Date.parse(on.since), nowMs)],
     ),
   );
 
@@ -211,30 +212,17 @@ function placementHistory(
 
   const words = (text: string): string => withoutIds(text, context.live.cluster.machines);
   const entry = (one: HistoryEntryView): VNode =>
-    h(
-      "li",
-      { key: one.since },
+    step(
       time(Date.parse(one.since), context.nowMs),
-      h(
-        "div",
-        {},
-        machineLink(one.machine),
-        one.reason ? words(`: ${one.reason}`) : "",
-        one.awayMs
-          ? h(
-              "span",
-              { class: "soft" },
-              ` (downtime ${one.isAwayLowerBound ? "at least " : ""}${spanWords(one.awayMs)}, plus startup time)`,
-            )
-          : null,
-        one.until === null
-          ? null
-          : h(
-              "p",
-              { class: "soft" },
-              words(`Left: ${one.why ?? "not recorded"}${one.proven ? `; proof: ${one.proven}` : ""}`),
-            ),
-      ),
+      machineLink(one.machine),
+      one.reason && words(`: ${one.reason}`),
+      one.awayMs
+        ? soft(
+            ` (downtime ${one.isAwayLowerBound ? "at least " : ""}${spanWords(one.awayMs)}, plus startup time)`,
+          )
+        : null,
+      one.until &&
+        line(soft(words(`Left: ${one.why ?? "not recorded"}${one.proven ? `; proof: ${one.proven}` : ""}`))),
     );
 
   return section(
@@ -247,41 +235,33 @@ function placementHistory(
   );
 }
 
-/** A section that is collapsed at first, because showing it costs a request. */
-const openable = (context: ViewContext, title: string, make: () => Children): VNode => {
-  const isOpen = opened.has(title);
+/** The unit file is collapsed at first, because showing it costs a request. */
+let isFileOpen = false;
 
-  const toggle = ({ target }: Event) => {
-    const { open } = target as HTMLDetailsElement;
-    if (open === opened.has(title)) return;
-
-    if (open) opened.add(title);
-    else opened.delete(title);
-
+function unitFile(context: ViewContext, unit: UnitView): VNode {
+  const ontoggle = ({ target }: Event): void => {
+    isFileOpen = (target as HTMLDetailsElement).open;
     context.redraw();
   };
 
   return h(
     "details",
-    { key: title, open: isOpen, ontoggle: toggle },
-    h("summary", {}, title),
-    isOpen ? make() : null,
+    { key: "file", open: isFileOpen, ontoggle },
+    h("summary", {}, "Unit file"),
+    isFileOpen && fileTexts(context, unit),
   );
-};
+}
 
-const opened = new Set<string>();
+function fileTexts(context: ViewContext, { name, hash }: UnitView): Children {
+  const path = `/v1/units?text=1&names=${encodeURIComponent(name)}`;
+  const answer = fetched<{ readonly units: readonly UnitView[] }>(context, path, hash);
+  if (answer.kind !== "here") return waitingWords(answer);
 
-const unitFile = (context: ViewContext, { name, hash }: UnitView): VNode =>
-  openable(context, "Unit file", () => {
-    const path = `/v1/units?text=1&names=${encodeURIComponent(name)}`;
-    const answer = fetched<{ readonly units: readonly UnitView[] }>(context, path, hash);
-    if (answer.kind !== "here") return waitingWords(answer);
+  const [unit] = answer.value.units;
+  const files = unit?.files?.map((file) => [
+    h("h3", {}, file.name),
+    h("pre", { tabindex: 0 }, file.text ?? "(secret, not shown)"),
+  ]);
 
-    const [unit] = answer.value.units;
-    const files = unit?.files?.map((file) => [
-      h("h3", {}, file.name),
-      h("pre", { tabindex: 0 }, file.text ?? "(secret, not shown)"),
-    ]);
-
-    return [h("pre", { tabindex: 0 }, unit?.text ?? ""), files];
-  });
+  return [h("pre", { tabindex: 0 }, unit?.text ?? ""), files];
+}

@@ -19,7 +19,8 @@ const random = createRandom(seed);
 const pick = <Item>(items: readonly Item[]): Item => items[Math.floor(random() * items.length)];
 
 const service = "[Service]\nExecStart=/bin/x\n";
-const data = (name: string) => `[X-Flotilla]\nData=/var/lib/${name}\nDataStandby=btrfs\nDataInterval=10s\n`;
+const data = (name: string) =>
+  `[X-Flotilla]\nData=/var/lib/${name}\nDataStandby=btrfs\nDataInterval=10s\nFailoverDelay=0\n`;
 const part = `${service}[Unit]\nX-ComposeProject=shop\n`;
 
 const enrolled = [1, 2, 3].map((n) =>
@@ -98,7 +99,6 @@ async function compare(step: string, subject: string): Promise<void> {
     ? ["overview", "units", `machine/${cluster.home(subject)}`, `unit/${subject}`]
     : []) {
     await visit(browser, place);
-    await new Promise((resolve) => setTimeout(resolve, 400));
     await browser.picture(`${folder}/${`${step} ${place.split("/")[0]}`.replaceAll(/\W+/g, "-")}.png`);
   }
 }
@@ -162,6 +162,7 @@ const steps: Readonly<Record<string, (step: string) => Promise<void>>> = {
     const unit = pick(["db.service", "shop.service"]);
     await powerOff(step, unit, cluster.home(unit));
     await pass(30);
+    assert.ok(state.newestData.get(unit).lostWrites?.length, "it has lost writes");
     await compare(`${step}, afterwards`, unit);
   },
   "a dead standby": (step) => {

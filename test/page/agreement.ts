@@ -56,7 +56,7 @@ interface Item {
 interface Screen {
   readonly title: string;
   readonly text: string;
-  /** The text above the buttons and facts. */
+  /** The text above the facts. */
   readonly top: string;
   readonly lead: Item | undefined;
   readonly verdict: Item | undefined;
@@ -77,7 +77,7 @@ const readScreen = `(() => {
   return {
     title: document.title,
     text: document.querySelector("main").innerText,
-    top: parts.slice(0, parts.findIndex((one) => one.matches(".actions, .facts"))).map((one) => one.innerText).join("\\n"),
+    top: parts.slice(0, parts.findIndex((one) => one.matches(".facts"))).map((one) => one.innerText).join("\\n"),
     lead: items(".lead")[0],
     verdict: items(".verdict")[0],
     rows: items("tbody tr"),
@@ -86,12 +86,17 @@ const readScreen = `(() => {
   };
 })()`;
 
-export const visit = (browser: Browser, place: string): Promise<unknown> =>
-  browser.run(`new Promise((resolve) => {
+const untilLoaded = (browser: Browser): Promise<unknown> =>
+  browser.until(`!document.querySelector("main").innerText.includes("Loading…")`, 60_000);
+
+export async function visit(browser: Browser, place: string): Promise<void> {
+  await browser.run(`new Promise((resolve) => {
     if (location.hash === "#/${place}") return resolve();
     addEventListener("hashchange", () => resolve(), { once: true });
     location.hash = "#/${place}";
   })`);
+  await untilLoaded(browser);
+}
 
 type Differences = Iterable<string>;
 
@@ -258,7 +263,6 @@ export async function findDifferences(browser: Browser, answers: Answers): Promi
   for (const [place, check] of checks) {
     await visit(browser, place);
     for (;;) {
-      await browser.until(`!document.querySelector("main").innerText.includes("Loading…")`, 60_000);
       const screen = await browser.run<Screen>(readScreen);
       const ids = screen.text.replace(/^ID\n.*/m, "").match(/.*\b[0-9a-f]{32}\b.*/g) ?? [];
       const found = [...check(screen), ...ids.map((line) => `an ID stands in "${line}"`)];

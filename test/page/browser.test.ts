@@ -90,7 +90,7 @@ test("an outage that outlasts its machine's return stays in the headline, and in
   const times = await browser.run(`[...${card}.querySelectorAll("time")].map((time) => time.dateTime)`);
   assert.is(times.length, 4);
   assert.equal([headline, times], ["Outage in progress", times.toSorted()]);
-  assert.is(await browser.run(h1), "Cluster is healthy");
+  await browser.until(`${h1} === "Cluster is healthy"`);
 });
 
 test("it shows a project with its copy, and its outage during a move", async () => {

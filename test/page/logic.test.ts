@@ -87,7 +87,7 @@ test("what is not well is said once for each cause", () => {
     {
       units: ["job@1.service", "job@2.service", "job@3.service"],
       what: "is waiting for a machine",
-      why: "MachineMetadata= no machine has disk=ssd",
+      why: "MachineMetadata=: no machine has disk=ssd",
     },
     { units: ["db.service"], what: "failed on w1", why: "", sinceMs: Date.parse("2026-01-01T12:00:00Z") },
   ]);

@@ -12,6 +12,7 @@ import { plural } from "../contract/words.ts";
 import { type Notice, noticesIn, type Shown, showUnit } from "./conditions.ts";
 import { type Move, movesIn } from "./moves.ts";
 import { type Outage, recentOutages } from "./outages.ts";
+import { troubledUnits } from "./service.ts";
 import type { WatchedCluster } from "./watched-cluster.ts";
 
 export interface Assessment {
@@ -46,7 +47,7 @@ export function assess(cluster: WatchedCluster, events: readonly EventView[], no
     moves: movesIn(cluster.units),
   };
 
-  const troubled = new Set(found.notices.flatMap(({ units }) => units));
+  const troubled = troubledUnits(view.units, found.notices);
   return {
     ...found,
     verdict: verdictOn(view, counts, found),

@@ -2,7 +2,9 @@
 // each unit and machine to such a condition, filters and sorts units, and combines problems that have one cause into one
 // notice. assessment.ts applies it to the whole cluster.
 
+import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
 import { stateOf } from "../../features/diagnosis/commands/service-state.ts";
+import { foldReasons } from "../../features/readiness/commands/reasons.ts";
 import type { MachineView } from "../contract/machine.ts";
 import { isUnavailable, machineState } from "../contract/machine-problems.ts";
 import type { EventView } from "../contract/member.ts";
@@ -196,7 +198,10 @@ export function noticesIn(
   };
 
   const byCause = new Map<string, Notice>();
-  for (const { kind, unit, machine, summary, detail, since } of causes) {
+  for (const { kind, unit, machine, summary, since, ...problem } of causes) {
+    // Most machines refuse a unit for the same reason.
+    const unplaced = kind === "unit-unplaced" ? cluster.units.get(unit ?? "") : undefined;
+    const detail = unplaced ? inTermsOf(unplaced, foldReasons(unplaced.reasons).join("\n")) : problem.detail;
     const cause = `${summary}\n${detail}`;
     const known = byCause.get(cause);
     const subject = unit === undefined ? machine?.id : undefined;

@@ -38,3 +38,14 @@ export function noticesAbout(notices: readonly Notice[], units: readonly UnitVie
     return named.length > 0 || subjects.has(notice.machine ?? "") ? { ...notice, units: named } : [];
   });
 }
+
+/** The units that the notices name, and those that keep their data with one of these. */
+export function troubledUnits(all: readonly UnitView[], notices: readonly Notice[]): ReadonlySet<string> {
+  const named = new Set(notices.flatMap(({ units }) => units));
+  return new Set(
+    all.flatMap(({ name, type, compose, replication, dependents = [] }) => {
+      if (named.has(name)) return type === "mount" ? [name, ...dependents] : name;
+      return named.has(compose ? `${compose.project}.service` : (replication?.template ?? name)) ? name : [];
+    }),
+  );
+}

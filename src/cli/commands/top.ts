@@ -13,6 +13,7 @@ import {
   showMachine,
   withoutIds,
 } from "../../api/client/conditions.ts";
+import { isFailure } from "../../api/client/event-kinds.ts";
 import { type Outage, showOutage } from "../../api/client/outages.ts";
 import { emptyCluster, type WatchedCluster, withoutObservations } from "../../api/client/watched-cluster.ts";
 import type { MachineView } from "../../api/contract/machine.ts";
@@ -79,8 +80,12 @@ export function drawCluster(
     { text: "" },
   ];
 
-  const below = events.slice(-EVENTS).map(({ at, message, text = message }): Line => {
-    return { text: `${clockTime(at, nowMs)}  ${withoutIds(text, cluster.machines)}` };
+  const below = events.slice(-EVENTS).map((event): Line => {
+    const { at, message, text = message } = event;
+    return {
+      text: `${clockTime(at, nowMs)}  ${withoutIds(text, cluster.machines)}`,
+      ...(isFailure(event) && { condition: "trouble" }),
+    };
   });
   const room = height - above.length - below.length - 1;
 

@@ -2,6 +2,7 @@
 
 import type { Observed, UnitView } from "../../../api/contract/unit.ts";
 import { isRunning, processStatus, servingStatusOn } from "../../../api/contract/unit-status.ts";
+import { isProjectService } from "../../containers/decisions/project-units.ts";
 import { PAUSED_REASON } from "../../containers/options/compose.ts";
 import type { CheckFailure } from "../routes/contract.ts";
 
@@ -58,6 +59,9 @@ export function stateOf(unit: UnitView): string {
   const state = serviceStateOn(unit, mainObservation(unit));
   return state === "running" && unit.health?.status === "unhealthy" ? "unhealthy" : state;
 }
+
+/** Whether a member of a project counts towards its state. A network or a volume matters only if it fails. */
+export const countsForProject = (unit: UnitView): boolean => isProjectService(unit) || isFailing(unit);
 
 /** `1 crashing, 2 running` */
 export function countStates(containers: readonly UnitView[]): string {

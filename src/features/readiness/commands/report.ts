@@ -133,6 +133,13 @@ export function describeReady(answer: ReadyAnswer, nowMs: number, isSelection = 
   ];
 }
 
+/** The report for a reader who sees the services' problems beside it, and so knows why one is not running. */
+export function describeSelection(answer: ReadyAnswer, nowMs: number): string[] {
+  const problems = answer.problems.filter(({ severity }) => severity === "critical");
+  const lines = describeReady({ ...answer, problems }, nowMs, true);
+  return answer.waiting.length > 0 ? lines.slice(0, 1) : lines;
+}
+
 const describeVisitors = (machines: readonly MachineLossView[]): string[] =>
   [...new Set(machines.flatMap(({ visitors = [] }) => visitors))].map((effect) => {
     const names = machines.flatMap(({ machine, visitors }) =>

@@ -11,9 +11,15 @@ import { awaitsCheck, runCheck } from "../../../cli/units/checks.ts";
 import { selectUnit, shortUnitName } from "../../../cli/units/selection.ts";
 import { describeError } from "../../../util/error.ts";
 import { otherMembersOf } from "../../containers/commands/compose-project.ts";
-import { isProject, isProjectService } from "../../containers/decisions/project-units.ts";
+import { isProject } from "../../containers/decisions/project-units.ts";
 import { lastOutputOf } from "../../diagnosis/commands/log-reader.ts";
-import { countStates, isFailing, mainObservation, stateOf } from "../../diagnosis/commands/service-state.ts";
+import {
+  countStates,
+  countsForProject,
+  isFailing,
+  mainObservation,
+  stateOf,
+} from "../../diagnosis/commands/service-state.ts";
 import { killProblem } from "../../memory/routes/problems.ts";
 import {
   type CheckedAnswer,
@@ -53,9 +59,8 @@ async function why(given: string, { json }: { readonly json?: boolean }, self: C
 
   const members: Finding[] = [];
 
-  // A network or a volume matters only if it fails.
   for (const member of await otherMembersOf(client, [unit])) {
-    if (isProjectService(member) || isFailing(member)) members.push(await examine(session, member.name));
+    if (countsForProject(member)) members.push(await examine(session, member.name));
   }
 
   output({ json }, { ...own, members }, () => explainProject(own, members, clock.wall()));
