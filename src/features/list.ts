@@ -5,6 +5,7 @@ import type { Feature, Order } from "../core/feature.ts";
 import { addresses } from "./addresses/feature.ts";
 import { apply } from "./apply/feature.ts";
 import { artifacts } from "./artifacts/feature.ts";
+import { configuration } from "./configuration/feature.ts";
 import { containers } from "./containers/feature.ts";
 import { datasets } from "./datasets/feature.ts";
 import { diagnosis } from "./diagnosis/feature.ts";
@@ -35,6 +36,7 @@ export const features: readonly Feature[] = [
   artifacts,
   containers,
   owners,
+  configuration,
   replicaSets,
   escapes,
   rollouts,

@@ -1,12 +1,11 @@
 // A unit is more than its file: it has drop-ins, attached files, secrets and perhaps an artifact's checksum. This file
 // reads all of them from this host's disk, in the form in which they are submitted.
 
-import { statSync } from "node:fs";
-import { readdir } from "node:fs/promises";
+import { readdir, stat } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { quote } from "../../core/machine/ssh/shell.ts";
-import { attachmentBytesMax, dropInMode } from "../../core/unit/attachment.ts";
+import { attachmentBytesMax, attachmentsMax, dropInMode } from "../../core/unit/attachment.ts";
 import {
   attachedEnvironmentOf,
   faultsOfEnvironment,
@@ -64,16 +63,13 @@ export async function readLocalUnit(
   // Most units have none, and a directory may have hundreds of units.
   if (dropIns.size + wanted.length === 0) return { unit: whole, source, files: [] };
 
+  const listed = await Promise.all(wanted.map((file) => filesAt(directory, file.name, source, expectInside)));
+
   const named = await Promise.all(
-    wanted.map(async (file) => {
-      const made = file.name === quadlet?.name ? quadlet.text : file.name === checksumFile && checksum;
-      const contents = made || (await read(join(directory, file.name)));
-      return {
-        kind: "file",
-        name: file.name,
-        text: contents ?? "",
-        isMissing: contents === undefined,
-      } as const;
+    listed.flat().map(async (name) => {
+      const made = name === quadlet?.name ? quadlet.text : name === checksumFile && checksum;
+      const contents = made || (await read(join(directory, name)));
+      return { kind: "file", name, text: contents ?? "", isMissing: contents === undefined } as const;
     }),
   );
 
@@ -81,7 +77,6 @@ export async function readLocalUnit(
   const isSecret = (file: string) => wanted.some((one) => one.name === file && one.isSecret);
   const owner = missing.length > 0 && missing.every(isSecret) ? ownerOf(missing) : undefined;
   const lacking = missing[0] === checksumFile ? (whole.flotilla.artifact?.source ?? missing[0]) : missing[0];
-  for (const file of missing) refuseDirectory(source, file, join(directory, file));
   if (lacking !== undefined && owner === undefined) {
     throw missingFile(source, lacking, join(directory, lacking));
   }
@@ -109,16 +104,47 @@ const withoutMark = (file: GivenFile): GivenFile =>
     ? { ...file, text: file.text.replace(/^\uFEFF/, "") }
     : file;
 
-function refuseDirectory(source: string, name: string, path: string): void {
-  if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) return;
+/** Repositories, and what editors and macOS leave behind. */
+const litter = /^(\.git|\.DS_Store|\..*\.sw[a-p]|\.?#.*|.*~)$/;
 
-  throw new FlotillaError(
-    "attachment-invalid",
-    `${basename(source)} refers to ${name}, but ${path} is a directory, and only files can be attached`,
-    {
+/** The names of the files that `name` stands for: itself, or all those below it if it is a directory. */
+async function filesAt(
+  directory: string,
+  name: string,
+  source: string,
+  expectInside: (path: string) => void,
+): Promise<string[]> {
+  const found: string[] = [];
+  const pending = [name];
+  const refuse = (problem: string, hint: string): FlotillaError =>
+    new FlotillaError("attachment-invalid", `${basename(source)} refers to ${name}, but ${problem}`, {
       at: source,
-      hint: "put its files next to the unit file and list each, or pack them into an archive for Artifact=",
-    },
+      hint,
+    });
+
+  for (const next of pending) {
+    const path = join(directory, next);
+    if (!(await stat(path).catch(() => undefined))?.isDirectory()) {
+      found.push(next);
+      continue;
+    }
+
+    expectInside(path);
+    const entries = await readdir(path).catch((cause) => {
+      throw new FlotillaError("file-unreadable", `cannot read ${path}`, { cause });
+    });
+    pending.push(...entries.flatMap((entry) => (litter.test(entry) ? [] : `${next}/${entry}`)));
+
+    // This also ends a loop of links.
+    if (pending.length > 4 * attachmentsMax) {
+      throw refuse(`that has more than ${attachmentsMax} files`, "pack them into an archive for Artifact=");
+    }
+  }
+
+  if (found.length > 0) return found.sort();
+  throw refuse(
+    "that directory has no files",
+    `to attach it anyway, create ${join(directory, name, ".keep")}`,
   );
 }
 

@@ -13,6 +13,7 @@ import { delayClassIn, namesOf, unitFilePath } from "../lease/paths.ts";
 import type { JobResult, MachineLink, UnitState } from "../machine/link.ts";
 import type { StopNote } from "../machine/probes/inventory.ts";
 import { unescapePath } from "../unit/name.ts";
+import { isBelow } from "../unit/values.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
 import { isOverriding } from "./own-files.ts";
 import { isGuarded, isOurs, isRunning, NOT_STARTED, type Seen, type Step } from "./plan.ts";
@@ -562,7 +563,12 @@ export async function pushFiles(
 ): Promise<void> {
   const path = dropInPath(unit);
   const paths = files.map((file) => file.path);
-  const gone = pathsIn(before).filter((old) => !paths.includes(old));
+  const former = pathsIn(before).filter((old) => !paths.includes(old));
+
+  // A file that becomes a directory, or the reverse, has to make room. It is not listed again, because its path then has the other type.
+  const isInTheWay = (old: string): boolean => paths.some((one) => isBelow(one, old) || isBelow(old, one));
+  const gone = former.filter((old) => !isInTheWay(old));
+  if (gone.length < former.length) await link.removeFiles(former.filter(isInTheWay));
 
   if (paths.length + gone.length > 0) {
     const naming = whileWriting(dropIn, [...paths, ...gone]);

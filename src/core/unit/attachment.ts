@@ -6,7 +6,7 @@ import { FlotillaError } from "../../util/error.ts";
 /** A file that is installed and removed together with a unit: either a drop-in, or a file that the unit's processes read. */
 export interface Attachment {
   readonly kind: "drop-in" | "file";
-  /** `10-limits.conf`, `app.env`. */
+  /** `10-limits.conf`, `app.env`, or `conf.d/a.conf` for a file of a directory. */
   readonly name: string;
   readonly text: string;
   /** Permission bits on the machine. */
@@ -33,16 +33,15 @@ export const isSameFiles = (one: readonly Attachment[], other: readonly Attachme
 /** Whether a file can be attached under this name. */
 export const isFileName = (name: string): boolean => /^\.?[\w@+-][\w.@+-]*$/.test(name);
 
+/** The name under which File= or Secret= lists an attached file: its own, or that of its topmost directory. */
+export const listedName = (name: string): string => name.replace(/\/.*/s, "");
+
 /** A drop-in that sorts after this one would override what the cluster adds (lease.md, rule 13). */
 const lastDropIn = "zz-flotilla.conf";
 
 /** @throws FlotillaError `attachment-invalid`, `attachment-too-large`, with `at` as `app.service.d/x.conf` */
 export function checkAttachments(unit: string, attachments: readonly Attachment[]): void {
   for (const each of attachments) checkName(unit, each);
-  const keys = new Set(attachments.map(({ kind, name }) => `${kind} ${name}`));
-  if (keys.size < attachments.length) {
-    throw new FlotillaError("attachment-invalid", "the same file is attached twice", { at: unit });
-  }
 
   const bytes = attachments.reduce((sum, { text }) => sum + Buffer.byteLength(text), 0);
   if (attachments.length > attachmentsMax || bytes > attachmentBytesMax) {
@@ -51,6 +50,14 @@ export function checkAttachments(unit: string, attachments: readonly Attachment[
       `${unit} has ${attachments.length} attached files with ${bytes} bytes; the limit is ${attachmentsMax} files and ${attachmentBytesMax} bytes`,
       { at: unit, hint: "keep large files on the machines, or on the storage that the unit mounts" },
     );
+  }
+
+  const keys = new Set(attachments.map(({ kind, name }) => `${kind} ${name}`));
+  const isDirectory = ({ name }: Attachment): boolean =>
+    attachments.some((other) => other.name.startsWith(`${name}/`));
+
+  if (keys.size < attachments.length || attachments.some((one) => one.kind === "file" && isDirectory(one))) {
+    throw new FlotillaError("attachment-invalid", "the same file is attached twice", { at: unit });
   }
 }
 
@@ -62,8 +69,11 @@ function checkName(unit: string, attachment: Attachment): void {
   };
 
   // systemd ignores hidden drop-ins. On a machine, a file is .NAME.new while it is being written.
-  const isReserved = name.startsWith(".") && (kind === "drop-in" || name.endsWith(".new"));
-  if (!isFileName(name) || name.length > 201 || isReserved) {
+  const isReserved = (part: string): boolean =>
+    part.startsWith(".") && (kind === "drop-in" || part.endsWith(".new"));
+
+  const parts = kind === "file" ? name.split("/") : [name];
+  if (!parts.every(isFileName) || name.length > 201 || parts.some(isReserved)) {
     refuse(
       `${JSON.stringify(name)} is not a valid file name`,
       "use letters, digits and _ . @ + -; a drop-in must not be hidden, and .NAME.new is reserved",

@@ -2,8 +2,6 @@
 // text for the manual.
 
 import { FlotillaError } from "../../util/error.ts";
-import { fileMode, isFileName } from "./attachment.ts";
-import type { WantedFile } from "./flotilla.ts";
 import { parseUnitName } from "./name.ts";
 import {
   type FlotillaOption,
@@ -126,21 +124,24 @@ export const coreOptions: readonly FlotillaOption[] = [
   },
   {
     name: "File",
-    value: "NAME[:MODE]...",
+    value: "NAME[:PATH[:OWNER]][:MODE]...",
     repeat: { per: "file", keysOf: namesBefore(":") },
     meaning:
-      "Files in the unit file's directory that are submitted with the unit. While the unit is on a " +
+      "Files and directories beside the unit file that are submitted with the unit. While the unit is on a " +
       "machine, they are in /run/flotilla-files/UNIT/; refer to them in the unit file as " +
-      "%t/flotilla-files/%n/NAME. Only root can read a file unless a mode such as 0644 is specified. The " +
+      "%t/flotilla-files/%n/NAME. Only root can read a file unless a mode such as 0644 is specified. With a " +
+      "PATH, as in File=conf.d:/etc/app/conf.d, the service also sees them there, read-only, and the machine's " +
+      "own files stay as they are. The mode is then 0644 by default, and the files belong to the user OWNER or to root. The " +
       "files are part of the unit's definition, so changing a file requires --replace.",
   },
   {
     name: "Secret",
-    value: "NAME...",
+    value: "NAME[:PATH[:OWNER]]...",
     repeat: { per: "file", keysOf: namesBefore(":") },
     meaning:
       "Like File=, but the contents never appear in listings, diffs, hashes, events or logs. They are " +
-      "stored in the members' data directories and in cluster snapshots.",
+      "stored in the members' data directories and in cluster snapshots. At its PATH, only OWNER can read a " +
+      "secret; the default is the service's User=, or else root.",
   },
   {
     name: "Port",
@@ -242,38 +243,3 @@ const readPorts = (ctx: OptionContext): NamedPort[] =>
     nameOf: ({ name, protocol }) => `${name}/${protocol}`,
     example: "Port=redis:6379, or Port=dns:53/udp",
   });
-
-/** The files in File= and Secret=. Their names are the same for every instance of a template, so they have no specifiers. */
-export function readFiles(ctx: OptionContext): WantedFile[] {
-  return (["File", "Secret"] as const).flatMap((key) =>
-    wordsOf(ctx, listOf(ctx, section, key), "keep").map(({ text, line }) => {
-      const [, name = "", mode] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
-      const isSecret = key === "Secret";
-
-      const refuse = (problem: string, hint: string): never => {
-        throw invalidOption(ctx, line, `${key}=${text} ${problem}`, hint);
-      };
-
-      // In a template, %i.env must not become .env.
-      if (!isFileName(name) || (name.startsWith(".") && !isLiteral(ctx, key, text))) {
-        refuse(
-          "is not a valid file name",
-          "name a file in the unit file's directory, without a path, using only letters, digits and _ . @ + -",
-        );
-      }
-
-      if (mode !== undefined && isSecret) {
-        refuse("has a mode, but only root may read a secret", "pass it to the service with LoadCredential=");
-      }
-
-      if (mode !== undefined && !/^0?[0-7]{3}$/.test(mode)) {
-        refuse("has an invalid mode", `use three octal digits, as in File=${name}:644`);
-      }
-
-      return { name, mode: mode === undefined ? fileMode : Number.parseInt(mode, 8), isSecret };
-    }),
-  );
-}
-
-const isLiteral = (ctx: OptionContext, key: string, word: string): boolean =>
-  listOf(ctx, section, key).some(({ value }) => splitWords(value, "keep")?.includes(word));

@@ -6,6 +6,7 @@ import type { Attachment } from "./attachment.ts";
 import { expandSpecifiers } from "./name.ts";
 import { contextOf, listOf, type Warning } from "./parse-context.ts";
 import type { Unit } from "./unit.ts";
+import { nameAtPath } from "./wanted-files.ts";
 
 /** A line of an environment file that systemd does not read as its author probably meant it. The message has no part of the file. */
 interface EnvironmentFault {
@@ -112,7 +113,10 @@ export function environmentFilesOf(unit: Unit, ctx = contextOf(unit)): (Attachme
   return listOf(ctx, "Service", "EnvironmentFile").map(({ value }) => {
     const path = expandSpecifiers(value, ctx.name) ?? "";
     const [, owner, name] = /^-?\/run\/flotilla-files\/([^/]+)\/(.+)$/.exec(path) ?? [];
-    return owner === unit.name ? attachedFile(unit, name) : undefined;
+    return attachedFile(
+      unit,
+      owner === unit.name ? name : nameAtPath(unit.flotilla.files, path.replace(/^-/, "")),
+    );
   });
 }
 

@@ -5,13 +5,14 @@
 import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
 import { hooksOf, indexInOrder } from "../feature.ts";
-import { firstFormat } from "../format.ts";
-import { coreOptions, readFiles } from "./core-options.ts";
+import { firstFormat, introducedIn } from "../format.ts";
+import { coreOptions } from "./core-options.ts";
 import type { Assignment } from "./file.ts";
 import type { OptionHooks } from "./hooks.ts";
 import { type FlotillaOption, invalidOption, type OptionContext, section } from "./option.ts";
 import { assignmentsIn, placeOf } from "./parse-context.ts";
 import type { NamedPort } from "./values.ts";
+import { readFiles, type WantedFile } from "./wanted-files.ts";
 
 /** The options of `[X-Flotilla]`, which fleet never had. Features add their own fields. */
 export interface FlotillaOptions {
@@ -45,13 +46,6 @@ export interface Reservation {
   readonly memoryBytes: number;
   /** In thousandths of a core. */
   readonly cpuMilli: number;
-}
-
-/** A file in File= or Secret=. */
-export interface WantedFile {
-  readonly name: string;
-  readonly mode: number;
-  readonly isSecret: boolean;
 }
 
 const tables = new WeakMap<readonly OptionHooks[], ReadonlyMap<string, FlotillaOption>>();
@@ -94,10 +88,15 @@ export function readFlotillaOptions(ctx: OptionContext): FlotillaOptions {
     format = Math.max(format, read?.format ?? format);
   }
 
-  const listed = readFiles(ctx).filter((file) => !implied.some(({ name }) => name === file.name));
+  const stated = readFiles(ctx);
+  if (stated.some(({ path }) => path !== undefined)) format = Math.max(format, introducedIn["file-paths"]);
+
+  // An option that implies a file decides its mode, and whether it is secret.
+  const listed = stated.filter((file) => !implied.some(({ name }) => name === file.name));
+  const others = implied.map((file) => ({ ...stated.findLast(({ name }) => name === file.name), ...file }));
 
   // Every field is declared together with the option that reads it.
-  return { ...fields, format, files: [...listed, ...implied] } as FlotillaOptions;
+  return { ...fields, format, files: [...listed, ...others] } as FlotillaOptions;
 }
 
 function optionOf(ctx: OptionContext, { key, line }: Assignment): FlotillaOption {

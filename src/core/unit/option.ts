@@ -4,9 +4,10 @@
 import { FlotillaError } from "../../util/error.ts";
 import { fileMode } from "./attachment.ts";
 import type { Assignment } from "./file.ts";
-import type { FlotillaOptions, WantedFile } from "./flotilla.ts";
+import type { FlotillaOptions } from "./flotilla.ts";
 import { assignmentsIn, type Item, lastOf, type ParseContext, placeOf } from "./parse-context.ts";
 import { splitWords } from "./values.ts";
+import type { WantedFile } from "./wanted-files.ts";
 
 export const section = "X-Flotilla";
 

@@ -6,7 +6,14 @@
 import { createHash } from "node:crypto";
 import { FlotillaError, withoutUrlCredentials } from "../../util/error.ts";
 import { hooksOf } from "../feature.ts";
-import { type Attachment, checkAttachments, dropInMode, dropInsOf, sorted } from "./attachment.ts";
+import {
+  type Attachment,
+  checkAttachments,
+  dropInMode,
+  dropInsOf,
+  listedName,
+  sorted,
+} from "./attachment.ts";
 import { type Claim, portClaim } from "./claim.ts";
 import {
   readInstall,
@@ -293,7 +300,8 @@ export function parseUnitWith(name: string, text: string, given: readonly GivenF
 
   const attachments = plain.map((file): Attachment => {
     if (file.kind === "drop-in") return file;
-    const { mode, isSecret } = wanted.get(file.name) ?? refuseUnnamed(name, file.name);
+    const { mode, isSecret } =
+      wanted.get(listedName(file.name)) ?? refuseUnnamed(name, listedName(file.name));
     return { ...file, mode, isSecret };
   });
 
@@ -302,7 +310,7 @@ export function parseUnitWith(name: string, text: string, given: readonly GivenF
 
 function withoutMissing(unit: Unit): Unit {
   for (const { name, isSecret } of unit.flotilla.files) {
-    if (!unit.attachments.some((file) => file.kind === "file" && file.name === name)) {
+    if (!unit.attachments.some((file) => file.kind === "file" && listedName(file.name) === name)) {
       throw new FlotillaError(
         "attachment-missing",
         `${unit.name} has ${isSecret ? "Secret" : "File"}=${name}, but that file was not submitted`,

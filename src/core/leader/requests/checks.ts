@@ -7,6 +7,7 @@ import { withCleanup } from "../../../util/time-limit.ts";
 import { callByAddress } from "../../cluster/machine-names.ts";
 import type { Desired, Enrolment, MachineRecord } from "../../cluster/state.ts";
 import { hooksOf } from "../../feature.ts";
+import { introducedIn } from "../../format.ts";
 import { filesToVerify, overridingPath } from "../../machine/systemd/verify.ts";
 import { ADOPTION_HINT } from "../../reconcile/own-files.ts";
 import { isRunning } from "../../reconcile/plan.ts";
@@ -30,10 +31,12 @@ import { mapInTurns, TURN_UNITS, timedCheck } from "./turns.ts";
 
 /** Refuses a unit that the cluster cannot take, at all or in this desired state. */
 export function checkUnit(unit: Unit, desired: Desired | undefined, format: number): void {
-  if (unit.flotilla.format > format) {
+  const hasDirectory = unit.attachments.some(({ name }) => name.includes("/"));
+  const needed = Math.max(unit.flotilla.format, hasDirectory ? introducedIn["file-paths"] : 0);
+  if (needed > format) {
     throw new FlotillaError(
       "format-too-low",
-      `the unit's [X-Flotilla] options require storage format ${unit.flotilla.format}, but the cluster uses format ${format}`,
+      `the unit's [X-Flotilla] options require storage format ${needed}, but the cluster uses format ${format}`,
       {
         at: unit.name,
         hint: "upgrade every member; flotillactl member list shows the formats that each member supports",

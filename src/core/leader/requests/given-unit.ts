@@ -2,7 +2,7 @@
 
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
-import { type Attachment, dropInMode, isSameFiles } from "../../unit/attachment.ts";
+import { type Attachment, dropInMode, isSameFiles, listedName } from "../../unit/attachment.ts";
 import { faultsOfEnvironment } from "../../unit/environment-file.ts";
 import { hasSameValues } from "../../unit/file.ts";
 import { isLiveChange } from "../../unit/live-change.ts";
@@ -36,9 +36,9 @@ export function readGiven(view: View, { name, text, files, filesOf, secretsOf }:
     const wanted = parseUnit(name, text, name, plain).flotilla.files;
 
     const isLacking = (secret: string) =>
-      wanted.some((file) => file.name === secret) && !given.some((file) => file.name === secret);
+      wanted.some((file) => file.name === secret) && !given.some((file) => listedName(file.name) === secret);
 
-    return filesOfUnit(view, source).filter((file) => file.isSecret && isLacking(file.name));
+    return filesOfUnit(view, source).filter((file) => file.isSecret && isLacking(listedName(file.name)));
   }
 
   function inherited(): GivenFile[] {
@@ -48,7 +48,8 @@ export function readGiven(view: View, { name, text, files, filesOf, secretsOf }:
     }
 
     const own = files ?? [];
-    const isOwn = (file: GivenFile) => own.some((one) => one.kind === file.kind && one.name === file.name);
+    const isOwn = (file: GivenFile) =>
+      own.some((one) => one.kind === file.kind && listedName(one.name) === listedName(file.name));
     return [...filesOfUnit(view, source).filter((file) => !isOwn(file)), ...own];
   }
 }

@@ -139,9 +139,10 @@ async function removeFile(sftp: SFTPWrapper, path: string): Promise<void> {
   await step((done) => sftp.unlink(path, done)).catch((error) => {
     if (codeOf(error) !== codeNoSuchFile) throw error;
   });
-  const directory = posix.dirname(path);
 
-  if (isOwnDirectory(directory)) await step((done) => sftp.rmdir(directory, done)).catch(() => {});
+  for (let directory = posix.dirname(path); isOwnDirectory(directory); directory = posix.dirname(directory)) {
+    await step((done) => sftp.rmdir(directory, done)).catch(() => {});
+  }
 }
 
 /** Made for one unit, and removed with the last of its files. */

@@ -11,7 +11,7 @@ import { convertIn } from "./compose-files.ts";
 /** The names in Secret= and DataSecret=. */
 export const secretsNamedIn = (unitText: string): string[] =>
   [...unitText.replace(/\\\r?\n/g, " ").matchAll(/^[ \t]*(?:Data)?Secret[ \t]*=(.*)/gm)].flatMap(
-    ([, names = ""]) => names.match(/[^\s"']+/g) ?? [],
+    ([, names = ""]) => (names.match(/[^\s"']+/g) ?? []).map((word) => word.replace(/\/?(:.*)?$/, "")),
   );
 
 const isFile = (path: string): boolean => existsSync(path) && statSync(path).isFile();

@@ -11,6 +11,7 @@ import { expandSpecifiers } from "../../../core/unit/name.ts";
 import { contextOf, isSet, listOf, type ParseContext } from "../../../core/unit/parse-context.ts";
 import { isPart, type Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
+import { nameAtPath, placedFiles } from "../../../core/unit/wanted-files.ts";
 import { addressProgramsOf } from "../../addresses/decisions.ts";
 import { artifactOf, artifactPath, bundlesOf, withArtifactPath } from "../../artifacts/options.ts";
 import { isContainer } from "../../containers/options.ts";
@@ -116,6 +117,9 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
           .slice(-1)
           .filter((name) => !/^\d+$/.test(name));
 
+  const owners = new Set(placedFiles(unit.flotilla.files).flatMap(({ owner }) => owner ?? []));
+  owners.delete(values("User").at(-1) ?? "");
+
   return {
     needs: [
       ...programs,
@@ -128,6 +132,7 @@ function startNeedsOf(unit: Unit, required: readonly Unit[], data: readonly stri
       ...values("EnvironmentFile").flatMap((path) => (path.startsWith("-") ? [] : [need("file", path)])),
       ...accounts("User").map((name) => need("user", name)),
       ...accounts("Group").map((name) => need("group", name)),
+      ...[...owners].map((name) => need("user", name, jobs.join("\n"))),
     ],
     setsOwner: values("StateDirectory").length > 0 || /\bchown\b/.test(preparation),
   };
@@ -206,7 +211,9 @@ export function startCheckOf(view: View, name: string, nested: NestedMounts = []
     unit: name,
     needs: [
       // The cluster itself brings these files.
-      ...needs.filter((need) => !need.name.startsWith(`${filesDirectory}/`)),
+      ...needs.filter(
+        (need) => !need.name.startsWith(`${filesDirectory}/`) && !nameAtPath(unit.flotilla.files, need.name),
+      ),
       ...forAddresses,
       ...ownerNeedsOf(view, unit, needs),
       ...nested.map(

@@ -88,6 +88,8 @@ read_service() {
       # These load a pinned image, and provide the volumes and files of a Compose service.
       '[Service]ExecStartPre='*'/podman.sh load' | '[Service]ExecStartPre='*'.prepare.sh '* | '[Service]ExecStartPre='*'/flotilla-pruned.sh '*)
         expand && steps+=("$(quiet_step "${line#*=}")") ;;
+      # This provides the files that have a path in File= or Secret=.
+      '[Service]ExecCondition='*'/flotilla-paths.sh show '*) [ "$mode" = exec ] || { expand && settings+=("$line"); } ;;
       '[Service]'?*)
         expand
         # A command is no run of a Compose job, so it starts without job.sh.
