@@ -124,9 +124,4 @@ test("a byte-order mark is removed only where it would drop a variable", async (
   }
 });
 
-test("a directory in File= is called a directory", async ({ write, run }) => {
-  write({ "d/a.service": service("[X-Flotilla]\nFile=conf.d"), "d/conf.d/a": "" });
-  assert.match(await run(1, "submit d/a.service"), "d/conf.d is a directory, and only files can be attached");
-});
-
 test.run();

@@ -1,11 +1,12 @@
 // A unit is more than its file: it has drop-ins, attached files, secrets and perhaps an artifact's checksum. This file
 // reads all of them from this host's disk, in the form in which they are submitted.
 
+import { existsSync } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { quote } from "../../core/machine/ssh/shell.ts";
-import { attachmentBytesMax, attachmentsMax, dropInMode } from "../../core/unit/attachment.ts";
+import { attachmentBytesMax, attachmentsMax, dropInMode, listedName } from "../../core/unit/attachment.ts";
 import {
   attachedEnvironmentOf,
   faultsOfEnvironment,
@@ -36,7 +37,8 @@ export interface LocalUnit {
 
 /**
  * Reads a unit from a file, with the drop-ins of `NAME.d` beside it and the files that its File= and Secret= name. An instance also
- * gets the drop-ins of its template; its own ones win. `ownerOf` names a unit of the cluster that has these secrets.
+ * gets the drop-ins of its template; its own ones win. `ownerOf` names a unit of the cluster that has these secrets. Its
+ * `stored` files say what is in a directory of secrets that this host lacks.
  */
 export async function readLocalUnit(
   {
@@ -48,6 +50,7 @@ export async function readLocalUnit(
   ownerOf: (secrets: readonly string[]) => string | undefined = () => undefined,
   read = readText,
   expectInside: (path: string) => void = () => {},
+  stored: readonly { readonly name: string }[] = [],
 ): Promise<LocalUnit> {
   const directory = dirname(source);
   const dropIns = new Map<string, GivenFile>();
@@ -63,7 +66,13 @@ export async function readLocalUnit(
   // Most units have none, and a directory may have hundreds of units.
   if (dropIns.size + wanted.length === 0) return { unit: whole, source, files: [] };
 
-  const listed = await Promise.all(wanted.map((file) => filesAt(directory, file.name, source, expectInside)));
+  const listed = await Promise.all(
+    wanted.map(({ name, isSecret }) => {
+      const kept = stored.flatMap((file) => (file.name.startsWith(`${name}/`) ? file.name : []));
+      const isKept = isSecret && kept.length > 0 && !existsSync(join(directory, name));
+      return isKept ? kept : filesAt(directory, name, source, expectInside);
+    }),
+  );
 
   const named = await Promise.all(
     listed.flat().map(async (name) => {
@@ -74,7 +83,7 @@ export async function readLocalUnit(
   );
 
   const missing = named.filter(({ isMissing }) => isMissing).map((file) => file.name);
-  const isSecret = (file: string) => wanted.some((one) => one.name === file && one.isSecret);
+  const isSecret = (file: string) => wanted.some((one) => one.name === listedName(file) && one.isSecret);
   const owner = missing.length > 0 && missing.every(isSecret) ? ownerOf(missing) : undefined;
   const lacking = missing[0] === checksumFile ? (whole.flotilla.artifact?.source ?? missing[0]) : missing[0];
   if (lacking !== undefined && owner === undefined) {

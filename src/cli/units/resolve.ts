@@ -146,7 +146,9 @@ async function fromTemplate(
     );
   }
 
-  return isFileMeant ? readLocalUnit(argument, file, () => template.name) : instanceOf(name, inCluster);
+  return isFileMeant
+    ? readLocalUnit(argument, file, () => template.name, readText, undefined, inCluster.files)
+    : instanceOf(name, inCluster);
 }
 
 export function withText(unit: UnitView): KnownUnit {

@@ -36,10 +36,11 @@ while :; do sleep 0.2; done
 const broker = `[Unit]
 ConditionPathExists=/etc/broker/passwd
 [Service]
-RuntimeDirectory=%N
+Environment=RUNTIME_DIRECTORY=/run/broker
 EnvironmentFile=/etc/default/broker
 Environment="READ=cat /etc/broker/main.conf /etc/broker/own.conf /etc/broker/passwd; find /etc/broker/conf.d -type f | sort | xargs cat"
-ExecStartPre=+/bin/chown broker /run/broker
+ExecStartPre=+/usr/bin/install -d -o broker /run/broker
+ExecStopPost=/bin/rm -r /run/broker
 ExecStartPre=/bin/grep -q . /etc/broker/passwd
 ExecStart=/usr/bin/setpriv --reuid=broker --regid=broker --clear-groups /bin/sh /usr/local/bin/program
 ExecReload=/bin/sh -c '! grep -r invalid /etc/broker/conf.d'
@@ -149,7 +150,7 @@ step("the files follow a move, to a user with another ID", async () => {
     const from = await home("broker.service");
     if (from === machine) continue;
 
-    await expect("move", "broker", "--to", machine.name);
+    await expect("move", "broker", machine.name);
     assert.is(await seenBy(machine, "broker"), "first main1 own secret1 a1 b1");
     assert.not.match(await sh(from, "ls /run/flotilla-files"), "broker.service.view");
   }
@@ -182,9 +183,12 @@ step("a release changes, adds and removes files, and a rollback undoes that", as
 });
 
 step("a command sees the files of a running and of a stopped service", async () => {
-  assert.match(await expect("exec", "broker", "cat", "/etc/broker/main.conf"), "main1");
+  const read = (command: string): Promise<string> =>
+    expect("--ssh-identity-file", rig.keyFile, command, "broker", "cat", "/etc/broker/main.conf");
+
+  assert.match(await read("exec"), "main1");
   await expect("stop", "broker");
-  assert.match(await expect("run", "broker", "cat", "/etc/broker/main.conf"), "main1");
+  assert.match(await read("run"), "main1");
   await expect("start", "broker");
 });
 

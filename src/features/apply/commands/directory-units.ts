@@ -13,7 +13,6 @@ import {
 import { type LocalUnit, readDropIns, readLocalUnit, withTypeFaults } from "../../../cli/units/local-unit.ts";
 import type { KnownUnit, Warning } from "../../../cli/units/resolve.ts";
 import { isGlob } from "../../../cli/units/selection.ts";
-import { listedName } from "../../../core/unit/attachment.ts";
 import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import { checkReplacedOrigin } from "../../containers/decisions/names.ts";
@@ -142,15 +141,21 @@ async function read(
   const ownerOf = (secrets: readonly string[]) =>
     [unit.name, unit.template?.name ?? ""].find((name) => {
       const files = known.get(name)?.files ?? [];
-      return secrets.every((secret) =>
-        files.some((file) => file.isSecret && listedName(file.name) === secret),
-      );
+      return secrets.every((secret) => files.some((file) => file.isSecret && file.name === secret));
     });
 
   const text = unit.rendered ?? (await tree.read(unit.path));
   const source = text === undefined ? (unit.template?.path ?? unit.path) : unit.path;
   const contents = text ?? (await tree.read(source)) ?? "";
-  const local = await readLocalUnit(unit, { text: contents, source }, ownerOf, tree.read, tree.expectInside);
+  const stored = (known.get(unit.name) ?? known.get(unit.template?.name ?? ""))?.files;
+  const local = await readLocalUnit(
+    unit,
+    { text: contents, source },
+    ownerOf,
+    tree.read,
+    tree.expectInside,
+    stored,
+  );
 
   return withTypeFaults({ ...local, isFollower, inputs: unit.inputs }, tree.directory);
 }
