@@ -85,7 +85,7 @@ test("a file can become a directory", async ({ write, remove, run, cluster }) =>
 });
 
 test("what cannot be attached or seen is refused", async ({ write, link, place, run, units }) => {
-  write({ outside: "", "d/conf": "", "d/odd/a b": "", "d/linked/a": "" });
+  write({ outside: "", "d/conf": "RESTIC_PASSWORD=x\n", "d/odd/a b": "", "d/linked/a": "" });
   link("d/linked/b", "../../outside");
   link("d/loop/again", ".");
   place("d/empty/none");
@@ -96,7 +96,10 @@ test("what cannot be attached or seen is refused", async ({ write, link, place, 
     [service("File=linked"), /outside the directory/],
     [service("File=loop"), /loop/],
     [service("File=conf:/etc/conf", "RootDirectory=/srv/a"), /sets RootDirectory=/],
-    [service("File=conf:/srv/a\nData=/srv/a/db\nDataBackup=/srv/repo\nDataSecret=conf"), /would hide the data/],
+    [
+      service("File=conf:/srv/a\nData=/srv/a/db\nDataBackup=/srv/repo\nDataSecret=conf"),
+      /would hide the data/,
+    ],
   ] as const) {
     write({ "d/a.service": text });
     const output = await run(1, "apply d");
