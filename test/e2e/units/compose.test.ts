@@ -53,6 +53,8 @@ services:
     volumes: ["./site:/site:ro", "./uploads:/uploads", "./settings:/settings", "./run.sh:/run.sh:ro"${more}]
     depends_on: { migrate: { condition: service_completed_successfully } }
     healthcheck: { test: [CMD, /run.sh], interval: 2s }
+    # db writes all the time, so any new program of web might have migrated the data.
+    deploy: { update_config: { failure_action: rollback } }
 volumes: { data: , more: }
 secrets: { key: { file: key.txt } }
 `;
@@ -131,7 +133,9 @@ test("a release restarts only the container that changed, and keeps what that ha
 test("a failed release is rolled back, and rollback undoes a good one", async () => {
   const db = await idOf("db");
   write("compose.yaml", composeFile('"false"'));
-  assert.match(await apply(1), /rolled back|previous revision/);
+  const output = await apply(1);
+  assert.match(output, /rolled back|previous revision/);
+  assert.not.match(output, "not rolled back");
 
   await waitUntil(60_000, "the site is back", isUp);
   assert.is(await inside("web", "cat /site/index.html"), "two");
