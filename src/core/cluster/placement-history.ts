@@ -8,6 +8,7 @@ import type { Move } from "./placements.ts";
 import { inForce } from "./replay.ts";
 import { mayHaveStoppedEarlier } from "./returns.ts";
 import type { ClusterState, Placement } from "./state.ts";
+import { changeGenerationOf } from "./unit-requests.ts";
 
 /** The number of history entries that are kept for one unit, including the current one. */
 export const HISTORY_MAX = 10;
@@ -108,7 +109,8 @@ export function runsOnSince(state: ClusterState, placement: Placement): number |
   const isBack = before?.machine === machine && before.left?.proof === "lease-bound";
   if (exclusive || !isBack || present?.generation !== generation) return undefined;
 
-  const asked = state.units.get(unit)?.generation ?? generation;
+  const record = state.units.get(unit);
+  const asked = record ? changeGenerationOf(record) : generation;
   return before.generation === undefined ? undefined : Math.max(before.generation, asked);
 }
 

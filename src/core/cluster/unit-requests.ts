@@ -11,8 +11,9 @@ import type { ClusterState, UnitRecord } from "./state.ts";
  * - `restart`: replace its process, if it has one.
  * - `start`: start it although it runs, so that systemd starts the units that it wants or requires.
  * - `keep-jobs`: the start of the same generation does not run a target's jobs again.
+ * - `reload`: have its process, if it has one, read its files again.
  */
-export type RequestKind = "start" | "keep-jobs" | "stop" | "stop-pulled-in" | "restart";
+export type RequestKind = "start" | "keep-jobs" | "stop" | "stop-pulled-in" | "restart" | "reload";
 
 /** The generation of the last request of each kind. */
 export type UnitRequests = Readonly<Partial<Record<RequestKind, number | undefined>>>;
@@ -40,6 +41,14 @@ export function withRequest(
   const rest = withoutRequests(record);
   return entries.length === 0 ? rest : { ...rest, requests: Object.fromEntries(entries) };
 }
+
+/** The generation of the unit's last change. A reload leaves the record's own, because nothing has to start. */
+export const changeGenerationOf = ({ generation, requests }: UnitRecord): number =>
+  Math.max(generation, requests?.reload ?? 0);
+
+/** Whether the unit's last change was one that reloads it. */
+export const isReloaded = (record: UnitRecord | undefined): boolean =>
+  record !== undefined && changeGenerationOf(record) !== record.generation;
 
 const withoutRequests = ({ requests: _, ...record }: UnitRecord): UnitRecord => record;
 

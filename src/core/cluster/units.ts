@@ -16,7 +16,7 @@ import { type RequestKind, withRequest } from "./unit-requests.ts";
 export type Outcome = "created" | "replaced" | "unchanged" | "differs";
 
 export const unitCommands = {
-  submit: request(submit),
+  submit: request(submit, { format: ({ reloads }) => reloads !== undefined && introducedIn.reloads }),
   "set-desired": request(setDesired),
   destroy: request(destroy),
   "timer-stamp": decision(noteStamp),
@@ -77,6 +77,8 @@ export interface Submit {
   readonly replace: boolean;
   /** The placed units that restart: some of these, and units that depend on them. */
   readonly again: readonly string[];
+  /** The units whose new files take effect through a reload. */
+  readonly reloads?: readonly string[];
   /** Units that are not global any more. Copies of them may run on every machine. */
   readonly wereGlobal: readonly string[];
   /** Services that may leave their newest data behind. */
@@ -122,7 +124,12 @@ export function submit(ctx: ApplyContext, command: Submit): Answer {
       ...(desired === "loaded" && known?.isInterrupted && { isInterrupted: known.isInterrupted }),
     };
 
-    ctx.state.units.set(name, withRequest(ctx.state, stored, known, requestsOf(ctx, command, stored, known)));
+    const changed =
+      known && command.reloads?.includes(name)
+        ? withRequest(ctx.state, { ...stored, generation: known.generation }, known, ["reload"])
+        : withRequest(ctx.state, stored, known, requestsOf(ctx, command, stored, known));
+
+    ctx.state.units.set(name, changed);
     ctx.changes.units.add(name);
     if (isNew) ctx.tell({ kind: known ? "replaced" : "submitted", unit: name });
   }

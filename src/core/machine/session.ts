@@ -12,6 +12,7 @@ import {
   type Inventory,
   malformedLine,
   parseInventory,
+  RELOADED,
   type RequestNote,
   refusal,
   type StopNote,
@@ -202,8 +203,10 @@ export async function openSession(channel: Duplex, options: SessionOptions): Pro
     markStarted: (unit, generation) => command("started", unit, generation),
     noteRequest: async (unit, { generation, invocation, isInterrupted }) =>
       void (await order("request", unit, generation, invocation ?? (isInterrupted ? "interrupted" : "done"))),
-    noteLaterStop: async (unit, { deferredStop = 0, users = [], isForeign }) =>
-      void (await order("stop", unit, deferredStop, ...users, ...(isForeign ? [FOREIGN] : []))),
+    noteLaterStop: async (unit, { deferredStop = 0, users = [], isForeign, reloaded }) => {
+      const facts = [...(isForeign ? [FOREIGN] : []), ...(reloaded ? [RELOADED + reloaded] : [])];
+      await order("stop", unit, deferredStop, ...users, ...facts);
+    },
     forget: (unit) => command("forget", unit),
     noteOutside: (unit, words, delayS) => command(...inClass(delayS), "outside", unit, words),
     noteSetup: (unit, delayS) => command(...inClass(delayS), "setup", unit),

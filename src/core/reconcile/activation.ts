@@ -83,6 +83,7 @@ function requestsOn(view: View, machine: string, { name, requests }: UnitRecord)
     start: requests.start,
     stop: requests.stop !== undefined && isRequired() ? undefined : requests.stop,
     restart: isPart(name) ? undefined : requests.restart,
+    ...(requests.reload !== undefined && { reload: requests.reload }),
   };
 }
 

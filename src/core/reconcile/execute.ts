@@ -12,6 +12,7 @@ import type { MachineFile } from "../lease/machine-files.ts";
 import { delayClassIn, namesOf, unitFilePath } from "../lease/paths.ts";
 import type { JobResult, MachineLink, UnitState } from "../machine/link.ts";
 import type { StopNote } from "../machine/probes/inventory.ts";
+import { withDeadline } from "../machine/ssh/lifetime.ts";
 import { unescapePath } from "../unit/name.ts";
 import { isBelow } from "../unit/values.ts";
 import { isTemplate, type ObservedUnits } from "./observed-units.ts";
@@ -32,6 +33,8 @@ interface StepCallbacks {
   startSucceeded(unit: string, generation: number): Promise<void>;
   /** systemd has finished the start that it was asked for, with any result. */
   startEnded(unit: string): void;
+  /** A reload has ended, with this error if it has failed. */
+  reloadEnded(unit: string, generation: number, error?: unknown): void;
   /** Resolves with the reason if that has failed. */
   startDependencies(unit: string): Promise<string | undefined>;
 }
@@ -44,6 +47,8 @@ const forgotten: Partial<Seen> = {
   deferredStop: undefined,
   users: undefined,
   isForeign: undefined,
+  reloaded: undefined,
+  reloading: undefined,
 };
 
 const removed: Partial<Seen> = { ...forgotten, text: undefined, dropIn: undefined, gate: undefined };
@@ -61,11 +66,9 @@ export function createExecutor(
   const requests = createRequestSteps(clock, link, observed);
   const start = createStart(link, observed, requests, callbacks);
   const startDependencies = createSecondStart(link, observed, requests, callbacks);
-
-  const noteLaterStop = async (unit: string, change: StopNote): Promise<void> => {
-    await link.noteLaterStop(unit, { ...observed.of(unit), ...change });
-    observed.note(unit, change);
-  };
+  const reload = createReload(clock, link, observed, callbacks);
+  const noteLaterStop = (unit: string, change: StopNote): Promise<void> =>
+    amendNote(link, observed, unit, change);
 
   const stopUnlessForeign = async (unit: string): Promise<void> =>
     observed.of(unit).isForeign ? undefined : stopJob(link, unit);
@@ -124,6 +127,10 @@ export function createExecutor(
         return stopUnused(unit);
       case "defer-stop":
         return noteLaterStop(unit, { deferredStop: step.generation });
+      case "reload":
+        return reload(unit, step.generation);
+      case "note-reload":
+        return noteLaterStop(unit, { reloaded: step.generation });
       case "note-users":
         return noteLaterStop(unit, { users: step.users });
       case "start-dependencies":
@@ -145,6 +152,40 @@ export function createExecutor(
       case "renew-generation":
         return callbacks.renewGeneration(unit, step.generation, step.reason);
     }
+  };
+}
+
+async function amendNote(
+  link: MachineLink,
+  observed: ObservedUnits,
+  unit: string,
+  change: StopNote,
+): Promise<void> {
+  await link.noteLaterStop(unit, { ...observed.of(unit), ...change });
+  observed.note(unit, change);
+}
+
+/** systemd's default. Its own limit is that of the start, which a service with data does not have. */
+const RELOAD_MS_MAX = 90_000;
+
+/** A reload must not hold up a stop, so its step does not wait for it. */
+function createReload(clock: Clock, link: MachineLink, observed: ObservedUnits, callbacks: StepCallbacks) {
+  const run = async (unit: string, generation: number): Promise<void> => {
+    const limit = { clock, limitMs: RELOAD_MS_MAX, what: "ExecReload=", at: unit };
+    const result = await withDeadline(link.reloadUnit(unit), limit);
+    if (result !== "done")
+      throw stepFailed(unit, "reload-failed", `ExecReload= ended with the result "${result}"`);
+
+    if (observed.of(unit).reloading === generation)
+      await amendNote(link, observed, unit, { reloaded: generation });
+  };
+
+  return (unit: string, generation: number): void => {
+    observed.note(unit, { reloading: generation });
+    run(unit, generation).then(
+      () => callbacks.reloadEnded(unit, generation),
+      (error) => callbacks.reloadEnded(unit, generation, error),
+    );
   };
 }
 

@@ -8,7 +8,7 @@
 import type { MachineFile } from "../lease/machine-files.ts";
 import { namesOf } from "../lease/paths.ts";
 import type { RequestNote } from "../machine/probes/inventory.ts";
-import { completionNote, openRequest } from "./requests.ts";
+import { completionNote, openReload, openRequest } from "./requests.ts";
 import type { Wanted } from "./wanted.ts";
 
 /** Stands for a unit file of which it is unknown whether systemd has loaded it. It differs from every definition. */
@@ -33,6 +33,9 @@ export interface Seen {
   readonly request?: RequestNote | undefined;
   /** The generation of a stop that is still open, whatever has been started since. */
   readonly deferredStop?: number | undefined;
+  /** The generation of the last reload that has been carried out, and of one that is under way or waits for another try. */
+  readonly reloaded?: number | undefined;
+  readonly reloading?: number | undefined;
   /** The units for which it runs: see unused.ts. */
   readonly users?: readonly string[] | undefined;
   /** It is the machine's own unit of that name that runs: see own-files.ts. */
@@ -59,6 +62,7 @@ export type Step = { readonly reason: string } & (
       readonly files: readonly MachineFile[];
     }
   | { readonly do: "renew-generation" | "mark-started" | "defer-stop"; readonly generation: number }
+  | { readonly do: "reload" | "note-reload"; readonly generation: number }
   /** An operator's stop. Unlike "stop" it proves nothing, and systemd may start the unit again. */
   | { readonly do: "stop-once"; readonly generation: number }
   | { readonly do: "note-request"; readonly note: RequestNote }
@@ -105,7 +109,10 @@ export function plan(wanted: Wanted, seen: Seen, isPrepared: (unit: string) => b
   const stop = wanted.kind === "loaded" ? planStop(seen, wanted.reason) : [];
   const requested = planRequest(wanted, seen, push);
   if (requested) return { steps: [...stop, ...requested], waitsFor: undefined };
-  if (wanted.kind === "loaded") return { steps: [...stop, ...push], waitsFor: undefined };
+
+  const reload = planReload(wanted, seen);
+  if (wanted.kind === "loaded" || reload.length > 0)
+    return { steps: [...stop, ...push, ...reload], waitsFor: undefined };
 
   if (!needsStart(wanted, seen)) {
     return { steps: [...push, ...planOutside(wanted, seen)], waitsFor: undefined };
@@ -225,6 +232,25 @@ function planRequest(wanted: Present, seen: Seen, push: readonly Step[]): Step[]
   }
 
   return [...push, note("no process has to be replaced", seen.request?.isInterrupted)];
+}
+
+/** The steps for an open reload, once the files are pushed. It is repeated if its note is missing, which does no harm. */
+function planReload(wanted: Present, seen: Seen): Step[] {
+  const generation = openReload(wanted.requests, seen);
+  if (generation === undefined) return [];
+
+  if (isRunning(seen) && !seen.isForeign) {
+    // systemd refuses to reload a unit that is on its way up or down. Its next state leads to another plan.
+    const isDue = isUp(seen) && seen.reloading !== generation && !needsStart(wanted, seen);
+    return isDue ? [{ do: "reload", generation, reason: "the unit's files changed" }] : [];
+  }
+
+  // Like any release, it starts a unit that is down on this machine. An exclusive one would need a new generation for that.
+  const reason = "the next start reads the new files";
+  const hasEnded = !!seen.started && !seen.isStarting && !seen.isForeign;
+  const needsRevival = wanted.kind === "launched" && !wanted.exclusive && hasEnded;
+  const revival: Step[] = needsRevival ? [{ do: "mark-started", generation: NOT_STARTED, reason }] : [];
+  return [...revival, { do: "note-reload", generation, reason }];
 }
 
 /** An earlier release may have opened the gate without recognizing what the unit starts outside its cgroup. */

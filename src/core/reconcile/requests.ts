@@ -16,6 +16,7 @@ export interface Notes {
   /** The generation of Flotilla's last start. It satisfies all earlier requests, except a deferred stop. */
   readonly started: number | undefined;
   readonly deferredStop?: number | undefined;
+  readonly reloaded?: number | undefined;
 }
 
 /** A stop makes an earlier restart unnecessary, and a restart does the work of a start. */
@@ -53,4 +54,11 @@ export function completionNote(requests: UnitRequests | undefined, notes: Notes)
   const generations = precedence.map((kind) => requests?.[kind] ?? 0);
 
   return { generation: Math.max(notes.request?.generation ?? 0, ...generations) };
+}
+
+/** The generation of a reload that the machine has yet to carry out. It has a note of its own, because it serves no other request. */
+export function openReload(requests: UnitRequests | undefined, notes: Notes): number | undefined {
+  const { reload = 0 } = requests ?? {};
+
+  return reload > Math.max(notes.reloaded ?? 0, notes.started ?? 0) ? reload : undefined;
 }

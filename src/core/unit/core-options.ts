@@ -2,6 +2,7 @@
 // text for the manual.
 
 import { FlotillaError } from "../../util/error.ts";
+import { introducedIn } from "../format.ts";
 import { parseUnitName } from "./name.ts";
 import {
   type FlotillaOption,
@@ -144,6 +145,18 @@ export const coreOptions: readonly FlotillaOption[] = [
       "secret; the default is the service's User=, or else root.",
   },
   {
+    name: "ReloadOnChange",
+    value: "yes|no",
+    example: "ReloadOnChange=yes",
+    format: introducedIn.reloads,
+    meaning:
+      "Whether a release that changes only the files of File= and Secret= runs the service's ExecReload= " +
+      "instead of restarting it. If the reload or the health check fails, the former files return. A change of " +
+      "a file that takes effect only at a start, such as an EnvironmentFile=, still restarts the service. " +
+      "Requires ExecReload=. Default: no.",
+    read: (ctx) => ({ reloadsOnChange: readReloadOnChange(ctx) }),
+  },
+  {
     name: "Port",
     value: "NAME:PORT[/udp]...",
     repeat: { per: "name and protocol", keysOf: portKeysOf },
@@ -243,3 +256,15 @@ const readPorts = (ctx: OptionContext): NamedPort[] =>
     nameOf: ({ name, protocol }) => `${name}/${protocol}`,
     example: "Port=redis:6379, or Port=dns:53/udp",
   });
+
+function readReloadOnChange(ctx: OptionContext): boolean {
+  const isOn = readOption(ctx, "ReloadOnChange", parseBoolean) ?? false;
+  if (!isOn || listOf(ctx, "Service", "ExecReload").length > 0) return isOn;
+
+  throw invalidOption(
+    ctx,
+    lastOf(ctx, section, "ReloadOnChange")?.line ?? 1,
+    "ReloadOnChange= requires ExecReload= in [Service]",
+    "if the program reloads on SIGHUP, add ExecReload=kill -HUP $MAINPID; otherwise remove the option",
+  );
+}

@@ -39,6 +39,8 @@ export interface FlotillaOptions {
   readonly format: number;
   /** The files that are submitted with it, beside its unit file. */
   readonly files: readonly WantedFile[];
+  /** Whether a change of those files reloads it. */
+  readonly reloadsOnChange: boolean;
 }
 
 /** What a unit reserves on a machine. */

@@ -155,4 +155,4 @@ export const takesTimeSpan = (option: FlotillaOption | undefined): boolean =>
 
 /** A file that an option implies, for `files`. */
 export const impliedFile = (name: string | undefined, kind: "file" | "secret"): WantedFile[] =>
-  name === undefined ? [] : [{ name, mode: fileMode, isSecret: kind === "secret" }];
+  name === undefined ? [] : [{ name, mode: fileMode, isSecret: kind === "secret", isImplied: true }];

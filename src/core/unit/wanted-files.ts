@@ -15,6 +15,8 @@ export interface WantedFile {
   readonly path?: string;
   /** The user to whom it belongs at that path. */
   readonly owner?: string;
+  /** Another option names it, and so it may be in use outside the service. */
+  readonly isImplied?: true;
 }
 
 export type PlacedFile = WantedFile & { readonly path: string };

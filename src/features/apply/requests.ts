@@ -171,6 +171,8 @@ export interface Checked {
   readonly leaves?: string;
   /** The new settings take effect without a restart. */
   readonly isLive?: true;
+  /** The new files take effect through a reload. */
+  readonly isReload?: true;
 }
 
 /** Predicts a submission with `replace`, including its errors. Changes nothing. */
@@ -195,6 +197,7 @@ export async function checkUnits(leader: Leader, given: readonly GivenUnit[]): P
         outcome,
         ...(leaves === undefined ? {} : { leaves }),
         ...(live.includes(name) && { isLive: true }),
+        ...(command.reloads?.includes(name) && { isReload: true }),
       };
     };
 

@@ -3,7 +3,9 @@
 // (controller/ports.ts) and with a start that takes too long. decisions/health.ts says when to check and what a result
 // means.
 
+import type { Placement } from "../../core/cluster/state.ts";
 import type { LeaderContext } from "../../core/leader/context.ts";
+import type { Situation } from "../../core/leader/decisions/situation.ts";
 import type { Checks } from "../../core/leader/decisions/status.ts";
 import type { ControllerHooks } from "../../core/leader/hooks.ts";
 import type { Leader } from "../../core/leader/leader.ts";
@@ -27,6 +29,9 @@ import {
   idleHealth,
   isKnownDown,
   isStarting,
+  isUnconfirmed,
+  isVerifyingReload,
+  lastReloadOf,
   lateHealth,
   pauseLocksOf,
   runningPlacement,
@@ -36,6 +41,7 @@ import {
 import { worstHealth } from "./decisions/ports.ts";
 import { afterPeers, decideFailure, decideRemedy } from "./decisions/recovery.ts";
 import { activationPeriodMs, hasCompleted, wasHealthy } from "./decisions/slow-starts.ts";
+import type { HealthOptions } from "./options.ts";
 import { healthFailureOf } from "./state.ts";
 
 /** Reports the units that remain activating for long, because no timeout of systemd may end that. */
@@ -88,9 +94,24 @@ interface HealthChecks
    * ports. `unknown`: it does not run, or its machine is not ready.
    */
   of(unit: string, machine?: string): CheckedHealth | undefined;
+  isUnconfirmed(unit: string): boolean;
   /** The same for clients that do not use a proxy. */
   readonly direct: Checks;
 }
+
+const noAnswers = (
+  now: Situation,
+  placement: Placement,
+  options: HealthOptions,
+  fromMs: number,
+): HealthAnswers => ({
+  generation: placement.generation,
+  options,
+  history: unchecked,
+  wasHealthy: wasHealthy(now, placement),
+  fromMs,
+  atMs: 0,
+});
 
 function createHealthChecks(context: Leader): HealthChecks {
   const { view, clock, propose, situation } = context;
@@ -104,18 +125,9 @@ function createHealthChecks(context: Leader): HealthChecks {
     const known = answers.get(unit);
     const isKnown = known?.generation === generation && known.options === options;
 
-    const before = isKnown
-      ? known
-      : {
-          generation,
-          options,
-          history: unchecked,
-          wasHealthy: wasHealthy(situation(), placement),
-          fromMs: clock.now(),
-          atMs: 0,
-        };
-
+    const before = isKnown ? known : noAnswers(situation(), placement, options, clock.now());
     answers.set(unit, before);
+    const reloaded = lastReloadOf(situation(), unit);
 
     const result = await unlessCutOff(context, machine, (link) =>
       link.checkHealth(options.check, options.timeoutMs, pauseLocksOf(view, unit)),
@@ -134,11 +146,13 @@ function createHealthChecks(context: Leader): HealthChecks {
         atMs - before.fromMs,
       ),
       atMs,
+      reloaded,
     };
 
     answers.set(unit, after);
     const now = situation();
-    if (currentHealth(now, unit, before) !== currentHealth(now, unit, after)) context.observed([unit]);
+    const hasChanged = currentHealth(now, unit, before) !== currentHealth(now, unit, after);
+    if (hasChanged || isVerifyingReload(view, unit)) context.observed([unit]);
   };
 
   const queue = createQueue<HealthTask>(context, {
@@ -191,6 +205,7 @@ function createHealthChecks(context: Leader): HealthChecks {
       const health = checkedHealth(unit, machine);
       return health?.code === "slow-start" && releases.isIdle(unit) ? idleHealth(health) : health;
     },
+    isUnconfirmed: (unit) => isUnconfirmed(situation(), unit, answers.get(unit)),
     warningOf: ports.warningOf,
     settle: ended.settle,
     direct: { healthChecks: { of: directHealth } },

@@ -155,7 +155,8 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     markStarted: (unit, generation) =>
       act(`started ${unit} ${generation}`, () => void started.set(unit, generation)),
     noteRequest: async (unit, note) => void requests.set(unit, note),
-    noteLaterStop: async (unit, { deferredStop, users }) => void stops.set(unit, { deferredStop, users }),
+    noteLaterStop: async (unit, { deferredStop, users, reloaded }) =>
+      void stops.set(unit, { deferredStop, users, reloaded }),
     willStart: async () => false,
     findRunning: async () => [],
     dependents: async (unit) => ({ stopped: [], wanting: [], ...dependents.get(unit) }),
@@ -176,6 +177,7 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     start: (unit) => job("start", unit, "active"),
     stop: (unit) => job("stop", unit, "inactive"),
     restart: (unit) => job("restart", unit, "active"),
+    reloadUnit: (unit) => job("reload", unit, "active"),
     resetFailed: (unit) => act(`reset-failed ${unit}`, () => {}),
     states: async (units, isDated) =>
       units.map((unit) => ({ ...stateOf(unit), ...(isDated ? { sinceUs: SINCE_US } : {}) })),

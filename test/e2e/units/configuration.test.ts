@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { Machine } from "../../tools/rig/rig.ts";
-import { openScene } from "../fixtures/scene.ts";
+import { openScene, startOf } from "../fixtures/scene.ts";
 
 // Services read their files at the paths in File= and Secret=, on both versions of systemd. Each prints what it reads
 // into a file, so the tests judge by what the process itself has seen.
@@ -47,6 +47,8 @@ ExecReload=/bin/sh -c '! grep -r invalid /etc/broker/conf.d'
 ExecReload=/bin/kill -HUP $MAINPID
 [X-Flotilla]
 Exclusive=yes
+ReloadOnChange=yes
+HealthCheck=exec:! grep -q sick /run/broker/seen
 File=conf.d:/etc/broker/conf.d main.conf:/etc/broker/main.conf defaults:/etc/default/broker
 Secret=passwd:/etc/broker/passwd:broker
 `;
@@ -60,6 +62,7 @@ ${options}
 [X-Fleet]
 Global=true
 [X-Flotilla]
+ReloadOnChange=yes
 File=site:/etc/%N plain.conf:/etc/plain.conf main.conf:/opt/%N/main.conf
 Secret=passwd:/etc/%N/passwd
 `;
@@ -182,14 +185,66 @@ step("a release changes, adds and removes files, and a rollback undoes that", as
   assert.is(await seenBy(machine, "broker"), "first main1 own secret1 a1 b1");
 });
 
+const reloaded = "second main2 own secret3 c1 d1";
+
+step("a reload brings changed, added and removed files to the same processes", async () => {
+  await expect("apply", "--yes", directory);
+  const machine = await home("broker.service");
+  const starts = () =>
+    Promise.all([
+      startOf(machine, "broker"),
+      ...[m1, m2].flatMap((each) => Object.keys(sandboxes).map((name) => startOf(each, name))),
+    ]);
+
+  const before = await starts();
+  write({
+    "conf.d/more/b.conf": undefined,
+    "conf.d/d.conf": "d1\n",
+    "site/main.conf": "site2\n",
+    "main.conf": "main2\n",
+    "plain.conf": "plain2\n",
+    passwd: "secret3\n",
+  });
+  const { code, stdout, stderr } = await scene.ctl(["apply", "--yes", directory]);
+  assert.is(code, 0, stderr);
+  assert.match(stdout + stderr, "will reload");
+
+  assert.is(await seenBy(machine, "broker"), reloaded);
+  for (const each of [m1, m2]) {
+    for (const name of Object.keys(sandboxes))
+      assert.match(await seenBy(each, name), /^site2 secret3 plain2 main2 /);
+  }
+
+  assert.equal(await starts(), before);
+});
+
+for (const [what, text, reason] of [
+  ["the reload", "invalid", /ExecReload=/],
+  ["the health check", "sick", /unhealthy/],
+] as const) {
+  step(`the former files return to the same process if ${what} fails`, async () => {
+    const machine = await home("broker.service");
+    const before = await startOf(machine, "broker");
+    write({ "conf.d/e.conf": `${text}\n` });
+    const { stderr } = await scene.refused("apply", "--yes", directory);
+    write({ "conf.d/e.conf": undefined });
+
+    assert.match(stderr, reason, stderr);
+    assert.match(stderr, "rolled back", stderr);
+    assert.is(await seenBy(machine, "broker"), reloaded);
+    assert.is(await startOf(machine, "broker"), before);
+  });
+}
+
 step("a command sees the files of a running and of a stopped service", async () => {
   const read = (command: string): Promise<string> =>
     expect("--ssh-identity-file", rig.keyFile, command, "broker", "cat", "/etc/broker/main.conf");
 
-  assert.match(await read("exec"), "main1");
+  assert.match(await read("exec"), "main2");
   await expect("stop", "broker");
-  assert.match(await read("run"), "main1");
+  assert.match(await read("run"), "main2");
   await expect("start", "broker");
+  assert.is(await seenBy(await home("broker.service"), "broker"), reloaded);
 });
 
 step("nothing is left of destroyed units, and a machine can be given the files", async () => {
@@ -200,9 +255,9 @@ step("nothing is left of destroyed units, and a machine can be given the files",
   await expect("destroy", "broker", "strict", "dynamic");
   assert.is(await scene.onAll("ls -A /run/flotilla-files"), "");
 
-  const kept = "cd /etc/broker; stat -c '%U %a' passwd; cat main.conf conf.d/a.conf";
+  const kept = "cd /etc/broker; stat -c '%U %a' passwd; cat main.conf conf.d/c.conf";
   const saved = "cat /var/backups/flotilla/broker.service/etc/broker/conf.d/packaged.conf";
-  assert.is(await sh(machine, `${kept}; ${saved}`), "broker 600\nmain1\na1\npackaged\n");
+  assert.is(await sh(machine, `${kept}; ${saved}`), "broker 600\nmain2\nc1\npackaged\n");
 });
 
 test.run();

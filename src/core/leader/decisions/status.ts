@@ -4,7 +4,7 @@
 import type { ClusterState } from "../../cluster/state.ts";
 import { activationOn } from "../../reconcile/activation.ts";
 import type { Seen } from "../../reconcile/plan.ts";
-import { openRequest } from "../../reconcile/requests.ts";
+import { openReload, openRequest } from "../../reconcile/requests.ts";
 import { firstAnswer } from "../../schedule/hooks.ts";
 import { recordOn, type View } from "../../schedule/view.ts";
 import { type StatusFacts, servingStatus, type UnitStatus, unitStatus } from "../../unit/status.ts";
@@ -70,6 +70,11 @@ export function startOn(
 
   const request = isPart(unit) ? undefined : openRequest({ ...record.requests, stop: undefined }, seen)?.kind;
   const isResumed = seen.request?.isInterrupted;
+
+  // A unit that is starting or crashing is better described by its process.
+  if (openReload(record.requests, seen) !== undefined && seen.active !== "activating" && !seen.isStarting)
+    return "due";
+
   if (record.desired !== "launched") {
     return request || isResumed ? "due" : seen.isStarting ? "under-way" : undefined;
   }

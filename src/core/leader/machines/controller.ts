@@ -15,6 +15,7 @@ import type { Decision } from "../../cluster/command.ts";
 import { isObeying, isShuttingDown } from "../../cluster/machines.ts";
 import { isAwaited } from "../../cluster/restore.ts";
 import type { ClusterState, MachineRecord, Placement } from "../../cluster/state.ts";
+import { changeGenerationOf } from "../../cluster/unit-requests.ts";
 import { hooksOf } from "../../feature.ts";
 import { classFiles, machineFiles, needrestartFile } from "../../lease/machine-files.ts";
 import { type DelayClass, delayClassIn, isLeaseTarget, namesOf } from "../../lease/paths.ts";
@@ -381,8 +382,10 @@ export async function setUpMachine(
     return describeError(error);
   };
 
-  const generationOf = (unit: string): number | undefined =>
-    recordOn(context.view.state, unit, machineId)?.generation;
+  const generationOf = (unit: string): number | undefined => {
+    const record = recordOn(context.view.state, unit, machineId);
+    return record && changeGenerationOf(record);
+  };
 
   const queue = createUnitQueue(clock, work.settle, onProblem, generationOf);
 

@@ -14,7 +14,7 @@ import type { ConnectedMachine, FailureFile } from "../../reconcile/hooks.ts";
 import { createFailedSteps } from "../../reconcile/observed-units.ts";
 import { checkOwner } from "../../reconcile/own-files.ts";
 import { isAlive, plan, type Step } from "../../reconcile/plan.ts";
-import { openRequest } from "../../reconcile/requests.ts";
+import { openReload, openRequest } from "../../reconcile/requests.ts";
 import { startDependencies } from "../../reconcile/second-start.ts";
 import { finalRuns, type Wanted, wantedOn } from "../../reconcile/wanted.ts";
 import { closureOf } from "../../schedule/catalog.ts";
@@ -260,6 +260,7 @@ function createSteps(options: UnitWorkOptions) {
       await recordCompletion(context, unit, refOf(unit, generation));
     },
     startEnded: (unit) => context.observed([unit]),
+    reloadEnded: (unit, generation, error) => endReload(options, unit, generation, error),
     startDependencies: (unit) => startDependencies(view, link, observedUnits, unit),
     startFailed: (unit, generation, error, previous) => {
       const wanted = wantedOn(view, machineId, unit);
@@ -271,6 +272,22 @@ function createSteps(options: UnitWorkOptions) {
   });
 
   return { decide, renewGeneration, execute };
+}
+
+/** A failed reload is tried again like a failed start, unless a rollback or another release has superseded it. */
+function endReload(options: UnitWorkOptions, unit: string, generation: number, error: unknown): void {
+  const { context, machineId, observedUnits, tries } = options;
+  const wanted = wantedOn(context.view, machineId, unit);
+  const isOpen =
+    wanted.kind !== "absent" && openReload(wanted.requests, observedUnits.of(unit)) === generation;
+
+  const prepare = (): void => {
+    if (observedUnits.of(unit).reloading === generation) observedUnits.note(unit, { reloading: undefined });
+  };
+
+  if (error === undefined) tries.succeed(unit);
+  else if (isOpen) tries.fail(unit, describeError(error), prepare, "reload-failed");
+  context.observed([unit]);
 }
 
 /** What the cluster has to record about a unit that is settled, or that waits to take `step`. */

@@ -5,7 +5,7 @@ import type { View } from "../../schedule/view.ts";
 import { type Attachment, dropInMode, isSameFiles, listedName } from "../../unit/attachment.ts";
 import { faultsOfEnvironment } from "../../unit/environment-file.ts";
 import { hasSameValues } from "../../unit/file.ts";
-import { isLiveChange } from "../../unit/live-change.ts";
+import { isLiveChange, isReloadChange } from "../../unit/live-change.ts";
 import { isFault, refuseFaults, type Warning } from "../../unit/parse-context.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
@@ -95,6 +95,15 @@ function isReworded({ state }: View, { name, hash, text, attachments }: Unit): b
 /** Whether the definition has changed in a way that restarts nothing. */
 export const changesInPlace = (view: View, unit: Unit): boolean =>
   isReworded(view, unit) || isLiveChange(view.catalog.get(unit.name), unit);
+
+/** Whether the new definition can take effect through a reload. A process that is down, or keeps failing, needs a start. */
+export function canReload({ view, controllers }: Leader, unit: Unit): boolean {
+  if (!isReloadChange(view.catalog.get(unit.name), unit)) return false;
+
+  const placement = view.state.placements.get(unit.name);
+  const active = placement && controllers.get(placement.machine)?.units?.of(unit.name).active;
+  return unit.isTemplate || unit.fleet.isGlobal || active === "active" || active === "reloading";
+}
 
 /** Whether the unit is new to the cluster, or has a different definition there. */
 export function isChange({ state }: View, { name, text, attachments }: Unit): boolean {

@@ -31,7 +31,7 @@ import {
   warningsOfClaims,
 } from "./checks.ts";
 import { refuseUnplaceableExclusive } from "./exclusivity.ts";
-import { changesInPlace, type GivenUnit, isChange, readGiven } from "./given-unit.ts";
+import { canReload, changesInPlace, type GivenUnit, isChange, readGiven } from "./given-unit.ts";
 import type { Preparation, Stage, Submission, UnitWarning } from "./hooks.ts";
 import { refuseLongLists } from "./long-lists.ts";
 import { warningsOfNamedUnits } from "./named-units.ts";
@@ -73,8 +73,10 @@ export async function submitUnits(
   for (const unit of wanted) if (view.state.units.get(unit.name)?.text !== unit.text) refuseEmpty(unit);
 
   // New parts would restart a running unit, although its definition is the same.
-  const keeps = await mapInTurns(leader, wanted, (unit) =>
-    keepsParts(view, unit, replace && !isUp(leader, unit.name)),
+  const keeps = await mapInTurns(
+    leader,
+    wanted,
+    (unit) => canReload(leader, unit) || keepsParts(view, unit, replace && !isUp(leader, unit.name)),
   );
   const kept = new Set(wanted.filter((_, index) => keeps[index]));
   const preparations: Preparation[] = [];
@@ -196,11 +198,19 @@ function submitCommand(submission: Submission): CommandOf<"submit"> {
       (desired === "launched" && !isOnDemand(unit.name) && !isUp(leader, unit.name)),
   );
 
+  const keepsState = ({ name }: Unit): boolean =>
+    desired === undefined || (desired === view.state.units.get(name)?.desired && isUp(leader, name));
+
+  const reloadable = changed.filter((unit) => canReload(leader, unit) && keepsState(unit));
+  const again = withUsers(view, namesOf(changed.filter((unit) => !reloadable.includes(unit))));
+  const reloads = namesOf(reloadable).filter((name) => !again.includes(name));
+
   let command: CommandOf<"submit"> = {
     kind: "submit",
     units: units.map(({ name, text, hash, attachments: files }) => ({ name, text, hash, files })),
     replace,
-    again: withUsers(view, namesOf(changed)),
+    again,
+    ...(reloads.length > 0 && { reloads }),
     wereGlobal: [
       ...namesOf(units.filter(({ name, fleet }) => view.catalog.globals.has(name) && !fleet.isGlobal)),
       ...possibleStrays(view, endedInstances(view, units)),

@@ -14,7 +14,7 @@ export interface RequestNote {
   readonly isInterrupted?: boolean;
 }
 
-/** What makes a unit stop later. */
+/** What makes a unit stop later, and the other facts about its process that are kept in the same file. */
 export interface StopNote {
   /** The generation of a stop that waits for the units that require it. */
   readonly deferredStop?: number | undefined;
@@ -22,10 +22,15 @@ export interface StopNote {
   readonly users?: readonly string[] | undefined;
   /** It runs from a file of the machine's own, and Flotilla has not started it. */
   readonly isForeign?: boolean | undefined;
+  /** The generation of the last reload that has been carried out. */
+  readonly reloaded?: number | undefined;
 }
 
 /** Stands for `isForeign` among the users of a note. No unit has this name. */
 export const FOREIGN = "foreign";
+
+/** Likewise, followed by the value of `reloaded`. */
+export const RELOADED = "reloaded=";
 
 /** Flotilla's state on a machine, which it reports when a connection registers. */
 export interface Inventory {
@@ -101,9 +106,11 @@ export function parseInventory(
       inventory.requests.set(name, parseRequestNote(value));
     } else if (verb === "stop" && value) {
       const [generation, ...words] = value.split(" ");
+      const reloaded = words.find((word) => word.startsWith(RELOADED));
       inventory.stops.set(name, {
         deferredStop: Number(generation) || undefined,
-        users: words.filter((word) => word !== FOREIGN),
+        users: words.filter((word) => word !== FOREIGN && word !== reloaded),
+        ...(reloaded && { reloaded: Number(reloaded.slice(RELOADED.length)) }),
         ...(words.includes(FOREIGN) && { isForeign: true }),
       });
     } else if (verb === "mount" && value) {

@@ -37,6 +37,8 @@ export interface Systemd extends SystemState {
   start(unit: string): Promise<JobResult>;
   stop(unit: string): Promise<JobResult>;
   restart(unit: string): Promise<JobResult>;
+  /** Runs the unit's ExecReload=. */
+  reloadUnit(unit: string): Promise<JobResult>;
   resetFailed(unit: string): Promise<void>;
   /**
    * The states of exactly these units, in this order. systemd loads them if needed. With `isDated`, units that are not at rest
@@ -115,6 +117,7 @@ export async function openSystemd(bus: Bus, life: Lifetime): Promise<Systemd> {
     start: (unit) => run("StartUnit", unit),
     stop: (unit) => run("StopUnit", unit),
     restart: (unit) => run("RestartUnit", unit),
+    reloadUnit: (unit) => run("ReloadUnit", unit),
     resetFailed: async (unit) =>
       void (await bus.call({ ...manager, member: "ResetFailedUnit", args: [unit] })),
     states: async (units, isDated = false) => {
@@ -187,7 +190,10 @@ const removedSchema = z.tuple([z.number(), z.string(), z.string(), z.string()]);
 const queuedSchema = z.tuple([z.string()]);
 
 /** Queues a systemd job by a call of the Manager, and waits for its end. */
-type RunJob = (member: "StartUnit" | "StopUnit" | "RestartUnit", unit: string) => Promise<JobResult>;
+type RunJob = (
+  member: "StartUnit" | "StopUnit" | "RestartUnit" | "ReloadUnit",
+  unit: string,
+) => Promise<JobResult>;
 
 interface Waiting {
   resolve(result: JobResult): void;

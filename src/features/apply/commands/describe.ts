@@ -126,7 +126,7 @@ function describeChange(change: Change, call: Call): string {
 
   const machine = known?.machine ? call(known.machine) : undefined;
   if (leaves !== undefined) return `will move off ${machine}: ${leaves}`;
-  return machine === undefined ? "will restart" : `will restart on ${machine}`;
+  return `will ${change.isReload ? "reload" : "restart"}${machine === undefined ? "" : ` on ${machine}`}`;
 }
 
 /** Instances differ as their template does, so the same difference is shown once. `shown` has the unit of each. */

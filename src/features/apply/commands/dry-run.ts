@@ -4,6 +4,7 @@
 import { type AnswerOf, type BodyOf, type Client, serverWaitMsFor } from "../../../api/client/client.ts";
 import { inParts, unitsInParts } from "../../../api/contract/parts.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
+import type { GivenFile } from "../../../core/unit/unit.ts";
 import type { CheckAnswer, DryRunRequest } from "../routes/hooks.ts";
 
 /** The effect of submitting these units. Rejects if the submission would be refused. */
@@ -21,18 +22,25 @@ export async function requestCheck(
   return { revision: answers.at(-1)?.revision ?? 0, units: answers.flatMap(({ units }) => units) };
 }
 
-/** Whether a secret of a unit has this text. The cluster returns no secret, but compares it. */
-export async function hasSecretValue(
+/** Whether a secret of a unit has this text. */
+export const hasSecretValue = (
   client: Client,
   unit: UnitView,
-  secret: string,
-  value: string,
+  name: string,
+  text: string,
+): Promise<boolean> => hasSecretFiles(client, unit, [{ kind: "file", name, text }]);
+
+/** Whether a secret, or a directory of secrets, consists of these files. The cluster returns no secret, but compares it. */
+export async function hasSecretFiles(
+  client: Client,
+  unit: UnitView,
+  secrets: readonly GivenFile[],
 ): Promise<boolean> {
   const others = (unit.files ?? [])
     .filter(({ isSecret }) => !isSecret)
     .map(({ kind, name, text = "" }) => ({ kind, name, text }));
 
-  const files = [...others, { kind: "file" as const, name: secret, text: value }];
+  const files = [...others, ...secrets];
   const { units } = await requestCheck(client, {
     units: [{ name: unit.name, text: unit.text ?? "", files, secretsOf: unit.name }],
   });

@@ -162,6 +162,8 @@ export interface Change extends Candidate {
   readonly leaves: string | undefined;
   /** Its new settings take effect without a restart. */
   readonly isLive?: boolean;
+  /** The new files take effect through a reload. */
+  readonly isReload?: boolean;
   /** The unit should already be running, but has failed or fits on no machine. */
   readonly isDown: boolean;
   /** A replica that waits for an absent machine while other replicas serve. Nothing waits for it. */
@@ -251,6 +253,7 @@ export function planApply(
       whyLoaded: desired === "loaded" ? states.get(name)?.whyLoaded : undefined,
       leaves: answer?.leaves,
       ...(answer?.isLive && { isLive: true }),
+      ...(answer?.isReload && { isReload: true }),
       isDown: isDown(unit, desired),
       isSpare: isSpare(unit, replicas),
     };

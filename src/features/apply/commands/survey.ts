@@ -4,6 +4,7 @@
 import { parseKnown } from "../../../api/client/known-unit.ts";
 import type { Session } from "../../../cli/session.ts";
 import { type KnownUnit, submissionOf } from "../../../cli/units/resolve.ts";
+import { listedName } from "../../../core/unit/attachment.ts";
 import { checkLocalArtifacts } from "../../artifacts/commands/check.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import type { Warning } from "../../containers/decisions/compose/warnings.ts";
@@ -12,7 +13,7 @@ import { serviceOf } from "../../proxy/options.ts";
 import type { CheckAnswer } from "../routes/hooks.ts";
 import type { Tree } from "./directory.ts";
 import type { SourceUnit } from "./directory-units.ts";
-import { hasSecretValue, requestCheck } from "./dry-run.ts";
+import { hasSecretFiles, requestCheck } from "./dry-run.ts";
 import { type Change, isOwned, type Plan, planApply, toCheck } from "./plan.ts";
 import { keepRenderings } from "./renderings.ts";
 import { type ReadOptions, readSources } from "./sources.ts";
@@ -84,8 +85,9 @@ async function withChangedSecrets({ client }: Session, changes: readonly Change[
     }
 
     const changedSecrets: string[] = [];
-    for (const { name, text } of sent) {
-      if (!(await hasSecretValue(client, known, name, text))) changedSecrets.push(name);
+    for (const name of new Set(sent.map((file) => listedName(file.name)))) {
+      const files = local.files.filter((file) => listedName(file.name) === name);
+      if (!(await hasSecretFiles(client, known, files))) changedSecrets.push(name);
     }
 
     result.push({ ...change, changedSecrets });

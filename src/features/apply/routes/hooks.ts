@@ -41,6 +41,7 @@ const checkAnswer = z.strictObject({
       outcome: submitOutcome.describe("the outcome of submitting the unit with `replace`"),
       leaves: z.string().optional().describe("why the unit would have to move to another machine"),
       isLive: z.boolean().optional().describe("the new settings take effect without a restart"),
+      isReload: z.boolean().optional().describe("the new files take effect through ExecReload="),
     }),
   ),
 });

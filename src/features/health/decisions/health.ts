@@ -4,6 +4,7 @@
 
 import type { Decision, PlacementRefs } from "../../../core/cluster/command.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
+import { isReloaded } from "../../../core/cluster/unit-requests.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { type Checks, servingStatusOn } from "../../../core/leader/decisions/status.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
@@ -27,6 +28,8 @@ export interface HealthAnswers {
   readonly wasHealthy?: boolean;
   /** When the start was first seen, plus the time for which snapshots have paused it. */
   readonly fromMs: number;
+  /** The last reload before the last check. */
+  readonly reloaded?: number | undefined;
   /** When the last check ended. */
   readonly atMs: number;
 }
@@ -73,9 +76,26 @@ export function decideHealth(
     return { task: { do: "agree", command: newHealth(now, placement, answers, health === "healthy") } };
   }
 
-  const againMs = answers.atMs + nextCheckMs(options, answers.history) - now.nowMs;
+  const pauseMs = nextCheckMs(options, answers.history);
+  const againMs =
+    answers.atMs +
+    (isVerifyingReload(now.view, unit) ? Math.min(pauseMs, RETRY_MS_MAX) : pauseMs) -
+    now.nowMs;
   return againMs > 0 ? { againMs } : { task: check };
 }
+
+export const isVerifyingReload = (view: View, unit: string): boolean =>
+  isReloaded(view.state.units.get(unit)) && isBeingVerified(view, unit);
+
+/** The generation of the last reload that the unit's process has had. */
+export const lastReloadOf = ({ view, machines }: Situation, unit: string): number | undefined =>
+  machines.get(view.state.placements.get(unit)?.machine ?? "")?.units?.of(unit).reloaded;
+
+/** Whether the checks have yet to confirm a reload. The unit keeps its clients meanwhile, but its release is not accepted. */
+export const isUnconfirmed = (now: Situation, unit: string, answers: HealthAnswers | undefined): boolean =>
+  answers !== undefined &&
+  isVerifyingReload(now.view, unit) &&
+  (answers.reloaded !== lastReloadOf(now, unit) || answers.history.reason !== null);
 
 export const currentHealth = ({ view }: Situation, unit: string, answers: HealthAnswers): Health =>
   healthOf(answers.history, answers.options, hasFailedChecks(healthFailureOf(view.state, unit)));

@@ -6,13 +6,24 @@ import { hasData } from "./slow-starts.ts";
 
 declare module "../../../core/leader/decisions/status.ts" {
   interface Checks {
-    readonly healthChecks: { of(unit: string, machine?: string): CheckedHealth | undefined };
+    readonly healthChecks: {
+      of(unit: string, machine?: string): CheckedHealth | undefined;
+      isUnconfirmed?(unit: string): boolean;
+    };
   }
 }
 
 export const hooks: DecisionHooks = {
   hasData,
-  // A service that keeps crashing gets clients while it runs.
-  healthOf: (state, checks, unit, machine, isServing) =>
-    (isServing ? undefined : crashLoopOf(state, unit, machine)) ?? checkOf(checks, unit, machine),
+  healthOf: (state, checks, unit, machine, isServing) => {
+    const checked = checkOf(checks, unit, machine);
+
+    // A service gets clients while it runs, even if it keeps crashing or has just been reloaded.
+    if (isServing) return checked;
+
+    const isUnconfirmed = checked?.status === "healthy" && checks.healthChecks.isUnconfirmed?.(unit);
+    return (
+      crashLoopOf(state, unit, machine) ?? (isUnconfirmed ? { ...checked, status: "starting" } : checked)
+    );
+  },
 };

@@ -4,13 +4,13 @@
 
 import type { Failure } from "../../../core/cluster/failures.ts";
 import type { ClusterState, Placement } from "../../../core/cluster/state.ts";
-import type { Recovery } from "../../../core/leader/decisions/recovery.ts";
+import { type Recovery, restartOf } from "../../../core/leader/decisions/recovery.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { startingPeer } from "../../../core/leader/decisions/slow-starts.ts";
 import { type Checks, servingStatusOn, statusOn } from "../../../core/leader/decisions/status.ts";
 import { setupWaitMsMax } from "../../../core/leader/machines/setup-queue.ts";
 import type { View } from "../../../core/schedule/view.ts";
-import { movingTo, withUsers } from "../../../core/schedule/wanted.ts";
+import { movingTo } from "../../../core/schedule/wanted.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
 import { healthFailureOf } from "../state.ts";
 import { hasData } from "./slow-starts.ts";
@@ -137,7 +137,7 @@ export function decideRemedy(now: Situation, unit: string): Recovery {
   if (againMs > 0) return { againMs, note };
   if (remedy === "move") return { task: { do: "move", reason: "the unit was unhealthy" }, note };
 
-  return { task: { do: "agree", command: restartOf(view, placement) }, note };
+  return { task: { do: "agree", command: restartOf(view, placement, `${unit} was unhealthy`) }, note };
 }
 
 /** Postpones a move while another service of the group is still starting with data. */
@@ -163,15 +163,4 @@ function recoverablePlacement(now: Situation, unit: string): Placement | undefin
   const hasFailed = placement && servingStatusOn(now, unit, placement.machine).code === "process-failed";
   if (hasFailed && view.catalog.get(unit)?.flotilla.onFailure !== undefined) return undefined;
   return machine?.phase === "ready" ? placement : undefined;
-}
-
-/** A new start of a unit where it is, and of the units that systemd stops with it. */
-function restartOf(view: View, { unit, machine, bootId }: Placement) {
-  const units = withUsers(view, [unit]).flatMap((name) => {
-    const placement = view.state.placements.get(name);
-    return placement?.machine === machine ? [{ unit: name, generation: placement.generation }] : [];
-  });
-
-  const placed = { machine, bootId, units };
-  return { kind: "renew-generation", held: placed, reason: `${unit} was unhealthy` } as const;
 }

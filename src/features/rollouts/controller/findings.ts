@@ -2,6 +2,7 @@
 // for the user.
 
 import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { isReloaded } from "../../../core/cluster/unit-requests.ts";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import { isUnobserved } from "../../../core/leader/decisions/situation.ts";
 import { startingPeer } from "../../../core/leader/decisions/slow-starts.ts";
@@ -11,7 +12,7 @@ import { asIf } from "../../../core/leader/requests/checks.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/fleet-rules.ts";
 import { schedule } from "../../../core/schedule/schedule.ts";
-import type { View } from "../../../core/schedule/view.ts";
+import { recordOn, type View } from "../../../core/schedule/view.ts";
 import { describeFailedStart, isFailure, statusWith, worstOf } from "../../../core/unit/status.ts";
 import { parseUnit, type Unit } from "../../../core/unit/unit.ts";
 import { inTermsOf } from "../../containers/decisions/compose/hints.ts";
@@ -45,6 +46,12 @@ export function findingOn(
     ? startingPeer({ view, machines: controllers }, leader, unit, machine)
     : undefined;
   if (peer !== undefined) return { ...statusWith("slow-start"), why: `${peer} is still starting` };
+
+  // For systemd, a process that SIGHUP has ended has exited successfully.
+  if (status.code === "exited" && isReloaded(recordOn(view.state, unit, machine ?? ""))) {
+    const cause = { unit, ...(machine !== undefined && { failedOn: machine }) };
+    return { ...statusWith("process-failed"), why: `${unit} exited on ${address} after its reload`, cause };
+  }
 
   const hasExited = status.code === "process-failed" || status.code === "restarting";
   const why = hasExited

@@ -4,11 +4,14 @@
 
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { UnitRecord } from "../../../core/cluster/state.ts";
+import { changeGenerationOf, isReloaded } from "../../../core/cluster/unit-requests.ts";
 import { supports } from "../../../core/format.ts";
+import { restartOf } from "../../../core/leader/decisions/recovery.ts";
 import { isUnobserved } from "../../../core/leader/decisions/situation.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import type { LeaderComponent } from "../../../core/leader/queue.ts";
 import { checkGroups } from "../../../core/leader/requests/checks.ts";
+import { canReload } from "../../../core/leader/requests/given-unit.ts";
 import { awaitChange } from "../../../core/leader/watchers.ts";
 import { isGlobalLoadedOn } from "../../../core/schedule/fleet-rules.ts";
 import { withUsers } from "../../../core/schedule/wanted.ts";
@@ -16,7 +19,14 @@ import { isFailure, statusStableMs } from "../../../core/unit/status.ts";
 import { sleep } from "../../../util/clock.ts";
 import { describeError } from "../../../util/error.ts";
 import { type Finding, minHealthyMsOfRequest } from "../decisions/hooks.ts";
-import { confirmContact, judgeUnit, unreachable, withPreviousDefinition, worstFinding } from "./findings.ts";
+import {
+  confirmContact,
+  findingOn,
+  judgeUnit,
+  unreachable,
+  withPreviousDefinition,
+  worstFinding,
+} from "./findings.ts";
 import { findMigration } from "./migrations.ts";
 
 /** A unit that fails this often during its verification has failed, even if systemd restarts it each time. */
@@ -24,6 +34,9 @@ const FAILURES_MAX = 3;
 
 /** The delay before another attempt to end a verification. */
 const RETRY_MS = 500;
+
+/** The time that a unit has to become ready after a rollback by reload. The client waits twice as long for an unhealthy unit. */
+const RECOVERY_MS = 10_000;
 
 /**
  * Verifies running units whose definitions have changed. A new definition is accepted once the unit has stayed ready, and
@@ -79,19 +92,28 @@ export function createVerifier(leader: Leader): LeaderComponent {
     const goesBack = hasFailed(verdict) && problem === undefined;
     const why = hasFailed(verdict) ? verdict.why : "started successfully";
     const names = records.map(({ name }) => name);
+    const { again, reloads } = waysBack(leader, goesBack ? records : []);
 
     const answer = await propose({
       kind: "end-trial",
-      units: records.map(({ name, generation }) => ({ unit: name, generation })),
+      units: records.map((record) => ({ unit: record.name, generation: changeGenerationOf(record) })),
       goesBack,
       reason: problem === undefined ? why : `${why}; rollback is not possible: ${problem}`,
-      again: goesBack ? withUsers(view, names) : [],
+      again,
+      ...(reloads.length > 0 && { reloads }),
       ...(goesBack && verdict.cause && { cause: verdict.cause }),
       ...(migratedBy && supports(view.state, "kept-migrations") && { migratedBy }),
     });
 
     if (!answer.ok) {
       log("info", `could not finish verifying the new revision: ${answer.message}`, { unit: names[0] ?? "" });
+      return;
+    }
+
+    for (const unit of reloads) {
+      restartUnlessRecovered(leader, unit, term.signal).catch((error) =>
+        log("info", describeError(error), { unit }),
+      );
     }
   };
 
@@ -134,6 +156,36 @@ export function createVerifier(leader: Leader): LeaderComponent {
       term.abort();
     },
   };
+}
+
+/** The new files may have left the process in a state from which the former ones do not bring it back. */
+async function restartUnlessRecovered(leader: Leader, unit: string, term: AbortSignal): Promise<void> {
+  const { view, clock, propose } = leader;
+  const [record, placement] = [view.state.units.get(unit), view.state.placements.get(unit)];
+  if (!placement) return;
+
+  await sleep(clock, RECOVERY_MS);
+  const isCurrent =
+    view.state.units.get(unit)?.filesVersion === record?.filesVersion &&
+    view.state.placements.get(unit)?.generation === placement.generation;
+  if (term.aborted || !isCurrent) return;
+
+  const finding = findingOn(leader, unit, placement.machine);
+  if (isFailure(finding) || finding.code === "start-due") {
+    await propose(restartOf(view, placement, `${unit} has not recovered after reloading its former files`));
+  }
+}
+
+/** How these units return to their previous definitions. Only a process that has got its files by a reload does so by another. */
+function waysBack(leader: Leader, records: readonly UnitRecord[]): Record<"again" | "reloads", string[]> {
+  const reloadable = records
+    .filter(isReloaded)
+    .flatMap(withPreviousDefinition)
+    .flatMap((unit) => (canReload(leader, unit) ? unit.name : []));
+
+  const others = records.flatMap(({ name }) => (reloadable.includes(name) ? [] : name));
+  const again = withUsers(leader.view, others);
+  return { again, reloads: reloadable.filter((name) => !again.includes(name)) };
 }
 
 /** Why a failed release is kept. The previous definitions can also be invalid by now, because other units have changed. */

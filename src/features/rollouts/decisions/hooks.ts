@@ -15,10 +15,12 @@
 
 import type { Definition, UnitRecord } from "../../../core/cluster/state.ts";
 import { isSameDefinition } from "../../../core/cluster/state.ts";
+import { isReloaded } from "../../../core/cluster/unit-requests.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import { statusOn } from "../../../core/leader/decisions/status.ts";
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
-import type { View } from "../../../core/schedule/view.ts";
+import { parseDefinition, type View } from "../../../core/schedule/view.ts";
+import { isReloadChange } from "../../../core/unit/live-change.ts";
 import { parseUnitName } from "../../../core/unit/name.ts";
 import { isFailure, statusStableMs, type UnitStatus } from "../../../core/unit/status.ts";
 import { isPart } from "../../../core/unit/unit.ts";
@@ -232,10 +234,11 @@ const CANARY_MS = 5_000;
 
 /**
  * How long a unit must stay ready before its start is accepted, in a rollout or on its own. A canary, the first of several to run
- * a new definition, is watched for longer.
+ * a new definition, is watched for longer. So is a reloaded unit, because ExecReload= often only sends a signal.
  */
-const minHealthyMsOf = ({ catalog }: View, unit: string, isCanary: boolean): number =>
-  catalog.get(unit)?.flotilla.minHealthyMs ?? (isCanary ? CANARY_MS : statusStableMs.ready);
+const minHealthyMsOf = ({ state, catalog }: View, unit: string, isCanary: boolean): number =>
+  catalog.get(unit)?.flotilla.minHealthyMs ??
+  (isCanary || isReloaded(state.units.get(unit)) ? CANARY_MS : statusStableMs.ready);
 
 /** For a unit of the current step. The canary is the first step that was serving, which can be one machine of a global unit. */
 function minHealthyMsInStep(view: View, rollout: Rollout, unit: string): number {
@@ -349,6 +352,11 @@ export function isWithdrawn(facts: RolloutFacts, rollout: Rollout, unit: string,
   const step = rollout.steps[rollout.position];
   if (rollout.stage === "waiting" || !step?.units.includes(unit)) return false;
   if (step.machine !== undefined && step.machine !== machine) return false;
+
+  // A unit that only reloads serves throughout.
+  const { from, to } = changeOf(rollout, unit);
+  const mayReload = from && to && facts.view.catalog.get(unit)?.flotilla.reloadsOnChange;
+  if (mayReload && isReloadChange(parseDefinition(unit, from), parseDefinition(unit, to))) return false;
 
   return rollout.stage === "draining"
     ? pendingUnits(facts.view, rollout, step).includes(unit)

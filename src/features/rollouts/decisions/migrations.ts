@@ -6,6 +6,7 @@ import type { Definition } from "../../../core/cluster/state.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { Attachment } from "../../../core/unit/attachment.ts";
+import { isReloadChange } from "../../../core/unit/live-change.ts";
 import { contextOf } from "../../../core/unit/parse-context.ts";
 import type { UnitStatus } from "../../../core/unit/status.ts";
 import { isPart, parseUnit, type Unit } from "../../../core/unit/unit.ts";
@@ -99,7 +100,9 @@ export function dataOfNewProgram(
 
   // The instances of a replica set write all the time, and run a server that does not upgrade its data unasked.
   if (!former || !isGuarded(unit) || isPart(name) || unit.flotilla.primary) return new Map();
-  if (programOf(unit) === programOf(parseUnit(name, former.text, name, former.files))) return new Map();
+
+  const before = parseUnit(name, former.text, name, former.files);
+  if (programOf(unit) === programOf(before) || isReloadChange(before, unit)) return new Map();
 
   const needed = (one: string): string[] => [
     ...catalog.requirements(one),

@@ -96,7 +96,9 @@ const commands = {
   "rollout-advance": request(advanceRollout),
   "restore-points": request(recordRestorePoints),
   "unfinished-rollback": request(recordUnfinishedRollback),
-  "end-trial": decision(endVerification, { format: ({ migratedBy }) => migratedBy !== undefined && 19 }),
+  "end-trial": decision(endVerification, {
+    format: ({ migratedBy, reloads }) => (migratedBy ?? reloads) !== undefined && 19,
+  }),
 };
 
 declare module "../../../core/cluster/command.ts" {

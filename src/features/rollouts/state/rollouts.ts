@@ -139,8 +139,7 @@ function changeUnits(ctx: ApplyContext, rollout: Rollout, step: RolloutStep, sub
         ctx,
         record,
         { text, hash, ...(files.length > 0 && { files }) },
-        rollout.reason ?? "",
-        rollout.cause,
+        { reason: rollout.reason ?? "", cause: rollout.cause, isReload: submission.reloads?.includes(name) },
       );
     }
   }

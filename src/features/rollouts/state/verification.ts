@@ -9,7 +9,7 @@ import { startAgain } from "../../../core/cluster/placements.ts";
 import { inForce } from "../../../core/cluster/replay.ts";
 import type { Answer, ClusterState, Definition, Desired, UnitRecord } from "../../../core/cluster/state.ts";
 import { isSameDefinition } from "../../../core/cluster/state.ts";
-import { withRequest } from "../../../core/cluster/unit-requests.ts";
+import { changeGenerationOf, withRequest } from "../../../core/cluster/unit-requests.ts";
 import type { Submit } from "../../../core/cluster/units.ts";
 import { dataDelayFields } from "../../datasets/state/delay.ts";
 import { hasPrimaryHook } from "../../replica-sets/options.ts";
@@ -114,18 +114,20 @@ interface EndVerification extends Failure {
   /** The placed units to restart, including those that depend on the units that are rolled back. */
   readonly again: readonly string[];
   readonly migratedBy?: string;
+  /** The units that get their former files back through a reload. */
+  readonly reloads?: readonly string[];
 }
 
 /** Accepts the new definitions, or rolls all the units back and restarts them on their machines. */
 export function endVerification(
   ctx: ApplyContext,
-  { units, goesBack, reason, cause, again, migratedBy }: EndVerification,
+  { units, goesBack, reason, cause, again, migratedBy, reloads }: EndVerification,
 ): Answer {
   const { state, changes, tell } = ctx;
 
   const needsVerification = ({ unit, generation }: (typeof units)[number]) => {
     const record = state.units.get(unit);
-    return record?.trial !== undefined && record.generation === generation;
+    return record?.trial !== undefined && changeGenerationOf(record) === generation;
   };
 
   if (!units.every(needsVerification)) {
@@ -143,7 +145,7 @@ export function endVerification(
       continue;
     }
 
-    revertUnit(ctx, record, trial.former, reason, cause);
+    revertUnit(ctx, record, trial.former, { reason, cause, isReload: reloads?.includes(unit) });
   }
 
   startAgain(ctx, again);
@@ -151,13 +153,18 @@ export function endVerification(
   return done();
 }
 
+interface Reversal {
+  readonly reason: string;
+  readonly cause: FailureCause | undefined;
+  readonly isReload: boolean | undefined;
+}
+
 /** Restores an earlier definition, and records why the current one was not kept. */
 export function revertUnit(
   ctx: ApplyContext,
   record: UnitRecord,
   contents: Definition,
-  reason: string,
-  cause: FailureCause | undefined,
+  { reason, cause, isReload }: Reversal,
 ): void {
   const { state } = ctx;
   const { name, desired } = record;
@@ -172,7 +179,7 @@ export function revertUnit(
   const reverted = {
     name,
     desired,
-    generation,
+    generation: isReload ? record.generation : generation,
     ...former,
     ...withFiles,
     ...dataDelayFields(record),
@@ -180,7 +187,7 @@ export function revertUnit(
     ...revision,
   };
 
-  state.units.set(name, withRequest(state, reverted, record, ["restart"]));
+  state.units.set(name, withRequest(state, reverted, record, [isReload ? "reload" : "restart"]));
   ctx.changes.units.add(name);
   ctx.tell({ kind: "went-back", unit: name, reason });
 }

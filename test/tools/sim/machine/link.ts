@@ -393,6 +393,10 @@ function systemdOver(connection: SimulatedConnection, { clock }: Caller, at: str
     start: (unit: string) => job("start", unit),
     stop: (unit: string) => job("stop", unit),
     restart: (unit: string) => job("restart", unit),
+    reloadUnit: (unit: string) =>
+      call<JobResult>(`reload ${unit}`, ({ systemd }, answer) =>
+        answer(systemd.state(unit).active === "active" ? "done" : "invalid"),
+      ),
     resetFailed: (unit: string) =>
       call<void>(`reset-failed ${unit}`, ({ systemd }, answer) => {
         systemd.resetFailed(unit);
