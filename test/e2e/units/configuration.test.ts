@@ -212,7 +212,7 @@ step("a reload brings changed, added and removed files to the same processes", a
   assert.is(await seenBy(machine, "broker"), reloaded);
   for (const each of [m1, m2]) {
     for (const name of Object.keys(sandboxes))
-      assert.match(await seenBy(each, name), /^site2 secret3 plain2 main2 /);
+      assert.is((await seenBy(each, name)).replace(/ touch.*/, ""), "site2 secret3 plain2 main2");
   }
 
   assert.equal(await starts(), before);

@@ -64,23 +64,25 @@ copy_of() {
 # systemd would create a missing mount point on the machine. And a mount on a file ends when a package or an editor replaces that
 # file, although that is no reason to copy all of /etc. A copy that the service may be using stays.
 needs_copy() {
-  local directory=$1 path=$2 next=${2#"$1"/}
-  [ ! -d "$view/$(copy_of "$directory")" ] || return 0
-  [ -d "$directory" ] || return
-  [[ ! -e $directory/${next%%/*} || ($directory/${next%%/*} == "$path" && ! -d $path && $directory != /etc) ]]
+  local path next
+  [ ! -d "$view/$(copy_of "$1")" ] || return 0
+  for path in $mounted; do
+    [[ -d $1 && $path == "$1"/* ]] || continue
+    next=${path#"$1"/} next=$1/${next%%/*}
+    if [[ ! -e $next || ($next == "$path" && ! -d $path && $1 != /etc) ]]; then return 0; fi
+  done
+  return 1
 }
 
 gather_copies() {
   local directory path copy
   for directory in $copiable; do
+    needs_copy "$directory" || continue
     copy=$new/$(copy_of "$directory")
+    mkdir -p "$copy"
+    [ ! -d "$directory" ] || cp -aT "$directory/." "$copy"
     for path in $mounted; do
-      if [[ $path != "$directory"/* ]] || ! needs_copy "$directory" "$path"; then continue; fi
-      if [ ! -d "$copy" ]; then
-        mkdir -p "$copy"
-        [ ! -d "$directory" ] || cp -aT "$directory/." "$copy"
-      fi
-      add_mount_point "$copy" "${path#"$directory"/}" "$new/files$path"
+      [[ $path != "$directory"/* ]] || add_mount_point "$copy" "${path#"$directory"/}" "$new/files$path"
     done
   done
 }
