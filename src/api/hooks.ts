@@ -1,6 +1,8 @@
 // How a feature adds endpoints to the API. It implements `RouteHooks` in its routes layer, and declares the types of
 // its routes in `RouteLists`, from which the client gets them.
 
+import type { Enrolment } from "../core/cluster/state.ts";
+import type { Leading } from "./routes/leading.ts";
 import type { ConnectOptionsOf, MachineRequests } from "./routes/machine-requests.ts";
 import type { Explained } from "./server/explain.ts";
 import type { Call, Reply, Route } from "./server/route.ts";
@@ -16,6 +18,8 @@ export interface RouteHooks {
     call: Pick<Call, "leading" | "request" | "key">,
     work: () => Promise<unknown>,
   ): Promise<unknown>;
+  /** Rejects to refuse a machine that is new to the cluster. */
+  checkEnrolment?(leading: Leading, machine: Enrolment): Promise<void>;
   /** What the routes do on machines. The feature declares these functions in `MachineRequests`. */
   machineRequests?(to: ConnectOptionsOf): Partial<MachineRequests>;
 }

@@ -7,8 +7,9 @@ import { fleetSocket, LOCAL_SOCKET } from "../api/client/endpoint.ts";
 import type { UnitView } from "../api/contract/unit.ts";
 import { refuseIfAnswering } from "../core/absence/workstation.ts";
 import { formats } from "../core/format.ts";
-import { artifactDirectory, filesDirectory, runDirectory, unitDirectory } from "../core/lease/paths.ts";
+import { artifactDirectory } from "../core/lease/paths.ts";
 import { runScript } from "../core/machine/script.ts";
+import { keepingScript } from "../features/adoption/scripts/hooks.ts";
 import { isDerived } from "../features/datasets/options/data.ts";
 import { isUnderWay } from "../features/rollouts/state/rollouts.ts";
 import { copiesDirectory } from "../features/sync-volumes/scripts.ts";
@@ -89,10 +90,10 @@ const imagesFile = "kept-images.json";
 const MAINTENANCE_MS = 3_600_000;
 
 const script = (): string =>
+  keepingScript() +
   shellScript("bootstrap/scripts/uninstall.sh", {
-    ...{ UNIT_DIRECTORY: unitDirectory, FILES_DIRECTORY: filesDirectory, RUN_DIRECTORY: runDirectory },
-    ...{ KEPT_DIRECTORY: "/var/lib/flotilla-kept", ARTIFACT_DIRECTORY: artifactDirectory },
     ...{
+      ARTIFACT_DIRECTORY: artifactDirectory,
       UNIT_FILE: unitFile,
       RELEASES: releases,
       RELEASE_ENTRIES: releaseEntries,

@@ -3,6 +3,7 @@
 
 import type { Feature, Order } from "../core/feature.ts";
 import { addresses } from "./addresses/feature.ts";
+import { adoption } from "./adoption/feature.ts";
 import { apply } from "./apply/feature.ts";
 import { artifacts } from "./artifacts/feature.ts";
 import { configuration } from "./configuration/feature.ts";
@@ -51,6 +52,7 @@ export const features: readonly Feature[] = [
   diagnosis,
   incidents,
   readiness,
+  adoption,
   apply,
   fleet,
 ];
@@ -121,6 +123,7 @@ export const order: Order = {
     "memory",
     "meshFilters",
     "fenceReboots",
+    "adoptedUnits",
   ],
   options: [
     "Exclusive",

@@ -6,6 +6,7 @@ import { newMachineRecord } from "../../core/cluster/machines.ts";
 import { leftBehind } from "../../core/cluster/placements.ts";
 import { awaitedMachines, isAwaited, removedMachineOfOldCluster } from "../../core/cluster/restore.ts";
 import type { ClusterState, Enrolment, MachineRecord } from "../../core/cluster/state.ts";
+import { hooksOf } from "../../core/feature.ts";
 import { hostOf } from "../../core/raft/address.ts";
 import type { ClusterMember, Consensus } from "../../core/raft/consensus.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -78,12 +79,17 @@ function refuseOutsideMesh({ leader, consensus }: Leading, address: string): voi
 
 /** A restore awaits each new machine. One that obeys no cluster has nothing to lose, so it is adopted without a further command. */
 async function enrol(
-  { leader, requests, machineRequests }: Leading,
+  leading: Leading,
   machine: Enrolment,
   key: string,
   hasMoved: true | undefined,
 ): Promise<void> {
+  const { leader, requests, machineRequests } = leading;
   const { state } = leader.view;
+  for (const { checkEnrolment } of state.machines.has(machine.id) ? [] : hooksOf("routes")) {
+    await checkEnrolment?.(leading, machine);
+  }
+
   const joinsRestore = awaitedMachines(state).length > 0 && !state.machines.has(machine.id);
   const traces = joinsRestore
     ? await machineRequests.findTraces(newMachineRecord(state, machine))

@@ -1,30 +1,21 @@
-#!/bin/bash
+# shellcheck shell=bash disable=SC2154,SC2034 # common.sh and keep.sh of features/adoption/scripts/ precede this script.
 # uninstall.sh VERB CLUSTER [ARGUMENT...]: the steps of `flotillactl uninstall` on one machine. Each can be repeated.
-set -euo pipefail
-shopt -s nullglob
-export LC_ALL=C
-umask 022
 verb=$1 cluster=$2
 shift 2
-units=@UNIT_DIRECTORY@ files=@FILES_DIRECTORY@ run=@RUN_DIRECTORY@ kept=@KEPT_DIRECTORY@ etc=/etc/systemd/system
+staged=$kept
 copies=@COPIES_DIRECTORY@ volumes=/var/lib/flotilla-sync
 images=$copies/uninstalled-${cluster:0:8}
 declare -A current_copies
 
-fail() {
-  echo "$1" >&2
-  exit 1
-}
-
 check() {
   local obeyed=$cluster
-  [ ! -s $run/epoch ] || read -r obeyed _ <$run/epoch
+  [ ! -s "$run"/epoch ] || read -r obeyed _ <"$run"/epoch
   [ "$obeyed" = "$cluster" ] || fail "the machine belongs to another cluster ($obeyed)"
 }
 
 stop_member() { [ ! -e @UNIT_FILE@ ] || systemctl -q disable --now flotillad.service; }
 
-is_staged() { [ "$(cat $kept/cluster 2>/dev/null)" = "$cluster" ]; }
+is_staged() { [ "$(cat "$kept"/cluster 2>/dev/null)" = "$cluster" ]; }
 
 # keep_volume MOUNT_POINT mounts the current image of a synchronous volume without DRBD.
 keep_volume() {
@@ -34,19 +25,16 @@ keep_volume() {
     >"$kept/units/$(systemd-escape --path --suffix=mount "$1")"
 }
 
-# keep_mounts UNIT. The restore unit is not kept, so mount units take over the directories that it mounted (backup/layout.sh).
-keep_mounts() {
-  local BACKUP_DIRECTORY='' BACKUP_MOUNTS='' path name
-  [ -e "$units/flotilla-restore@$1" ] || return 0
-  eval "local $(systemctl show -P Environment -- "flotilla-restore@$1") paths"
-  [[ $BACKUP_DIRECTORY != "$volumes"/* ]] || keep_volume "${BACKUP_DIRECTORY%/*}"
-  IFS=: read -ra paths <<<"$BACKUP_MOUNTS"
-  for path in "${paths[@]}"; do
-    # A service that has not started since `data import` still has its data at the path itself, and a mount would hide them.
-    [[ $path -ef $BACKUP_DIRECTORY$path || -z $(ls -A "$path" 2>/dev/null) ]] || continue
+# keep_data DATASET PATH... The restore unit is not kept, so mount units take over the directories that it mounted (backup/layout.sh).
+keep_data() {
+  local dataset=$1 path name
+  shift
+  [[ $dataset != "$volumes"/* ]] || keep_volume "${dataset%/*}"
+  for path; do
+    is_in_dataset "$dataset" "$path" || continue
     name=$(systemd-escape --path --suffix=mount "$path")
     path=${path//%/%%}
-    printf '%s\n' '[Mount]' "What=${BACKUP_DIRECTORY//%/%%}$path" "Where=$path" Type=none Options=bind,nofail >"$kept/units/$name"
+    printf '%s\n' '[Mount]' "What=${dataset//%/%%}$path" "Where=$path" Type=none Options=bind,nofail >"$kept/units/$name"
     printf '%s\n' "Requires=$name" "After=$name"
   done
 }
@@ -55,8 +43,7 @@ keep_mounts() {
 stage() {
   local entry mode unit own gate
   ! is_staged || return 0
-  rm -rf $kept/units $kept/enabled
-  mkdir -p $kept/units $kept/files $kept/enabled
+  begin_staging
   for own in "$units"/*.d/zz-flotilla.conf; do
     unit=${own#"$units"/}
     ! grep -qsx '# Implicit instance' "$own" || set -- "$@" "loaded:${unit%.d/*}"
@@ -68,24 +55,11 @@ stage() {
     [[ -e $own && -e $units/$unit ]] || { [[ $unit == *@.* ]] && continue; fail "$unit is no longer on this machine"; }
     gate=$(sed -n "s|^AssertPathExists=\($run/.*\)|\1|p" "$own")
     [[ $mode == loaded || -z $gate || -e $gate ]] || fail "$unit is no longer allowed to run on this machine"
-    [ ! -e "$etc/$unit" ] || fail "$etc/$unit already exists"
-    cp -a "$units/$unit" "$units/$unit.d" $kept/units
-    {
-      echo '[Unit]'
-      # The dependencies on addresses, volumes and storage remain.
-      grep -E '^(Wants|Requires|After|AssertPathExists)=' "$own" | grep -vE "=(flotilla-(lease|backup|restore|archive)|$run/)" || :
-      # In the cluster, units started only after their files were pushed over a working network. At boot they have to wait.
-      [ ! -e "$files/$unit" ] || echo After=flotilla-kept.service
-      ! grep -q '^After=.*\bnetwork\.target' "$units/$unit" || echo After=network-online.target
-      keep_mounts "$unit"
-      [ "$mode" != primary ] || printf '%s\n' '[Service]' Environment=PG_STANDALONE=yes
-    } >"$kept/units/$unit.d/zz-flotilla.conf"
-    for own in "$files/$unit" "$files/$unit.upstreams"; do [ ! -e "$own" ] || cp -a "$own" $kept/files; done
-    [ "$mode" = loaded ] || echo "$mode" >"$kept/enabled/$unit"
+    stage_unit "$mode" "$unit"
   done
-  sync -f $kept
-  echo "$cluster" >$kept/cluster
-  sync -f $kept
+  sync -f "$kept"
+  echo "$cluster" >"$kept"/cluster
+  sync -f "$kept"
 }
 
 # A kept unit keeps running, unless it has to leave the lease or its replica set.
@@ -94,7 +68,7 @@ stop_units() {
   for own in "$units"/*.d/zz-flotilla.conf; do
     unit=${own#"$units"/} unit=${unit%.d/*}
     [[ $unit != *@.* ]] || continue
-    if is_staged && [ -e "$kept/units/$unit" ] && ! grep -qs '=flotilla-lease\|^primary$' "$own" "$kept/enabled/$unit"; then continue; fi
+    if is_staged && [ -e "$kept/names/$unit" ] && ! grep -qs '=flotilla-lease\|^primary$' "$own" "$kept/names/$unit"; then continue; fi
     stopped+=("$unit")
   done
   for unit in "${stopped[@]}"; do systemctl stop --no-block -- "$unit" 2>/dev/null || :; done
@@ -110,10 +84,10 @@ stop_units() {
 # Mounting an image changes it without DRBD's knowledge, so a later cluster must not take it for a copy.
 remove_volumes() {
   local copy
-  if mountpoint -q $run-sync; then
-    [ ! -e $units/flotilla-sync.sh ] || bash $units/flotilla-sync.sh stop >&2
+  if mountpoint -q "$run"-sync; then
+    [ ! -e "$units"/flotilla-sync.sh ] || bash "$units"/flotilla-sync.sh stop >&2
     systemctl stop 'flotilla-sync*'
-    umount --lazy $run-sync
+    umount --lazy "$run"-sync
   fi
   [ ! -d $volumes ] || find $volumes -maxdepth 1 -type d -empty ! -exec mountpoint -q {} \; -delete
   for copy in "$copies"/*.*; do
@@ -126,31 +100,8 @@ remove_volumes() {
 remove_units() {
   local own
   for own in "$units"/*.d/zz-flotilla.conf; do rm -rf "${own%.d/*}" "${own%/*}"; done
-  rm -rf $units/flotilla[-.]* $units/session-.scope.d/flotilla-shutdown.conf "$units"/*.d/00-flotilla-memory.conf
-  [ ! -d $units/flotillad.service.d ] || rmdir --ignore-fail-on-non-empty $units/flotillad.service.d
-}
-
-install_kept() {
-  local unit
-  mkdir -p $etc/{multi-user,sysinit}.target.wants
-  cp -a $kept/units/. $etc
-  for unit in "$kept"/enabled/*; do ln -sfn "../${unit##*/}" "$etc/multi-user.target.wants/${unit##*/}"; done
-  # systemd-tmpfiles runs after all local mounts, which is too late for a unit that such a mount requires.
-  cat >$etc/flotilla-kept.service <<EOF
-[Unit]
-Description=Files of the units kept by flotillactl uninstall
-DefaultDependencies=no
-RequiresMountsFor=$kept
-Before=sysinit.target
-Wants=network-online.target
-ConditionPathExists=!$files
-
-[Service]
-Type=oneshot
-ExecStart=cp -aT $kept/files $files
-EOF
-  ln -sfn ../flotilla-kept.service $etc/sysinit.target.wants
-  sync -f $etc
+  rm -rf "$units"/flotilla[-.]* "$units"/session-.scope.d/flotilla-shutdown.conf "$units"/*.d/00-flotilla-memory.conf
+  [ ! -d "$units"/flotillad.service.d ] || rmdir --ignore-fail-on-non-empty "$units"/flotillad.service.d
 }
 
 # The user may have made a directory a mount point, or a link to another disk.
@@ -199,11 +150,12 @@ restore_resolver() {
 }
 
 remove() {
-  local path enabled=()
+  local path unit
   stop_units
   remove_volumes
   remove_units
   ! is_staged || install_kept
+  for unit in $(blocked_units); do disable_and_unblock "$unit"; done
   remove_program
   # Without their unit files, the guards stop without fencing. Nothing exclusive runs any more.
   systemctl daemon-reload
@@ -212,20 +164,19 @@ remove() {
   is_staged || systemctl stop 'flotilla-firewall*'
   systemctl reset-failed 'flotilla*'
   restore_resolver
-  rm -rf $run $run-{names,restore,sync,verify} /run/systemd/logind.conf.d/zz-flotilla.conf
-  for path in "$files"/*; do { is_staged && [ -e "$kept/files/${path##*/}" ]; } || rm -rf "$path"; done
+  rm -rf "$run" "$run"-{names,restore,sync,verify} /run/systemd/logind.conf.d/zz-flotilla.conf
+  # A kept service that is not restarted still has its view of the files mounted.
+  for path in "$files"/*; do
+    unit=${path##*/}
+    [[ -e $kept/files/$unit || $unit == *.view && -e $kept/names/${unit%.view} ]] || rm -rf "$path"
+  done
   for path in @ARTIFACT_DIRECTORY@/*; do
-    grep -rqsF "$path" $etc && continue
+    grep -rqsF "$path" "$etc" && continue
     [ ! -e "$path/@image" ] || sh "$path/@image/podman.sh" unload || echo "Podman keeps the image ${path##*/}" >&2
     rm -rf "$path"
   done
-  remove_if_empty $files @ARTIFACT_DIRECTORY@
-  is_staged || return 0
-  mkdir -p $files
-  # With cp -n, uutils would skip the whole directory because it exists.
-  for path in "$kept"/files/*; do [ ! -e "$path" ] || [ -e "$files/${path##*/}" ] || cp -a "$path" $files; done
-  for path in "$kept"/enabled/*; do enabled+=("${path##*/}"); done
-  [ ${#enabled[@]} = 0 ] || systemctl start -- "${enabled[@]}"
+  remove_if_empty "$files" @ARTIFACT_DIRECTORY@
+  ! is_staged || start_kept
 }
 
 case $verb in

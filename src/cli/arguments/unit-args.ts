@@ -3,6 +3,7 @@
 
 import { basename, dirname, join } from "node:path";
 import { unitTypes, unplaceableTypes } from "../../core/unit/name.ts";
+import type { GivenFile } from "../../core/unit/unit.ts";
 import { isJinjaFile, withoutTemplateSuffix } from "../../template/file-name.ts";
 import type { Settings } from "../../template/template.ts";
 import { usageError } from "../exit.ts";
@@ -18,6 +19,8 @@ export interface UnitArgument {
   readonly rendered?: string;
   /** For the service of a Quadlet file that a template has produced: that file, which is attached but not on the disk. */
   readonly quadlet?: { readonly name: string; readonly text: string } | undefined;
+  /** For a unit of a package: the drop-ins that the machines have for it. */
+  readonly dropIns?: readonly GivenFile[];
   /** The digest of the template and its values. */
   readonly inputs?: string | undefined;
 }

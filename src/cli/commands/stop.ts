@@ -1,9 +1,10 @@
 // `flotillactl stop`, `unload` and `destroy` differ only in how far they take a unit back, so they share this file.
 // `runStopVerb` selects the units, sends the request, and waits until they have reached that state.
 
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { isPresumedReachable } from "../../api/contract/machine-problems.ts";
 import type { UnitView } from "../../api/contract/unit.ts";
+import { keepRunning } from "../../features/adoption/commands/hand-back.ts";
 import { otherMembersOf, withoutSharedDatasets } from "../../features/containers/commands/compose-project.ts";
 import { awaitFinalBackups } from "../../features/datasets/commands/final-backups.ts";
 import { isCalledFleetctl, withoutUnknownUnits } from "../../features/fleet/commands/unknown-units.ts";
@@ -205,7 +206,12 @@ the machine. A pattern matches template units only if it contains '@.', so use
 '*' '*@.*' to destroy all units. A unit can be inspected until it has stopped.
 
 Data, volumes and backups are kept: see flotillactl data list. Directories that
-were mounted from the pool are unmounted, and a note says where their files are.`,
+were mounted from the pool are unmounted, and a note says where their files are.
+
+With --keep-running, the service restarts once as a plain systemd unit of its
+machine, together with its sockets, timers and mounts. It is down while its data
+are copied from the pool to their usual paths. If the command is interrupted,
+run it again. See docs/guides/adopt-and-leave.md.`,
 };
 
 /** Defines stop, unload or destroy. They differ in how far they take a unit back. */
@@ -215,8 +221,17 @@ export function define(command: Command): void {
     .argument("[unit...]", "unit names, or quoted glob patterns such as 'app@*'")
     .addHelpText("after", notes[verb]);
 
-  addWaitOptions(command).action(async (given: string[], options: WaitOptions, self: Command) => {
+  if (verb === "destroy") {
+    const description = "leave the service enabled on its machine, with its data and configuration";
+    command.addOption(new Option("--keep-running", description).conflicts("block"));
+  }
+
+  type Options = WaitOptions & { readonly keepRunning?: boolean };
+
+  addWaitOptions(command).action(async (given: string[], options: Options, self: Command) => {
     const session = await openSession(self);
+    if (options.keepRunning) return keepRunning(session, given, timeoutMsOf(options));
+
     const selected = isCalledFleetctl() ? await withoutUnknownUnits(session.client, given) : given;
     if (selected === undefined) {
       return;

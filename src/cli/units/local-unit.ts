@@ -45,7 +45,10 @@ export async function readLocalUnit(
     name,
     template,
     quadlet,
-  }: Pick<UnitArgument, "name" | "quadlet"> & { readonly template: { readonly name: string } | undefined },
+    dropIns: ofMachines = [],
+  }: Pick<UnitArgument, "name" | "quadlet" | "dropIns"> & {
+    readonly template: { readonly name: string } | undefined;
+  },
   { text, source }: { readonly text: string; readonly source: string },
   ownerOf: (secrets: readonly string[]) => string | undefined = () => undefined,
   read = readText,
@@ -53,7 +56,7 @@ export async function readLocalUnit(
   stored: readonly { readonly name: string }[] = [],
 ): Promise<LocalUnit> {
   const directory = dirname(source);
-  const dropIns = new Map<string, GivenFile>();
+  const dropIns = new Map(ofMachines.map((file) => [file.name, file]));
   for (const owner of [...(template ? [template.name] : []), name]) {
     for (const file of await readDropIns(join(directory, `${owner}.d`), read)) dropIns.set(file.name, file);
   }

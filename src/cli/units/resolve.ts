@@ -165,7 +165,7 @@ async function missingError(client: Client, missing: readonly UnitArgument[]): P
   return new FlotillaError("unit-not-found", lines.join("\n"), {
     hint:
       (await hintFor(client, missing[0]?.name ?? "")) ??
-      "specify the path of a unit file, or run flotillactl list-unit-files to see all units; for a unit that a package has installed, copy the output of systemctl cat, as in docs/guides/adopt-and-leave.md",
+      "specify the path of a unit file, or run flotillactl list-unit-files to see all units; for a unit that a package has installed, apply a drop-in for it, as in docs/guides/adopt-and-leave.md",
   });
 }
 

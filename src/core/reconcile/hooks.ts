@@ -36,6 +36,8 @@ interface ConnectionHooks {
 interface InstallationHooks {
   /** Extends a unit for installation on a machine. Each feature gets the record as modified by the features before it. */
   extendUnit?(view: View, record: UnitRecord, machine: string): UnitExtension;
+  /** Called before `beforePush`, for a unit that has no files on the machine yet or whose files change. */
+  beforeInstallation?(machine: ConnectedMachine, unit: string): Promise<void>;
   /** Called before a unit's files are written, with its present and its new drop-in. `stop` resolves when that is a proof. */
   beforePush?(
     link: MachineLink,

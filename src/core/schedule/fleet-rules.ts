@@ -13,7 +13,7 @@ import type { View } from "./view.ts";
 
 /** Whether a unit with these options could ever run on the machine. */
 export const admits = (
-  machine: Enrolment,
+  machine: Pick<Enrolment, "id" | "metadata" | "isWitness">,
   { machineId, metadata }: Pick<Unit["fleet"], "machineId" | "metadata">,
 ): boolean =>
   !machine.isWitness &&

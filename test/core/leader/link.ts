@@ -294,6 +294,9 @@ export function fakeMachine(id: string, bootId = `boot-of-${id}`): FakeMachine {
     setUpstreams: (unit, text) => act(`upstreams ${unit} ${text.trim()}`, () => {}),
     verifyUnits: async () => [],
     findPackagedUnits: async () => [],
+    readPackagedUnits: async () => [],
+    blockPackagedUnits: async () => [],
+    handBack: async () => [],
     askForReboot: async () => needs.reboot,
     reboot: (boot) => act(`reboot ${boot}`, () => needs.refusal),
     dropKeys: async (keys) => {

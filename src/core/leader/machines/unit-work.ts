@@ -185,11 +185,16 @@ export function createUnitWork(options: UnitWorkOptions): UnitWork {
 }
 
 async function preparePush(
-  { link, observedUnits }: UnitWorkOptions,
+  options: UnitWorkOptions,
   execute: (unit: string, step: Step) => Promise<void>,
   unit: string,
   { dropIn, reason }: Extract<Step, { do: "push" }>,
 ): Promise<void> {
+  const { link, observedUnits } = options;
+  for (const { beforeInstallation } of hooksOf("scripts")) {
+    if (beforeInstallation) await beforeInstallation(options, unit);
+  }
+
   const dropIns = { before: observedUnits.of(unit).dropIn, after: dropIn };
   for (const { beforePush } of hooksOf("scripts")) {
     if (beforePush) await beforePush(link, dropIns, () => execute(unit, { do: "stop", reason }));

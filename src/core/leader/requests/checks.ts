@@ -21,6 +21,7 @@ import { isWanted, storedUnits } from "../../schedule/wanted.ts";
 import { wholeText } from "../../unit/attachment.ts";
 import { hasLine } from "../../unit/file.ts";
 import { refuseUnplaceable } from "../../unit/name.ts";
+import { isPackaged } from "../../unit/packaged.ts";
 import type { Unit } from "../../unit/unit.ts";
 import { untilObserved } from "../first-observation.ts";
 import type { Leader } from "../leader.ts";
@@ -459,14 +460,15 @@ export async function checkNewNames(
   const hostsOf = (finding: string): string[] =>
     machines.filter((_, index) => found[index]?.includes(finding)).map(callByAddress);
 
-  for (const { name } of added) {
+  for (const unit of added) {
+    const { name } = unit;
     const path = overridingPath(name);
     const [running, overridden] = [hostsOf(name).join(", "), hostsOf(path).join(", ")];
 
-    if (running !== "") {
+    if (running !== "" && !isPackaged(unit)) {
       throw new FlotillaError("unit-name-reserved", `a package provides ${name}, and it runs on ${running}`, {
         at: name,
-        hint: `choose another name, or run systemctl disable --now ${name} there`,
+        hint: `choose another name, or run systemctl disable --now ${name} there; ${ADOPTION_HINT}`,
       });
     }
 

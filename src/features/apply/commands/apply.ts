@@ -21,6 +21,7 @@ import { openSession, type Session } from "../../../cli/session.ts";
 import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
+import { confirmAdoptions, undoFailedAdoptions } from "../../adoption/commands/adopt.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
@@ -44,6 +45,7 @@ import { takeTurn } from "./turn.ts";
 import { reach } from "./unit-states.ts";
 
 interface Options extends ReadOptions, PruneConsent {
+  readonly adopt?: boolean;
   readonly dryRun?: boolean;
   readonly prune?: boolean;
   readonly repair?: boolean;
@@ -90,7 +92,7 @@ async function applySurvey(
 ): Promise<void> {
   const timeoutMs = timeoutMsOf(options);
   const reviewed = await review(session, found, options);
-  const { plan, units, stages, warnings, blocked, refusal } = reviewed;
+  const { plan, units, stages, warnings, blocked, adoptions, refusal } = reviewed;
   const names = units.map(({ unit }) => unit.name);
   const drifts = options.repair ? await driftOf(session, names) : [];
 
@@ -100,6 +102,7 @@ async function applySurvey(
   if (!options.dryRun && !refusal) {
     refuseBlocked(blocked);
     await confirmRemoval(plan, options, session);
+    await confirmAdoptions(session, adoptions, options.adopt);
   }
 
   if (options.json) printAsJson(reviewed, options.repair ? drifts : undefined);
@@ -131,7 +134,15 @@ async function applySurvey(
   await recordRenderings(session.client, units);
   await tryEach([
     () => {
-      const work = execute(session, plan, stages, timeoutMs, warnings);
+      const work = execute(session, plan, stages, timeoutMs, warnings).catch(async (error) => {
+        // After a timeout, the service may still be importing its data.
+        if (exitCodeOf(error) === exitCodes.failed) {
+          const { group } = catalogOf(units.map(({ unit }) => unit));
+          await undoFailedAdoptions(session, adoptions, group).catch(tellError);
+        }
+
+        throw error;
+      });
       return tellOnInterrupt(`${directory} is partly applied; run apply again to finish`, work);
     },
     async () => drifts.length > 0 && (await repair(session, drifts, timeoutMs)),
@@ -253,6 +264,7 @@ export function define(command: Command): void {
       "--dry-run",
       "show the plan and its warnings without applying it; exit with status 7 if there are changes",
     )
+    .option("--adopt", "take over the services of packages that run or are enabled, without asking")
     .option("--prune", "also remove units that are not in the directory")
     .option("--prune-all", "allow --prune to remove all units that the directory owns")
     .option(
@@ -271,6 +283,11 @@ export function define(command: Command): void {
       `
 All units are started, except handlers and those that a socket or timer starts,
 unless flotilla.toml sets another state; see docs/reference/flotilla-toml.md.
+
+Drop-ins without a unit file get the unit from its package on the machines. If
+that service runs or is enabled, it is adopted: it restarts once where it runs,
+and its package no longer starts it anywhere. If it fails, the adoption is
+undone. See docs/guides/adopt-and-leave.md.
 
 A running unit that has changed is restarted on its machine. If it is launched
 and fails to start, it is rolled back. Dependencies are updated first. The

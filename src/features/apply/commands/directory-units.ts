@@ -15,6 +15,7 @@ import type { KnownUnit, Warning } from "../../../cli/units/resolve.ts";
 import { isGlob } from "../../../cli/units/selection.ts";
 import { isJinjaFile, isTemplateFile } from "../../../template/file-name.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { type LoneDropIns, takePackagedUnits } from "../../adoption/commands/packaged-units.ts";
 import { checkReplacedOrigin } from "../../containers/decisions/names.ts";
 import { checkSwitchedVolumes } from "../../containers/decisions/switched-volumes.ts";
 import { isQuadlet } from "../../containers/options.ts";
@@ -68,6 +69,12 @@ export async function readUnits(
 
   const units = new Map(known.map((unit) => [unit.name, unit]));
 
+  const lone = await loneDropIns(tree, [...own, ...quadlets]);
+  const packaged = await takePackagedUnits(client, lone, [...byName.keys()], known, (one) =>
+    warnings.push(one),
+  );
+  for (const unit of packaged) byName.set(unit.name, unit);
+
   // Instances have no files. They come from flotilla.toml, as in start = ["web@1"], or from a replica set, which always has three.
   for (const instance of namedInstances(settings, byName)) byName.set(instance.name, instance);
 
@@ -81,7 +88,6 @@ export async function readUnits(
 
   // The directory may have only web@.service, because `scale` created the instances. They follow their template.
   const followers = followersAmong(known, byName);
-  refuseLoneDropIns(tree, [...byName.values(), ...quadlets]);
 
   const all = await Promise.all([
     ...[...byName.values()].map((unit) => read(tree, unit, false, units)),
@@ -268,15 +274,26 @@ const instanceOf = (name: string, template: UnitArgument): UnitArgument => ({
   ...(template.rendered === undefined ? {} : { rendered: template.rendered }),
 });
 
-function refuseLoneDropIns({ dropIns, units: files }: Tree, units: readonly UnitArgument[]): void {
-  const places = new Set([...files, ...units.map(({ path }) => path)]);
-  for (const directory of dropIns) {
-    const owner = directory.replace(/\.d$/, "");
-    if (places.has(owner) || places.has(parseUnitArgument(owner).template?.path ?? "")) continue;
+/** The drop-ins without a unit file. A package has to provide their unit. */
+async function loneDropIns(tree: Tree, units: readonly UnitArgument[]): Promise<LoneDropIns[]> {
+  const places = new Set([...tree.units, ...units.map(({ path }) => path)]);
+  const lone: LoneDropIns[] = [];
+  for (const directory of tree.dropIns) {
+    const { name, path, template } = parseUnitArgument(directory.replace(/\.d$/, ""));
+    if (places.has(path) || places.has(template?.path ?? "")) continue;
 
-    throw new FlotillaError("drop-in-alone", `these drop-ins have no unit file ${basename(owner)}`, {
-      at: directory,
-      hint: "put the drop-in directory next to its unit file",
-    });
+    const isElsewhere = units.some((unit) => [name, template?.name].includes(unit.name));
+    if (isElsewhere || isQuadlet(name) || name.includes("@.")) {
+      throw new FlotillaError("drop-in-alone", `these drop-ins have no unit file ${name}`, {
+        at: directory,
+        hint: "put the drop-in directory next to its unit file",
+      });
+    }
+
+    const other = lone.find((one) => basename(one.path) === name);
+    if (other) throw givenTwice(name, `${other.path}.d`, directory);
+    lone.push({ path, files: await readDropIns(directory, tree.read) });
   }
+
+  return lone;
 }

@@ -5,14 +5,16 @@ import { callMachine } from "../../../cli/machines/names.ts";
 import { printJson, tell } from "../../../cli/output/terminal.ts";
 import { describeWarning } from "../../../cli/units/resolve.ts";
 import { describeError, type FlotillaError } from "../../../util/error.ts";
+import { adoptionsAsJson, describeAdoptions } from "../../adoption/commands/adopt.ts";
 import { summarizeWarnings } from "../../containers/decisions/compose/warnings.ts";
 import { describePlan, planAsJson } from "./describe.ts";
 import { type Drifts, describeDrift, maskDrift } from "./repair.ts";
 import type { Review } from "./review.ts";
 
 /** The plan as text. */
-export const describeReview = ({ plan }: Review, drifts: Drifts): string[] => [
+export const describeReview = ({ plan, adoptions }: Review, drifts: Drifts): string[] => [
   ...drifts.flatMap(describeDrift),
+  ...describeAdoptions(adoptions),
   ...describePlan(plan, callMachine),
 ];
 
@@ -25,7 +27,7 @@ export function tellWarnings({ warnings, blocked }: Review, isDryRun: boolean): 
 }
 
 export function printAsJson(
-  { plan, warnings, staleImages, blocked, refusal }: Review,
+  { plan, warnings, staleImages, blocked, adoptions, refusal }: Review,
   drifts: Drifts | undefined,
 ): void {
   printJson({
@@ -33,6 +35,7 @@ export function printAsJson(
     warnings: warnings.map(({ topic: _, ...warning }) => warning),
     staleImages,
     ...(blocked.length > 0 && { blocked }),
+    ...(adoptions.length > 0 && { adoptions: adoptionsAsJson(adoptions) }),
     ...(drifts && { drifts: drifts.map(maskDrift) }),
     ...(refusal && { refusal: refusalAsJson(refusal) }),
   });

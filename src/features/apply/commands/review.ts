@@ -14,6 +14,7 @@ import {
 import { isFault } from "../../../core/unit/parse-context.ts";
 import { refuseIncomplete } from "../../../core/unit/unit.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
+import { type Adoption, findAdoptions } from "../../adoption/commands/adopt.ts";
 import { checkArtifactSources } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { projectsAmong } from "../../containers/options/compose.ts";
@@ -29,6 +30,7 @@ import type { DirectorySurvey } from "./survey.ts";
 export interface Review extends DirectorySurvey {
   readonly stages: readonly Stage[];
   readonly blocked: readonly BlockedRemoval[];
+  readonly adoptions: readonly Adoption[];
   /** Why the plan cannot be executed. */
   readonly refusal: FlotillaError | undefined;
 }
@@ -69,8 +71,15 @@ export async function review(
     })),
   ];
 
+  let adoptions: readonly Adoption[] = [];
+
   const check = async (): Promise<undefined> => {
     refuseLocalFaults(submitted);
+    adoptions = await findAdoptions(
+      session,
+      plan.changes.filter(({ desired }) => desired !== "inactive"),
+    );
+    warnings.push(...adoptions.flatMap(({ warning }) => (warning ? { at: null, message: warning } : [])));
     await refuseMissedRenames(client, plan);
     for (const { local, contents, desired } of submitted) {
       const differsOnlyInComments = contents === "reworded";
@@ -96,7 +105,7 @@ export async function review(
 
   // The instances of a template repeat its warnings.
   const distinct = new Map(warnings.map((warning) => [describeWarning(warning), warning]));
-  return { ...survey, stages, warnings: [...distinct.values()], blocked, refusal };
+  return { ...survey, stages, warnings: [...distinct.values()], blocked, adoptions, refusal };
 }
 
 /** Refuses a new service that would run beside its former name, unless it has a dataset of its own. */

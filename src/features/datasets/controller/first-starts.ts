@@ -54,6 +54,8 @@ export function followFirstStarts(leader: Leader): Controller {
     if (awaited) return { search, awaited };
 
     const found = decideFirstStart(view, search, findings);
+    if (search.directories.length === 0) return { search, machine: found.machine };
+
     const answer =
       found.machine && (await leader.propose({ kind: "import-dataset", unit, machine: found.machine }));
     const conflict =

@@ -11,6 +11,7 @@ import { unmatchedMetadata } from "../../../core/schedule/fleet-rules.ts";
 import type { Refusal } from "../../../core/schedule/refusal.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import { templateOf } from "../../../core/unit/name.ts";
+import { isPackaged } from "../../../core/unit/packaged.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { storageConstraint } from "../../volumes/decisions.ts";
 import { archivedBy, volumeNameIn } from "../options/data.ts";
@@ -38,6 +39,8 @@ export interface Searched {
   readonly conflict?: Conflict | undefined;
   /** A machine that is up, but has not answered. */
   readonly awaited?: MachineRecord;
+  /** For a service without directories, which gets no dataset: the machine on which its package runs it. */
+  readonly machine?: string | undefined;
 }
 
 declare module "../../../core/schedule/view.ts" {
@@ -56,6 +59,8 @@ export interface Search {
   readonly datasets: readonly string[];
   /** The name of its synchronous volume. */
   readonly volume: string | undefined;
+  /** It comes from a package, whose own unit may be running. */
+  readonly isPackaged?: true;
 }
 
 /** Whether a machine can look at the path. It may contain a variable, a specifier or a wildcard. */
@@ -82,7 +87,10 @@ export function searchFor(view: View, unit: string, planned?: DatasetPaths): Sea
   const all = [...saved, ...visible, ...localStateOf(catalog, unit).map(({ text }) => text)];
 
   // The conversion of a project has looked at the paths of its containers, and a pin is the user's own choice.
-  if (all.length === 0 || known.compose?.service !== undefined || isPinned(view, unit)) return undefined;
+  const isAdopted =
+    isPackaged(known) && known.type === "service" && !known.fleet.isGlobal && !state.stays.has(unit);
+  if ((all.length === 0 && !isAdopted) || known.compose?.service !== undefined || isPinned(view, unit))
+    return undefined;
   if (isRelocating(view, unit) || inheritedMachineOf(view, unit)) return undefined;
 
   const points = closureOf(unit, catalog.requirements).flatMap(
@@ -91,11 +99,17 @@ export function searchFor(view: View, unit: string, planned?: DatasetPaths): Sea
   const isOnDisk = (path: string): boolean =>
     isInspectable(path) && !points.some((point) => isBelow(path, point));
   const directories = [...new Set(all)].filter(isOnDisk);
-  if (directories.length === 0) return undefined;
+  if (directories.length === 0 && !isAdopted) return undefined;
 
   const volume = volumeNameIn(directory);
   const datasets = volume === undefined ? (mounts ?? []).map((path) => `${directory}${path}`) : [];
-  return { unit, directories, datasets: datasets.filter(isInspectable), volume };
+  return {
+    unit,
+    directories,
+    datasets: datasets.filter(isInspectable),
+    volume,
+    ...(isPackaged(known) && { isPackaged: true }),
+  };
 }
 
 /** A service that has written nothing has no record either, and its move or failover must not wait for a search. */
@@ -105,7 +119,8 @@ function isRelocating({ state }: View, unit: string): boolean {
 }
 
 /** The questions of start-check.sh for a search. */
-export const questionsOf = ({ directories, datasets, volume }: Search): string[] => [
+export const questionsOf = ({ unit, directories, datasets, volume, isPackaged }: Search): string[] => [
+  ...(isPackaged ? [`runs ${unit}`] : []),
   ...[...directories, ...datasets].map((path) => `files ${path}`),
   ...(volume === undefined ? [] : [`copy ${volume}`]),
 ];
@@ -136,7 +151,14 @@ export function decideFirstStart(view: View, search: Search, { hasFiles, silentO
 
   // A dataset outranks the files that a package has created in the directories over which it is mounted.
   const kept = holdersOf(datasets);
-  const holders = kept.length > 0 ? kept : holdersOf(directories);
+  const withFiles = kept.length > 0 ? kept : holdersOf(directories);
+
+  // A running service outranks both. Its clients use it, and it may write its files only when it stops.
+  const [path = ""] = directories;
+  const running = machines
+    .filter(({ id }) => hasFiles(id, `runs ${unit}`))
+    .map((machine) => ({ machine, path }));
+  const holders = running.length > 0 ? running : withFiles;
   const [only, another] = holders.filter(({ machine }) => mayRunOn(view, unit, machine));
 
   // Files on one machine prove nothing while another is down: a package may have created them.
@@ -146,6 +168,7 @@ export function decideFirstStart(view: View, search: Search, { hasFiles, silentO
 
   // A proxy that gets an address has run on every machine, and each has certificates that will do.
   const isProxy = view.catalog.get(unit)?.flotilla.proxy !== undefined;
+  if (directories.length === 0) return only ? { machine: only.machine.id } : {};
   if (only && (isProxy || (!another && down.length === 0))) return { machine: only.machine.id };
   if (isDisposable(view.catalog, unit)) return {};
   if (holders.length > 0 && (!only || another)) return { conflict: describeConflict(unit, holders, !!only) };

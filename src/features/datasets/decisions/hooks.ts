@@ -42,13 +42,20 @@ function dataDelayS({ data, maxDataLossMs }: FlotillaOptions): number {
 }
 
 /** 2 for the machine with the newest data of these units, 1 for their standby. */
-function preferData({ state, catalog }: View, units: readonly string[], scores: Map<string, number>): void {
+function preferData(
+  { state, catalog, firstStarts }: View,
+  units: readonly string[],
+  scores: Map<string, number>,
+): void {
   for (const unit of units) {
     const dataset = state.newestData.get(unit);
     if (dataset?.copy && scores.get(dataset.copy.machine) !== 2) scores.set(dataset.copy.machine, 1);
 
     // A stored state may lack the dataset, and have only the unit's last machine.
-    const machine = dataset?.machine ?? (requiredRestoreUnitOf(catalog, unit) && state.homes.get(unit));
+    const machine =
+      dataset?.machine ??
+      firstStarts?.get(unit)?.machine ??
+      (requiredRestoreUnitOf(catalog, unit) && state.homes.get(unit));
     if (machine) scores.set(machine, 2);
   }
 }

@@ -50,6 +50,11 @@ while read -r kind name; do
     file) [ -e "$name" ] && result=found ;;
     contents) [ -n "$(ls -A -- "$name" 2>/dev/null)" ] && result=found ;;
     files) result=$(find_files "$name") || result=unknown ;;
+    runs)
+      # The machine to which the cluster has handed a service counts too.
+      path=$(systemctl show -p ActiveState,FragmentPath -- "$name") || result=unknown
+      [[ $path == *ActiveState=@(activ|reloading)* && $path != *FragmentPath=/run/* || -e /etc/systemd/system/$name.d/zz-flotilla-kept.conf ]] && result=present
+      ;;
     copy) compgen -G "/var/lib/flotilla-copies/$name.*/record" >/dev/null && result=present ;;
     user) result=$(id -u -- "$name" 2>/dev/null) || result=missing ;;
     group) getent group -- "$name" >/dev/null && result=found ;;

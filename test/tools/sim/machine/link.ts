@@ -211,6 +211,9 @@ export async function connectSimulated(
             }
           : undefined,
       findPackagedUnits: async () => [],
+      readPackagedUnits: async () => [],
+      blockPackagedUnits: async () => [],
+      handBack: async () => [],
       callDriver: driverOver(connection, caller, at, world),
       startShutdownUnit: async () => "done",
       onShutdown: connection.announced,

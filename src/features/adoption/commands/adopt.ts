@@ -1,0 +1,151 @@
+// The part of `apply` that concerns services which already run from their package. It says what would happen to them,
+// asks for consent, and gives them back if they fail in the cluster. The leader stops them: see ../controller.ts.
+
+import { confirm, tell } from "../../../cli/output/terminal.ts";
+import type { Session } from "../../../cli/session.ts";
+import type { Candidate } from "../../../cli/units/resolve.ts";
+import { judge } from "../../../cli/units/verdict.ts";
+import { admits } from "../../../core/schedule/fleet-rules.ts";
+import { isPackaged } from "../../../core/unit/packaged.ts";
+import type { Unit } from "../../../core/unit/unit.ts";
+import { isBelow } from "../../../core/unit/values.ts";
+import { FlotillaError } from "../../../util/error.ts";
+import type { MachineWithPackages } from "../routes.ts";
+import { handBack } from "./hand-back.ts";
+import { callAll, copyOn, readMachines } from "./packaged-units.ts";
+
+/** A unit of a package that the cluster is about to take over. */
+export interface Adoption {
+  readonly name: string;
+  /** It is not in the cluster yet, not even from an interrupted adoption. */
+  readonly isNew: boolean;
+  readonly running: readonly MachineWithPackages[];
+  /** The machines on which it does not run, but would after a boot. */
+  readonly enabled: readonly MachineWithPackages[];
+  readonly machines: readonly MachineWithPackages[];
+  readonly warning: string | undefined;
+}
+
+const isInUse = ({ running, enabled }: Adoption): boolean => running.length + enabled.length > 0;
+
+/** The adoptions among units that are to be loaded or launched. @throws FlotillaError `machine-away` */
+export async function findAdoptions({ client }: Session, changes: readonly Candidate[]): Promise<Adoption[]> {
+  const coming = changes.filter(
+    ({ local, known }) => isPackaged(local?.unit) && !(isPackaged(known) && known?.desired !== "inactive"),
+  );
+  if (coming.length === 0) return [];
+
+  const names = coming.map(({ name }) => name);
+  const machines = await readMachines(client, names);
+  const unread = machines.filter(({ problem }) => problem);
+  if (unread.length > 0) {
+    throw new FlotillaError(
+      "machine-away",
+      `cannot tell whether ${names.join(", ")} runs on ${callAll(unread)}: ${unread[0]?.problem}`,
+      {
+        hint: "nothing was changed; an adoption needs every machine, so bring it back or remove it",
+      },
+    );
+  }
+
+  return coming.map(({ name, known, local }) => {
+    const running = machines.filter((machine) => copyOn(machine, name)?.isRunning);
+    const enabled = machines.filter(
+      (machine) => copyOn(machine, name)?.isEnabled && !running.includes(machine),
+    );
+    return {
+      name,
+      isNew: known === undefined,
+      running,
+      enabled,
+      machines,
+      warning: local && describeLocalSettings(local.unit, machines),
+    };
+  });
+}
+
+export const describeAdoptions = (adoptions: readonly Adoption[]): string[] =>
+  adoptions.filter(isInUse).map(({ name, running, enabled }) => {
+    const uses = [
+      ...(running.length > 0 ? [`runs on ${callAll(running)}`] : []),
+      ...(enabled.length > 0 ? [`is enabled on ${callAll(enabled)}`] : []),
+    ];
+
+    const effect = running.length > 0 ? "it restarts once, and then only" : "from now on, only";
+    return `adopt    ${name}: the package's unit ${uses.join(" and ")}; ${effect} the cluster starts it`;
+  });
+
+/** Configuration that would not follow a service. It may well be meant to differ, as a file with the host's name is. */
+function describeLocalSettings(
+  { name, flotilla, fleet }: Unit,
+  machines: readonly MachineWithPackages[],
+): string | undefined {
+  const hosts = machines.filter(
+    (host) => copyOn(host, name)?.isRunning || admits({ ...host.machine, ...host }, fleet),
+  );
+  const all = hosts.flatMap((host) => copyOn(host, name) ?? []).map(({ settings }) => settings);
+  const differing = [...new Set(all.flatMap(Object.keys))]
+    .filter((path) => new Set(all.map((settings) => settings[path])).size > 1)
+    .filter((path) => !flotilla.files.some((file) => file.path !== undefined && isBelow(path, file.path)));
+
+  return differing.length === 0 || !name.endsWith(".service")
+    ? undefined
+    : `the configuration of ${name} differs between the machines in ${differing.join(", ")}; to keep it after a move, copy such a file into the directory, and add File=NAME:PATH`;
+}
+
+export const adoptionsAsJson = (adoptions: readonly Adoption[]) =>
+  adoptions.filter(isInUse).map(({ name, running, enabled }) => ({
+    unit: name,
+    running: running.map(({ machine }) => machine.id),
+    enabled: enabled.map(({ machine }) => machine.id),
+  }));
+
+/** @throws FlotillaError `not-confirmed` */
+export async function confirmAdoptions(
+  { signal }: Session,
+  adoptions: readonly Adoption[],
+  isGiven = false,
+): Promise<void> {
+  const names = adoptions.filter(isInUse).map(({ name }) => name);
+  if (names.length === 0 || isGiven || (await confirm(`Adopt ${names.join(", ")}`, signal))) return;
+
+  throw new FlotillaError("not-confirmed", "nothing was changed", {
+    hint: "confirm at the prompt, or use --adopt",
+  });
+}
+
+/** Gives the new units that have failed back to their packages, each with the adopted units of its group. */
+export async function undoFailedAdoptions(
+  session: Session,
+  adoptions: readonly Adoption[],
+  groupOf: (name: string) => readonly string[],
+): Promise<void> {
+  const fresh = adoptions.filter(({ isNew }) => isNew);
+  if (!fresh.some(isInUse)) return;
+
+  const { units } = await session.client.units({ names: fresh.map(({ name }) => name) });
+  const groups = new Map<string, Adoption[]>();
+  for (const unit of units) {
+    const { kind } = judge(
+      unit,
+      "launched",
+      unit.observed.map(({ machine }) => machine.id),
+    );
+    const group = fresh.filter(({ name }) => groupOf(unit.name).includes(name));
+    if (unit.desired === "launched" && kind !== "reached" && group.some(isInUse))
+      groups.set(group[0]?.name ?? "", group);
+  }
+
+  for (const group of groups.values()) {
+    const names = group.map(({ name }) => name);
+    const shares = (group[0]?.machines ?? []).map((host) => ({
+      machine: host.machine.id,
+      names,
+      launched: group.filter(({ running }) => running.includes(host)).map(({ name }) => name),
+    }));
+
+    tell(`Undoing the adoption of ${names.join(", ")}`);
+    await handBack(session, names, shares, { isUndo: true });
+    tell(`The package's ${names.join(", ")} is as it was before`);
+  }
+}

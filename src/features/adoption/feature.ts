@@ -1,0 +1,13 @@
+// A machine often runs a service from a distribution's package before the cluster does, and may do so again afterwards.
+// This feature takes such a unit from the machines (commands/packaged-units.ts), keeps the package's own from starting
+// anywhere (controller.ts), and hands a service back to its machine (requests.ts).
+
+import type { Feature } from "../../core/feature.ts";
+
+/** Adoption of packaged services, and the return of a service to plain systemd. */
+export const adoption: Feature = {
+  name: "adoption",
+  scripts: () => import("./scripts/hooks.ts"),
+  controller: () => import("./controller.ts"),
+  routes: () => import("./routes.ts"),
+};

@@ -1,0 +1,116 @@
+# shellcheck shell=bash disable=SC2154 # common.sh precedes this script.
+# Turns units of the cluster into plain units of this machine, for uninstall.sh and hand-back.sh. They are first copied to the
+# directory $staged, where they have no effect, and are installed once the cluster has let go of them.
+# The caller defines `keep_data DATASET PATH...`, which may print lines for [Unit].
+
+begin_staging() {
+  rm -rf "$staged/units" "$staged/names"
+  mkdir -p "$staged/units" "$staged/names" "$kept"/files
+}
+
+is_adopted() { [ -e "$blocks/$1.d/zz-flotilla.conf" ]; }
+
+expect_no_own_file() { [ ! -e "$etc/$1" ] || fail "$etc/$1 already exists"; }
+
+# is_in_dataset DATASET PATH. A service that has not started since `data import` still has its data at the path itself.
+is_in_dataset() { [[ $2 -ef $1$2 || -z $(ls -A "$2" 2>/dev/null) ]]; }
+
+# with_data UNIT COMMAND calls the command with the unit's dataset and the paths that are mounted from it.
+with_data() {
+  local BACKUP_DIRECTORY='' BACKUP_MOUNTS=''
+  [ -e "$units/flotilla-restore@$1" ] || return 0
+  eval "local $(systemctl show -P Environment -- "flotilla-restore@$1") paths"
+  IFS=: read -ra paths <<<"$BACKUP_MOUNTS"
+  "$2" "$BACKUP_DIRECTORY" "${paths[@]}"
+}
+
+# Whether the files that the service sees at a path can really be put there. A dynamic user cannot own any, and keeps the mounts.
+installs_files() { [ -e "$files/$1/flotilla-paths.sh" ] && [ "$(systemctl show -P DynamicUser -- "$1")" != yes ]; }
+
+is_clusters_own() { [ "${2##*/}" = zz-flotilla.conf ] || { [ "${2##*/}" = zy-flotilla-paths.conf ] && installs_files "$1"; }; }
+
+# In one file, they cannot override the cluster's drop-ins after another adoption. Those that came from the machine are still there.
+print_drop_ins() {
+  local path original
+  for path in "$units/$1.d"/*.conf; do
+    ! is_clusters_own "$1" "$path" || continue
+    for original in {/usr/local/lib,/usr/lib,/lib,/etc}/systemd/system/{"$1","${1/@*./@.}"}.d/"${path##*/}"; do
+      [ ! -e "$original" ] || [ "$(<"$original")" != "$(<"$path")" ] || continue 2
+    done
+    printf '%s\n\n' "$(<"$path")"
+  done
+}
+
+# stage_unit launched|loaded|primary UNIT. An adopted unit goes back to its package's file, which updates then reach.
+stage_unit() {
+  local mode=$1 unit=$2 own=$staged/units/$2.d path
+  expect_no_own_file "$unit"
+  mkdir -p "$own"
+  is_adopted "$unit" || cp -a "$units/$unit" "$units/$unit.d" "$staged/units"
+  for path in "$own"/*; do ! is_clusters_own "$unit" "$path" || rm "$path"; done
+  {
+    ! is_adopted "$unit" || print_drop_ins "$unit"
+    echo '[Unit]'
+    # The dependencies on addresses, volumes and storage remain.
+    grep -E '^(Wants|Requires|After|AssertPathExists)=' "$units/$unit.d/zz-flotilla.conf" | grep -vE "=(flotilla-(lease|backup|restore|archive)|$run/)" || :
+    with_data "$unit" keep_data
+  } >"$own/zz-flotilla-kept.conf"
+  rm -rf "${kept:?}/files/$unit" "$kept/files/$unit.upstreams"
+  # In the cluster, units started only after their files were pushed over a working network. At boot they have to wait.
+  if ! is_adopted "$unit" || grep -qF "$files/" "$own/zz-flotilla-kept.conf"; then
+    for path in "$files/$unit" "$files/$unit.upstreams"; do [ ! -e "$path" ] || cp -a "$path" "$kept"/files; done
+    {
+      [ ! -e "$files/$unit" ] || echo After=flotilla-kept.service
+      ! grep -q '^After=.*\bnetwork\.target' "$units/$unit" || echo After=network-online.target
+      [ "$mode" != primary ] || printf '%s\n' '[Service]' Environment=PG_STANDALONE=yes
+    } >>"$own/zz-flotilla-kept.conf"
+  fi
+  ! installs_files "$unit" || bash "$files/$unit/flotilla-paths.sh" install "$unit" >&2
+  echo "$mode" >"$staged/names/$unit"
+}
+
+is_launched() { grep -qx 'launched\|primary' "$staged/names/$1"; }
+
+enable_kept() {
+  if [ ! -e "$staged/units/$1" ] && grep -qs '^\(Wanted\|Required\)By=' "$(packaged_file "$1")"; then systemctl -q --no-reload enable -- "$1"
+  else ln -sfn "../$1" "$etc/multi-user.target.wants/$1"
+  fi
+}
+
+# systemd-tmpfiles runs after all local mounts, which is too late for a unit that such a mount requires.
+install_file_service() {
+  cat >"$etc"/flotilla-kept.service <<EOF
+[Unit]
+Description=Files of the units that have left a Flotilla cluster
+DefaultDependencies=no
+RequiresMountsFor=$kept
+Before=sysinit.target
+Wants=network-online.target
+ConditionPathExists=!$files
+
+[Service]
+Type=oneshot
+ExecStart=cp -aT $kept/files $files
+EOF
+  ln -sfn ../flotilla-kept.service "$etc"/sysinit.target.wants
+}
+
+install_kept() {
+  local path
+  mkdir -p "$etc"/{multi-user,sysinit}.target.wants
+  cp -a "$staged/units/." "$etc"
+  for path in "$staged"/names/*; do ! is_launched "${path##*/}" || enable_kept "${path##*/}"; done
+  ! grep -rqxE 'After=(flotilla-kept.service|network-online.target)' "$staged/units" || install_file_service
+  sync -f "$etc"
+  for path in "$staged"/names/*; do unblock "${path##*/}"; done
+}
+
+start_kept() {
+  local path launched=()
+  mkdir -p "$files"
+  # With cp -n, uutils would skip the whole directory because it exists.
+  for path in "$kept"/files/*; do [ -e "$files/${path##*/}" ] || cp -a "$path" "$files"; done
+  # A socket cannot start once its service runs.
+  for path in "$staged"/names/*.socket "$staged"/names/*; do ! is_launched "${path##*/}" || launched+=("${path##*/}"); done
+  [ ${#launched[@]} = 0 ] || systemctl start -- "${launched[@]}"
+}
