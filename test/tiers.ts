@@ -41,7 +41,7 @@ export const costlyFiles = inFolder(
   features/repairs/controller features/addresses/hooks core/leader/placement/ports features/repairs/commands/cp
   api/watch api/contract/health cli/contexts features/datasets/routes/missing-copy
   features/datasets/controller/declared-data features/datasets/scripts/stamps features/containers/objects
-  features/repairs/commands/forward
+  features/repairs/commands/forward cli/newcomers
   tools/demo/demo released/removed-templates`,
 );
 

@@ -6,6 +6,7 @@ import { Command } from "commander";
 import { enabledFeatures, type FeatureRole, loadRoles } from "../core/feature.ts";
 import { addGlobalOptions } from "./arguments/global-options.ts";
 import { coreCommands } from "./commands/list.ts";
+import { explainWrongSubcommands } from "./equivalents.ts";
 import { addExamples } from "./help.ts";
 
 declare module "../core/feature.ts" {
@@ -46,6 +47,8 @@ export interface CommandDeclaration extends Declaration {
   readonly summary: string;
   /** It cannot be abbreviated, because scripts may use a prefix of its name for an older command. */
   readonly needsFullName?: true;
+  /** It stops or removes something, so an abbreviation is refused: `de` may be meant as "deploy". */
+  readonly isDestructive?: true;
   /** Separates its own arguments from those of a remote command. `valued` are the options that take a value. */
   guard?(args: readonly string[], valued: ReadonlySet<string>): string[];
   /** No list shows it, because only programs call it. */
@@ -106,6 +109,7 @@ export async function addCommand(program: Command, declaration: CommandDeclarati
     describeSuccess(command, success);
   }
 
+  if (children.length > 0) explainWrongSubcommands(command);
   distributeExamples(
     command,
     parts.flatMap(({ examples }) => examples),

@@ -12,13 +12,13 @@ export function addExamples(command: Command, lines: readonly string[]): Command
 export const everydayCommands: readonly string[] = [
   "init",
   "bootstrap",
-  "render",
-  "submit",
-  "start",
   "apply",
   "rollback",
+  "start",
+  "stop",
+  "restart",
+  "destroy",
   "ps",
-  "list-units",
   "why",
   "logs",
   "exec",
@@ -33,9 +33,9 @@ Run flotillactl help COMMAND for details, or flotillactl help --all for more.`;
 
 const fullFooter = `
 Run flotillactl help COMMAND for the options and examples of a command.
-A command can be abbreviated to any unambiguous prefix. The options above can
-also be set in the environment as FLOTILLACTL_<OPTION> or FLEETCTL_<OPTION>,
-for example FLOTILLACTL_CA_FILE.`;
+A command can be abbreviated to any unambiguous prefix, unless it is
+destructive. The options above can also be set in the environment as
+FLOTILLACTL_<OPTION> or FLEETCTL_<OPTION>, for example FLOTILLACTL_CA_FILE.`;
 
 const firstSteps = ["flotillactl bootstrap cluster.toml", "flotillactl apply units.d", "flotillactl ready"];
 
@@ -55,7 +55,7 @@ function setOverview(program: Command, overview: (format: Format) => string): Co
   });
 }
 
-/** Makes the program's help list only the everyday commands. The others remain known, for suggestions after a typo. */
+/** Makes the program's help list only the everyday commands. */
 export function useShortOverview(program: Command): void {
   const commands = everydayCommands.flatMap((name) => program.commands.filter((one) => one.name() === name));
   setOverview(program, (format) =>

@@ -6,13 +6,12 @@ import { enableFeatures } from "../core/feature.ts";
 import { fromGo } from "../features/fleet/commands/fleetctl.ts";
 import { features, order } from "../features/list.ts";
 import { hasCode } from "../util/error.ts";
-import { mostSimilar } from "../util/similar.ts";
 import { commandIndex, completeCommand, isGiven } from "./arguments/command-line.ts";
 import { addGlobalOptions, type GlobalOptions } from "./arguments/global-options.ts";
 import { addCommand, type CommandDeclaration, declaredCommands, listCommand } from "./command.ts";
 import { applyContext } from "./connection/contexts.ts";
-import { refuseForeignCommand } from "./equivalents.ts";
-import { exitCodeOf, exitCodes, runExitHooks } from "./exit.ts";
+import { didYouMean, hintForCommand } from "./equivalents.ts";
+import { exitCodeOf, exitCodes, runExitHooks, usageError } from "./exit.ts";
 import { useFullOverview, useShortOverview } from "./help.ts";
 import { setDebugging, showProgress, tell, tellError } from "./output/terminal.ts";
 
@@ -38,15 +37,16 @@ function createProgram(): Command {
   return addGlobalOptions(program, process.env);
 }
 
-/** Rewrites commander's `error: ...\n(Did you mean start?)` like our other errors. */
+/** Rewrites commander's `error: ...\n(Did you mean --full?)` like our other errors, and drops its far-fetched guesses. */
 function formatUsageError(text: string): string {
-  const ours = text
+  const [, option = ""] = /unknown option '([^'=]*)/.exec(text) ?? [];
+  return text
     .replace(/^error: /, "Error: ")
     .replace(/missing required argument '(.*)'/, "no $1 given")
-    .replace(/\n\(Did you mean (.*)\?\)/, "\nHint: did you mean $1?");
-
-  const isLost = ours.startsWith("Error: unknown command") && !ours.includes("Hint:");
-  return isLost ? `${ours}Hint: flotillactl help --all lists the commands.\n` : ours;
+    .replace(/\n\(Did you mean (?:one of )?(.*)\?\)/, (_, guesses: string) => {
+      const hint = didYouMean(option, guesses.split(", "));
+      return hint === undefined ? "" : `\nHint: ${hint}`;
+    });
 }
 
 /** `--name` and `-n` of the options that take a value. */
@@ -57,9 +57,13 @@ const valuedOf = (command: Command): Set<string> =>
       .flatMap(({ long, short }) => [long, short ?? ""] as string[]),
   );
 
-function commandName(word: string, declared: readonly CommandDeclaration[]): string {
+function commandName(word: string, declared: readonly CommandDeclaration[], isHelp: boolean): string {
   const known = declared.filter(({ name, needsFullName }) => !needsFullName || name === word);
-  return completeCommand(word, [...known.map(({ name }) => name), "help"]);
+  const verb = completeCommand(word, [...known.map(({ name }) => name), "help"]);
+  const { isDestructive, summary } = known.find(({ name }) => name === verb) ?? {};
+  if (!isDestructive || verb === word || isHelp) return verb;
+
+  throw usageError(`unknown command '${word}'`, `${verb} needs its full name, because it would ${summary}`);
 }
 
 /** Registers the command that the arguments name. Returns the arguments in commander's spelling. */
@@ -67,18 +71,15 @@ async function prepare(program: Command, given: readonly string[]): Promise<stri
   const valued = valuedOf(program);
   const index = commandIndex(given, valued);
   const isHelp = isGiven(given, ["--help", "-h"]);
-  if (index !== undefined) refuseForeignCommand(given.slice(index), isHelp);
-
   const declared = declaredCommands();
-  const verb = index === undefined ? undefined : commandName(given[index] ?? "", declared);
+  const verb = index === undefined ? undefined : commandName(given[index] ?? "", declared, isHelp);
   if (index !== undefined && verb === "help") {
     return prepare(program, [...given.slice(0, index), ...given.slice(index + 1), "--help"]);
   }
 
   chosen = declared.find(({ name }) => name === verb);
   if (index === undefined || chosen === undefined) {
-    // Commander answers --help before it looks at the command. Scripts may rely on its status 0, so this is no error.
-    if (verb !== undefined && isHelp) warnOfUnknownCommand(verb, declared);
+    if (verb !== undefined) answerUnknownCommand(program, verb, declared, isHelp);
     return overview(program, declared, fromGo(given));
   }
 
@@ -90,10 +91,22 @@ async function prepare(program: Command, given: readonly string[]): Promise<stri
   return fromGo([...given.slice(0, index), chosen.name, ...ours]);
 }
 
-function warnOfUnknownCommand(word: string, declared: readonly CommandDeclaration[]): void {
+function answerUnknownCommand(
+  program: Command,
+  word: string,
+  declared: readonly CommandDeclaration[],
+  isHelp: boolean,
+): void {
   const names = declared.filter(({ isHidden }) => !isHidden).map(({ name }) => name);
-  const meant = mostSimilar(word, names);
-  tell(`Warning: unknown command '${word}'${meant === undefined ? "" : `; did you mean ${meant}?`}`);
+  const [message, hint] = [`unknown command '${word}'`, hintForCommand(word, [...names, "help"])];
+
+  // Commander answers --help before it looks at the command. Scripts may rely on its status 0, so this is no error.
+  if (isHelp) tell(`Warning: ${message}; ${hint}`);
+
+  // The word may also be the value of an unknown option, which commander reports first.
+  program.on("command:*", () => {
+    throw usageError(message, hint);
+  });
 }
 
 /** Handles a command line without a command: --version, or an overview that loads no command. */

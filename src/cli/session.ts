@@ -41,7 +41,7 @@ export async function openSession(command: Command): Promise<Session> {
   if (endpoint === undefined) throw usageError("no endpoint given", "use unix:///PATH or https://HOST:PORT");
 
   if (endpoint.kind === "https") warnOfEnd(endpoint.tls.cert);
-  if (options.stale && !command.name().startsWith("list-")) {
+  if (options.stale && !/^\S+ list-|^machine list$/.test(`${command.parent?.name()} ${command.name()}`)) {
     throw usageError("--stale applies only to list-units, list-unit-files and list-machines");
   }
 

@@ -23,3 +23,8 @@ export function mostSimilar(given: string, known: Iterable<string>): string | un
 /** Whether two words differ at most in one letter, or in the order of two. This is close enough for a refusal. */
 export const isTypoOf = (given: string, word: string): boolean =>
   Math.abs(word.length - given.length) <= 1 && editDistance(given, word).steps <= 1;
+
+/** Stricter than `mostSimilar`, for words whose neighbours may do the opposite, as `install` and `uninstall` do. */
+export const isMisspelt = (given: string, word: string): boolean =>
+  isTypoOf(given, word) ||
+  (given.length >= 8 && given.slice(0, 3) === word.slice(0, 3) && editDistance(given, word).steps === 2);

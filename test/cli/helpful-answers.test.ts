@@ -1,7 +1,5 @@
 import "../features.ts";
 import * as assert from "uvu/assert";
-import { wholeProgram } from "../../src/cli/command.ts";
-import { refuseForeignCommand } from "../../src/cli/equivalents.ts";
 import { findEverything } from "../features/apply/commands/generator.ts";
 import { workspaceSuite } from "./workspace.ts";
 
@@ -16,14 +14,6 @@ test("a command of another program gets its equivalent", async ({ run }) => {
     ["restore db", "backup restore"],
   ]) {
     assert.match(await run(2, line), `run flotillactl ${meant} `);
-  }
-});
-
-test("no equivalent hides a command of our own", async ({ run }) => {
-  for (const command of (await wholeProgram()).commands) {
-    for (const second of ["", ...command.commands.map((child) => child.name())]) {
-      assert.not.throws(() => refuseForeignCommand([command.name(), second]), `${command.name()} ${second}`);
-    }
   }
 
   assert.match(await run(0, "restore status"), "was not restored");

@@ -13,7 +13,7 @@ const run = (...args: string[]) => runClient(client.file, args, nowhere);
 test("without arguments the overview is no error, and says what --help and help say", async () => {
   const [bare, long, word] = await Promise.all([run(), run("--help"), run("help")]);
   assert.match(bare.stdout, /^Usage: flotillactl /);
-  assert.match(bare.stdout, /\n {2}list-units /);
+  assert.match(bare.stdout, /\n {2}destroy /);
   assert.equal(bare, { stdout: long.stdout, stderr: "", exitCode: 0 });
   assert.equal(word, bare);
 });
@@ -55,7 +55,6 @@ test("the commands of Compose are answered with ours", async () => {
     pull: "apply --pull .",
     stats: "ps",
     config: "render compose.yaml",
-    "machine list": "list-machines",
     "volume ls": "data list",
   };
 

@@ -2,6 +2,7 @@
 // data, and the settings for unit templates.
 
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { spanIn } from "./span.ts";
 
 /** How long the commands that change units wait for the result. */
 export interface WaitOptions {
@@ -29,7 +30,11 @@ export function addWaitOptions(command: Command): Command {
       // fleetctl's 0 sets no limit.
       (text) => atLeast(0)(text) || undefined,
     )
-    .option("--timeout <seconds>", `how long to wait for the result (default 300)${more}`, atLeast(0));
+    .option(
+      "--timeout <seconds>",
+      `how long to wait for the result, such as 90 or 10m (default 300)${more}`,
+      spanIn("seconds", 0),
+    );
 }
 
 export function timeoutMsOf({ timeout, blockAttempts }: Omit<WaitOptions, "block">): number {

@@ -5,6 +5,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { LOCAL_SOCKET } from "../../api/client/endpoint.ts";
 import { deprecatedOptions } from "../../features/fleet/commands/fleetctl.ts";
 import { usageError } from "../exit.ts";
+import { spanIn } from "./span.ts";
 
 /** The options of every command, under commander's names. */
 export interface GlobalOptions {
@@ -59,14 +60,16 @@ function optionsOf(): Option[] {
     new Option(
       "--request-timeout <seconds>",
       "timeout for each request (default: 5 s to connect, 30 s for the response)",
-    ).argParser(secondsOf),
+    ).argParser(spanIn("seconds", 0.001)),
     new Option(
       "--stale",
       "allow a stale read without quorum, for list-units, list-unit-files and list-machines",
     ),
     new Option("--tunnel <host[:port]>", "connect to the endpoint through an SSH tunnel to this host"),
     new Option("--ssh-username <name>", "SSH user (default: from ~/.ssh/config, otherwise the local user)"),
-    new Option("--ssh-timeout <seconds>", "SSH connection timeout").argParser(secondsOf).default(10),
+    new Option("--ssh-timeout <seconds>", "SSH connection timeout")
+      .argParser(spanIn("seconds", 0.001))
+      .default(10),
     new Option("--ssh-identity-file <file>", "SSH private key to try before the keys of the agent"),
     new Option("--strict-host-key-checking", "ask before trusting an unknown host").default(true).hideHelp(),
     new Option("--no-strict-host-key-checking", "accept unknown SSH host keys without saving them"),
@@ -77,12 +80,6 @@ function optionsOf(): Option[] {
     new Option("--debug", "log requests, responses and connections to stderr"),
     ...deprecatedOptions(),
   ];
-}
-
-function secondsOf(text: string): number {
-  const seconds = Number(text);
-  if (text.trim() !== "" && seconds > 0 && Number.isFinite(seconds)) return seconds;
-  throw new InvalidArgumentError("Expected a positive number of seconds.");
 }
 
 /** Adds the global options, with values from the environment: first our variables, then fleet's. */

@@ -3,6 +3,7 @@
 
 import { type Command, InvalidArgumentError } from "commander";
 import { formatFailoverDelay, parseFailoverDelay } from "../../core/unit/values.ts";
+import { spanIn } from "../arguments/span.ts";
 import { output } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 
@@ -11,15 +12,6 @@ interface Options {
   readonly grace?: number;
   readonly failoverDelay?: number;
   readonly json?: boolean;
-}
-
-function milliseconds(text: string): number {
-  const value = Number(text);
-  if (!Number.isInteger(value) || value <= 0) {
-    throw new InvalidArgumentError("Expected a whole number of milliseconds.");
-  }
-
-  return value;
 }
 
 function delayMs(text: string): number {
@@ -33,8 +25,16 @@ function delayMs(text: string): number {
 
 export function define(command: Command): void {
   command
-    .option("--ttl <ms>", "lease duration after each renewal, in milliseconds", milliseconds)
-    .option("--grace <ms>", "time from lease expiry to SIGKILL, in milliseconds", milliseconds)
+    .option(
+      "--ttl <ms>",
+      "lease duration after each renewal, in milliseconds or such as 9s",
+      spanIn("milliseconds", 1),
+    )
+    .option(
+      "--grace <ms>",
+      "time from lease expiry to SIGKILL, in milliseconds or such as 2s",
+      spanIn("milliseconds", 1),
+    )
     .option(
       "--failover-delay <time>",
       "the FailoverDelay= of units that do not set it, such as 30s; infinity also replaces the default of running services with Data=, and restarts them",

@@ -28,6 +28,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "stop units and keep them loaded on their machines",
     success: "the units have stopped, apart from the exceptions that are described above",
     examples: ["web.service", "'web@*'"],
+    isDestructive: true,
     load: () => import("./stop.ts"),
   },
   {
@@ -80,6 +81,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     success:
       "the units have stopped and left their machines, apart from the exceptions that are described above",
     examples: ["web.service"],
+    isDestructive: true,
     load: () => import("./stop.ts"),
   },
   {
@@ -88,6 +90,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     summary: "stop units and remove them from the cluster",
     success: "the units are removed, and have stopped on all reachable machines",
     examples: ["web.service", "'web@*' web@.service"],
+    isDestructive: true,
     load: () => import("./stop.ts"),
   },
   {
@@ -205,6 +208,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     success: "Flotilla is removed from every machine of the file",
     examples: ["cluster.toml --dry-run", "cluster.toml --keep-services"],
     isLocal: true,
+    isDestructive: true,
     roles: ["options", "state", "decisions"],
     load: () => import("./bootstrap.ts"),
   },
@@ -220,7 +224,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
   {
     name: "machine",
     group: "cluster",
-    summary: "add, drain, reboot, fence and remove machines",
+    summary: "list, add, drain, reboot, fence and remove machines",
     success: {
       add: "the leader has logged in to the machine, and has enrolled it",
       adopt: "the adoption is recorded; it continues in the background",
@@ -230,6 +234,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
       "test-fence": "the device has passed the test",
     },
     examples: [
+      "list",
       "add root@192.0.2.14 --name m4 --metadata disk=ssd",
       "adopt --all",
       "adopt m2",
@@ -261,7 +266,7 @@ export const coreCommands: readonly CommandDeclaration[] = [
     group: "cluster",
     summary: "show or change the lease timeouts that govern failover",
     success: "the printed settings are stored",
-    examples: ["", "--ttl 10000", "--failover-delay 30s"],
+    examples: ["", "--ttl 10s", "--failover-delay 30s"],
     load: () => import("./lease.ts"),
   },
   {

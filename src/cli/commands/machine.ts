@@ -8,8 +8,10 @@ import { registerAdopt } from "../machines/adopt.ts";
 import { registerConfirmDead } from "../machines/confirm-dead.ts";
 import { registerFencing } from "../machines/fencing.ts";
 import { registerRemove } from "../machines/remove.ts";
+import { define as listings } from "./listings.ts";
 
 export function define(machine: Command): void {
+  listings["list-machines"](machine.command("list").description("list the machines, as list-machines does"));
   registerAdd(machine);
   registerAdopt(machine);
   registerRemove(machine);

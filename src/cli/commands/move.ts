@@ -7,6 +7,7 @@ import type { BodyOf } from "../../api/client/client.ts";
 import type { MoveAnswer, MoveProgress, UnitView } from "../../api/contract/unit.ts";
 import { failureOfMove, whyMoveCancelled } from "../../core/cluster/placement-history.ts";
 import { inTermsOf } from "../../features/containers/decisions/compose/hints.ts";
+import { withoutDerived } from "../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../util/error.ts";
 import {
   addWaitOptions,
@@ -61,7 +62,7 @@ async function move(
   const where = callMachine(answer.machine);
   if (units.length === 0) print(`Unit ${name} is already on ${where}`);
 
-  for (const unit of units) {
+  for (const unit of withoutDerived(units)) {
     print(options.block ? `Unit ${unit} moved to ${where}` : `Triggered unit ${unit} move to ${where}`);
   }
 }

@@ -3,7 +3,6 @@
 
 import type { Command } from "commander";
 import type { RestoredMachine } from "../../api/contract/machine.ts";
-import { usageError } from "../exit.ts";
 import { callMachine, formatId, nameColumn } from "../machines/names.ts";
 import { addListing, type Listing } from "../output/listing.ts";
 
@@ -52,14 +51,6 @@ const listing: Listing<RestoredMachine> = {
 };
 
 export function define(restore: Command): void {
-  // This command concerns the whole cluster, but `restore db` is what somebody types who wants a service's data back.
-  restore.on("command:*", ([word]: readonly string[]) => {
-    throw usageError(
-      `unknown command '${word}'`,
-      "to restore the data of a service, run flotillactl backup restore SERVICE; for a restored cluster, run flotillactl restore status",
-    );
-  });
-
   const status = restore.command("status");
   addListing(
     status.description(

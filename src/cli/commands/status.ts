@@ -8,7 +8,7 @@ import { formatFailoverDelay } from "../../core/unit/values.ts";
 import { isProjectService } from "../../features/containers/decisions/project-units.ts";
 import { formatBackup, formatVerified } from "../../features/datasets/commands/backup-age.ts";
 import { systemClock } from "../../util/clock.ts";
-import { exitCodes } from "../exit.ts";
+import { exitCodes, usageError } from "../exit.ts";
 import { callMachine } from "../machines/names.ts";
 import { print, show, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -76,6 +76,13 @@ export function define(command: Command): void {
     .option("--ssh-port <port>", "ignored; accepted for compatibility with fleetctl")
     .addHelpText("after", "\nExits with status 3 if a unit is not active, or keeps crashing.")
     .action(async (given: string[], _options: unknown, self: Command) => {
+      if (given.length === 0) {
+        throw usageError(
+          "no units given",
+          "flotillactl cluster status shows the cluster, and flotillactl ps its services",
+        );
+      }
+
       const session = await openSession(self);
       const names = await expandProjects(session.client, given, isProjectService);
       const units = await selectUnits(session.client, names, { withDestroyed: true });

@@ -5,6 +5,7 @@ import { type Command, InvalidArgumentError } from "commander";
 import type { FenceRequest } from "../../api/contract/machine.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { readSettings, readStdin } from "../../util/text-file.ts";
+import { spanIn } from "../arguments/span.ts";
 import { usageError } from "../exit.ts";
 import { output, print } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -40,11 +41,6 @@ function secretPair(given: string, earlier?: Pairs): Pairs {
   }
 
   return pair(given, earlier);
-}
-
-function milliseconds(given: string): number {
-  if (!/^\d{1,6}$/.test(given)) throw new InvalidArgumentError("Expected a whole number of milliseconds.");
-  return Number(given);
 }
 
 async function readSecret(from: string): Promise<string> {
@@ -136,7 +132,7 @@ export function registerFencing(machine: Command): void {
     .option(
       "--delay <ms>",
       "how long to wait for an unreachable machine to recover before fencing it",
-      milliseconds,
+      spanIn("milliseconds", 0),
     )
     .option("--no-check", "accept the device even if it does not report that the machine is on")
     .option("--none", "remove the fencing device")

@@ -53,7 +53,7 @@ export const repairs: Feature = {
       name: "forward",
       group: "monitoring",
       before: "ssh",
-      summary: "make a port of a service or container reachable on this computer",
+      summary: "make a port of a service reachable on this computer",
       examples: ["shop-db 5432", "web@1 8080:80"],
       load: () => import("./commands/forward.ts"),
     },

@@ -22,6 +22,7 @@ export const rollouts: Feature = {
       summary: "roll a unit back to an earlier revision",
       success: "the units have the earlier revision, and those that ran have started with it",
       examples: ["web.service --dry-run", "web.service", "web.service 3", "web@.service", "shop --data"],
+      isDestructive: true,
       load: () => import("./commands/rollback.ts"),
     },
     {

@@ -41,6 +41,11 @@ test("a rival avoids the machine of the second copy", () => {
   assert.is(choosePlacement(scene(), rival).decision.machine, "c");
 });
 
+test("the reason of a rebalance does not count the derived units", () => {
+  const [{ reason }] = finish(planRebalance(scene({ "web.service": "a" }), 1, () => true));
+  assert.match(reason, /^\S+ has 2 units and \S+ has 0$/);
+});
+
 test("rebalance moves another unit there instead", () => {
   const view = scene({ [rival]: "c", "web.service": "c" });
   const plan = JSON.stringify(finish(planRebalance(view, 1, () => true)));

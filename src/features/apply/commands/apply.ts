@@ -5,7 +5,8 @@ import { type Command, Option } from "commander";
 import { isHealthy } from "../../../api/contract/run-problem.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
 import { isLaunched, statusOn } from "../../../api/contract/unit-status.ts";
-import { atLeast, timeoutMsOf } from "../../../cli/arguments/change-options.ts";
+import { timeoutMsOf } from "../../../cli/arguments/change-options.ts";
+import { spanIn } from "../../../cli/arguments/span.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt } from "../../../cli/exit.ts";
 import { addShowValuesOption } from "../../../cli/output/diff.ts";
 import {
@@ -277,7 +278,11 @@ export function define(command: Command): void {
     .option("--no-retry", "do not retry revisions that previously failed to start")
     .option("--take-over", "interrupt another apply, rollout or migration of these units instead of waiting")
     .option("--json", "print the plan as JSON")
-    .addOption(new Option("--timeout <seconds>", "timeout for each step (default 300)").argParser(atLeast(0)))
+    .addOption(
+      new Option("--timeout <seconds>", "timeout for each step (default 300)").argParser(
+        spanIn("seconds", 0),
+      ),
+    )
     .addHelpText(
       "after",
       `

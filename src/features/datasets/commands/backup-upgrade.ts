@@ -5,7 +5,7 @@
 import type { Command } from "commander";
 import type { Client } from "../../../api/client/client.ts";
 import type { UnitView } from "../../../api/contract/unit.ts";
-import { atLeast } from "../../../cli/arguments/change-options.ts";
+import { spanIn } from "../../../cli/arguments/span.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
@@ -208,7 +208,7 @@ export function addUpgrade(backup: Command): void {
     )
     .option("--dry-run", "list and check the affected units without changing them")
     .option("-y, --yes", "do not ask for confirmation")
-    .option("--timeout <seconds>", "how long to wait for restarted services", atLeast(1), DEFAULT_S)
+    .option("--timeout <seconds>", "how long to wait for restarted services", spanIn("seconds", 1), DEFAULT_S)
     .option("--json", "print the result as JSON")
     .action(async (given: string[], options: UpgradeOptions, self: Command) =>
       upgradeBackups(await openSession(self), given, options),

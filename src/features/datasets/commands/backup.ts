@@ -2,13 +2,13 @@
 // machine, and print its result. A restore takes several steps: see restore.ts and restore-into.ts.
 
 import { type Command, InvalidArgumentError } from "commander";
-import { atLeast } from "../../../cli/arguments/change-options.ts";
+import { spanIn } from "../../../cli/arguments/span.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { formatTable } from "../../../cli/output/table.ts";
 import { logProgress, print, printJson, printLines, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { selectUnit } from "../../../cli/units/selection.ts";
-import { formatSize } from "../../../core/unit/values.ts";
+import { formatSize, parseSpanWithUnit } from "../../../core/unit/values.ts";
 import { systemClock } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { BackupAnswer, BackupRequest } from "../routes/backup.ts";
@@ -58,7 +58,7 @@ function addOperation(
     .command(operation)
     .argument("<unit>", "the service, or its backup unit")
     .description(description)
-    .option("--timeout <seconds>", "timeout for the operation", atLeast(1), DEFAULT_S)
+    .option("--timeout <seconds>", "timeout for the operation", spanIn("seconds", 1), DEFAULT_S)
     .option("--standby", standbyHelp)
     .option("--json", "print the result as JSON")
     .action(async (given: string, options: Options, self: Command) => {
@@ -153,13 +153,13 @@ see when each service was last backed up and verified, run:
     )
     .option(
       "--time <time>",
-      "target time for PostgreSQL point-in-time recovery, such as '2026-01-31 12:00:00+00'",
+      "target time for PostgreSQL point-in-time recovery, such as '2026-01-31 12:00:00+00', or an age such as 5m",
       parseRestoreTime,
     )
     .option("--into <other>", "restore into this service instead; a unit that is stopped is backed up first")
     .option("--standby", standbyHelp)
     .option("-y, --yes", "do not ask for confirmation")
-    .option("--timeout <seconds>", "timeout for each step", atLeast(1), DEFAULT_S)
+    .option("--timeout <seconds>", "timeout for each step", spanIn("seconds", 1), DEFAULT_S)
     .option("--json", "print the result as JSON")
     .action(async (given: string, options: RestoreOptions & Options, self: Command) => {
       const session = await openSession(self);
@@ -173,8 +173,11 @@ see when each service was last backed up and verified, run:
   addUpgrade(backup);
 }
 
-/** Reads a time as PostgreSQL or ISO 8601 writes it, into ISO 8601. The zone is required: client and server may differ in theirs. */
+/** Reads an age, or a time as PostgreSQL or ISO 8601 writes it, into ISO 8601. The zone is required: client and server may differ in theirs. */
 export function parseRestoreTime(text: string): string {
+  const ageMs = parseSpanWithUnit(text.replace(/ ago$/, ""));
+  if (ageMs !== undefined && ageMs < Date.now()) return new Date(Date.now() - ageMs).toISOString();
+
   const [, day, minute, second = ":00", hours = "+00", minutes = "00"] =
     /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)? ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)$/.exec(
       text,
@@ -186,6 +189,6 @@ export function parseRestoreTime(text: string): string {
   if (day && !Number.isNaN(Date.parse(time)) && new Date(day).toISOString().startsWith(day)) return time;
 
   throw new InvalidArgumentError(
-    "Expected a date and time with a time zone, such as '2026-01-31 12:00:00+00'.",
+    "Expected a date and time with a time zone, such as '2026-01-31 12:00:00+00', or an age such as 5m.",
   );
 }

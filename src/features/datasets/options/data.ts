@@ -86,6 +86,10 @@ type DerivedNames = Readonly<Record<"restore" | "timer" | "backup" | "archiveTim
 
 export const isDerived = (unit: string): boolean => /^flotilla-(backup|restore|archive)@/.test(unit);
 
+/** The units by which a plan names a group. The backup of a replica set may have no others. */
+export const withoutDerived = (group: readonly string[]): readonly string[] =>
+  group.every(isDerived) ? group : group.filter((unit) => !isDerived(unit));
+
 /** The service of an archive unit, which backs up a service with a standby; undefined for any other unit. */
 export const archivedBy = (unit: string): string | undefined =>
   /^flotilla-archive@(.+\.service)$/.exec(unit)?.[1];

@@ -6,13 +6,13 @@ import type { MachineView } from "../../../api/contract/machine.ts";
 import { plural } from "../../../api/contract/words.ts";
 import {
   addWaitOptions,
-  atLeast,
   type DataLossOptions,
   dataLossOption,
   isPatient,
   timeoutMsOf,
   type WaitOptions,
 } from "../../../cli/arguments/change-options.ts";
+import { spanIn } from "../../../cli/arguments/span.ts";
 import { exitCodeOf, exitCodes, tellOnInterrupt, usageError } from "../../../cli/exit.ts";
 import { follow } from "../../../cli/follow.ts";
 import { askForMachine, callMachine, findMachine } from "../../../cli/machines/names.ts";
@@ -21,6 +21,7 @@ import { openSession, type Session } from "../../../cli/session.ts";
 import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
 import { isPart } from "../../../core/unit/unit.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
+import { withoutDerived } from "../../datasets/options/data.ts";
 import type { RebootPlanAnswer, RebootsAnswer } from "../routes.ts";
 
 const DRAIN_POLL_MS = 300;
@@ -363,11 +364,11 @@ function describePlan({ machines, obstacle }: RebootPlanAnswer, { acceptDataLoss
       `${callMachine(machine)}${need === null ? "" : `: ${need}`}`,
       ...groups.map(({ units, to, reason, dataLoss, mayStay }) => {
         if (mayStay && (!to || (dataLoss && !acceptDataLoss))) {
-          return `  not running, and stays: ${units.join(", ")}`;
+          return `  not running, and stays: ${withoutDerived(units).join(", ")}`;
         }
 
         return to
-          ? `  ${units.join(", ")} -> ${callMachine(to)}`
+          ? `  ${withoutDerived(units).join(", ")} -> ${callMachine(to)}`
           : `  needs --interrupt: ${reason?.replaceAll("\n", "\n  ")}`;
       }),
       ...groups
@@ -393,7 +394,11 @@ function defineReboot(machine: Command): void {
     .option("--status", "show the progress of the reboots")
     .option("--cancel", "cancel the remaining reboots")
     .option("--no-block", "return without waiting for the result")
-    .option("--timeout <seconds>", "how long to wait; the reboots continue after the timeout", atLeast(0))
+    .option(
+      "--timeout <seconds>",
+      "how long to wait; the reboots continue after the timeout",
+      spanIn("seconds", 0),
+    )
     .option("--json", "print the result as JSON")
     .addHelpText(
       "after",

@@ -9,12 +9,14 @@ import {
   dataLossOption,
   timeoutMsOf,
 } from "../../../cli/arguments/change-options.ts";
+import { spanIn } from "../../../cli/arguments/span.ts";
 import { arrive, requestMove } from "../../../cli/commands/move.ts";
 import { tellIfUnfinished } from "../../../cli/exit.ts";
 import { callMachine } from "../../../cli/machines/names.ts";
 import { print, printJson, requireConsent, tell } from "../../../cli/output/terminal.ts";
 import { openSession } from "../../../cli/session.ts";
 import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
+import { withoutDerived } from "../../datasets/options/data.ts";
 import type { RebalanceAnswer } from "../routes.ts";
 
 interface Options extends DataLossOptions {
@@ -56,7 +58,8 @@ async function rebalance(options: Options, command: Command): Promise<void> {
   });
 
   const timeoutMs = timeoutMsOf(options);
-  for (const { units, to } of moves) {
+  for (const { units: group, to } of moves) {
+    const units = withoutDerived(group);
     const [name = ""] = units;
     await tellingOtherStops(session.client, async () => {
       const moved = await requestMove(session, { name, machine: to.id, acceptDataLoss }, options);
@@ -71,14 +74,14 @@ async function rebalance(options: Options, command: Command): Promise<void> {
 }
 
 const describe = ({ units, from, to, reason }: Relocation): string =>
-  `${units.join(", ")}: ${callMachine(from)} -> ${callMachine(to)} (${reason})`;
+  `${withoutDerived(units).join(", ")}: ${callMachine(from)} -> ${callMachine(to)} (${reason})`;
 
 export function define(command: Command): void {
   command
     .option("--dry-run", "show the planned moves without making them")
     .option("-y, --yes", "do not ask for confirmation")
     .option("--max-moves <n>", "move at most n groups", atLeast(1), 10)
-    .option("--timeout <seconds>", "timeout for each move", atLeast(0))
+    .option("--timeout <seconds>", "timeout for each move", spanIn("seconds", 0))
     .addOption(dataLossOption())
     .option("--json", "print the plan as a JSON array")
     .addHelpText(

@@ -11,6 +11,7 @@ import { machinesOfRivals, spreadsByDefault } from "../../../core/schedule/sched
 import type { View } from "../../../core/schedule/view.ts";
 import { isWanted } from "../../../core/schedule/wanted.ts";
 import { templateOf } from "../../../core/unit/name.ts";
+import { isDerived } from "../../datasets/options/data.ts";
 
 /** One move of a whole group that makes the cluster more even. */
 export interface Relocation {
@@ -242,8 +243,11 @@ const isApart = ({ key }: Share, from: MachineRecord, to: MachineRecord): boolea
 function reasonOf(draft: View, spread: Spread, { group: { from, shares }, to, gain }: Candidate): string {
   const share = gain[0] < 0 ? shares.findLast((one) => isApart(one, from, to)) : undefined;
   if (!share || (share.key === null && gain[1] < 0)) {
-    const [here, there] = [draft.placedOn(from.id).size, draft.placedOn(to.id).size];
-    return `${callByAddress(from)} has ${here} units and ${callByAddress(to)} has ${there}`;
+    const countOn = ({ id }: MachineRecord): number =>
+      [...draft.placedOn(id)].filter((one) => !isDerived(one)).length;
+    return countOn(from) > countOn(to)
+      ? `${callByAddress(from)} has ${countOn(from)} units and ${callByAddress(to)} has ${countOn(to)}`
+      : `${callByAddress(from)} has more services with data than ${callByAddress(to)}`;
   }
 
   const { template, key } = share;

@@ -5,6 +5,7 @@ import { describeProblem, needsAttention, type Problem } from "../../../api/cont
 import { callMachine } from "../../../cli/machines/names.ts";
 import { formatTimeSpan } from "../../../core/unit/values.ts";
 import { withComposeKeys } from "../../containers/decisions/compose/hints.ts";
+import { withoutDerived } from "../../datasets/options/data.ts";
 import { templateOfPrimaryUnit } from "../../datasets/options/replica-set.ts";
 import type { GroupLossView, MachineLossView, ReadyAnswer } from "../routes/contract.ts";
 import { foldReasons, shortName, someOf } from "./reasons.ts";
@@ -198,7 +199,8 @@ const termsOf =
     projects ? withComposeKeys(line) : line;
 
 /** `app-redis.service with mnt-data.mount`, or `project shop (db, web)` */
-function formatGroup({ units, projects }: Group): string {
+function formatGroup({ units: all, projects }: Group): string {
+  const units = withoutDerived(all);
   if (projects) {
     const titles = projects.map(
       ({ name, services }) =>
