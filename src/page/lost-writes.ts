@@ -13,7 +13,7 @@ import type { ViewContext } from "./actions.ts";
 import { card, h, machineLink, time, unitLink } from "./pieces.ts";
 
 export const lossCards = (context: ViewContext, units: readonly UnitView[]): readonly VNode[] =>
-  units.flatMap((unit) => unit.lostWrites?.map((loss) => lossCard(context, unit, loss)) ?? []);
+  units.flatMap((unit) => unit.lostWrites?.toReversed().map((loss) => lossCard(context, unit, loss)) ?? []);
 
 function lossCard({ live, nowMs }: ViewContext, unit: UnitView, loss: LostWritesView): VNode {
   const { machine, at } = loss;

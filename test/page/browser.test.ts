@@ -247,6 +247,33 @@ test("a failed unit's page has the cause, and a log that follows from its end", 
   await browser.until(`/^.* line 42$/.test(${log}.textContent)`);
 });
 
+test("events are found by the words of the cards and by time, and a machine by its name or address", async () => {
+  const search = async (text: string) => {
+    await browser.run(`location.hash = "#/events?q=${encodeURIComponent(text)}"`);
+    await browser.until(`document.querySelector("input")?.value === ${JSON.stringify(text)}`);
+    return browser.run<string[]>(
+      `[...document.querySelectorAll(".events li")].map((line) => line.innerText)`,
+    );
+  };
+
+  const [line] = await search("unreachable");
+  assert.match(line, /is (lost|suspect)/);
+  assert.ok(await browser.run(`document.querySelector(".events li .trouble") !== null`));
+  assert.ok((await search(/\d+:\d+:\d+/.exec(line)[0])).includes(line));
+  assert.equal(await search("no such words"), []);
+  assert.ok(await browser.run(shows("No matching events.")));
+
+  await browser.run(`location.hash = "#/machine/192.0.2.2"`);
+  await browser.until(`${h1} === "w2" && document.title.includes("w2 ·")`);
+});
+
+test("a project's page has the revisions of its containers", async () => {
+  await browser.run(`location.hash = "#/unit/shop.service"`);
+  await browser.until(
+    `/Revisions of shop-db.service\\s.*\\s*Revision 1, current/.test(document.body.innerText)`,
+  );
+});
+
 test("it fits a telephone, and everybody can read it", async () => {
   for (const isDark of [false, true]) {
     await browser.look({ width: 360, height: 700, isDark, isStill: true });

@@ -365,7 +365,7 @@ test("an outage is resolved only when its machine and its services are back", ()
 test("a service that was down without a failover has an outage too", () => {
   const cluster = clusterOf([w1], [unitView("db.service", w1)]);
   const about = { unit: "db.service", machine: w1.id };
-  const restarted = eventView(20_000, "restarted", "", about);
+  const restarted = reworded({ at: 20_000, kind: "restarted", ...about, reason: "", fencedAt: 1_000 });
   const end = recovered(21_000, 20_000);
 
   const blip = [
@@ -381,6 +381,18 @@ test("a service that was down without a failover has an outage too", () => {
   for (const events of [[restarted], [...blip, restarted], reboot]) {
     assert.equal(shownOutages(cluster, [...events, end]), ["well: resolved after 20.0 s"]);
   }
+});
+
+test("a service that waits for a machine that was shut down keeps its outage open", () => {
+  const event = (at, kind, more = {}) => eventView(at, kind, "", { machine: w2.id, ...more });
+  const events = [
+    event(1_000, "draining"),
+    event(2_000, "released", { unit: "db.service" }),
+    event(3_000, "suspect"),
+    event(9_000, "lost"),
+  ];
+  const cluster = clusterOf([w1, { ...w2, status: "lost" }], [unitView("db.service")]);
+  assert.equal(shownOutages(cluster, events), ["trouble: ongoing for 99 s"]);
 });
 
 test("a cluster is not healthy before its machines have answered and its units run", () => {

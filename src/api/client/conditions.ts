@@ -84,7 +84,7 @@ export function showMachine(machine: MachineView): Shown {
 /** Replaces the IDs of machines with their names. An ID in a path stays. */
 export const withoutIds = (text: string, machines: WatchedCluster["machines"]): string =>
   text
-    .replaceAll(/ \([0-9a-f]{32}(, [^)]*)?\)/g, "")
+    .replaceAll(/ \([0-9a-f]{8}([0-9a-f]{24}|\.{3})([,/][^)]*)?\)/g, "")
     .replaceAll(/(?<![\w/.@-])[0-9a-f]{32}(?![\w/-])/g, (id) => {
       const machine = machines.get(id);
       return machine ? callMachine(machine) : id;

@@ -93,7 +93,7 @@ export function outagesIn(
   /** The latest failover of each unit. */
   const arrivals = new Map<string, Arrival>();
 
-  /** The last release or restart of each unit, which says why it was down if its machine was never suspect. */
+  /** The last release or fence of each unit, which says why it was down if its machine was never suspect. */
   const interruptions = new Map<string, EventView>();
 
   const note = (unit: string, arrival: Arrival): void => {
@@ -109,7 +109,7 @@ export function outagesIn(
     const draft = isAfterReboot ? returned.get(machine) : open.get(machine);
     if (kind === "machine-up") returned.set(machine, draft);
 
-    if (kind === "released" || kind === "restarted") interruptions.set(unit, event);
+    if (kind === "released" || (kind === "restarted" && since !== undefined)) interruptions.set(unit, event);
 
     if (kind === "recovered" && since !== undefined) {
       const passed = drafts.filter(({ sinceMs, units }) => sinceMs >= since && units.has(unit));
@@ -126,13 +126,13 @@ export function outagesIn(
       });
     }
 
-    if (kind === "suspect" && !draft) {
+    if ((kind === "suspect" || kind === "draining") && !draft) {
       for (const earlier of arrivals.values()) earlier.isPast ||= earlier.to === machine;
 
       const begun: Draft = {
         machine,
         sinceMs: since ?? at,
-        why: event.reason ?? text,
+        why: kind === "draining" ? "it was shut down" : (event.reason ?? text),
         recordsRecovery: since !== undefined,
         units: new Map(),
       };
@@ -347,7 +347,8 @@ export function showOutage(cluster: WatchedCluster, outage: Outage, nowMs: numbe
 
   const losses = [...cluster.units.values()]
     .flatMap(({ lostWrites = [] }) => lostWrites)
-    .filter((loss) => loss.machine.id === machine && Date.parse(loss.at) >= sinceMs);
+    .filter((loss) => loss.machine.id === machine)
+    .filter(({ at }) => Date.parse(at) >= sinceMs && Date.parse(at) <= Math.max(overMs, backMs ?? Infinity));
 
   const unrecovered = units.filter(({ runsMs }) => runsMs === undefined).length;
   const flaws = [

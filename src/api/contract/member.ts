@@ -124,7 +124,9 @@ export const clusterEvent = z.strictObject({
   since: z
     .number()
     .optional()
-    .describe("for `suspect` and `recovered`: when the outage began, on the clock of `at`"),
+    .describe(
+      "for `suspect`, `recovered`, and `restarted` after a fence: when the outage began, on the clock of `at`",
+    ),
   isLowerBound: z
     .literal(true)
     .optional()

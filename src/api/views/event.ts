@@ -62,6 +62,8 @@ function fieldsOf({ machines, stays }: Context, event: ClusterEvent): Partial<Ev
         ?.some(({ leaving }) => leaving?.at === event.at && leaving.isFailover);
       return { ...(event.failure && { failure: event.failure }), ...(isFailover && { isFailover }) };
     }
+    case "restarted":
+      return event.fencedAt === undefined ? {} : { since: event.fencedAt };
     case "recovered":
       return { since: event.at - event.downMs, ...(event.isLowerBound && { isLowerBound: true }) };
     default:

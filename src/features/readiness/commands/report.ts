@@ -81,10 +81,23 @@ const byName = new Intl.Collator("en", { numeric: true });
 
 /** A summary, followed by the details for each machine. */
 export function describeReady(answer: ReadyAnswer, nowMs: number, isSelection = false): string[] {
+  const idle = sortedMachines(answer).filter((machine) => isEmpty(machine) && !machine.visitors?.length);
+  return [
+    ...describeEffects(answer, nowMs, isSelection),
+    ...(idle.length > 0
+      ? ["", `No service is affected by the loss of ${someOf(idle.map(({ machine }) => shortName(machine)))}`]
+      : []),
+  ];
+}
+
+const sortedMachines = ({ machines }: ReadyAnswer): MachineLossView[] =>
+  machines.toSorted((a, b) => byName.compare(shortName(a.machine), shortName(b.machine)));
+
+const isEmpty = ({ groups, stops }: MachineLossView): boolean => groups.length === 0 && stops.length === 0;
+
+function describeEffects(answer: ReadyAnswer, nowMs: number, isSelection: boolean): string[] {
   const { waiting, failing, lateBackups, badBackups, silent } = answer;
-  const machines = answer.machines.toSorted((a, b) =>
-    byName.compare(shortName(a.machine), shortName(b.machine)),
-  );
+  const machines = sortedMachines(answer);
 
   const all = [...machines.flatMap(({ groups }) => groups), ...waiting, ...failing];
   const groups = new Map(all.map((group) => [group.units[0] ?? "", formatGroup(group)]));
@@ -98,8 +111,6 @@ export function describeReady(answer: ReadyAnswer, nowMs: number, isSelection = 
     lost.has(first) ? [name.includes(",") && !name.endsWith(")") ? `(${name})` : name] : [],
   );
 
-  const empty = machines.filter((machine) => machine.groups.length === 0 && machine.stops.length === 0);
-  const idle = empty.filter(({ visitors }) => !visitors?.length);
   return [
     summarize(answer, groups.size, names, isSelection),
     ...otherProblems(answer).map(
@@ -125,19 +136,14 @@ export function describeReady(answer: ReadyAnswer, nowMs: number, isSelection = 
     ...(silent.length > 0
       ? [`Could not check whether units can start on ${someOf(silent.map(shortName))}: no response`]
       : []),
-    ...machines
-      .filter((machine) => !empty.includes(machine))
-      .flatMap((machine) => ["", ...describeLoss(machine)]),
-    ...(idle.length > 0
-      ? ["", `No service is affected by the loss of ${someOf(idle.map(({ machine }) => shortName(machine)))}`]
-      : []),
+    ...machines.filter((machine) => !isEmpty(machine)).flatMap((machine) => ["", ...describeLoss(machine)]),
   ];
 }
 
 /** The report for a reader who sees the services' problems beside it, and so knows why one is not running. */
 export function describeSelection(answer: ReadyAnswer, nowMs: number): string[] {
   const problems = answer.problems.filter(({ severity }) => severity === "critical");
-  const lines = describeReady({ ...answer, problems }, nowMs, true);
+  const lines = describeEffects({ ...answer, problems }, nowMs, true);
   return answer.waiting.length > 0 ? lines.slice(0, 1) : lines;
 }
 
