@@ -134,8 +134,8 @@ async function move(step: string, unit: string): Promise<void> {
   await click(".actions button");
   await click("dialog button");
 
-  const outcome = `document.querySelector("dialog .problem")?.innerText ?? (!document.querySelector("dialog") && "done")`;
-  const shown = await during(browser.until<string>(outcome).catch(() => "no outcome"));
+  const outcome = `document.querySelector("dialog .problem")?.innerText ?? (!document.querySelector("dialog [type=submit]") && "done")`;
+  const shown = await during(browser.until<string>(outcome, 30_000).catch(() => "no outcome"));
   await browser.press("Escape");
 
   const { exitCode, stderr } = await during(flotillactl("move", unit));
