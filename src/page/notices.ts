@@ -15,7 +15,14 @@ export function assessed({ live, nowMs }: ViewContext): Assessment {
   return cached.value;
 }
 
-const unitNames = (units: readonly string[]): Children => listOf(units.map((name) => unitLink(name)));
+/** Enough for the units of one machine. */
+const NAMES = 12;
+
+const unitNames = (units: readonly string[]): Children =>
+  listOf(
+    units.map((name) => unitLink(name)),
+    NAMES,
+  );
 
 export function noticeSection({ live, nowMs }: ViewContext, notices: readonly Notice[]): VNode | null {
   if (!live.isCurrent || notices.length === 0) return null;
