@@ -32,7 +32,7 @@ export const costlyFiles = inFolder(
   features/volumes/scripts/drbd cli/failover
   features/proxy/sites features/datasets/decisions/rules features/datasets/controller/lost-writes
   features/datasets/controller/return-wait features/datasets/controller/pools features/datasets/controller/standbys
-  features/maintenance/controller/reboots features/datasets/controller/replica-checks
+  features/maintenance/controller/reboots features/maintenance/controller/parallel-drains features/datasets/controller/replica-checks
   features/health/controller/slow-starts features/datasets/controller/verifications
   features/datasets/commands/backup-upgrade features/fleet/unknown-units features/apply/commands/quadlets features/maintenance/idle-units
   template/expressions bootstrap/init features/rollouts/controller/verification features/artifacts/scripts cli/render

@@ -197,7 +197,7 @@ export function machineActions(context: ViewContext, machine: MachineView): VNod
       ? {
           title: `Drain ${called}?`,
           what: () =>
-            `${plural(machine.units, "unit")} will move to other machines, one group at a time, with brief downtime for each. No units will be scheduled on this machine until it is undrained.`,
+            `${plural(machine.units, "unit")} will move to other machines, up to four groups at a time, with brief downtime for each. No units will be scheduled on this machine until it is undrained.`,
           button: "Drain",
           run: set(true, `${called} is drained.`),
         }

@@ -49,6 +49,12 @@ export const acceptDataLoss = z
   .optional()
   .describe("true: proceed even if a service loses data; otherwise the request fails with `data-loss`");
 
+export const parallel = z
+  .int()
+  .min(1)
+  .optional()
+  .describe("how many independent groups leave a machine at the same time; default: 4");
+
 export const memoryShortage = z.strictObject({
   since: instant,
   reason: z.string().describe("what showed the shortage"),

@@ -10,6 +10,7 @@ import {
   machineRef,
   memoryShortage,
   type Of,
+  parallel,
   revision,
   stale,
 } from "./common.ts";
@@ -100,6 +101,7 @@ export const drainRequest = z.strictObject({
     .boolean()
     .describe("true: move all units away and place no new units on the machine; false: accept units again"),
   acceptDataLoss,
+  parallel,
 });
 
 export const drainAnswer = revisionAnswer.extend({ leftBehind });
@@ -183,7 +185,7 @@ export const machineView = machineRef.extend({
   drain: z
     .strictObject({
       left: z.int().describe("the number of units still placed on the machine"),
-      moving: z.string().nullable().describe("the unit whose group is being moved away"),
+      moving: z.string().nullable().describe("a unit whose group is being moved away"),
       step: z.string().optional().describe("the present step in the preparation of that move"),
       stuck: z
         .array(z.strictObject({ unit: z.string(), reason: z.string() }))

@@ -157,9 +157,9 @@ export const machineRoutes = [
     summary: "Drain a machine, or let it accept units again",
     body: drainRequest,
     answer: drainAnswer,
-    handle: async ({ leading, path: { id }, body: { isDrained, acceptDataLoss }, key }) => {
+    handle: async ({ leading, path: { id }, body: { isDrained, acceptDataLoss, parallel }, key }) => {
       const left = isDrained ? directoriesLeft(leading, leading.leader.view.placedOn(id), id) : [];
-      await leading.requests.setDrained(id, isDrained, key, acceptDataLoss);
+      await leading.requests.setDrained(id, isDrained, key, acceptDataLoss, parallel);
       return { ...revisionOf(leading), ...leftBehindField(left) };
     },
   }),

@@ -42,7 +42,7 @@ export const machineCommands = {
   "forget-machine": decision(forgetMachine),
   "machine-up": decision(machineUp),
   capacity: decision(setCapacity),
-  "set-drained": request(setDrained),
+  "set-drained": request(setDrained, { format: ({ parallel }) => parallel !== undefined && 19 }),
   drain: decision(drain),
   suspect: decision(suspect),
   "cluster-returned": decision(noteClusterReturn),
@@ -227,6 +227,7 @@ function withoutRemoval(machine: MachineRecord): MachineRecord {
     isDrainedForRemoval: _removal,
     wasReachedInRemoval: _reached,
     acceptsDataLoss: _consent,
+    parallel: _parallel,
     ...rest
   } = machine;
 
@@ -333,12 +334,14 @@ interface SetDrained {
   readonly machine: string;
   readonly isDrained: boolean;
   readonly acceptsDataLoss?: true;
+  readonly parallel?: number;
 }
 
 /** Starts or ends a drain. A drain lasts until a user ends it, even across reboots. */
 function setDrained(ctx: ApplyContext, command: SetDrained): Answer {
-  const { machine: id, isDrained, acceptsDataLoss } = command;
-  return updateMachine(ctx, id, (known) => {
+  const { machine: id, isDrained, acceptsDataLoss, parallel } = command;
+  return updateMachine(ctx, id, ({ parallel: _earlier, ...rest }) => {
+    const known = { ...rest, ...(parallel !== undefined && { parallel }) };
     const machine = known.acceptsDataLoss === acceptsDataLoss ? known : { ...known, acceptsDataLoss };
     if (machine.isDrained === isDrained) return machine;
 

@@ -118,6 +118,8 @@ export interface MachineRecord extends Enrolment, MachineNetwork {
   readonly isDrained: boolean;
   /** The moves of the current drain may lose data. */
   readonly acceptsDataLoss?: true | undefined;
+  /** How many groups the current drain moves at the same time, if the operator has said so. */
+  readonly parallel?: number;
 }
 
 interface Suspicion {

@@ -9,7 +9,7 @@ import { refusals } from "./constraint.ts";
 import { firstAnswer, whyReserved } from "./hooks.ts";
 import { byMachine, type Refusal } from "./refusal.ts";
 import { rank } from "./schedule.ts";
-import type { View } from "./view.ts";
+import { createTally, type View } from "./view.ts";
 import { isWanted } from "./wanted.ts";
 
 /** A planned move of a whole group. */
@@ -26,9 +26,10 @@ export interface Move {
  * "unit-not-found", "unit-not-placed", "unit-global", "machine-not-found", "machine-away", and "move-refused" with the
  * refusals of each machine.
  */
-export function planMove(view: View, name: string, to: string | undefined, away: Away): Move {
-  checkMovable(view, name);
-  const group = view.catalog.group(name);
+export function planMove(present: View, name: string, to: string | undefined, away: Away): Move {
+  checkMovable(present, name);
+  const group = present.catalog.group(name);
+  const view = withOtherMoves(present, group);
   const current = placementsByMachine(view, group);
   const wanted = group.filter((unit) => isWanted(view, unit));
 
@@ -80,6 +81,34 @@ export function planMove(view: View, name: string, to: string | undefined, away:
   throw new FlotillaError("move-refused", `cannot move ${name}\n  ${why}`, {
     hint: hint ?? "run flotillactl list-machines to see the machines with their metadata",
   });
+}
+
+/**
+ * A view in which the units of other moves also count on their targets. Moves that overlap would otherwise choose the same
+ * machine, and find only after their stop that it cannot take them all.
+ */
+function withOtherMoves(view: View, group: readonly string[]): View {
+  const coming = new Map<string, Set<string>>();
+  const tally = createTally();
+  for (const [unit, to] of [...view.preparing, ...view.state.moves]) {
+    if (group.includes(unit) || view.homeOf(unit) === to || !isWanted(view, unit)) continue;
+
+    coming.set(to, (coming.get(to) ?? new Set(view.placedOn(to))).add(unit));
+    tally.set(unit, to, view.catalog.get(unit)?.flotilla.needs);
+  }
+
+  return {
+    ...view,
+    placedOn: (machine) => coming.get(machine) ?? view.placedOn(machine),
+    tally: {
+      instances: (template, machine) =>
+        view.tally.instances(template, machine) + tally.instances(template, machine),
+      reserved: (machine) => {
+        const [here, more] = [view.tally.reserved(machine), tally.reserved(machine)];
+        return { memoryBytes: here.memoryBytes + more.memoryBytes, cpuMilli: here.cpuMilli + more.cpuMilli };
+      },
+    },
+  };
 }
 
 /** Returns why the leader cannot reach a machine now, or undefined if it can. */

@@ -1,7 +1,7 @@
 // Serves the requests that begin and cancel a rolling reboot of machines. It refuses one that could not succeed, before
 // any machine is touched.
 
-import type { Command } from "../../core/cluster/command.ts";
+import type { CommandOf } from "../../core/cluster/command.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import type { RequestHooks } from "../../core/leader/requests/hooks.ts";
 import { proposeInTurn, type RequestContext } from "../../core/leader/requests/requests.ts";
@@ -16,8 +16,12 @@ export const rebootMachines = (
   mayInterrupt: boolean,
   key: string,
   acceptsDataLoss = false,
+  parallel?: number,
 ): Promise<void> =>
-  proposeInTurn(leader, key, () => rebootCommand(leader, machines, mayInterrupt, key, acceptsDataLoss));
+  proposeInTurn(leader, key, () => ({
+    ...rebootCommand(leader, machines, mayInterrupt, key, acceptsDataLoss),
+    ...(parallel !== undefined && { parallel }),
+  }));
 
 /** A reboot that has begun is completed. */
 export const cancelReboots = ({ leader }: RequestContext, key: string): Promise<void> =>
@@ -30,7 +34,7 @@ function rebootCommand(
   mayInterrupt: boolean,
   key: string,
   acceptsDataLoss: boolean,
-): Command {
+): CommandOf<"reboot"> {
   const { state } = view;
   const machines = ids.map((id) => {
     const machine = state.machines.get(id);

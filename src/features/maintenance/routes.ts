@@ -10,6 +10,7 @@ import {
   leftBehind,
   machineRef,
   type Of,
+  parallel,
   revision,
   unitName,
 } from "../../api/contract/common.ts";
@@ -155,6 +156,7 @@ export const rebootRequest = z.strictObject({
       "true: units that cannot move are down while their machine reboots; false: such units stop the rolling reboot",
     ),
   acceptDataLoss,
+  parallel,
 });
 
 const rebootsAnswer = z.strictObject({
@@ -240,8 +242,11 @@ const rebootRoutes = [
     summary: "Drain and reboot machines one at a time, waiting until the cluster is healthy",
     body: rebootRequest,
     answer: revisionAnswer,
-    handle: ({ leading, body: { machines, mayInterrupt, acceptDataLoss }, key }) =>
-      revisionAfter(leading, rebootMachines(leading.requests, machines, mayInterrupt, key, acceptDataLoss)),
+    handle: ({ leading, body: { machines, mayInterrupt, acceptDataLoss, parallel }, key }) =>
+      revisionAfter(
+        leading,
+        rebootMachines(leading.requests, machines, mayInterrupt, key, acceptDataLoss, parallel),
+      ),
   }),
   route("DELETE /v1/reboots", "operate", {
     summary: "Cancel the rolling reboot after the current machine, and revoke an update agent's reboot slot",

@@ -46,12 +46,14 @@ interface RollingReboot {
   readonly mayInterrupt: boolean;
   /** The moves before each reboot may lose data. */
   readonly acceptsDataLoss?: true;
+  /** How many groups leave a machine at the same time, if the operator has said so. */
+  readonly parallel?: number;
   /** Why it ended early, or null. */
   readonly stopped: string | null;
 }
 
 const commands = {
-  reboot: request(startReboots),
+  reboot: request(startReboots, { format: ({ parallel }) => parallel !== undefined && 19 }),
   "cancel-reboots": request(cancelReboots),
   "reboot-turn": decision(grantSlot),
   "reboot-over": decision(recordReboot),
@@ -70,16 +72,28 @@ export const mayLoseData = (
   machines.get(id)?.acceptsDataLoss ??
   (slot?.machine === id && !slot.isLock && round?.acceptsDataLoss === true);
 
+const DEFAULT_PARALLEL = 4;
+
+/** How many groups may leave a machine at the same time. */
+export const parallelMovesOf = (
+  { machines, rebootTurn: slot, rebootRound: round }: ClusterState,
+  id: string,
+): number =>
+  machines.get(id)?.parallel ??
+  (slot?.machine === id && !slot.isLock ? round?.parallel : undefined) ??
+  DEFAULT_PARALLEL;
+
 interface StartReboots {
   readonly machines: readonly Boot[];
   /** Units that cannot move are down while their machine reboots. */
   readonly mayInterrupt: boolean;
   readonly acceptsDataLoss?: true;
+  readonly parallel?: number;
 }
 
 /** Reboots machines one after the other, in this order. */
 function startReboots(ctx: ApplyContext, command: StartReboots): Answer {
-  const { machines, mayInterrupt, acceptsDataLoss } = command;
+  const { machines, mayInterrupt, acceptsDataLoss, parallel } = command;
   if (isRollingRebootOn(ctx.state)) {
     return refused("reboots-under-way", "a rolling reboot is already in progress");
   }
@@ -94,6 +108,7 @@ function startReboots(ctx: ApplyContext, command: StartReboots): Answer {
     mayInterrupt,
     stopped: null,
     ...(acceptsDataLoss ? { acceptsDataLoss } : {}),
+    ...(parallel !== undefined && { parallel }),
   };
 
   for (const { machine } of machines) ctx.changes.machines.add(machine);

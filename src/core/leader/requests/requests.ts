@@ -224,8 +224,11 @@ function requestsOnMachines(leader: Leader) {
       isDrained: boolean,
       key: string,
       acceptsDataLoss = false,
+      parallel?: number,
     ): Promise<void> => {
-      await proposeInTurn(leader, key, () => drainCommand(view, machine, isDrained, acceptsDataLoss));
+      await proposeInTurn(leader, key, () =>
+        drainCommand(view, machine, isDrained, acceptsDataLoss, parallel),
+      );
       for (const hooks of hooksOf("requests")) hooks.afterSetDrained?.(leader, machine);
     },
     /**
@@ -315,7 +318,13 @@ function removeCommand(view: View, id: string): Command {
   return { kind: "begin-removal", machine: id };
 }
 
-function drainCommand(view: View, id: string, isDrained: boolean, acceptsDataLoss: boolean): Command {
+function drainCommand(
+  view: View,
+  id: string,
+  isDrained: boolean,
+  acceptsDataLoss: boolean,
+  parallel: number | undefined,
+): Command {
   const machine = view.state.machines.get(id);
   if (!isDrained && machine && isBeingRemoved(machine)) {
     return { kind: "cancel-removal", machine: id };
@@ -330,10 +339,13 @@ function drainCommand(view: View, id: string, isDrained: boolean, acceptsDataLos
   }
 
   if (!isDrained) return command;
-  if (acceptsDataLoss) return { ...command, acceptsDataLoss };
 
-  if (machine) checkEviction(view, { ...machine, isDrained }, "drain");
-  return command;
+  if (machine && !acceptsDataLoss) checkEviction(view, { ...machine, isDrained }, "drain");
+  return {
+    ...command,
+    ...(acceptsDataLoss && { acceptsDataLoss }),
+    ...(parallel !== undefined && { parallel }),
+  };
 }
 
 function checkEviction(view: View, machine: MachineRecord, cause: EvictionCause): void {

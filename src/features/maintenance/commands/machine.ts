@@ -1,7 +1,7 @@
 // The subcommands `machine drain`, `undrain` and `reboot`. The members do the work, so it continues if the client ends.
 // The commands send the request, and then show its progress until it has finished or cannot continue.
 
-import type { Command } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import type { MachineView } from "../../../api/contract/machine.ts";
 import { plural } from "../../../api/contract/words.ts";
 import {
@@ -26,7 +26,21 @@ import type { RebootPlanAnswer, RebootsAnswer } from "../routes.ts";
 
 const DRAIN_POLL_MS = 300;
 
-async function drain(given: string, options: WaitOptions & DataLossOptions, command: Command): Promise<void> {
+interface MoveOptions extends DataLossOptions {
+  readonly parallel?: number;
+}
+
+/** The members apply the default, so that a request without the option also suits those of an earlier release. */
+const parallelOption = (): Option =>
+  new Option(
+    "--parallel <n>",
+    "how many independent groups leave a machine at the same time (default 4)",
+  ).argParser((text) => {
+    if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+    throw new InvalidArgumentError("Expected a whole number of at least 1.");
+  });
+
+async function drain(given: string, options: WaitOptions & MoveOptions, command: Command): Promise<void> {
   const session = await openSession(command);
   const machine = await askForMachine(session.client, given);
 
@@ -36,14 +50,14 @@ async function drain(given: string, options: WaitOptions & DataLossOptions, comm
 async function drainMachine(
   session: Session,
   machine: MachineView,
-  options: WaitOptions & DataLossOptions,
+  options: WaitOptions & MoveOptions,
 ): Promise<void> {
-  const { acceptDataLoss } = options;
+  const { acceptDataLoss, parallel } = options;
 
   await session.client
     .call("POST /v1/machines/:id/drain", {
       path: { id: machine.id },
-      body: { isDrained: true, acceptDataLoss },
+      body: { isDrained: true, acceptDataLoss, parallel },
     })
     .catch(suggestUnload);
   if (!options.block) return print(`Triggered machine ${callMachine(machine)} drain`);
@@ -162,13 +176,15 @@ function defineDrain(machine: Command): void {
     .argument("<machine>", "machine name, address, ID or ID prefix")
     .description("move all units off a machine, and schedule none there until it is undrained")
     .addOption(dataLossOption())
+    .addOption(parallelOption())
     .addHelpText(
       "after",
       `
-Groups are moved one at a time, as with flotillactl move. A group with a running
-job moves when that has ended. Global units stay on the machine. Units that
-cannot move also stay; if they are running, the command fails with the reason.
-The machine remains drained after a reboot.`,
+Each group is moved as with flotillactl move. Instances of one template, units
+that wait for each other, and services that are restored with restic go in turn.
+A group with a running job moves when that has ended. Global units stay on the
+machine. Units that cannot move also stay; if they are running, the command fails
+with the reason. The machine remains drained after a reboot.`,
     );
 
   addWaitOptions(draining).action(drain);
@@ -184,7 +200,7 @@ The machine remains drained after a reboot.`,
 /** Package managers can be slow to report whether a reboot is needed. */
 const PLAN_MS_MAX = 60_000;
 
-interface Options extends DataLossOptions {
+interface Options extends MoveOptions {
   readonly rolling?: boolean;
   readonly ifNeeded?: boolean;
   readonly interrupt?: boolean;
@@ -250,6 +266,7 @@ async function reboot(given: readonly string[], options: Options, command: Comma
       machines: machines.map(({ id }) => id),
       mayInterrupt: options.interrupt,
       acceptDataLoss: options.acceptDataLoss,
+      parallel: options.parallel,
     },
   });
 
@@ -390,6 +407,7 @@ function defineReboot(machine: Command): void {
     .option("--if-needed", "reboot only machines whose operating system reports that a reboot is required")
     .option("--interrupt", "reboot even if some units cannot move; they are down during the reboot")
     .addOption(dataLossOption())
+    .addOption(parallelOption())
     .option("--dry-run", "show the reboot order and the planned moves without rebooting")
     .option("--status", "show the progress of the reboots")
     .option("--cancel", "cancel the remaining reboots")

@@ -1,6 +1,7 @@
 // A machine that is drained, about to reboot or being removed must give up its units. This controller moves them away
-// with planned moves, one group at a time. A group that cannot move is reported as stuck, and is tried again later.
-// If such a group neither runs nor has data, the drain is complete without it. A group with a running job waits for its end.
+// with planned moves, several independent groups at a time. A group that cannot move is reported as stuck, and is tried
+// again later. If such a group neither runs nor has data, the drain is complete without it. A group with a running job
+// waits for its end.
 
 import { failureOfMove, whyMoveCancelled } from "../../../core/cluster/placement-history.ts";
 import { isEmptied, isRebooting } from "../../../core/cluster/placements.ts";
@@ -21,8 +22,9 @@ import { primaryUnitOf } from "../../datasets/options/replica-set.ts";
 import { machineOfPrimary } from "../../datasets/state/replica-set.ts";
 import { mustLeave, switchingOver } from "../../replica-sets/decisions/hooks.ts";
 import type { ReplicaSetRecord } from "../../replica-sets/state/replica-sets.ts";
+import { unitsThatFollow } from "../decisions/turns.ts";
 import { BUSY_MS_MAX, isJobRunning, isMovable, mayStay } from "../decisions.ts";
-import { mayLoseData } from "../state.ts";
+import { mayLoseData, parallelMovesOf } from "../state.ts";
 
 /** Longest wait for the move of one group before the next one begins, in milliseconds. */
 const MOVE_MS_MAX = 120_000;
@@ -43,7 +45,7 @@ const JOB_POLL_MS = 500;
 export interface DrainProgress {
   /** How many units still have to leave. */
   readonly left: number;
-  /** The unit whose group is being moved away. */
+  /** A unit whose group is being moved away. */
   readonly moving: string | null;
   /** The present step in the preparation of that move. */
   readonly step?: string;
@@ -52,7 +54,7 @@ export interface DrainProgress {
 }
 
 /**
- * Moves the units off machines that are drained or about to reboot, one group at a time. These machines are recorded in the
+ * Moves the units off machines that are drained or about to reboot, one machine at a time. These machines are recorded in the
  * replicated state, so the next leader can continue.
  */
 export interface Drains {
@@ -167,7 +169,9 @@ export function createDrains(context: Leader): Drains {
   const { view, clock, plannedMoves } = context;
   const term = new AbortController();
   const stuck = new Map<string, Stuck>();
-  let current: (Departing & { readonly cancellation: AbortController }) | undefined;
+
+  /** The moves that are under way, by unit. All leave the same machine. */
+  const current = new Map<string, Departing & { readonly cancellation: AbortController }>();
 
   /** The machines of units whose move outlasted MOVE_MS_MAX. A large restore can take hours. */
   const slow = new Map<string, string>();
@@ -183,11 +187,17 @@ export function createDrains(context: Leader): Drains {
 
   const awaitsSwitchover = createSwitchoverWait(context);
 
-  /** The queue has a single key, so that only one group moves at a time. */
+  /** The queue has a single key, and a task only begins a move, so each decision sees all earlier ones. */
   const queue = createQueue<Departing>(context, {
     decide: () => {
-      const task = jobs.nextDeparture();
-      if (awaitsSwitchover(task?.machine)) return { againMs: SWITCHOVER_POLL_MS };
+      const source = [...current.values()][0]?.machine;
+      if (source !== undefined && current.size >= parallelMovesOf(view.state, source)) return {};
+
+      const following = source === undefined ? undefined : unitsThatFollow(view, source, [...current.keys()]);
+      const task = jobs.nextDeparture(
+        (unit) => following !== undefined && (view.homeOf(unit) !== source || following.has(unit)),
+      );
+      if (awaitsSwitchover(task?.machine ?? source)) return { againMs: SWITCHOVER_POLL_MS };
 
       const waitMs = [...stuck.values()].map(({ untilMs }) => untilMs - clock.now()).filter((ms) => ms > 0);
       if ([...view.state.machines.values()].some((machine) => awaitsConnection(context, machine))) {
@@ -197,10 +207,14 @@ export function createDrains(context: Leader): Drains {
       if (jobs.isWaiting()) waitMs.push(JOB_POLL_MS);
       return task ? { task } : waitMs.length > 0 ? { againMs: Math.min(...waitMs) } : {};
     },
-    perform: async (_, { unit, machine }) => {
-      current = { unit, machine, cancellation: new AbortController() };
-      await moveAway(context, current, current.cancellation.signal, { stuck, slow, term });
-      current = undefined;
+    perform: async (_, departing) => {
+      const cancellation = new AbortController();
+      current.set(departing.unit, { ...departing, cancellation });
+
+      void moveAway(context, departing, cancellation.signal, { stuck, slow, term }).then(() => {
+        current.delete(departing.unit);
+        begin();
+      });
     },
   });
 
@@ -214,8 +228,10 @@ export function createDrains(context: Leader): Drains {
   begin();
   return {
     changed: ({ units, machines }) => {
-      const source = view.state.machines.get(current?.machine ?? "");
-      if (source && !isEmptied(view.state, source)) current?.cancellation.abort();
+      for (const { machine, cancellation } of current.values()) {
+        const source = view.state.machines.get(machine);
+        if (source && !isEmptied(view.state, source)) cancellation.abort();
+      }
 
       const changed = new Set(units);
       forget((unit, { returned }) => !returned && (machines.size > 0 || changed.has(unit)));
@@ -237,18 +253,14 @@ export function createDrains(context: Leader): Drains {
       const isArriving = (unit: string) => !here.includes(unit) && movingTo(view, unit) !== undefined;
       const arriving = [...slow].find(([unit, from]) => from === machine && isArriving(unit))?.[0];
       const job = here.map(jobs.awaitedBy).find(Boolean);
-      const step =
-        current?.machine === machine
-          ? plannedMoves.stepOf(current.unit)
-          : job && `waiting for the job ${job}`;
+      const leaving = [...current.values()].flatMap((one) => (one.machine === machine ? one.unit : []));
+      const shown = leaving.find(plannedMoves.stepOf) ?? leaving[0];
+      const step = shown === undefined ? job && `waiting for the job ${job}` : plannedMoves.stepOf(shown);
 
       return {
         left: here.length,
         ...(step && { step }),
-        moving:
-          current?.machine === machine
-            ? current.unit
-            : (arriving ?? switchingOver(view, machine) ?? job ?? null),
+        moving: shown ?? arriving ?? switchingOver(view, machine) ?? job ?? null,
         stuck: blocked,
       };
     },
@@ -326,7 +338,7 @@ function createJobWait(leader: Leader, isStuck: IsStuck) {
     awaitedBy: (unit: string) => (isOverdue(unit) ? undefined : waits.get(unit)?.job),
     whyOverdue: (unit: string) =>
       isOverdue(unit) ? `job ${waits.get(unit)?.job} is still running` : undefined,
-    nextDeparture: (): Departing | undefined => {
+    nextDeparture: (awaitsTurn: (unit: string) => boolean): Departing | undefined => {
       const earlier = waits;
       waits = new Map();
 
@@ -335,7 +347,7 @@ function createJobWait(leader: Leader, isStuck: IsStuck) {
 
         const job = jobOfGroup(leader, { unit, machine: view.homeOf(unit) ?? "" });
         if (job !== undefined) waits.set(unit, { job, sinceMs: earlier.get(unit)?.sinceMs ?? clock.now() });
-        return job !== undefined;
+        return job !== undefined || awaitsTurn(unit);
       });
     },
   };

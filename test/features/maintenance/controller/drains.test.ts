@@ -26,7 +26,7 @@ async function drained(units: Readonly<Record<string, string>>) {
   return { ...cluster, drain, progress: (id: string) => cluster.leader.drains.progress(id) };
 }
 
-test("groups leave a drained machine one after the other, and nothing comes to it", async () => {
+test("groups leave a drained machine, and nothing comes to it", async () => {
   const { drain, pass, home, machines, progress, start, leader, logged } = await drained({
     ...group,
     "x.service": service,

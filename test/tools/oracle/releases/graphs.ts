@@ -80,7 +80,7 @@ export function generateDeployment(seed: number): Deployment {
   const topic = Object.keys(breaks)[seed - FIRST_BREAK_SEED] ?? names[seed % names.length]!;
   const opening = { ...topics, ...breaks }[topic]!(draft);
 
-  // A drain moves one group at a time, so it gets the smaller share.
+  // The latest release drains one group at a time, so a drain gets the smaller share.
   const worker = opening.hasFailure ? "m3" : choice.among(["m2", "m3", "m3"]);
 
   return {
