@@ -28,6 +28,7 @@ export const introducedIn = {
   "unseen-starts": 19,
   "file-paths": 19,
   reloads: 19,
+  "standby-handovers": 19,
 } as const satisfies Record<string, number>;
 
 /** Whether every member understands the feature. Until then, members must apply the log as older versions do. */

@@ -8,8 +8,9 @@ import { resultOf } from "../../../core/leader/propose.ts";
 import { agreeOn, createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import { sleep } from "../../../util/clock.ts";
 import { decideReplicaCheck, type ReplicaTask } from "../decisions/replica-checks.ts";
-import { chooseStandby, decideStandby, SETTLE_MS } from "../decisions/replication.ts";
+import { chooseStandby, decideStandby, isStandbyMissed, SETTLE_MS } from "../decisions/replication.ts";
 import { specOf } from "../decisions/spec.ts";
+import { measureDatasets } from "./dataset-sizes.ts";
 import { linkTo } from "./link.ts";
 import { MARK_INTERVAL_MS } from "./newest-data.ts";
 
@@ -17,17 +18,22 @@ import { MARK_INTERVAL_MS } from "./newest-data.ts";
 export function followStandbys(context: LeaderContext): LeaderComponent {
   const { state, catalog } = context.view;
   const queue = createQueue(context, agreeOn(context, decideStandby));
+  const sizes = measureDatasets(context, (unit) => isStandbyMissed(context.situation(), unit), queue.look);
+
   return {
     look: (changed) => {
       const names = [...changed];
 
       // Any machine may be, or become, the standby of any service.
       const isAny = names.some((name) => state.machines.has(name));
-      queue.look(
-        isAny ? state.newestData.keys() : names.map((name) => catalog.get(name)?.flotilla.backup?.of ?? name),
-      );
+      const units = isAny
+        ? [...state.newestData.keys()]
+        : names.map((name) => catalog.get(name)?.flotilla.backup?.of ?? name);
+      for (const part of [queue, sizes]) part.look(units);
     },
-    end: queue.end,
+    end: () => {
+      for (const part of [queue, sizes]) part.end();
+    },
   };
 }
 

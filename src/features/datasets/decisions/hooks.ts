@@ -4,6 +4,7 @@
 import type { DecisionHooks } from "../../../core/schedule/hooks.ts";
 import type { View } from "../../../core/schedule/view.ts";
 import type { FlotillaOptions } from "../../../core/unit/flotilla.ts";
+import { usableFallbackOf } from "../state/dataset.ts";
 import { decideFinalBackup, FINAL_BACKUP_MS_MAX } from "./final-backup.ts";
 import { awaitedFirstStart } from "./first-start.ts";
 import { dataRefusals, hasUnsavedDataOn, lossesOfMove, whyReplicaIsTooOld } from "./placement.ts";
@@ -49,7 +50,11 @@ function preferData(
 ): void {
   for (const unit of units) {
     const dataset = state.newestData.get(unit);
-    if (dataset?.copy && scores.get(dataset.copy.machine) !== 2) scores.set(dataset.copy.machine, 1);
+
+    // A move waits until a new standby has its replica, but a failover has to use the former one.
+    const isFailover = state.machines.get(dataset?.machine ?? "")?.status !== "up";
+    const { copy } = (isFailover ? usableFallbackOf(state, unit) : undefined) ?? dataset ?? {};
+    if (copy && scores.get(copy.machine) !== 2) scores.set(copy.machine, 1);
 
     // A stored state may lack the dataset, and have only the unit's last machine.
     const machine =

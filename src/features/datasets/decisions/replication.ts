@@ -9,6 +9,7 @@ import type { Command, CommandOf } from "../../../core/cluster/command.ts";
 import { isObeying } from "../../../core/cluster/machines.ts";
 import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { MachineRecord, UnitRecord } from "../../../core/cluster/state.ts";
+import { supports } from "../../../core/format.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
 import type { Verdict } from "../../../core/leader/queue.ts";
 import { isRunning } from "../../../core/reconcile/plan.ts";
@@ -22,6 +23,7 @@ import { archivedBy, volumeNameIn } from "../options/data.ts";
 import type { DatasetPaths, NewestData, Superseded } from "../state/dataset.ts";
 import { machinesWithPins } from "../state/pins.ts";
 import { declaredPaths } from "./data-loss.ts";
+import { fullCopyMs, hasAmpleRoom, mayChangeStandby } from "./full-copy.ts";
 import { statedLimitMs } from "./loss-limit.ts";
 import { whyWaiting } from "./placement.ts";
 import { lacksRoom, type Pools } from "./pool-space.ts";
@@ -313,17 +315,48 @@ const AWAY_MS_MAX = 900_000;
 /** A small MaxDataLoss= must not turn every short absence into a full copy. */
 const REBOOT_MS = 60_000;
 
-/**
- * Replaces a standby that is gone. A rebooting standby returns with a usable replica, whereas a new one may need hours, so the
- * decision waits for as long as BackupMaxAge= and a stated loss limit allow the replica to age.
- */
+/** Replaces a standby that is gone. One that reboots returns with a usable replica, whereas a new one may need hours. */
 export function decideStandby(now: Situation, unit: string): Verdict<Command> {
-  const task = chooseStandby(now.view, unit, now.machines);
-  const againMs = task ? remainingWaitMs(now, unit) : 0;
-  return againMs > 0 ? { againMs } : task ? { task } : {};
+  const choice = chooseStandby(now.view, unit, now.machines);
+  if (!choice) return {};
+
+  const againMs = Math.min(remainingWaitMs(now, unit), untilCopyPaysMs(now, choice));
+  if (againMs === Infinity) return {};
+  return againMs > 0 ? { againMs } : { task: asHandover(now.view, choice) ?? choice };
 }
 
-/** How much longer to wait for the present standby, in milliseconds. */
+/** Whether the size of a dataset decides how long it waits for its standby. */
+export function isStandbyMissed(now: Situation, unit: string): boolean {
+  const { machines, newestData } = now.view.state;
+  const host = machines.get(newestData.get(unit)?.copy?.machine ?? "");
+  return host !== undefined && !isObeying(host) && mayChangeStandby(now, unit);
+}
+
+/** A wait that is as long as the full copy at most doubles the time without a replica, whenever the standby returns. */
+function untilCopyPaysMs(now: Situation, { unit, machine }: CommandOf<"copy-place">): number {
+  const { view, machines, nowMs, wallMs, suspectedSinceMs } = now;
+  const copyMs = fullCopyMs(now, unit);
+  if (copyMs === undefined || !isStandbyMissed(now, unit) || !hasAmpleRoom(now, unit, machine))
+    return Infinity;
+
+  const host = view.state.newestData.get(unit)?.copy?.machine ?? "";
+  const silentMs = wallMs - (machines.get(host)?.silentSince ?? wallMs);
+  return Math.ceil(copyMs - Math.max(silentMs, nowMs - (suspectedSinceMs(host) ?? nowMs)));
+}
+
+/** The same choice in a form that keeps the last replica usable until the new one is complete, if its machine may return. */
+function asHandover({ state }: View, { unit, machine }: CommandOf<"copy-place">): Command | undefined {
+  const { copy, fallback } = state.newestData.get(unit) ?? {};
+  const host = state.machines.get((fallback?.copy ?? copy)?.machine ?? "");
+  const savedAt = fallback ? fallback.savedAt : state.backups.get(unit)?.at;
+  const isUsable = host && mayReturn(host) && savedAt != null && state.backups.has(unit);
+
+  return copy && isUsable && supports(state, "standby-handovers")
+    ? { kind: "replace-standby", unit, number: copy.number, machine, isHandover: true }
+    : undefined;
+}
+
+/** How much longer BackupMaxAge= and a stated loss limit let even a large dataset wait for its standby, in milliseconds. */
 function remainingWaitMs(now: Situation, unit: string): number {
   const { view, nowMs, wallMs, suspectedSinceMs } = now;
   const { newestData, machines, backups } = view.state;
@@ -331,6 +364,7 @@ function remainingWaitMs(now: Situation, unit: string): number {
   const savedAt = backups.get(unit)?.at ?? null;
 
   if (!host || !mayReturn(host)) return 0;
+  if (host.status !== "lost") return Infinity;
 
   const { maxAgeMs = AWAY_MS_MAX } = specOf(view.catalog, unit).standby ?? {};
   const awayMs = nowMs - (suspectedSinceMs(host.id) ?? nowMs);
@@ -364,7 +398,7 @@ export function chooseStandby(
   }
 
   const host = state.machines.get(newest.copy?.machine ?? "");
-  if (host && mayReturn(host) && host.status !== "lost") return undefined;
+  if (host && mayReturn(host) && host.status !== "lost" && host.status !== "suspect") return undefined;
 
   const machine =
     findStandby(view, unit, (id) => !lacksRoom({ view, machines }, unit, id)) ?? findStandby(view, unit);

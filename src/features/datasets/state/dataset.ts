@@ -285,7 +285,7 @@ interface DatasetFields {
   readonly lostWrites?: readonly LostWrites[] | undefined;
   /** When an event last reported that a pool had shortened the history. */
   readonly shortenedAt?: number;
-  /** Present from the replacement of a failing standby until the next successful replication. */
+  /** Present from the replacement of a standby until the next successful replication. */
   readonly fallback?: Fallback | undefined;
   /** Secret: no view, event or message shows them. */
   readonly keys?: ReplicationKeys | undefined;
@@ -401,7 +401,7 @@ export const datasetCommands = {
   "data-wait-over": decision(endWait),
   "data-cleaned": decision(noteCleaned),
   "lost-writes-located": decision(noteLocated),
-  "replace-standby": decision(replaceStandby),
+  "replace-standby": decision(replaceStandby, { format: ({ isHandover }) => isHandover && 19 }),
 };
 
 export const isLossAccepted = ({ acceptedIn, stay }: NewestData): boolean => (acceptedIn ?? -1) >= stay;
@@ -738,21 +738,24 @@ export function updateLostWrites(
   }));
 }
 
-/** Replication to the standby with this number keeps failing, or its pool is short of space. `machine` becomes the standby. */
+/**
+ * Replication to the standby with this number keeps failing, or its pool is short of space. `machine` becomes the standby. In a
+ * handover, the former one is not to blame, and may be chosen again.
+ */
 function replaceStandby(
   ctx: ApplyContext,
-  command: { unit: string; number: number; machine: string; isForSpace?: true },
+  command: { unit: string; number: number; machine: string; isForSpace?: true; isHandover?: true },
 ): Answer {
-  const { unit, number, machine, isForSpace } = command;
+  const { unit, number, machine, isForSpace, isHandover } = command;
   const { newestData, backups, placements } = ctx.state;
   const [dataset, backup] = [newestData.get(unit), backups.get(unit)];
   const isHome = placements.get(unit)?.machine === dataset?.machine;
-  const hasCause = isForSpace || backup?.failingSince !== undefined;
+  const hasCause = isForSpace || isHandover || backup?.failingSince !== undefined;
   if (dataset?.copy?.number !== number || !backup || !hasCause || !isHome) {
     return refused("stale-decision", `the replication state of ${unit} has changed`);
   }
 
-  const failed = dataset.copy.machine;
+  const failed = isHandover ? null : dataset.copy.machine;
   const fallback = dataset.fallback ?? { copy: dataset.copy, savedAt: backup.at, tried: [] };
   const isBack = machine === fallback.copy.machine;
   backups.set(unit, { ...backup, at: isBack ? fallback.savedAt : null });
@@ -760,6 +763,9 @@ function replaceStandby(
 
   return updateDataset(ctx, unit, () => ({
     copy: { machine, number: isBack ? fallback.copy.number : ++ctx.state.generation, since: ctx.at },
-    fallback: { ...fallback, tried: isForSpace ? [failed] : [...fallback.tried, failed] },
+    fallback: {
+      ...fallback,
+      tried: [...(isForSpace ? [] : fallback.tried), ...(failed === null ? [] : [failed])],
+    },
   }));
 }

@@ -8,7 +8,7 @@ const minute = 60_000;
 const follows = `Exclusive=yes\n[X-Fleet]\nMachineOf=${unit}\n`;
 
 /** A service whose data are copied to another machine, seldom enough that nobody sees its backup unit meanwhile. */
-async function copied(maxAge = "1h", limit: string | null = null) {
+async function copied(maxAge = "1h", limit: string | null = null, environment = "") {
   const cluster = await leading("m1", "m2", "m3");
   const { requests, pass, replica, machines, home, clock } = cluster;
   await cluster.leader.propose({ kind: "set-max-data-loss", limit });
@@ -18,7 +18,7 @@ async function copied(maxAge = "1h", limit: string | null = null) {
     [unit]: `[Unit]\nRequires=${restore}\nAfter=${restore}\n[Service]\nExecStart=/bin/app\n[X-Flotilla]\nExclusive=yes\n`,
   });
 
-  const text = `[Service]\nType=oneshot\nEnvironment=BACKUP_COPY=\nExecStart=/bin/save\n[X-Flotilla]\nBackup=${unit}\nBackupMaxAge=${maxAge}\n${follows}`;
+  const text = `[Service]\nType=oneshot\nEnvironment=BACKUP_COPY=\n${environment}ExecStart=/bin/save\n[X-Flotilla]\nBackup=${unit}\nBackupMaxAge=${maxAge}\n${follows}`;
   await requests.submit([{ name: by, text }], { desired: "loaded", replace: false }, "by");
   await pass(2_000);
 
@@ -59,6 +59,82 @@ test("the copy on a machine that is away counts for a quarter of an hour", async
 
   await pass(2 * minute);
   assert.is.not(host(), copy?.machine);
+  leader.end();
+});
+
+/** The same with a dataset whose size can be measured, and with a replica. Its standby is then cut off. */
+async function missed(bytes: number | Error, environment = "", rate: number | null = null) {
+  const cluster = await copied("1h", "30min", `Environment=BACKUP_DIRECTORY=/srv/app\n${environment}`);
+  await cluster.leader.propose({ kind: "set-transfer-rate", bytesPerSecond: rate });
+  cluster.machines[cluster.home(unit)].link.measureData = async (what) => {
+    if (what === "size" && bytes instanceof Error) throw bytes;
+    return what === "size" ? String(bytes) : "";
+  };
+
+  await cluster.save();
+  const [former, savedAt] = [cluster.host(), cluster.replica.state.backups.get(unit).at];
+  return { ...cluster, former, savedAt, giveBack: cluster.cutOff(former) };
+}
+
+test("a standby is awaited for as long as a full copy would take", async () => {
+  for (const [bytes, rate, waitMs] of [
+    [100e6, null, 10_000],
+    [5e9, null, 500_000],
+    [100e6, 1e6, 100_000],
+  ] as const) {
+    const { leader, host, former, pass } = await missed(bytes, "", rate);
+    await pass(waitMs - 2_000);
+    assert.is(host(), former);
+
+    await pass(4_000);
+    assert.is.not(host(), former);
+    leader.end();
+  }
+});
+
+test("a dataset that is huge, cannot be measured or has its history on the standby waits a quarter of an hour", async () => {
+  for (const [bytes, environment] of [
+    [1e12, ""],
+    [new Error("du failed"), ""],
+    [1_000, "Environment=RESTIC_REPOSITORY=/srv/replica\n"],
+  ] as const) {
+    const { leader, host, former, pass } = await missed(bytes, environment);
+    await pass(14 * minute);
+    assert.is(host(), former);
+
+    await pass(2 * minute);
+    assert.is.not(host(), former);
+    leader.end();
+  }
+});
+
+test("a failover uses the replica of a standby that has returned, until its successor has one", async () => {
+  const { leader, host, former, pass, giveBack, cutOff, home, machines } = await missed(1_000);
+  await pass(20_000);
+  assert.is.not(host(), former);
+
+  giveBack();
+  await pass(minute);
+  cutOff(home(unit));
+  await pass(2 * minute);
+  assert.is(home(unit), former);
+  assert.is(machines[former].active.get(unit), "active");
+  leader.end();
+});
+
+test("that replica also outlasts a successor that is drained before it has one", async () => {
+  const { leader, host, former, savedAt, pass, giveBack, requests, replica } = await missed(1_000);
+  await pass(20_000);
+  const { number } = replica.state.newestData.get(unit).fallback.copy;
+  giveBack();
+  await pass(minute);
+
+  await requests.setDrained(host(), true, "drain");
+  await pass(1_000);
+  assert.equal(
+    [host(), replica.state.newestData.get(unit).copy.number, replica.state.backups.get(unit).at],
+    [former, number, savedAt],
+  );
   leader.end();
 });
 

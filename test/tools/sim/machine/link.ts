@@ -168,7 +168,7 @@ export async function connectSimulated(
       readAccountIds: async () => [],
       hasChangedData: async () => false,
       listFileOwners: async () => undefined,
-      measureData: async () => "",
+      measureData: async (what, _, room) => (what === "size" && room === "0" ? "1000000" : ""),
       unmountData: async () => {},
       listData: async () => [],
       locateData: async (directory) => directory,

@@ -88,6 +88,12 @@ export const followed: readonly UnitText[] = kept.map(({ text, ...unit }) => ({
     .replace("MaxDataLoss=infinity\nBackupVerify=20s", limitLines(5)),
 }));
 
+/** `followed`, with a directory that the leader can measure. Its standby is then replaced after a short absence. */
+export const measured: readonly UnitText[] = followed.map((unit) => ({
+  ...unit,
+  text: unit.text.replace("ExecStart=/bin/save", "Environment=BACKUP_DIRECTORY=/srv/keep\n$&"),
+}));
+
 /** `followed`, with another limit for the loss in a failover and for the age of its copy. */
 export const withLossLimit = (seconds: number): UnitText[] =>
   followed.map((unit) => ({ ...unit, text: unit.text.replace(limitLines(5), limitLines(seconds)) }));

@@ -1,5 +1,5 @@
 import { keeping } from "../copies.ts";
-import { disk, followed, kept, work } from "../units.ts";
+import { disk, followed, kept, measured, work } from "../units.ts";
 import { database, misspelt, replica, scripted, type Tools } from "./script.ts";
 
 const db = database();
@@ -61,6 +61,33 @@ export const recoveryScripts = {
       await expect("stuck: a drained standby is not replaced", () => standby() !== former);
     }
 
+    host.powerOff();
+    await wait(15_000);
+  }),
+
+  /** The standby reboots. The service's machine loses its power before, during or after the copy to the next standby. */
+  "early-standby": scripted(measured, async ({ serving, wait, expect, leader, machines }, seed) => {
+    const host = await serving(keep);
+    const dataset = () => leader().view.state.newestData.get(keep.name);
+    await wait(20_000);
+
+    const former = await expect("stuck: there is no standby", () =>
+      machines.find(({ id }) => id === dataset()?.copy?.machine),
+    );
+    former.powerOff();
+    await expect(
+      "stuck: a small dataset waits for its standby",
+      () => dataset()?.copy?.machine !== former.id,
+      20_000,
+    );
+    await expect(
+      "lost_acks: the former replica is given up",
+      () => dataset()?.fallback?.copy.machine === former.id,
+      0,
+    );
+
+    former.powerOn();
+    await wait((seed % 20) * 1_000);
     host.powerOff();
     await wait(15_000);
   }),

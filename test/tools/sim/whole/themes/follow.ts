@@ -4,7 +4,7 @@ import { keeping } from "../copies.ts";
 import { isolate } from "../cutting.ts";
 import { isLeading } from "../stage.ts";
 import type { Theme } from "../theme.ts";
-import { followed } from "../units.ts";
+import { followed, measured } from "../units.ts";
 import { data } from "./data.ts";
 
 /** That service with its snapshots on the disk of another machine. That one has to go again and again, and then its own is lost. */
@@ -49,3 +49,6 @@ export const follow: Theme = {
     ];
   },
 };
+
+/** The same with a small dataset, which leaves a standby as soon as that is away. */
+export const handovers: Theme = { ...follow, units: () => measured };

@@ -25,7 +25,7 @@ import { data } from "./data.ts";
 import { delays, endless, endlessAdoption, heldAdoption } from "./delays.ts";
 import { everything } from "./everything.ts";
 import { fences } from "./fences.ts";
-import { follow } from "./follow.ts";
+import { follow, handovers } from "./follow.ts";
 import { leases } from "./leases.ts";
 import { moves } from "./moves.ts";
 import { reboots } from "./reboots.ts";
@@ -45,6 +45,7 @@ export const themes = {
   sharing,
   data,
   follow,
+  handovers,
   clocks,
   moves,
   reboots,
