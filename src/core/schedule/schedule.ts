@@ -221,9 +221,10 @@ interface Ranking {
 /**
  * Ranks the machines by, in order: fewest failures of these units, no known obstacle to their start, highest score from the features,
  * the previous machine of sticky units, enough memory, fewest instances of the same templates (by SpreadBy=, then by machine), no
- * data of a rival, and lowest load. The id breaks ties, so that every member would make the same choice.
+ * data of a rival, the lowest of the caller's `burdens`, and lowest load. The id breaks ties, so that every member would make the
+ * same choice.
  */
-export function rank(view: View, units: readonly string[]): Ranking {
+export function rank(view: View, units: readonly string[], burdens?: ReadonlyMap<string, number>): Ranking {
   const [homes, failovers, spread] = [homesOf(view, units), failoverLoads(view), spreadCounter(view, units)];
   const siblingsOn = siblings(view, units);
   const [scores, contested] = [scoresOf(view, units), machinesOfRivals(view, units)];
@@ -240,6 +241,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
     spread: spread.of(machine),
     siblings: siblingsOn(machine.id),
     isContested: Number(contested.has(machine.id)),
+    burden: burdens?.get(machine.id) ?? 0,
     // How many units are there, or will be if a suspect machine is lost.
     load: view.placedOn(machine.id).size + (failovers.get(machine.id) ?? 0),
   }));
@@ -254,6 +256,7 @@ export function rank(view: View, units: readonly string[]): Ranking {
       a.spread - b.spread ||
       a.siblings - b.siblings ||
       a.isContested - b.isContested ||
+      a.burden - b.burden ||
       a.load - b.load ||
       (a.machine.id < b.machine.id ? -1 : 1),
   );

@@ -21,6 +21,7 @@ import { describeStatus } from "../../core/unit/status.ts";
 import { isPart } from "../../core/unit/unit.ts";
 import { describeError } from "../../util/error.ts";
 import { isRestored } from "../datasets/decisions/spec.ts";
+import { areStandbysMoving } from "../datasets/decisions/standby-spread.ts";
 import { assignedInGroup } from "../replica-sets/decisions/hooks.ts";
 import type { VolumeReboots } from "../sync-volumes/controller/reboots.ts";
 import type { DrainProgress } from "./controller/drains.ts";
@@ -67,6 +68,9 @@ export type RebootTask =
 /** How long a reboot waits for the cluster to become healthy. */
 const HEALTHY_MS_MAX = 120_000;
 
+/** How long a reboot waits for the standbys to be spread. It then proceeds anyway. */
+const STANDBYS_MS_MAX = 60_000;
+
 /** How long a reboot waits for units that no machine can take. A refusal can be transient. */
 const STUCK_MS_MAX = 5_000;
 
@@ -103,7 +107,9 @@ export function decideReboot(now: Situation, facts: RebootFacts): Verdict<Reboot
   if (wait) return wait;
   if (isLeadersMachine(facts, machine)) return { task: { do: "hand-over" } };
 
-  return propose({ kind: "reboot-turn", machine: next.machine, bootId: next.bootId, isLock: false });
+  // Services move to their standbys, of which the machine that has just rebooted has none yet.
+  const grant = propose({ kind: "reboot-turn", machine: next.machine, bootId: next.bootId, isLock: false });
+  return areStandbysMoving(now, machine.id) ? { ...grant, stableForMs: STANDBYS_MS_MAX } : grant;
 }
 
 function decideWithSlot(now: Situation, facts: RebootFacts, slot: RebootSlot): Verdict<RebootTask> {

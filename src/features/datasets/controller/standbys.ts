@@ -5,20 +5,44 @@ import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { Delivery } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
-import { agreeOn, createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
+import { createQueue, type LeaderComponent } from "../../../core/leader/queue.ts";
 import { sleep } from "../../../util/clock.ts";
 import { decideReplicaCheck, type ReplicaTask } from "../decisions/replica-checks.ts";
-import { chooseStandby, decideStandby, isStandbyMissed, SETTLE_MS } from "../decisions/replication.ts";
+import {
+  chooseStandby,
+  decideStandby,
+  isStandbyMissed,
+  SETTLE_MS,
+  type StandbyChange,
+} from "../decisions/replication.ts";
 import { specOf } from "../decisions/spec.ts";
+import { decideSpread, hasBetterStandby } from "../decisions/standby-spread.ts";
 import { measureDatasets } from "./dataset-sizes.ts";
 import { linkTo } from "./link.ts";
 import { MARK_INTERVAL_MS } from "./newest-data.ts";
 
-/** Keeps a standby assigned to each service that replicates. It is notified of units and of machines. */
+/** Keeps a standby assigned to each service that replicates, and the standbys spread. It is notified of units and of machines. */
 export function followStandbys(context: LeaderContext): LeaderComponent {
   const { state, catalog } = context.view;
-  const queue = createQueue(context, agreeOn(context, decideStandby));
-  const sizes = measureDatasets(context, (unit) => isStandbyMissed(context.situation(), unit), queue.look);
+  const proposed = new Map<string, string>();
+  context.view.proposedStandbys = proposed;
+
+  const queue = createQueue<StandbyChange>(context, {
+    decide: (unit) => {
+      const now = context.situation();
+      const verdict = decideStandby(now, unit);
+      return verdict.task || verdict.againMs ? verdict : decideSpread(now, unit);
+    },
+    perform: async (unit, command) => {
+      proposed.set(unit, command.machine);
+      resultOf(await context.propose(command).finally(() => proposed.delete(unit)));
+    },
+  });
+
+  const needsSize = (unit: string): boolean =>
+    isStandbyMissed(context.situation(), unit) || hasBetterStandby(context.situation(), unit);
+
+  const sizes = measureDatasets(context, needsSize, queue.look);
 
   return {
     look: (changed) => {

@@ -64,7 +64,7 @@ export function decideTrims(now: Pools, machine: string): Trim[] {
 }
 
 /** The standby, if both it and the service's machine are known to have the data. */
-function soundStandbyOf({ view, machines }: Pools, unit: string): Standby | undefined {
+export function soundStandbyOf({ view, machines }: Pools, unit: string): Standby | undefined {
   const { machine = "", copy, fallback } = view.state.newestData.get(unit) ?? {};
   const { at = null, verification } = view.state.backups.get(unit) ?? {};
   if (!copy || fallback || at === null || isFailing(view, unit)) return undefined;

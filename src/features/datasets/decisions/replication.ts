@@ -172,7 +172,7 @@ const FAILING_MS_MAX = 30_000;
 export const SETTLE_MS = 3_000;
 
 /** How long a new standby waits for the timer before the cluster starts the first replication itself. */
-const FIRST_RUN_MS = 10_000;
+export const FIRST_RUN_MS = 10_000;
 
 /** Keeps the record of a dataset current, reports a service that waits for its data, and follows failed backups. */
 export function decideDataset(now: Situation, unit: string): Verdict<Command> {
@@ -229,6 +229,24 @@ function decideReplication(now: Situation, unit: string, dataset: NewestData): V
   return { task: { kind: "replace-standby", unit, number: copy.number, machine } };
 }
 
+declare module "../../../core/schedule/view.ts" {
+  interface View {
+    /** By service, the standby that this leader has proposed. Many are chosen before the first choice is committed. */
+    proposedStandbys?: Map<string, string>;
+  }
+}
+
+/** By machine, how many of the other services on this one's machine would fail over there. */
+export function neighbourStandbys(view: View, unit: string): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  for (const other of view.placedOn(view.homeOf(unit) ?? "")) {
+    const standby = view.proposedStandbys?.get(other) ?? view.state.newestData.get(other)?.copy?.machine;
+    if (standby !== undefined && other !== unit) counts.set(standby, (counts.get(standby) ?? 0) + 1);
+  }
+
+  return counts;
+}
+
 /**
  * The best machine for the replica of a service, among those that `isCandidate` admits. One where a neighbour holds a claim of the
  * service comes last: the service cannot start there, but any other machine can restore from it.
@@ -240,7 +258,7 @@ export function findStandby(
 ): string | undefined {
   const group = view.catalog.group(unit);
   let contested: string | undefined;
-  for (const machine of rank(view, group).inOrder) {
+  for (const machine of rank(view, group, neighbourStandbys(view, unit)).inOrder) {
     if (machine.id === view.homeOf(unit) || !isCandidate(machine.id)) continue;
 
     const against = refusals(view, group, machine);
@@ -315,8 +333,10 @@ const AWAY_MS_MAX = 900_000;
 /** A small MaxDataLoss= must not turn every short absence into a full copy. */
 const REBOOT_MS = 60_000;
 
+export type StandbyChange = CommandOf<"copy-place" | "replace-standby">;
+
 /** Replaces a standby that is gone. One that reboots returns with a usable replica, whereas a new one may need hours. */
-export function decideStandby(now: Situation, unit: string): Verdict<Command> {
+export function decideStandby(now: Situation, unit: string): Verdict<StandbyChange> {
   const choice = chooseStandby(now.view, unit, now.machines);
   if (!choice) return {};
 
@@ -345,7 +365,7 @@ function untilCopyPaysMs(now: Situation, { unit, machine }: CommandOf<"copy-plac
 }
 
 /** The same choice in a form that keeps the last replica usable until the new one is complete, if its machine may return. */
-function asHandover({ state }: View, { unit, machine }: CommandOf<"copy-place">): Command | undefined {
+function asHandover({ state }: View, { unit, machine }: CommandOf<"copy-place">): StandbyChange | undefined {
   const { copy, fallback } = state.newestData.get(unit) ?? {};
   const host = state.machines.get((fallback?.copy ?? copy)?.machine ?? "");
   const savedAt = fallback ? fallback.savedAt : state.backups.get(unit)?.at;

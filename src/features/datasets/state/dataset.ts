@@ -484,7 +484,7 @@ const notFound = (unit: string): Answer => refused("dataset-not-found", `no such
  * The latest time at which the service may have run on a machine that fell silent at `silentAt`. A machine that is only cut off
  * serves its clients until its lease or hold, the delay and the grace period have passed.
  */
-function servedUntil(state: ClusterState, placement: Placement, silentAt: number): number {
+export function servedUntil(state: ClusterState, placement: Placement, silentAt: number): number {
   const { hold, granted = null, leaseInForce = state.lease } = state.machines.get(placement.machine) ?? {};
   const [termMs, graceMs] = inForce(state, "loss-during-lease")
     ? [longestTermMs({ leaseInForce, granted }), leaseInForce.graceMs]
