@@ -4,9 +4,12 @@ import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { createClient } from "../../src/api/client/client.ts";
 import { servePage } from "../../src/cli/commands/ui.ts";
+import { openAccess } from "../../src/cli/connection/page-token.ts";
+import type { Session } from "../../src/cli/session.ts";
 import { systemClock } from "../../src/util/clock.ts";
-import { served } from "../api/served.ts";
+import { type ServedCluster, served } from "../api/served.ts";
 import { programArguments } from "../runner/compiled.ts";
 
 for (const signal of ["SIGINT", "SIGHUP"]) {
@@ -87,30 +90,76 @@ test("a request is repeated if the member has closed the idle connection, but no
   }
 });
 
-test("the operator's own credentials replace a revoked token only while there is no leader", async () => {
-  let leader: string | undefined = "m1";
-  const member = createServer(({ headers }, response) =>
-    response.writeHead(headers.authorization ? 401 : 200).end(JSON.stringify({ leader })),
+test("a revocation signs the page out and ends the command, also without a leader", async () => {
+  const cluster = await served(["m1"]);
+  const client = spawn(
+    process.execPath,
+    [...programArguments("src/cli/main.ts"), "--endpoint", `unix://${cluster.socket}`, "ui", "--no-open"],
+    { stdio: ["ignore", "pipe", "pipe"] },
   );
-  await once(member.listen(0, "127.0.0.1"), "listening");
-
-  const endpoint = { kind: "http", host: "127.0.0.1", port: member.address().port };
-  const temporary = { role: "read", current: () => "revoked" };
-  const page = await servePage({ endpoint, clock: systemClock }, 0, async () => "revoked", temporary);
-  const { origin, hash } = new URL(page.address);
-
-  const watch = async (): Promise<number> =>
-    (await fetch(`${origin}/v1/watch`, { headers: { Authorization: hash.replace("#token=", "Bearer ") } }))
-      .status;
 
   try {
-    assert.is(await watch(), 401);
-    leader = undefined;
-    assert.is(await watch(), 200);
+    const [complaints, exit] = [text(client.stderr), once(client, "exit")];
+    const { origin, hash } = new URL(String(await once(client.stdout, "data")).trim());
+    const headers = { Authorization: hash.replace("#token=", "Bearer ") };
+    const watch = () => fetch(`${origin}/v1/watch`, { headers });
+    const open = (await watch()).text().catch(() => "cut");
+
+    const [name] = cluster.replica.state.tokens.keys();
+    await cluster.ask("DELETE", `/v1/tokens/${name}`);
+    loseLeader(cluster);
+    assert.is(await open, "cut");
+
+    const refused = await watch();
+    assert.is(refused.status, 401);
+    assert.match(await refused.text(), `${name} has been revoked`);
+    assert.equal(await exit, [1, null]);
+    assert.match(await complaints, `stop.\nError: the web UI's token ${name} has been revoked\nHint: `);
+    assert.is(cluster.replica.state.tokens.size, 0);
   } finally {
-    page.end();
-    member.close().closeAllConnections();
+    client.kill();
+    await cluster.end();
   }
 });
+
+function loseLeader({ consensus }: ServedCluster): void {
+  const status = consensus.status();
+  consensus.status = () => ({ ...status, leader: undefined });
+}
+
+// The command has heard nothing in these minutes, as on a laptop that sleeps.
+for (const minutes of [55, 61]) {
+  for (const hasLeader of [true, false]) {
+    for (const isRevoked of [true, false]) {
+      const situation = `after ${minutes} minutes, ${hasLeader ? "with" : "without"} a leader`;
+
+      test(`${situation}, a token ${isRevoked ? "stays revoked" : "is replaced"}`, async () => {
+        let aheadMs = 0;
+        const clock = { ...systemClock, wall: () => Date.now() + aheadMs };
+        const cluster = await served(["m1"], { front: { clock } });
+        const { tokens } = cluster.replica.state;
+
+        try {
+          const { signal } = new AbortController();
+          const connection = { endpoint: { kind: "unix", path: cluster.socket }, clock } as const;
+          const session = { client: createClient(connection), connection, clock, signal } as Session;
+          const access = await openAccess(session, "operate");
+          const first = access.last();
+
+          if (isRevoked) await cluster.ask("DELETE", `/v1/tokens/${first?.name}`);
+          if (!hasLeader) loseLeader(cluster);
+          aheadMs = minutes * 60_000;
+
+          const secret = await access.secret(true).catch((error) => error.code);
+          if (isRevoked) assert.equal([secret, tokens.size], ["token-revoked", 0]);
+          else if (hasLeader) assert.ok(secret === access.last()?.secret && secret !== first?.secret);
+          else assert.is(secret, undefined);
+        } finally {
+          await cluster.end();
+        }
+      });
+    }
+  }
+}
 
 test.run();

@@ -9,17 +9,19 @@ import { existsSync, readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type RequestOptions, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { endianness } from "node:os";
-import { buffer, json } from "node:stream/consumers";
+import { buffer, text } from "node:stream/consumers";
 import { type Command, Option } from "commander";
-import { createClient, hasLeader } from "../../api/client/client.ts";
+import { createClient } from "../../api/client/client.ts";
+import { refusal } from "../../api/client/connection-errors.ts";
 import { type ClientOptions, createSender, openRequest } from "../../api/client/sender.ts";
 import type { TokenView } from "../../api/contract/token.ts";
-import { describeError } from "../../util/error.ts";
+import { sleep } from "../../util/clock.ts";
+import { describeError, hasCode } from "../../util/error.ts";
 import { atLeast } from "../arguments/change-options.ts";
+import { openAccess, type PageAccess, type PageToken } from "../connection/page-token.ts";
 import { usageError } from "../exit.ts";
 import { print, tell } from "../output/terminal.ts";
 import { openSession, type Session } from "../session.ts";
-import { createSecret } from "./token.ts";
 
 /** The static files of the web UI, which need no key. */
 const openPaths = ["/", "/page.css", "/page.js"];
@@ -32,48 +34,40 @@ const passedHeaders = ["accept", "content-type", "idempotency-key", "if-none-mat
 interface PageServer {
   /** The page's URL. The key is in the fragment, which browsers do not send. */
   readonly address: string;
+  /** Ends the open requests, and answers all further ones with this message. */
+  dismiss(why: string): void;
   end(): void;
-}
-
-interface TemporaryToken {
-  readonly role: TokenView["role"];
-  /** Its secret, unless it is yet to be created or has expired. */
-  current(): string | undefined;
 }
 
 /**
  * Serves the cluster's page and API on a port of 127.0.0.1, for this user alone. The browser only gets a key for this port. The
- * token that the cluster knows stays in this process. `temporary` is given if the token is not the user's.
+ * token that the cluster knows stays in this process. Only for a read that needs no leader may `token` return none, and the page is
+ * then told that it has `role`.
  */
 export async function servePage(
   connection: ClientOptions,
   port: number,
-  token: () => Promise<string>,
-  temporary?: TemporaryToken,
+  token: PageAccess["secret"],
+  role: TokenView["role"] = "read",
 ): Promise<PageServer> {
   const key = randomBytes(24).toString("base64url");
   const forward = createForwarder(connection);
-
-  /** While there is a leader, even these reads use the token, so that its revocation ends them. */
-  const secretForRead = async (response: ServerResponse): Promise<string | undefined> => {
-    const version = await forward({ method: "GET", path: "/v1/version" }, undefined, response);
-    const { leader } = (await json(version)) as { readonly leader?: string };
-    return leader === undefined ? undefined : temporary?.current();
-  };
+  const open = new Set<ServerResponse>();
+  let dismissal: string | undefined;
 
   const pass = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { method, url: path = "/", headers: given } = request;
     const isOpen = method === "GET" && openPaths.includes(path);
-    if (!isOpen && !hasKey(request, key)) {
-      return refuse(response, 401, "open the URL printed by flotillactl ui");
+    if (!isOpen && (dismissal || !hasKey(request, key))) {
+      return refuse(response, 401, dismissal ?? "Open the URL that flotillactl ui has printed.");
     }
+
+    open.add(response.on("close", () => open.delete(response)));
 
     const passed = passedHeaders.flatMap((name) => (given[name] === undefined ? [] : [[name, given[name]]]));
 
-    const isLeaderless = temporary !== undefined && method === "GET" && leaderlessPaths.test(path);
-
     // Without a token the cluster's socket would take anybody for an admin.
-    const secret = isOpen ? "none" : await (isLeaderless ? secretForRead(response) : token());
+    const secret = isOpen ? "none" : await token(method === "GET" && leaderlessPaths.test(path));
     const headers = {
       ...Object.fromEntries(passed),
       ...(secret !== undefined && { authorization: `Bearer ${secret}` }),
@@ -85,9 +79,12 @@ export async function servePage(
       response,
     );
 
+    // A new token may not have reached this member yet. Whether it has been revoked is for page-token.ts to find out.
+    if (answer.statusCode === 401) throw new Error(refusal(401, await text(answer)).message);
+
     response.writeHead(answer.statusCode ?? 502, {
       ...answer.headers,
-      ...(isLeaderless && { "flotilla-role": temporary.role }),
+      ...(secret === undefined && { "flotilla-role": role }),
     });
     answer.on("error", () => response.destroy());
     answer.pipe(response);
@@ -113,6 +110,10 @@ export async function servePage(
 
   return {
     address: `http://127.0.0.1:${(server.address() as AddressInfo).port}/#token=${key}`,
+    dismiss: (why) => {
+      dismissal = why;
+      for (const response of open) response.destroy();
+    },
     end: () => {
       server.close();
       server.closeAllConnections();
@@ -170,7 +171,7 @@ function askToWait(response: ServerResponse): void {
 function refuse(response: ServerResponse, status: number, message: string): void {
   response.writeHead(status, { "Content-Type": "application/json" });
   response.end(
-    `${JSON.stringify({ error: { code: status === 401 ? "unauthenticated" : "endpoint-lost", message } })}\n`,
+    `${JSON.stringify({ error: { code: status === 401 ? "key-required" : "endpoint-lost", message } })}\n`,
   );
 }
 
@@ -217,96 +218,44 @@ interface Options {
   readonly port?: number;
 }
 
-/** The lifetime of the page's token, and how long before expiry it is replaced, in milliseconds. */
-const TOKEN_MS = 60 * 60_000;
-const RENEW_MS = 10 * 60_000;
-
 /** How long the end of the command waits for the cluster, in milliseconds. */
 const REVOKE_MS_MAX = 5_000;
 
-interface PageToken {
-  readonly name: string;
-  readonly secret: string;
-  readonly endsMs: number;
-}
-
-async function createToken({ client, clock }: Session, role: TokenView["role"]): Promise<PageToken> {
-  const { secret, sha256 } = await createSecret();
-  const name = `ui-${sha256.slice(0, 8)}`;
-  const endsMs = clock.wall() + TOKEN_MS;
-
-  await client.call("POST /v1/tokens", {
-    body: { name, role, sha256, expires: new Date(endsMs).toISOString() },
-  });
-  return { name, secret, endsMs };
-}
-
-/** Creates the page's token when it is first needed, and replaces it before it expires. */
-function keepToken(
-  session: Session,
-  role: TokenView["role"],
-): Pick<TemporaryToken, "current"> & { secret(): Promise<string>; last(): PageToken | undefined } {
-  let known: PageToken | undefined;
-  let renewal: Promise<PageToken> | undefined;
-
-  const renew = async (): Promise<PageToken> => {
-    const former = known;
-    known = await createToken(session, role);
-
-    if (former && former.endsMs > session.clock.wall()) {
-      await session.client.call("DELETE /v1/tokens/:name", { path: { name: former.name } });
-    }
-
-    return known;
-  };
-
-  return {
-    last: () => known,
-    current: () => (known && known.endsMs > session.clock.wall() ? known.secret : undefined),
-    secret: async () => {
-      if (known && known.endsMs - session.clock.wall() > RENEW_MS) return known.secret;
-
-      renewal ??= renew().finally(() => (renewal = undefined));
-      return (await renewal).secret;
-    },
-  };
-}
+/** A page repeats a broken request after a second, and should learn why it has been signed out. */
+const DISMISSAL_MS = 3_000;
 
 async function ui({ role, open, port = 0 }: Options, command: Command): Promise<void> {
   const session = await openSession(command);
-  const { client, connection, signal } = session;
-  const userToken = connection.token;
-  if (userToken !== undefined && role !== undefined) {
+  const { clock, connection } = session;
+  if (connection.token !== undefined && role !== undefined) {
     throw usageError(
       "--role cannot be used with --token-file",
       "with --token-file, the web UI has the role of that token",
     );
   }
 
-  const ownRole = userToken === undefined ? (role ?? "read") : undefined;
-  const token = keepToken(session, ownRole ?? "read");
-
   // A closing terminal may send the signal more than once.
   process.on("SIGHUP", session.end);
 
-  // A new token takes a moment to reach every member, so it is created now if that is possible.
-  if (ownRole && (await hasLeader(client))) {
-    await token
-      .secret()
-      .catch((error) => tell(`Warning: cannot create a token yet: ${describeError(error)}`));
-  }
-
+  const access = await openAccess(session, role ?? "read");
   try {
-    const temporary = ownRole && { role: ownRole, current: token.current };
-    const server = await servePage(connection, port, async () => userToken ?? token.secret(), temporary);
+    const server = await servePage(connection, port, access.secret, role);
     print(server.address);
     tell("Serving the web UI. Press Ctrl-C to stop.");
     if (open) openBrowser(server.address);
-    if (!signal.aborted) await once(signal, "abort");
+
+    const loss = await access.untilLost();
+    if (loss) {
+      server.dismiss(`Signed out: ${loss.message}. Run flotillactl ui again.`);
+      await sleep(clock, DISMISSAL_MS);
+    }
+
     server.end();
+    if (loss) throw loss;
   } finally {
-    const last = token.last();
+    const last = access.last();
     if (last) await revoke(last, session, command);
+    session.end();
   }
 }
 
@@ -319,6 +268,8 @@ async function revoke({ name, endsMs }: PageToken, { connection }: Session, comm
       : { client: createClient({ ...connection, signal }) };
     await client.call("DELETE /v1/tokens/:name", { path: { name } });
   } catch (error) {
+    if (hasCode(error, "token-not-found")) return;
+
     tell(
       `Warning: cannot revoke token ${name}, which expires at ${new Date(endsMs).toISOString()}: ${describeError(error)}`,
     );
@@ -354,8 +305,9 @@ export function define(command: Command): void {
       `
 Serves the web UI on a local port that only your user can access, and forwards
 its requests to the cluster. The UI uses a temporary token, which is revoked
-on exit. If you run this command on a remote host with --no-open --port 8080,
-forward the port from your workstation:
+on exit. If somebody else revokes it, the command fails. If you run this command
+on a remote host with --no-open --port 8080, forward the port from your
+workstation:
 
   ssh -N -L 8080:127.0.0.1:8080 HOST`,
     )
