@@ -1,8 +1,6 @@
 // The leader and Raft take their time from a `Clock`, instead of calling `Date.now` or `setTimeout`. The simulator can
 // then run hours of a cluster's life in seconds.
 
-import { setTimeout as sleepFor } from "node:timers/promises";
-
 /** The source of time. The daemon passes the system clock, and the simulator its own. */
 export interface Clock {
   /** Milliseconds on a monotonic clock of this process. */
@@ -24,7 +22,6 @@ export const systemClock: Clock = {
 
 /** Resolves after `delayMs` on `clock`. */
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
-  if (clock === systemClock) return sleepFor(delayMs);
   return new Promise((resolve) => clock.after(delayMs, resolve));
 }
 

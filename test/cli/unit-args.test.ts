@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseUnitArgument, parseUnitArguments } from "../../src/cli/arguments/unit-args.ts";
+import { parseUnitArgument, unitNamesOf } from "../../src/cli/arguments/unit-args.ts";
 
 test("a name is the last part of the path, a service unless it says otherwise", () => {
   const plain = (name: string, path: string) => ({ name, path, template: undefined });
@@ -22,11 +22,8 @@ test("an instance has its template beside it", () => {
 });
 
 test("each unit is taken once; none is an error", () => {
-  assert.equal(
-    parseUnitArguments(["a", "b", "a.service"]).map(({ name }) => name),
-    ["a.service", "b.service"],
-  );
-  assert.throws(() => parseUnitArguments([]), /no units given/);
+  assert.equal(unitNamesOf(["a", "b", "a.service"]), ["a.service", "b.service"]);
+  assert.throws(() => unitNamesOf([]), /no units given/);
 });
 
 test.run();

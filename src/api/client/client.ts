@@ -105,14 +105,22 @@ export const serverWaitMsFor = (units: readonly unknown[]): number => 100 * (uni
 const maxNamesChars = 8 * 1024;
 
 /** The cluster's API. `call` and `stream` reach every endpoint; the other methods add logic to one of them. */
-export type Client = ReturnType<typeof createClient>;
+export type Client = ReturnType<typeof clientOver>;
 
 /**
  * Does not connect yet: the first request does. Every method rejects with a FlotillaError. A change is applied once, however often
  * it is sent.
  */
-export function createClient(options: ClientOptions) {
-  const calls = createCalls(options);
+export const createClient = (options: ClientOptions): Client => clientOver(createSender(options), options);
+
+/** What carries the requests. The web UI has its own. */
+export interface Sender {
+  send(call: Call): Promise<string>;
+  stream(call: Call): Promise<void>;
+}
+
+export function clientOver(sender: Sender, options: Pick<ClientOptions, "onStale"> = {}) {
+  const calls = createCalls(sender);
   const { stream } = calls;
   return {
     ...calls,
@@ -127,8 +135,7 @@ export function createClient(options: ClientOptions) {
 
 type Calls = ReturnType<typeof createCalls>;
 
-function createCalls(options: ClientOptions) {
-  const sender = createSender(options);
+function createCalls(sender: Sender) {
   return {
     /** Checks only that the answer is JSON: the server has this version or a newer one. */
     call: async <R extends JsonResource>(
@@ -155,7 +162,7 @@ function createCalls(options: ClientOptions) {
 }
 
 /** The reads that a member answers without a majority, if the caller accepts that. */
-function staleReads({ call }: Calls, { onStale }: ClientOptions) {
+function staleReads({ call }: Calls, { onStale }: Pick<ClientOptions, "onStale">) {
   const stale = onStale && "1";
 
   const reportAge = <Aged extends { readonly stale?: Stale | undefined }>(answer: Aged): Aged => {

@@ -1,7 +1,7 @@
 // A unit on the command line may be a name, the path of a file, or a unit template that has yet to be rendered. This
 // file turns each into the unit's name in the cluster and its source on this host.
 
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { unitTypes, unplaceableTypes } from "../../core/unit/name.ts";
 import type { GivenFile } from "../../core/unit/unit.ts";
 import { isJinjaFile, withoutTemplateSuffix } from "../../template/file-name.ts";
@@ -43,11 +43,19 @@ const isTemplateArgument = (argument: string): boolean =>
 
 const instanceName = /^([^@]+@).+(\.\w+)$/;
 
+function pathOf(argument: string): string {
+  const stem = isTemplateArgument(argument) ? withoutTemplateSuffix(argument) : argument;
+  return knownSuffix.test(stem) ? stem : `${stem}.service`;
+}
+
+export function unitNameOf(argument: string): string {
+  const path = pathOf(argument);
+  return path.slice(path.lastIndexOf("/") + 1);
+}
+
 /** `dir/foo` means the unit `foo.service`, and the file `dir/foo.service`. */
 export function parseUnitArgument(argument: string): UnitArgument {
-  const stem = isTemplateArgument(argument) ? withoutTemplateSuffix(argument) : argument;
-  const path = knownSuffix.test(stem) ? stem : `${stem}.service`;
-  const name = basename(path);
+  const [name, path] = [unitNameOf(argument), pathOf(argument)];
   const instance = instanceName.exec(name);
   if (instance === null) return { name, path, template: undefined };
 
@@ -56,12 +64,11 @@ export function parseUnitArgument(argument: string): UnitArgument {
 }
 
 /** Each unit once, in the order given. @throws FlotillaError `usage` without any */
-export function parseUnitArguments(given: readonly string[]): UnitArgument[] {
-  return unique(given.map(parseUnitArgument));
-}
+export const unitNamesOf = (given: readonly string[]): string[] =>
+  unique(given.map((argument) => ({ name: unitNameOf(argument) }))).map(({ name }) => name);
 
 /**
- * Like parseUnitArguments, but renders unit templates, because the unit's name may depend on the settings.
+ * Parses each unit once, and renders unit templates, because the unit's name may depend on the settings.
  * @throws FlotillaError `usage` for settings without a unit template
  */
 export async function renderUnitArguments(
@@ -111,7 +118,7 @@ export async function renderUnitArgument(
   };
 }
 
-function unique(units: readonly UnitArgument[]): UnitArgument[] {
+function unique<Named extends { readonly name: string }>(units: readonly Named[]): Named[] {
   if (units.length === 0) throw usageError("no units given");
   return [...new Map(units.map((unit) => [unit.name, unit])).values()];
 }

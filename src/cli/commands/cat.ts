@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { placeOfAttachment } from "../../core/unit/attachment.ts";
 import { FlotillaError } from "../../util/error.ts";
-import { parseUnitArguments } from "../arguments/unit-args.ts";
+import { unitNamesOf } from "../arguments/unit-args.ts";
 import { print, show } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
 import { expandGlobs, expandProjects, hintFor } from "../units/selection.ts";
@@ -33,7 +33,7 @@ export function define(command: Command): void {
     .action(async (given: string[], _options: unknown, self: Command) => {
       const { client } = await openSession(self);
       const expanded = await expandGlobs(client, await expandProjects(client, given));
-      const names = parseUnitArguments(expanded).map(({ name }) => name);
+      const names = unitNamesOf(expanded);
       const { units } = await client.units({ names, text: true });
       const known = new Map(units.map((unit) => [unit.name, unit]));
 

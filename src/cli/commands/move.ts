@@ -37,7 +37,17 @@ async function move(
   options: Options,
   command: Command,
 ): Promise<void> {
-  const session = await openSession(command);
+  const answer = await moveUnit(await openSession(command), argument, machine, options);
+  if (options.json)
+    printJson({ machine: answer.machine, units: answer.units, leftBehind: answer.leftBehind });
+}
+
+export async function moveUnit(
+  session: Session,
+  argument: string,
+  machine: string | undefined,
+  options: Options,
+): Promise<MoveAnswer> {
   const { client } = session;
   const { name } = await selectUnit(client, argument);
   const target = machine === undefined ? undefined : await askForMachine(client, machine);
@@ -56,15 +66,17 @@ async function move(
     return begun;
   });
 
-  const { units, leftBehind } = answer;
-  if (options.json) return printJson({ machine: answer.machine, units, leftBehind });
+  if (options.json) return answer;
 
+  const { units } = answer;
   const where = callMachine(answer.machine);
   if (units.length === 0) print(`Unit ${name} is already on ${where}`);
 
   for (const unit of withoutDerived(units)) {
     print(options.block ? `Unit ${unit} moved to ${where}` : `Triggered unit ${unit} move to ${where}`);
   }
+
+  return answer;
 }
 
 /** A short --timeout leaves the preparation as much time as any other request has, in milliseconds. */

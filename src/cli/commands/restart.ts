@@ -29,12 +29,21 @@ async function selectRestarted(
   return selectUnits(client, await expandProjects(client, given, isWanted));
 }
 
-async function restart(
+interface Options extends WaitOptions {
+  readonly rolling?: boolean;
+}
+
+async function restart(given: readonly string[], options: Options, command: Command): Promise<void> {
+  const names = await restartUnits(await openSession(command), given, options);
+  if (options.block) tell(`Successfully restarted units [${names.join(" ")}].`);
+}
+
+/** Returns the names of the restarted units. */
+export async function restartUnits(
+  session: Session,
   given: readonly string[],
-  options: WaitOptions & { readonly rolling?: boolean },
-  command: Command,
-): Promise<void> {
-  const session = await openSession(command);
+  options: Options,
+): Promise<string[]> {
   const units = await selectRestarted(session, given, options.rolling ?? false);
   const names = units.map(({ name }) => name);
   const asked = `the restart of ${names.join(", ")} may already have been requested`;
@@ -52,7 +61,7 @@ async function restart(
   }
 
   await followRestart(session, "restart", units, options);
-  if (options.block) tell(`Successfully restarted units [${names.join(" ")}].`);
+  return names;
 }
 
 /** Waits until the units that this command restarts are active again. */

@@ -42,7 +42,7 @@ import {
   tellWarnings,
   withText,
 } from "../units/resolve.ts";
-import { expandGlobs } from "../units/selection.ts";
+import { expandGlobs, selectUnit } from "../units/selection.ts";
 import { isRestartedByRelease } from "../units/verdict.ts";
 import { waitForUnits } from "../units/wait.ts";
 
@@ -140,6 +140,15 @@ export async function runStartVerb(
       ),
     );
   }
+}
+
+/** `start` for a unit or project of the cluster, without looking for files. */
+export async function startKnownUnit(session: Session, name: string, options: WaitOptions): Promise<void> {
+  const named = { name, known: withText(await selectUnit(session.client, name)), local: undefined };
+  const all = await withProjects(session, "start", [named]);
+
+  await session.client.desire({ names: all.map(nameOf), desired: "launched" });
+  await awaitResult(session, "start", all, new Map(), options);
 }
 
 async function expectDependents(

@@ -10,7 +10,7 @@ import { awaitFinalBackups } from "../../features/datasets/commands/final-backup
 import { isCalledFleetctl, withoutUnknownUnits } from "../../features/fleet/commands/unknown-units.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { addWaitOptions, timeoutMsOf, type WaitOptions } from "../arguments/change-options.ts";
-import { parseUnitArgument } from "../arguments/unit-args.ts";
+import { unitNameOf } from "../arguments/unit-args.ts";
 import { tellOnInterrupt } from "../exit.ts";
 import { callMachine, callOnTerminal } from "../machines/names.ts";
 import { print, tell } from "../output/terminal.ts";
@@ -24,11 +24,26 @@ import { waitForUnits } from "../units/wait.ts";
 /** The goal that each command waits for. */
 const goals = { stop: "stopped", unload: "inactive", destroy: "gone" } as const;
 
+interface Options extends WaitOptions {
+  /** Refuses to stop an inactive unit, as fleetctl does. */
+  readonly isStrict?: boolean;
+}
+
+export async function stopUnits(
+  session: Session,
+  given: readonly string[],
+  options: Options,
+): Promise<UnitView[]> {
+  const units = await runStopVerb("stop", given, options, session);
+  if (options.block) await awaitFinalBackups(session, units);
+  return units;
+}
+
 /** Returns the units that the command has changed, as they were before. */
 export async function runStopVerb(
   verb: keyof typeof goals,
   given: readonly string[],
-  options: WaitOptions,
+  options: Options,
   session: Session,
 ): Promise<UnitView[]> {
   const { client } = session;
@@ -37,7 +52,7 @@ export async function runStopVerb(
   const members = [...named, ...(await otherMembersOf(client, named))];
   const found = await withoutSharedDatasets(client, members, verb !== "stop");
 
-  if (verb === "stop" && isCalledFleetctl()) refuseInactive(found, given);
+  if (verb === "stop" && options.isStrict) refuseInactive(found, given);
 
   const lowered = found.filter(
     (unit) => verb === "destroy" || isHigher(unit, verb) || (verb === "unload" && isUnloading(unit)),
@@ -153,7 +168,7 @@ const isUnloading = ({ machine, partOf, reasons }: UnitView): boolean =>
   machine !== null && partOf === undefined && !reasons.some(({ constraint }) => constraint === "needed");
 
 const isNamed = ({ name }: UnitView, given: readonly string[]): boolean =>
-  given.some((one) => parseUnitArgument(one).name === name);
+  given.some((one) => unitNameOf(one) === name);
 
 /** Unlike systemctl, fleetctl fails for an inactive unit that is named. A pattern skips it. */
 function refuseInactive(units: readonly UnitView[], given: readonly string[]): void {
@@ -237,9 +252,10 @@ export function define(command: Command): void {
       return;
     }
 
-    const run = () => runStopVerb(verb, selected, options, session);
-    const units = await (verb === "stop" ? run() : tellingOtherStops(session.client, run));
-    if (options.block && verb === "stop") await awaitFinalBackups(session, units);
+    const units =
+      verb === "stop"
+        ? await stopUnits(session, selected, { ...options, isStrict: isCalledFleetctl() })
+        : await tellingOtherStops(session.client, () => runStopVerb(verb, selected, options, session));
     if (options.block) await (verb === "destroy" ? nameUnreached(session, units) : summarize(verb, units));
   });
 }

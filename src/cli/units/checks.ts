@@ -49,7 +49,7 @@ export function createCheckReporter(client: Client): CheckReporter {
     const { failure, wasRun } = (await runCheck(client, name)) ?? {};
 
     // A command is never repeated, because an idle release would then seem to be working.
-    if (failure === null && !wasRun) return void timers.get(name)?.refresh();
+    if (failure === null && !wasRun) return timers.has(name) ? schedule(name) : undefined;
 
     reports++;
     if (failure && timers.has(name)) {
@@ -57,8 +57,12 @@ export function createCheckReporter(client: Client): CheckReporter {
     }
   };
 
-  const enqueue = (name: string): void => {
-    queue = queue.then(() => report(name));
+  const schedule = (name: string): void => {
+    clearTimeout(timers.get(name));
+    timers.set(
+      name,
+      setTimeout(() => (queue = queue.then(() => report(name))), PATIENCE_MS),
+    );
   };
 
   return {
@@ -70,7 +74,7 @@ export function createCheckReporter(client: Client): CheckReporter {
         timers.delete(name);
       }
 
-      for (const name of awaited) timers.set(name, setTimeout(enqueue, PATIENCE_MS, name).unref());
+      for (const name of awaited) schedule(name);
     },
   };
 }

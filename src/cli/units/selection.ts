@@ -10,7 +10,7 @@ import { membershipOf, projectOf } from "../../features/containers/options/compo
 import { isDerived } from "../../features/datasets/options/data.ts";
 import { FlotillaError } from "../../util/error.ts";
 import { mostSimilar } from "../../util/similar.ts";
-import { parseUnitArgument, parseUnitArguments } from "../arguments/unit-args.ts";
+import { unitNameOf, unitNamesOf } from "../arguments/unit-args.ts";
 import { usageError } from "../exit.ts";
 import { tell } from "../output/terminal.ts";
 
@@ -99,7 +99,7 @@ export async function unitsToCheck(client: Client, given: readonly string[]): Pr
   const unmatched: FlotillaError[] = [];
 
   for (const one of await expandProjects(client, given)) {
-    const { name } = parseUnitArgument(one);
+    const name = unitNameOf(one);
     const instances = name.replace(/@?(?=\.\w+$)/, "@*");
     const candidates = /@\.\w+$/.test(name) ? [instances] : [one, name, instances];
     const found = candidates.find((pattern) => known.some((unit) => matchesUnit(pattern, unit.name)));
@@ -117,7 +117,7 @@ export async function unitsToCheck(client: Client, given: readonly string[]): Pr
 
 /** Tests for the units that run under a name: a unit, the containers of a project, or the instances of a template. */
 function runsUnder(given: string): (unit: UnitView) => boolean {
-  const { name } = parseUnitArgument(given);
+  const name = unitNameOf(given);
   return (unit) => {
     if (unit.isTemplate || isProject(unit)) return false;
     if (isGlob(given)) return matchesUnit(given, unit.name);
@@ -141,7 +141,7 @@ export function expectNamed(known: readonly UnitView[], given: readonly string[]
   if (missing === undefined) return;
   if (isGlob(missing)) throw noMatch(missing);
 
-  const { name } = parseUnitArgument(missing);
+  const name = unitNameOf(missing);
   const unit = known.find((one) => one.name === name);
   if (!unit) throw unknownError(known, [name]);
 
@@ -168,8 +168,7 @@ export async function selectUnits(
   given: readonly string[],
   scope?: Scope,
 ): Promise<UnitView[]> {
-  const names = parseUnitArguments(await expandGlobs(client, given, scope)).map(({ name }) => name);
-  return knownUnits(client, names, scope);
+  return knownUnits(client, unitNamesOf(await expandGlobs(client, given, scope)), scope);
 }
 
 /** The one unit that was named, by name or by a glob that fits only it. @throws FlotillaError `usage`, `unit-not-found` */

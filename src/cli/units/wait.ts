@@ -9,7 +9,7 @@ import { sleep } from "../../util/clock.ts";
 import { showProgress } from "../output/terminal.ts";
 import type { Session } from "../session.ts";
 import { createAwaitedUnitNotes } from "./awaited-units.ts";
-import { awaitsCheck, createCheckReporter } from "./checks.ts";
+import { awaitsCheck, type CheckReporter, createCheckReporter } from "./checks.ts";
 import { throwOnFailures } from "./failures.ts";
 import { expectInForce, type UnitRequest } from "./request.ts";
 import { createSlowStartNotes } from "./slow-starts.ts";
@@ -44,12 +44,16 @@ const pauseMs = (units: number): number => Math.max(10, Math.min(500, units));
  * Waits until every unit has reached the goal or cannot reach it. Returns the latter. Shows progress on a terminal.
  * @throws FlotillaError `request-superseded`, also for a unit that had reached the goal
  */
-export async function waitForUnits(session: Session, wait: Wait): Promise<UnitFailure[]> {
+export function waitForUnits(session: Session, wait: Wait): Promise<UnitFailure[]> {
+  const checks = createCheckReporter(session.client);
+  return pollUnits(session, wait, checks).finally(() => checks.watch([]));
+}
+
+async function pollUnits(session: Session, wait: Wait, checks: CheckReporter): Promise<UnitFailure[]> {
   const { client, clock } = session;
   const deadlineMs = clock.now() + wait.timeoutMs;
   const failures: UnitFailure[] = [];
   const progress = new Map<string, Progress>();
-  const checks = createCheckReporter(client);
   const noteSlowStart = createSlowStartNotes();
   const noteAwaitedUnit = createAwaitedUnitNotes(wait.names);
   const open = new Set(wait.names);

@@ -43,7 +43,7 @@ export interface UnitFile {
  * @throws FlotillaError `unit-file-invalid` or `unit-file-too-large`, with `at` as `source:line`
  */
 export function parseUnitFile(text: string, source: string): UnitFile {
-  if (Buffer.byteLength(text) > maxFileBytes) {
+  if (new TextEncoder().encode(text).length > maxFileBytes) {
     throw new FlotillaError(
       "unit-file-too-large",
       `the unit file exceeds the limit of ${maxFileBytes} bytes`,

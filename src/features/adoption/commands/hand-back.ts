@@ -2,7 +2,7 @@
 // failure of an adoption takes the same path. ../requests.ts does the work.
 
 import type { AnswerOf, BodyOf } from "../../../api/client/client.ts";
-import { parseUnitArguments } from "../../../cli/arguments/unit-args.ts";
+import { unitNamesOf } from "../../../cli/arguments/unit-args.ts";
 import { tellOnInterrupt } from "../../../cli/exit.ts";
 import { callOnTerminal } from "../../../cli/machines/names.ts";
 import { print, showProgress, tell } from "../../../cli/output/terminal.ts";
@@ -65,7 +65,7 @@ export async function keepRunning(
   timeoutMs: number,
 ): Promise<void> {
   const { client } = session;
-  const names = parseUnitArguments(await expandGlobs(client, given)).map(({ name }) => name);
+  const names = unitNamesOf(await expandGlobs(client, given));
   const present = (await client.units({ names })).units
     .filter(({ isDestroyed }) => !isDestroyed)
     .map(({ name }) => name);

@@ -3,6 +3,7 @@
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { MachineView } from "../../../api/contract/machine.ts";
+import type { UnitView } from "../../../api/contract/unit.ts";
 import { plural } from "../../../api/contract/words.ts";
 import {
   addWaitOptions,
@@ -19,7 +20,6 @@ import { askForMachine, callMachine, findMachine } from "../../../cli/machines/n
 import { logProgress, output, print, printJson, showProgress, tell } from "../../../cli/output/terminal.ts";
 import { openSession, type Session } from "../../../cli/session.ts";
 import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
-import { isPart } from "../../../core/unit/unit.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
 import { withoutDerived } from "../../datasets/options/data.ts";
 import type { RebootPlanAnswer, RebootsAnswer } from "../routes.ts";
@@ -40,8 +40,11 @@ const parallelOption = (): Option =>
     throw new InvalidArgumentError("Expected a whole number of at least 1.");
   });
 
-async function drain(given: string, options: WaitOptions & MoveOptions, command: Command): Promise<void> {
-  const session = await openSession(command);
+export async function drain(
+  session: Session,
+  given: string,
+  options: WaitOptions & MoveOptions,
+): Promise<void> {
   const machine = await askForMachine(session.client, given);
 
   await tellingOtherStops(session.client, () => drainMachine(session, machine, options));
@@ -81,7 +84,7 @@ function suggestUnload(error: unknown): never {
 /** Whoever drains a machine in order to erase it must know what it still has. */
 async function tellIdleUnits({ client }: Session, { id }: MachineView): Promise<void> {
   const names = (await client.units()).units
-    .filter((unit) => unit.machine?.id === id && !isPart(unit.name))
+    .filter((unit) => unit.machine?.id === id && unit.partOf === undefined)
     .filter(({ observed }) => observed.every(({ active }) => active === "inactive" || active === "failed"))
     .map(({ name }) => name);
 
@@ -92,8 +95,7 @@ async function tellIdleUnits({ client }: Session, { id }: MachineView): Promise<
   }
 }
 
-async function undrain(given: string, _: unknown, command: Command): Promise<void> {
-  const { client } = await openSession(command);
+export async function undrain({ client }: Session, given: string): Promise<void> {
   const machine = await askForMachine(client, given);
   await client.call("POST /v1/machines/:id/drain", { path: { id: machine.id }, body: { isDrained: false } });
 
@@ -117,7 +119,10 @@ export async function waitUntilEmpty(session: Session, id: string, options: Wait
     }
 
     if (state.left === 0 && state.moving === null) return { result: undefined };
-    if (state.moving === null && state.stuck.length === state.left) throw incomplete(machine, state);
+    if (state.moving === null && state.stuck.length === state.left) {
+      const { units } = await session.client.units({ names: state.stuck.map(({ unit }) => unit) });
+      throw incomplete(machine, state, units);
+    }
 
     const moving = state.moving === null ? "" : `, ${state.step ?? `moving ${state.moving}`}`;
 
@@ -138,9 +143,9 @@ type State = NonNullable<MachineView["drain"]>;
 const howToEnd = ({ name, address }: MachineView): string =>
   `end the drain with flotillactl machine undrain ${name ?? address}`;
 
-function incomplete(machine: MachineView, { stuck }: State): FlotillaError {
+function incomplete(machine: MachineView, { stuck }: State, units: readonly UnitView[]): FlotillaError {
   const lines = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason.replaceAll("\n", "\n  ")}`);
-  const names = stuck.map(({ unit }) => unit).filter((unit) => !isPart(unit));
+  const names = units.filter(({ partOf }) => partOf === undefined).map(({ name }) => name);
   const which = `${stuck.length} unit${stuck.length === 1 ? "" : "s"}`;
   return new FlotillaError(
     "drain-incomplete",
@@ -187,14 +192,16 @@ machine. Units that cannot move also stay; if they are running, the command fail
 with the reason. The machine remains drained after a reboot.`,
     );
 
-  addWaitOptions(draining).action(drain);
+  addWaitOptions(draining).action(async (given, options, self) =>
+    drain(await openSession(self), given, options),
+  );
   machine
     .command("undrain")
     .argument("<machine>", "machine name, address, ID or ID prefix")
     .description(
       "allow scheduling on a drained machine again, or cancel its removal; units do not move back automatically",
     )
-    .action(undrain);
+    .action(async (given, _, self) => undrain(await openSession(self), given));
 }
 
 /** Package managers can be slow to report whether a reboot is needed. */
