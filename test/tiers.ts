@@ -57,7 +57,10 @@ export const slowFiles = inFolder(
 );
 
 /** These are slow too, but have time limits that such a stall would exceed. `just ci` runs them before the rigs. */
-export const timedFiles = inFolder("test", "page/browser page/agreement features/diagnosis/check-output");
+export const timedFiles = inFolder(
+  "test",
+  "page/actions page/browser page/agreement features/diagnosis/check-output",
+);
 
 /** The beginnings of the paths of the client's tests, which also run on macOS. */
 export const clientPaths = [

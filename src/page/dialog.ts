@@ -2,9 +2,11 @@
 // `fetched` loads the answer to a read that the streams do not carry, and caches it between redraws.
 
 import type { VNode } from "preact";
+import type { Session } from "../cli/session.ts";
 import type { ViewContext } from "./actions.ts";
 import { type Children, h } from "./pieces.ts";
 import { describeFailure, get } from "./requests.ts";
+import { type Report, sessionFor } from "./session.ts";
 
 /** The confirmation dialog for a change. */
 export interface Question {
@@ -12,88 +14,87 @@ export interface Question {
   /** Called on each redraw, because it may show data that is still being fetched. */
   readonly what: () => Children;
   readonly button: string;
-  /** Requests the change, waits for its outcome, and returns a message for the user. */
-  readonly run: () => Promise<string>;
+  readonly run: (session: Session) => Promise<unknown>;
 }
 
-/** How long the message is shown after a change. */
+interface Action extends Question, Report {
+  state: "asked" | "running" | "over";
+  problem?: string;
+}
+
+/** How long a plain success is shown. */
 const DONE_MS = 8_000;
 
-interface Asked {
-  readonly question: Question;
-  readonly isRunning: boolean;
-  readonly problem: string;
-}
-
-let asked: Asked | undefined;
+/** The first is shown. The others have ended after their dialogs were closed, and wait for their turn. */
+const dialogs = new Set<Action>();
+const successes = new Set<Action>();
 let redraw = (): void => {};
 
-/** The message about the latest change. */
-let done = "";
-
-export const lastChange = (): string => done;
+export const lastChanges = (): string =>
+  [...successes].map(({ lines }) => lines.join("\n") || "Done.").join("\n");
 
 export function ask(question: Question, redrawAll: () => void): void {
   redraw = redrawAll;
-  done = "";
-  set({ question, isRunning: false, problem: "" });
-}
-
-function set(next: Asked | undefined): void {
-  asked = next;
+  if (dialogs.size === 0) dialogs.add({ ...question, state: "asked", lines: [] });
   redraw();
 }
 
-function tellDone(words: string): void {
-  done = words;
-  setTimeout(() => {
-    if (done === words) done = "";
-    redraw();
-  }, DONE_MS);
+export function closeDialog(action = [...dialogs][0]): void {
+  if (action) dialogs.delete(action);
+  redraw();
 }
 
-async function run(question: Question): Promise<void> {
-  set({ question, isRunning: true, problem: "" });
-  try {
-    tellDone(await question.run());
-    set(asked?.question === question ? undefined : asked);
-  } catch (error) {
-    set({ question, isRunning: false, problem: describeFailure(error) });
+async function run(action: Action): Promise<void> {
+  if (action.state !== "asked") return;
+
+  action.state = "running";
+  await action.run(sessionFor(action, redraw)).catch((error) => (action.problem = describeFailure(error)));
+  action.state = "over";
+
+  if (action.problem || action.hasNotes) {
+    dialogs.add(action);
+    return redraw();
   }
+
+  successes.add(action);
+  closeDialog(action);
+
+  // A hidden tab gets no frames, so the time begins when the message can be seen.
+  requestAnimationFrame(() => setTimeout(() => successes.delete(action), DONE_MS));
 }
 
 export function dialog(): VNode | null {
-  if (!asked) return null;
+  const [action] = dialogs;
+  if (!action) return null;
 
-  const { question, isRunning, problem } = asked;
+  const { title, state, lines, progress, problem } = action;
+  const close = () => closeDialog(action);
+  const onsubmit = (event: Event): void => {
+    event.preventDefault();
+    void run(action);
+  };
+
   return h(
     "dialog",
-    { key: "dialog", "aria-labelledby": "question", onclose: () => asked && set(undefined) },
+    { key: title, "aria-labelledby": "question", onclose: close },
     h(
       "form",
-      {
-        method: "dialog",
-        onsubmit: (event) => {
-          event.preventDefault();
-          if (!isRunning) void run(question);
-        },
-      },
-      h("h2", { id: "question" }, question.title),
-      h("div", {}, question.what()),
-      problem === "" ? null : h("p", { class: "problem", role: "alert" }, problem),
+      { method: "dialog", onsubmit },
+      h("h2", { id: "question" }, state === "asked" ? title : title.slice(0, -1)),
+      state === "asked"
+        ? h("div", {}, action.what())
+        : h("p", { role: "status" }, [...lines, state === "running" ? progress : ""].join("\n")),
+      problem && h("p", { class: "problem", role: "alert" }, problem),
       h(
         "div",
         { class: "buttons" },
-        h(
-          "button",
-          { type: "button", onclick: () => set(undefined) },
-          isRunning || problem ? "Close" : "Cancel",
-        ),
-        h(
-          "button",
-          { type: "submit", class: "main", disabled: isRunning },
-          isRunning ? "Working…" : question.button,
-        ),
+        h("button", { type: "button", onclick: close }, state === "asked" ? "Cancel" : "Close"),
+        state !== "over" &&
+          h(
+            "button",
+            { type: "submit", class: "main", disabled: state === "running" },
+            state === "running" ? "Working…" : action.button,
+          ),
       ),
     ),
   );

@@ -76,7 +76,7 @@ async function readMachine(
       target.notes.delete(machine.id);
 
       // The next poll reports an error.
-      if (mayFollow && !focus.signal.aborted)
+      if (mayFollow && document.hasFocus())
         await Promise.allSettled([read("1", AbortSignal.any([signal, focus.signal]))]);
     } catch (error) {
       target.notes.set(machine.id, `Cannot read ${callMachine(machine)}: ${describeFailure(error)}`);

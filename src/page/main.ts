@@ -5,13 +5,13 @@ import type { VNode } from "preact";
 import { callMachine } from "../api/contract/problem.ts";
 import type { ViewContext } from "./actions.ts";
 import { type Address, formatAddress, type Place, parseAddress } from "./address.ts";
-import { dialog, lastChange } from "./dialog.ts";
+import { closeDialog, dialog, lastChanges } from "./dialog.ts";
 import { eventsView } from "./events.ts";
 import { closeLog, settleLog } from "./logs.ts";
 import { addressedMachine, machinesView, machineView } from "./machines.ts";
 import { overview, verdictOf } from "./overview.ts";
 import { draw, h, mark } from "./pieces.ts";
-import { connect, keepToken, knownToken, type Live, takeTokenFromAddress } from "./requests.ts";
+import { connect, keepToken, knownToken, type Live } from "./requests.ts";
 import { describeSilence } from "./silence.ts";
 import { unitView } from "./unit.ts";
 import { unitsView } from "./units.ts";
@@ -41,10 +41,35 @@ const menu: readonly (readonly [Place, string, Place?])[] = [
   ["events", "Events"],
 ];
 
-takeTokenFromAddress();
+/** A tab announces its token to the others. One that has none announces that, and is given theirs. */
+const tabs = new BroadcastChannel("token");
+
 let address: Address = parseAddress(location.hash);
 let isDue = false;
-let live: Live = connect(redraw);
+let live: Live;
+
+function connectWith(token: string): void {
+  live?.end();
+  keepToken(token);
+  tabs.postMessage(token);
+  live = connect(redraw);
+  redraw();
+}
+
+tabs.onmessage = ({ data }: MessageEvent<string>) => {
+  const token = knownToken();
+  const isSignedIn = token !== "" && live.state !== "refused";
+
+  if (isSignedIn && data === "") tabs.postMessage(token);
+  else if (!isSignedIn && data !== "" && data !== token) connectWith(data);
+};
+
+/** Takes a token out of the address, `#token=SECRET`, before anything can log or copy it. */
+function takeTokenFromAddress(): string | undefined {
+  const token = /^#token=(.+)/.exec(location.hash)?.[1];
+  if (token) history.replaceState(null, "", location.pathname);
+  return token;
+}
 
 const currentContext = (): ViewContext => ({ live, address, nowMs: live.nowMs(), redraw });
 
@@ -74,7 +99,7 @@ function drawPage(): void {
       { key: "said", class: "unseen", role: "status" },
       live.state === "live" || live.state === "lost" ? verdictOf(context).words : "",
     ),
-    h("p", { key: "done", class: "done", role: "status" }, lastChange()),
+    h("p", { key: "done", class: "done", role: "status" }, lastChanges()),
     dialog(),
   );
 
@@ -96,18 +121,12 @@ function titleOf(context: ViewContext): string {
 }
 
 function header({ live: { state, problem, isCurrent } }: ViewContext): VNode {
-  const words = {
-    first: "connecting",
-    live: isCurrent ? "live" : "no leader",
-    lost: "connection lost",
-    refused: "signed out",
+  const connection = {
+    first: [mark("changing"), "connecting"],
+    live: isCurrent ? [mark("well"), "live"] : [mark("trouble"), "no leader"],
+    lost: [mark("trouble"), "connection lost"],
+    refused: [mark("resting"), "signed out"],
   }[state];
-  const condition = {
-    first: "changing",
-    live: isCurrent ? "well" : "trouble",
-    lost: "trouble",
-    refused: "resting",
-  } as const;
 
   const link = ([place, label, within]: (typeof menu)[number]): VNode => {
     const isHere = address.place === place || address.place === within;
@@ -123,7 +142,7 @@ function header({ live: { state, problem, isCurrent } }: ViewContext): VNode {
     { key: "header" },
     h("a", { class: "brand", href: formatAddress("overview") }, logo, "Flotilla"),
     state === "refused" ? null : h("nav", { "aria-label": "Pages" }, menu.map(link)),
-    h("span", { class: "connection", title: problem }, mark(condition[state]), words),
+    h("span", { class: "connection", title: problem }, connection),
   );
 }
 
@@ -134,15 +153,11 @@ const logo = h(
 );
 
 function content(context: ViewContext): readonly (VNode | null)[] {
-  switch (context.live.state) {
-    case "refused":
-      return [signIn(context.live.problem)];
-    case "first":
-      return [h("p", { class: "soft" }, context.live.problem || "Connecting to the cluster…")];
-    case "live":
-    case "lost":
-      return [address.place === "overview" ? null : banner(context), ...views[address.place](context)];
-  }
+  if (live.state === "refused") return [signIn(live)];
+  if (live.state === "first")
+    return [h("p", { class: "soft" }, live.problem || "Connecting to the cluster…")];
+
+  return [address.place === "overview" ? null : banner(context), ...views[address.place](context)];
 }
 
 function banner(context: ViewContext): VNode | null {
@@ -157,24 +172,23 @@ function banner(context: ViewContext): VNode | null {
     : null;
 }
 
-function signIn(problem: string): VNode {
+function signIn({ problem, code }: Live): VNode {
   const enter = (event: Event): void => {
     event.preventDefault();
-    const token = new FormData(event.target as HTMLFormElement).get("token");
-    if (typeof token !== "string" || token.trim() === "") return;
-
-    keepToken(token.trim());
-    live.end();
-    live = connect(redraw);
-    redraw();
+    connectWith(String(new FormData(event.target as HTMLFormElement).get("token")).trim());
   };
 
-  const why = knownToken() === undefined ? "" : problem;
+  const title = h("h1", { tabindex: -1 }, "Sign in");
+  const why = h("p", { class: "problem", role: "alert" }, problem);
+
+  // The port of `flotillactl ui` takes no token.
+  if (code === "key-required") return h("div", { class: "sign-in" }, title, why);
+
   return h(
     "form",
     { class: "sign-in", onsubmit: enter },
-    h("h1", { tabindex: -1 }, "Sign in"),
-    why === "" ? null : h("p", { class: "problem", role: "alert" }, why),
+    title,
+    knownToken() && why,
     h(
       "p",
       {},
@@ -196,10 +210,14 @@ function signIn(problem: string): VNode {
 
 addEventListener("hashchange", () => {
   const before = address;
-  takeTokenFromAddress();
+  const token = takeTokenFromAddress();
+  if (token) connectWith(token);
+
   address = parseAddress(location.hash);
+  if (before.place === address.place && before.name === address.name) return drawPage();
+
+  closeDialog();
   drawPage();
-  if (before.place === address.place && before.name === address.name) return;
 
   // Behave like a page load: scroll to the top, and focus the title.
   scrollTo(0, 0);
@@ -217,4 +235,4 @@ addEventListener(
 
 document.addEventListener("visibilitychange", () => (document.hidden ? closeLog() : redraw()));
 setInterval(() => document.hidden || redraw(), CLOCK_MS);
-redraw();
+connectWith(takeTokenFromAddress() ?? knownToken());

@@ -1,6 +1,7 @@
 // The web UI's connection to a member. It keeps the user's token, sends requests, and follows the streams of changes
 // and events. `connect` returns the `Live` object from which every page is drawn.
 
+import { refusal } from "../api/client/connection-errors.ts";
 import { createEventReader, type StreamMessage } from "../api/client/event-reader.ts";
 import {
   emptyCluster,
@@ -8,71 +9,40 @@ import {
   type WatchedCluster,
   withoutObservations,
 } from "../api/client/watched-cluster.ts";
-import type { ErrorAnswer } from "../api/contract/common.ts";
 import type { EventView } from "../api/contract/member.ts";
 import type { Role } from "../core/cluster/credentials.ts";
+import { describeError, FlotillaError } from "../util/error.ts";
 
-/** The token is kept in session storage, so it is limited to this tab. */
-const TOKEN_KEY = "flotilla-token";
+/** It ends with the last tab that has it. Empty where anonymous reads are allowed, as on http://127.0.0.1. */
+export const knownToken = (): string => sessionStorage.getItem("flotilla-token") ?? "";
 
-/** Takes a token out of the address, `#token=SECRET`, before anything can log or copy it. */
-export function takeTokenFromAddress(): void {
-  const token = /^#token=([\w~.-]+)$/.exec(location.hash)?.[1];
-  if (token === undefined) return;
-
-  sessionStorage.setItem(TOKEN_KEY, token);
-  history.replaceState(null, "", location.pathname);
-}
-
-/** Undefined where anonymous reads are allowed, as on http://127.0.0.1. */
-export const knownToken = (): string | undefined => sessionStorage.getItem(TOKEN_KEY) ?? undefined;
-export const keepToken = (token: string): void => sessionStorage.setItem(TOKEN_KEY, token);
-
-/** An error response from the member. */
-class Refused extends Error {
-  readonly status: number;
-  readonly hint: string | undefined;
-
-  constructor(status: number, message: string, hint?: string) {
-    super(message);
-    this.status = status;
-    this.hint = hint;
-  }
-}
+/** A header cannot hold other characters, and the member refuses what remains. */
+export const keepToken = (token: string): void =>
+  sessionStorage.setItem("flotilla-token", token.replace(/[^!-~]/g, "?"));
 
 /** Sends the token in a header, which a page of another origin cannot do. */
-async function send(path: string, options: RequestInit = {}): Promise<Response> {
+export async function send(path: string, options: RequestInit): Promise<Response> {
   const token = knownToken();
   const response = await fetch(path, {
     ...options,
     cache: "no-store",
     credentials: "omit",
-    headers: { ...options.headers, ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }) },
+    headers: { ...options.headers, ...(token && { Authorization: `Bearer ${token}` }) },
   });
   if (response.ok) return response;
 
-  const answer: Partial<ErrorAnswer> = await response.json().catch(() => ({}));
-  throw new Refused(response.status, answer.error?.message ?? response.statusText, answer.error?.hint);
+  throw refusal(response.status, await response.text());
 }
 
 export const describeFailure = (error: unknown): string =>
-  `${(error as Error).message}.${error instanceof Refused && error.hint ? ` Hint: ${error.hint}` : ""}`;
+  describeError(error) + (error instanceof FlotillaError && error.hint ? `\nHint: ${error.hint}` : "");
 
 export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-const ANSWER_MS = 20_000;
+export const ANSWER_MS = 30_000;
 
 export const get = async <Answer>(path: string): Promise<Answer> =>
   (await send(path, { signal: AbortSignal.timeout(ANSWER_MS) })).json();
-
-/** Asks for a change. It is applied once, even if the browser sends it again. */
-export async function change<Answer>(path: string, body: unknown): Promise<Answer> {
-  // If other tabs have taken all connections, the browser would send the change at some later time.
-  await get("/v1/version");
-
-  const headers = { "Content-Type": "application/json", "Idempotency-Key": crypto.randomUUID() };
-  return (await send(path, { method: "POST", headers, body: JSON.stringify(body) })).json();
-}
 
 /** Passes the response to `take` as it arrives. Resolves at its end, and rejects after `silenceMs` without data. */
 export async function readStream(
@@ -80,26 +50,18 @@ export async function readStream(
   { signal, silenceMs }: { readonly signal: AbortSignal; readonly silenceMs?: number },
   take: (text: string, response: Response) => void,
 ): Promise<void> {
-  const over = new AbortController();
-  const stop = () => over.abort();
-  signal.addEventListener("abort", stop);
-
-  const arm = () => silenceMs && setTimeout(stop, silenceMs);
+  const silent = new AbortController();
+  const arm = () => silenceMs && setTimeout(() => silent.abort(), silenceMs);
   let silence = arm();
-  try {
-    const response = await send(path, { signal: over.signal });
-    const decoder = new TextDecoder();
-    const reader = response.body?.getReader();
 
-    for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) {
-      clearTimeout(silence);
-      silence = arm();
-      take(decoder.decode(part.value, { stream: true }), response);
-    }
-  } finally {
+  const response = await send(path, { signal: AbortSignal.any([signal, silent.signal]) });
+  const write = (text: string): void => {
     clearTimeout(silence);
-    signal.removeEventListener("abort", stop);
-  }
+    silence = arm();
+    take(text, response);
+  };
+
+  await response.body?.pipeThrough(new TextDecoderStream()).pipeTo(new WritableStream({ write }));
 }
 
 /** The stream of changes has a heartbeat every two seconds, and that of events every ten. */
@@ -108,6 +70,7 @@ const RETRY_MS = 1_000;
 
 /** How many events the page keeps: as many as the cluster. */
 const EVENTS_MAX = 1_000;
+const order = new Intl.Collator("en", { numeric: true });
 
 /** What the page knows, kept up to date by two streams of one member. */
 export interface Live {
@@ -127,11 +90,82 @@ export interface Live {
   readonly role: Role;
   /** Why it is lost or refused. */
   readonly problem: string;
+  readonly code?: string;
   /** Increases with each change. */
   readonly version: number;
   /** The time on the member's clock, in milliseconds since the epoch. */
   nowMs(): number;
   end(): void;
+}
+
+/** What a stream has brought. Without `messages` it has ended, and `problem` may say why. */
+interface News extends Partial<Pick<Live, "role" | "problem" | "code">> {
+  readonly stream: keyof typeof SILENCE_MS;
+  readonly messages?: readonly StreamMessage[];
+}
+
+/** Follows a stream from its beginning, until `signal` ends that. */
+async function follow(
+  stream: News["stream"],
+  signal: AbortSignal,
+  share: (news: News) => void,
+): Promise<void> {
+  for (let after = "0.0"; !signal.aborted; await pause(RETRY_MS)) {
+    const reader = createEventReader();
+    const take = (text: string, { headers }: Response): void => {
+      const messages = reader.read(text);
+      after = messages.at(-1)?.id ?? after;
+      share({ stream, messages, role: headers.get("Flotilla-Role") as Role });
+    };
+
+    const path = stream === "events" ? `/v1/events/stream?after=${after}` : "/v1/watch";
+    const error = await readStream(path, { signal, silenceMs: SILENCE_MS[stream] }, take).catch(
+      (error) => error,
+    );
+    const { code = "", message = "" } = error instanceof FlotillaError ? error : {};
+    if (!signal.aborted) share({ stream, code, problem: message });
+  }
+}
+
+/**
+ * All tabs share six connections to a server. One of those with the same token therefore reads the streams, and passes
+ * them on. A new tab takes over, because it needs their beginning, and so does one that hears nothing.
+ */
+function shareStreams(over: AbortSignal, take: (news: News) => void): void {
+  const name = `streams ${knownToken()}`;
+  const tabs = new BroadcastChannel(name);
+  let turn = new AbortController();
+  let silence: ReturnType<typeof setTimeout>;
+
+  const hear = (news: News): void => {
+    clearTimeout(silence);
+    silence = setTimeout(lead, SILENCE_MS.changes + 3 * RETRY_MS, true);
+    take(news);
+  };
+
+  const share = (news: News): void => {
+    tabs.postMessage(news);
+    hear(news);
+  };
+
+  const lead = (steal: boolean): void => {
+    turn.abort();
+    turn = new AbortController();
+    const signal = AbortSignal.any([over, turn.signal]);
+
+    navigator.locks
+      .request(name, steal ? { steal } : { signal }, () =>
+        Promise.all([follow("changes", signal, share), follow("events", signal, share)]),
+      )
+      .catch(() => signal.aborted || lead(false));
+  };
+
+  tabs.onmessage = ({ data }) => hear(data);
+  over.onabort = () => {
+    tabs.close();
+    clearTimeout(silence);
+  };
+  lead(true);
 }
 
 export function connect(onChange: () => void): Live {
@@ -168,63 +202,33 @@ export function connect(onChange: () => void): Live {
     }
   };
 
-  const takeEvent = ({ event, data }: StreamMessage): void => {
-    if (event === "gap") live.events = [];
-    else live.events = [...live.events, JSON.parse(data) as EventView].slice(-EVENTS_MAX);
+  // The events begin again when another tab takes over. A gap has no ID, and so replaces them all.
+  const takeEvent = ({ id = "", data }: StreamMessage): void => {
+    const last = live.events.findLastIndex((one) => order.compare(one.id ?? "", id) < 0);
+    live.events = id ? [...live.events.slice(0, last + 1), JSON.parse(data)].slice(-EVENTS_MAX) : [];
   };
 
-  const follow = async (
-    stream: keyof typeof SILENCE_MS,
-    path: () => string,
-    take: (message: StreamMessage) => void,
-    onOpen: (response: Response) => void,
-  ): Promise<void> => {
-    while (!over.signal.aborted) {
-      const reader = createEventReader();
-      let problem = "";
-      try {
-        await readStream(path(), { signal: over.signal, silenceMs: SILENCE_MS[stream] }, (text, response) => {
-          const messages = reader.read(text);
-          for (const message of messages) take(message);
-          if (messages.length > 0) onOpen(response);
-          if (stream === "events") return;
-
-          live.heardMs = live.nowMs();
-          if (live.isCurrent) live.ledMs = live.heardMs;
-        });
-      } catch (error) {
-        if (error instanceof Refused) problem = error.message;
-        if (error instanceof Refused && (error.status === 401 || error.status === 403)) {
-          return update({ state: "refused", problem });
-        }
-      }
-
-      if (over.signal.aborted) return;
-      if (stream === "changes") update({ state: live.state === "first" ? "first" : "lost", problem });
-      await pause(RETRY_MS);
+  shareStreams(over.signal, ({ stream, messages, ...news }) => {
+    if (/^(key-required|unauthenticated|token-|forbidden)/.test(news.code ?? "")) {
+      over.abort();
+      return update({ state: "refused", ...news });
     }
-  };
 
-  const isRole = (text: string | null): text is Role =>
-    text === "operate" || text === "admin" || text === "read";
+    if (stream === "events") {
+      messages?.forEach(takeEvent);
+      return messages?.length && update();
+    }
 
-  void follow(
-    "changes",
-    () => "/v1/watch",
-    takeChange,
-    ({ headers }) => {
-      const given = headers.get("Flotilla-Role");
-      update({ state: "live", problem: "", ...(isRole(given) ? { role: given } : {}) });
-    },
-  );
+    if (!messages) return update({ state: live.state === "first" ? "first" : "lost", ...news });
 
-  const lastId = () => live.events.findLast(({ id }) => id !== undefined)?.id ?? "0.0";
-  void follow(
-    "events",
-    () => `/v1/events/stream?after=${lastId()}`,
-    takeEvent,
-    () => update(),
-  );
+    // A new tab may hear the end of the former stream before its own has begun.
+    if (live.state !== "live" && messages[0]?.event !== "whole") return;
+
+    messages.forEach(takeChange);
+    if (messages.length > 0) update({ state: "live", problem: "", ...news });
+    live.heardMs = live.nowMs();
+    if (live.isCurrent) live.ledMs = live.heardMs;
+  });
 
   return live;
 }

@@ -23,6 +23,8 @@ export interface Browser {
   /** What the page complained about: errors of scripts, and what its policy forbids. */
   readonly complaints: string[];
   send<T>(method: string, params?: object): Promise<T>;
+  /** Opens another window. Its `close` leaves the browser running. */
+  newTab(): Promise<Browser>;
   close(): Promise<void>;
 }
 
@@ -68,7 +70,8 @@ function talk(chromium: ChildProcess, onEvent: (event: Answer) => void) {
     });
 }
 
-export async function openBrowser(): Promise<Browser> {
+/** It reaches only this host and `hosts`. */
+export async function openBrowser(hosts: readonly string[] = []): Promise<Browser> {
   const profile = mkdtempSync(join(tmpdir(), "flotilla-browser-"));
   const chromium = spawn(
     "chromium",
@@ -80,7 +83,7 @@ export async function openBrowser(): Promise<Browser> {
         "--disable-gpu",
         "--hide-scrollbars",
         // Chromium looks up its maker's hosts at every start.
-        "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
+        ["--host-resolver-rules=MAP * ~NOTFOUND", "127.0.0.1", "localhost", ...hosts].join(", EXCLUDE "),
         "--no-proxy-server",
       ],
       ...["--disable-dev-shm-usage", "--disable-background-networking", `--user-data-dir=${profile}`],
@@ -99,7 +102,25 @@ export async function openBrowser(): Promise<Browser> {
     }
   });
 
-  const { targetId } = await ask<{ targetId: string }>("Target.createTarget", { url: "about:blank" });
+  return {
+    ...(await openTab(ask, complaints)),
+    close: async () => {
+      await ask("Browser.close").catch(() => {});
+      if (chromium.exitCode === null) await new Promise((resolve) => chromium.once("exit", resolve));
+      rmSync(profile, { recursive: true, force: true, maxRetries: 5 });
+    },
+  };
+}
+
+async function openTab(
+  ask: ReturnType<typeof talk>,
+  complaints: string[],
+  newWindow = false,
+): Promise<Browser> {
+  const { targetId } = await ask<{ targetId: string }>("Target.createTarget", {
+    url: "about:blank",
+    ...(newWindow && { newWindow }),
+  });
   const { sessionId } = await ask<{ sessionId: string }>("Target.attachToTarget", {
     targetId,
     flatten: true,
@@ -165,10 +186,7 @@ export async function openBrowser(): Promise<Browser> {
       const { data } = await send<{ data: string }>("Page.captureScreenshot", { format: "png" });
       writeFileSync(file, Buffer.from(data, "base64"));
     },
-    close: async () => {
-      await ask("Browser.close").catch(() => {});
-      if (chromium.exitCode === null) await new Promise((resolve) => chromium.once("exit", resolve));
-      rmSync(profile, { recursive: true, force: true, maxRetries: 5 });
-    },
+    newTab: () => openTab(ask, complaints, true),
+    close: () => ask("Target.closeTarget", { targetId }),
   };
 }

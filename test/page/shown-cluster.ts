@@ -51,6 +51,7 @@ export async function showCluster(
   });
 
   cluster.machineRequests.logEntries = async function* () {};
+  cluster.machineRequests.journal = async function* () {};
 
   const beganMs = Date.now() - cluster.clock.now();
   Object.assign(cluster.clock, { wall: () => beganMs + cluster.clock.now() });
