@@ -1,15 +1,12 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { createInterface } from "node:readline";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { missing, skipFileIf } from "../../needs.ts";
 import { openBrowser } from "../../page/browser.ts";
-import { bootstrapCluster, flotillactl } from "../../tools/rig/cluster.ts";
-import { ownConfig } from "../../tools/rig/own-config.ts";
+import { bootstrapCluster } from "../../tools/rig/cluster.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
+import { clickOn, startUi, untilShown } from "../fixtures/page.ts";
 
 // Five things break in turn, while Chromium shows the web UI. FLOTILLA_PICTURES names a directory for screenshots.
 
@@ -57,29 +54,14 @@ test.after(async () => {
   await browser.close();
 });
 
-/** The client has only what bootstrap has saved. */
 async function openPage(role: string): Promise<void> {
-  const env = { ...process.env, XDG_CONFIG_HOME: ownConfig() };
-  const client = spawn(process.execPath, [flotillactl, "ui", "--no-open", "--role", role], {
-    env,
-    stdio: ["ignore", "pipe", "inherit"],
-  });
+  const { client, address } = await startUi(["--role", role]);
   clients.push(client);
-
-  const [address] = await Promise.race([once(createInterface(client.stdout), "line"), once(client, "exit")]);
-  assert.type(address, "string", "flotillactl ui has ended");
   await browser.open(address);
 }
 
-const LIMIT_MS = 90_000;
-const shows = (pattern: RegExp, selector = "main") =>
-  browser.until(`${pattern}.test(document.querySelector("${selector}")?.innerText)`, LIMIT_MS);
-
-const click = (selector: string, text: string) =>
-  browser.until(
-    `[...document.querySelectorAll("${selector}")].some((one) => one.textContent === "${text}" && !one.click())`,
-    LIMIT_MS,
-  );
+const shows = (pattern: RegExp, selector?: string) => untilShown(browser, pattern, selector);
+const click = (selector: string, text: string) => clickOn(browser, selector, text);
 
 async function picture(name: string): Promise<void> {
   const directory = process.env["FLOTILLA_PICTURES"];
@@ -98,8 +80,8 @@ async function act(button: string, outcome: RegExp): Promise<string[]> {
 test("a project's buttons and log cover its containers", async () => {
   await openPage("operate");
   await click(".project a", "shop");
-  assert.equal(await act("Stop", /has stopped/), []);
-  assert.equal(await act("Start", /has started/), ["shop-db", "shop-web"]);
+  assert.equal(await act("Stop", /shop-web.service loaded on/), []);
+  assert.equal(await act("Start", /shop-web.service launched on/), ["shop-db", "shop-web"]);
 
   await shows(/2 running/, ".lead");
   await shows(/shop-db \| db is listening.*shop-db \| db is listening/s, ".log");

@@ -1,12 +1,13 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { skipFileIf } from "../../needs.ts";
+import { missing, skipFileIf, testUnless } from "../../needs.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
 import { printDiagnostics } from "../../tools/story/diagnose.ts";
 import { until } from "../../tools/story/telling.ts";
 import { runInProject } from "../fixtures/compose.ts";
+import { expectUnitPage } from "../fixtures/page.ts";
 import { bootstrapWithPool, poolPackages } from "../fixtures/pool.ts";
 
 skipFileIf(rigAvailable());
@@ -54,6 +55,16 @@ test("after a power cut, a Compose project serves its data from another machine"
   });
 
   assert.is(order, "paid\n");
+});
+
+testUnless(missing("chromium"))("its page says where the data are, and what was lost", async () => {
+  const { name } = await home("shop.service");
+  await expectUnitPage(
+    "shop.service",
+    new RegExp(`Newest data\\s+/var/lib/flotilla-pool/\\S+ on ${name}`),
+    new RegExp(`Standby\\s+(?!${name})m\\d\\s+Latest copy\\s+.+ ago`),
+    /may have lost up to/,
+  );
 });
 
 test.run();

@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { skipFileIf } from "../../needs.ts";
+import { missing, skipFileIf, testUnless } from "../../needs.ts";
 import { rigAvailable } from "../../tools/rig/rig.ts";
+import { expectUnitPage } from "../fixtures/page.ts";
 import { describeSyncCluster, openSyncCluster, untilMirrored } from "../fixtures/sync-cluster.ts";
-import { audit, untilWriting, writerUnit } from "../fixtures/sync-writer.ts";
+import { audit, untilWriting, WRITER, writerUnit } from "../fixtures/sync-writer.ts";
 
 skipFileIf(rigAvailable());
 const site = await openSyncCluster({ name: "test-power-sync" }, 2);
@@ -28,6 +29,11 @@ test("after a power cut, the secondary of a synchronous volume has every acknowl
     throw error;
   });
   assert.equal({ lost: lost.length, twoWriters }, { lost: 0, twoWriters: [] });
+});
+
+testUnless(missing("chromium"))("the service's page says which copy has every write", async () => {
+  const { name } = await site.cluster.home(WRITER);
+  await expectUnitPage(WRITER, new RegExp(`${name} has every write`), /may lack writes/);
 });
 
 test.run();

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { missing, testUnless } from "../../needs.ts";
+import { expectUnitPage } from "../fixtures/page.ts";
 import { openReplicaScene } from "../fixtures/replica-scene.ts";
 import { amcheck, signalReceiver, sqlOn, untilInSync } from "../fixtures/replica-set.ts";
 
@@ -23,6 +25,15 @@ test("one command starts a primary and two standbys", async () => {
 
   await ledger.untilWriting();
   assert.is((await scene.ctl(["ready"])).code, 0);
+});
+
+testUnless(missing("chromium"))("an instance's page has the role of each machine", async () => {
+  const { primary, standbys } = await untilInSync(scene);
+  await expectUnitPage(
+    primary.unit,
+    new RegExp(`Replica set\\s.*${primary.host.name} primary`, "s"),
+    ...standbys.map(({ host }) => new RegExp(`${host.name} standby`)),
+  );
 });
 
 test("a switchover promotes the named instance", async () => {
