@@ -10,9 +10,13 @@ import type { Enrolment } from "../../core/cluster/state.ts";
 import { overSsh } from "../../core/machine/ssh/ssh.ts";
 import { describeError, FlotillaError } from "../../util/error.ts";
 import { linkTo } from "../datasets/controller/link.ts";
+import { untilConnected } from "../datasets/controller/storage-questions.ts";
 import { isAdopted } from "./decisions.ts";
 import { installStaged, planHandBack, stageAndDestroy } from "./requests.ts";
 import { readPackagedUnits } from "./scripts/hooks.ts";
+
+/** With the limit of the script, the leader still responds within the 30 s that a client waits. */
+const CONNECT_LIMIT_MS = 8_000;
 
 const names = z.array(unitName).min(1).max(100);
 
@@ -55,7 +59,10 @@ const routes = [
     answer: z.strictObject({ revision, machines: z.array(machineWithPackages) }),
     handle: async ({ leading, body }) => {
       const { leader } = leading;
-      const machines = [...leader.view.state.machines.values()].map(async (machine) => {
+      const all = () => [...leader.view.state.machines.values()];
+      await untilConnected(leader, all, leader.clock.now() + CONNECT_LIMIT_MS);
+
+      const machines = all().map(async (machine) => {
         const known = { machine: refer(machine), metadata: machine.metadata, isWitness: !!machine.isWitness };
         try {
           return { ...known, units: await linkTo(leader, machine.id).readPackagedUnits(body.names) };
