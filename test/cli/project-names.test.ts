@@ -94,7 +94,7 @@ test("ssh goes to the project's machine", () => {
   assert.is(chooseTarget({ either: "shop" }, cluster.machines, [...cluster.units.values()]).id, m1.id);
 });
 
-const forOneContainer = { exec: "shop true", run: "shop true", cp: "shop:/file ." };
+const forOneContainer = { exec: "shop true", run: "shop true", cp: "shop:/file .", forward: "shop 0:80" };
 
 for (const [command, rest] of Object.entries(forOneContainer)) {
   test(`${command} takes a project's name for its only container`, async () => {
