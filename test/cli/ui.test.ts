@@ -90,6 +90,24 @@ test("a request is repeated if the member has closed the idle connection, but no
   }
 });
 
+test("the member learns that the page wants the progress of a move", async () => {
+  const member = createServer(({ headers }, response) => response.end(headers["prefer"]));
+  await once(member.listen(0, "127.0.0.1"), "listening");
+
+  const endpoint = { kind: "http", host: "127.0.0.1", port: member.address().port };
+  const page = await servePage({ endpoint, clock: systemClock }, 0, async () => "secret");
+  const { origin, hash } = new URL(page.address);
+  const headers = { Authorization: hash.replace("#token=", "Bearer "), Prefer: "respond-async" };
+
+  try {
+    const response = await fetch(`${origin}/v1/move`, { method: "POST", headers });
+    assert.is(await response.text(), "respond-async");
+  } finally {
+    page.end();
+    member.close();
+  }
+});
+
 test("a revocation signs the page out and ends the command, also without a leader", async () => {
   const cluster = await served(["m1"]);
   const client = spawn(

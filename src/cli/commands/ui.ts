@@ -29,7 +29,7 @@ const openPaths = ["/", "/page.css", "/page.js"];
 /** What the page reads without a leader. No token can be created then, so these can use the operator's own credentials. */
 const leaderlessPaths = /^\/v1\/(watch|peers|members|events\/stream\?after=[\d.]+)$/;
 
-const passedHeaders = ["accept", "content-type", "idempotency-key", "if-none-match"];
+const passedHeaders = ["accept", "content-type", "idempotency-key", "if-none-match", "prefer"];
 
 interface PageServer {
   /** The page's URL. The key is in the fragment, which browsers do not send. */
