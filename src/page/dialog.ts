@@ -122,7 +122,7 @@ const POLL_MS = 10_000;
 
 /** Fetches a path once for each stamp. The previous answer is returned until the new one arrives. */
 export function fetched<T>({ redraw }: ViewContext, path: string, stamp: string): Fetched<T> {
-  const usedMs = performance.now();
+  const usedMs = Date.now();
   for (const [key, other] of entries) if (usedMs - other.usedMs > UNUSED_MS) entries.delete(key);
 
   const again = (): void => {
@@ -156,7 +156,7 @@ export function fetched<T>({ redraw }: ViewContext, path: string, stamp: string)
 
 /** Like `fetched`, but also asks again at intervals. */
 export const polled = <T>(context: ViewContext, path: string, stamp = ""): Fetched<T> =>
-  fetched(context, path, `${stamp} ${Math.floor(performance.now() / POLL_MS)}`);
+  fetched(context, path, `${stamp} ${Math.floor(Date.now() / POLL_MS)}`);
 
 export const waitingWords = (answer: Fetched<unknown>): VNode =>
   answer.kind === "failed"

@@ -234,5 +234,8 @@ addEventListener(
 );
 
 document.addEventListener("visibilitychange", () => (document.hidden ? closeLog() : redraw()));
+
+// A page in the back-forward cache misses changes.
+addEventListener("pageshow", ({ persisted }) => persisted && connectWith(knownToken()));
 setInterval(() => document.hidden || redraw(), CLOCK_MS);
 connectWith(takeTokenFromAddress() ?? knownToken());

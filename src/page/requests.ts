@@ -129,17 +129,27 @@ async function follow(
 
 /**
  * All tabs share six connections to a server. One of those with the same token therefore reads the streams, and passes
- * them on. A new tab takes over, because it needs their beginning, and so does one that hears nothing.
+ * them on. A new tab takes over, because it needs their beginning, and so does one that has heard nothing.
  */
 function shareStreams(over: AbortSignal, take: (news: News) => void): void {
   const name = `streams ${knownToken()}`;
   const tabs = new BroadcastChannel(name);
   let turn = new AbortController();
-  let silence: ReturnType<typeof setTimeout>;
+  let heardMs = Date.now();
+
+  // Timers stand still while a tab is frozen or the computer sleeps.
+  const check = (): void => {
+    if (Date.now() - heardMs < SILENCE_MS.changes + 3 * RETRY_MS) return;
+
+    heardMs = Date.now();
+    take({ stream: "changes" });
+    lead(true);
+  };
+  const timer = setInterval(check, RETRY_MS);
 
   const hear = (news: News): void => {
-    clearTimeout(silence);
-    silence = setTimeout(lead, SILENCE_MS.changes + 3 * RETRY_MS, true);
+    check();
+    heardMs = Date.now();
     take(news);
   };
 
@@ -163,7 +173,7 @@ function shareStreams(over: AbortSignal, take: (news: News) => void): void {
   tabs.onmessage = ({ data }) => hear(data);
   over.onabort = () => {
     tabs.close();
-    clearTimeout(silence);
+    clearInterval(timer);
   };
   lead(true);
 }

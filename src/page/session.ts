@@ -36,14 +36,16 @@ async function sendUntilAnswered({ method, path, body, ...call }: Call): Promise
     Prefer: call.prefer ?? "",
   };
 
-  for (const endMs = performance.now() + ANSWER_MS; ; await pause(500)) {
+  for (const endMs = Date.now() + ANSWER_MS; ; ) {
     try {
       const signal = AbortSignal.timeout(ANSWER_MS + (call.serverWaitMs ?? 0));
       return await (await send(path, { method, headers, body: JSON.stringify(body), signal })).text();
     } catch (error) {
       const isAnswer = error instanceof FlotillaError && error.code !== "answer-malformed";
       if (isAnswer && !isTransient(error, true)) throw error;
-      if (performance.now() < endMs) continue;
+
+      await pause(500);
+      if (Date.now() < endMs) continue;
 
       throw new FlotillaError("endpoint-lost", `the outcome is unknown: ${describeError(error)}`, {
         hint: "the request may have arrived; check the state before you repeat it",

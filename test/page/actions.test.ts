@@ -109,14 +109,42 @@ test("two clicks and a lost answer restart a unit once, and the page says so", a
   assert.is(homeOf("once.service").done.filter((step) => step === "restart once.service").length, 1);
 });
 
-test("the outcome is unknown if no answer arrives", async () => {
-  await loseAnswers(Number.POSITIVE_INFINITY);
-  await browser.run("{ const now = performance.now.bind(performance); performance.now = () => 20 * now(); }");
+/** As after the computer has slept: the wall clock has advanced, and no timer has. */
+const sleepAnHour = "{ const { now } = Date; Date.now = () => now() + 3_600_000; }";
+
+test("the outcome is unknown if no answer arrives, and a request is not repeated after a sleep", async () => {
+  await browser.run(`{
+    const usual = fetch;
+    window.changes = 0;
+    window.fetch = async (path, options) => {
+      const response = await usual(path, options);
+      if (options.method === undefined || options.method === "GET") return response;
+
+      changes++;
+      ${sleepAnHour}
+      throw new TypeError("Failed to fetch");
+    };
+  }`);
   await act("once.service", "Stop");
 
   await shows("dialog .problem", /^the outcome is unknown.*\nHint: the request may have arrived/);
   assert.is(desiredOf("once.service"), "loaded");
+  assert.is(await browser.run("changes"), 1);
 });
+
+for (const [absence, simulation] of Object.entries({
+  "a sleep": sleepAnHour,
+  "the back-forward cache": `dispatchEvent(new PageTransitionEvent("pageshow", { persisted: true }))`,
+})) {
+  test(`after ${absence}, the page is not live until it has read the whole state again`, async () => {
+    await browser.run(
+      `window.usual = fetch; window.fetch = () => Promise.reject(new TypeError()); ${simulation}`,
+    );
+    await shows("header", /connection lost|connecting/);
+    await browser.run("void (window.fetch = usual)");
+    await shows("header", /live/);
+  });
+}
 
 test("a late failure waits until another unit's dialog is closed", async () => {
   await cluster.start({ "slow.service": service, "other.service": service });
