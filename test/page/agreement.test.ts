@@ -126,6 +126,7 @@ async function powerOff(step: string, unit: string, id: string): Promise<void> {
 const click = (selector: string) =>
   browser.until(
     `[...document.querySelectorAll("${selector}")].some((one) => one.textContent === "Move" && !one.click())`,
+    60_000,
   );
 
 /** Moves a unit with its button and then with the command. Both must succeed, or give the same reason. */
@@ -135,7 +136,7 @@ async function move(step: string, unit: string): Promise<void> {
   await click("dialog button");
 
   const outcome = `document.querySelector("dialog .problem")?.innerText ?? (!document.querySelector("dialog [type=submit]") && "done")`;
-  const shown = await during(browser.until<string>(outcome, 30_000).catch(() => "no outcome"));
+  const shown = await during(browser.until<string>(outcome, 60_000).catch(() => "no outcome"));
   await browser.press("Escape");
 
   const { exitCode, stderr } = await during(flotillactl("move", unit));

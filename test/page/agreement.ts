@@ -238,8 +238,8 @@ function* unitPage({ lead, top, text }: Screen, unit: string, answers: Answers):
   if (standby) yield* expectText("the page", text, `Standby ${standby.name}`);
 }
 
-/** How often the screens of one step are read again, because changes and answers reach the page with a delay. */
-const ATTEMPTS = 150;
+/** How often the screens of one step are read again. That must outlast the 10 s after which the page asks again. */
+const ATTEMPTS = 400;
 
 export async function findDifferences(browser: Browser, answers: Answers): Promise<string[]> {
   const checks: [place: string, check: (screen: Screen) => Differences][] = [

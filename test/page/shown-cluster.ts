@@ -53,6 +53,9 @@ export async function showCluster(
   cluster.machineRequests.logEntries = async function* () {};
   cluster.machineRequests.journal = async function* () {};
 
+  // A leader is up to date. Otherwise `ps` would take a slow answer for the loss of the leader.
+  Object.assign(cluster.consensus, { currentAtMs: () => systemClock.now() });
+
   const beganMs = Date.now() - cluster.clock.now();
   Object.assign(cluster.clock, { wall: () => beganMs + cluster.clock.now() });
 
