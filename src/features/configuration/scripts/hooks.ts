@@ -79,12 +79,14 @@ export function withPaths(record: UnitRecord, unit: Unit): UnitRecord {
     [file.name, file.path, ownerOf(ctx, file), file.mode.toString(8)].join(":"),
   );
 
-  const script = shellScript("features/configuration/scripts/paths.sh", {
+  const own = shellScript("features/configuration/scripts/paths.sh", {
     FILES: filesDirectory,
     ENTRIES: entries.join(" "),
     MOUNTED: outermost.join(" "),
     COPIABLE: copiable.join(" "),
   });
+
+  const script = shellScript("features/datasets/scripts/layout.sh") + own;
 
   const lines = (path: string): string[] => [
     ...mountsOf(outermost, copiable),

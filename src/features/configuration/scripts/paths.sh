@@ -18,8 +18,9 @@ unit=$2 files=@FILES@/$2 view=@FILES@/$2.view
 # An entry is NAME:PATH:OWNER:MODE. A path below another one needs no mount.
 entries='@ENTRIES@' mounted='@MOUNTED@' copiable='@COPIABLE@'
 
+# fail [CODE] MESSAGE. layout.sh precedes this script, and its functions give a code.
 fail() {
-  echo "$1" >&2
+  echo "${!#}" >&2
   exit 1
 }
 
@@ -123,6 +124,7 @@ install_files() {
   local path saved
   [[ $entries != *:=:* ]] || fail "the files of $unit belong to a dynamic user, who cannot own files on the machine"
   for path in $mounted; do
+    expect_no_link "${path%/*}"
     saved=/var/backups/flotilla/$unit$path
     if [[ -e $path || -L $path ]] && ! diff -r --no-dereference "$new/files$path" "$path" >/dev/null 2>&1; then
       (umask 077 && mkdir -p "${saved%/*}")
@@ -135,11 +137,20 @@ install_files() {
   done
 }
 
+# A bind mount inherits noexec, which /run usually has. Packages have programs in /etc, such as MariaDB's debian-start.
+allow_programs() {
+  local all=${files%/*}
+  [[ ,$(findmnt -no VFS-OPTIONS -T "$all" | tail -n 1), == *,noexec,* ]] || return 0
+  { mountpoint -q "$all" || mount --rbind "$all" "$all"; } && mount -o remount,bind,exec "$all" ||
+    echo "warning: $unit cannot run programs from its files, or from the directories around them" >&2
+}
+
 # A view appears and disappears as a whole, because a mount without its copy would leave a mount point on the machine.
 new=$(mktemp -d "$view.XXXXXX")
 trap 'rm -rf "$new"' EXIT
 case $1 in
   show)
+    allow_programs
     gather_files
     gather_copies
     if [ -d "$view" ]; then update; else mv -T "$new" "$view"; fi
