@@ -15,7 +15,7 @@ export const costlyFiles = inFolder(
   features/apply/commands/compose-output features/apply/commands/compose-inputs features/repairs/commands/exec cli/releases
   cli/helpful-answers cli/superseded cli/new-leader cli/selected-units features/maintenance/superseded features/apply/commands/fallback-proxy
   features/artifacts/transfers api/views/unit-cache cli/shells bootstrap/run bootstrap/bootstrap
-  features/apply/commands/apply-guards features/apply/commands/build features/adoption/adoption
+  features/apply/commands/apply-guards features/apply/commands/build features/adoption/adoption features/adoption/scripts
   features/diagnosis/commands cli/inputs core/leader/failover/sidecars template/own-templates tools/soak/log
   cli/overview features/containers/scripts/project-files cli/machine-names features/volumes/scripts/ebs
   features/apply/commands/images cli/left-behind released/renderings features/readiness/commands

@@ -104,6 +104,12 @@ export async function stageAndDestroy(
 
   try {
     expectStopped();
+
+    // An interrupted run may have staged the units on a machine that they have left since. That would start them too.
+    await Promise.all(
+      [...view.state.machines.keys()].map((id) => controllers.get(id)?.link?.handBack(["discard", ...names])),
+    );
+
     for (const share of shares)
       await linkTo(leader, share.machine).handBack([verb, ...entriesOf(leader, share)]);
     expectStopped();

@@ -199,6 +199,28 @@ test("a socket comes along, stays when it is no longer in use, and leaves with i
   assert.match(calls.join("\n"), /check .*stage loaded:broker.service launched:broker.socket.*install/s);
 });
 
+test("what an interrupted hand-back has left on another machine is not started", async ({
+  cluster,
+  write,
+  run,
+}) => {
+  write({ "d/a.service": `${text}[X-Fleet]\nMachineID=m1\n` });
+  await run(0, "apply d");
+
+  const [staged, installed] = [new Set(["m2"]), [] as string[]];
+  for (const [id, { link }] of Object.entries<{ link }>(cluster.machines)) {
+    link.handBack = async ([verb]) => {
+      if (verb === "stage") staged.add(id);
+      if (verb === "discard") staged.delete(id);
+      if (verb === "install") installed.push(id);
+      return verb === "find" && staged.has(id) ? ["a.service"] : [];
+    };
+  }
+
+  await run(0, "destroy --keep-running a");
+  assert.equal(installed, ["m1"]);
+});
+
 test("a service that cannot be handed back runs on in the cluster", async ({
   cluster,
   write,

@@ -9,6 +9,10 @@ is_changed='' running=()
 print_block() {
   printf '%s\n' '# A Flotilla cluster has adopted this unit, and starts it on the machine that has its data.' '[Unit]' \
     "ConditionPathExists=$run/only-the-cluster-starts-this-unit"
+  [[ $unit == *.service ]] || return 0
+  # A process that outlived the stop would write to the original files while the cluster's service uses their copy.
+  printf '%s\n' '[Service]' SendSIGKILL=yes
+  [[ $(systemctl show -P KillMode -- "$unit") != @(process|none) ]] || echo KillMode=control-group
 }
 
 for unit; do
@@ -18,6 +22,8 @@ for unit; do
     durable_write "$block" print_block
     sync -d "$blocks" "${blocks%/*}" "${blocks%/*/*}"
     is_changed=yes
+  # An earlier run may have been interrupted.
+  elif [ "$(systemctl show -P NeedDaemonReload -- "$unit")" = yes ]; then is_changed=yes
   fi
   mkdir -p "$links"
   ln -sfn "../$unit" "$links/$unit"
@@ -29,7 +35,7 @@ done
   # hand-back.sh releases a unit only when its data are in place.
   if [[ " $* " == *" $unit "* ]] || compgen -G "$kept/leaving/*/names/$unit" >/dev/null; then continue; fi
   disable_and_unblock "$unit"
-  is_changed=yes
+  [ -e "$blocks/$unit.d/zz-flotilla.conf" ] || is_changed=yes
 done
 
 [ -z "$is_changed" ] || systemctl daemon-reload

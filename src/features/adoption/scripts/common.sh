@@ -10,8 +10,9 @@ blocks=/usr/local/lib/systemd/system
 # The scripts of a package start only enabled units. A link in this directory counts as that, although nothing starts the target.
 links=$units/flotilla-adopted.target.wants
 
+# fail [CODE] MESSAGE. The functions of layout.sh give a code.
 fail() {
-  echo "$1" >&2
+  echo "${!#}" >&2
   exit 1
 }
 
@@ -42,8 +43,18 @@ unblock() {
   [ ! -d "$blocks/$1.d" ] || rmdir --ignore-fail-on-non-empty "$blocks/$1.d"
 }
 
+# Whether a generator or a package has enabled the unit, as for Debian's PostgreSQL clusters. `systemctl disable` leaves such links.
+cannot_be_disabled() {
+  local path
+  for path in "${units%/*}"/generator*/*.{wants,requires} {/usr/local,/usr,}/lib/systemd/system/*.{wants,requires}; do
+    [ ! -e "$path/$1" ] || return 0
+  done
+  return 1
+}
+
 # The service's data are not on this machine, or not at their path. If it stayed enabled, the next boot would start it without them.
 disable_and_unblock() {
   if packaged_file "$1" >/dev/null; then systemctl -q --no-reload disable -- "$1" && sync -f $etc || return; fi
+  ! cannot_be_disabled "$1" || return 0
   unblock "$1"
 }

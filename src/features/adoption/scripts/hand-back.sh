@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # marker.sh, common.sh and keep.sh precede this script.
+# shellcheck shell=bash disable=SC2154 # marker.sh, layout.sh, common.sh and keep.sh precede this script.
 # The steps with which units leave a running cluster, and stay on this machine. Each can be repeated.
 #
 #   hand-back.sh check|stage MODE:UNIT...   MODE is `launched` or `loaded`. `ran` marks a service whose dataset has its newest data.
@@ -14,8 +14,16 @@ has_run() { [[ $entries == *" ran:$unit "* ]]; }
 # The cluster may delete a dataset, and a synchronous volume goes with it. The service therefore gets plain directories.
 needs_copy() { [ -d "$1$2" ] && { has_run || is_in_dataset "$1" "$2"; }; }
 
+# expect_copyable DATASET PATH... Without its pool or volume, the service would start empty. A failed adoption may have no dataset.
+expect_copyable() {
+  local path
+  [[ $verb == undo || $# == 1 || -d $1 ]] || ! has_run || fail "the data of $unit are in $1, which is missing: start the service first"
+  for path in "${@:2}"; do expect_no_link "$path"; done
+}
+
 expect_room() {
   local dataset=$1 path parent bytes=0 free
+  expect_copyable "$@"
   shift
   for path; do
     needs_copy "$dataset" "$path" || continue
@@ -29,6 +37,7 @@ expect_room() {
 
 keep_data() {
   local dataset=$1 path
+  expect_copyable "$@"
   shift
   for path; do
     needs_copy "$dataset" "$path" || continue

@@ -21,6 +21,14 @@ const common = (): string =>
 /** The functions with which a script turns units of the cluster into units of the machine. */
 export const keepingScript = (): string => common() + shellScript("features/adoption/scripts/keep.sh");
 
+export const blockScript = (): string => common() + shellScript("features/adoption/scripts/block.sh");
+
+export const handBackScript = (): string =>
+  shellScript("features/datasets/scripts/marker.sh") +
+  shellScript("features/datasets/scripts/layout.sh") +
+  keepingScript() +
+  shellScript("features/adoption/scripts/hand-back.sh");
+
 /** The time that a service has to stop or start, or that its data may take to be copied. */
 export const HAND_OVER_MS = 3_600_000;
 
@@ -97,14 +105,7 @@ export async function readPackagedUnits(
 }
 
 const handBack = (connection: Connection, args: readonly string[]): Promise<string[]> =>
-  linesOf(
-    connection,
-    shellScript("features/datasets/scripts/marker.sh") +
-      keepingScript() +
-      shellScript("features/adoption/scripts/hand-back.sh"),
-    args,
-    HAND_OVER_MS,
-  );
+  linesOf(connection, handBackScript(), args, HAND_OVER_MS);
 
 function operations(bind: BindOperation) {
   /** The units that have been blocked over this connection. */
@@ -117,9 +118,8 @@ function operations(bind: BindOperation) {
   const block = async (connection: Connection, verb: "add" | "only", names: readonly string[]) => {
     if (isDone(verb, names)) return [];
 
-    const text = common() + shellScript("features/adoption/scripts/block.sh");
     blocked = verb === "add" ? blocked : blocked.filter((name) => names.includes(name));
-    const stopped = await linesOf(connection, text, [verb, ...names], HAND_OVER_MS);
+    const stopped = await linesOf(connection, blockScript(), [verb, ...names], HAND_OVER_MS);
     blocked = [...new Set([...blocked, ...names])];
     return stopped;
   };

@@ -17,9 +17,10 @@ is_in_dataset() { [[ $2 -ef $1$2 || -z $(ls -A "$2" 2>/dev/null) ]]; }
 
 # with_data UNIT COMMAND calls the command with the unit's dataset and the paths that are mounted from it.
 with_data() {
-  local BACKUP_DIRECTORY='' BACKUP_MOUNTS=''
+  local BACKUP_DIRECTORY='' BACKUP_MOUNTS='' environment
   [ -e "$units/flotilla-restore@$1" ] || return 0
-  eval "local $(systemctl show -P Environment -- "flotilla-restore@$1") paths"
+  environment=$(systemctl show -P Environment -- "flotilla-restore@$1")
+  eval "local $environment paths"
   IFS=: read -ra paths <<<"$BACKUP_MOUNTS"
   "$2" "$BACKUP_DIRECTORY" "${paths[@]}"
 }
@@ -41,6 +42,9 @@ print_drop_ins() {
   done
 }
 
+# uses_attached_files UNIT DROP_INS. A drop-in usually writes their directory with %t, and one file may name another.
+uses_attached_files() { grep -rqsF --exclude='flotilla-*.sh' "/${files##*/}/" "$2" "$files/$1"; }
+
 # stage_unit launched|loaded|primary UNIT. An adopted unit goes back to its package's file, which updates then reach.
 stage_unit() {
   local mode=$1 unit=$2 own=$staged/units/$2.d path
@@ -57,7 +61,7 @@ stage_unit() {
   } >"$own/zz-flotilla-kept.conf"
   rm -rf "${kept:?}/files/$unit" "$kept/files/$unit.upstreams"
   # In the cluster, units started only after their files were pushed over a working network. At boot they have to wait.
-  if ! is_adopted "$unit" || grep -qF "$files/" "$own/zz-flotilla-kept.conf"; then
+  if ! is_adopted "$unit" || uses_attached_files "$unit" "$own"; then
     for path in "$files/$unit" "$files/$unit.upstreams"; do [ ! -e "$path" ] || cp -a "$path" "$kept"/files; done
     {
       [ ! -e "$files/$unit" ] || echo After=flotilla-kept.service
