@@ -2,9 +2,10 @@ import "../../member-features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { type Local, localRoutes } from "../../../src/api/routes/local.ts";
+import { systemClock } from "../../../src/util/clock.ts";
 import { routes as leaders } from "../leader-routes.ts";
 
-const routes = [...leaders, ...localRoutes({} as Local, leaders)];
+const routes = [...leaders, ...localRoutes({ clock: systemClock } as Local, leaders)];
 
 /** Who may ask what: one line a route, so that a change of it is seen. */
 const table = `
@@ -14,6 +15,9 @@ operate  POST   /v1/desired
 operate  POST   /v1/restart
 operate  POST   /v1/destroy
 operate  POST   /v1/move
+operate  POST   /v1/packaged-units
+operate  POST   /v1/hand-back
+operate  POST   /v1/hand-back/check
 operate  POST   /v1/status
 operate  GET    /v1/journal
 operate  GET    /v1/logs
