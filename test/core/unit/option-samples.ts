@@ -21,6 +21,7 @@ export const samples = {
   CPU: [plain, "1", "2"],
   File: [plain, "a", "b", "a:0644"],
   Secret: [plain, "a", "b", "a"],
+  ReloadOnChange: [service("[Service]\nExecReload=/bin/true\n[X-Flotilla]\n"), ...flags],
   Port: [plain, "dns:53", "dns:53/udp", "DNS:54/tcp"],
   OnFailure: [plain, "stay", "move"],
   OnFailureLimit: [plain, "1", "2"],

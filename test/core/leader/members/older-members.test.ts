@@ -59,7 +59,7 @@ test("what it does not know is refused, and the refusal says until when", async 
   const needs = `storage format ${formats.max}, but the cluster uses format ${floorFormat}`;
   assert.match(answer.message, `${needs} until every member is upgraded`);
   assert.throws(
-    () => checkUnit({ flotilla: { format: formats.max } }, undefined, floorFormat),
+    () => checkUnit({ flotilla: { format: formats.max }, attachments: [] }, undefined, floorFormat),
     new RegExp(needs),
   );
   assert.ok(newest() <= floorFormat);
