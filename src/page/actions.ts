@@ -17,7 +17,7 @@ import { includes, type Role } from "../core/cluster/credentials.ts";
 import { isProject } from "../features/containers/decisions/project-units.ts";
 import { drain, undrain } from "../features/maintenance/commands/machine.ts";
 import type { Address } from "./address.ts";
-import { ask, fetched, type Question } from "./dialog.ts";
+import { ask, fetched, keepOnly, type Question } from "./dialog.ts";
 import { sortMachines } from "./overview.ts";
 import { type Children, h } from "./pieces.ts";
 import type { Live } from "./requests.ts";
@@ -33,17 +33,19 @@ export interface ViewContext {
 
 export const may = ({ live }: ViewContext, role: Role): boolean => includes(live.role, role);
 
-const buttons = (context: ViewContext, questions: readonly (Question | false)[]): VNode | null =>
-  may(context, "operate") && context.live.isCurrent
-    ? h(
-        "div",
-        { class: "actions", key: "actions" },
-        questions.map(
-          (one) =>
-            one && h("button", { key: one.button, onclick: () => ask(one, context.redraw) }, one.button),
-        ),
-      )
-    : null;
+function buttons(context: ViewContext, basis: string, all: readonly (Question | false)[]): VNode | null {
+  if (!may(context, "operate") || !context.live.isCurrent) return null;
+
+  const questions = all.flatMap((one) => (one ? { ...one, basis } : []));
+  keepOnly(questions);
+  return h(
+    "div",
+    { class: "actions", key: "actions" },
+    questions.map((one) =>
+      h("button", { key: one.button, onclick: () => ask(one, context.redraw) }, one.button),
+    ),
+  );
+}
 
 const waiting = { block: true };
 
@@ -60,7 +62,7 @@ export function unitActions(
   const subject = isProject(unit) ? "The project's containers" : "The unit";
   const whole = [unit, ...members].filter((one) => !one.partOf);
 
-  return buttons(context, [
+  return buttons(context, unit.hash + where, [
     whole.some((one) => one.desired !== "launched") && {
       title: `Start ${name}?`,
       what: () =>
@@ -136,7 +138,7 @@ function companions(context: ViewContext, name: string): Children {
 export function machineActions(context: ViewContext, machine: MachineView): VNode | null {
   const called = callMachine(machine);
 
-  return buttons(context, [
+  return buttons(context, "", [
     machine.drain === null
       ? {
           title: `Drain ${called}?`,

@@ -14,6 +14,8 @@ export interface Question {
   /** Called on each redraw, because it may show data that is still being fetched. */
   readonly what: () => Children;
   readonly button: string;
+  /** What the question takes for granted, such as the unit's machine. */
+  readonly basis?: string;
   readonly run: (session: Session) => Promise<unknown>;
 }
 
@@ -37,6 +39,16 @@ export function ask(question: Question, redrawAll: () => void): void {
   redraw = redrawAll;
   if (dialogs.size === 0) dialogs.add({ ...question, state: "asked", lines: [] });
   redraw();
+}
+
+/** Withdraws an open question that the page would no longer ask, as when somebody else has moved the unit. */
+export function keepOnly(questions: readonly Question[]): void {
+  const [action] = dialogs;
+  if (action?.state !== "asked") return;
+  if (questions.some(({ title, basis }) => title === action.title && basis === action.basis)) return;
+
+  action.state = "over";
+  action.problem = "It has changed meanwhile, so nothing was done.";
 }
 
 export function closeDialog(action = [...dialogs][0]): void {

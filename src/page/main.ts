@@ -100,7 +100,7 @@ function drawPage(): void {
       live.state === "live" || live.state === "lost" ? verdictOf(context).words : "",
     ),
     h("p", { key: "done", class: "done", role: "status" }, lastChanges()),
-    dialog(),
+    live.state === "refused" ? null : dialog(),
   );
 
   settleLog();
@@ -235,7 +235,8 @@ addEventListener(
 
 document.addEventListener("visibilitychange", () => (document.hidden ? closeLog() : redraw()));
 
-// A page in the back-forward cache misses changes.
+// A page in the back-forward cache would hold its connections, and misses changes.
+addEventListener("pagehide", () => live.end());
 addEventListener("pageshow", ({ persisted }) => persisted && connectWith(knownToken()));
 setInterval(() => document.hidden || redraw(), CLOCK_MS);
 connectWith(takeTokenFromAddress() ?? knownToken());

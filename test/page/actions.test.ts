@@ -146,6 +146,18 @@ for (const [absence, simulation] of Object.entries({
   });
 }
 
+test("a question is withdrawn when somebody else moves its unit", async () => {
+  await cluster.start({ "taken.service": service });
+  await visit("taken.service");
+  await press(".actions", "Move");
+  await shows("dialog[open]", /will stop on/);
+
+  const other = otherOf("taken.service");
+  await cluster.requests.move("taken.service", other, "move-taken");
+  await shows("dialog .problem", /changed meanwhile/);
+  assert.is(await browser.run(`document.querySelector("dialog .main")`), null);
+});
+
 test("a late failure waits until another unit's dialog is closed", async () => {
   await cluster.start({ "slow.service": service, "other.service": service });
   const timer = new EventTarget();
