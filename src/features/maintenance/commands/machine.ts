@@ -145,7 +145,8 @@ const howToEnd = ({ name, address }: MachineView): string =>
 
 function incomplete(machine: MachineView, { stuck }: State, units: readonly UnitView[]): FlotillaError {
   const lines = stuck.map(({ unit, reason }) => `\n  ${unit}: ${reason.replaceAll("\n", "\n  ")}`);
-  const names = units.filter(({ partOf }) => partOf === undefined).map(({ name }) => name);
+  const derived = new Set(units.filter(({ partOf }) => partOf !== undefined).map(({ name }) => name));
+  const names = stuck.map(({ unit }) => unit).filter((unit) => !derived.has(unit));
   const which = `${stuck.length} unit${stuck.length === 1 ? "" : "s"}`;
   return new FlotillaError(
     "drain-incomplete",
