@@ -1,5 +1,6 @@
 import * as assert from "uvu/assert";
-import type { PackagedCopy } from "../../../src/features/adoption/scripts/hooks.ts";
+import { parseUnit } from "../../../src/core/unit/unit.ts";
+import { type PackagedCopy, withoutPidFile } from "../../../src/features/adoption/scripts/hooks.ts";
 import { workspaceSuite } from "../../cli/workspace.ts";
 
 const test = workspaceSuite("adoption");
@@ -244,6 +245,18 @@ test("a service that cannot be handed back runs on in the cluster", async ({
 
   assert.match(await run(null, "destroy --keep-running a b"), /starts again.*the disk is full/s);
   assert.equal([units.get("a.service").desired, units.get("b.service").desired], ["launched", "launched"]);
+});
+
+test("the cluster's ExecStartPost= does not make systemd wait for a PID file that it would ignore", () => {
+  const linesFor = (more: string) =>
+    withoutPidFile(parseUnit("broker.service", `${text}${more}\n`, "broker.service"));
+  assert.equal(linesFor("Type=notify\nPIDFile=/run/a.pid"), ["PIDFile=", 'Environment="PIDFILE=/run/a.pid"']);
+  for (const more of [
+    "Type=notify",
+    "Type=forking\nPIDFile=/run/a.pid",
+    "PIDFile=/run/a.pid\nExecStartPost=/bin/true",
+  ])
+    assert.equal(linesFor(more), []);
 });
 
 test.run();
