@@ -140,7 +140,7 @@ test("a missing package, an alias and an unreadable machine are refused", async 
   );
 });
 
-test("a machine's drop-in becomes a part of the unit, or has to be copied", async ({
+test("a package's drop-in becomes a part of the unit, and the administrator's has to be moved", async ({
   cluster,
   write,
   run,
@@ -153,12 +153,14 @@ test("a machine's drop-in becomes a part of the unit, or has to be copied", asyn
   const own = { path: "/etc/systemd/system/broker.service.d/override.conf", text: "[Service]\nNice=5\n" };
   install(cluster, { m1: [copy({ dropIns: [vendor, own] })], m2: [copy({ dropIns: [vendor] })] });
   write(directory);
-  assert.match(await run(1, "apply d"), /override.conf on m1.*copy such a drop-in into broker.service.d/s);
-
-  write({ "d/broker.service.d/override.conf": "[Service]\nNice=6\n" });
-  assert.match(await run(1, "apply d"), /override.conf on m1.* would override this drop-in/);
+  const refusal = /override.conf on m1.*copy them into broker.service.d.*then delete them/s;
+  assert.match(await run(1, "apply d"), refusal);
 
   write({ "d/broker.service.d/override.conf": own.text });
+  assert.match(await run(1, "apply d"), refusal);
+  assert.is(units.size, 0);
+
+  install(cluster, { m1: [copy({ dropIns: [vendor] })], m2: [copy({ dropIns: [vendor] })] });
   await run(0, "apply d");
   assert.equal(
     units.get("broker.service").files.map(({ name }) => name),
@@ -257,6 +259,21 @@ test("the cluster's ExecStartPost= does not make systemd wait for a PID file tha
     "PIDFile=/run/a.pid\nExecStartPost=/bin/true",
   ])
     assert.equal(linesFor(more), []);
+});
+
+test("a running service is not adopted onto another machine", async ({ cluster, write, run, units }) => {
+  install(cluster, { m1: [copy({ isRunning: true })], m2: [copy()] });
+  write({ "e/peer.service": `${text}[X-Fleet]\nMachineID=m2\n` });
+  await run(0, "apply e");
+
+  for (const line of ["MachineID=m2", "MachineOf=peer.service"]) {
+    write({ "d/broker.service.d/cluster.conf": `[X-Fleet]\n${line}\n` });
+    assert.match(await run(1, "apply d --adopt"), /runs on m1.*where the cluster could not run it/);
+    assert.not(units.has("broker.service"));
+  }
+
+  write({ "d/broker.service.d/cluster.conf": "[X-Fleet]\nMachineID=m1\n" });
+  await run(0, "apply d --adopt");
 });
 
 test.run();

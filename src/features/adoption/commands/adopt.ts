@@ -1,10 +1,12 @@
 // The part of `apply` that concerns services which already run from their package. It says what would happen to them,
 // asks for consent, and gives them back if they fail in the cluster. The leader stops them: see ../controller.ts.
 
+import type { Client } from "../../../api/client/client.ts";
 import { confirm, tell } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import type { Candidate } from "../../../cli/units/resolve.ts";
 import { judge } from "../../../cli/units/verdict.ts";
+import type { Catalog } from "../../../core/schedule/catalog.ts";
 import { admits } from "../../../core/schedule/fleet-rules.ts";
 import { isPackaged } from "../../../core/unit/packaged.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
@@ -12,7 +14,7 @@ import { isBelow } from "../../../core/unit/values.ts";
 import { FlotillaError } from "../../../util/error.ts";
 import type { MachineWithPackages } from "../routes.ts";
 import { handBack } from "./hand-back.ts";
-import { callAll, copyOn, readMachines } from "./packaged-units.ts";
+import { callAll, copyOn, isOwnDropIn, readMachines } from "./packaged-units.ts";
 
 /** A unit of a package that the cluster is about to take over. */
 export interface Adoption {
@@ -28,8 +30,12 @@ export interface Adoption {
 
 const isInUse = ({ running, enabled }: Adoption): boolean => running.length + enabled.length > 0;
 
-/** The adoptions among units that are to be loaded or launched. @throws FlotillaError `machine-away` */
-export async function findAdoptions({ client }: Session, changes: readonly Candidate[]): Promise<Adoption[]> {
+/** The adoptions among units that are to be loaded or launched. @throws FlotillaError `machine-away`, `adoption-refused` */
+export async function findAdoptions(
+  { client }: Session,
+  changes: readonly Candidate[],
+  catalog: Catalog,
+): Promise<Adoption[]> {
   const coming = changes.filter(
     ({ local, known }) => isPackaged(local?.unit) && !(isPackaged(known) && known?.desired !== "inactive"),
   );
@@ -48,7 +54,7 @@ export async function findAdoptions({ client }: Session, changes: readonly Candi
     );
   }
 
-  return coming.map(({ name, known, local }) => {
+  const adoptions = coming.map(({ name, known, local }) => {
     const running = machines.filter((machine) => copyOn(machine, name)?.isRunning);
     const enabled = machines.filter(
       (machine) => copyOn(machine, name)?.isEnabled && !running.includes(machine),
@@ -62,6 +68,61 @@ export async function findAdoptions({ client }: Session, changes: readonly Candi
       warning: local && describeLocalSettings(local.unit, machines),
     };
   });
+
+  for (const adoption of adoptions) {
+    const group = catalog.group(adoption.name).flatMap((name) => catalog.get(name) ?? []);
+    const hosts = machines.filter((host) =>
+      group.every(({ fleet }) => admits({ ...host.machine, ...host }, fleet)),
+    );
+    await refuseMove(client, adoption, group, hosts);
+    refuseOwnDropIns(adoption.name, hosts);
+  }
+
+  return adoptions;
+}
+
+/** On another machine, the service would start without its data. */
+async function refuseMove(
+  client: Client,
+  { name, running }: Adoption,
+  group: readonly Unit[],
+  hosts: readonly MachineWithPackages[],
+): Promise<void> {
+  if (running.length === 0) return;
+
+  const names = group
+    .flatMap((unit) => [unit.name, ...unit.fleet.machineOf])
+    .filter((other) => other !== name);
+  const peers = names.length === 0 ? [] : (await client.units({ names: [...new Set(names)] })).units;
+  const mayStay = (host: MachineWithPackages): boolean =>
+    hosts.includes(host) && peers.every(({ machine }) => !machine || machine.id === host.machine.id);
+  if (running.some(mayStay)) return;
+
+  throw new FlotillaError(
+    "adoption-refused",
+    `${name} runs on ${callAll(running)}, where the cluster could not run it`,
+    {
+      hint: "nothing was changed; allow that machine in MachineID=, MachineMetadata= and MachineOf=, also of the units that run with it; after the adoption, flotillactl move takes the data along",
+    },
+  );
+}
+
+/** Such a drop-in outranks the cluster's, so an exclusive unit would not start there. */
+function refuseOwnDropIns(name: string, hosts: readonly MachineWithPackages[]): void {
+  const found = hosts.flatMap((host) =>
+    (copyOn(host, name)?.dropIns ?? [])
+      .filter(isOwnDropIn)
+      .map(({ path }) => `${path} on ${callAll([host])}`),
+  );
+  if (found.length === 0) return;
+
+  throw new FlotillaError(
+    "adoption-refused",
+    `${name} has drop-ins that would not follow it: ${found.join("; ")}`,
+    {
+      hint: `nothing was changed; copy them into ${name}.d in the directory, then delete them on the machine and run systemctl daemon-reload there; the service keeps running`,
+    },
+  );
 }
 
 export const describeAdoptions = (adoptions: readonly Adoption[]): string[] =>

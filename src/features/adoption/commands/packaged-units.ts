@@ -1,5 +1,5 @@
 // A directory may have drop-ins without their unit file. This file then takes the unit from the package on the
-// machines, with the drop-ins that they have for it, and with the sockets and timers that start it. It refuses whatever
+// machines, with the drop-ins that packages add to it, and with the sockets and timers that start it. It refuses whatever
 // would make the service differ between machines. Start at `takePackagedUnits`.
 
 import { basename, dirname, join } from "node:path";
@@ -111,27 +111,15 @@ interface Definition {
   readonly dropIns: readonly GivenFile[];
 }
 
-/** The unit as a machine has it, without the drop-ins that the directory replaces. */
-function definitionOn(
-  host: MachineWithPackages,
-  copy: PackagedUnit,
-  { path, files }: LoneDropIns,
-): Definition {
-  const effective = new Map(copy.dropIns.map((dropIn) => [basename(dropIn.path), dropIn]));
-  for (const { name, text } of files) {
-    const other = effective.get(name);
-    effective.delete(name);
-    if (!other?.path.startsWith("/etc/") || other.text === text) continue;
+/** Whether a drop-in is the administrator's, and not a package's. */
+export const isOwnDropIn = ({ path }: PackagedUnit["dropIns"][number]): boolean => path.startsWith("/etc/");
 
-    throw new FlotillaError(
-      "package-differs",
-      `${other.path} on ${callAll([host])} would override this drop-in`,
-      {
-        at: `${path}.d/${name}`,
-        hint: "remove that file and run systemctl daemon-reload there, or give this one another name",
-      },
-    );
-  }
+/** The unit as a machine's packages have it, without the drop-ins that the directory replaces. */
+function definitionOf(copy: PackagedUnit, { files }: LoneDropIns): Definition {
+  const effective = new Map(
+    copy.dropIns.filter((one) => !isOwnDropIn(one)).map((one) => [basename(one.path), one]),
+  );
+  for (const { name } of files) effective.delete(name);
 
   const dropIns = [...effective].map(([name, { text }]): GivenFile => ({ kind: "drop-in", name, text }));
   return { text: asPackaged(copy.text), dropIns: dropIns.sort((a, b) => (a.name < b.name ? -1 : 1)) };
@@ -160,15 +148,11 @@ function chooseDefinition(
     );
   }
 
-  const variants = new Map<
-    string,
-    { definition: Definition; copy: PackagedUnit; hosts: MachineWithPackages[] }
-  >();
+  const variants = new Map<string, { definition: Definition; hosts: MachineWithPackages[] }>();
   for (const host of hosts) {
-    const copy = copyOn(host, name) ?? sample;
-    const definition = definitionOn(host, copy, lone);
+    const definition = definitionOf(copyOn(host, name) ?? sample, lone);
     const key = JSON.stringify(definition);
-    variants.set(key, { definition, copy, hosts: [...(variants.get(key)?.hosts ?? []), host] });
+    variants.set(key, { definition, hosts: [...(variants.get(key)?.hosts ?? []), host] });
   }
 
   const all = [...variants.values()];
@@ -182,23 +166,8 @@ function chooseDefinition(
 
   if (all.length === 1) return first.definition;
 
-  const isCommon = (dropIn: PackagedUnit["dropIns"][number]): boolean =>
-    lone.files.some((file) => file.name === basename(dropIn.path)) ||
-    all.every(({ copy }) =>
-      copy.dropIns.some(({ path, text }) => path === dropIn.path && text === dropIn.text),
-    );
-
-  const local = all.flatMap(({ copy, hosts }) =>
-    copy.dropIns
-      .filter((one) => one.path.startsWith("/etc/") && !isCommon(one))
-      .map(({ path }) => `${path} on ${callAll(hosts)}`),
-  );
-
-  const message = `the machines have different copies of ${name}: ${local.length > 0 ? local.join("; ") : all.map(({ hosts }) => `one on ${callAll(hosts)}`).join("; ")}`;
-  const hint =
-    local.length > 0
-      ? `copy such a drop-in into ${basename(at)}, so that it follows the service, or remove it`
-      : `install the same version of ${sample.package || "the package"} on all of them`;
+  const message = `the machines have different copies of ${name}: ${all.map(({ hosts }) => `one on ${callAll(hosts)}`).join("; ")}`;
+  const hint = `install the same version of ${sample.package || "the package"} on all of them`;
 
   const unchanged = all.find(
     ({ definition: { text, dropIns } }) =>

@@ -25,6 +25,7 @@ import type { Plan } from "./plan.ts";
 import { requestsOf } from "./planned-requests.ts";
 import { type BlockedRemoval, blockedRemovals, type PruneConsent } from "./prune-guards.ts";
 import { type Stage, stagesOf } from "./stages.ts";
+import { catalogOf } from "./succession.ts";
 import type { DirectorySurvey } from "./survey.ts";
 
 export interface Review extends DirectorySurvey {
@@ -78,6 +79,7 @@ export async function review(
     adoptions = await findAdoptions(
       session,
       plan.changes.filter(({ desired }) => desired !== "inactive"),
+      catalogOf(all),
     );
     warnings.push(...adoptions.flatMap(({ warning }) => (warning ? { at: null, message: warning } : [])));
     await refuseMissedRenames(client, plan);
