@@ -2,7 +2,9 @@
 // installed, so that no service is enabled while the cluster could still start it. A repeated request finds the staged
 // units, and finishes the work.
 
+import pLimit from "p-limit";
 import { callByAddress } from "../../core/cluster/machine-names.ts";
+import type { MachineRecord } from "../../core/cluster/state.ts";
 import type { Leader } from "../../core/leader/leader.ts";
 import { resultOf } from "../../core/leader/propose.ts";
 import {
@@ -14,7 +16,7 @@ import { unlessAborted } from "../../core/leader/watchers.ts";
 import { isOurs, isRunning } from "../../core/reconcile/plan.ts";
 import { isPart } from "../../core/unit/unit.ts";
 import { sleep } from "../../util/clock.ts";
-import { FlotillaError } from "../../util/error.ts";
+import { describeError, FlotillaError } from "../../util/error.ts";
 import { linkTo } from "../datasets/controller/link.ts";
 import { derivedNames, isDerived } from "../datasets/options/data.ts";
 import { leavingWith } from "./decisions.ts";
@@ -102,16 +104,30 @@ export async function stageAndDestroy(
     }
   };
 
+  // The original must run again, even if a machine without it or its data fails. That machine later disables its own unit.
+  const needed = [
+    ...shares.filter(({ launched }) => launched.length > 0).map(({ machine }) => machine),
+    ...names.flatMap((name) => [view.homeOf(name), view.state.newestData.get(name)?.machine]),
+  ];
+
+  const tryOn = (machine: string, work: () => Promise<unknown>): Promise<unknown> =>
+    work().catch((error) => {
+      if (verb !== "undo" || needed.includes(machine)) throw error;
+      leader.log("warning", `the adoption was not undone: ${describeError(error)}`, { machine });
+    });
+
   try {
     expectStopped();
 
     // An interrupted run may have staged the units on a machine that they have left since. That would start them too.
     await Promise.all(
-      [...view.state.machines.keys()].map((id) => controllers.get(id)?.link?.handBack(["discard", ...names])),
+      [...view.state.machines.keys()].map((id) => tryOn(id, async () => controllers.get(id)?.link?.handBack(["discard", ...names]))),
     );
 
-    for (const share of shares)
-      await linkTo(leader, share.machine).handBack([verb, ...entriesOf(leader, share)]);
+    for (const share of shares) {
+      await tryOn(share.machine, async () => linkTo(leader, share.machine).handBack([verb, ...entriesOf(leader, share)]));
+    }
+
     expectStopped();
   } catch (error) {
     await Promise.allSettled(
@@ -132,15 +148,12 @@ export async function installStaged(
   signal: AbortSignal,
 ): Promise<Omit<Share, "launched">[]> {
   const { view, controllers, clock } = leader;
-  const found = await Promise.all(
-    [...view.state.machines.values()].map(async (machine) => ({
-      machine,
-      names: (await controllers.get(machine.id)?.link?.handBack(["find", ...given])) ?? [],
-    })),
-  );
+  const inTurn = pLimit(1);
 
-  const staged = found.filter(({ names }) => names.length > 0);
-  for (const { machine, names } of staged) {
+  const installOn = async (machine: MachineRecord): Promise<Omit<Share, "launched">[]> => {
+    const names = (await controllers.get(machine.id)?.link?.handBack(["find", ...given])) ?? [];
+    if (names.length === 0) return [];
+
     const isInstalled = (name: string): boolean => {
       const units = controllers.get(machine.id)?.units;
       if (!units) throw new FlotillaError("machine-away", `${callByAddress(machine)} is not connected`);
@@ -152,12 +165,20 @@ export async function installStaged(
     while (all.some(isInstalled)) await unlessAborted(signal, sleep(clock, POLL_MS));
 
     // Otherwise `data delete` would offer the files of a running service, and another adoption would prefer older ones.
-    for (const unit of names.filter((name) => view.state.newestData.has(name))) {
-      resultOf(await leader.propose({ kind: "forget-dataset", unit }));
-    }
+    await inTurn(async () => {
+      for (const unit of names.filter((name) => view.state.newestData.has(name))) {
+        resultOf(await leader.propose({ kind: "forget-dataset", unit }));
+      }
+    });
 
     await linkTo(leader, machine.id).handBack(["install", ...names]);
-  }
+    return [{ machine: machine.id, names }];
+  };
 
-  return staged.map(({ machine, names }) => ({ machine: machine.id, names }));
+  // A machine that fails must not keep the service down on another one.
+  const results = await Promise.allSettled([...view.state.machines.values()].map(installOn));
+  return results.flatMap((result) => {
+    if (result.status === "rejected") throw result.reason;
+    return result.value;
+  });
 }

@@ -276,4 +276,35 @@ test("a running service is not adopted onto another machine", async ({ cluster, 
   await run(0, "apply d --adopt");
 });
 
+for (const [id, verb, outcome] of [
+  ["m1", "undo", "runs again on m2"],
+  ["m1", "find", "runs again on m2"],
+  ["m1", "install", "runs again on m2"],
+  ["m2", "install", "is down on m2"],
+] as const) {
+  test(`if ${id} fails at "${verb}" in an undo, the original ${outcome}`, async ({ cluster, write, run }) => {
+    const original = copy({ isRunning: true });
+    install(cluster, { m1: [copy()], m2: [original] });
+    const staged = new Set<string>();
+
+    for (const [machine, { link, become }] of Object.entries<{ link; become }>(cluster.machines)) {
+      link.start = async (unit) => {
+        original.isRunning = false;
+        become(unit, "failed");
+        return "failed";
+      };
+
+      link.handBack = async ([step]) => {
+        if (machine === id && step === verb) throw new Error("the connection is lost");
+        if (step === "undo") staged.add(machine);
+        if (step === "install" && machine === "m2") original.isRunning = true;
+        return step === "find" && staged.has(machine) ? ["broker.service"] : [];
+      };
+    }
+
+    write({ "d/broker.service.d/cluster.conf": "[X-Fleet]\nMachineID=m2\n" });
+    assert.match(await run(1, "apply d --adopt"), `package's broker.service ${outcome}`);
+  });
+}
+
 test.run();

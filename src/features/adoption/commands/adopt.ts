@@ -2,7 +2,7 @@
 // asks for consent, and gives them back if they fail in the cluster. The leader stops them: see ../controller.ts.
 
 import type { Client } from "../../../api/client/client.ts";
-import { confirm, tell } from "../../../cli/output/terminal.ts";
+import { confirm, tell, tellError } from "../../../cli/output/terminal.ts";
 import type { Session } from "../../../cli/session.ts";
 import type { Candidate } from "../../../cli/units/resolve.ts";
 import { judge } from "../../../cli/units/verdict.ts";
@@ -11,7 +11,7 @@ import { admits } from "../../../core/schedule/fleet-rules.ts";
 import { isPackaged } from "../../../core/unit/packaged.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
-import { FlotillaError } from "../../../util/error.ts";
+import { FlotillaError, hasCode } from "../../../util/error.ts";
 import type { MachineWithPackages } from "../routes.ts";
 import { handBack } from "./hand-back.ts";
 import { callAll, copyOn, isOwnDropIn, readMachines } from "./packaged-units.ts";
@@ -206,7 +206,29 @@ export async function undoFailedAdoptions(
     }));
 
     tell(`Undoing the adoption of ${names.join(", ")}`);
-    await handBack(session, names, shares, { isUndo: true });
-    tell(`The package's ${names.join(", ")} is as it was before`);
+    const kept = await handBack(session, names, shares, { isUndo: true }).catch((error) => {
+      if (hasCode(error, "interrupted")) throw error;
+      tellError(error);
+      return [];
+    });
+
+    if (kept.length === shares.length) tell(`The package's ${names.join(", ")} is as it was before`);
+    else await tellWhatRuns(session.client, group);
   }
+}
+
+/** Reports on an undo that has not succeeded on every machine. */
+async function tellWhatRuns(client: Client, group: readonly Adoption[]): Promise<void> {
+  const names = group.map(({ name }) => name);
+  const now = await readMachines(client, names);
+
+  for (const { name, running } of group) {
+    for (const host of now.filter(({ machine }) => running.some((one) => one.machine.id === machine.id))) {
+      const where = callAll([host]);
+      if (copyOn(host, name)?.isRunning) tell(`The package's ${name} runs again on ${where}`);
+      else tell(`Warning: the package's ${name} ${host.problem ? "may be" : "is"} down on ${where}`);
+    }
+  }
+
+  tell(`Note: the undo did not succeed on every machine; if a service is down, run flotillactl destroy --keep-running ${names.join(" ")} once its machine is reachable, or systemctl start there if the cluster no longer knows it`);
 }
