@@ -23,7 +23,7 @@ const names = z.array(unitName).min(1).max(100);
 const packagedUnit = z.strictObject({
   name: unitName,
   aliasOf: z.string().optional().describe("the unit's real name, if this one is an alias"),
-  text: z.string(),
+  text: z.string().describe("empty for an alias, and for a unit that runs without a package"),
   package: z.string().describe("empty if unknown"),
   isRunning: z.boolean().describe("it runs from the package's file, and not from the cluster's"),
   isEnabled: z.boolean(),
@@ -38,7 +38,7 @@ const machineWithPackages = z.strictObject({
   machine: machineRef,
   metadata: z.record(z.string(), z.string()),
   isWitness: z.boolean(),
-  units: z.array(packagedUnit).describe("a unit that no package provides is left out"),
+  units: z.array(packagedUnit).describe("a unit that no package provides is left out, unless it runs"),
   problem: z.string().optional().describe("why the machine could not be read"),
 });
 

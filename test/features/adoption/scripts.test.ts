@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { blockScript, handBackScript } from "../../../src/features/adoption/scripts/hooks.ts";
+import { blockScript, handBackScript, readScript } from "../../../src/features/adoption/scripts/hooks.ts";
 import { withDurableWrites } from "../../../src/util/shell-script.ts";
 
 let root = "";
@@ -22,7 +22,7 @@ function write(files: Readonly<Record<string, string>>): void {
   }
 }
 
-function run(script: string, ...args: string[]): { status: number | null; stderr: string } {
+function run(script: string, ...args: string[]): { status: number | null; stdout: string; stderr: string } {
   const text = withDurableWrites(script)
     .replace(/^((?:.* )?(?:units|files|run|kept|etc|blocks)=\/.*)$/gm, (line) =>
       line.replaceAll("=/", `=${root}/`),
@@ -120,6 +120,14 @@ test("a unit that cannot be disabled stays blocked", () => {
   fs.rmSync(at(link));
   succeed(blockScript(), "only");
   assert.not(fs.existsSync(at(block)));
+});
+
+test("a machine's own unit is reported while it runs, although no package provides it", () => {
+  write({ "etc/systemd/system/own.service": "" });
+  assert.is(run(readScript(), "own.service").stdout, "");
+
+  write({ "shown/ActiveState,FragmentPath": "ActiveState=active\nFragmentPath=/etc/systemd/system/own.service" });
+  assert.is(run(readScript(), "own.service").stdout, "own.service running\n");
 });
 
 test.run();

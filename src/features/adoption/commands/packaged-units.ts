@@ -90,7 +90,7 @@ export async function takePackagedUnits(
 /** Returns the copy of some machine. */
 function expectPackage(path: string, machines: readonly MachineWithPackages[]): PackagedUnit {
   const name = basename(path);
-  const [copy] = machines.flatMap((machine) => copyOn(machine, name) ?? []);
+  const [copy] = machines.flatMap((machine) => copyOn(machine, name) ?? []).filter(({ text, aliasOf }) => text || aliasOf);
   if (copy && copy.aliasOf === undefined) return copy;
 
   const unread = machines.filter(({ problem }) => problem);
@@ -135,7 +135,7 @@ function chooseDefinition(
 ): Definition {
   const { name } = sample;
   const at = `${lone.path}.d`;
-  const lacking = hosts.filter((host) => !copyOn(host, name));
+  const lacking = hosts.filter((host) => !copyOn(host, name)?.text);
   if (lacking.length > 0) {
     const entry = sample.package ? `"${sample.package}"` : "its package";
     throw new FlotillaError(

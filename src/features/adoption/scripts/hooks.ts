@@ -23,6 +23,8 @@ const common = (): string =>
 /** The functions with which a script turns units of the cluster into units of the machine. */
 export const keepingScript = (): string => common() + shellScript("features/adoption/scripts/keep.sh");
 
+export const readScript = (): string => common() + shellScript("features/adoption/scripts/read.sh");
+
 export const blockScript = (): string => common() + shellScript("features/adoption/scripts/block.sh");
 
 export const handBackScript = (): string =>
@@ -75,7 +77,7 @@ export async function readPackagedUnits(
 ): Promise<PackagedCopy[]> {
   const lines = await linesOf(
     connection,
-    common() + shellScript("features/adoption/scripts/read.sh"),
+    readScript(),
     names,
     20_000,
   );

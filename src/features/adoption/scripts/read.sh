@@ -29,6 +29,8 @@ for unit; do
     echo "$unit alias ${target##*/}"
     continue
   fi
+  # The block would also stop the machine's own unit of this name.
+  ! runs_from_package "$unit" || echo "$unit running"
   [ "$file" != "$etc/$unit" ] || continue
 
   text=$(base64 -w0 "$file")
@@ -37,7 +39,6 @@ for unit; do
   package=$(package_of "$file" 2>/dev/null) || package=''
   echo "$unit package $package"
   [ -z "$package" ] || find_settings "$package" | xargs -rd '\n' sha256sum | while read -r sum path; do echo "$unit setting $sum $path"; done || :
-  ! runs_from_package "$unit" || echo "$unit running"
   ! is_enabled "$unit" || echo "$unit enabled"
 
   # In the order of rising priority. The drop-ins in /run are the cluster's.
