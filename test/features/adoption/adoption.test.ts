@@ -307,4 +307,14 @@ for (const [id, verb, outcome] of [
   });
 }
 
+test("an enabled service runs again without waiting for its socket", async ({ cluster, write, run, units }) => {
+  const socket = copy({ name: "broker.socket", text: "[Socket]\nListenStream=1883\n" });
+  const service = copy({ companions: ["broker.socket"], isRunning: true, isEnabled: true });
+  install(cluster, { m1: [service, socket], m2: [copy(), socket] });
+  write(directory);
+  await run(0, "apply d --adopt");
+  assert.is(units.get("broker.service").desired, "launched");
+  assert.match(await run(0, "apply d --dry-run"), "2 unchanged");
+});
+
 test.run();

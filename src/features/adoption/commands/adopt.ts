@@ -175,6 +175,12 @@ export async function confirmAdoptions(
   });
 }
 
+/** The units that were started at boot. They have to run again, without waiting for their socket or timer. */
+export const enabledAndRunning = (adoptions: readonly Adoption[]): string[] =>
+  adoptions
+    .filter(({ name, running }) => running.some((host) => copyOn(host, name)?.isEnabled))
+    .map(({ name }) => name);
+
 /** Gives the new units that have failed back to their packages, each with the adopted units of its group. */
 export async function undoFailedAdoptions(
   session: Session,

@@ -164,11 +164,11 @@ export const hooks: ScriptHooks = {
     const unit = catalog.get(name);
     if (!unit || !isPackaged(unit)) return {};
 
-    // An upgrade restarts the package's socket, which cannot listen again while its service runs.
+    // A socket cannot begin to listen while its service runs. An upgrade restarts it, and a failover may start both.
     const sockets = [...catalog.wanters(name)].filter(
       (other) => other.endsWith(".socket") && catalog.get(other)?.triggers.includes(name),
     );
-    return { additions: sockets.map((socket) => `PartOf=${socket}`), steps: withoutPidFile(unit) };
+    return { additions: sockets.flatMap((socket) => [`PartOf=${socket}`, `Wants=${socket}`]), steps: withoutPidFile(unit) };
   },
   beforeInstallation: async ({ context: { view }, link }, unit) => {
     const adopted = view.catalog.group(unit).filter((name) => isAdopted(view, name));

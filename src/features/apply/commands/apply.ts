@@ -22,7 +22,7 @@ import { openSession, type Session } from "../../../cli/session.ts";
 import { tellingOtherStops } from "../../../cli/units/other-stops.ts";
 import { closureOf } from "../../../core/schedule/catalog.ts";
 import { FlotillaError, hasCode } from "../../../util/error.ts";
-import { confirmAdoptions, undoFailedAdoptions } from "../../adoption/commands/adopt.ts";
+import { confirmAdoptions, enabledAndRunning, undoFailedAdoptions } from "../../adoption/commands/adopt.ts";
 import { deliverArtifacts } from "../../artifacts/commands/deliver.ts";
 import { rethrowFor } from "../../containers/decisions/compose/hints.ts";
 import { tellFindings } from "../../replica-sets/commands/replica-set.ts";
@@ -133,9 +133,21 @@ async function applySurvey(
   await snapshotBeforeRelease(session, released);
 
   await recordRenderings(session.client, units);
+
+  const executeAndResume = async (): Promise<void> => {
+    await execute(session, plan, stages, timeoutMs, warnings);
+    const idle = enabledAndRunning(adoptions).filter((name) =>
+      plan.changes.some((one) => one.name === name && one.desired === "loaded" && one.whyLoaded),
+    );
+    if (idle.length === 0) return;
+
+    await session.client.desire({ names: idle, desired: "launched" });
+    await reach(session, idle, "launched", timeoutMs);
+  };
+
   await tryEach([
     () => {
-      const work = execute(session, plan, stages, timeoutMs, warnings).catch(async (error) => {
+      const work = executeAndResume().catch(async (error) => {
         // After a timeout, the service may still be importing its data.
         if (exitCodeOf(error) === exitCodes.failed) {
           const { group } = catalogOf(units.map(({ unit }) => unit));
