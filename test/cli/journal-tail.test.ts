@@ -68,6 +68,15 @@ test("after a rollback, the lines are those of the revision that failed", async 
   assert.is(await linesFor("x.service is unhealthy on 192.0.2.1: HTTP 500"), undefined);
 });
 
+test("after a failed reload, the lines are those of that reload", async () => {
+  const failure = ['unknown directive "nonsense"', "Reload failed for x.service - Proxy."];
+  const { name, unit } = shortfall("failed");
+  const undone = { reason: "x.service failed on 192.0.2.1: ExecReload= ended" };
+  const rollback = { name, unit: { ...unit, undone }, verdict: { kind: "undone" } };
+  const words = await journalTails(saying([...failure, "Reloaded x.service - Proxy."].join("\n")), [rollback]);
+  assert.equal(words.get(name), failure);
+});
+
 test("systemd's restarts do not crowd out the program's reason", async () => {
   const reason = "Error: unrecognized directive: heder";
   const failed = "x.service: Failed with result 'exit-code'.";

@@ -71,7 +71,7 @@ async function linesOfLastFailure(
   machine: string,
 ): Promise<readonly string[]> {
   const lines = await lastLinesOf(session, unit, machine);
-  const end = lines.findLastIndex((line) => line.includes(": Failed with result ")) + 1;
+  const end = lines.findLastIndex((line) => /: Failed with result |^Reload failed for /.test(line)) + 1;
   return excerptOf(lines.slice(0, end), unit);
 }
 
