@@ -73,7 +73,9 @@ test("after a failed reload, the lines are those of that reload", async () => {
   const { name, unit } = shortfall("failed");
   const undone = { reason: "x.service failed on 192.0.2.1: ExecReload= ended" };
   const rollback = { name, unit: { ...unit, undone }, verdict: { kind: "undone" } };
-  const words = await journalTails(saying([...failure, "Reloaded x.service - Proxy."].join("\n")), [rollback]);
+  const words = await journalTails(saying([...failure, "Reloaded x.service - Proxy."].join("\n")), [
+    rollback,
+  ]);
   assert.equal(words.get(name), failure);
 });
 

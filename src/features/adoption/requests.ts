@@ -121,11 +121,15 @@ export async function stageAndDestroy(
 
     // An interrupted run may have staged the units on a machine that they have left since. That would start them too.
     await Promise.all(
-      [...view.state.machines.keys()].map((id) => tryOn(id, async () => controllers.get(id)?.link?.handBack(["discard", ...names]))),
+      [...view.state.machines.keys()].map((id) =>
+        tryOn(id, async () => controllers.get(id)?.link?.handBack(["discard", ...names])),
+      ),
     );
 
     for (const share of shares) {
-      await tryOn(share.machine, async () => linkTo(leader, share.machine).handBack([verb, ...entriesOf(leader, share)]));
+      await tryOn(share.machine, async () =>
+        linkTo(leader, share.machine).handBack([verb, ...entriesOf(leader, share)]),
+      );
     }
 
     expectStopped();

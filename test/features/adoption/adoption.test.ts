@@ -307,7 +307,12 @@ for (const [id, verb, outcome] of [
   });
 }
 
-test("an enabled service runs again without waiting for its socket", async ({ cluster, write, run, units }) => {
+test("an enabled service runs again without waiting for its socket", async ({
+  cluster,
+  write,
+  run,
+  units,
+}) => {
   const socket = copy({ name: "broker.socket", text: "[Socket]\nListenStream=1883\n" });
   const service = copy({ companions: ["broker.socket"], isRunning: true, isEnabled: true });
   install(cluster, { m1: [service, socket], m2: [copy(), socket] });

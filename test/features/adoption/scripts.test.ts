@@ -126,7 +126,9 @@ test("a machine's own unit is reported while it runs, although no package provid
   write({ "etc/systemd/system/own.service": "" });
   assert.is(run(readScript(), "own.service").stdout, "");
 
-  write({ "shown/ActiveState,FragmentPath": "ActiveState=active\nFragmentPath=/etc/systemd/system/own.service" });
+  write({
+    "shown/ActiveState,FragmentPath": "ActiveState=active\nFragmentPath=/etc/systemd/system/own.service",
+  });
   assert.is(run(readScript(), "own.service").stdout, "own.service running\n");
 });
 

@@ -236,5 +236,7 @@ async function tellWhatRuns(client: Client, group: readonly Adoption[]): Promise
     }
   }
 
-  tell(`Note: the undo did not succeed on every machine; if a service is down, run flotillactl destroy --keep-running ${names.join(" ")} once its machine is reachable, or systemctl start there if the cluster no longer knows it`);
+  tell(
+    `Note: the undo did not succeed on every machine; if a service is down, run flotillactl destroy --keep-running ${names.join(" ")} once its machine is reachable, or systemctl start there if the cluster no longer knows it`,
+  );
 }

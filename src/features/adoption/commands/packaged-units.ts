@@ -90,7 +90,9 @@ export async function takePackagedUnits(
 /** Returns the copy of some machine. */
 function expectPackage(path: string, machines: readonly MachineWithPackages[]): PackagedUnit {
   const name = basename(path);
-  const [copy] = machines.flatMap((machine) => copyOn(machine, name) ?? []).filter(({ text, aliasOf }) => text || aliasOf);
+  const [copy] = machines
+    .flatMap((machine) => copyOn(machine, name) ?? [])
+    .filter(({ text, aliasOf }) => text || aliasOf);
   if (copy && copy.aliasOf === undefined) return copy;
 
   const unread = machines.filter(({ problem }) => problem);

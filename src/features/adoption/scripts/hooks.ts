@@ -75,12 +75,7 @@ export async function readPackagedUnits(
   connection: Connection,
   names: readonly string[],
 ): Promise<PackagedCopy[]> {
-  const lines = await linesOf(
-    connection,
-    readScript(),
-    names,
-    20_000,
-  );
+  const lines = await linesOf(connection, readScript(), names, 20_000);
   const decode = (base64 = ""): string => Buffer.from(base64, "base64").toString();
 
   return names.flatMap((name) => {
@@ -168,7 +163,10 @@ export const hooks: ScriptHooks = {
     const sockets = [...catalog.wanters(name)].filter(
       (other) => other.endsWith(".socket") && catalog.get(other)?.triggers.includes(name),
     );
-    return { additions: sockets.flatMap((socket) => [`PartOf=${socket}`, `Wants=${socket}`]), steps: withoutPidFile(unit) };
+    return {
+      additions: sockets.flatMap((socket) => [`PartOf=${socket}`, `Wants=${socket}`]),
+      steps: withoutPidFile(unit),
+    };
   },
   beforeInstallation: async ({ context: { view }, link }, unit) => {
     const adopted = view.catalog.group(unit).filter((name) => isAdopted(view, name));
