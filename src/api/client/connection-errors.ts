@@ -56,7 +56,7 @@ export function unreachable(
       "endpoint-unreachable",
       `cannot reach ${place}: flotillad is not running on this member`,
       {
-        hint: "run systemctl status flotillad, or use another member; with a mesh, flotillad needs flotilla-mesh.service; see /opt/flotilla/current/docs/guides/when-flotilla-is-down.md",
+        hint: "run systemctl status flotillad, or use another member; with a mesh, flotillad needs flotilla-mesh.service; see /opt/flotilla/current/docs/guides/disaster-recovery.md",
       },
     );
   }

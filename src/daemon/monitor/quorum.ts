@@ -75,7 +75,7 @@ export function createQuorumLog(consensus: Consensus, clock: Clock, log: Log): (
     const majority = `${Math.floor(voters.length / 2) + 1} of the members ${voters.map(nameOf).join(", ")}`;
     log(
       "warning",
-      `no quorum: this member reaches no leader, and an election needs ${majority}. Without a leader, nothing fails over, and exclusive units stop if their leases end. Check flotillad and the network on the other members; see docs/guides/when-flotilla-is-down.md`,
+      `no quorum: this member reaches no leader, and an election needs ${majority}. Without a leader, nothing fails over, and exclusive units stop if their leases end. Check flotillad and the network on the other members; see docs/guides/disaster-recovery.md`,
     );
   };
 }

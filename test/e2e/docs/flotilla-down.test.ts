@@ -1,4 +1,4 @@
-// Follows "When Flotilla is down", with and without a reboot, and reads the data back.
+// Follows "When Flotilla is down" and "Start a service by hand", with and without a reboot, and reads the data back.
 
 import { Resolver } from "node:dns/promises";
 import { once } from "node:events";
@@ -15,9 +15,11 @@ const rig = await openTestRig(import.meta.url, { machines: 3, packages: poolPack
 const [m1, m2, m3] = rig.machines;
 const reader = await openReader(rig);
 
-const [repair, keepDown, findData, copy, releaseMount, start, stop, handBack] = stepsOfPage(
-  "guides/when-flotilla-is-down.md",
+const [repair] = stepsOfPage("guides/disaster-recovery.md").flatMap(({ skip, ...step }) =>
+  skip?.includes("flotilla-down") ? [step] : [],
 );
+
+const [keepDown, findData, copy, releaseMount, start, stop, handBack] = stepsOfPage("reference/recovery.md");
 
 const run = (text: string, more = {}) => reader.follow([{ at: "test", action: "run", text, ...more }]);
 

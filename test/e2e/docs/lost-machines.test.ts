@@ -13,7 +13,7 @@ const rig = await openTestRig(import.meta.url, { machines: 6, packages: postgres
 const [m1, m2, m3, m4, m5, m6] = rig.machines;
 const reader = await openReader(rig);
 
-const [replace, askedRescue, consent] = stepsOfPage("guides/disaster-recovery.md")
+const [askedRescue, consent] = stepsOfPage("guides/disaster-recovery.md")
   .filter(({ skip }) => skip?.includes("lost-machines"))
   .map(({ text }) => text.trim());
 
@@ -88,7 +88,9 @@ test("one lost machine is replaced, and needs no rescue", async () => {
   await statusShows("machine .* is lost");
   listMachines(m1, m2, m4);
   await run(rescue, { status: "1", expect: "it has a quorum" });
-  await run(replace);
+  await run("flotillactl member remove m3");
+  await run("flotillactl machine remove m3");
+  await run("flotillactl bootstrap cluster.toml --yes");
   await untilWhole();
   assert.match(await sql(m4, "SELECT count(*) FROM orders"), "100");
 });
