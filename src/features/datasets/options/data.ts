@@ -138,9 +138,11 @@ function readDeclaration(ctx: OptionContext, isReplicated: boolean): DataOptions
 
   const archiveMs = readOption(ctx, "DataBackupInterval", parseInterval);
   if (archiveMs !== undefined && !(backup && standby)) {
+    // DataInterval=1d would also give daily backups, but a single service would then fail over from a copy that is a day old.
+    const remedy = isReplicated ? "use DataInterval= instead" : "add DataStandby=yes";
     throw refuse(
       "DataBackupInterval= requires both DataBackup= and DataStandby=",
-      "use DataInterval= instead",
+      backup ? remedy : "name a repository in DataBackup=, or remove the interval",
     );
   }
 

@@ -219,4 +219,17 @@ test("a declaration that cannot work is refused", () => {
   assert.throws(() => parseUnit("app@1.service", service(...declared)), /non-template service/);
 });
 
+test("the hint for an interval of backups names the option that is missing", () => {
+  for (const [line, hint] of [
+    ["DataBackup=/nas/app", /^add DataStandby=yes$/],
+    ["DataStandby=yes", /repository in DataBackup=/],
+  ] as const) {
+    const text = service("Data=/var/lib/app", line, "DataBackupInterval=1d");
+    assert.throws(
+      () => parseUnit("app.service", text),
+      (error) => hint.test(error.hint),
+    );
+  }
+});
+
 test.run();
