@@ -26,6 +26,26 @@ const centiseconds = (ms: number) => Math.round(ms / 10);
  *   inert-slice.sh   freezes the slice of the exclusive units, and decides whether a fence still needs a reboot
  *   explanation.sh   tells each fenced unit's journal why the unit was stopped
  *   reboot-note.sh   keeps the cause of a coming reboot on disk, for the leader to read after the boot
+ *
+ * The script has these variables. Times are centiseconds of CLOCK_BOOTTIME.
+ *
+ *   D, T, SLICE_NAME          the state directory, lease target and slice of the guard's delay class
+ *   ROOT, SLICE, PEER         the cgroup root, and the cgroups of the slice and of the other guard
+ *   GRACE; UNMOUNT, REBOOT    from the deadline to the kill; from the kill to the forced unmount, and to the reboot
+ *   TICK, FURTHEST, POSTPONE  the longest sleep, the longest valid lease, and the longest postponement
+ *   OVERDUE                   the seconds that stop commands get after a pause
+ *   me, peer, class           "a" or "b"; the other one; the suffix of the class, such as "-30s"
+ *   now, dl                   the last reading of the clock; the deadline, including any delay or hold
+ *   over, end                 when the fence kills (0 without a fence), and when it reboots
+ *   postponable_until         when it reboots despite renewals
+ *   asked, looked             when systemctl may be called again; when an idle guard next looks for mounts and logins
+ *   spared, respite           until when a killed peer may take to start, and how long the next one may
+ *   starter, starter_ends     the process that starts the target, and its timeout
+ *   release                   the process that unmounts
+ *   known                     the highest registration that the guard has read
+ *   listed, mounts, there     the files in mounts/; their mount points; those that are still mounted
+ *   copies                    a pattern for the copies of those mounts in other namespaces
+ *   quiet, script             the descriptor on which `read -t` sleeps; that of the running script
  */
 export function guardScript(lease: LeaseParameters): string {
   return `#!/bin/bash
