@@ -15,8 +15,13 @@ export interface Deployment {
   flotillactl(...args: string[]): Promise<unknown>;
 }
 
-/** Creates a cluster with what `init` writes on some machines of a rig, with the client in the directory `release`. */
-export async function deploy(rig: Rig, machines: readonly Machine[], release: string): Promise<Deployment> {
+/** Creates a cluster on some machines of a rig, with the client in the directory `release`. `more` adds keys to what `init` writes. */
+export async function deploy(
+  rig: Rig,
+  machines: readonly Machine[],
+  release: string,
+  more: Readonly<Record<string, string>> = {},
+): Promise<Deployment> {
   const directory = `${rig.directory}/cluster-${machines[0].name}`;
   const cwd = `${directory}/operator`;
   const options = { cwd, env: { ...process.env, XDG_CONFIG_HOME: directory }, timeout: COMMAND_LIMIT_MS };
@@ -29,7 +34,7 @@ export async function deploy(rig: Rig, machines: readonly Machine[], release: st
   await flotillactl("--ssh-identity-file", rig.keyFile, "init", ...addresses, "--yes");
 
   // The rig's client expects this name.
-  const settings = { ...parse(readFileSync(`${cwd}/cluster.toml`, "utf8")), name: "rig" };
+  const settings = { ...parse(readFileSync(`${cwd}/cluster.toml`, "utf8")), ...more, name: "rig" };
   writeFileSync(`${cwd}/cluster.toml`, stringify(settings));
   await flotillactl("bootstrap", "cluster.toml", "--yes");
 

@@ -33,6 +33,7 @@ import { openSite } from "./site.ts";
 import { start1000 } from "./start-many.ts";
 import { syncVolume } from "./sync-volume.ts";
 import { takeover, takeovers } from "./takeover.ts";
+import { twenty, twentyParts } from "./twenty/twenty.ts";
 
 const inTurn = (...sequence: [Bench, ...Bench[]]): Bench => ({
   ...sequence[0],
@@ -68,6 +69,8 @@ const parts: Readonly<Record<string, Bench>> = {
   ...drbdMemory,
   ...idleParts,
   rivals,
+  twenty,
+  ...twentyParts,
   "dataset-1": dataset(1),
   "dataset-sizes": dataset(1, 10),
   "pool-cost": poolCost,
@@ -102,7 +105,11 @@ For availability, blackouts and blackouts-lease:
   --loss S          length of the packet loss
   --seed N          (default: 1)
 For rivals, and for idle, idle-services and idle-dataset, which measure only Flotilla:
-  --sample S        length of an idle sample (default: 300); a shorter one overstates the writes)
+  --sample S        length of an idle sample (default: 300); a shorter one overstates the writes
+For twenty, which compares the working tree with 0.13.0, and its parts, which measure the working tree:
+  --release COMMIT  compare with this commit
+  --sample S        length of a sample of the copies (default: 40)
+  parts: ${Object.keys(twentyParts).join(" ")}
 benchmarks: ${Object.keys(benches).join(" ")}`;
 
 const { values: options, positionals } = parseCommandLine(USAGE, {

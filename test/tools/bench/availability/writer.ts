@@ -88,7 +88,7 @@ export interface Writer {
 }
 
 /** Like a connection pool, it opens another connection when all are waiting, so TCP's backoff does not count as downtime. */
-export function startWriter(hosts: readonly string[], protocol: Protocol): Writer {
+export function startWriter(hosts: readonly string[], protocol: Protocol, periodMs = PERIOD_MS): Writer {
   const times: number[] = [];
   const acknowledged = new Set<number>();
   const servers = new Set<string>();
@@ -121,7 +121,7 @@ export function startWriter(hosts: readonly string[], protocol: Protocol): Write
   }
 
   // A failed write shows as a missing acknowledgement.
-  const timer = setInterval(() => withSocket(write).catch(() => {}), PERIOD_MS);
+  const timer = setInterval(() => withSocket(write).catch(() => {}), periodMs);
   return {
     host: () => latest?.host,
     isWritingSince: (ms) => (latest?.sentMs ?? 0) >= ms,

@@ -16,7 +16,7 @@ const flotillasOf = ({ scenario: { release } }: Bed): Contender[] =>
   release === undefined ? [flotilla()] : [flotilla(), flotilla(release)];
 
 /** Prefixes each message with the time since the start. */
-function withClock(bed: Bed): Bed {
+export function withClock(bed: Bed): Bed {
   const startMs = performance.now();
   const elapsed = (): string => new Date(performance.now() - startMs).toISOString().slice(14, 19);
   return { ...bed, say: (line) => bed.say(`${elapsed()} ${line}`) };
