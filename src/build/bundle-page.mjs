@@ -1,4 +1,5 @@
-// Bundles the page that members serve: texts that the bundle of flotillad carries.
+// Bundles the page that members serve: texts that the bundle of flotillad carries. A button calls the function of
+// its command, so the build fails if the code that the page calls needs Node or the hooks of the features.
 import { readFileSync } from "node:fs";
 import { relative, resolve } from "node:path";
 import { build, transform } from "esbuild";
