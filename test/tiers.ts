@@ -7,7 +7,7 @@ const inFolder = (folder: string, names: string): string[] =>
     .split(/\s+/)
     .map((name) => `${folder}/${name}.test.ts`);
 
-/** These take too much processor time for `npm test`. `just ci` and the hosted workflow run them. */
+/** These take too much processor time for `npm test`, or download the libraries of a release. `just ci` and the hosted workflow run them. */
 export const costlyFiles = inFolder(
   "test",
   `template/caddy-certificates features/proxy/dns-records features/proxy/dns-recipes
@@ -43,6 +43,7 @@ export const costlyFiles = inFolder(
   api/watch api/contract/health cli/contexts features/datasets/routes/missing-copy
   features/datasets/controller/declared-data features/datasets/scripts/stamps features/containers/objects
   features/repairs/commands/forward cli/newcomers
+  features/datasets/scripts/supplied-programs features/datasets/scripts/unchanged
   tools/demo/demo released/removed-templates`,
 );
 

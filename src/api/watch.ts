@@ -401,7 +401,7 @@ export function createWatch({ clock, leading, watchLeader, agreed }: WatchOption
           else shared.take({ leader: null, ...agreed() }, true);
         }
 
-        for (let seen = 0, beatMs = clock.now(); !signal.aborted && isHere(); ) {
+        for (let seen = 0, beatMs = clock.now(); !signal.aborted && isHere();) {
           const messages = shared.since(seen);
           seen = shared.revision();
           for (const message of messages) yield* inPieces(message);

@@ -4,7 +4,6 @@
 
 // Must come before the library, which checks for it when it is loaded.
 import "../util/no-reflection.ts";
-import { webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import { checkServerIdentity } from "node:tls";
 import * as x509 from "@peculiar/x509";
@@ -12,7 +11,7 @@ import { type Client, createClient } from "../api/client/client.ts";
 import type { Endpoint } from "../api/client/endpoint.ts";
 import type { ClientOptions } from "../api/client/sender.ts";
 import type { Credentials } from "../core/raft/connection.ts";
-import {
+import { type KeyPair,
   algorithm,
   createAuthority,
   type Issued,
@@ -60,7 +59,7 @@ export async function ensureCertificate(
   if (old && (await isUsable(old.cert, authority, subject, now))) return old;
 
   const issuer = new x509.X509Certificate(authority.cert);
-  const keys = await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+  const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
   const { privateKey: signingKey } = await readKeys(authority);
   const usages = [x509.ExtendedKeyUsage.clientAuth];
 
@@ -111,9 +110,9 @@ function isNearExpiry({ notBefore, notAfter }: { notBefore: Date; notAfter: Date
   return notAfter.getTime() - now.getTime() < (notAfter.getTime() - notBefore.getTime()) * renewedBelow;
 }
 
-async function readKeys({ cert, key }: Issued): Promise<webcrypto.CryptoKeyPair> {
+async function readKeys({ cert, key }: Issued): Promise<KeyPair> {
   const [der] = x509.PemConverter.decode(key);
-  const privateKey = await webcrypto.subtle.importKey("pkcs8", der ?? new ArrayBuffer(0), algorithm, true, [
+  const privateKey = await crypto.subtle.importKey("pkcs8", der ?? new ArrayBuffer(0), algorithm, true, [
     "sign",
   ]);
   return { privateKey, publicKey: await new x509.X509Certificate(cert).publicKey.export() };

@@ -34,8 +34,7 @@ export const resolvePath = (directory: string, path: string): string =>
 export const POOL_BYTES_MIN = 512 * MIB;
 
 export type PoolSettings =
-  | { readonly kind: "file"; readonly bytes: number }
-  | { readonly kind: "device"; readonly path: string };
+  { readonly kind: "file"; readonly bytes: number } | { readonly kind: "device"; readonly path: string };
 
 const sizeFault = 'must be a size of at least 512M, such as "20G"';
 

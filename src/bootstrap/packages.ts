@@ -5,6 +5,7 @@ import { describeError, FlotillaError } from "../util/error.ts";
 import { shellScript } from "../util/shell-script.ts";
 import { listedPackages } from "./cluster-file.ts";
 import type { Draft } from "./init/draft.ts";
+import { ownNodeIn } from "./member-files.ts";
 import { runShell } from "./operations.ts";
 import { judgePodman } from "./podman.ts";
 import { epelHint, judgeRestic } from "./restic.ts";
@@ -28,7 +29,7 @@ export const packages: Step = {
 
   async *plan(pass, targets) {
     yield planForMachines(pass, targets, (target) =>
-      planPackages(target, listedPackages(pass.file, target.machine)),
+      planPackages(target, [...listedPackages(pass.file, target.machine), ...packagesForNode(target)]),
     );
   },
 
@@ -41,6 +42,10 @@ export const packages: Step = {
     });
   },
 };
+
+/** A minimal Debian lacks a library of the Node that bootstrap installs. */
+const packagesForNode = ({ survey: { node, nodePackage, prefix } }: TargetMachine): string[] =>
+  node === ownNodeIn(prefix) && nodePackage ? [nodePackage] : [];
 
 export function commonPackages({ machines, packagesOf }: Draft): string[] {
   const lists = machines.map(packagesOf);

@@ -4,8 +4,9 @@
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
-import { create } from "tar/create";
+import { create } from "tar";
 import { FlotillaError } from "../util/error.ts";
 
 /** The bundled Flotilla that members run, which is the version of this program. */
@@ -56,7 +57,7 @@ export function findRelease(): Release {
   const present = parts.filter((part) => existsSync(join(root, part)));
   return {
     name: `${version}-${hashOf(root, present)}`,
-    pack: () => create({ cwd: root, sync: true, strict: true, portable: true }, present).concat(),
+    pack: () => buffer(create({ cwd: root, strict: true, portable: true }, present)),
   };
 }
 

@@ -113,9 +113,10 @@ export function parseSurvey(
     platform: facts.get("platform") ?? "",
     /** Path of Node. */
     node: facts.get("node"),
-    /** Version of the Node that an earlier bootstrap installed: `v20.20.2`. */
+    /** Version of the Node that an earlier bootstrap installed: `v26.1.0`. */
     ownNode: facts.get("own-node"),
-    hasLibatomic: facts.has("libatomic"),
+    /** The package of libatomic, which Node needs, if the machine lacks that library. */
+    nodePackage: facts.get("node-package"),
     /** The member to which its data directory belongs. */
     identity: parseIdentity(facts.get("identity"), at),
     /** Length of the member's log. A member with an empty log has never voted. */

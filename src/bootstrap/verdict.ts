@@ -22,7 +22,7 @@ const systemdMin = 249;
 
 /** Leaves a session free while two long commands run. */
 const sessionsAdvised = sessionsMin + 2;
-const NODE_MIN = "20.10";
+const NODE_MIN = "26";
 
 /** The clock error with the usual systemd-timesyncd, which needs no warning. */
 const usualClockPpm = clockErrorPpm(undefined, timesyncdSlewPpm(32));

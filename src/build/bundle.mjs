@@ -1,4 +1,4 @@
-// Bundles the two programs into dist/: plain JavaScript that runs on any machine with Node 20 and nothing else.
+// Bundles the two programs into dist/: plain JavaScript that runs on any machine with Node 26 and nothing else.
 // Code that one verb alone needs is split off, so that the client starts in a blink.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { rename, rm } from "node:fs/promises";
@@ -105,7 +105,7 @@ const bundle = (plugins, isWritten) =>
     splitting: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     chunkNames: "chunk/[name]-[hash]",
     legalComments: "linked",
     metafile: true,

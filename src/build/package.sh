@@ -74,7 +74,7 @@ Package: flotilla
 Version: $version
 Architecture: $arch
 Maintainer: Flotilla maintainers <maintainers@flotilla.invalid>
-Depends: libc6 (>= 2.28), libstdc++6, openssh-client
+Depends: libc6 (>= 2.28), libstdc++6, libatomic1, openssh-client
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f1)
 Section: admin
 Priority: optional

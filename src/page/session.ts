@@ -36,7 +36,7 @@ async function sendUntilAnswered({ method, path, body, ...call }: Call): Promise
     Prefer: call.prefer ?? "",
   };
 
-  for (const endMs = Date.now() + ANSWER_MS; ; ) {
+  for (const endMs = Date.now() + ANSWER_MS; ;) {
     try {
       const signal = AbortSignal.timeout(ANSWER_MS + (call.serverWaitMs ?? 0));
       return await (await send(path, { method, headers, body: JSON.stringify(body), signal })).text();

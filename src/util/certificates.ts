@@ -1,6 +1,6 @@
 // Must come before the library, which checks for it when it is loaded.
 import "./no-reflection.ts";
-import { KeyObject, randomBytes, webcrypto } from "node:crypto";
+import { KeyObject, randomBytes } from "node:crypto";
 import * as x509 from "@peculiar/x509";
 
 /** A certificate and its private key, as PEM. */
@@ -20,9 +20,9 @@ export async function createAuthority(
   name: string,
   pathLength: number,
   now: Date,
-  knownKeys?: webcrypto.CryptoKeyPair,
+  knownKeys?: KeyPair,
 ): Promise<Issued> {
-  const keys = knownKeys ?? (await webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]));
+  const keys = knownKeys ?? (await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]));
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     name: [{ CN: [name] }],
     serialNumber: serialNumber(),
@@ -39,6 +39,8 @@ export async function createAuthority(
   return { cert: certificate.toString("pem"), key: writeKey(keys.privateKey) };
 }
 
+export type KeyPair = Record<"publicKey" | "privateKey", CryptoKey>;
+
 /** The validity begins a day ago, because a machine's clock may be behind ours. */
 export const validity = (now: Date, days: number): { notBefore: Date; notAfter: Date } => ({
   notBefore: new Date(now.getTime() - dayMs),
@@ -49,5 +51,5 @@ export const validity = (now: Date, days: number): { notBefore: Date; notAfter: 
 export const serialNumber = (): string => `01${randomBytes(15).toString("hex")}`;
 
 /** Writes a key in the same form in which an encrypted key is read back, because members restart when the text of their key changes. */
-export const writeKey = (key: webcrypto.CryptoKey): string =>
+export const writeKey = (key: CryptoKey): string =>
   KeyObject.from(key).export({ type: "pkcs8", format: "pem" }).toString();

@@ -31,7 +31,7 @@ export function readBytes(path: string, bytesMax: number): Buffer {
 
     // Pipes and devices report no size, so the limit also applies while reading.
     const chunks: Buffer[] = [];
-    for (let total = 0; ; ) {
+    for (let total = 0; ;) {
       const chunk = Buffer.allocUnsafe(Math.max(size - total, CHUNK_BYTES));
       const count = readSync(file, chunk);
       if (count === 0) return Buffer.concat(chunks);

@@ -16,7 +16,7 @@ const cleanups: (() => void)[] = [];
 export function withinCpuTime<Result>(limitMs: number, work: () => Result, exceeded: () => Error): Result {
   const depth = cleanups.length;
   let remainingMs = limitMs;
-  for (let timeout = limitMs; remainingMs > 0; ) {
+  for (let timeout = limitMs; remainingMs > 0;) {
     const before = process.cpuUsage();
     try {
       return script.runInContext(Object.assign(context, { work }), { timeout: Math.ceil(timeout) });

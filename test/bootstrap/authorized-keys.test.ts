@@ -25,8 +25,8 @@ const foreignText = fc
   .tuple(fc.array(foreignLine, { maxLength: 6 }), fc.boolean())
   .map(([lines, isEnded]) => lines.join("\n") + (isEnded && lines.length > 0 ? "\n" : ""));
 
-test("every key is there once, and once more changes nothing", () => {
-  void fc.assert(
+test("every key is there once, and once more changes nothing", async () => {
+  await fc.assert(
     fc.property(foreignText, keys, (text, wanted) => {
       const once = authorize(text, wanted);
       for (const { key, comment } of wanted) {
@@ -38,8 +38,8 @@ test("every key is there once, and once more changes nothing", () => {
   );
 });
 
-test("lines of others stay, byte for byte and in order", () => {
-  void fc.assert(
+test("lines of others stay, byte for byte and in order", async () => {
+  await fc.assert(
     fc.property(foreignText, keys, keys, (text, before, after) => {
       const result = authorize(authorize(text, before), after);
       assert.ok(result.startsWith(text));

@@ -70,9 +70,9 @@ test("what becomes of the members that are found (lease.md, rule 18)", () => {
   }
 });
 
-test("nothing is ever founded beside data, a silent member, or a cluster that was founded before", () => {
+test("nothing is ever founded beside data, a silent member, or a cluster that was founded before", async () => {
   const member = fc.record({ logBytes: fc.nat(2), cluster: fc.constantFrom("C", "D", undefined) });
-  void fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(member, { maxLength: 5 }),
       fc.nat(2),

@@ -23,7 +23,7 @@ const good: MachineFacts = {
     bash: "/bin/bash",
     flock: "/bin/flock",
     bridge: "/bin/b",
-    node: "20.10.0",
+    node: "26.0.0",
     cgroupKill: "/sys/fs/cgroup",
   },
   ...{ isRoot: true, sshd: {}, time: { name: "timesyncd", slewPpmMax: 50_000 }, freeKib: {} },
@@ -43,8 +43,8 @@ test("an early release of uutils draws a warning", () => {
   assert.match(judge({ earlyUutils: "0.0.30" }).join(), /^warning: .* uutils 0\.0\.30 break upgrades/);
 });
 
-test("Node 20.10 will do, and newer ones; where there is none, bootstrap brings one", () => {
-  const versions = [undefined, "18.19.1", "20.9.0", "20.10.0", "22.0.0"];
+test("Node 26 will do, and newer ones; where there is none, bootstrap brings one", () => {
+  const versions = [undefined, "18.19.1", "24.24.0", "26.0.0", "27.1.0"];
   assert.equal(versions.map(isNodeEnough), [false, false, false, true, true]);
   assert.equal(judge({ node: undefined }), []);
 });

@@ -48,7 +48,7 @@ export async function bundleClient(directory: string): Promise<void> {
     bundle: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     define: { FLOTILLA_VERSION: '"0.1.0"', __dirname: '"."', "import.meta.url": "launcherUrl" },
     external: ["fsevents", "chokidar", "cpu-features", "*.node"],
     plugins: [embedScripts, withoutBootstrap, requiredBuiltins],

@@ -8,13 +8,13 @@ import * as assert from "uvu/assert";
 import { unifiedDiff } from "../../src/cli/output/diff.ts";
 import { missing, testUnless } from "../needs.ts";
 
-testUnless(missing("patch"))("patch(1) makes one text of the other", () => {
+testUnless(missing("patch"))("patch(1) makes one text of the other", async () => {
   const directory = mkdtempSync(join(tmpdir(), "flotilla-diff-"));
   const file = join(directory, "file");
   const text = fc.array(fc.constantFrom("a", "b", "c", "d=1", ""), { maxLength: 25 }).map(toText);
 
   try {
-    void fc.assert(
+    await fc.assert(
       fc.property(text, text, (before, after) => {
         const diff = unifiedDiff(before, after, "a/file", "b/file");
         if (before === after) return assert.equal(diff, []);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createMerge, formatEntry } from "../../src/cli/commands/journal.ts";
@@ -21,8 +21,8 @@ test("entries come in the order of their times, the newest of all machines first
   );
 });
 
-test("whatever comes in whatever order, everything is printed once, and in order within what has come", () => {
-  fc.assert(
+test("whatever comes in whatever order, everything is printed once, and in order within what has come", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.array(fc.nat(1000), { maxLength: 5 }), { maxLength: 8 }), (batches) => {
       let now = 0;
       const merge = createMerge(1_000_000, () => now, 10);

@@ -23,7 +23,7 @@ function columnsOf(line: string): number[] {
   return starts;
 }
 
-test("cells of one column begin below each other, and the last one is not padded", () => {
+test("cells of one column begin below each other, and the last one is not padded", async () => {
   const cell = fc.stringMatching(/^[a-zé.]{1,30}$/);
   const rows = fc
     .integer({ min: 1, max: 5 })
@@ -31,7 +31,7 @@ test("cells of one column begin below each other, and the last one is not padded
       fc.array(fc.array(cell, { minLength: width, maxLength: width }), { minLength: 1, maxLength: 8 }),
     );
 
-  void fc.assert(
+  await fc.assert(
     fc.property(rows, (table) => {
       const lines = formatTable(table);
       const [first = ""] = lines;

@@ -23,7 +23,7 @@ function replay(transcript: string): string {
   const lines = transcript.split("\n");
   const out: string[] = [];
 
-  for (let i = 0; i < lines.length; ) {
+  for (let i = 0; i < lines.length;) {
     const line = lines[i++] ?? "";
     if (line.startsWith("#") || line === "") out.push(line);
     if (!line.startsWith("$ ")) continue;

@@ -204,7 +204,7 @@ function settleAll(cluster: TestCluster, view: View, on: string, sight: Observed
   const out: string[] = [];
   sight.noteState({ name: "flotilla-lease.target", load: "loaded", active: "active", sub: "active" });
 
-  for (let isBusy = true; isBusy; ) {
+  for (let isBusy = true; isBusy;) {
     isBusy = false;
     for (const unit of [
       ...new Set([

@@ -70,7 +70,7 @@ export async function showCluster(
 
   let isOver = isPaused;
   const going = (async () => {
-    for (let last = performance.now(); !isOver; ) {
+    for (let last = performance.now(); !isOver;) {
       await new Promise((resolve) => setTimeout(resolve, TICK_MS));
       const now = performance.now();
 

@@ -3,7 +3,7 @@
 // A reason may permit a refusal, but no change of a unit that is already deployed.
 import { execFileSync } from "node:child_process";
 import { isDeepStrictEqual } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { withoutStamp } from "../../src/features/apply/commands/renderings.ts";
@@ -63,16 +63,18 @@ const printableText = fc
   .map((parts) => parts.join(""));
 
 const withRandomText = [
-  ...sample(
-    {
-      suffix: fc.constantFrom("njk", "j2", "j2"),
-      body: fc.oneof(fc.constant("{{ a }}"), fc.constantFrom(...uses)),
-      format: fc.oneof(fc.constant("yml"), fc.constantFrom(...Object.keys(formats))),
-      a: printableText,
-    },
-    700,
+  ...(
+    await sample(
+      {
+        suffix: fc.constantFrom("njk", "j2", "j2"),
+        body: fc.oneof(fc.constant("{{ a }}"), fc.constantFrom(...uses)),
+        format: fc.oneof(fc.constant("yml"), fc.constantFrom(...Object.keys(formats))),
+        a: printableText,
+      },
+      700,
+    )
   ).map((input) => withValue(input, JSON.stringify(input.a))),
-  ...sample({ suffix: fc.constantFrom("njk", "j2"), body: printableText }, 100).map((input) =>
+  ...(await sample({ suffix: fc.constantFrom("njk", "j2"), body: printableText }, 100)).map((input) =>
     withValue({ ...input, format: "yml" }, "1"),
   ),
 ];
@@ -82,18 +84,20 @@ const templates = [
   ...["njk", "j2"].flatMap((suffix) =>
     uses.flatMap((body) => spellings.map((a) => withValue({ suffix, body, format: "yml" }, a))),
   ),
-  ...sample(
-    {
-      suffix: fc.constantFrom("njk", "j2"),
-      body: fc
-        .array(fc.constantFrom(...uses), { minLength: 1, maxLength: 2 })
-        .map((parts) => `${parts.join(" ")} {{ b }}`),
-      format: fc.constantFrom(...Object.keys(formats)),
-      a: fc.constantFrom(...spellings),
-    },
-    800,
+  ...(
+    await sample(
+      {
+        suffix: fc.constantFrom("njk", "j2"),
+        body: fc
+          .array(fc.constantFrom(...uses), { minLength: 1, maxLength: 2 })
+          .map((parts) => `${parts.join(" ")} {{ b }}`),
+        format: fc.constantFrom(...Object.keys(formats)),
+        a: fc.constantFrom(...spellings),
+      },
+      800,
+    )
   ).map((input) => withValue(input, input.a)),
-  ...[...generate("{{ <any> }}", 2, 200), ...generate("<statement>", 2, 50)].flatMap((body) =>
+  ...[...(await generate("{{ <any> }}", 2, 200)), ...(await generate("<statement>", 2, 50))].flatMap((body) =>
     ["njk", "j2"].map((suffix) => ({ suffix, body, format: "json", values: JSON.stringify(values) })),
   ),
 ];
@@ -122,7 +126,7 @@ const edits = [
   ["\n", "\r\n"],
 ];
 
-const clusterFiles = sample(
+const clusterFiles = await sample(
   {
     count: fc.constantFrom(1, 2, 3, 5),
     size: fc.constantFrom("8G", null),

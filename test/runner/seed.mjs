@@ -1,4 +1,4 @@
 // Loaded before property tests, so that a run can be repeated.
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 fc.configureGlobal({ seed: Number(process.env.FLOTILLA_SEED ?? 1) });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { expandSpecifiers, parseUnitName } from "../../src/core/unit/name.ts";
@@ -33,10 +33,10 @@ test("what a filter cannot take", () => {
   assert.throws(() => apply("quote", undefined), /accept only a string/);
 });
 
-test("systemd reads back what was quoted", () => {
+test("systemd reads back what was quoted", async () => {
   const unit = parseUnitName("a.service");
   const word = fc.string().filter((text) => !/[\0-\x1f]/.test(text));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word), (words) => {
       const read = splitWords(apply("quote", words) ?? "", "drop");
       assert.equal(

@@ -1,5 +1,5 @@
 // Generates expressions and templates that use `values`.
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 export const seed = Number(process.env["FLOTILLA_SEED"] ?? 1);
 
@@ -94,8 +94,10 @@ const grammar = {
   ],
 };
 
-export function generate(start, depth, numRuns) {
-  return fc.sample(fc.infiniteStream(fc.nat()), { seed, numRuns, unbiased: true }).map((numbers) => {
+export async function generate(start, depth, numRuns) {
+  const endless = fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY });
+
+  return (await fc.sample(endless, { seed, numRuns, unbiased: true })).map((numbers) => {
     const choose = (items) => items[numbers.next().value % items.length];
 
     const expand = (text, left) =>

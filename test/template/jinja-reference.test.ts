@@ -41,9 +41,9 @@ function isAlike({ text, expected }) {
 }
 
 for (const [name, templates] of Object.entries({
-  expressions: generate("{{ <any> }}", 2, 1500),
-  conditions: generate("{{ 1 if (<any>) else 0 }}", 2, 500),
-  templates: generate("{% set total = namespace(n=0) %}<statement>{{ n }}{{ s }}{{ total.n }}", 3, 400),
+  expressions: await generate("{{ <any> }}", 2, 1500),
+  conditions: await generate("{{ 1 if (<any>) else 0 }}", 2, 500),
+  templates: await generate("{% set total = namespace(n=0) %}<statement>{{ n }}{{ s }}{{ total.n }}", 3, 400),
 })) {
   const script = fileURLToPath(new URL("jinja-reference.py", import.meta.url));
   const expected = JSON.parse(

@@ -1,7 +1,7 @@
 import "../features.ts";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import nunjucks from "nunjucks";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -294,7 +294,7 @@ test("a value that systemd would reinterpret is refused, except with the filter 
   assert.equal((await render(body, ["a=50%", "b=/bin/sh -c 'a b'", "c=x y"])).warnings, []);
 });
 
-test("generated templates give the settings of plain nunjucks with typed values", () => {
+test("generated templates give the settings of plain nunjucks with typed values", async () => {
   const plain = new nunjucks.Environment([], { autoescape: false });
   const condition = fc.constantFrom(
     "a",
@@ -366,7 +366,7 @@ test("generated templates give the settings of plain nunjucks with typed values"
     );
 
   const spell = (one) => ({ true: "yes", false: "no" })[one] ?? one;
-  fc.assert(
+  await fc.assert(
     fc.property(lines, typed, fc.constantFrom("\n", "\r\n"), (body, values, newline) => {
       const source = (preamble + body).replaceAll("\n", newline);
       const sets = Object.entries(values).flatMap(([name, all]) =>

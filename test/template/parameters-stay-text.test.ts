@@ -1,5 +1,5 @@
 import "../features.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitFile } from "../../src/core/unit/file.ts";
@@ -97,7 +97,7 @@ for (const template of await listTemplates()) {
 
   const variants = [example, ...(flipped.length > 0 ? [{ ...example, ...Object.fromEntries(flipped) }] : [])];
   for (const [name, { type }] of parameters.filter(([, { type }]) => !/^(integer|boolean)/.test(type))) {
-    test(`${name} of ${template.name} stays text`, () => {
+    test(`${name} of ${template.name} stays text`, async () => {
       const shapes = [
         (text) => `a=${text}`,
         (text) => text,
@@ -131,7 +131,7 @@ for (const template of await listTemplates()) {
 
       const examples = cases.flatMap((one) => specials.map((piece) => [one, [piece]]));
       const pieces = fc.array(fc.constantFrom(...specials), { minLength: 2, maxLength: 4 });
-      fc.assert(fc.property(fc.constantFrom(...cases), pieces, staysText), {
+      await fc.assert(fc.property(fc.constantFrom(...cases), pieces, staysText), {
         seed: 1,
         examples,
         numRuns: examples.length + 5,

@@ -82,7 +82,7 @@ export async function* streamEvents(history: History, following: Following): Asy
   try {
     yield "retry: 1000\n\n";
     let last = await startOf(history, following, wake);
-    for (let beatMs = clock.now(); !signal.aborted; ) {
+    for (let beatMs = clock.now(); !signal.aborted;) {
       const all = numbered(history.state.events);
       const oldest = all[0]?.id;
       if (last === undefined || isGap(history, last, oldest)) {
@@ -118,7 +118,7 @@ async function startOf(
   const given = parseId(after);
   if (!given) throw new FlotillaError("event-id-malformed", `invalid event ID ${JSON.stringify(after)}`);
 
-  for (const untilMs = clock.now() + CATCH_UP_MS; history.applied() < given.index; ) {
+  for (const untilMs = clock.now() + CATCH_UP_MS; history.applied() < given.index;) {
     if (clock.now() >= untilMs) return undefined;
     await wake.next(clock, untilMs - clock.now());
   }

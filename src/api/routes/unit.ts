@@ -53,7 +53,7 @@ export const unitRoutes = [
       const { names, text, after, wait } = query;
 
       if (after !== undefined) {
-        // Not AbortSignal.timeout(): inside any(), Node 20 may collect it as garbage, and the poll would never end.
+        // Not AbortSignal.timeout(): its timer cannot be cancelled, and would outlive a poll that has been answered.
         const late = new AbortController();
         const timer = setTimeout(() => late.abort(), (wait ?? maxWaitSeconds) * 1000);
         const limit = AbortSignal.any([call.signal, late.signal]);

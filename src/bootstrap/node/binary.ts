@@ -5,7 +5,7 @@ import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { homedir, machine, type } from "node:os";
 import { join } from "node:path";
-import { list } from "tar/list";
+import { list } from "tar";
 import { checksumOf } from "../../features/artifacts/commands/checksum.ts";
 import { download } from "../../features/artifacts/commands/download.ts";
 import { FlotillaError } from "../../util/error.ts";
@@ -15,7 +15,7 @@ import { type NodeSource, pinnedNodes } from "./choice.ts";
 /** A firewall may drop the connection silently. */
 const SILENCE_MS = 20_000;
 
-export const installNodeHint = "install Node 20.10 or later system-wide on the machine";
+export const installNodeHint = "install Node 26 or later system-wide on the machine";
 
 /** The Node that runs bootstrap comes first, because it needs no network. It is left out if it has shared libraries of its own. */
 export function availableNodes(): readonly NodeSource[] {
@@ -71,11 +71,10 @@ export async function fetchNode(
 export async function readNode({ archive }: NodeSource, file: string): Promise<Buffer> {
   if (!archive) return readFile(file);
 
-  const chunks: Buffer[] = [];
-  await list(
-    { file, strict: true, onReadEntry: (entry) => entry.on("data", (chunk) => chunks.push(chunk)) },
-    ["package/bin/node"],
-  );
+  const chunks: Uint8Array[] = [];
+  await list({ file, strict: true, onEntry: async (entry) => void chunks.push(await entry.bytes()) }, [
+    "package/bin/node",
+  ]);
 
   return Buffer.concat(chunks);
 }

@@ -99,7 +99,7 @@ export function createNodeInstaller(
 
       const outcome = choice.replaces
         ? `the member keeps Node ${describeVersion(choice.replaces)}`
-        : "the package nodejs must be 20.10 or later";
+        : "the package nodejs must be 26 or later";
       run.report.warn(machine.name, { message: `${outcome}: ${message}`, hint });
 
       return undefined;

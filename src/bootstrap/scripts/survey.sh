@@ -6,7 +6,10 @@ say node "$(command -v node)"
 say prefix $prefix
 say platform "$(uname -sm)"
 is_node_intact @OWN_NODE@ && say own-node "$(@OWN_NODE@ --version 2>/dev/null)"
-ldconfig -p 2>/dev/null | grep -qF libatomic.so.1 && echo libatomic
+if ldconfig -p 2>/dev/null | grep -qF libatomic.so.1; then :
+elif command -v apt-get >/dev/null; then echo node-package libatomic1
+elif command -v dnf >/dev/null; then echo node-package libatomic
+fi
 say identity "$(cat @DATA_DIRECTORY@/identity.json 2>/dev/null)"
 [ -e @DATA_DIRECTORY@/log ] && say log-bytes "$(stat -c %s @DATA_DIRECTORY@/log)"
 @HAS_STALE_LOG@ && echo stale-log

@@ -129,7 +129,7 @@ function createForwarder(connection: ClientOptions) {
     body: Buffer | undefined,
     response: ServerResponse,
   ): Promise<IncomingMessage> => {
-    for (let left = connection.others?.length ?? 0; ; ) {
+    for (let left = connection.others?.length ?? 0; ;) {
       const endpoint = failover.current();
       let isReused = false;
       try {

@@ -146,6 +146,7 @@ async function dialThrough(
 
   // The stream ends only with ssh, whose exit status tells a failure from a closed connection.
   const readable = stdout.pipe(new PassThrough(), { end: false });
+  // @ts-expect-error The types know only a pair of web streams, but Node also takes its own.
   const stream = Duplex.from({ readable, writable: stdin }).once("close", () => child.kill());
   void ended.then(([code]) => (code === 0 ? readable.end() : stream.destroy(failed())));
   return asSocket(stream);

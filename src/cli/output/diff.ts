@@ -2,7 +2,7 @@
 // in the log of a CI job, so it masks secrets, unless the user has given --show-values.
 
 import type { Command } from "commander";
-import { type Hunk, structuredPatch } from "diff";
+import { type StructuredPatchHunk as Hunk, structuredPatch } from "diff";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { type Attachment, placeOfAttachment } from "../../core/unit/attachment.ts";
 import { maskSecrets } from "../../core/unit/secrets.ts";

@@ -94,7 +94,7 @@ export function createLocalOrder(options: LocalOrderOptions): LocalOrder {
     // A unit that is itself queued gives up by these rules, and then starts before `unit`.
     let hasQueued = false;
 
-    for (let [one, host] = [first, machine]; !visited.has(one); ) {
+    for (let [one, host] = [first, machine]; !visited.has(one);) {
       if (one === unit) return true;
 
       visited.add(one);

@@ -278,7 +278,7 @@ async function verifyMove(context: Leader, prepared: Prepared, waiting: Waiting)
 
   for (const unit of units) view.arriving.set(unit, to);
   let now = progress();
-  for (let next: MoveProgress | undefined = now; next !== undefined; ) {
+  for (let next: MoveProgress | undefined = now; next !== undefined;) {
     now = next;
     const stableForMs: number = now === "elsewhere" || now === "slow" ? 0 : statusStableMs[now];
     next = await awaitChange(waiting, units, stableForMs, () =>

@@ -128,7 +128,7 @@ export function keepConnection(options: ConnectionOptions): PeerConnection {
       options.onConnected();
     });
 
-    socket.on("data", (bytes) => {
+    socket.on("data", (bytes: Buffer) => {
       if (bytes.includes(answers.superseded)) {
         return options.onSuperseded(secure.getPeerCertificate().fingerprint256);
       }

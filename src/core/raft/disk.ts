@@ -77,7 +77,7 @@ function appendFile(file: FileHandle, path: string): AppendFile {
     // This only fills the page cache, and is cheaper than the thread pool.
     write: (data) => {
       try {
-        for (let done = 0; done < data.length; ) done += writeSync(file.fd, data, done);
+        for (let done = 0; done < data.length;) done += writeSync(file.fd, data, done);
       } catch (cause) {
         throw unwritable(path, cause);
       }

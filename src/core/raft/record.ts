@@ -1,7 +1,7 @@
 // The format of the records in the Raft log. A crash may leave the last record incomplete, which is harmless. Any other
 // damage must be noticed, because a member that forgets entries can make the cluster lose them.
 
-import CRC32 from "crc-32";
+import { crc32 } from "node:zlib";
 import { FlotillaError } from "../../util/error.ts";
 
 /*
@@ -91,6 +91,3 @@ export function corrupt(name: string, offset: number, what: string): FlotillaErr
     hint: "the disk lost data: remove this member from the cluster and add it again with an empty data directory; without a quorum of other members, see docs/guides/disaster-recovery.md",
   });
 }
-
-/** CRC-32 of `data`, going on from `seed`, the sum of what came before. zlib.crc32 would need Node 20.15. */
-export const crc32 = (data: Uint8Array, seed = 0): number => CRC32.buf(data, seed) >>> 0;

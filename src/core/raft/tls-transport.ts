@@ -273,7 +273,7 @@ function readMessages(
   });
 
   socket.on("error", (error) => log("debug", `lost the connection to a peer: ${error.message}`));
-  socket.on("data", (bytes) => {
+  socket.on("data", (bytes: Buffer) => {
     try {
       read(bytes);
 

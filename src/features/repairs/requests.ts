@@ -33,7 +33,7 @@ export async function beginRepair(
 
   const until = async <T>(check: () => T | undefined): Promise<T | undefined> => {
     // The passing of time can also change the answer.
-    for (const endMs = clock.now() + WAIT_MS; ; ) {
+    for (const endMs = clock.now() + WAIT_MS; ;) {
       const found = await awaitChange({ clock, watchers, signal }, view.catalog.group(unit), 500, check);
       if (found !== undefined || clock.now() >= endMs) return found;
     }

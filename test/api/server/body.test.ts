@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { countValues } from "../../../src/api/server/body.ts";
@@ -23,11 +23,11 @@ test("every route that reads JSON refuses too many values before it parses them"
   }
 });
 
-test("values are counted as the parser sees them, whatever the strings contain", () => {
+test("values are counted as the parser sees them, whatever the strings contain", async () => {
   const count = (value) =>
     value instanceof Object ? 1 + (Object.values(value).reduce((sum, one) => sum + count(one), 0) || 1) : 1;
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue({ stringUnit: fc.constantFrom(...'"\\,[{ä') }), (value) =>
       assert.is(countValues(Buffer.from(JSON.stringify(value))), count(value)),
     ),

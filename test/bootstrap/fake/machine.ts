@@ -308,7 +308,7 @@ export function createMachine(number: number, cluster: FakeCluster) {
     scanned: "",
     unknown: [] as string[],
     /** The version of the distribution's Node. Bootstrap has no other for this platform. */
-    node: "v24.0.0",
+    node: "v26.0.0",
     /** The name of a command that fails. */
     failing: undefined as string | undefined,
   };

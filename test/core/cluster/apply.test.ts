@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { apply } from "../../../src/core/cluster/apply.ts";
@@ -296,8 +296,8 @@ const commands = (): fc.Arbitrary<Command> => {
   );
 };
 
-test("property: a placement goes only by a release of its own generation, and no two machines hold one device", () => {
-  fc.assert(
+test("property: a placement goes only by a release of its own generation, and no two machines hold one device", async () => {
+  await fc.assert(
     fc.property(fc.array(commands(), { maxLength: 60 }), (list) => {
       const cluster = testCluster("a", "b");
       for (const command of list) {
@@ -322,8 +322,8 @@ test("property: a placement goes only by a release of its own generation, and no
   );
 });
 
-test("property: a snapshot is the state", () => {
-  fc.assert(
+test("property: a snapshot is the state", async () => {
+  await fc.assert(
     fc.property(fc.array(commands(), { maxLength: 40 }), (list) => {
       const cluster = testCluster("a", "b");
       list.forEach((command, i) => void cluster.do(command, i % 3 === 0 ? `key ${i}` : undefined));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import {
@@ -26,9 +26,9 @@ const codeOf = (damaged: string): string => {
 
 test("what was saved is read again", () => assert.equal(decodeBackup(text, "f"), backup));
 
-test("a file that is cut short or changed anywhere is refused, never misread", () => {
+test("a file that is cut short or changed anywhere is refused, never misread", async () => {
   const codes = ["snapshot-damaged", "snapshot-invalid", "snapshot-format"];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(text.length - 1), fc.constantFrom("", "0", "x", "\n"), (at, put) => {
       const damaged = text.slice(0, at) + put + text.slice(at + 1);
       fc.pre(damaged !== text);

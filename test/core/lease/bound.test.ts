@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import {
@@ -56,8 +56,8 @@ const world = fc
 const goneAt = (w: { machine: { when(shown: number): number } }, deadlineCs: number) =>
   w.machine.when(deadlineCs * 10 + defaultLease.jitterMs + defaultLease.stopBoundMs);
 
-test("the leader takes over after everything is gone, whatever the clocks, delays and readings", () => {
-  fc.assert(
+test("the leader takes over after everything is gone, whatever the clocks, delays and readings", async () => {
+  await fc.assert(
     fc.property(world, (w) => {
       const deadline = deadlineFor(w.reading, w.termMs);
       const endsBy = leaseEndsBy(w.reading, w.termMs, w.errors);
@@ -68,8 +68,8 @@ test("the leader takes over after everything is gone, whatever the clocks, delay
   );
 });
 
-test("so does a member that was elected, or heard of the suspicion, after the confirmation", () => {
-  fc.assert(
+test("so does a member that was elected, or heard of the suspicion, after the confirmation", async () => {
+  await fc.assert(
     fc.property(world, (w) => {
       const deadline = deadlineFor(w.reading, w.termMs);
       const fromMs = w.heir.at(w.confirmed + w.elected);

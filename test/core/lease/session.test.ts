@@ -73,7 +73,7 @@ function prepare(prelude = ""): Session {
 
   const hello = async () => {
     const got: string[] = [];
-    for (let line = ""; line !== "end" && line !== "ended"; ) got.push((line = await next()));
+    for (let line = ""; line !== "end" && line !== "ended";) got.push((line = await next()));
     return got;
   };
 

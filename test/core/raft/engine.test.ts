@@ -23,7 +23,7 @@ test("it can be bundled, and then needs no package", async () => {
     write: false,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     outfile: "member.js",
     logLevel: "silent",
     plugins: [

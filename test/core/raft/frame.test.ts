@@ -1,13 +1,13 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createFrameReader, encodeFrame } from "../../../src/core/raft/frame.ts";
 
-test("frames arrive whole, however the bytes are cut", () => {
-  fc.assert(
+test("frames arrive whole, however the bytes are cut", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.string({ unit: "grapheme" })),
-      fc.infiniteStream(fc.integer({ min: 1, max: 9 })),
+      fc.iterator(fc.integer({ min: 1, max: 9 }), { minLength: Number.POSITIVE_INFINITY }),
       (texts, sizes) => {
         const bytes = Buffer.concat(texts.map(encodeFrame));
         const seen: string[] = [];
@@ -16,7 +16,7 @@ test("frames arrive whole, however the bytes are cut", () => {
           () => 1024,
         );
 
-        for (let at = 0; at < bytes.length; ) {
+        for (let at = 0; at < bytes.length;) {
           const size = sizes.next().value ?? 1;
           read(bytes.subarray(at, at + size));
           at += size;

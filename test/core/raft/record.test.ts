@@ -1,8 +1,8 @@
-import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import { crc32, gzipSync } from "node:zlib";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { crc32, decodeRecords, encodeRecord } from "../../../src/core/raft/record.ts";
+import { decodeRecords, encodeRecord } from "../../../src/core/raft/record.ts";
 import { FlotillaError } from "../../../src/util/error.ts";
 
 /** A file of records, as text and as bytes, and where each record ends. */
@@ -26,12 +26,12 @@ const textsIn = (file: Buffer) =>
 
 const texts = fc.array(fc.string({ unit: "binary", maxLength: 40 }), { minLength: 1, maxLength: 8 });
 
-test("what was written is read", () => {
-  fc.assert(fc.property(texts, (written) => assert.equal(textsIn(fileOf(written).file), written)));
+test("what was written is read", async () => {
+  await fc.assert(fc.property(texts, (written) => assert.equal(textsIn(fileOf(written).file), written)));
 });
 
-test("a file cut off anywhere gives the records before the cut, also with zeros behind it", () => {
-  fc.assert(
+test("a file cut off anywhere gives the records before the cut, also with zeros behind it", async () => {
+  await fc.assert(
     fc.property(texts, fc.nat(), fc.nat({ max: 30 }), (written, where, zeros) => {
       const { file, ends } = fileOf(written);
       const cut = where % (file.length + 1);
@@ -43,8 +43,8 @@ test("a file cut off anywhere gives the records before the cut, also with zeros 
   );
 });
 
-test("a flipped bit is refused with the file and the offset of its record", () => {
-  fc.assert(
+test("a flipped bit is refused with the file and the offset of its record", async () => {
+  await fc.assert(
     fc.property(texts, fc.nat(), fc.nat({ max: 7 }), (written, where, bit) => {
       const { file, ends } = fileOf(written);
       const at = where % file.length;
@@ -68,8 +68,8 @@ test("a record that is missing in the middle is refused, and so is one that is t
   assert.throws(() => textsIn(Buffer.concat([file.subarray(0, second), file.subarray(first)])), refused);
 });
 
-test("the checksum is gzip's, also when it continues another", () => {
-  fc.assert(
+test("the checksum is gzip's, also when it continues another", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 99 }), fc.uint8Array({ maxLength: 99 }), (first, second) => {
       const packed = gzipSync(Buffer.concat([first, second]));
       assert.is(crc32(second, crc32(first)), packed.readUInt32LE(packed.length - 8));

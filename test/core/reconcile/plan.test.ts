@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { leaseTarget } from "../../../src/core/lease/paths.ts";
@@ -167,8 +167,8 @@ const seens = (): fc.Arbitrary<Seen> => {
   });
 };
 
-test("property: an exclusive unit starts only behind its own gate, and the gate goes before every stop", () => {
-  fc.assert(
+test("property: an exclusive unit starts only behind its own gate, and the gate goes before every stop", async () => {
+  await fc.assert(
     fc.property(
       seens(),
       fc.constantFrom("launched", "needed", "loaded", "absent"),

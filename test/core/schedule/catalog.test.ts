@@ -1,5 +1,5 @@
 import "../../features.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createCatalog } from "../../../src/core/schedule/catalog.ts";
@@ -34,8 +34,8 @@ const ties = fc.constantFrom(
 
 const change = fc.record({ name: fc.constantFrom(...names), tie: ties, isGone: fc.boolean() });
 
-test("a group is one list for all that are in it, and what a new catalog would say, whatever came and went", () => {
-  fc.assert(
+test("a group is one list for all that are in it, and what a new catalog would say, whatever came and went", async () => {
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 20 }), (changes) => {
       const catalog = createCatalog();
       for (const { name, tie, isGone } of changes) {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { schedule } from "../../../src/core/schedule/schedule.ts";
@@ -34,8 +34,8 @@ const instances = (count: number, options: string) =>
 
 const zone = fc.constantFrom("a", "b", "c", undefined);
 
-test("instances are spread over the values of a key, differing by one at most", () => {
-  fc.assert(
+test("instances are spread over the values of a key, differing by one at most", async () => {
+  await fc.assert(
     fc.property(fc.array(zone, { minLength: 1, maxLength: 7 }), fc.nat(20), (zones, count) => {
       const { view } = placeAll(instances(count, "SpreadBy=zone\n"), zones);
 
@@ -52,8 +52,8 @@ test("instances are spread over the values of a key, differing by one at most", 
   );
 });
 
-test("without SpreadBy=, instances are spread over the machines, however loaded these are", () => {
-  fc.assert(
+test("without SpreadBy=, instances are spread over the machines, however loaded these are", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(3), { maxLength: 9 }), fc.nat(12), (homes, count) => {
       const others = homes.map((home, i) => [`other${i}.service`, `[X-Fleet]\nMachineID=m${home}\n`]);
       const { view } = placeAll(
@@ -67,8 +67,8 @@ test("without SpreadBy=, instances are spread over the machines, however loaded 
   );
 });
 
-test("no machine gets more instances than they allow, and as many as they allow are placed", () => {
-  fc.assert(
+test("no machine gets more instances than they allow, and as many as they allow are placed", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 5 }), fc.nat(20), fc.integer({ min: 1, max: 4 }), (m, n, max) => {
       const { view, cluster } = placeAll(instances(n, `MaxPerMachine=${max}\n`), Array(m).fill("a"));
       for (const id of cluster.state.machines.keys()) assert.ok(view.placedOn(id).size <= max);

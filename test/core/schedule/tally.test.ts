@@ -1,5 +1,5 @@
 import "../../features.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createTally } from "../../../src/core/schedule/view.ts";
@@ -12,8 +12,8 @@ const placing = fc.record({
   memoryBytes: fc.option(fc.nat(100), { nil: undefined }),
 });
 
-test("the sums are those of what is placed, in whatever order it came and went", () => {
-  fc.assert(
+test("the sums are those of what is placed, in whatever order it came and went", async () => {
+  await fc.assert(
     fc.property(fc.array(placing), (placings) => {
       const tally = createTally();
       const now = new Map<string, { machine: string; memoryBytes: number }>();

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import {
@@ -39,15 +39,15 @@ test("unescaping is the way back, and refuses a stray backslash", () => {
   assert.is(unescapePath("a\\"), undefined);
 });
 
-test("any text survives the round trip", () => {
+test("any text survives the round trip", async () => {
   const noSlash = fc.string({ unit: "binary" }).filter((text) => isUnicode(text) && !text.includes("-"));
-  fc.assert(fc.property(noSlash, (text) => assert.is(unescapeName(escapeName(text)), text)));
+  await fc.assert(fc.property(noSlash, (text) => assert.is(unescapeName(escapeName(text)), text)));
 
   const part = fc
     .string({ minLength: 1, maxLength: 9 })
     .filter((text) => !/[/\0]|^\.\.?$/.test(text) && isUnicode(text));
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part, { minLength: 1, maxLength: 5 }), (parts) => {
       const path = `/${parts.join("/")}`;
       assert.is(unescapePath(escapePath(path)), path);

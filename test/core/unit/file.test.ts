@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitFile, serializeUnitFile } from "../../../src/core/unit/file.ts";
@@ -87,9 +87,9 @@ const file = fc
   .array(fc.tuple(line, fc.constantFrom("\n", "\r\n", "\r", "")))
   .map((lines) => lines.flat().join(""));
 
-test("parse, then serialize, gives the same text; nothing else than an error of ours is thrown", () => {
+test("parse, then serialize, gives the same text; nothing else than an error of ours is thrown", async () => {
   let parsed = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(file, fc.string()), (text) => {
       try {
         assert.is(serializeUnitFile(parseUnitFile(text, "x")), text);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { isMalformedGlob, matchGlob } from "../../../src/core/unit/glob.ts";
@@ -44,15 +44,15 @@ test("a malformed pattern matches nothing", () => {
   }
 });
 
-test("a name without special characters matches itself only", () => {
+test("a name without special characters matches itself only", async () => {
   const plain = fc.string().filter((text) => !/[*?[\\]/.test(text));
-  fc.assert(fc.property(plain, plain, (one, other) => matchGlob(one, other) === (one === other)));
+  await fc.assert(fc.property(plain, plain, (one, other) => matchGlob(one, other) === (one === other)));
 });
 
-test("no pattern takes long or throws", () => {
+test("no pattern takes long or throws", async () => {
   assert.is(matchGlob(`${"*a".repeat(100)}b`, "a".repeat(250)), false);
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), fc.string(), (pattern, name) => typeof matchGlob(pattern, name) === "boolean"),
   );
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitFile } from "../../../src/core/unit/file.ts";
@@ -63,9 +63,9 @@ test("comments, blanks and empty sections do not count; sections are brought tog
   );
 });
 
-test("the canonical text is its own canonical text", () => {
+test("the canonical text is its own canonical text", async () => {
   const line = fc.constantFrom("[A]", "[B]", "x=1", "y=", "z=a \\", "# c", "", "  w = 2");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(line), (lines) => {
       const once = canonicalText(parseUnitFile(`[S]\n${lines.join("\n")}\n\n[T]`, "x"));
       assert.is(canonicalText(parseUnitFile(once, "x")), once);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { isUnitName, parseUnitName } from "../../../src/core/unit/name.ts";
@@ -60,8 +60,8 @@ test("an error says what is wrong and what to do", () => {
   );
 });
 
-test("no input is anything but a name or an error of ours", () => {
-  fc.assert(
+test("no input is anything but a name or an error of ours", async () => {
+  await fc.assert(
     fc.property(fc.string(), (name) => {
       try {
         assert.is(parseUnitName(name).name, name);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { maskArguments, maskSecrets } from "../../../src/core/unit/secrets.ts";
@@ -45,7 +45,7 @@ test("other flags stay", () => {
   assert.is(maskSecrets(line), line);
 });
 
-test("every line keeps its number, on which a diff relies", () => {
+test("every line keeps its number, on which a diff relies", async () => {
   const piece = fc.constantFrom(
     "Environment=",
     "SetCredential=",
@@ -64,7 +64,7 @@ test("every line keeps its number, on which a diff relies", () => {
   );
   const count = (text: string) => text.split("\n").length;
 
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(piece, { maxLength: 30, size: "max" }),
       (pieces) => count(maskSecrets(pieces.join(""))) === count(pieces.join("")),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { formatCpu, formatSize, parseCpu, parseSize } from "../../../src/core/unit/values.ts";
@@ -13,12 +13,12 @@ test("sizes are systemd's, to the base 1024", () => {
   }
 });
 
-test("a size is written short, and read back at most 5 % off", () => {
+test("a size is written short, and read back at most 5 % off", async () => {
   assert.is(formatSize(0), "0");
   assert.is(formatSize(512 * 1024 ** 2), "512M");
   assert.is(formatSize(1.5 * 1024 ** 3), "1.5G");
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 50 }), (bytes) => {
       const again = parseSize(formatSize(bytes)) ?? 0;
       assert.ok(Math.abs(again - bytes) <= bytes * 0.05, `${bytes} as ${formatSize(bytes)}`);

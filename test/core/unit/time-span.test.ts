@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import {
@@ -35,13 +35,16 @@ const spans = fc
   })
   .map((parts) => parts.flat().join(""));
 
-testUnless(missing("systemd-analyze"))("systemd-analyze reads every span alike", () => {
+testUnless(missing("systemd-analyze"))("systemd-analyze reads every span alike", async () => {
   const analyze = (texts) => {
     const { stdout } = spawnSync("systemd-analyze", ["timespan", "--", ...texts], { encoding: "utf8" });
     return [...stdout.matchAll(/^\s*[u\u00b5\u03bc]s: (\d+)$/gm)].map(([, us]) => Number(us) / 1000);
   };
 
-  const texts = [...units.map((unit) => `1.5${unit}`), ...fc.sample(spans, { seed: 1, numRuns: 200 })];
+  const texts = [
+    ...units.map((unit) => `1.5${unit}`),
+    ...(await fc.sample(spans, { seed: 1, numRuns: 200 })),
+  ];
 
   // It stops at the first invalid span, so one call answers for all up to that one.
   const answers = [];
@@ -57,7 +60,7 @@ testUnless(missing("systemd-analyze"))("systemd-analyze reads every span alike",
   }
 });
 
-test("whatever 0.5.0 accepted keeps its meaning, and nothing else counts as its syntax", () => {
+test("whatever 0.5.0 accepted keeps its meaning, and nothing else counts as its syntax", async () => {
   const unitMs = {
     ms: 1,
     msec: 1,
@@ -85,7 +88,7 @@ test("whatever 0.5.0 accepted keeps its meaning, and nothing else counts as its 
     if (released(text) !== undefined) assert.is(parseTimeSpan(text), released(text));
   };
 
-  fc.assert(fc.property(spans, isKept), { seed: 1, numRuns: 3_000 });
+  await fc.assert(fc.property(spans, isKept), { seed: 1, numRuns: 3_000 });
 });
 
 test("written in the largest unit of which there are two", () => {

@@ -1,6 +1,6 @@
 import "../../features.ts";
 import { readdirSync, readFileSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnit } from "../../../src/core/unit/unit.ts";
@@ -39,7 +39,7 @@ test("settings before the first section are a fault", () => {
   ]);
 });
 
-test("no unit file crashes it", () => {
+test("no unit file crashes it", async () => {
   const key = fc.constantFrom(
     ..."Requires BindsTo RequiresMountsFor Where What Type Options WorkingDirectory StateDirectory Unit Service".split(
       " ",
@@ -76,7 +76,7 @@ test("no unit file crashes it", () => {
     "x.swap",
   );
 
-  fc.assert(
+  await fc.assert(
     fc.property(name, fc.array(block), (unitName, blocks) => {
       const text = blocks.join("");
       try {

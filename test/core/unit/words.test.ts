@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { splitWords } from "../../../src/core/unit/values.ts";
@@ -19,8 +19,8 @@ test("words, quotes, backslashes", () => {
   }
 });
 
-test("quoted words come back", () => {
-  fc.assert(
+test("quoted words come back", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.string()), (words) => {
       const value = words.map((word) => `"${word.replace(/[\\"]/g, "\\$&")}"`).join(" ");
       assert.equal(splitWords(value, "drop"), words);

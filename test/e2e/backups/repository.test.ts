@@ -69,7 +69,7 @@ async function suspended(script, ...args) {
   children.push(child);
 
   await waitUntil(60_000, "it has a lock", () => {
-    for (const end = Date.now() + 20_000; Date.now() < end; ) {
+    for (const end = Date.now() + 20_000; Date.now() < end;) {
       if (locks().some((lock) => !before.includes(lock))) return process.kill(-child.pid, "SIGSTOP");
     }
 

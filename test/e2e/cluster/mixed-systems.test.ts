@@ -143,9 +143,9 @@ async function expectSettings(): Promise<void> {
 
 test("without a network, init, the dry run and bootstrap say what to install, and change nothing", async () => {
   const init = ["init", `root@${m2.address}`, "--yes", `--ssh-identity-file=${rig.directory}/id_ed25519`];
-  assert.match(await fromMac(0, init, shared), "install Node 20.10 or later");
-  assert.match(await fromMac(1, [...bootstrap, "--dry-run"]), "install Node 20.10 or later");
-  assert.match(await fromMac(1, bootstrap), "install Node 20.10 or later");
+  assert.match(await fromMac(0, init, shared), "install Node 26 or later");
+  assert.match(await fromMac(1, [...bootstrap, "--dry-run"]), "install Node 26 or later");
+  assert.match(await fromMac(1, bootstrap), "install Node 26 or later");
   for (const machine of rig.machines) assert.not.match(await machine.exec("ls", "/opt", "/etc"), "flotilla");
 });
 
@@ -156,7 +156,7 @@ test("a member gets the pinned Node, unless a package brings one", async () => {
     "-ec",
     `mkdir -p /root/n/DEBIAN /root/n/usr /srv/apt; cd /srv/apt
     tar -xzf /srv/nas/node-linux-*.tgz -C /root/n/usr --strip-components=1 package/bin/node
-    printf 'Package: nodejs\\nVersion: 24\\nArchitecture: all\\nMaintainer: none\\nDescription: Node\\n' | tee Packages >/root/n/DEBIAN/control
+    printf 'Package: nodejs\\nVersion: 26\\nArchitecture: all\\nMaintainer: none\\nDescription: Node\\n' | tee Packages >/root/n/DEBIAN/control
     dpkg-deb -Znone --build /root/n n.deb
     printf 'Filename: ./n.deb\\nSize: %s\\nSHA256: %.64s\\n' $(stat -c %s n.deb) "$(sha256sum n.deb)" >>Packages
     rm -f /etc/apt/sources.list.d/*; echo 'deb [trusted=yes] file:/srv/apt ./' >/etc/apt/sources.list`,

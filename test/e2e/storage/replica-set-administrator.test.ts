@@ -128,7 +128,7 @@ test("a full pool causes no failover", async () => {
   const { primary } = await untilInSync(scene);
   const sockets = [];
   try {
-    for (const untilMs = Date.now() + 18_000; Date.now() < untilMs; ) {
+    for (const untilMs = Date.now() + 18_000; Date.now() < untilMs;) {
       await session(primary.host, "SELECT 1").then(
         (socket) => sockets.push(socket),
         () => sleep(20),

@@ -30,7 +30,7 @@ const others = (machine: Machine) => rig.machines.filter(({ name }) => name !== 
 
 /** Asks again and again until it is told the address; when that was, in milliseconds since the epoch. */
 async function toldSince(machine: Machine, name: string, isIt: (answer: string) => boolean): Promise<number> {
-  for (const until = Date.now() + 30_000; Date.now() < until; ) {
+  for (const until = Date.now() + 30_000; Date.now() < until;) {
     if (isIt(await told(machine, name))) return Date.now();
     await new Promise((resolve) => setTimeout(resolve, 5));
   }

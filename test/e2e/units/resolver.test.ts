@@ -77,7 +77,7 @@ test("no name is missing while members elect another leader", async () => {
   await expect("member", "transfer", heir.name);
 
   let longestMs = 0;
-  for (const untilMs = Date.now() + 6_000; Date.now() < untilMs; ) {
+  for (const untilMs = Date.now() + 6_000; Date.now() < untilMs;) {
     const beganMs = Date.now();
     assert.is(await lookUp("web.flotilla"), home.address);
     longestMs = Math.max(longestMs, Date.now() - beganMs);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseUnitFile } from "../../../src/core/unit/file.ts";
@@ -8,7 +8,7 @@ import { FlotillaError } from "../../../src/util/error.ts";
 
 const read = (text: string) => parseUnitFile(text, "test");
 
-test("a unit survives the way to fleet's options and back, whatever is in its file", () => {
+test("a unit survives the way to fleet's options and back, whatever is in its file", async () => {
   const line = fc.oneof(
     fc.constantFrom("[Unit]", "[Service]", "[X-Fleet]", "# a comment", "; another", "", "[Install]"),
     fc
@@ -20,7 +20,7 @@ test("a unit survives the way to fleet's options and back, whatever is in its fi
     fc.constantFrom("ExecStart=/bin/sh -c \\\n  'a' \\\n# in between\n  b", "X=\\", "A=1\\\\"),
   );
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(line, { maxLength: 12 }), (lines) => {
       const text = `[Unit]\n${lines.join("\n")}\n`;
       const file = (() => {
@@ -40,7 +40,7 @@ test("a unit survives the way to fleet's options and back, whatever is in its fi
   );
 });
 
-test("options that come in are written as they are, or refused", () => {
+test("options that come in are written as they are, or refused", async () => {
   const odd = fc.constantFrom(" ", "=", "\\", "\\\n", "\n", "[", "]", "#", ";", "\r", "\0");
   const unit = fc.oneof({ weight: 12, arbitrary: fc.constantFrom("a", "B") }, { weight: 1, arbitrary: odd });
   const part = fc.string({ unit, minLength: 1 });
@@ -54,7 +54,7 @@ test("options that come in are written as they are, or refused", () => {
 
   const trim = (text: string) => text.replace(/\r\n?/g, "\n").replace(/^[ \t\n]+|[ \t\n]+$/g, "");
   let written = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(option, { minLength: 1, maxLength: 4 }), (options) => {
       let text: string;
       try {

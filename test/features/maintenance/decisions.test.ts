@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { refusals } from "../../../src/core/schedule/constraint.ts";
@@ -70,8 +70,8 @@ const spec = fc.record({
 
 const zones = fc.array(fc.constantFrom("a", "b"), { minLength: 1, maxLength: 5 });
 
-test("every move is allowed when its turn comes and strictly improves; nothing moves twice; then it is at rest", () => {
-  fc.assert(
+test("every move is allowed when its turn comes and strictly improves; nothing moves twice; then it is at rest", async () => {
+  await fc.assert(
     fc.property(zones, fc.array(spec, { maxLength: 14 }), (zones, specs) => {
       const { cluster, view } = situation(zones, specs);
       const moved = new Set<string>();
@@ -95,8 +95,8 @@ test("every move is allowed when its turn comes and strictly improves; nothing m
   );
 });
 
-test("it is the plan that comes of trying every move of every group, and taking the best one each time", () => {
-  fc.assert(
+test("it is the plan that comes of trying every move of every group, and taking the best one each time", async () => {
+  await fc.assert(
     fc.property(zones, fc.array(spec, { maxLength: 10 }), (zones, specs) => {
       const { view } = situation(zones, specs);
       const plan = planOf(view, 100, always).map(({ units, to }) => `${units} ${to}`);
@@ -156,8 +156,8 @@ function costOf(zones: readonly string[], view: View): [number, number] {
   return [spread, square(zones.map((_, i) => view.placedOn(`m${i}`).size))];
 }
 
-test("single units move as few times as it takes", () => {
-  fc.assert(
+test("single units move as few times as it takes", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(3), { maxLength: 20 }), fc.integer({ min: 1, max: 4 }), (homes, count) => {
       const specs = homes.map((home) => ({ home, options: "" }));
       const { view } = situation(Array(count).fill("a"), specs);

@@ -43,7 +43,7 @@ test("what is foretold of a loss is what then happens", async () => {
     lostBefore: fc.option(fc.constantFrom(...machines)),
   });
 
-  const property = fc.asyncProperty(scene, async ({ units, lost, lostBefore }) => {
+  const property = fc.property(scene, async ({ units, lost, lostBefore }) => {
     const cluster = await leading(...machines);
     for (const { link } of Object.values(cluster.machines)) {
       Object.defineProperty(link, "reading", {

@@ -47,7 +47,7 @@ export function parseScenario(file: string, text: string): Scenario {
   if (title === undefined) throw new Error(`${file}:1: a scenario begins with "######## TITLE"`);
 
   const steps: Step[] = [];
-  for (let at = 1; at < lines.length; ) {
+  for (let at = 1; at < lines.length;) {
     const line = lines[at] ?? "";
     if (line === "" || line.startsWith("#")) {
       at++;

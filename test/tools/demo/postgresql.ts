@@ -63,7 +63,7 @@ async function ask(socket: Socket, type: string, body: Buffer): Promise<readonly
 /** Those that are whole. */
 function messagesIn(bytes: Buffer): Message[] {
   const messages: Message[] = [];
-  for (let at = 0; at + 5 <= bytes.length; ) {
+  for (let at = 0; at + 5 <= bytes.length;) {
     const end = at + 1 + bytes.readInt32BE(at + 1);
     if (end > bytes.length) break;
 

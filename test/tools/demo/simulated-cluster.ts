@@ -117,7 +117,7 @@ export async function startSimulatedCluster(socket: string): Promise<SimulatedCl
 }
 
 async function keepPace(clock: VirtualClock): Promise<never> {
-  for (let lastMs = systemClock.now(); ; ) {
+  for (let lastMs = systemClock.now(); ;) {
     await sleep(systemClock, TICK_MS);
     const nowMs = systemClock.now();
     await clock.advance(clock.now() + Math.min(nowMs - lastMs, STEP_MS_MAX));

@@ -17,15 +17,7 @@ export type Kind = (typeof KINDS)[number];
 
 /** `adopt` finds files on one machine, and `adopt-ambiguous` on two. */
 export type OwnStep =
-  | "apply"
-  | "adopt"
-  | "adopt-ambiguous"
-  | "stop"
-  | "start"
-  | "move"
-  | "rename"
-  | "restore"
-  | "destroy";
+  "apply" | "adopt" | "adopt-ambiguous" | "stop" | "start" | "move" | "rename" | "restore" | "destroy";
 
 /** These happen to a machine, and so to all services of a batch. */
 const SHARED_STEPS = ["drain", "reboot", "partition", "power-cut"] as const;

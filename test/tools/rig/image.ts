@@ -14,7 +14,7 @@ const PACKAGES = [
   // Parts of a default Debian that change how logins, user lookups, clocks and logs behave.
   ...["libpam-systemd", "dbus-user-session", "libnss-systemd", "systemd-timesyncd"],
   ...["cron", "logrotate", "netbase", "ca-certificates", "less"],
-  // What the host's Node, bound into the machines, is linked with.
+  // The host's Node, which is bound into the machines, needs this, and the libatomic that Redis brings.
   "libstdc++6",
 ];
 

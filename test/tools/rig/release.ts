@@ -1,7 +1,8 @@
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { systemClock } from "../../../src/util/clock.ts";
+import { linkLibraries } from "../../released/libraries.ts";
 import type { Rig } from "./rig.ts";
 import { start } from "./run-client.ts";
 
@@ -11,12 +12,12 @@ export const currentVersion: string = JSON.parse(
   readFileSync(new URL("../../../package.json", import.meta.url), "utf8"),
 ).version;
 
-/** Builds a commit of this repository in a new directory, with the present dependencies. Returns the directory. */
+/** Builds a commit of this repository in a new directory. Returns the directory. */
 export function buildCommit(commit: string, directory: string): string {
   const input = execFileSync("git", ["archive", commit], { cwd: checkout, maxBuffer: 2 ** 27 });
   mkdirSync(directory);
   execFileSync("tar", ["-x", "-C", directory], { input });
-  symlinkSync(`${checkout}node_modules`, `${directory}/node_modules`);
+  linkLibraries(directory);
   execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: directory });
 
   return directory;

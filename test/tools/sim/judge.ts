@@ -1,5 +1,5 @@
+import { crc32 } from "node:zlib";
 import type { RoleChange, StateMachine } from "../../../src/core/raft/consensus.ts";
-import { crc32 } from "../../../src/core/raft/record.ts";
 
 /** A command of the simulated clients: write `value`, once, however often it is repeated. */
 export interface Write {

@@ -157,7 +157,7 @@ export async function play(): Promise<Outcome> {
   const planned = [release, migration, reload, sidecar, move];
   const cuts: (typeof move)[] = [];
 
-  for (let left = [...rig.machines]; left.length > 0; ) {
+  for (let left = [...rig.machines]; left.length > 0;) {
     const home = await cluster.home(PROJECT);
     const victim = left.find(({ name }) => name === home.name) ?? left[0]!;
     left = left.filter((machine) => machine !== victim);

@@ -45,9 +45,7 @@ interface ContactOptions {
  * - `retired`: the connection only renews the lease. Its end or the next registration leads to `unready`.
  */
 type ContactState =
-  | { readonly name: "unready" }
-  | { readonly name: "ready"; readonly link: MachineLink }
-  | RetiredState;
+  { readonly name: "unready" } | { readonly name: "ready"; readonly link: MachineLink } | RetiredState;
 
 interface RetiredState {
   readonly name: "retired";

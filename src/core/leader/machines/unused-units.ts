@@ -93,7 +93,7 @@ export function createUnusedUnits(
     );
 
   const poll = async (group: ReadonlySet<string>): Promise<void> => {
-    for (const endMs = clock.now() + WAIT_MS_MAX; clock.now() < endMs && isAnyStopping(group); ) {
+    for (const endMs = clock.now() + WAIT_MS_MAX; clock.now() < endMs && isAnyStopping(group);) {
       await sleep(clock, POLL_MS);
     }
   };

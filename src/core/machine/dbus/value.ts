@@ -93,7 +93,7 @@ function parseTypes(signature: string): readonly Type[] {
   if (signature.length > signatureBytesMax) throw malformed("signature is too long");
 
   const types: Type[] = [];
-  for (let at = 0; at < signature.length; ) {
+  for (let at = 0; at < signature.length;) {
     const [type, next] = parseType(signature, at, 0);
     types.push(type);
     at = next;

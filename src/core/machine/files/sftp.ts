@@ -158,7 +158,7 @@ async function readFile(sftp: SFTPWrapper, path: string): Promise<string | undef
 
   try {
     const pieces: Buffer[] = [];
-    for (let length = 0; length <= fileBytesMax; ) {
+    for (let length = 0; length <= fileBytesMax;) {
       const piece = Buffer.alloc(pieceBytes);
       const count = await read(sftp, handle, piece, length);
       if (count === 0) return Buffer.concat(pieces, length).toString("utf8");

@@ -23,7 +23,7 @@ export async function takeTurn(
 ): Promise<void> {
   let found = await takeSurvey();
 
-  for (let isDone = false; !isDone; ) {
+  for (let isDone = false; !isDone;) {
     const claimed = new Set(namesIn(found).map(claimedName));
 
     const attempt = async ({ session, hasWaited, awaitMigrations }: Admission): Promise<boolean> => {

@@ -8,9 +8,8 @@ import { createReadStream, existsSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, join, posix } from "node:path";
 import { pipeline } from "node:stream";
-import { createGunzip } from "node:zlib";
-import type { Parser } from "tar/parse";
-import type { ReadEntry } from "tar/read-entry";
+import { createGunzip, createZstdDecompress } from "node:zlib";
+import type { EntryData, Parser } from "tar";
 import type { Candidate } from "../../../cli/units/resolve.ts";
 import type { Unit } from "../../../core/unit/unit.ts";
 import { FlotillaError } from "../../../util/error.ts";
@@ -23,6 +22,7 @@ const HEAD_BYTES = 512;
 const BLOCK = 512;
 const LINKS_MAX = 40;
 
+type ListedFile = { readonly kind: "file"; readonly isExecutable: boolean; head: string };
 type Entry = Exclude<Found, { kind: "missing" }> | { readonly kind: "link"; readonly target: string };
 
 /** The entries of an archive by their normalized paths, with all their parent directories. */
@@ -37,45 +37,42 @@ const normalize = (path: string): string => posix.join("/", path, ".").slice(1);
 async function listTar(parser: Parser, stream: AsyncIterable<Buffer>): Promise<Listing | undefined> {
   const listing = new Map<string, Entry>([["", { kind: "directory" }]]);
 
-  /** The first event that ends the listing. */
-  let outcome: "complete" | "unsupported" | Error | undefined;
-  const truncated = new Error("unexpected end of file");
-  parser
-    .on("entry", (entry: ReadEntry) => {
-      if (!outcome && !addEntry(listing, entry)) outcome = "unsupported";
-      entry.resume();
-    })
-    .on("ignoredEntry", () => (outcome ??= "unsupported"))
-    .on("meta", (text: string) => (outcome ??= text.includes(" GNU.sparse.") ? "unsupported" : undefined))
-    .on("nullBlock", () => (outcome ??= "complete"))
-    .on("error", (error: Error) => (outcome ??= error))
-    .on(
-      "warn",
-      (code) => (outcome ??= code === "TAR_BAD_ARCHIVE" ? truncated : new Error("it has an invalid header")),
-    );
-
+  let file: ListedFile | undefined;
+  let isComplete = false;
   let bytes = 0;
 
   // Reads beyond the end of the archive, because a decompressor finds damage only at the end of its input.
   for await (const chunk of stream) {
-    if (!outcome) parser.write(chunk);
-    if (outcome && outcome !== "complete") break;
     bytes += chunk.length;
+    if (isComplete) continue;
+
+    parser.push(chunk);
+    for (let event = parser.next(); event; event = parser.next()) {
+      if (event.type === "entry") {
+        file = { kind: "file", isExecutable: ((event.entry.mode ?? 0) & 0o111) !== 0, head: "" };
+        if (!addEntry(listing, event.entry, file)) return undefined;
+      } else if (event.type === "body" && file) {
+        file.head += Buffer.from(event.data.subarray(0, HEAD_BYTES - file.head.length)).toString("latin1");
+      } else if (event.type === "end") {
+        isComplete = true;
+      }
+    }
   }
 
-  if (!outcome) parser.end();
-  if (!outcome && (bytes % BLOCK !== 0 || listing.size === 1)) throw truncated;
-  if (outcome instanceof Error) throw outcome;
+  if (isComplete) return listing;
 
-  return outcome === "unsupported" ? undefined : listing;
+  // An archive may lack its end marker, but not a part of an entry.
+  parser.end();
+  parser.next();
+  if (bytes % BLOCK !== 0) throw new Error("unexpected end of file");
+
+  return listing;
 }
 
-/** Returns false for an unsupported type of entry, such as a device. */
-function addEntry(listing: Map<string, Entry>, entry: ReadEntry): boolean {
-  const { type, mode = 0, linkpath: target = "" } = entry;
+/** Returns false for an unsupported type of entry, such as a device. `file` stands for the entry if that is a file. */
+function addEntry(listing: Map<string, Entry>, entry: EntryData, file: ListedFile): boolean {
+  const { type, linkpath: target = "" } = entry;
   const path = normalize(entry.path);
-  const file = { kind: "file" as const, isExecutable: (mode & 0o111) !== 0, head: "" };
-  entry.on("data", (data) => (file.head += data.toString("latin1", 0, HEAD_BYTES - file.head.length)));
 
   if (type === "File") listing.set(path, file);
   else if (type === "Link") listing.set(path, listing.get(normalize(target)) ?? file);
@@ -119,8 +116,13 @@ function follow(listing: Listing, path: string): Found | undefined {
   return entry?.kind === "link" ? undefined : entry;
 }
 
-/** By the first bytes of a file. Node.js has only gzip built in. */
-const decompressors = { "\xfd7zXZ": "xz", "\x28\xb5\x2f\xfd": "zstd", BZh: "bzip2" };
+/** By the first bytes of a file: a decompressor of Node.js, or the name of a program. */
+const decompressors = {
+  "\x1f\x8b": createGunzip,
+  "\x28\xb5\x2f\xfd": createZstdDecompress,
+  "\xfd7zXZ": "xz",
+  BZh: "bzip2",
+};
 
 /** Applies expectRunnable to the new and changed units whose artifacts are files of this host. */
 export async function checkLocalArtifacts(candidates: readonly Candidate[]): Promise<void> {
@@ -190,18 +192,16 @@ async function readHead(path: string): Promise<Buffer> {
 
 async function list(path: string, head: string): Promise<Listing | undefined> {
   // The parser is loaded before a stream is opened. Output or an error that comes before the first read would be lost.
-  const tar = await import("tar/parse");
-  const parser = new tar.Parser({ zstd: false });
+  const tar = await import("tar");
+  const parser = new tar.Parser({ strict: true });
 
-  const program = Object.entries(decompressors).find(([start]) => head.startsWith(start))?.[1];
-  if (program) return listWith(parser, program, path);
+  const decompressor = Object.entries(decompressors).find(([start]) => head.startsWith(start))?.[1];
+  if (typeof decompressor === "string") return listWith(parser, decompressor, path);
 
   const file = createReadStream(path, { highWaterMark: 2 ** 20 });
 
   // listTar receives the errors of both streams.
-  const stream = head.startsWith("\x1f\x8b")
-    ? pipeline(file, createGunzip({ chunkSize: 2 ** 20 }), () => {})
-    : file;
+  const stream = decompressor ? pipeline(file, decompressor({ chunkSize: 2 ** 20 }), () => {}) : file;
   return listTar(parser, stream).finally(() => stream.destroy());
 }
 

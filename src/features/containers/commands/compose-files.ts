@@ -16,8 +16,7 @@ import {
   writeSync,
 } from "node:fs";
 import { basename, dirname, isAbsolute, join, relative, resolve } from "node:path";
-import { Header } from "tar/header";
-import { Pax } from "tar/pax";
+import { Header, Pax } from "tar";
 import { FlotillaError } from "../../../util/error.ts";
 import { identityOf } from "../../../util/file-identity.ts";
 import { readBytes } from "../../../util/text-file.ts";
@@ -295,7 +294,7 @@ function pack({ entries }: Listing, write: (bytes: Uint8Array) => void): void {
 
       const file = openSync(path, "r");
       try {
-        for (let left = size; left > 0; ) {
+        for (let left = size; left > 0;) {
           const count = readSync(file, buffer, 0, Math.min(left, buffer.length), null);
           if (count === 0) throw new Error("it changed while it was read");
 
@@ -317,7 +316,7 @@ export function writeArchive(listing: Listing, path: string): void {
   const file = openSync(path, "w", 0o600);
   try {
     pack(listing, (bytes) => {
-      for (let done = 0; done < bytes.length; ) done += writeSync(file, bytes, done);
+      for (let done = 0; done < bytes.length;) done += writeSync(file, bytes, done);
     });
   } finally {
     closeSync(file);

@@ -8,7 +8,7 @@ import { open, readFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { createGunzip } from "node:zlib";
+import { createGunzip, createZstdDecompress } from "node:zlib";
 import { onExit } from "../../../cli/exit.ts";
 import { logProgress, showProgress } from "../../../cli/output/terminal.ts";
 import { describeError, FlotillaError } from "../../../util/error.ts";
@@ -132,15 +132,17 @@ async function inspect(engine: string, reference: string, signal: AbortSignal): 
 /** Unpacks an image, and returns the paths of its configuration and its layers. The ID is used, because the tag may move meanwhile. */
 async function save(engine: string, reference: string, id: string, signal: AbortSignal): Promise<string[]> {
   showProgress(`reading ${reference} from ${engine}`);
-  const { Unpack } = await import("tar/unpack");
+  const { extract } = await import("tar");
 
   // /tmp is often in memory.
   const directory = mkdtempSync(join(process.env["TMPDIR"] ?? "/var/tmp", "flotilla-image-"));
   onExit(() => rmSync(directory, { recursive: true, force: true }));
 
   await run([engine, "save", id], signal, async (stdout) => {
-    const unpack = new Unpack({ cwd: directory, strict: true, preserveOwner: false });
-    await Promise.all([once(unpack, "close"), stdout.pipe(unpack)]);
+    // The reader stops at the end of the archive, and the engine would fail if it could not write the padding.
+    const input = stdout.iterator({ destroyOnReturn: false });
+    await extract({ input, cwd: directory, strict: true, preserveOwner: false });
+    stdout.resume();
   });
 
   const [{ Config, Layers }]: Manifest = JSON.parse(String(await readFile(join(directory, "manifest.json"))));
@@ -152,16 +154,11 @@ async function uncompressed(path: string, signal: AbortSignal): Promise<string> 
   const file = await open(path);
   const { buffer } = await file.read(Buffer.alloc(4)).finally(() => file.close());
   const [magic, plain] = [buffer.toString("hex"), `${path}.plain`];
-  const write = (stream: Readable): Promise<void> => pipeline(stream, createWriteStream(plain), { signal });
+  const createDecompressor =
+    magic === "28b52ffd" ? createZstdDecompress : magic.startsWith("1f8b") && createGunzip;
+  if (!createDecompressor) return path;
 
-  if (magic === "28b52ffd") {
-    await run(["zstd", "-dc", "--", path], signal, write);
-  } else if (magic.startsWith("1f8b")) {
-    await pipeline(createReadStream(path), createGunzip(), createWriteStream(plain), { signal });
-  } else {
-    return path;
-  }
-
+  await pipeline(createReadStream(path), createDecompressor(), createWriteStream(plain), { signal });
   return plain;
 }
 

@@ -22,8 +22,7 @@ const preallocating = ["ext4", "xfs", "btrfs", "f2fs", "overlay"];
 
 /** The value of `size` in cluster.toml, or why there is none. */
 export type PoolChoice =
-  | { readonly size: string; readonly reason: null }
-  | { readonly size: null; readonly reason: string };
+  { readonly size: string; readonly reason: null } | { readonly size: null; readonly reason: string };
 
 /** An existing pool counts as free space, so that the same machines get the same roles again. */
 const spaceOn = ({ freeBytes, poolBytes }: Storage): number => freeBytes + poolBytes;

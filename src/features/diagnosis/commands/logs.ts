@@ -192,7 +192,7 @@ async function followSource(
     return first?.cursor === cursor || !units.includes(unit);
   };
 
-  for (let waitMs = 0; ; ) {
+  for (let waitMs = 0; ;) {
     try {
       await pause(waitMs, undefined, { signal });
 

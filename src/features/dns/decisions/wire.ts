@@ -90,7 +90,7 @@ export function readQuery(bytes: Buffer): Incoming {
 /** The name of a question cannot be compressed, because nothing comes before it. */
 function readName(bytes: Buffer): { readonly labels: readonly string[]; readonly end: number } | undefined {
   const labels: string[] = [];
-  for (let at = HEADER_BYTES; at < bytes.length && at - HEADER_BYTES < NAME_BYTES_MAX; ) {
+  for (let at = HEADER_BYTES; at < bytes.length && at - HEADER_BYTES < NAME_BYTES_MAX;) {
     const length = bytes[at] ?? 0;
     if (length === 0) return { labels, end: at + 1 };
     if (length > 63) return undefined;

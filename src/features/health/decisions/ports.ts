@@ -190,9 +190,7 @@ export function faultAmong(
 // moves nothing: neither would change a bind address or a firewall.
 
 export type PortResult =
-  | PortFault
-  | { readonly kind: "good" }
-  | { readonly kind: "unable"; readonly reason: string };
+  PortFault | { readonly kind: "good" } | { readonly kind: "unable"; readonly reason: string };
 
 /** The checks of one run of a unit on one machine. Times are on the leader's clock, in milliseconds. */
 export interface PortHistory {

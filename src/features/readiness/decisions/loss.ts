@@ -137,7 +137,7 @@ function* placeAll(
   units: Iterable<string>,
 ): InPieces<ReadonlyMap<string, readonly Refusal[]>> {
   const refused = new Map<string, readonly Refusal[]>();
-  for (let left = new Set(units); left.size > 0; ) {
+  for (let left = new Set(units); left.size > 0;) {
     const decisions = [];
     for (const unit of left) {
       yield;

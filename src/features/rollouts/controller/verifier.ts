@@ -59,7 +59,7 @@ export function createVerifier(leader: Leader): LeaderComponent {
   /** Returns undefined if the leader's term or the verification has ended. */
   const verdictOn = async (since: number, hosts: Hosts): Promise<Verdict | undefined> => {
     const judge = () => judgeRequest(leader, recordsOf(since), hosts);
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       const now = judge();
       if (now.state === "failed" && ++failures >= FAILURES_MAX) return now;
 

@@ -55,7 +55,7 @@ export function datasetsOfRelease(
     const own = candidates.filter((name) => projectOfUnit(name) === project);
     const units = new Set([...own, ...closureOf(service, catalog.requirers)].filter(isCode));
 
-    for (let size = 0; size < units.size; ) {
+    for (let size = 0; size < units.size;) {
       size = units.size;
       for (const { name, uses } of released) {
         if (isCode(name) && uses.some((used) => units.has(used))) units.add(name);

@@ -1,5 +1,5 @@
 import "../../../features.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { betterLeader } from "../../../../src/core/leader/reachability.ts";
@@ -13,8 +13,8 @@ const views = fc
 const countIn = (reached: ReadonlyMap<string, ReadonlySet<string>>, member: string) =>
   reached.get(member)?.size ?? 0;
 
-test("leadership goes only to a member that reaches strictly more, and to none that another outdoes", () => {
-  fc.assert(
+test("leadership goes only to a member that reaches strictly more, and to none that another outdoes", async () => {
+  await fc.assert(
     fc.property(views, (reached) => {
       const to = betterLeader("a", reached);
       const most = Math.max(0, ...[...reached.keys()].map((member) => countIn(reached, member)));
@@ -24,8 +24,8 @@ test("leadership goes only to a member that reaches strictly more, and to none t
   );
 });
 
-test("it stays where it went while everybody reaches what they reach", () => {
-  fc.assert(
+test("it stays where it went while everybody reaches what they reach", async () => {
+  await fc.assert(
     fc.property(views, (reached) => {
       const to = betterLeader("a", reached);
       if (to !== undefined) assert.is(betterLeader(to, reached), undefined);
@@ -33,8 +33,8 @@ test("it stays where it went while everybody reaches what they reach", () => {
   );
 });
 
-test("everybody who knows the same chooses the same", () => {
-  fc.assert(
+test("everybody who knows the same chooses the same", async () => {
+  await fc.assert(
     fc.property(views, (reached) => {
       assert.is(betterLeader("a", new Map([...reached].reverse())), betterLeader("a", reached));
     }),

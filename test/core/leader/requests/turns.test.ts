@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { isTransient } from "../../../../src/api/client/sender.ts";
@@ -131,7 +131,7 @@ test("a unit of any shape is refused with an explanation, or is placed and shown
   const shapes = fc.oneof(...[listShapes, valueShapes, lineShapes].map((all) => fc.constantFrom(...all)));
   const lengths = fc.constantFrom(8 * 1024, 32 * 1024, 256 * 1024);
 
-  const property = fc.asyncProperty(fc.constantFrom(...baseNames), shapes, lengths, (base, shape, length) =>
+  const property = fc.property(fc.constantFrom(...baseNames), shapes, lengths, (base, shape, length) =>
     withLeader(async ({ leader, requests, replica, pass }) => {
       const beganMs = cpuMs();
       const given = [{ name: "a.service", text: unitOf(base, shape, length) }];

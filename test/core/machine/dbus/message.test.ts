@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createFramer } from "../../../../src/core/machine/dbus/bus.ts";
@@ -58,10 +58,10 @@ test("returns, errors and signals are told apart", () => {
   assert.throws(() => decodeMessage(returnedToNobody()), /header field 5/);
 });
 
-test("messages are found however the stream is cut", () => {
+test("messages are found however the stream is cut", async () => {
   const messages = [returned(1, "s", "x".repeat(3000)), stopCall, returned(2)];
   const stream = Buffer.concat([Buffer.from("OK 1234\r\n"), ...messages]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(stream.length), { maxLength: 40 }), (cuts) => {
       const found: Buffer[] = [];
       const feed = createFramer(
@@ -80,7 +80,7 @@ test("messages are found however the stream is cut", () => {
   );
 });
 
-test("random bytes give messages or malformed, nothing else", () => {
+test("random bytes give messages or malformed, nothing else", async () => {
   const flipped = [
     stopCall,
     signalled("/a", "i.f", "M", "sa{sv}", "x", [["k", { signature: "as", value: ["v"] }]]),
@@ -91,7 +91,7 @@ test("random bytes give messages or malformed, nothing else", () => {
   );
 
   const random = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(...flipped, random), fc.boolean(), (bytes, isAuthenticated) => {
       const feed = createFramer(
         () => {},

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { unmarshal } from "../../../../src/core/machine/dbus/message.ts";
@@ -75,8 +75,8 @@ const isMalformed = (run: () => unknown) => {
   return false;
 };
 
-test("what was marshalled is read back", () => {
-  fc.assert(
+test("what was marshalled is read back", async () => {
+  await fc.assert(
     fc.property(fc.array(any, { maxLength: 4 }), (all) => {
       const signature = all.map((one) => one.signature).join("");
       fc.pre(signature.length < 256);
@@ -87,8 +87,8 @@ test("what was marshalled is read back", () => {
   );
 });
 
-test("every cut of a message is refused, never misread beyond its end", () => {
-  fc.assert(
+test("every cut of a message is refused, never misread beyond its end", async () => {
+  await fc.assert(
     fc.property(
       any,
       fc.double({ min: 0, max: 1, noNaN: true, maxExcluded: true }),
@@ -102,13 +102,13 @@ test("every cut of a message is refused, never misread beyond its end", () => {
   );
 });
 
-test("random bytes under any signature are values or malformed, nothing else", () => {
+test("random bytes under any signature are values or malformed, nothing else", async () => {
   const signature = fc.oneof(
     any.map((one) => one.signature),
     fc.string({ unit: fc.constantFrom(..."ybnqiuxtdsogvha(){}"), maxLength: 12 }),
   );
 
-  fc.assert(
+  await fc.assert(
     fc.property(signature, fc.uint8Array({ maxLength: 200 }), fc.boolean(), (type, bytes, isLittleEndian) => {
       isMalformed(() => read(type, Buffer.from(bytes), isLittleEndian));
     }),

@@ -40,7 +40,7 @@ async function reconnect({ offMs = 0, sshdMs, rejects = () => false, seed = 1, b
 
   const outcome = { lateMs: Number.POSITIVE_INFINITY, message: "" };
   clock.after(0, async () => {
-    for (let failures = noFailures, probedMs = -5_000; ; ) {
+    for (let failures = noFailures, probedMs = -5_000; ;) {
       try {
         await budget.attempt(to, logIn, 1);
         outcome.lateMs = clock.now() - sshdMs;

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setImmediate } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { sessionScript } from "../../../../src/core/lease/session.ts";
@@ -59,7 +59,9 @@ for (const shell of ["bash", "dash", "zsh", "fish", "tcsh"]) {
     `${shell}: arguments and streams arrive unchanged after a noisy login`,
     async () => {
       const connection = loginWith(noise, { shell });
-      const random = fc.sample(fc.string({ unit: "binary" }), 50).map((word) => word.replaceAll("\0", ""));
+      const random = (await fc.sample(fc.string({ unit: "binary" }), { numRuns: 50 })).map((word) =>
+        word.replaceAll("\0", ""),
+      );
       const words = [
         "",
         "a\\x2db",

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { noFailures, oneMore, reconnectDelayMs } from "../../../../src/core/machine/ssh/budget.ts";
@@ -13,8 +13,8 @@ test("the delay doubles, up to three seconds", () => {
   );
 });
 
-test("chance takes away half of it at most", () => {
-  fc.assert(
+test("chance takes away half of it at most", async () => {
+  await fc.assert(
     fc.property(fc.nat(), fc.double({ min: 0, max: 1, noNaN: true, maxExcluded: true }), (count, random) => {
       const full = 2 * reconnectDelayMs(after(count), 0);
       const delayMs = reconnectDelayMs(after(count), random);

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { bridgeCommand } from "../../../../src/core/machine/ssh/channel.ts";
@@ -25,9 +25,9 @@ test("commands are these, exactly", () => {
   assert.is(commandLine(["echo", "", "it's", "$HOME"]), "echo '' 'it'\\''s' '$HOME'");
 });
 
-test("a shell gives back every argument as it was", () => {
+test("a shell gives back every argument as it was", async () => {
   const argument = fc.string({ unit: "binary", maxLength: 20 }).map((text) => text.replaceAll("\0", ""));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(argument, { maxLength: 5 }), (argv) => {
       const line = commandLine(["printf", "%s\\0", ...argv, "end"]);
       const output = execFileSync("/bin/sh", ["-c", line], { encoding: "utf8" });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { unitOfPath, unitPath } from "../../../../src/core/machine/systemd/unit-state.ts";
@@ -12,8 +12,8 @@ test("names are escaped as systemd escapes them", () => {
   assert.is(unitOfPath("/org/freedesktop/systemd1/job/7"), undefined);
 });
 
-test("every name comes back", () => {
-  fc.assert(
+test("every name comes back", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "grapheme" }), (name) => {
       const path = unitPath(name);
       assert.match(path, /^[A-Za-z0-9_/]+$/);

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { shellScript } from "../../../../src/util/shell-script.ts";
@@ -35,7 +35,7 @@ const histories = fc.uniqueArray(
   { minLength: 1, maxLength: 30, selector: ({ atS }) => atS },
 );
 
-test("it frees what is needed and no more, and takes a pin only if the others are not enough", () => {
+test("it frees what is needed and no more, and takes a pin only if the others are not enough", async () => {
   const property = fc.property(histories, fc.integer({ min: 1, max: 200 }), (history, needed) => {
     const candidates = history.slice(0, -1).filter(({ role }) => role !== "spared");
     const chosen = choose(history, needed);
@@ -47,10 +47,10 @@ test("it frees what is needed and no more, and takes a pin only if the others ar
     }
   });
 
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
-test("the newest and the spared snapshots stay, in any round and without sizes", () => {
+test("the newest and the spared snapshots stay, in any round and without sizes", async () => {
   const property = fc.property(
     histories,
     fc.nat(300),
@@ -64,10 +64,10 @@ test("the newest and the spared snapshots stay, in any round and without sizes",
     },
   );
 
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
-test("a burst is thinned before any daily snapshot, also at the end of a month", () => {
+test("a burst is thinned before any daily snapshot, also at the end of a month", async () => {
   const property = fc.property(
     fc.nat(60),
     fc.integer({ min: 1, max: 17 }),
@@ -82,7 +82,7 @@ test("a burst is thinned before any daily snapshot, also at the end of a month",
     },
   );
 
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });
 
 test("the loss of a daily snapshot shortens the history, and is not worth a few bytes", () => {

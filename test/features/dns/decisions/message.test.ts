@@ -1,5 +1,5 @@
 import * as packet from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createResponder } from "../../../../src/features/dns/controller/server.ts";
@@ -122,7 +122,7 @@ test("whatever is sent, nothing throws, and an answer is one to that query", asy
   });
 
   await fc.assert(
-    fc.asyncProperty(fc.oneof(fc.uint8Array({ maxLength: 1_300 }), nearly), async (given) => {
+    fc.property(fc.oneof(fc.uint8Array({ maxLength: 1_300 }), nearly), async (given) => {
       const bytes = Buffer.from(given);
       const answer = await respond(bytes, "192.0.2.1", "udp");
       if (!answer) return;

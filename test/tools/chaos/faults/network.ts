@@ -26,7 +26,7 @@ export const networkFaults: readonly Fault[] = [
     victims: ["redis", "hold", "leader"],
     isTimed: false,
     strike: async ({ victim, choice }) => {
-      for (const end = systemClock.now() + 8_000; systemClock.now() < end; ) {
+      for (const end = systemClock.now() + 8_000; systemClock.now() < end;) {
         victim.partition();
         await sleep(systemClock, choice.between(100, 1_500));
         victim.heal();

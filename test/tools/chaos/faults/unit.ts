@@ -8,7 +8,7 @@ import { rebootInOrder } from "./power.ts";
 /** Does something again and again while the machine is cut off, its lease runs out and its units move. */
 async function whileCutOff({ victim, choice }: Blow, act: () => Promise<unknown>): Promise<void> {
   victim.partition();
-  for (const end = systemClock.now() + choice.between(3_000, 8_000); systemClock.now() < end; ) {
+  for (const end = systemClock.now() + choice.between(3_000, 8_000); systemClock.now() < end;) {
     await act();
     await sleep(systemClock, choice.between(50, 800));
   }

@@ -68,7 +68,7 @@ export class Api {
 
   async #list<Item>(resource: string, key: string): Promise<Item[]> {
     const items: Item[] = [];
-    for (let token = ""; ; ) {
+    for (let token = ""; ;) {
       const query = new URLSearchParams({ alt: "json", ...(token === "" ? {} : { nextPageToken: token }) });
       const page = (await this.#send("GET", `/fleet/v1/${resource}?${query}`)) as Record<string, unknown>;
       items.push(...((page[key] ?? []) as Item[]));

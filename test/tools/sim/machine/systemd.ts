@@ -152,7 +152,7 @@ export function createSimulatedSystemd(around: Surroundings): SimulatedSystemd {
   };
 
   const pump = (): void => {
-    for (let isMoving = true; isMoving; ) {
+    for (let isMoving = true; isMoving;) {
       isMoving = false;
       for (const cell of cells.values()) {
         if (cell.job && !isBlocked(cell, cell.job)) {

@@ -1,8 +1,8 @@
+import { crc32 } from "node:zlib";
 import type { Replica } from "../../../../src/core/cluster/apply.ts";
 import type { Envelope } from "../../../../src/core/cluster/command.ts";
 import { isObeying } from "../../../../src/core/cluster/machines.ts";
 import type { RoleChange } from "../../../../src/core/raft/consensus.ts";
-import { crc32 } from "../../../../src/core/raft/record.ts";
 import { applyFirst } from "./entries.ts";
 import type { World } from "./world.ts";
 

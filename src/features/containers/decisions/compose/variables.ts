@@ -131,7 +131,7 @@ export function parseEnvironment(
 ): Map<string, Text> {
   const variables = new Map<string, Text>();
   const known: Lookup = (name) => lookup(name) ?? variables.get(name)?.text;
-  for (let [offset, line] = [0, 1]; offset < text.length; ) {
+  for (let [offset, line] = [0, 1]; offset < text.length;) {
     const place = { at: `${file}:${line}` };
     assignment.lastIndex = offset;
 

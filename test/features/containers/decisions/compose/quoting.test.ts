@@ -1,5 +1,5 @@
 import "../../../../features.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { parseEnvironmentFile } from "../../../../../src/core/unit/environment-file.ts";
@@ -29,8 +29,8 @@ function readCommand(line: string, variables: ReadonlyMap<string, string>): stri
   });
 }
 
-test("the words of a command reach the container unchanged, also those from variables", () => {
-  fc.assert(
+test("the words of a command reach the container unchanged, also those from variables", async () => {
+  await fc.assert(
     fc.property(fc.array(word, { maxLength: 4 }), word, (words, secret) => {
       const file = web(`command: [${[...words.map(yaml), "$SECRET"]}]`);
       const { values, text } = convert({ "compose.yaml": file }, { SECRET: secret });
@@ -42,8 +42,8 @@ test("the words of a command reach the container unchanged, also those from vari
   );
 });
 
-test("an environment variable reaches the container unchanged", () => {
-  fc.assert(
+test("an environment variable reaches the container unchanged", async () => {
+  await fc.assert(
     fc.property(word, (value) => {
       const { text } = convert({ "compose.yaml": web(`environment: { A: ${yaml(value)} }`) });
       const ofPodman = /^A=([^\r\n]*)\n$/.exec(text("shop-web.env"))?.[1];
@@ -52,10 +52,10 @@ test("an environment variable reaches the container unchanged", () => {
   );
 });
 
-test("a command is split as Compose splits it", () => {
+test("a command is split as Compose splits it", async () => {
   assert.equal(splitCommand(`a\\ b "c \\"\\d"'e\\' '' \\\n f`)?.words, ["a b", 'c "de\\', "", "f"]);
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word), (words) =>
       assert.equal(
         splitCommand(words.map((one) => `'${one.replaceAll("'", "'\\''")}'`).join(" "))?.words,

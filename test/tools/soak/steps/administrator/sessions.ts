@@ -124,7 +124,7 @@ export const sessions: readonly Step[] = [
     if (problem) throw new Error(`the server cannot be filled: ${problem}`);
 
     // Other clients give connections back.
-    for (const end = Date.now() + FULL_POOL_S * 1000; Date.now() < end; ) if (await take()) await sleep(50);
+    for (const end = Date.now() + FULL_POOL_S * 1000; Date.now() < end;) if (await take()) await sleep(50);
     const isKept = await queryPostgresql(pool[0]!.setTimeout(10_000), "SELECT 1").then(Boolean, () => false);
     pool[0]!.setTimeout(0);
     if (isKept) return changePrimary(turn, { release: () => close(pool) });
