@@ -106,7 +106,7 @@ export const solitaryFiles = inFolder(
 );
 
 /**
- * These import TypeScript by an absolute path or in a child process, or examine what Node has loaded. `npm test` runs them under tsx,
+ * These import TypeScript by an absolute path or in a child process, or examine what Node has loaded. `npm test` runs them
  * uncompiled.
  */
 export const uncompiledFiles = inFolder("test", "cli/hangup core/raft/engine released/format");

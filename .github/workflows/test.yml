@@ -35,4 +35,4 @@ jobs:
         with:
           node-version: 26
           cache: npm
-      - run: npm ci && node --import tsx test/run.ts --tier client
+      - run: npm ci && node test/run.ts --tier client

@@ -11,10 +11,11 @@ import { type Client, createClient } from "../api/client/client.ts";
 import type { Endpoint } from "../api/client/endpoint.ts";
 import type { ClientOptions } from "../api/client/sender.ts";
 import type { Credentials } from "../core/raft/connection.ts";
-import { type KeyPair,
+import {
   algorithm,
   createAuthority,
   type Issued,
+  type KeyPair,
   serialNumber,
   validity,
   writeKey,

@@ -14,4 +14,4 @@ fi
 [ -d node_modules/esbuild ] ||
   npm ci --location=project --no-global --prefix="$PWD" --include=dev --ignore-scripts --no-audit --no-fund
 node src/build/bundle.mjs
-node --import tsx src/manual/main.ts dist/man
+node src/manual/main.ts dist/man

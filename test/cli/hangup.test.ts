@@ -14,14 +14,10 @@ test("SIGHUP ends the client and its ssh", () => {
   const client = `const { startSsh } = await import("./src/cli/connection/system-ssh.ts");
     startSsh([], ["pipe", "inherit", "inherit"], new AbortController().signal).stdin.end();`;
 
-  const { signal, stdout } = spawnSync(
-    process.execPath,
-    ["--import", "tsx", "--input-type=module", "-e", client],
-    {
-      env: { ...process.env, PATH: `${directory}:${process.env["PATH"]}` },
-      encoding: "utf8",
-    },
-  );
+  const { signal, stdout } = spawnSync(process.execPath, ["--input-type=module", "-e", client], {
+    env: { ...process.env, PATH: `${directory}:${process.env["PATH"]}` },
+    encoding: "utf8",
+  });
   assert.equal([signal, stdout], ["SIGHUP", ""]);
 });
 

@@ -35,7 +35,7 @@ function flotillad(socket: string, dataDir = dataDirectory) {
 
 function spawned(args: readonly string[]) {
   const stdio = ["ignore", "ignore", "pipe"] as const;
-  const child = spawn(process.execPath, ["--import", "tsx", main, ...args], {
+  const child = spawn(process.execPath, [main, ...args], {
     stdio: [...stdio],
     cwd: fileURLToPath(new URL("../..", import.meta.url)),
   });

@@ -22,11 +22,10 @@ function logged(logger: string, code: string, socket = `${directory}/absent`): s
     const log = logTo(openLoggerWriter("${socket}")); ${code}`;
 
   const env = { ...process.env, PATH: `${directory}:${process.env["PATH"]}` };
-  const { status, stderr } = spawnSync(
-    process.execPath,
-    ["--import", "tsx", "--input-type=module", "-e", program],
-    { env, encoding: "utf8" },
-  );
+  const { status, stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], {
+    env,
+    encoding: "utf8",
+  });
   assert.is(status, 0, stderr);
   return stderr;
 }

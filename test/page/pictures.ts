@@ -2,7 +2,7 @@ import { mkdirSync } from "node:fs";
 import { openBrowser } from "./browser.ts";
 import { manyUnits, showCluster } from "./shown-cluster.ts";
 
-// Pictures of the page with a hundred machines and three thousand units: `node --import tsx test/page/pictures.ts FOLDER`.
+// Pictures of the page with a hundred machines and three thousand units: `node test/page/pictures.ts FOLDER`.
 
 const [folder = "pictures"] = process.argv.slice(2);
 const MACHINES = 100;

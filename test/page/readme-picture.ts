@@ -1,4 +1,4 @@
-// Takes the README's picture: the real UI and leader, with simulated machines. `node --import tsx test/page/readme-picture.ts`
+// Takes the README's picture: the real UI and leader, with simulated machines. `node test/page/readme-picture.ts`
 import { fileURLToPath } from "node:url";
 import { openBrowser } from "./browser.ts";
 import { allowCopies, showCluster } from "./shown-cluster.ts";

@@ -15,7 +15,7 @@ execFileSync(process.execPath, ["src/build/bundle.mjs"], { cwd: release });
 
 async function serve(cwd: string): Promise<string> {
   // The cluster that 0.10.0 recorded has no Compose project.
-  const args = ["--import", "tsx", SERVER, release090.path("snapshot")];
+  const args = [SERVER, release090.path("snapshot")];
   const server = spawn(process.execPath, args, { cwd, stdio: ["pipe", "pipe", "inherit"] });
   test.after(() => void server.stdin.end());
   for await (const socket of createInterface(server.stdout)) return `unix://${socket}`;

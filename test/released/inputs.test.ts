@@ -15,7 +15,7 @@ const PROGRAM = "test/released/read-inputs.ts";
 const release = checkOut(latest, PROGRAM);
 
 function outcomesIn(cwd: string, inputs: readonly object[]) {
-  const args = ["--import", "tsx", PROGRAM, release];
+  const args = [PROGRAM, release];
   const options = { cwd, input: JSON.stringify(inputs), encoding: "utf8", maxBuffer: 2 ** 27 } as const;
   return JSON.parse(execFileSync(process.execPath, args, options));
 }

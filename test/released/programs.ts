@@ -7,5 +7,5 @@ const PRINTER = "test/released/print-programs.ts";
 /** The backup programs that the latest release stores in units. */
 export function releasedPrograms() {
   const options = { cwd: checkOut(latest, PRINTER), encoding: "utf8", maxBuffer: 2 ** 24 } as const;
-  return JSON.parse(execFileSync(process.execPath, ["--import", "tsx", PRINTER], options));
+  return JSON.parse(execFileSync(process.execPath, [PRINTER], options));
 }

@@ -52,7 +52,7 @@ test.before.each(({ cluster }) => {
 
 // The latest release records no digests, so its units are kept only if they are rendered alike.
 test("renders every shipped template as the release does, unless it is corrected", async () => {
-  const output = execFileSync(process.execPath, ["--import", "tsx", PRINTER], { cwd: release });
+  const output = execFileSync(process.execPath, [PRINTER], { cwd: release });
   const templates = new Map((await listTemplates()).map((template) => [template.name, template]));
   const examples = JSON.parse(output.toString()).filter(({ template }) => templates.has(template));
   assert.ok(examples.length > 0);

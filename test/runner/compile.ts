@@ -1,4 +1,4 @@
-// Starting tsx costs more than most test files do. The sources are therefore compiled once, for load.cjs.
+// Loading the sources costs Node more than most test files do. The sources are therefore compiled once, for load.cjs.
 import { execFile } from "node:child_process";
 import { readdirSync, rmSync } from "node:fs";
 import { isBuiltin } from "node:module";

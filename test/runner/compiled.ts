@@ -21,4 +21,4 @@ export const isCompiled = process.argv[1]?.endsWith(".ts.mjs") === true;
 
 /** Node's arguments for running a TypeScript file of the repository. */
 export const programArguments = (file: string): string[] =>
-  isCompiled ? compiledArguments(file) : ["--import", "tsx", root + file];
+  isCompiled ? compiledArguments(file) : [root + file];

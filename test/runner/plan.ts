@@ -38,7 +38,6 @@ export const jobsOf = (stages: readonly Stage[]): Job[] =>
 
 const CORES = availableParallelism();
 const RIGS_AT_ONCE = Math.min(CORES, 2);
-const TSX = [process.execPath, "--import", "tsx"] as const;
 
 const isRigFile = (file: string): boolean => file.startsWith("test/e2e/");
 const testFiles = filesBelow("test", ".test.ts");
@@ -66,7 +65,7 @@ function fileJob(file: string, isCompiled = false): Job {
 
   const argv: Job["argv"] = isCompiled
     ? [process.execPath, ...compiledArguments(file, options)]
-    : [...TSX, ...(isSeeded ? ["--import", "./test/runner/seed.mjs"] : []), file];
+    : [process.execPath, ...(isSeeded ? ["--import", "./test/runner/seed.mjs"] : []), file];
   return { name: file, argv, kind: "tests", needsMachines: isRigFile(file), isCompiled };
 }
 
@@ -79,7 +78,7 @@ const tool = (name: string, ...argv: Job["argv"]): Job => ({
   needsMachines: false,
 });
 
-const program = (command: string): Job => tool(command, ...TSX, ...command.split(" "));
+const program = (command: string): Job => tool(command, process.execPath, ...command.split(" "));
 const onMachines = (command: string): Job => ({ ...program(command), needsMachines: true });
 
 const withProfile = (profile: string, job: Job): Job => ({

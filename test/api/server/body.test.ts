@@ -74,7 +74,7 @@ test("line endings cost no memory, and a byte-order mark is accepted", () => {
   const module = new URL("../../../src/api/server/body.ts", import.meta.url);
   const script = String.raw`import { parseJson } from "${module}";
     console.log(await parseJson(Buffer.from("\uFEFF" + "\r ".repeat(10e6) + '"parsed"')));`;
-  const args = ["--max-old-space-size=150", "--import=tsx", "--input-type=module", "--eval", script];
+  const args = ["--max-old-space-size=150", "--input-type=module", "--eval", script];
   assert.is(String(execFileSync(process.execPath, args, { stdio: "pipe" })), "parsed\n");
 });
 

@@ -55,7 +55,7 @@ test("correct files have no fault", () => {
 // This generator uses the parser of EnvironmentFile=, and prints the variables with a shell's quoting.
 const generator = "/usr/lib/systemd/user-environment-generators/30-systemd-environment-d-generator";
 
-testUnless(missing(generator))("systemd finds the same variables", () => {
+testUnless(missing(generator))("systemd finds the same variables", async () => {
   const pieces = fc.constantFrom(
     "\nN=",
     "\nN=",
@@ -73,9 +73,9 @@ testUnless(missing(generator))("systemd finds the same variables", () => {
     "\uFEFF",
   );
 
-  const texts = fc
-    .sample(fc.array(pieces, { minLength: 3, maxLength: 12, size: "max" }), { seed: 1, numRuns: 500 })
-    .map((parts, file) => `N=${parts.join("")}`.replace(/N/g, (_, at) => `V${file}_${at}`));
+  const texts = (
+    await fc.sample(fc.array(pieces, { minLength: 3, maxLength: 12, size: "max" }), { seed: 1, numRuns: 500 })
+  ).map((parts, file) => `N=${parts.join("")}`.replace(/N/g, (_, at) => `V${file}_${at}`));
 
   const directory = mkdtempSync(join(tmpdir(), "flotilla-environment-"));
   try {

@@ -21,8 +21,8 @@ test("backup-programs.test.ts and repository.test.ts also pass with restic 0.18 
 
   // It takes longer than one command on a machine may.
   const script = `PATH=/usr/lib/postgresql/17/bin:$PATH
-cd /checkout && node --import tsx test/e2e/backups/backup-programs.test.ts &&
-  node --import tsx test/e2e/backups/repository.test.ts; echo "exit status $?"`;
+cd /checkout && node test/e2e/backups/backup-programs.test.ts &&
+  node test/e2e/backups/repository.test.ts; echo "exit status $?"`;
 
   await machine.exec(
     "systemd-run",

@@ -221,7 +221,7 @@ test("a rig whose process gets a signal is gone; one whose process was killed is
     const script = `import { openRig } from "${rigModule}";
       const rig = await openRig({ name: "${name}", machines: 1 }); console.log(rig.hostAddress); setInterval(() => {}, 1e6);`;
 
-    const child = spawn(process.execPath, ["--import", "tsx", "--input-type=module", "--eval", script], {
+    const child = spawn(process.execPath, ["--input-type=module", "--eval", script], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     const [line] = await once(child.stdout, "data");

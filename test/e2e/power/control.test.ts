@@ -21,16 +21,7 @@ const shell = (script: string, ...args: string[]): Promise<string> =>
   machine.exec("sh", "-ec", script, "sh", ...args);
 
 const rigCommand = (verb: string): string =>
-  command(
-    "env",
-    `FLOTILLA_RIG=${rig.name}`,
-    process.execPath,
-    "--import",
-    "tsx",
-    "test/tools/rig/cli.ts",
-    verb,
-    machine.name,
-  );
+  command("env", `FLOTILLA_RIG=${rig.name}`, process.execPath, "test/tools/rig/cli.ts", verb, machine.name);
 
 const images = {
   "/mnt/ext4": "/srv/nas/ext4.img",

@@ -23,10 +23,10 @@ test.after(() => {
 
 /** The demo must ignore the settings of the user's own cluster. */
 const env = { PATH, TMPDIR, FLOTILLACTL_TOKEN_FILE: `${directory}/absent` };
-const leftovers = () => readdirSync(TMPDIR).filter((name) => !name.startsWith("tsx-"));
+const leftovers = () => readdirSync(TMPDIR);
 
 function startDemo(args: readonly string[], more: NodeJS.ProcessEnv = {}) {
-  const argv = ["--import", "tsx", "test/tools/demo/demo.ts", ...args];
+  const argv = ["test/tools/demo/demo.ts", ...args];
   const child = spawn(process.execPath, argv, { env: { ...env, ...more } });
   demos.push(child);
 

@@ -1,4 +1,4 @@
-// The `power` command of `just demo --keep`. It runs in any directory, so it cannot rely on tsx.
+// The `power` command of `just demo --keep`.
 import { once } from "node:events";
 import { request } from "node:http";
 import { text } from "node:stream/consumers";

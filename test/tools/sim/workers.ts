@@ -26,8 +26,7 @@ export async function inWorkers<Item>(
   work: (item: Item, run: Run) => Promise<void>,
 ): Promise<void> {
   const serve = async (): Promise<void> => {
-    const start = () =>
-      fork(fileURLToPath(new URL("worker.ts", import.meta.url)), { execArgv: ["--import", "tsx"] });
+    const start = () => fork(fileURLToPath(new URL("worker.ts", import.meta.url)));
 
     let child = start();
     const loaded = new Set<string | undefined>();

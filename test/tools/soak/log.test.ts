@@ -10,7 +10,7 @@ function run(...args: string[]) {
   const directory = mkdtempSync(`${tmpdir()}/flotilla-log-test-`);
   try {
     const options = { cwd: checkout, encoding: "utf8", env: { ...process.env, TMPDIR: directory } } as const;
-    const { status, stdout } = spawnSync(process.execPath, ["--import", "tsx", ...args], options);
+    const { status, stdout } = spawnSync(process.execPath, [...args], options);
 
     const left = readdirSync(directory)
       .filter((name) => name.startsWith("flotilla-soak-"))

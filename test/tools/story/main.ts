@@ -3,7 +3,7 @@ import { requireMachines } from "../rig/available.ts";
 import { ownedRigs } from "../rig/rig.ts";
 import { printDiagnostics } from "./diagnose.ts";
 
-// Plays stories: node --import tsx test/tools/story/main.ts redis-backup|all
+// Plays stories: node test/tools/story/main.ts redis-backup|all
 
 /** What a story came to, and the figures of its last line. */
 export interface Outcome {

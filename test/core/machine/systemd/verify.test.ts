@@ -80,7 +80,7 @@ withSystemd("mistakes are faults; advice and the settings of other versions are 
 });
 
 withSystemd("the renderings of the shipped templates have no faults", () => {
-  const output = execFileSync(process.execPath, ["--import", "tsx", "test/released/print-renderings.ts"]);
+  const output = execFileSync(process.execPath, ["test/released/print-renderings.ts"]);
   const examples = JSON.parse(output.toString());
   assert.ok(examples.length > 10);
 
