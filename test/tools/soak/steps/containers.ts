@@ -40,6 +40,7 @@ async function releaseOnFullDisk(site: Site, version: number) {
   }
 }
 
+/** Applies a release while the root disk of the database's machine is full, frees the disk, and restores a file from an earlier snapshot. */
 const fullRootDisk: Step = {
   name: "full-root-release",
   weight: 3,
