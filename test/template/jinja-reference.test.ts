@@ -81,7 +81,9 @@ for (const [name, templates] of Object.entries({
     assert.ok(agreed.length > templates.length / 10);
 
     // They agree by chance on the truth of split(",", 0): JavaScript gives an empty list, and takes that for true.
-    assert.is(show(agreed.filter((one) => !isAlike(one) && !one.template.includes('split(",", 0)'))), "");
+    // Likewise, nunjucks cannot format with %, and its NaN is as false as the 0 that Jinja2's int makes of "4-003".
+    const byChance = /split\(",", 0\)|" % \(.*\| int/;
+    assert.is(show(agreed.filter((one) => !isAlike(one) && !byChance.test(one.template))), "");
   });
 }
 
