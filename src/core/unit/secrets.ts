@@ -32,6 +32,9 @@ const secretOption = new RegExp(
   "gi",
 );
 
+/** A header of curl or wget, as in a health check or a notification. */
+const authorization = /(authorization:[ \t]{0,9}(?:bearer|basic|token)[ \t]{1,9})([^\s"'\\]+)/gi;
+
 /** Gives the text that replaces a secret. `name` identifies it within the text, as the name of a variable does. */
 export type Hide = (name: string, secret: string) => string;
 
@@ -49,6 +52,7 @@ const variable = /^\\?["']?((?:--env=)?[\w.%-]+=)/;
 /** Masks the variables and the passwords of a command line. Podman's generator repeats the environment of a container there. */
 export const maskArguments = (text: string, hide: Hide = asterisks): string =>
   text
+    .replace(authorization, (_, header: string, secret: string) => header + hide(header, secret))
     .replace(environmentFlag, (all, flag: string, value: string) =>
       variable.test(value) ? flag + mask(value, variable, hide) : all,
     )

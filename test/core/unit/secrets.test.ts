@@ -30,6 +30,8 @@ test("so are the attached form of -e, and options that are named as passwords or
       `a --password=x "--db.root-password=x x" -pass x b`,
       "a --password=*** --db.root-password=*** -pass *** b",
     ],
+    [`curl -H "Authorization: Bearer a.b-c" url`, `curl -H "Authorization: Bearer ***" url`],
+    ["wget --header='authorization:Basic eDp5==' url", "wget --header='authorization:Basic ***' url"],
     [`a "--API_TOKEN" "x" --client-secret \\\n x`, `a "--API_TOKEN" *** --client-secret \\\n ***`],
   ]) {
     assert.is(maskSecrets(line), masked);
