@@ -31,7 +31,7 @@ export const costlyFiles = inFolder(
   core/leader/failover/delay cli/operator-ssh features/containers/scripts/compose cli/pipe cli/started-by-systemd
   features/volumes/scripts/drbd cli/failover
   features/proxy/sites features/datasets/decisions/rules features/datasets/controller/lost-writes
-  features/datasets/controller/standby-spread
+  features/datasets/controller/standby-spread features/datasets/commands/data-list
   features/datasets/controller/return-wait features/datasets/controller/pools features/datasets/controller/standbys
   features/maintenance/controller/reboots features/maintenance/controller/parallel-drains features/datasets/controller/replica-checks
   features/health/controller/slow-starts features/datasets/controller/verifications

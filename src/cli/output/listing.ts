@@ -19,7 +19,8 @@ export interface Listing<Row> {
   readonly columns: Readonly<Record<string, (row: Row, isFull: boolean) => string>>;
   /** The columns shown by default. */
   readonly fields: string;
-  rows(client: Client): Promise<Row[]>;
+  /** It may return rows that the patterns of the command line do not select. */
+  rows(client: Client, patterns: readonly string[]): Promise<Row[]>;
   /** The unit of a row. With it, the command accepts names of units. */
   unitOf?(row: Row): string;
   /** With it, the name of a Compose project selects all its units. */
@@ -59,7 +60,8 @@ export function addListing<Row>(command: Command, listing: Listing<Row>): void {
       const self = given.at(-1) as Command;
       const options = self.opts<ListingOptions>();
       const chosen = chooseColumns(listing.columns, options.fields);
-      const meant = choose(listing, await listing.rows((await openSession(self)).client), self.args);
+      const { client } = await openSession(self);
+      const meant = choose(listing, await listing.rows(client, self.args), self.args);
 
       meant.sort((a, b) => compare(sortKey(listing, a, self.args), sortKey(listing, b, self.args)));
       const rows = meant.filter((row) => listing.isShown?.(row) ?? true);

@@ -56,6 +56,23 @@ const sizeOf = ({ bytes }: DataDirectoryView): string => (bytes === null ? "-" :
 const locate = ({ path, machine }: DataDirectoryView): string =>
   `${path ?? "the directory"} on ${callMachine(machine)}`;
 
+const unitNameOf = (given: string): string => (isUnitName(given) ? given : `${given}.service`);
+
+/** Asks for named datasets one by one, so that they are measured in full, and no others are. */
+async function findDatasets(client: Client, patterns: readonly string[]): Promise<readonly DatasetView[]> {
+  const names = [...new Set(patterns.map(unitNameOf))];
+  if (names.length === 0 || !names.every(isUnitName)) return (await requestDatasets(client)).datasets;
+
+  // The listing reports every name that has no row.
+  const find = (name: string) =>
+    requestDatasets(client, name).then(
+      ({ datasets }) => datasets,
+      (error: unknown) => (hasCode(error, "dataset-not-found") ? [] : Promise.reject(error)),
+    );
+
+  return (await Promise.all(names.map(find))).flat();
+}
+
 const listing: Listing<Row> = {
   columns: {
     dataset: ({ name }) => name,
@@ -69,8 +86,8 @@ const listing: Listing<Row> = {
     "max-loss": ({ maxDataLossMs }) => (maxDataLossMs === null ? "-" : formatTimeSpan(maxDataLossMs)),
   },
   fields: "dataset,state,role,machine,path,age,size",
-  rows: async (client) => {
-    const { datasets } = await requestDatasets(client);
+  rows: async (client, patterns) => {
+    const datasets = await findDatasets(client, patterns);
     return datasets.flatMap(({ directories, ...dataset }) =>
       directories.map((one) => ({ ...dataset, ...one })),
     );
@@ -96,7 +113,7 @@ function warningsOf(row: Row): string[] {
 }
 
 async function fetchDataset({ client }: Session, given: string): Promise<DatasetView> {
-  const { datasets } = await requestDatasets(client, isUnitName(given) ? given : `${given}.service`);
+  const { datasets } = await requestDatasets(client, unitNameOf(given));
   return datasets[0] as DatasetView;
 }
 

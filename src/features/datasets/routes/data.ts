@@ -25,6 +25,7 @@ import { whyWaiting } from "../decisions/placement.ts";
 import { poolDirectory, volumeNameIn } from "../options/data.ts";
 import { instancesOf } from "../options/replica-set.ts";
 import { acceptDataLoss, datasetOf, forgetDataset, recordImport, volumeCopiesOf } from "../requests.ts";
+import type { Detail } from "../scripts/storage.ts";
 import { volumeStatus } from "./volume-status.ts";
 
 const dataDirectory = z.strictObject({
@@ -61,7 +62,17 @@ const datasetView = z.strictObject({
     .describe("machines whose directories could not be listed"),
 });
 
-const datasetsQuery = z.object({ name: unitName.optional().describe("default: all datasets") });
+/** A week of snapshots takes about a second to measure, and a machine measures one dataset at a time. */
+const MEASURED_MAX = 3;
+
+const datasetsQuery = z.object({
+  name: unitName
+    .optional()
+    .describe(
+      `default: all datasets; if there are more than ${MEASURED_MAX}, their btrfs snapshots are not measured`,
+    ),
+});
+
 const datasetsAnswer = z.strictObject({ revision, datasets: z.array(datasetView) });
 
 const deleteDataRequest = z.strictObject({
@@ -85,7 +96,8 @@ export const dataRoutes = [
     handle: async ({ leading, query: { name } }) => {
       const { newestData, replicaSets } = leading.leader.view.state;
       const names = name === undefined ? [...newestData.keys(), ...replicaSets.keys()].sort() : [name];
-      const datasets = await Promise.all(names.map((unit) => viewDataset(leading, unit)));
+      const detail = names.length > MEASURED_MAX ? "overview" : "list";
+      const datasets = await Promise.all(names.map((unit) => viewDataset(leading, unit, detail)));
       return { ...revisionOf(leading), datasets };
     },
   }),
@@ -207,7 +219,7 @@ async function deleteDirectory(
   }
 
   const link = linkTo(leading.leader, machine);
-  const found = (await link.listData(paths)).find((one) => one.path === path);
+  const found = (await link.listData(paths, "overview")).find((one) => one.path === path);
 
   // A deposed leader does not know where the service runs now.
   await confirmed(leading);
@@ -244,7 +256,7 @@ const inUse = (path: string, machine: string, user: string): FlotillaError =>
   );
 
 /** Combines the record of a dataset with the directories that the machines report now. */
-async function viewDataset(leading: Leading, name: string): Promise<DatasetView> {
+async function viewDataset(leading: Leading, name: string, detail: Detail): Promise<DatasetView> {
   const { view } = leading.leader;
   const { machines, units, placements, replicaSets } = view.state;
   const dataset = datasetOf(view, name);
@@ -258,7 +270,7 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
       : [dataset.machine];
 
   const lists = asked.map((id) =>
-    directoriesOn(leading, dataset, id).catch((error: unknown) => {
+    directoriesOn(leading, dataset, id, detail).catch((error: unknown) => {
       unchecked.push({
         machine: machineRefOf(leading, id),
         problem: nameMachines(describeError(error), machines),
@@ -315,8 +327,13 @@ async function viewDataset(leading: Leading, name: string): Promise<DatasetView>
   };
 }
 
-async function directoriesOn(leading: Leading, dataset: Dataset, id: string): Promise<DataDirectoryView[]> {
-  const found = dataset.paths ? await linkTo(leading.leader, id).listData(dataset.paths) : [];
+async function directoriesOn(
+  leading: Leading,
+  dataset: Dataset,
+  id: string,
+  detail: Detail,
+): Promise<DataDirectoryView[]> {
+  const found = dataset.paths ? await linkTo(leading.leader, id).listData(dataset.paths, detail) : [];
   return found.flatMap((directory) => {
     const { path, bytes, modifiedMs, omitted } = directory;
     const role = roleOf(dataset, id, directory);

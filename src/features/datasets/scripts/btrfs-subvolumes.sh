@@ -26,17 +26,22 @@ list_extents() { # KIND PATH GENERATION DEADLINE. Lists those that were written 
 }
 
 list_dataset_extents() { # DIRECTORY [NAME...]
-  local path snapshots=("$1".copies/[0-9]*/data) since=0 deadline=$((SECONDS + 20))
+  local path snapshots=("$1".copies/[0-9]*/data) name generation since=0 deadline=$((SECONDS + 20))
+  local -A created
   ! is_subvolume "$1" || list_extents data "$1" 0 $deadline || return
   for path in "${snapshots[@]: -1}"; do list_extents latest "$path" 0 $deadline || return; done
   for path in "$1".before-* "$1.failed-restore"; do
     ! is_subvolume "$path" || list_extents set-aside "$path" 0 $deadline || return
   done
   for path in "${@:2}"; do list_extents pinned "$1.copies/$path/data" 0 $deadline || return; done
-  for path in "${snapshots[@]}"; do
-    [ "$path" != "${snapshots[-1]}" ] || break
-    list_extents history "$path" "${since:-0}" $deadline || return
-    since=$(btrfs subvolume show "$path" | awk '/Gen at creation:/ { print $NF }') || since=0
+  ((${#snapshots[@]} > 1)) || return 0
+  # subvolume show would read every subvolume of the file system for each snapshot. Without a generation, all extents are listed.
+  while read -r generation name; do
+    created[$name]=$generation
+  done < <(btrfs subvolume list -co "$1.copies" | sed -nE 's|^ID [0-9]+ gen [0-9]+ cgen ([0-9]+) .*/([0-9][^/]*/data)$|\1 \2|p')
+  for path in "${snapshots[@]::${#snapshots[@]}-1}"; do
+    list_extents history "$path" "$since" $deadline || return
+    since=${created[${path#"$1".copies/}]:-0}
   done
 }
 

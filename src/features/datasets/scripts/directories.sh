@@ -3,6 +3,7 @@
 #
 #   directories.sh list DIRECTORY REPOSITORY [MOUNT...]
 #                                                prints KIND, STAY, BYTES, MODIFIED and PATH of each, separated by tabs
+#   directories.sh overview ...                  likewise, but leaves out the BYTES of btrfs snapshots, which take long to measure
 #   directories.sh superseded DIRECTORY STAY     deletes the directory that the service last used in that placement
 #   directories.sh locate DIRECTORY STAY         prints the present path of that directory
 #   directories.sh older DIRECTORY TIME HOW      prints STAY and PATH of data that have gone back to before the backup at TIME
@@ -24,10 +25,11 @@ stay_of() { read_placement "$1" && echo "${placement:?}"; }
 
 declare -A sizes # by path, for directories that share blocks; empty if unknown
 
-measure_shared() {
+measure_shared() { # list | overview
   local measured kind bytes path
   [ -d "$directory.copies" ] && is_on_btrfs "$directory.copies" || return 0
   sizes[$directory.copies]=
+  [ "$1" = list ] || return 0
   measured=$(measure_subvolumes "$directory") || return 0
   while read -r kind bytes _ path; do
     [[ $kind = data || $kind = set-aside ]] || path=$directory.copies
@@ -44,12 +46,16 @@ list_omitted() { # the device files that replication leaves out
 }
 
 describe() { # KIND PATH
-  local usage
+  local usage options=()
   [ -d "$2" ] || return 0
+  # The files of a snapshot are no newer than its directory, and du would read them once for each snapshot.
+  [[ $1 != snapshots || -z ${sizes[$2]+set} ]] || options=(--exclude='[0-9]*_*/data')
   # du fails when files vanish under a running service, but still prints the total. After a timeout the size is unknown.
-  usage=$(timeout 5 du -sD -B1 --time --time-style=+%s "$2" 2>/dev/null | cut -f1,2) || true
+  usage=$(timeout 5 du -sD -B1 --time --time-style=+%s "${options[@]}" "$2" 2>/dev/null) || true
+  usage=${usage%$'\t'*}
   [ -z "${sizes[$2]+set}" ] || usage=${sizes[$2]}$'\t'${usage#*$'\t'}
-  printf '%s\t%s\t%s\t%s\n' "$1" "$(stay_of "$2")" "${usage:-$'\t'}" "$2"
+  read_placement "$2"
+  printf '%s\t%s\t%s\t%s\n' "$1" "$placement" "${usage:-$'\t'}" "$2"
 }
 
 # Whether deleting PATH stays on the local disk: it is not a link, and nothing is mounted at or below it.
@@ -103,8 +109,8 @@ find_older() { # TIME HOW. See Departed in storage.ts.
 }
 
 case $1 in
-  list)
-    measure_shared
+  list | overview)
+    measure_shared "$1"
     describe data "$directory"
     list_omitted
     for path in "$directory".before-* "$directory".incoming-* "$directory.failed-restore"; do describe set-aside "$path"; done
@@ -119,7 +125,7 @@ case $1 in
     fi
     for former in "${formers[@]}"; do
       [ "$former" != "$directory" ] || continue
-      mountpoint -q "$former" || [ -z "$(ls -A "$former" 2>/dev/null)" ] || describe data "$former"
+      [ ! -d "$former" ] || mountpoint -q "$former" || [ -z "$(ls -A "$former" 2>/dev/null)" ] || describe data "$former"
       for path in "$former".before-* "$former.copies" "$former.flotilla-snapshot"; do describe set-aside "$path"; done
     done
     ;;

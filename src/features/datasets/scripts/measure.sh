@@ -45,7 +45,10 @@ case $1 in
   size)
     used=$(df -B1 --output=used -- "$2" | tail -n 1)
     ((used > $3)) || exit 0
+    # du -x would leave out nested subvolumes together with mounts. In the C locale, findmnt escapes characters outside ASCII.
+    path=$(readlink -f -- "$2")
+    mounts=$(LC_ALL=C.UTF-8 findmnt -ln -o TARGET | below=$path/ awk 'index($0, ENVIRON["below"]) == 1')
     # du fails when files vanish under a running service, but still prints the total.
-    { timeout 20 du -sxD -B1 "${@:4}" -- "$2" || true; } | cut -f1
+    { timeout 20 du -s -B1 -X - "${@:4}" -- "$path" <<<"$mounts" || true; } | cut -f1
     ;;
 esac

@@ -25,7 +25,7 @@ export interface DataDirectory {
   readonly path: string;
   /** The number of the last placement in which the service used it; 0 if none is recorded. */
   readonly placementNumber: number;
-  /** Null if measuring took too long. */
+  /** Null if it was not measured, or that took too long. */
   readonly bytes: number | null;
   readonly modifiedMs: number | null;
   /** Its device files that replication leaves out, quoted for the shell. */
@@ -56,9 +56,16 @@ async function run(connection: Connection, args: readonly string[], limitMs: num
   return stdout;
 }
 
-export async function listData(connection: Connection, paths: DatasetPaths): Promise<DataDirectory[]> {
+/** An overview does not measure btrfs snapshots: each takes a process and a commit of its file system. */
+export type Detail = "list" | "overview";
+
+export async function listData(
+  connection: Connection,
+  paths: DatasetPaths,
+  detail: Detail = "list",
+): Promise<DataDirectory[]> {
   const { directory, repository = "", mounts = [] } = paths;
-  return parseDirectories(await run(connection, ["list", directory, repository, ...mounts], LIST_MS_MAX));
+  return parseDirectories(await run(connection, [detail, directory, repository, ...mounts], LIST_MS_MAX));
 }
 
 export function parseDirectories(output: string): DataDirectory[] {
