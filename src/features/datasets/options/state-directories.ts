@@ -182,9 +182,12 @@ export function readOwnState(ctx: ParseContext): readonly StateDirectory[] {
     ...readDeclared(ctx),
   ];
 
+  // An artifact is read-only, and every machine gets it.
+  const isState = (path: string): boolean => !isTemporary(path) && !isBelow(path, artifactDirectory);
+
   const links = isDynamic(ctx) ? stateDirectories.map(({ text }) => text) : [];
   return all
-    .filter(({ kind, text }) => kind === "data" || !isTemporary(text))
+    .filter(({ kind, text }) => kind === "data" || isState(text))
     .map((one) => withPrivatePath(one, links));
 }
 

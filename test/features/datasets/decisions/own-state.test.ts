@@ -30,6 +30,13 @@ test("what is no state is none", () => {
   assert.is(of(...made, "ExecStart=/bin/x --dir /var/cache/x --data-dir=/run/x --dir=relative"), undefined);
 });
 
+test("the files of an artifact are no state, because every machine gets them", () => {
+  // biome-ignore lint/suspicious/noTemplateCurlyInString: a variable of systemd
+  const artifact = "${ARTIFACT}";
+  assert.is(of(`ExecStart=${artifact}/serve --dir ${artifact}/public`), undefined);
+  assert.is(of(`ExecStart=${artifact}/serve --dir ${artifact}/public --data /srv/x`), "/srv/x");
+});
+
 test("nothing is said where it has a reason, or something brings the state along", () => {
   const state = "[Service]\nStateDirectory=x\n";
   const only = (more: string) => lost("x.service", { "x.service": `${state}${more}` });
